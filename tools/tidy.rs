@@ -138,7 +138,7 @@ const LINES_OF_ROOMS: &[(&str, usize)] = &[
     ("replay", 200),
     ("measure", 400),
     ("fuzz", 700),
-    ("io", 12_700),
+    ("io", 12_800),
     ("daemon", 8_200),
     ("cli", 3_300),
 ];

@@ -17,6 +17,9 @@ const FIRST_DELAY_MS: u64 = 250;
 /// Milliseconds after which a source without further failures is forgotten.
 const FORGOTTEN_AFTER_MS: u64 = 10 * 60 * 1000;
 
+/// Milliseconds after which an attempt asks again if it waits for the results of others.
+const RESULT_WAIT_MS: u64 = 10;
+
 /// The number of groups of users.
 const GROUPS: u32 = 16;
 
@@ -28,6 +31,8 @@ type Attempts = (Source, u32);
 pub(crate) struct Backoff {
     // Invariant: at most `SSH_BACKOFF_SOURCES_MAX` entries.
     sources: BTreeMap<Attempts, Failures>,
+    /// The attempts that are being checked, at most one for each connection.
+    open: Vec<Attempts>,
 }
 
 #[derive(Debug, Clone)]
@@ -43,24 +48,37 @@ struct Failures {
 impl Backoff {
     /// Returns the milliseconds that an attempt of `user` from `source` must wait. Then ask again,
     /// because another attempt may have come first. 0 means that the attempt may be checked now.
+    /// Its result must then be reported with `failed` or `succeeded`.
     pub(crate) fn turn(&mut self, now: Timestamp, source: IpAddr, user: &str) -> u64 {
         let source = attempts(source, user);
         let is_old = |failures: &Failures| now.ms_since(failures.last) >= FORGOTTEN_AFTER_MS;
         if self.sources.get(&source).is_some_and(is_old) {
             self.sources.remove(&source);
         }
-        let Some(failures) = self.sources.get_mut(&source) else { return 0 };
-        let delay_ms = failures.not_before.ms_since(now);
-        if delay_ms == 0 {
-            // The other connections of this source wait as if this attempt had failed already.
-            failures.not_before = now.plus_ms(delay_after(failures.count.saturating_add(1)));
+        let failures = self.sources.get(&source);
+        if let Some(delay_ms @ 1..) = failures.map(|failures| failures.not_before.ms_since(now)) {
+            return delay_ms;
         }
-        delay_ms
+        // All open attempts may fail, and then this one would have to wait.
+        let free = FREE_FAILURES.saturating_sub(failures.map_or(0, |failures| failures.count));
+        let open = self.open.iter().filter(|open| **open == source).count();
+        if open > usize::try_from(free).unwrap_or(0) {
+            return RESULT_WAIT_MS;
+        }
+        self.open.push(source);
+        0
+    }
+
+    fn close(&mut self, source: Attempts) {
+        if let Some(at) = self.open.iter().position(|open| *open == source) {
+            self.open.swap_remove(at);
+        }
     }
 
     /// Records a failed attempt of `user` from `source`.
     pub(crate) fn failed(&mut self, now: Timestamp, source: IpAddr, user: &str) {
         let source = attempts(source, user);
+        self.close(source);
         if !self.sources.contains_key(&source) && self.sources.len() >= SSH_BACKOFF_SOURCES_MAX {
             self.make_room(now);
         }
@@ -80,12 +98,10 @@ impl Backoff {
     /// passwords of others without delays.
     pub(crate) fn succeeded(&mut self, source: IpAddr, user: &str) {
         let source = attempts(source, user);
-        let Some(failures) = self.sources.get_mut(&source) else { return };
-        if failures.user.as_deref() == Some(user) {
+        self.close(source);
+        if self.sources.get(&source).is_some_and(|failures| failures.user.as_deref() == Some(user))
+        {
             self.sources.remove(&source);
-        } else {
-            // This attempt did not fail, so nobody has to wait because of it.
-            failures.not_before = failures.last.plus_ms(delay_after(failures.count));
         }
     }
 
@@ -118,7 +134,7 @@ fn delay_after(failures: u32) -> u64 {
 
 #[cfg(test)]
 mod tests {
-    use super::{Backoff, FORGOTTEN_AFTER_MS, attempts};
+    use super::{Backoff, FORGOTTEN_AFTER_MS, RESULT_WAIT_MS, attempts};
     use crate::base::limits::SSH_BACKOFF_SOURCES_MAX;
     use crate::base::time::Timestamp;
     use std::net::{IpAddr, Ipv4Addr};
@@ -157,16 +173,26 @@ mod tests {
         let later = NOW.plus_ms(250);
         assert_eq!(
             [backoff.turn(later, source, "ann"), backoff.turn(later, source, "ann")],
-            [0, 500]
+            [0, RESULT_WAIT_MS]
         );
         backoff.failed(later, source, "tom");
         let later = later.plus_ms(500);
         assert_eq!(
             [backoff.turn(later, source, "ann"), backoff.turn(later, source, "ann")],
-            [0, 1000]
+            [0, RESULT_WAIT_MS]
         );
         backoff.succeeded(source, "ann");
         assert_eq!(backoff.turn(later, source, "ann"), 0, "the last attempt has succeeded");
+    }
+
+    #[test]
+    fn guesses_at_the_same_moment_do_not_avoid_the_delay() {
+        let (mut backoff, source) = (Backoff::default(), address("192.0.2.1"));
+        assert_eq!((0..64).filter(|_| backoff.turn(NOW, source, "ann") == 0).count(), 3);
+        for delay_ms in [RESULT_WAIT_MS, RESULT_WAIT_MS, 250] {
+            backoff.failed(NOW, source, "ann");
+            assert_eq!(backoff.turn(NOW, source, "ann"), delay_ms);
+        }
     }
 
     #[test]

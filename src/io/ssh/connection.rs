@@ -119,15 +119,23 @@ impl<S: Service> SshConnection<S> {
                 () = self.place.closed() => return self.reject(),
             }
         }
-        let accounts = Arc::clone(&self.shared.accounts);
-        let (name, password) = (user.to_owned(), password.to_owned());
-        let right =
-            tokio::task::spawn_blocking(move || accounts.is_password(&name, &password)).await;
-        if right.is_ok_and(|right| right) {
-            self.with_backoff(|backoff| backoff.succeeded(source, &short));
+        let (accounts, backoff) =
+            (Arc::clone(&self.shared.accounts), Arc::clone(&self.shared.backoff));
+        let (name, password, counted) = (user.to_owned(), password.to_owned(), short.clone());
+        // This task reports the result even if the connection ends in the meantime.
+        let check = tokio::task::spawn_blocking(move || {
+            let is_right = accounts.is_password(&name, &password);
+            let mut backoff = backoff.lock().unwrap_or_else(PoisonError::into_inner);
+            if is_right {
+                backoff.succeeded(source, &counted);
+            } else {
+                backoff.failed(clock::now(), source, &counted);
+            }
+            is_right
+        });
+        if check.await.unwrap_or(false) {
             return self.accept(user, method);
         }
-        self.with_backoff(|backoff| backoff.failed(clock::now(), source, &short));
         if let Some(suppressed) = self.shared.failed_logins.admit(clock::now()) {
             let source = self.source;
             tracing::warn!(user = short, %source, method, suppressed, "authentication failed");
@@ -348,4 +356,4 @@ impl<S: Service> Handler for SshConnection<S> {
 }
 
 /// The delays of all sources, shared by all connections. The lock is never held across an await.
-pub(super) type SharedBackoff = Mutex<Backoff>;
+pub(super) type SharedBackoff = Arc<Mutex<Backoff>>;

@@ -11,7 +11,6 @@ mod stream;
 mod tests;
 
 use self::accounts::Accounts;
-use self::backoff::Backoff;
 use self::connection::{METHODS, SharedBackoff, SshConnection};
 use self::host_key::HostKeyError;
 use self::stream::{READ_AHEAD_BYTES, Stream};
@@ -122,7 +121,7 @@ impl<S: Service> SshServer<S> {
         let shared = SshContext {
             config: Arc::new(config(host_keys, settings.auth_attempts_max)),
             accounts,
-            backoff: SharedBackoff::new(Backoff::default()),
+            backoff: SharedBackoff::default(),
             failed_logins: RareLine::up_to(FAILED_LOGINS_LOGGED),
             attempts_max: settings.auth_attempts_max,
             service,

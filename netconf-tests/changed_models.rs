@@ -431,6 +431,19 @@ fn a_program_converts_the_data() {
     }
 }
 
+#[test]
+fn a_stored_text_that_becomes_a_password_is_hashed() {
+    let mut device = Device::holding("", EARLIER, &CONTENT.replace("long", "$0$sesame"));
+    let module =
+        "module changing { namespace urn:changing; prefix c; import iana-crypt-hash { prefix h; }
+                  container c { leaf a { type h:crypt-hash; } leaf b { type int32; } } }";
+    std::fs::write(&device.model, module).expect("a file");
+    device.agent.run();
+    let reply =
+        device.agent.session().request("<get-config><source><running/></source></get-config>");
+    assert!(reply.raw.contains("<a>$6$") && !reply.raw.contains("sesame"), "{}", reply.raw);
+}
+
 /// The file is needed only if nothing is stored.
 #[test]
 fn an_initial_configuration_for_earlier_modules_does_not_prevent_a_start() {

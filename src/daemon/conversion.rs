@@ -33,6 +33,8 @@ use crate::base::steps::Steps;
 use crate::datastore::apply::tree_of;
 use crate::datastore::edit::Edit;
 use crate::datastore::footprint::instance_path;
+use crate::io::password::PasswordHash;
+use crate::management::passwords::PasswordLeafs;
 use crate::netconf::document::{Misfit, read_fitting, write_document};
 use crate::raft::RecoveredLog;
 use crate::replication::apply::data_digest;
@@ -233,7 +235,10 @@ impl ModelChange<'_> {
 
     /// Returns whether the data fit the models without any change.
     fn fits(&self, from: &Schema, tree: &Tree) -> bool {
-        renumbered(tree, from, self.schema).is_ok_and(|tree| misfits(self.schema, &tree).is_empty())
+        renumbered(tree, from, self.schema).is_ok_and(|tree| {
+            misfits(self.schema, &tree).is_empty()
+                && !PasswordLeafs::of(self.schema).are_in(&tree.root)
+        })
     }
 
     /// Returns the first line of a file with earlier data. It names the revision that replaced them.
@@ -329,8 +334,12 @@ impl ModelChange<'_> {
     /// Returns the reason why no part of it can be served. Without an initial configuration, an
     /// empty one is served then.
     fn read(&self, text: &[u8], initial: &Initial) -> Result<FittedConfiguration, String> {
-        let (edit, mut misfits) =
+        let (mut edit, mut misfits) =
             read_fitting(text, self.schema).map_err(|error| error.to_string())?;
+        let count = PasswordLeafs::of(self.schema).hash_stored(&mut edit, &PasswordHash::text_of);
+        if count > 0 {
+            tracing::warn!(count, "could not hash stored passwords: they are keys, or too long");
+        }
         let fitted = self.fit(&edit, &initial.tree)?;
         misfits.extend(fitted.misfits);
         match misfits.first() {

@@ -5,7 +5,7 @@ use crate::base::limits::{CLEAR_PASSWORDS_MAX, SHORT_EDIT_NODES};
 use crate::datastore::edit::{Edit, EditNode, EditValue};
 use crate::management::request::{ConfigSource, Request};
 use crate::yang::schema::{NodeId, NodeKind, Schema, SchemaNode};
-use crate::yang::tree::Text;
+use crate::yang::tree::{ChildRef, Container, Text};
 use std::collections::BTreeMap;
 
 /// The beginning of a password in clear text.
@@ -76,6 +76,31 @@ impl PasswordLeafs {
             *text = Text::new(hash(text.strip_prefix(CLEAR).unwrap_or_default())?);
         }
         Ok(())
+    }
+
+    /// Replaces any number of passwords by their hashes, in data that must not be refused. Returns the
+    /// number of passwords that cannot be hashed.
+    pub(crate) fn hash_stored(&self, edit: &mut Edit, hash: &Hash<'_>) -> usize {
+        let nodes = EditedNodes(vec![edit.nodes.iter_mut()]);
+        let mut left = 0;
+        for (place, text) in nodes.filter_map(|node| self.clear(node)) {
+            match hash(text.strip_prefix(CLEAR).unwrap_or_default()) {
+                Ok(hashed) if place == PasswordPlace::Leaf => *text = Text::new(hashed),
+                Ok(_) | Err(_) => left += 1,
+            }
+        }
+        left
+    }
+
+    /// Returns whether these data contain a password in clear text.
+    pub(crate) fn are_in(&self, data: &Container) -> bool {
+        !self.0.is_empty()
+            && data.iter().any(|(node, child)| match child {
+                ChildRef::Leaf(text) => text.starts_with(CLEAR) && self.0.contains_key(&node),
+                ChildRef::Container(inner) => self.are_in(inner),
+                ChildRef::List(list) => list.iter().any(|(_, entry)| self.are_in(entry)),
+                ChildRef::LeafList(_) | ChildRef::Any(_) => false,
+            })
     }
 
     /// Returns the value of a node if it is a password in clear text.

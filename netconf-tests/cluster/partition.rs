@@ -63,11 +63,13 @@ impl Network {
 
     /// Starts a cluster of all nodes.
     fn cluster(&self) -> Cluster {
-        let place = |node: usize| {
-            let runner = ["ip", "netns", "exec", &self.of(node)].map(str::to_owned).to_vec();
-            (format!("{}:8830", host(node)), runner)
-        };
-        Cluster::start_at((0..self.nodes).map(place))
+        Cluster::start_at((0..self.nodes).map(|node| self.place(node)))
+    }
+
+    /// Returns the address of a node, and the program that starts it there.
+    fn place(&self, node: usize) -> (String, Vec<String>) {
+        let runner = ["ip", "netns", "exec", &self.of(node)].map(str::to_owned).to_vec();
+        (format!("{}:8830", host(node)), runner)
     }
 
     /// Blocks all packets from one node to another.
@@ -233,4 +235,23 @@ fn a_broken_link_to_the_leader_stops_no_member_for_long() {
     eprintln!("the link did not matter any more after {:?}", cut.elapsed());
     session.edit("running", &routes([1])).ok();
     assert_eq!(read_ids(&mut cluster.session(leader)), BTreeSet::from([1]));
+    let (one, other) = (leader.min(follower), leader.max(follower));
+    let link = format!("The link between node-{one} and node-{other} is broken");
+    for node in &cluster.nodes {
+        eventually(&link, || node.status_text().1.contains(&link).then_some(()));
+    }
+}
+
+#[test]
+fn a_node_that_the_leader_cannot_reach_completes_its_join() {
+    let Some(network) = Network::new(3) else { return };
+    let mut cluster = Cluster::start_at((0..2).map(|node| network.place(node)));
+    let (leader, follower) = (cluster.leader(), cluster.follower());
+    network.cut(leader, 2);
+    network.cut(2, leader);
+    let (address, runner) = network.place(2);
+    let node = cluster.add_at(address, runner);
+    cluster.start_joining(node, follower);
+    cluster.ready(node);
+    cluster.session(node).edit("running", &routes([1])).ok();
 }

@@ -124,7 +124,8 @@ impl Cluster {
         self.add_at(free_address(), Vec::new())
     }
 
-    fn add_at(&mut self, address: String, runner: Vec<String>) -> usize {
+    /// Does the same at this address, with a program that starts the agent.
+    pub(crate) fn add_at(&mut self, address: String, runner: Vec<String>) -> usize {
         let name = format!("node-{}", self.nodes.len());
         let arguments = ["--node-name", &name, "--peer", &address].map(str::to_owned).to_vec();
         let file = self.file.clone();
@@ -159,7 +160,7 @@ impl Cluster {
 
     /// Starts a node that joins with a token from member `through`.
     #[track_caller]
-    fn start_joining(&mut self, node: usize, through: usize) {
+    pub(crate) fn start_joining(&mut self, node: usize, through: usize) {
         let token = self.nodes[through].token();
         let member = self.nodes[through].address.clone();
         self.nodes[node].spawn_with(&["--join", &member, "--token", &token]);

@@ -273,6 +273,7 @@ impl Agent {
                 );
             }
             PeerMessage::Quarantined { token } => self.replace_member(now, from, token),
+            PeerMessage::Reaches(members) => self.peers.links.heard(now, from, members),
         }
         self.look_around(now);
     }
@@ -338,6 +339,7 @@ impl Agent {
         self.look_after_reads(now);
         self.look_after_divergence(now);
         self.look_after_shortage(now);
+        self.look_after_links(now);
         self.duties(now);
     }
 

@@ -8,6 +8,7 @@
 
 mod contacts;
 mod disks;
+mod links;
 
 use crate::agent::effects::{Lease, MemberList, PeerAddress, ToPeer};
 use crate::agent::member::MemberRole;
@@ -31,6 +32,7 @@ pub(in crate::agent) struct Peers {
     pub(in crate::agent) alone: bool,
     ticked: Timestamp,
     connected: BTreeSet<Incarnation>,
+    pub(in crate::agent) links: links::KnownLinks,
     /// True if a member whose key is not known here has tried to connect since the last connection
     /// to a known member.
     strangers: bool,
@@ -85,6 +87,7 @@ impl Peers {
             alone,
             ticked: Timestamp::default(),
             connected: BTreeSet::new(),
+            links: links::KnownLinks::default(),
             strangers: false,
             keepalive_at: Timestamp::default(),
             heard: None,

@@ -92,6 +92,7 @@ impl Agent {
             now: now.monotonic,
             heard: self.peers.heard_all(now),
             connected: self.peers.connected().clone(),
+            broken_links: self.peers.links.broken().to_vec(),
             disks_full: self.disks_full(),
             locks: self.lock_states(),
         };
@@ -143,6 +144,7 @@ struct Snapshot {
     /// Milliseconds since the last keepalive of each member. Empty if this node does not lead.
     heard: BTreeMap<Incarnation, u64>,
     connected: BTreeSet<Incarnation>,
+    broken_links: Vec<[Incarnation; 2]>,
     disks_full: BTreeSet<Incarnation>,
     locks: Vec<LockState>,
 }
@@ -234,12 +236,16 @@ impl Snapshot {
         let heard = self.heard.get(&member.incarnation).copied();
         let own = member.incarnation == status.id;
         let connected = self.connected.contains(&member.incarnation);
+        let broken = self.broken_links.iter().filter(|link| link.contains(&member.incarnation));
+        let others = broken.flatten().filter(|other| self.state.member(**other).is_some());
+        let others = others.filter(|other| **other != member.incarnation);
         MemberState {
             name: member.name.to_string(),
             incarnation: member.incarnation.0,
             address: member.address.to_string(),
             voter: status.conf_state.voters.contains(&member.incarnation),
             connected: own || connected,
+            broken_links: others.map(|other| self.name_of(*other)).collect(),
             newest_feature_level: member.newest_level.0,
             active: own || heard.map_or(connected, |ms| ms <= ACTIVE_MS),
             last_contact_ms: heard,

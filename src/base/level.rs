@@ -20,8 +20,10 @@ pub(crate) const OLDEST: FeatureLevel = FeatureLevel(5);
 /// From this level on, the state contains the users who hold locks and a confirmed commit, and the
 /// history names a member that has left by itself.
 pub(crate) const HOLDERS: FeatureLevel = FeatureLevel(6);
+/// From this level on, the members tell each other whom they reach.
+pub(crate) const LINKS: FeatureLevel = FeatureLevel(7);
 /// The newest level that this program supports.
-pub(crate) const NEWEST: FeatureLevel = HOLDERS;
+pub(crate) const NEWEST: FeatureLevel = LINKS;
 
 impl FeatureLevel {
     pub(crate) const fn next(self) -> Self {

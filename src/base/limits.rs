@@ -404,12 +404,12 @@ pub(crate) const HANG_MS: u64 = 3_000;
 /// Milliseconds that the agent may be busy with one step. After that, it does not count as
 /// alive.
 pub(crate) const MONITOR_ALIVE_MS: u64 = 10_000;
-/// Milliseconds for which a voter asks in vain for votes until another one, which reaches it and the
-/// leader, takes over.
+/// Milliseconds for which another voter must reach more members than the leader until it takes over.
 pub(crate) const BROKEN_LINK_MS: u64 = 2_000;
-/// The least time in milliseconds without a request for votes after which that voter has probably
-/// found the leader.
-pub(crate) const VOTE_REQUESTS_PAUSE_MS: u64 = 1_500;
+/// Milliseconds between two reports of a member about the members that it reaches.
+pub(crate) const LINKS_REPORT_MS: u64 = 250;
+/// Milliseconds after which such a report is outdated.
+pub(crate) const LINKS_REPORT_COUNTS_MS: u64 = 1_000;
 /// Milliseconds that a request waits for a leader.
 pub(crate) const NO_LEADER_WAIT_MS: u64 = 5_000;
 /// Milliseconds after which a request without an outcome is sent again.

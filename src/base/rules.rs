@@ -92,6 +92,8 @@ pub(crate) enum Rule {
     LevelOfAll,
     /// Messages of a member are ignored after its removal is applied (F41).
     SeatsSpeak,
+    /// A leader hands over to a voter that reaches more members (L12).
+    BestConnectedLeads,
 }
 
 /// The rules of the protocol that are in force. A released program always obeys all of them.
@@ -168,5 +170,6 @@ impl Rule {
         (Rule::AgeOfNames, "age-of-names"),
         (Rule::LevelOfAll, "level-of-all"),
         (Rule::SeatsSpeak, "seats-speak"),
+        (Rule::BestConnectedLeads, "best-connected-leads"),
     ];
 }

@@ -156,6 +156,8 @@ pub(crate) struct MemberState {
     pub(crate) voter: bool,
     /// True if this node has a connection to the member.
     pub(crate) connected: bool,
+    /// The names of the members that have no connection to this one, although both run.
+    pub(crate) broken_links: Vec<String>,
     /// The newest feature level that the program of the member supports.
     pub(crate) newest_feature_level: u32,
     /// True if this node had contact with the member recently.

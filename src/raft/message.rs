@@ -13,8 +13,6 @@ use raft::eraftpb::{Entry, EntryType, Message, MessageType};
 
 /// An upper limit for indexes and terms in a frame, so that calculations with them never overflow.
 const NUMBER_MAX: u64 = 1 << 60;
-/// The size of the longest request for a vote. Longer frames are other messages.
-const VOTE_REQUEST_BYTES_MAX: usize = 128;
 /// The number of terms that a message may be ahead of this member. That many elections would take a
 /// month. Without the limit, one wrong message could use up all terms.
 const TERMS_AHEAD_MAX: u64 = 1 << 24;
@@ -153,13 +151,6 @@ pub(super) fn last_entry(frame: &[u8]) -> Option<LogPosition> {
     let last = message.entries.last()?;
     (message.get_msg_type() == MessageType::MsgAppend)
         .then_some(LogPosition { index: LogIndex(last.index), term: Term(last.term) })
-}
-
-/// Returns whether a frame asks whether its sender would win an election.
-pub(super) fn asks_for_vote(frame: &[u8]) -> bool {
-    frame.len() <= VOTE_REQUEST_BYTES_MAX
-        && Message::decode(frame)
-            .is_ok_and(|message| message.get_msg_type() == MessageType::MsgRequestPreVote)
 }
 
 /// Decodes a message and checks that it cannot harm the `raft` crate.

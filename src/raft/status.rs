@@ -1,9 +1,8 @@
 //! The state of a node, for its callers and for operators.
 
 use crate::base::ids::{Incarnation, LogIndex, Term};
-use crate::base::limits::TICK_MS;
 use crate::raft::store::member_from_crate;
-use crate::raft::{ConfState, LogPosition, RaftNode, message};
+use crate::raft::{ConfState, LogPosition, RaftNode};
 use raft::{ProgressState, StateRole};
 
 /// The role of a node in Raft.
@@ -85,18 +84,6 @@ impl RaftNode {
     /// Returns whether this node is the leader.
     pub(crate) fn is_leader(&self) -> bool {
         self.raw.raft.state == StateRole::Leader
-    }
-
-    /// Returns the longest time without a leader after which a member asks for votes.
-    pub(crate) fn election_ms_max(&self) -> u64 {
-        let ticks = u64::try_from(self.raw.raft.election_timeout()).unwrap_or(u64::MAX);
-        ticks.saturating_mul(2).saturating_mul(TICK_MS)
-    }
-
-    /// Returns whether a frame asks for a vote while this node follows a leader. Its sender does not
-    /// hear from that leader.
-    pub(crate) fn is_vote_request_of_seeker(&self, frame: &[u8]) -> bool {
-        !self.is_leader() && self.leader().is_some() && message::asks_for_vote(frame)
     }
 
     /// Returns whether this node is a voter.

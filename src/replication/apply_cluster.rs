@@ -68,7 +68,7 @@ pub(super) fn raise_level(
     if is_closed(state, request) {
         return Applied::Known;
     }
-    if level != state.level.next() {
+    if level <= state.level {
         return Applied::Void;
     }
     state.level = level;

@@ -14,6 +14,7 @@ use crate::replication::confirmed::CommitParameters;
 use crate::replication::entry::RequestHead;
 use crate::replication::state::{ClusterIdentity, LockTarget, RegisteredParticipant, Token};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 
 /// One message to another member.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -84,6 +85,8 @@ pub(crate) enum PeerMessage {
     /// To the leader: a request to remove this member. It will join again as a new incarnation,
     /// with the token of this digest (PROTOCOL M3).
     Quarantined { token: Digest },
+    /// To all members: the members that the sender reaches, including itself (PROTOCOL L12).
+    Reaches(BTreeSet<Incarnation>),
 }
 
 /// The connection for a message. Bulk data have a connection of their own, so that they never delay
@@ -439,6 +442,7 @@ impl PeerMessage {
             | Self::Diverged { .. }
             | Self::Rebuild { .. }
             | Self::Restored
+            | Self::Reaches(_)
             | Self::Quarantined { .. } => Lane::Prompt,
             Self::Request(_)
             | Self::Abort { .. }

@@ -203,9 +203,9 @@ impl World {
         Parameters {
             incarnation: self.nodes[n].incarnation,
             boot,
-            // The first program of a founder does not know the newest formats.
+            // The first program of a founder may not know the newest formats.
             newest_level: if n < self.founders && self.nodes[n].lives == 0 {
-                level::OLDEST
+                self.habits.first_level
             } else {
                 level::NEWEST
             },

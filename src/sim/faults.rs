@@ -4,7 +4,8 @@ use super::node::{Boundary, Death, Doom, Node};
 use super::oracle::Violation;
 use super::world::{MS, World, WorldEvent, WorldPhase};
 use crate::agent::effects::KINDS;
-use crate::base::limits::SESSION_LEASE_S;
+use crate::base::level;
+use crate::base::limits::{BROKEN_LINK_MS, SESSION_LEASE_S};
 use crate::raft::SplitMix64;
 use crate::storage::simulated_disk::Unsynced;
 
@@ -227,6 +228,20 @@ impl World {
         self.say(format_args!("{n} is away for {} ms", takes / MS));
         self.cut(&ways, takes, false);
         Ok(())
+    }
+
+    /// Breaks a link of the leader for the rest of the run, if a third member can take over (L12).
+    pub(super) fn break_link_of_leader(&mut self) -> Result<(), Violation> {
+        let members = self.members();
+        let leader = members.iter().copied().find(|n| self.nodes[*n].decides());
+        let other = members.iter().copied().find(|n| Some(*n) != leader);
+        let Some((leader, other)) = leader.zip(other) else { return Ok(()) };
+        if members.len() < 3 || self.oracle.history.last_state().level < level::LINKS {
+            return Ok(());
+        }
+        self.say(format_args!("the link between {leader} and {other} breaks"));
+        self.cut(&[(leader, other), (other, leader)], 10 * OUTAGE_US, true);
+        self.run_until(self.time + 2 * BROKEN_LINK_MS * MS)
     }
 
     /// Ends all faults.

@@ -31,12 +31,12 @@ pub(super) struct JoiningNode {
 
 /// Returns the initial state of the cluster. If there are several nodes, all of them are members,
 /// and more can join.
-pub(super) fn first_state(size: usize, seed: Seed) -> State {
+pub(super) fn first_state(size: usize, seed: Seed, level: level::FeatureLevel) -> State {
     let mut state = State::new(Tree::empty(seed));
     if size > 1 {
-        state.level = level::OLDEST;
+        state.level = level;
         let seat = |(n, id)| Member {
-            newest_level: level::OLDEST,
+            newest_level: level,
             ..Member::joining(Incarnation(id), &format!("node-{n}"), "")
         };
         state.members = (0..size).zip(1..).map(seat).collect();

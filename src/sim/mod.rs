@@ -157,6 +157,7 @@ impl World {
             return Err(Violation::new("V1", "there is no leader"));
         }
         self.come_to_rest()?;
+        self.break_link_of_leader()?;
         self.probe_all()?;
         self.converge()?;
         self.oracle.conclude()

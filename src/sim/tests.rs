@@ -157,6 +157,7 @@ fn planted_bugs_of_leaders_are_detected() {
         ("old-leases-count", (7, 200), &["S8"][..]),
         ("age-of-generation", (67, 600), &["S11"][..]),
         ("age-of-names", (39, 300), &["S13"][..]),
+        ("best-connected-leads", (9, 100), &["V4"][..]),
         ("age-before-requests", (1015, 400), &["S11"][..]),
     ] {
         notices(rules, 3, seeds, by);

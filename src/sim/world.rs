@@ -12,6 +12,7 @@ use crate::agent::effects::StartedEvaluation;
 use crate::agent::event::ReplyTo;
 use crate::api::hook::{CallId, HookAnswer};
 use crate::base::ids::{Incarnation, LogIndex, Revision, SessionKey};
+use crate::base::level::{self, FeatureLevel};
 use crate::base::limits::EVALUATION_STEPS_AT_ONCE;
 use crate::base::rules::Rules;
 use crate::base::steps::Steps;
@@ -143,6 +144,8 @@ pub(super) struct Habits {
     pub(super) repeats: bool,
     /// True if the links between the nodes depend on their participants (see `alone.rs`).
     pub(super) is_wired: bool,
+    /// The newest feature level of the first programs.
+    pub(super) first_level: FeatureLevel,
 }
 
 /// A named edit that may be repeated.
@@ -211,13 +214,12 @@ impl World {
         if seed % 8 == 6 {
             weather.latency_us = (30 * MS, 50 * MS);
         }
-        let state = first_state(size, Seed(u128::from(chance.next())));
-        let nodes = (0..size)
+        let state = first_state(size, Seed(u128::from(chance.next())), first_level(seed));
+        let nodes: Vec<Node> = (0..size)
             .zip(1..)
-            .map(|(n, id)| new_node(Incarnation(id), format!("node-{n}"), &mut chance));
-        let nodes: Vec<Node> = nodes.collect();
+            .map(|(n, id)| new_node(Incarnation(id), format!("node-{n}"), &mut chance))
+            .collect();
         let founders = nodes.iter().map(|node| node.incarnation).collect();
-        let clients = (0..2 + 2 * size).map(|_| SimClient::new()).collect();
         let participants = u32::try_from(chance.below(6).saturating_sub(3)).unwrap_or(0);
         let participants = participants.max(u32::from(is_hostile));
         let habits = Habits {
@@ -237,6 +239,7 @@ impl World {
             echoes: SplitMix64::new(!seed).below(4) == 0,
             repeats: SplitMix64::new(!seed).below(16) / 4 == 1,
             is_wired: false,
+            first_level: first_level(seed),
         };
         let may_be_wired = size > 1 && !outage && !habits.is_growing;
         let (habits, faults) = wire(seed, may_be_wired, habits, faults);
@@ -254,7 +257,7 @@ impl World {
             applicants: BTreeMap::new(),
             tokens_used: 0,
             network: Network::new(weather),
-            clients,
+            clients: (0..2 + 2 * size).map(|_| SimClient::new()).collect(),
             ambush: Vec::new(),
             proposals: Vec::new(),
             replies: BTreeMap::new(),
@@ -499,4 +502,9 @@ fn steps_at_once(seed: u64) -> u64 {
         (3 | 4 | 10 | 15, _) => 48,
         _ => EVALUATION_STEPS_AT_ONCE,
     }
+}
+
+/// Returns the feature level at the beginning. Most clusters can be upgraded during the run.
+fn first_level(seed: u64) -> FeatureLevel {
+    if seed % 17 == 9 { level::NEWEST } else { level::OLDEST }
 }

@@ -162,8 +162,9 @@ impl Agent {
         self.propose_seat(now, asked, RoleChange::Learner(incarnation), change);
     }
 
-    /// Returns the next feature level if all members support it, or `None` if no member does. A
-    /// member that is away counts too: it must find formats that it can read.
+    /// Returns the newest feature level that all members support, or `None` if no member supports a
+    /// newer one than the cluster uses. A member that is away counts too: it must find formats that
+    /// it can read.
     fn next_level(&self) -> Result<Option<FeatureLevel>, RequestError> {
         let Some(head) = self.leader.head.state() else { return Err(fault::no_leader()) };
         let next = head.level.next();
@@ -180,7 +181,7 @@ impl Agent {
                  version there, start it, and repeat this command"
             )));
         }
-        Ok(Some(next))
+        Ok(head.members.iter().map(|member| member.newest_level.max(next)).min())
     }
 
     fn evaluate_remove(&mut self, now: Now, asked: &LeaderRequest, member: Incarnation) {
@@ -237,11 +238,9 @@ impl Agent {
 
     fn evaluate_transfer(&mut self, now: Now, asked: &LeaderRequest, to: Incarnation) {
         let txid = asked.txid();
-        if to == self.parameters.incarnation {
+        // Members of earlier versions ask without a session if they suspect a broken link.
+        if to == self.parameters.incarnation || asked.session().is_none() {
             return self.unchanged(now, txid);
-        }
-        if asked.session().is_none() {
-            return self.hand_over_to_reach_all(now, (txid, to));
         }
         if !self.peers.connected().contains(&to) {
             let name =

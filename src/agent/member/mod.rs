@@ -2,7 +2,6 @@
 //! others.
 
 mod applied;
-mod broken_link;
 mod commit_index;
 mod departure;
 pub(in crate::agent) mod divergence;
@@ -21,7 +20,6 @@ use crate::base::ids::{Digest, Incarnation, LogIndex};
 use crate::base::time::Timestamp;
 use crate::raft::{EntryToApply, SnapshotMeta};
 use crate::replication::state::State;
-use broken_link::Seekers;
 use commit_index::CommitIndex;
 use divergence::{Claim, Divergence, Heard};
 use long_entries::LongEntries;
@@ -76,7 +74,6 @@ pub(super) struct MemberRole {
     conversion: Option<Conversion>,
     commit_index: CommitIndex,
     overload: Overload,
-    seekers: Option<Seekers>,
 }
 
 impl MemberRole {
@@ -103,7 +100,6 @@ impl MemberRole {
             conversion,
             commit_index: CommitIndex::default(),
             overload: Overload::new(),
-            seekers: None,
         }
     }
 

@@ -16,9 +16,6 @@ impl Agent {
         frame: &[u8],
         large: Vec<EntryPayload>,
     ) {
-        if self.node.is_vote_request_of_seeker(frame) {
-            self.heard_seeker(now, from);
-        }
         let lacked = self.node.lacks_room();
         let result = self.node.step(from, frame, large);
         self.view_is_stale |= self.node.lacks_room() != lacked;

@@ -66,8 +66,8 @@ struct Cluster {
     /// The newest feature level that the programs of new nodes support.
     newest_level: FeatureLevel,
     network: VecDeque<(u64, ToPeer)>,
-    /// Two nodes that do not reach each other.
-    cut: Option<[u64; 2]>,
+    /// Pairs of nodes that do not reach each other.
+    cut: Vec<[u64; 2]>,
     clock_ms: u64,
     next_reply: u64,
     /// The name that the client gives to the next request.
@@ -109,7 +109,7 @@ impl Cluster {
             newest_level: level::NEWEST,
             nodes: BTreeMap::new(),
             network: VecDeque::new(),
-            cut: None,
+            cut: Vec::new(),
             clock_ms: 1000,
             next_reply: 1,
             named: None,
@@ -200,7 +200,7 @@ impl Cluster {
         // Encode and decode the message, as between two processes.
         let bytes = message.encode().unwrap();
         let message = PeerMessage::decode(&bytes, message.beside().to_vec());
-        if self.cut.is_some_and(|cut| cut.contains(&from) && cut.contains(&to.0)) {
+        if self.cut.iter().any(|cut| cut.contains(&from) && cut.contains(&to.0)) {
             return true;
         }
         if let Some(node) = self.nodes.get_mut(&to.0) {

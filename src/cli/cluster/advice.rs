@@ -67,6 +67,7 @@ const CHECKS: &[fn(&ClusterStatus) -> Vec<Line>] = &[
     locks,
     confirmed_commit,
     refused_members,
+    broken_links,
     lost_members,
     last_majority,
     members_without_data,
@@ -312,10 +313,26 @@ fn refused_members(state: &ClusterStatus) -> Vec<Line> {
     state.members.iter().filter_map(line).collect()
 }
 
+fn broken_links(state: &ClusterStatus) -> Vec<Line> {
+    let links = state.members.iter().flat_map(|member| {
+        let later = member.broken_links.iter().filter(|other| **other > member.name);
+        later.map(|other| (&member.name, other))
+    });
+    let line = |(one, other)| {
+        let text = format!(
+            "The link between {one} and {other} is broken: both run, but they have no connection. \
+             Check the network between them."
+        );
+        Line::new(Severity::Degraded, text)
+    };
+    links.map(line).collect()
+}
+
 /// Returns the members without contact, if no other reason is known.
 fn without_contact(state: &ClusterStatus) -> impl Iterator<Item = &MemberStatus> {
     let is_lost = move |member: &&MemberStatus| {
-        !member.active && member.refused.is_none() && !is_this_node(state, member)
+        let runs = member.refused.is_some() || !member.connected && !member.broken_links.is_empty();
+        !member.active && !runs && !is_this_node(state, member)
     };
     state.members.iter().filter(is_lost)
 }
@@ -430,11 +447,10 @@ fn upgrade(state: &ClusterStatus) -> Vec<Line> {
     if newest <= used {
         return Vec::new();
     }
-    let next = used.saturating_add(1);
     let text =
-        format!("All members support feature level {next}, but the cluster uses level {used}.");
+        format!("All members support feature level {newest}, but the cluster uses level {used}.");
     let remedy = format!(
-        "To use level {next}: quorate cluster finish-upgrade\n  \
+        "To use level {newest}: quorate cluster finish-upgrade\n  \
          After that, the earlier version of the program cannot be used any more."
     );
     vec![Line::new(Severity::Hint, text).remedy(remedy)]
@@ -522,7 +538,7 @@ fn all_is_well(state: &ClusterStatus) -> Vec<Line> {
             "none may fail, because the policy is fully-synchronous".to_owned()
         }
         0 => "none may fail".to_owned(),
-        // The leader does not know the connections between the others.
+        // The leader learns of a broken link between the others only after a while.
         1 => "one may fail, if the others reach each other".to_owned(),
         more => format!("{more} may fail, if the others reach each other"),
     };

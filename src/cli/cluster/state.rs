@@ -120,6 +120,8 @@ pub(super) struct MemberStatus {
     /// The time since the last contact, in milliseconds.
     pub(super) last_contact: Option<u64>,
     pub(super) disk_full: bool,
+    #[serde(rename = "broken-link")]
+    pub(super) broken_links: Vec<String>,
     pub(super) refused: Option<String>,
     pub(super) progress: Option<ReplicationStatus>,
 }
@@ -303,6 +305,7 @@ impl MemberStatus {
             connected: member.get("connected").unwrap_or(false),
             last_contact: member.get("last-contact"),
             disk_full: member.get("disk-full").unwrap_or(false),
+            broken_links: member.all("broken-link").map(|name| name.text().to_owned()).collect(),
             refused: member.value("refused").map(str::to_owned),
             progress: member.child("progress").map(|progress| ReplicationStatus {
                 match_index: number(progress, "match-index"),

@@ -151,6 +151,7 @@ fn member(entry: &mut Grow<'_>, member: &MemberState) {
     entry.leaf_if("newest-feature-level", number(member.newest_feature_level.into()));
     entry.leaf_if("last-contact", member.last_contact_ms.map(|ms| ms.to_string()));
     entry.leaf_if("disk-full", member.disk_full.then_some(truth(true)));
+    entry.leaf_list("broken-link", member.broken_links.iter().map(String::as_str));
     entry.leaf_if("refused", stated(&member.refused));
     if let Some(progress) = &member.progress {
         entry.container("progress", |entry| {

@@ -45,7 +45,7 @@ fn a_member_that_is_away_does_not_make_up_for_a_full_disk() {
     let at = cluster.open(leader);
     cluster.nodes.get_mut(&full).unwrap().agent.set_room(Room::NONE);
     cluster.wait(200);
-    cluster.cut = Some([leader, lost]);
+    cluster.cut = vec![[leader, lost]];
     let edit = cluster.set(Datastore::Running, "a", Some("x"));
     let early = cluster.begin(at, edit);
     cluster.kill(lost);

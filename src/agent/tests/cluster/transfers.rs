@@ -53,11 +53,7 @@ fn two_transfers_of_leadership_at_the_same_time_are_both_answered() {
 fn a_node_that_reaches_everybody_takes_over_if_a_link_to_the_leader_breaks() {
     let mut cluster = Cluster::new(3);
     let (leader, cut_off) = (cluster.leader(), cluster.follower());
-    cluster.cut = Some([leader, cut_off]);
-    let now = cluster.now();
-    for (one, other) in [(leader, cut_off), (cut_off, leader)] {
-        cluster.nodes.get_mut(&one).unwrap().agent.peer_lost(now, Incarnation(other));
-    }
+    cluster.cut_link(leader, cut_off);
     // The link may work again soon.
     cluster.wait(1_500);
     assert_eq!(cluster.leader(), leader);
@@ -67,4 +63,53 @@ fn a_node_that_reaches_everybody_takes_over_if_a_link_to_the_leader_breaks() {
     let session = cluster.open(cut_off);
     let edit = cluster.set(Datastore::Running, "a", Some("x"));
     cluster.ok(session, edit);
+}
+
+#[test]
+fn a_broken_link_is_named_and_bypassed_although_another_member_is_down() {
+    let mut cluster = Cluster::new(5);
+    cluster.kill(cluster.follower());
+    let (leader, cut_off) = (cluster.leader(), cluster.follower());
+    cluster.cut_link(leader, cut_off);
+    cluster.wait(500);
+    assert!(cluster.ends_of_broken_links(leader).is_empty(), "a report may be outdated");
+    cluster.wait(1_100);
+    for id in cluster.nodes.keys() {
+        assert_eq!(cluster.ends_of_broken_links(*id), [leader.min(cut_off), leader.max(cut_off)]);
+    }
+    cluster.wait(2_000);
+    assert!(cluster.nodes.keys().all(|node| cluster.may_read(*node)));
+    cluster.kill(cut_off);
+    cluster.wait(2_000);
+    assert!(cluster.ends_of_broken_links(leader).is_empty());
+}
+
+#[test]
+fn the_leader_stays_if_nobody_is_better_connected() {
+    let mut cluster = Cluster::new(4);
+    let term = |cluster: &Cluster| cluster.nodes[&cluster.leader()].agent.node.term();
+    let before = term(&cluster);
+    cluster.cut_link(1, 2);
+    cluster.cut_link(3, 4);
+    cluster.wait(10_000);
+    assert_eq!(term(&cluster), before);
+}
+
+impl Cluster {
+    fn cut_link(&mut self, one: u64, other: u64) {
+        self.cut.push([one, other]);
+        let now = self.now();
+        for (one, other) in [(one, other), (other, one)] {
+            self.nodes.get_mut(&one).unwrap().agent.peer_lost(now, Incarnation(other));
+        }
+    }
+
+    /// Returns the members with a broken link, as this node shows them.
+    fn ends_of_broken_links(&self, id: u64) -> Vec<u64> {
+        let members = self.nodes[&id].view.as_ref().unwrap().cluster.members.iter();
+        let ends = members.filter(|member| !member.broken_links.is_empty());
+        let mut ends: Vec<u64> = ends.map(|member| member.incarnation).collect();
+        ends.sort_unstable();
+        ends
+    }
 }

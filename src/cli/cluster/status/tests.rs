@@ -335,3 +335,12 @@ fn json_uses_the_names_of_the_yang_module() {
         assert_eq!(json.pointer(pointer), Some(&expected), "{pointer}");
     }
 }
+
+/// A member that runs must not be replaced.
+#[test]
+fn a_broken_link_is_named_once_and_its_member_is_not_taken_for_lost() {
+    let without =
+        |other: &str, member| MemberStatus { broken_links: vec![other.to_owned()], ..member };
+    let members = vec![without("n2", own("n1")), without("n1", silent("n2")), member("n3")];
+    check(&state(members), 4, &["The link between n1 and n2 is broken", "2 of 3 voters"]);
+}

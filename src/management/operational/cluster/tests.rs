@@ -24,6 +24,7 @@ fn member(name: &str, incarnation: u64, progress: Option<MemberProgress>) -> Mem
         voter: true,
         active: true,
         last_contact_ms: progress.is_some().then_some(12),
+        broken_links: Vec::new(),
         disk_full: name == "n3",
         refused: if name == "n3" { "other models".to_owned() } else { String::new() },
         progress,

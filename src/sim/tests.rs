@@ -86,6 +86,9 @@ fn notices(rules: &str, nodes: usize, (hint, within): (u64, u64), by: &[&str]) -
         |seed: &u64| found(*seed, options).is_some_and(|found| by.contains(&found.property));
     let seed = seeds.find(notices);
     let seed = seed.unwrap_or_else(|| panic!("{rules}: not detected by {by:?} in {within} runs"));
+    if seed != hint {
+        eprintln!("{rules}: this test is faster with the hint {seed}");
+    }
     let found = found(seed, Options::new(nodes));
     assert!(found.is_none(), "{rules}, seed {seed}: {found:?}");
     seed

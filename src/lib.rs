@@ -13,7 +13,8 @@ pub(crate) mod io;
 pub(crate) mod management;
 #[cfg(feature = "measure")]
 pub mod measure;
-pub(crate) mod netconf;
+pub(crate) mod nacm;
+mod netconf;
 #[cfg_attr(
     not(test),
     expect(

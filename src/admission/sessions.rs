@@ -8,9 +8,9 @@ use std::collections::BTreeMap;
 /// The maximum ratio of one user's sessions to the free sessions.
 const SHARE: usize = 3;
 
-/// The rights of a client that wants a session.
+/// The priority of a client that wants a session.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Rights {
+pub(crate) enum Priority {
     User,
     /// A user that may use the operations of the cluster.
     Administrator,
@@ -48,19 +48,19 @@ impl SessionLimiter {
     /// The last places are reserved for administrators, and half of these for administrators at the
     /// local socket. Of the places that others do not use, each user can take about three quarters,
     /// so that a user without a session still gets one.
-    pub(crate) fn begin(&mut self, user: &str, rights: Rights) -> Result<(), NoSession> {
+    pub(crate) fn begin(&mut self, user: &str, priority: Priority) -> Result<(), NoSession> {
         let reserved = (self.max / 16).clamp(1, ADMISSION_RESERVED_SESSIONS);
-        let kept = match rights {
-            Rights::User => reserved.saturating_mul(2),
-            Rights::Administrator => reserved,
-            Rights::LocalAdministrator => 0,
+        let kept = match priority {
+            Priority::User => reserved.saturating_mul(2),
+            Priority::Administrator => reserved,
+            Priority::LocalAdministrator => 0,
         };
         let free = self.max.saturating_sub(kept).max(1).saturating_sub(self.open);
         if free == 0 {
             return Err(NoSession::Full(self.open));
         }
         let open = self.of_user.get(user).copied().unwrap_or_default();
-        if rights != Rights::LocalAdministrator && open >= free.saturating_mul(SHARE) {
+        if priority != Priority::LocalAdministrator && open >= free.saturating_mul(SHARE) {
             return Err(NoSession::Share { user: user.to_owned(), open });
         }
         self.open = self.open.saturating_add(1);
@@ -87,16 +87,16 @@ impl SessionLimiter {
 
 #[cfg(test)]
 mod tests {
-    use super::Rights::{Administrator, LocalAdministrator, User};
-    use super::{NoSession, Rights, SessionLimiter};
+    use super::Priority::{Administrator, LocalAdministrator, User};
+    use super::{NoSession, Priority, SessionLimiter};
 
     /// Opens as many sessions as possible for each client, one client after the other, and checks
     /// their numbers.
     #[track_caller]
-    fn check(max: usize, clients: &[(&str, Rights, usize)]) {
+    fn check(max: usize, clients: &[(&str, Priority, usize)]) {
         let mut sessions = SessionLimiter::new(max);
-        for (user, rights, expected) in clients {
-            let got = (0..).take_while(|_| sessions.begin(user, *rights).is_ok()).count();
+        for (user, priority, expected) in clients {
+            let got = (0..).take_while(|_| sessions.begin(user, *priority).is_ok()).count();
             assert_eq!(got, *expected, "{user} of {max}");
         }
     }

@@ -4,12 +4,13 @@
 //! An evaluation reads only its own input, which never changes. So it can run on any thread. The
 //! caller limits its steps.
 
+use crate::agent::access::{Requester, check_operation_of};
 use crate::agent::asked::{
     ForLeader, LeaderRequest, OnWay, RequestContent, RequestedChange, read_body,
 };
 use crate::agent::fault;
 use crate::base::ids::{Digest, Revision};
-use crate::base::limits::FOOTPRINT_ROOTS_MAX;
+use crate::base::limits::{FOOTPRINT_ROOTS_MAX, NACM_RULES_MAX};
 use crate::base::rules::{Rule, Rules};
 use crate::base::steps::{Steps, Stopped};
 use crate::datastore::apply::{Edited, apply_edit};
@@ -19,6 +20,8 @@ use crate::datastore::footprint::Footprint;
 use crate::datastore::merge::merge;
 use crate::datastore::stated::Stated;
 use crate::management::error::RequestError;
+use crate::nacm::configuration::{changed_rules, has_rules, with_rules_of};
+use crate::nacm::rights::Rights;
 use crate::raft::EntryPayload;
 use crate::replication::apply::data_digest;
 use crate::replication::entry::{Body, Entry};
@@ -41,6 +44,8 @@ pub(crate) struct Evaluation {
     /// The validation index of a revision that is close to `base`.
     pub(super) index: Index,
     pub(super) rules: Rules,
+    /// The user whose rights in `before` must permit the change, if it is checked.
+    pub(super) requester: Option<Requester>,
     pub(super) subject: Subject,
 }
 
@@ -90,7 +95,8 @@ pub(crate) struct Successor {
 #[derive(Debug)]
 pub(crate) enum Outcome {
     Change(Arc<Evaluated>),
-    Candidate(Box<Candidate>),
+    /// The edited candidate, and the rights that permitted the edit.
+    Candidate(Box<Candidate>, Option<Arc<Rights>>),
     /// A request in the form for the leader.
     ForLeader(ForLeader),
     /// The content of a request of another member (`asked::read_body`).
@@ -113,6 +119,8 @@ pub(crate) struct Evaluated {
     /// have changed since the revision `base`.
     footprint: Option<Footprint>,
     pub(super) difference: Difference,
+    /// The rights that permitted the change, if it was checked.
+    pub(super) rights: Option<Arc<Rights>>,
 }
 
 /// A change in the form in which the log contains it and participants receive it.
@@ -134,7 +142,7 @@ impl Evaluated {
     pub(super) fn restored(schema: &Schema, base: Revision, before: &Tree, after: &Tree) -> Self {
         let difference = Difference::of_restored(schema, before, after);
         let (before, after) = (before.clone(), after.clone());
-        Self { base, before, after, index: None, footprint: None, difference }
+        Self { base, before, after, index: None, footprint: None, difference, rights: None }
     }
 }
 
@@ -185,17 +193,21 @@ impl Evaluation {
     /// # Errors
     /// Fails if the steps are used up. Then there is no result.
     pub(crate) fn run(&self, steps: &Steps<'_>) -> Result<Outcome, Stopped> {
+        let rights = self.requester.as_ref().map(|it| it.rights(&self.schema, &self.before, steps));
+        let rights = rights.transpose()?.flatten();
+        let limits = rights.as_deref().filter(|rights| !rights.are_unlimited());
         let found = match &self.subject {
             Subject::Change { change, restored, earlier } => {
                 let merged = match earlier {
-                    Some(earlier) => self.merged(change, earlier, steps)?,
+                    Some(earlier) => self.merged(change, earlier, limits, steps)?,
                     None => None,
                 };
                 match merged {
                     Some(merged) => Ok(merged),
-                    None => {
-                        self.validated(self.requested(change, restored.as_ref(), steps)?, steps)?
-                    }
+                    None => self.validated(
+                        self.permitted(change, restored.as_ref(), limits, steps)?,
+                        steps,
+                    )?,
                 }
             }
             Subject::Amendment { after, amendments, .. } => {
@@ -209,7 +221,10 @@ impl Evaluation {
                 self.validated(amended, steps)?
             }
             Subject::Candidate { candidate, edit, is_tested } => {
-                return self.edited((**candidate).clone(), edit, *is_tested, steps);
+                let edited =
+                    self.edited((**candidate).clone(), (edit, limits), *is_tested, steps)?;
+                return Ok(edited
+                    .map_or_else(Outcome::Errors, |it| Outcome::Candidate(Box::new(it), rights)));
             }
             Subject::ToLeader(asked, on_way) => {
                 let here = (self.base, &self.before);
@@ -230,7 +245,7 @@ impl Evaluation {
         };
         let difference = Difference::new(&self.schema, &self.before, &after, steps)?;
         let (base, before, index) = (self.base, self.before.clone(), Some(index));
-        let evaluated = Evaluated { base, before, after, index, footprint, difference };
+        let evaluated = Evaluated { base, before, after, index, footprint, difference, rights };
         Ok(Outcome::Change(Arc::new(evaluated)))
     }
 
@@ -259,14 +274,25 @@ impl Evaluation {
     fn edited(
         &self,
         mut candidate: Candidate,
-        edit: &Edit,
+        (edit, limits): (&Edit, Option<&Rights>),
         is_tested: bool,
         steps: &Steps<'_>,
-    ) -> Result<Outcome, Stopped> {
+    ) -> Result<Result<Candidate, Vec<RequestError>>, Stopped> {
         edit.count(steps)?;
         let earlier = candidate.tree().clone();
+        // Even an edit without effect makes the candidate stop following running.
+        let untouched = limits.filter(|rights| rights.are_read_only()).map(|_| candidate.clone());
+        if let Some(Err(denied)) = limits.map(|rights| rights.check_edit(&earlier, edit)) {
+            return Ok(Err(vec![denied.into()]));
+        }
         if let Err(error) = candidate.edit(&self.schema, edit) {
-            return Ok(Outcome::Errors(fault::of_data(vec![error])));
+            return Ok(Err(fault::of_data(vec![error])));
+        }
+        if let Some(rights) = limits
+            && let Err(denied) =
+                rights.check_change(&earlier, candidate.tree(), Some(edit), steps)?
+        {
+            return Ok(Err(vec![denied.into()]));
         }
         let faults = if is_tested {
             let stated = || Ok(candidate.stated().clone());
@@ -279,10 +305,57 @@ impl Evaluation {
             let before = TreeBefore { tree: &earlier, known: Before::Valid, index: &self.index };
             check_whens(&self.schema, before, candidate.tree(), &|path| Ok(own.has(path)), steps)?
         };
-        if !faults.is_empty() {
-            return Ok(Outcome::Errors(fault::of_data(faults)));
+        Ok(if faults.is_empty() {
+            Ok(untouched.unwrap_or(candidate))
+        } else {
+            Err(fault::of_data(faults))
+        })
+    }
+
+    /// Returns the requested content of running, if the rights in `limits` permit the change. Nodes
+    /// that a `when` removes later need no right (RFC 8341, 3.2.5).
+    fn permitted(
+        &self,
+        change: &RequestedChange,
+        restored: Option<&Tree>,
+        limits: Option<&Rights>,
+        steps: &Steps<'_>,
+    ) -> Result<Requested, Stopped> {
+        let limits = limits.filter(|_| !matches!(change, RequestedChange::Validate(..)));
+        if let Some(Err(denied)) = limits.map(|it| check_operation_of(&self.schema, it, change)) {
+            return Ok(Err(vec![denied]));
         }
-        Ok(Outcome::Candidate(Box::new(candidate)))
+        let edit = if let RequestedChange::Edit(edit) = change { Some(edit) } else { None };
+        if let Some((rights, edit)) = limits.zip(edit) {
+            edit.count(steps)?;
+            if let Err(denied) = rights.check_edit(&self.before, edit) {
+                return Ok(Err(vec![denied.into()]));
+            }
+        }
+        let mut requested = self.requested(change, restored, steps)?;
+        let Ok((after, _)) = &mut requested else { return Ok(requested) };
+        // A file, or data from before access control, must not lock the administrators out.
+        if matches!(
+            change,
+            RequestedChange::Initial(_)
+                | RequestedChange::Restore(_)
+                | RequestedChange::Replace(..)
+        ) && !has_rules(&self.schema, after)
+        {
+            *after = with_rules_of(&self.schema, after, &self.before);
+        }
+        if let Some(rights) = limits
+            && let Err(denied) = rights.check_change(&self.before, after, edit, steps)?
+        {
+            return Ok(Err(vec![denied.into()]));
+        }
+        let rules =
+            changed_rules(&self.schema, &self.before, after).map_or(0, |it| it.rule_count());
+        if rules > NACM_RULES_MAX {
+            let message = format!("/nacm can have at most {NACM_RULES_MAX} rules and rule-lists");
+            return Ok(Err(vec![fault::resource_denied("quorate:too-many-rules", message)]));
+        }
+        Ok(requested)
     }
 
     /// Returns the requested content of running, before it is validated.
@@ -429,12 +502,19 @@ impl Evaluation {
         &self,
         change: &RequestedChange,
         earlier: &Evaluated,
+        limits: Option<&Rights>,
         steps: &Steps<'_>,
     ) -> Result<Option<Valid>, Stopped> {
         let (Some(footprint), Some(index)) = (&earlier.footprint, &earlier.index) else {
             return Ok(None);
         };
         let replaces = matches!(change, RequestedChange::Replace(..) | RequestedChange::Restore(_));
+        // The rights must be checked again if they differ, or if the change now replaces other data.
+        if replaces && limits.is_some()
+            || changed_rules(&self.schema, &earlier.before, &self.before).is_some()
+        {
+            return Ok(None);
+        }
         if replaces || !self.rules.hold(Rule::MergedWithHead) {
             // The result replaces all data, so it does not contain the changes of others.
             return Ok(Some((earlier.after.clone(), index.clone(), Some(footprint.clone()))));

@@ -2,11 +2,13 @@
 
 use crate::agent::leader::head::NotProposed;
 use crate::base::ids::{SessionId, SessionKey, TxId};
+use crate::management::access::operation_denied;
 use crate::management::error::{ErrorInfo, ErrorTag, ErrorType, RequestError};
 use crate::management::view::{Blocker, PendingCommit};
 use crate::replication::confirmed::NotYours;
 use crate::yang::error::DataError;
 use crate::yang::path::InstancePath;
+use crate::yang::schema::NodeId;
 
 fn protocol(tag: ErrorTag, message: impl Into<String>) -> RequestError {
     RequestError::new(ErrorType::Protocol, tag, message)
@@ -71,7 +73,8 @@ pub(super) fn storage_full() -> RequestError {
 }
 
 pub(super) fn no_leader() -> RequestError {
-    let message = "there is no leader: a majority of the voters must run and be connected";
+    let message =
+        "this member has no contact with a leader: `quorate cluster status` shows what is missing";
     resource_denied("quorate:no-leader", message)
 }
 
@@ -149,10 +152,10 @@ pub(super) fn majority_needed(member: &str, missing: &str) -> RequestError {
     resource_denied("quorate:majority-needed", message)
 }
 
-pub(super) fn access_denied() -> RequestError {
+pub(super) fn access_denied(rpc: Option<NodeId>) -> RequestError {
     let message = "only users with `admin = true`, and root on the local socket, may use \
                    operations on the cluster";
-    RequestError::new(ErrorType::Application, ErrorTag::AccessDenied, message)
+    operation_denied(rpc, message)
 }
 
 pub(super) fn not_founded() -> RequestError {

@@ -9,6 +9,7 @@
 pub(crate) mod effects;
 pub(crate) mod event;
 
+mod access;
 mod asked;
 pub(crate) mod evaluation;
 mod fault;
@@ -134,6 +135,7 @@ pub(crate) struct Agent {
     session: SessionRole,
     leader: LeaderRole,
     member: MemberRole,
+    rights: access::KnownRights,
     view_is_stale: bool,
     facts: status::Facts,
     effects: Effects,
@@ -170,6 +172,7 @@ impl Agent {
             leaderless_since: None,
             peers: Peers::new(true),
             room,
+            rights: access::KnownRights::default(),
             view_is_stale: true,
             facts: status::Facts { snapshot_index: applied.index, ..Default::default() },
             effects: Effects::default(),
@@ -196,12 +199,12 @@ impl Agent {
             SessionEvent::Open(client) => self.open_session(now, reply, client),
             SessionEvent::Request { session, message_id, request, transaction } => {
                 tracing::debug!(session = session.id.0, message_id, "request");
-                self.session.note_request(session, message_id, transaction);
+                self.session.note_request(session, request.name(), message_id, transaction);
                 self.request(now, Sender { reply, session }, request);
             }
             SessionEvent::Cluster { session, message_id, request, transaction, fresh } => {
                 tracing::debug!(session = session.id.0, message_id, "request");
-                self.session.note_request(session, message_id, transaction);
+                self.session.note_request(session, request.name(), message_id, transaction);
                 self.cluster_request(now, Sender { reply, session }, request, fresh);
             }
             SessionEvent::Read { wait_ms } => self.read(now, reply, wait_ms),

@@ -1,5 +1,6 @@
 //! The state of the agent, as readers and operators see it.
 
+use crate::agent::access::enforcement;
 use crate::agent::session::candidate::NodeCandidate;
 use crate::agent::{Agent, Phase};
 use crate::base::ids::{Incarnation, LogIndex, SessionKey, Term};
@@ -58,6 +59,7 @@ impl Agent {
             running: shown(self.in_force()),
             candidate: self.session.candidate().map(|candidate| shown(candidate.tree())),
             startup: None,
+            has_access_control: self.state.has_access_control(),
             sessions,
             locks: self.lock_states(),
             cluster: Arc::new(self.cluster_view(now)),
@@ -198,6 +200,7 @@ impl Snapshot {
             digest: data_digest(&state.shared, state.models(&self.schema)).to_string(),
             schema_id: state.schema_id.to_string(),
             feature_level: state.level.0,
+            access_control: enforcement(state, &self.schema),
             outgoing_voters: (status.conf_state.voters_outgoing.iter())
                 .map(|voter| self.name_of(*voter))
                 .collect(),

@@ -22,8 +22,10 @@ pub(crate) const OLDEST: FeatureLevel = FeatureLevel(5);
 pub(crate) const HOLDERS: FeatureLevel = FeatureLevel(6);
 /// From this level on, the members tell each other whom they reach.
 pub(crate) const LINKS: FeatureLevel = FeatureLevel(7);
+/// From this level on, the configuration contains `/nacm`, and its rules are enforced.
+pub(crate) const ACCESS_RULES: FeatureLevel = FeatureLevel(8);
 /// The newest level that this program supports.
-pub(crate) const NEWEST: FeatureLevel = LINKS;
+pub(crate) const NEWEST: FeatureLevel = ACCESS_RULES;
 
 impl FeatureLevel {
     pub(crate) const fn next(self) -> Self {

@@ -271,6 +271,17 @@ pub(crate) const FAILED_LOGINS_LOGGED: u32 = 100;
 pub(crate) const SSH_BACKOFF_MS_MAX: u64 = 8_000;
 /// Bytes of a password. A longer one is rejected without a check.
 pub(crate) const PASSWORD_BYTES_MAX: usize = 1024;
+/// Rounds of a password hash in running. A hash with more is not used, because every stranger could
+/// make the node compute it.
+pub(crate) const PASSWORD_ROUNDS_MAX: u32 = 100_000;
+/// Local accounts that are looked up at the same time.
+pub(crate) const ACCOUNT_LOOKUPS_MAX: usize = 4;
+/// Local connections that wait for the look-up of their account. Further ones are closed.
+pub(crate) const ACCOUNT_LOOKUPS_WAITING_MAX: usize = 64;
+/// Seconds that such a connection waits for its turn, and for each answer of the name service.
+pub(crate) const ACCOUNT_LOOKUP_TIMEOUT_S: u64 = 10;
+/// Bytes of an answer of the name service. It lists all members of the groups of an account.
+pub(crate) const ACCOUNT_LOOKUP_BYTES_MAX: u64 = 16 << 20;
 /// Bytes of a file that the operator provides: configuration, keys, authorized keys.
 pub(crate) const OPERATOR_FILE_BYTES_MAX: u64 = 1 << 20;
 /// Bytes of a message between members on the prompt connection, which carries short urgent
@@ -406,6 +417,8 @@ pub(crate) const HANG_MS: u64 = 3_000;
 pub(crate) const MONITOR_ALIVE_MS: u64 = 10_000;
 /// Milliseconds for which another voter must reach more members than the leader until it takes over.
 pub(crate) const BROKEN_LINK_MS: u64 = 2_000;
+/// Milliseconds for which a link still counts as broken if it has failed twice within this time.
+pub(crate) const UNSTEADY_LINK_MS: u64 = 30_000;
 /// Milliseconds between two reports of a member about the members that it reaches.
 pub(crate) const LINKS_REPORT_MS: u64 = 250;
 /// Milliseconds after which such a report is outdated.
@@ -487,3 +500,21 @@ pub(crate) const NODE_NAME_BYTES_MAX: usize = 64;
 pub(crate) const EARLY_SESSIONS_MAX: usize = 64;
 /// Commits in the history that are shown to operators.
 pub(crate) const HISTORY_SHOWN_MAX: usize = 100;
+
+/// Rules and rule-lists in `/nacm`, together.
+pub(crate) const NACM_RULES_MAX: usize = 100_000;
+/// Classes of users whose rights are kept in compiled form. The rights of others are compiled again.
+pub(crate) const USER_CLASSES_MAX: usize = 64;
+/// Bytes of the compiled rights that the agent keeps for the users who have changed something lately.
+pub(crate) const KNOWN_RIGHTS_BYTES_MAX: usize = 64 << 20;
+/// Bytes of the trees with the data that classes of users may read, as far as they are not shared with
+/// the configuration. Beyond this, the tree that was used least recently is dropped. A read that needs
+/// a larger tree is refused.
+pub(crate) const READABLE_BYTES_MAX: usize = 256 << 20;
+/// Milliseconds after which such a tree is dropped if nobody reads it.
+pub(crate) const USER_CLASS_KEPT_MS: u64 = 120_000;
+/// Log lines about denied requests of one user within `STRANGER_LINE_MS`.
+pub(crate) const DENIALS_LOGGED: u32 = 10;
+/// Milliseconds that a log line waits for the reader of the log. Then lines are dropped until it reads
+/// again.
+pub(crate) const LOG_READER_WAIT_MS: i32 = 50;

@@ -39,6 +39,9 @@ impl HealthArguments {
             writer.start("get-config").start("source").empty("running").end("source");
             writer.empty("filter").end("get-config");
         })?;
+        if cluster::rules_need_repair(&mut client)? {
+            bail!("the access rules need repair: see `quorate cluster status`");
+        }
         if self.writes
             && let Some(why) = cluster::why_no_changes(&mut client)?
         {

@@ -35,6 +35,10 @@ use crate::datastore::edit::Edit;
 use crate::datastore::footprint::instance_path;
 use crate::io::password::PasswordHash;
 use crate::management::passwords::PasswordLeafs;
+use crate::nacm::configuration::{
+    NEEDS_REPAIR, Nacm, closed_for_repair, has_rules, with_rules_of, without_rules,
+};
+use crate::nacm::rule::denies_renamed_module;
 use crate::netconf::document::{Misfit, read_fitting, write_document};
 use crate::raft::RecoveredLog;
 use crate::replication::apply::data_digest;
@@ -45,7 +49,7 @@ use crate::storage::{Disk, DiskError, Reserve, replace_file};
 use crate::yang::path::InstancePath;
 use crate::yang::path_text;
 use crate::yang::print::print_all;
-use crate::yang::schema::Schema;
+use crate::yang::schema::{ACCESS_CONTROL, Schema};
 use crate::yang::tree::{Tree, encode_tree};
 use crate::yang::validate::{Removed, ValidPart, valid_part};
 use std::process::Command;
@@ -70,7 +74,7 @@ pub(super) struct ModelChange<'a> {
 struct FittedConfiguration {
     tree: Tree,
     misfits: Vec<Misfit>,
-    /// False if none of the data are left. The tree may still contain nodes of the initial
+    /// False if no data are left except `/nacm`. The tree may still contain nodes of the initial
     /// configuration.
     has_data: bool,
 }
@@ -171,7 +175,7 @@ impl ModelChange<'_> {
         let stored = write_document(&from, source);
         let initial = self.valid_initial(initial, source);
         let (fitted, method) = self.converted(earlier, &stored, &initial);
-        let FittedConfiguration { tree, misfits, .. } = fitted;
+        let FittedConfiguration { tree, misfits, .. } = self.with_access_rules(fitted, state);
         let for_log = u64::try_from(self.encoded_bytes(&tree))?.saturating_add(LOG_ROOM_BYTES);
         let missing = for_log.saturating_sub(disk.free_bytes()?);
         anyhow::ensure!(
@@ -233,12 +237,54 @@ impl ModelChange<'_> {
         Ok(Conversion { of, data: Some((tree, comment)) })
     }
 
+    /// Keeps the stored access rules, even if all other data are replaced. If parts of them do not fit,
+    /// users could have more rights than before, so only recovery sessions are served.
+    fn with_access_rules(
+        &self,
+        mut fitted: FittedConfiguration,
+        state: &State,
+    ) -> FittedConfiguration {
+        let (schema, nothing) = (&**self.schema, Tree::empty(fitted.tree.seed));
+        if !state.has_access_control() {
+            return FittedConfiguration { tree: without_rules(schema, &fitted.tree), ..fitted };
+        }
+        let is_in_rules = |misfit: &Misfit| misfit.path.starts_with(&format!("/{ACCESS_CONTROL}:"));
+        let (from, (stored, _)) = (state.shared_models(self.schema), data_to_convert(state));
+        let mut is_damaged = fitted.misfits.iter().any(is_in_rules);
+        if !is_damaged && !has_rules(schema, &fitted.tree) {
+            let rules = with_rules_of(&from, &nothing, stored);
+            let read = self
+                .read(&write_document(&from, &rules), &Initial { is_given: false, tree: nothing });
+            is_damaged = read.as_ref().map_or(true, |rules| rules.misfits.iter().any(is_in_rules));
+            if let Ok(rules) = read {
+                fitted.tree = with_rules_of(schema, &fitted.tree, &rules.tree);
+                fitted.misfits.extend(rules.misfits.into_iter().filter(is_in_rules));
+            }
+        }
+        is_damaged |= self.loses_denial(&from, stored);
+        if is_damaged
+            && let Some(closed) = closed_for_repair(schema, &fitted.tree, Nacm::of(&from, stored))
+        {
+            tracing::error!(
+                "access rules do not fit the models, so only root is served, on the local socket: \
+                 repair /nacm there, and delete its rule-list {NEEDS_REPAIR}"
+            );
+            fitted.tree = closed;
+        }
+        fitted
+    }
+
+    fn loses_denial(&self, from: &Schema, stored: &Tree) -> bool {
+        Nacm::of(from, stored).is_some_and(|nacm| denies_renamed_module(nacm, self.schema))
+    }
+
     /// Returns whether the data fit the models without any change.
     fn fits(&self, from: &Schema, tree: &Tree) -> bool {
-        renumbered(tree, from, self.schema).is_ok_and(|tree| {
-            misfits(self.schema, &tree).is_empty()
-                && !PasswordLeafs::of(self.schema).are_in(&tree.root)
-        })
+        !self.loses_denial(from, tree)
+            && renumbered(tree, from, self.schema).is_ok_and(|tree| {
+                misfits(self.schema, &tree).is_empty()
+                    && !PasswordLeafs::of(self.schema).are_in(&tree.root)
+            })
     }
 
     /// Returns the first line of a file with earlier data. It names the revision that replaced them.
@@ -320,12 +366,16 @@ impl ModelChange<'_> {
             .ok()
     }
 
-    /// Returns the initial configuration if it is valid. It is served as a whole or not at all.
+    /// Returns the initial configuration if it is valid. It is served as a whole or not at all, but its
+    /// access rules never replace the stored ones.
     fn valid_initial(&self, initial: Option<&Edit>, before: &Tree) -> Initial {
         let nothing = Tree::empty(before.seed);
         let fitted = initial.and_then(|edit| self.fit(edit, &nothing).ok());
         let valid = fitted.filter(|fitted| fitted.misfits.is_empty());
-        Initial { is_given: valid.is_some(), tree: valid.map_or(nothing, |fitted| fitted.tree) }
+        Initial {
+            is_given: valid.is_some(),
+            tree: valid.map_or(nothing, |fitted| without_rules(self.schema, &fitted.tree)),
+        }
     }
 
     /// Reads a configuration, and returns the part of it that can be served.
@@ -420,7 +470,8 @@ impl ModelChange<'_> {
         // The required nodes of the initial configuration are in the tree in any case.
         let (nothing, steps) = (Tree::empty(initial.seed), Steps::only(FITTING_STEPS_MAX));
         let required = valid_part(self.schema, &nothing, initial, &steps);
-        let has_data = !required.is_ok_and(|required| required.tree == tree);
+        let has_data =
+            !required.is_ok_and(|required| required.tree == without_rules(self.schema, &tree));
         Ok(FittedConfiguration { tree, misfits: removed.chain(lacking).collect(), has_data })
     }
 }
@@ -490,111 +541,4 @@ fn models_of(snapshot: &State, raft: &RecoveredLog, own: Digest) -> Vec<Digest> 
 }
 
 #[cfg(test)]
-mod tests {
-    use super::{
-        DATA_BYTES_MAX, Disk, FORMER, Initial, ModelChange, SET_ASIDE, Settings, Tree, backup,
-        first_line_for, read_fitting, short, tree_of, write,
-    };
-    use crate::base::ids::{Digest, Lineage, Revision};
-    use crate::daemon::configuration::Overrides;
-    use crate::daemon::set_aside::{forget_set_aside, set_aside_files};
-    use crate::management::test_server::schema;
-    use crate::storage::Reserve;
-    use crate::storage::simulated_disk::SimulatedDisk;
-    use crate::yang::tree::Seed;
-    use std::sync::Arc;
-
-    /// The agent starts with new models on an almost full disk.
-    #[test]
-    fn saving_earlier_data_uses_the_reserve_or_is_skipped() {
-        let disk = SimulatedDisk::new();
-        let keep = |name: &str| {
-            let is_written = write(&disk, name, &[b'a'; 1000], (FORMER, 2), 1000).unwrap();
-            assert_eq!(is_written, disk.size(name).is_ok());
-            is_written
-        };
-        let reserve = Reserve { bytes: 4000 };
-        reserve.hold(&disk).unwrap();
-        disk.limit(Some(disk.used() + 500));
-        assert!(keep("former-1-a.xml") && !reserve.is_held(&disk).unwrap());
-        disk.limit(Some(disk.used() + 2500));
-        assert!(keep("former-2-a.xml"), "there is room without the reserve");
-        // The log entry with the new data needs the rest.
-        Reserve { bytes: 400 }.hold(&disk).unwrap();
-        disk.limit(Some(disk.used() + 1500));
-        let before = disk.used();
-        assert!(!keep("former-3-a.xml"));
-        assert_eq!(disk.used(), before, "the reserve stays, and no part of the file is left");
-    }
-
-    /// Models can be switched back and forth, so the revision alone does not identify the data.
-    #[test]
-    fn an_alarm_ends_when_the_complete_data_are_served_again() {
-        let (disk, schema) = (SimulatedDisk::new(), schema());
-        let data = |name: &str| {
-            let text = format!("<top xmlns=\"urn:t\"><name>{name}</name></top>");
-            let (edit, _) = read_fitting(text.as_bytes(), &schema).unwrap();
-            tree_of(&schema, Seed(1), &edit).unwrap()
-        };
-        for (file, name) in [("set-aside-1.xml", "a"), ("set-aside-2.xml", "b")] {
-            let text = first_line_for(&data(name), &schema) + "<set-aside/>";
-            write(&disk, file, text.as_bytes(), (SET_ASIDE, 4), 0).unwrap();
-        }
-        write(&disk, "set-aside-3.xml", b"", (SET_ASIDE, 4), 0).unwrap();
-        forget_set_aside(&disk, &data("a"), &schema).unwrap();
-        assert_eq!(set_aside_files(&disk), ["set-aside-2.xml", "set-aside-3.xml"]);
-    }
-
-    fn settings() -> Settings {
-        let directory = tempfile::tempdir().unwrap();
-        let file = directory.path().join("quorate.toml");
-        std::fs::write(&file, "").unwrap();
-        Settings::load(Overrides { file: Some(file), ..Overrides::default() }).unwrap()
-    }
-
-    /// A node can join another cluster, whose data can have the same content and even the same
-    /// revision.
-    #[test]
-    fn earlier_data_are_restored_only_at_the_revision_that_replaced_them() {
-        let (settings, schema) = (settings(), schema());
-        let disk: Arc<dyn Disk> = Arc::new(SimulatedDisk::new());
-        let of = |lineage| ModelChange {
-            settings: &settings,
-            disk: &disk,
-            schema: &schema,
-            lineage: Lineage(lineage),
-        };
-        let line = |lineage, revision| of(lineage).first_line(Revision(revision), Digest([1; 32]));
-        let file = format!("{FORMER}5-{}.xml", short(schema.schema_id));
-        let mut text = backup(&line(1, 6), b"data");
-        write(&*disk, &file, &text, (FORMER, 2), 0).unwrap();
-        let found = Some((file.clone(), b"data".to_vec()));
-        for (lineage, revision, expected) in [(1, 6, found), (1, 8, None), (2, 6, None)] {
-            let found = of(1).earlier_data(&line(lineage, revision)).unwrap();
-            assert_eq!(found, expected, "{lineage} {revision}");
-        }
-        // One letter has changed on the disk.
-        *text.last_mut().unwrap() += 1;
-        write(&*disk, &file, &text, (FORMER, 2), 0).unwrap();
-        assert_eq!(of(1).earlier_data(&line(1, 6)).unwrap(), None);
-    }
-
-    /// Converted data must fit into one log entry.
-    #[test]
-    fn data_that_do_not_fit_into_a_log_entry_are_set_aside() {
-        let (settings, schema) = (settings(), schema());
-        let disk: Arc<dyn Disk> = Arc::new(SimulatedDisk::new());
-        let change =
-            ModelChange { settings: &settings, disk: &disk, schema: &schema, lineage: Lineage(1) };
-        let nothing = Tree::empty(Seed(1));
-        let read = |length: usize| {
-            let name = "x".repeat(length);
-            let text = format!("<top xmlns=\"urn:t\"><name>{name}</name></top>");
-            let initial = Initial { is_given: false, tree: nothing.clone() };
-            let converted = change.read_or_replace(text.as_bytes(), &initial);
-            (converted.tree == nothing, converted.misfits.len())
-        };
-        assert_eq!(read(DATA_BYTES_MAX / 2), (false, 0));
-        assert_eq!(read(DATA_BYTES_MAX), (true, 1));
-    }
-}
+mod tests;

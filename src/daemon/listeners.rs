@@ -12,6 +12,7 @@ use crate::io::handle::AgentHandle;
 use crate::io::session::{ReadPolicy, SessionLimits, SessionService};
 use crate::io::shutdown::Shutdown;
 use crate::io::ssh::accounts::Accounts;
+use crate::io::ssh::system_users::SystemUsers;
 use crate::io::ssh::{ReservedSsh, SshServer, SshSettings};
 use crate::io::unix::UnixServer;
 use crate::management::server::Server;
@@ -94,12 +95,13 @@ pub(crate) fn open_ssh(
     admission: AdmissionControl,
 ) -> anyhow::Result<Option<SshServer<LimitedService<SessionService>>>> {
     let Some((ssh, accounts)) = reserved else { return Ok(None) };
-    let sessions = LimitedService::new(sessions, admission.clone());
-    let ssh = SshServer::open(ssh, accounts, sessions, admission)?;
-    if settings.users.is_empty() {
+    if let Some(system_users) = SystemUsers::of(&sessions) {
+        accounts.include(system_users);
+    } else if settings.users.is_empty() {
         tracing::warn!("no users are configured, so all SSH logins will be refused");
     }
-    Ok(Some(ssh))
+    let sessions = LimitedService::new(sessions, admission.clone());
+    Ok(Some(SshServer::open(ssh, accounts, sessions, admission)?))
 }
 
 /// Opens the local socket, if it is configured. Clients can connect from now on, but are only

@@ -2,9 +2,11 @@
 
 use super::configuration::LogSettings;
 use super::configuration::value::{LogFormat, LogLevel};
+use crate::base::limits::LOG_READER_WAIT_MS;
 use anyhow::Context;
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use std::io::{self, IsTerminal};
-use tracing_subscriber::fmt::writer::BoxMakeWriter;
+use std::sync::Mutex;
 use tracing_subscriber::{EnvFilter, reload};
 
 /// Changes the log level while the process runs.
@@ -20,6 +22,38 @@ impl LogControl {
     }
 }
 
+/// Standard error. Each commit is logged, so a reader of the log that has stopped would stop all
+/// commits. Lines are dropped instead, and counted.
+struct LogOutput {
+    format: LogFormat,
+    lost: u64,
+}
+
+impl io::Write for LogOutput {
+    fn write(&mut self, line: &[u8]) -> io::Result<usize> {
+        let mut stderr = io::stderr();
+        let wait_ms = if self.lost == 0 { LOG_READER_WAIT_MS } else { 0 };
+        let wait = Timespec { tv_sec: 0, tv_nsec: (wait_ms * 1_000_000).into() };
+        if poll(&mut [PollFd::new(&stderr, PollFlags::OUT)], Some(&wait)) == Ok(0) {
+            self.lost += 1;
+            return Ok(line.len());
+        }
+        if let count @ 1.. = std::mem::take(&mut self.lost) {
+            let message = "log lines were lost, because the reader of the log was too slow";
+            let note = match self.format {
+                LogFormat::Json => serde_json::json!({"level": "WARN", "fields": {"message": message, "count": count}}).to_string(),
+                LogFormat::Text | LogFormat::Untimed => format!(" WARN {message} count={count}"),
+            };
+            stderr.write_all(format!("{note}\n").as_bytes())?;
+        }
+        stderr.write_all(line).map(|()| line.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
 /// Starts the log output. Call it once in a process.
 ///
 /// # Errors
@@ -29,7 +63,7 @@ pub(crate) fn start(log: LogSettings) -> anyhow::Result<LogControl> {
         .with_env_filter(filter(log.level))
         // A failed write must not end the process, for example when the terminal is closed.
         .log_internal_errors(false)
-        .with_writer(BoxMakeWriter::new(io::stderr))
+        .with_writer(Mutex::new(LogOutput { format: log.format, lost: 0 }))
         .with_ansi(io::stderr().is_terminal())
         .with_target(log.level >= LogLevel::Debug);
     macro_rules! started {

@@ -8,19 +8,22 @@ use crate::datastore::store::Datastores;
 use crate::yang::error::DataError;
 use crate::yang::libyang::{CompileOptions, compile};
 use crate::yang::path_text;
-use crate::yang::schema::{Module, Schema};
+use crate::yang::schema::Schema;
 use crate::yang::tree::Tree;
 use crate::yang::validate::rules::ValidationRules;
 use crate::yang::validate::{Before, Index, TreeBefore, settle};
 use std::path::PathBuf;
 use std::sync::Arc;
 
-/// The modules that the agent itself implements: NETCONF with its monitoring (RFC 6022), the YANG
-/// library (RFC 8525, and RFC 7895 within it), the datastores that they refer to, and the cluster.
-const OWN_MODULES: [&str; 6] = [
+/// The modules that the agent itself implements: NETCONF with access control (RFC 8341), monitoring
+/// (RFC 6022) and default values (RFC 6243), the YANG library (RFC 8525, and RFC 7895 within it), the
+/// datastores that they refer to, and the cluster.
+const OWN_MODULES: [&str; 8] = [
     "ietf-datastores",
     "ietf-netconf",
+    "ietf-netconf-acm",
     "ietf-netconf-monitoring",
+    "ietf-netconf-with-defaults",
     "ietf-yang-library",
     "quorate-netconf",
     "quorate-cluster",
@@ -29,19 +32,18 @@ const OWN_MODULES: [&str; 6] = [
 /// The texts of these modules and of everything that they import, so that the program needs no
 /// files. Directories can provide other texts. The newest revision is used; if the revisions are
 /// equal, the text in this list is used.
-const SOURCES: [(&str, &str); 8] = [
+const SOURCES: [(&str, &str); 10] = [
     ("quorate-netconf", include_str!("../../yang/quorate-netconf.yang")),
     ("quorate-cluster", include_str!("../../yang/quorate-cluster.yang")),
     ("ietf-datastores", include_str!("../../yang/ietf/ietf-datastores.yang")),
     ("ietf-inet-types", include_str!("../../yang/ietf/ietf-inet-types.yang")),
     ("ietf-netconf", include_str!("../../yang/ietf/ietf-netconf.yang")),
+    ("ietf-netconf-acm", include_str!("../../yang/ietf/ietf-netconf-acm.yang")),
     ("ietf-netconf-monitoring", include_str!("../../yang/ietf/ietf-netconf-monitoring.yang")),
+    ("ietf-netconf-with-defaults", include_str!("../../yang/ietf/ietf-netconf-with-defaults.yang")),
     ("ietf-yang-library", include_str!("../../yang/ietf/ietf-yang-library.yang")),
     ("ietf-yang-types", include_str!("../../yang/ietf/ietf-yang-types.yang")),
 ];
-
-/// The module for access control (RFC 8341), which is not implemented yet.
-const ACCESS_CONTROL: &str = "ietf-netconf-acm";
 
 /// The directory where a package installs further standard modules.
 const STANDARD_DIR: &str = "/usr/share/quorate/yang";
@@ -55,7 +57,6 @@ pub(crate) fn load(settings: &Settings, datastores: Datastores) -> anyhow::Resul
     let names: Vec<&str> = settings.modules.iter().map(|module| &*module.name).collect();
     tracing::info!(modules = names.join(" "), "compiling the models");
     let schema = compile(&options)?;
-    refuse_access_control(&schema)?;
     for constraint in ValidationRules::of(&schema).unbounded(&schema) {
         tracing::debug!(
             constraint,
@@ -112,19 +113,6 @@ pub(super) fn options(
     Ok(CompileOptions { dirs, modules: own.chain(chosen).collect(), features, sources })
 }
 
-/// Refuses to serve access control rules, because the agent would not enforce them: clients could
-/// set them successfully, but every user could still read and change everything.
-fn refuse_access_control(schema: &Schema) -> anyhow::Result<()> {
-    let is_served = |module: &Module| module.implemented && *module.name == *ACCESS_CONTROL;
-    anyhow::ensure!(
-        !schema.modules.iter().any(is_served),
-        "the module {ACCESS_CONTROL} cannot be served: this version has no access control and \
-         would not enforce its rules. Remove it from the settings modules and features, together \
-         with modules that augment or deviate it. Other modules may import it"
-    );
-    Ok(())
-}
-
 /// Returns the features of ietf-netconf that match the capabilities in the hello. Clients compare
 /// the two.
 fn netconf_features(datastores: Datastores) -> Vec<&'static str> {
@@ -136,4 +124,28 @@ fn netconf_features(datastores: Datastores) -> Vec<&'static str> {
         features.push("writable-running");
     }
     features
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{CompileOptions, OWN_MODULES, SOURCES, compile};
+
+    /// The `schema-id` also covers the numbers of the configuration nodes.
+    #[test]
+    fn the_module_for_default_values_does_not_change_the_schema_id() {
+        let model = "module m { namespace urn:m; prefix m; import ietf-netconf { prefix nc; } \
+                     leaf a { type nc:session-id-type; } }";
+        let [with, without] = ["", "ietf-netconf-with-defaults"].map(|left_out| {
+            let modules = OWN_MODULES.into_iter().chain(["m"]).filter(|name| *name != left_out);
+            let sources = SOURCES.into_iter().chain([("m", model)]);
+            let options = CompileOptions {
+                modules: modules.map(|name| (name.to_owned(), None)).collect(),
+                sources: sources.map(|(name, text)| (name.to_owned(), text.to_owned())).collect(),
+                ..CompileOptions::default()
+            };
+            compile(&options).unwrap()
+        });
+        assert_eq!(with.schema_id, without.schema_id);
+        assert_ne!(with.content_id, without.content_id);
+    }
 }

@@ -188,20 +188,20 @@ impl RunningNode {
         let transport = peer_runtime()?;
         let admission = listeners::admission(settings);
         let peers = transport.spawn(peers.serve(handle.clone(), admission.clone(), peers_shutdown));
-        let (local_open, is_open) = shutdown::channel();
+        let (local_open, mut is_open) = shutdown::channel();
         let computations = computations::threads()?;
         let threads = computations.handle().clone();
         let sessions =
             listeners::sessions(settings, handle, server, threads, shutdown_signal.clone())
                 .limited_by(admission.clone());
         monitor.show(sessions.clone(), &settings.data_dir);
-        let agent = sessions.agent().clone();
-        serving.push(runtime.spawn(report_hangs(agent, shutdown_signal.clone())));
+        serving.push(runtime.spawn(sessions.clone().clean_up_access()));
+        serving
+            .push(runtime.spawn(report_hangs(sessions.agent().clone(), shutdown_signal.clone())));
         let mut unix = None;
         let opened = listeners::open_unix(settings, sessions.clone(), admission.clone());
         if let Some((server, path)) = runtime.block_on(opened)? {
             unix = Some(path);
-            let mut is_open = is_open;
             let shutdown_signal = shutdown_signal.clone();
             serving.push(runtime.spawn(async move {
                 // Early clients wait a moment for the agent. After the timeout they are served

@@ -326,6 +326,7 @@ fn view_of(state: &State, datastores: Datastores) -> View {
         candidate: datastores.may_commit().then(|| running.clone()),
         running,
         startup: None,
+        has_access_control: state.has_access_control(),
         sessions: Arc::default(),
         locks: Vec::new(),
         cluster: Arc::default(),

@@ -37,6 +37,7 @@ pub(crate) fn accounts(users: &[User]) -> Result<Vec<Account>, UsersError> {
         keys: user.authorized_keys.clone(),
         keys_file: user.authorized_keys_file.clone(),
         admin: user.admin,
+        groups: user.groups.clone(),
     };
     Ok(users.iter().map(account).collect())
 }
@@ -45,7 +46,7 @@ pub(crate) fn accounts(users: &[User]) -> Result<Vec<Account>, UsersError> {
 mod tests {
     use super::{User, accounts};
     use crate::io::password::PasswordHash;
-    use crate::io::ssh::accounts::Accounts;
+    use crate::io::ssh::accounts::{Accounts, DefinedIn};
 
     fn user() -> User {
         User {
@@ -54,6 +55,7 @@ mod tests {
             authorized_keys: Vec::new(),
             authorized_keys_file: None,
             admin: true,
+            groups: Vec::new(),
         }
     }
 
@@ -62,7 +64,7 @@ mod tests {
         let accounts = Accounts::new(accounts(&[user()]).unwrap());
         assert!(accounts.is_password("admin", "secret"));
         assert!(!accounts.is_password("other", "secret"));
-        assert!(accounts.is_admin("admin"));
+        assert!(accounts.client("admin", DefinedIn::File).unwrap().admin);
     }
 
     #[test]

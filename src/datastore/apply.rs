@@ -293,6 +293,7 @@ impl<'a> Applier<'a> {
                 EditValue::Leaf(text) if after.leaf(edit.node) == Some(text.as_str()) => {}
                 EditValue::Leaf(text) => after.set(edit.node, Child::Leaf(text.clone())),
                 EditValue::Any(xml) => after.set(edit.node, Child::Any(Arc::from(&**xml))),
+                EditValue::Absent if edit.operation == EditOperation::Create => {}
                 EditValue::Absent => return Err(self.no_value()),
                 EditValue::Container(_) | EditValue::Entry(_) | EditValue::Item(_) => {
                     return Err(self.schema_mismatch());

@@ -345,7 +345,7 @@ impl<'a> Applier<'a> {
                 self.touch();
                 Ok(())
             }
-            NodeAction::Keep if edit.operation == EditOperation::None => {
+            _ if matches!(edit.operation, EditOperation::None | EditOperation::Create) => {
                 self.add_precondition();
                 Ok(())
             }

@@ -42,10 +42,10 @@ fn operations_on_a_leaf_follow_rfc_7950_section_7_6_7() {
 }
 
 #[test]
-fn a_leaf_without_value_can_only_be_deleted() {
+fn a_leaf_without_value_is_deleted_or_created_as_its_default() {
     let (invalid, missing) = ("invalid-value /c/x", "data-missing /c/x");
     check_table(&[
-        ("", "c{x:OP}", [invalid, invalid, invalid, missing, "", missing]),
+        ("", "c{x:OP}", [invalid, invalid, "", missing, "", missing]),
         ("c{x=0}", "c{x:OP}", [invalid, invalid, "data-exists /c/x", "", "", "c{x=0}"]),
     ]);
 }
@@ -75,7 +75,7 @@ fn operations_on_a_leaf_list_entry_follow_rfc_7950_section_7_7_9() {
 fn a_leaf_list_without_a_value_means_all_its_entries() {
     let (invalid, missing) = ("invalid-value /c/ll", "data-missing /c/ll");
     check_table(&[
-        ("", "c{ll:OP}", [invalid, invalid, invalid, missing, "", missing]),
+        ("", "c{ll:OP}", [invalid, invalid, "", missing, "", missing]),
         (
             "c{ll=1 ll=2}",
             "c{ll:OP}",

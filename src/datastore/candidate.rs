@@ -94,14 +94,6 @@ impl Candidate {
         Ok(())
     }
 
-    /// Replaces the whole candidate, for a copy-config from any datastore except running. For
-    /// running, use `discard`.
-    pub(crate) fn replace_whole(&mut self, tree: Tree) {
-        self.tree = tree;
-        self.footprint = Footprint::whole();
-        self.stated = Stated::Everything;
-    }
-
     /// Resets the candidate to `running`: for discard-changes, after a commit, and for a
     /// copy-config from running.
     pub(crate) fn discard(&mut self, revision: Revision, running: &Tree) {

@@ -2,6 +2,7 @@
 
 use super::apply::apply_edit;
 use super::candidate::Candidate;
+use super::edit::{DefaultOperation, Edit};
 use super::testing::{edit, schema, show, show_path, tree};
 use crate::base::ids::Revision;
 use crate::base::limits::VALIDATION_ERRORS_MAX;
@@ -137,7 +138,8 @@ fn a_candidate_is_modified_while_it_differs_from_its_base() {
     assert!(ours.is_modified());
     ours.edit(&schema(), &edit("c{x=1}")).unwrap();
     assert!(!ours.is_modified());
-    ours.replace_whole(tree("top=1"));
+    ours.edit(&schema(), &Edit { default_operation: DefaultOperation::Replace, ..edit("top=1") })
+        .unwrap();
     assert!(ours.is_modified());
     ours.discard(Revision(5), &base);
     assert!(!ours.is_modified() && ours.footprint.is_empty());
@@ -158,7 +160,8 @@ fn a_failed_edit_leaves_the_candidate_unchanged() {
 fn after_copy_config_every_change_of_running_conflicts() {
     let base = tree("c{x=1}");
     let mut ours = candidate(&base, &[]);
-    ours.replace_whole(tree("top=1"));
+    ours.edit(&schema(), &Edit { default_operation: DefaultOperation::Replace, ..edit("top=1") })
+        .unwrap();
     assert_eq!(rebased(&ours, &base), "top=1");
     assert_eq!(rebased(&ours, &tree("c{x=1 d=1}")), "conflict /c/d");
     assert_eq!(rebased(&ours, &tree("c{x=1} q{}")), "conflict /q");

@@ -67,6 +67,6 @@ pub(super) fn cases(schema: &Schema, id: NodeId) -> &[CaseOf] {
 }
 
 /// Returns whether two nodes with these cases exclude each other.
-pub(super) fn exclude_each_other(a: &[CaseOf], b: &[CaseOf]) -> bool {
+pub(crate) fn exclude_each_other(a: &[CaseOf], b: &[CaseOf]) -> bool {
     a.iter().any(|a| b.iter().any(|b| a.choice == b.choice && a.case != b.case))
 }

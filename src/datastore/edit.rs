@@ -39,7 +39,8 @@ pub(crate) enum EditValue {
     Container(Box<[EditNode]>),
     /// The canonical value of a leaf.
     Leaf(Text),
-    /// An empty element, which deletes a leaf, or all entries of a leaf-list.
+    /// An empty element, which deletes a leaf, or all entries of a leaf-list. With `create`, the node
+    /// must not exist, and keeps its default value.
     Absent,
     Entry(Box<EditEntry>),
     Item(Box<EditItem>),

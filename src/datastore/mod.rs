@@ -5,7 +5,7 @@ pub(crate) mod apply;
 mod apply_at;
 mod apply_entries;
 pub(crate) mod candidate;
-mod choices;
+pub(crate) mod choices;
 pub(crate) mod edit;
 pub(crate) mod footprint;
 mod footprint_of_diff;

@@ -70,7 +70,7 @@ pub(crate) fn edit(text: &str) -> Edit {
 }
 
 #[track_caller]
-pub(super) fn edit_of(schema: &Schema, text: &str) -> Edit {
+pub(crate) fn edit_of(schema: &Schema, text: &str) -> Edit {
     let (default_operation, operation, rest) = if let Some(rest) = text.strip_prefix("none:") {
         (DefaultOperation::None, EditOperation::None, rest)
     } else if let Some(rest) = text.strip_prefix("replace:") {
@@ -238,7 +238,7 @@ impl NotationParser<'_> {
 }
 
 /// Returns a tree in the notation. Key leafs appear only in the brackets.
-pub(super) fn show(schema: &Schema, tree: &Tree) -> String {
+pub(crate) fn show(schema: &Schema, tree: &Tree) -> String {
     let mut out = Vec::new();
     show_children(schema, &tree.root, &[], &mut out);
     out.join(" ")
@@ -288,7 +288,7 @@ fn show_children(schema: &Schema, parent: &Container, keys: &[NodeId], out: &mut
 }
 
 /// Returns a path in the notation, such as `/c/l[a]/v` or `/c/ll=3`.
-pub(super) fn show_path(schema: &Schema, path: &InstancePath) -> String {
+pub(crate) fn show_path(schema: &Schema, path: &InstancePath) -> String {
     let mut out = String::new();
     for step in &path.0 {
         write!(out, "/{}", schema.node(step.node).name).unwrap();

@@ -38,6 +38,8 @@ const STEPS_PER_LOOK: u64 = 4 << 10;
 pub(crate) struct Computations {
     threads: Handle,
     messages: FairQueue,
+    /// Rights and readable trees. Few threads build them, because each can take much memory.
+    access: FairQueue,
     medium_filters: FairQueue,
     long_filters: FairQueue,
     filter_budget: Duration,
@@ -69,7 +71,7 @@ impl From<QueueFull> for FilterError {
 pub(crate) fn threads() -> io::Result<Runtime> {
     Builder::new_current_thread()
         .thread_name("computation")
-        .max_blocking_threads(MESSAGES_PARSED_MAX + 2 * filter_threads() + SPARE_THREADS)
+        .max_blocking_threads(MESSAGES_PARSED_MAX + 3 * filter_threads() + SPARE_THREADS)
         .on_thread_start(|| {
             if let Err(error) = rustix::process::nice(NICENESS) {
                 tracing::debug!(%error, "could not lower the priority of a computation");
@@ -92,6 +94,7 @@ impl Computations {
         Self {
             threads,
             messages: FairQueue::new(MESSAGES_PARSED_MAX, unlimited),
+            access: FairQueue::new(filter_threads(), unlimited),
             medium_filters: FairQueue::new(filter_threads(), unlimited),
             long_filters: FairQueue::new(filter_threads(), FILTERS_WAITING_MAX),
             filter_budget,
@@ -123,9 +126,27 @@ impl Computations {
         user: &Arc<str>,
         task: impl FnOnce() -> T + Send + 'static,
     ) -> T {
-        match self.messages.enter(user).await {
+        self.in_turn(&self.messages, user, task).await
+    }
+
+    /// Does the same for a task that computes the rights of a user, or the data that the user may read.
+    pub(crate) async fn prepare_access<T: Send + 'static>(
+        &self,
+        user: &Arc<str>,
+        task: impl FnOnce() -> T + Send + 'static,
+    ) -> T {
+        self.in_turn(&self.access, user, task).await
+    }
+
+    async fn in_turn<T: Send + 'static>(
+        &self,
+        queue: &FairQueue,
+        user: &Arc<str>,
+        task: impl FnOnce() -> T + Send + 'static,
+    ) -> T {
+        match queue.enter(user).await {
             Ok(permit) => self.run(permit, Duration::MAX, |_| task()).await,
-            Err(QueueFull) => unreachable!("the queue for messages has no limit"),
+            Err(QueueFull) => unreachable!("the queue has no limit"),
         }
     }
 
@@ -143,7 +164,7 @@ impl Computations {
         {
             return Ok(answer);
         }
-        let mut reading = self.with_deferred_drop(reading);
+        let mut reading = self.with_deferred_drop(Box::new(reading));
         let medium = Duration::from_millis(MEDIUM_FILTER_MS).min(self.filter_budget);
         for (queue, time) in
             [(&self.medium_filters, medium), (&self.long_filters, self.filter_budget)]

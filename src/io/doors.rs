@@ -6,7 +6,7 @@ use super::shutdown::{self, Shutdown, ShutdownSender};
 use crate::admission::connections::{Close, ConnectionId, Connections, Listener};
 use crate::admission::memory::{HolderId, MemoryBudget, Owner, Received, Refuse};
 use crate::admission::pool::HandshakeProgress;
-use crate::admission::sessions::{Rights, SessionLimiter};
+use crate::admission::sessions::{Priority, SessionLimiter};
 use crate::admission::{Episode, Limits, Source};
 use crate::agent::event::EndCause;
 use crate::base::limits::RECEIVED_FREE_BYTES;
@@ -193,14 +193,14 @@ impl AdmissionControl {
         &'a self,
         peer: &'a AuthenticatedClient,
     ) -> Result<SessionPlace<'a>, SessionRefusal> {
-        let rights = match (peer.admin, peer.transport) {
-            (true, Transport::Unix) => Rights::LocalAdministrator,
-            (true, Transport::Ssh) => Rights::Administrator,
-            (false, _) => Rights::User,
+        let priority = match (peer.admin, peer.transport) {
+            (true, Transport::Unix) => Priority::LocalAdministrator,
+            (true, Transport::Ssh) => Priority::Administrator,
+            (false, _) => Priority::User,
         };
         let mut state = self.lock();
         let user = peer.identity.user.as_str();
-        match state.sessions.begin(user, rights) {
+        match state.sessions.begin(user, priority) {
             Ok(()) => Ok(SessionPlace { admission: self, user }),
             Err(reason) => {
                 let reason = reason.to_string();

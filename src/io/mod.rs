@@ -9,6 +9,7 @@ pub(crate) mod doors;
 mod fair_queue;
 pub(crate) mod handle;
 pub(crate) mod host;
+mod local_accounts;
 pub(crate) mod monitor;
 pub(crate) mod password;
 pub(crate) mod peer;

@@ -1,7 +1,7 @@
-//! Password hashes in the format of crypt(3), method `$6$` (SHA-512).
+//! Password hashes in the format of crypt(3), methods `$6$` (SHA-512) and `$5$` (SHA-256).
 
 use super::random;
-use crate::base::limits::PASSWORD_BYTES_MAX;
+use crate::base::limits::{PASSWORD_BYTES_MAX, PASSWORD_ROUNDS_MAX};
 use sha_crypt::{CustomizedPasswordHasher, Params, PasswordVerifier, ShaCrypt};
 use std::fmt;
 use std::io;
@@ -10,17 +10,35 @@ use std::io;
 const ROUNDS: u32 = 20_000;
 /// Bytes of salt in new hashes. They are encoded as 16 characters, the maximum of the format.
 const SALT_BYTES: usize = 12;
-/// Characters of a SHA-512 digest in the base64 encoding of crypt(3).
-const DIGEST_CHARACTERS: usize = 86;
-/// A valid hash that no known password matches.
-const DECOY: &str = "$6$rounds=20000$no.such.password$......................................................................................";
+/// Rounds of a hash that does not state them, and the fewest that the format allows.
+const ROUNDS_DEFAULT: u32 = 5_000;
+const ROUNDS_MIN: u32 = 1_000;
 
-/// A valid `$6$` hash.
+const SHA_512: CryptMethod = CryptMethod { prefix: "$6$", digest_characters: 86 };
+const SHA_256: CryptMethod = CryptMethod { prefix: "$5$", digest_characters: 43 };
+
+/// A valid hash.
 #[derive(Clone, PartialEq, Eq)]
-pub(crate) struct PasswordHash(
-    // Invariant: `parse` accepts it.
-    String,
-);
+pub(crate) struct PasswordHash {
+    // Invariant: the text states this method and these rounds.
+    text: String,
+    method: CryptMethod,
+    rounds: u32,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct CryptMethod {
+    prefix: &'static str,
+    digest_characters: usize,
+}
+
+/// The most rounds of each method among the hashes of all users. Every wrong password costs this
+/// effort, so the delay does not reveal which users exist, even if their hashes differ.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct PasswordEffort {
+    sha_512: Option<u32>,
+    sha_256: Option<u32>,
+}
 
 /// The reason why a text is not a password hash. The text itself is not part of the error, because
 /// it could be a password in the wrong place.
@@ -42,24 +60,32 @@ impl PasswordHash {
     /// # Errors
     /// If it is not `$6$SALT$DIGEST` or `$6$rounds=N$SALT$DIGEST`.
     pub(crate) fn parse(text: &str) -> Result<Self, PasswordHashError> {
-        let fields = text.strip_prefix("$6$").ok_or(PasswordHashError::Method)?;
-        let fields = match fields.strip_prefix("rounds=").map(|rest| rest.split_once('$')) {
-            None => fields,
-            Some(None) => return Err(PasswordHashError::Form),
-            Some(Some((rounds, rest))) => {
-                let valid = rounds.parse().is_ok_and(|rounds| Params::new(rounds).is_ok());
-                if !valid {
-                    return Err(PasswordHashError::Rounds);
-                }
-                rest
+        Self::parse_with(SHA_512, text)
+    }
+
+    /// Parses a value of the type `crypt-hash` (RFC 7317). Returns `None` for `$1$`, because MD5 is
+    /// too weak, and for more than `PASSWORD_ROUNDS_MAX` rounds.
+    pub(crate) fn from_running(text: &str) -> Option<Self> {
+        let hash = Self::parse(text).or_else(|_| Self::parse_with(SHA_256, text));
+        hash.ok().filter(|hash| hash.rounds <= PASSWORD_ROUNDS_MAX)
+    }
+
+    fn parse_with(method: CryptMethod, text: &str) -> Result<Self, PasswordHashError> {
+        let fields = text.strip_prefix(method.prefix).ok_or(PasswordHashError::Method)?;
+        let (rounds, fields) = match fields.strip_prefix("rounds=") {
+            None => (ROUNDS_DEFAULT, fields),
+            Some(rest) => {
+                let (rounds, rest) = rest.split_once('$').ok_or(PasswordHashError::Form)?;
+                let rounds = rounds.parse().ok().filter(|&rounds| Params::new(rounds).is_ok());
+                (rounds.ok_or(PasswordHashError::Rounds)?, rest)
             }
         };
         let (salt, digest) = fields.split_once('$').ok_or(PasswordHashError::Form)?;
         let of_crypt = |text: &str| {
             text.bytes().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'/'))
         };
-        if of_crypt(salt) && of_crypt(digest) && digest.len() == DIGEST_CHARACTERS {
-            Ok(Self(text.to_owned()))
+        if of_crypt(salt) && of_crypt(digest) && digest.len() == method.digest_characters {
+            Ok(Self { text: text.to_owned(), method, rounds })
         } else {
             Err(PasswordHashError::Form)
         }
@@ -80,18 +106,19 @@ impl PasswordHash {
         let hash = ShaCrypt::SHA512
             .hash_password_customized(password.as_bytes(), &salt, None, None, params)
             .map_err(io::Error::other)?;
-        Ok(Self(hash.as_str().to_owned()))
+        Ok(Self { text: hash.as_str().to_owned(), method: SHA_512, rounds: ROUNDS })
     }
 
     /// Hashes a password of the configuration data (`management::passwords`).
     pub(crate) fn text_of(password: &str) -> Result<String, String> {
-        Self::of(password).map(|hash| hash.0).map_err(|error| error.to_string())
+        Self::of(password).map(|hash| hash.text).map_err(|error| error.to_string())
     }
 
-    /// Returns a hash to check a password against if the user does not exist. The check then takes
-    /// as long as for a real user, so the delay does not reveal which users exist.
-    pub(crate) fn decoy() -> Self {
-        Self(DECOY.to_owned())
+    /// Returns a hash that no known password matches.
+    fn decoy(method: CryptMethod, rounds: u32) -> Self {
+        let digest = ".".repeat(method.digest_characters);
+        let text = format!("{}rounds={rounds}$no.such.password${digest}", method.prefix);
+        Self { text, method, rounds }
     }
 
     /// Returns whether the password matches the hash. This takes milliseconds, so it must not run
@@ -99,12 +126,53 @@ impl PasswordHash {
     pub(crate) fn matches(&self, password: &str) -> bool {
         // Do not check a long password, because the time grows with the square of the length.
         password.len() <= PASSWORD_BYTES_MAX
-            && ShaCrypt::SHA512.verify_password(password.as_bytes(), self.0.as_str()).is_ok()
+            && ShaCrypt::SHA512.verify_password(password.as_bytes(), self.as_str()).is_ok()
     }
 
     /// Returns the hash in the form that the configuration file uses.
     pub(crate) fn as_str(&self) -> &str {
-        &self.0
+        &self.text
+    }
+}
+
+impl PasswordEffort {
+    /// Returns the effort that covers all these hashes.
+    pub(crate) fn of<'a>(hashes: impl Iterator<Item = &'a PasswordHash> + Clone) -> Self {
+        let most =
+            |method| hashes.clone().filter(|it| it.method == method).map(|it| it.rounds).max();
+        Self { sha_512: most(SHA_512), sha_256: most(SHA_256) }
+    }
+
+    /// Returns the effort that covers both.
+    pub(crate) fn max(self, other: Self) -> Self {
+        Self { sha_512: self.sha_512.max(other.sha_512), sha_256: self.sha_256.max(other.sha_256) }
+    }
+
+    /// Returns whether there is a hash and the password matches it. This must not run on an async
+    /// thread.
+    pub(crate) fn check(self, hash: Option<&PasswordHash>, password: &str) -> bool {
+        if hash.is_some_and(|hash| hash.matches(password)) {
+            return true;
+        }
+        for decoy in self.decoys_after(hash) {
+            std::hint::black_box(decoy.matches(password));
+        }
+        false
+    }
+
+    /// Returns the hashes that use up the rest of the effort. Together with `checked`, there are
+    /// always two of each method, because a hash also has a cost that does not depend on its rounds.
+    fn decoys_after(self, checked: Option<&PasswordHash>) -> Vec<PasswordHash> {
+        let mut decoys = Vec::new();
+        for (method, most) in [(SHA_512, self.sha_512), (SHA_256, self.sha_256)] {
+            let Some(most) = most else { continue };
+            let decoy = |rounds| PasswordHash::decoy(method, rounds);
+            match checked.filter(|hash| hash.method == method) {
+                Some(hash) => decoys.push(decoy(most.saturating_sub(hash.rounds) + ROUNDS_MIN)),
+                None => decoys.extend([most, ROUNDS_MIN].map(decoy)),
+            }
+        }
+        decoys
     }
 }
 
@@ -116,7 +184,7 @@ impl fmt::Debug for PasswordHash {
 
 #[cfg(test)]
 mod tests {
-    use super::{DECOY, PasswordHash, PasswordHashError};
+    use super::{PasswordEffort, PasswordHash, PasswordHashError, SHA_256, SHA_512};
 
     /// The test vectors of the specification of the algorithm, hashed by crypt(3) of the system.
     const KNOWN: [(&str, &str); 3] = [
@@ -154,9 +222,20 @@ mod tests {
     }
 
     #[test]
-    fn the_decoy_is_valid_and_matches_no_password() {
-        assert_eq!(PasswordHash::parse(DECOY).unwrap(), PasswordHash::decoy());
-        assert!(!PasswordHash::decoy().matches(""));
+    fn a_wrong_password_costs_the_same_for_all_users_and_for_strangers() {
+        let hashes = [(SHA_512, 5_000), (SHA_512, 20_000), (SHA_256, 7_000)]
+            .map(|(method, rounds)| PasswordHash::decoy(method, rounds));
+        let effort = PasswordEffort::of(hashes.iter());
+        for own in hashes.iter().map(Some).chain([None]) {
+            let decoys = effort.decoys_after(own);
+            for (method, expected) in [(SHA_512, 21_000), (SHA_256, 8_000)] {
+                let computed = decoys.iter().chain(own).filter(|hash| hash.method == method);
+                let rounds =
+                    computed.map(|it| PasswordHash::from_running(&it.text).unwrap().rounds);
+                assert_eq!((rounds.clone().count(), rounds.sum::<u32>()), (2, expected));
+            }
+            assert!(!effort.check(own, ""));
+        }
     }
 
     #[test]
@@ -187,6 +266,6 @@ mod tests {
 
     #[test]
     fn a_hash_is_not_shown_in_logs() {
-        assert_eq!(format!("{:?}", PasswordHash::decoy()), "PasswordHash(..)");
+        assert_eq!(format!("{:?}", PasswordHash::decoy(SHA_512, 1000)), "PasswordHash(..)");
     }
 }

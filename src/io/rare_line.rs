@@ -31,6 +31,13 @@ impl RareLine {
         Self { lines_max, period: Mutex::default() }
     }
 
+    /// Returns how many lines were suppressed, if the period of the last line is over.
+    pub(super) fn suppressed_if_over(&self, now: Timestamp) -> Option<u64> {
+        let period = self.period.lock().unwrap_or_else(PoisonError::into_inner);
+        let is_over = period.since.is_none_or(|since| now.ms_since(since) >= STRANGER_LINE_MS);
+        is_over.then_some(period.suppressed)
+    }
+
     /// Returns how many lines were suppressed since the last one, or `None` if this one must be
     /// suppressed.
     pub(super) fn admit(&self, now: Timestamp) -> Option<u64> {

@@ -1,6 +1,7 @@
 //! The task of one session. It moves bytes between the transport and the NETCONF protocol, and
 //! sends the requests to the agent.
 
+mod access;
 mod before;
 
 use super::computations::{Computations, FilterError};
@@ -15,15 +16,19 @@ use crate::base::limits::{
     DRAIN_TIMEOUT_S, REPLY_CHUNK_BYTES, SESSION_END_TIMEOUT_S, WRITE_STALL_TIMEOUT_S,
 };
 use crate::base::time::Timestamp;
+use crate::management::access::{BASE_MODULE, concealed};
 use crate::management::error::{ErrorTag, ErrorType, RequestError};
+use crate::management::operational::{cluster, monitoring};
 use crate::management::passwords::PasswordLeafs;
-use crate::management::read::{Consistency, Read};
-use crate::management::request::{ClientName, ClusterRequest, Request};
+use crate::management::read::{Consistency, Read, Reading};
+use crate::management::request::{ClientName, ClusterRequest, Datastore, Request};
 use crate::management::server::Server;
 use crate::management::view::Counters;
+use crate::nacm::rights::Rights;
 use crate::netconf::reply::{DataReply, Fill};
 use crate::netconf::session::{Closing, Session, SessionStep};
 use crate::replication::state::Authority;
+use access::{SessionAccess, SharedAccess};
 use std::future::{Future, poll_fn};
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -91,6 +96,7 @@ pub(crate) struct SessionService {
     shutdown: Shutdown,
     admission: AdmissionControl,
     passwords: Arc<PasswordLeafs>,
+    access: Arc<SharedAccess>,
 }
 
 impl SessionService {
@@ -105,6 +111,7 @@ impl SessionService {
     ) -> Self {
         Self {
             passwords: Arc::new(PasswordLeafs::of(&server.schema)),
+            access: Arc::default(),
             agent,
             server,
             limits,
@@ -170,6 +177,7 @@ impl Service for SessionService {
         tracing::debug!(session, user, source = peer.source_host, "session opened");
         let conversation = Conversation {
             sessions: self,
+            access: SessionAccess::new(self, &peer),
             machine: Session::new(Arc::clone(&self.server), counters),
             key,
             user: Arc::from(&*peer.identity.user),
@@ -214,6 +222,7 @@ async fn caught<T>(future: impl Future<Output = T>) -> Option<T> {
 /// An open session.
 struct Conversation<'a> {
     sessions: &'a SessionService,
+    access: SessionAccess<'a>,
     machine: Session,
     key: SessionKey,
     user: Arc<str>,
@@ -302,27 +311,7 @@ impl Conversation<'_> {
                     self.ask_about_data(message_id, request, transaction).await?;
                 }
                 SessionStep::AskCluster { message_id, request, transaction } => {
-                    // Create random numbers and keys here, because the agent has no source of them.
-                    let authority = match &request {
-                        ClusterRequest::Init { name, .. } => Some(new_authority(name)?),
-                        ClusterRequest::Token { .. }
-                        | ClusterRequest::Remove { .. }
-                        | ClusterRequest::TransferLeadership { .. }
-                        | ClusterRequest::SetPolicy { .. }
-                        | ClusterRequest::FinishUpgrade
-                        | ClusterRequest::Outcome { .. }
-                        | ClusterRequest::Rollback { .. } => None,
-                    };
-                    let fresh = Fresh { random: random::bytes()?, authority };
-                    let session = self.key;
-                    self.ask(SessionEvent::Cluster {
-                        session,
-                        message_id,
-                        request,
-                        transaction,
-                        fresh,
-                    })
-                    .await?;
+                    self.ask_about_cluster(message_id, request, transaction).await?;
                 }
                 SessionStep::Parse(message) => {
                     let computations = &self.sessions.computations;
@@ -366,24 +355,68 @@ impl Conversation<'_> {
         request: Request,
         transaction: Option<ClientName>,
     ) -> Result<(), Ending> {
+        let rights = match self.access.begin_request(&request).await {
+            Ok(rights) => rights,
+            Err(error) => return self.refuse(error).await,
+        };
         let session = self.key;
         match self.sessions.hash_passwords(&self.user, request).await {
             Ok(request) => {
-                self.ask(SessionEvent::Request { session, message_id, request, transaction }).await
+                self.ask(
+                    SessionEvent::Request { session, message_id, request, transaction },
+                    rights,
+                )
+                .await
             }
-            Err(error) => {
-                let reply = self.machine.answered(Err(vec![error]));
-                self.write(&reply).await
-            }
+            Err(error) => self.refuse(error).await,
         }
     }
 
-    async fn ask(&mut self, event: SessionEvent) -> Result<(), Ending> {
+    async fn ask_about_cluster(
+        &mut self,
+        message_id: String,
+        request: ClusterRequest,
+        transaction: Option<ClientName>,
+    ) -> Result<(), Ending> {
+        let operation = (cluster::MODULE, request.name());
+        let rights = match self.access.begin(&self.sessions.agent.view(), operation).await {
+            Ok(rights) => rights,
+            Err(error) => return self.refuse(error).await,
+        };
+        // Create random numbers and keys here, because the agent has no source of them.
+        let mut fresh = Fresh { random: random::bytes()?, authority: None };
+        if let ClusterRequest::Init { name, .. } = &request {
+            fresh.authority = Some(new_authority(name)?);
+        }
+        let session = self.key;
+        self.ask(SessionEvent::Cluster { session, message_id, request, transaction, fresh }, rights)
+            .await
+    }
+
+    async fn refuse(&mut self, error: RequestError) -> Result<(), Ending> {
+        let errors = vec![error];
+        self.access.note(&errors);
+        let reply = self.machine.answered(Err(errors));
+        self.write(&reply).await
+    }
+
+    /// Sends a request to the agent, and its answer to the client, as far as `rights` permit.
+    async fn ask(
+        &mut self,
+        event: SessionEvent,
+        rights: Option<Arc<Rights>>,
+    ) -> Result<(), Ending> {
         let memory = Some(self.memory.reservation());
         let reply = match self.sessions.agent.ask_counted(event, memory).await {
             Some(Answer::Ok) => self.machine.answered(Ok(())),
             Some(Answer::Output(elements)) => self.machine.output(&elements),
-            Some(Answer::Errors(errors)) => self.machine.answered(Err(errors)),
+            Some(Answer::Errors(errors)) => {
+                self.access.note(&errors);
+                self.machine.answered(Err(match rights {
+                    Some(rights) => concealed(errors, &rights),
+                    None => errors,
+                }))
+            }
             Some(Answer::Refused(why)) => self.machine.answered(Err(vec![not_ready(why)])),
             Some(Answer::Opened(_) | Answer::Admitted(_)) | None => return Err(Ending::AgentGone),
         };
@@ -393,17 +426,32 @@ impl Conversation<'_> {
         self.write(&reply).await
     }
 
-    async fn read(&mut self, read: Read) -> Result<(), Ending> {
+    /// Returns a read with the data that answer it: the newest ones, as far as the user may read them.
+    async fn reading(&mut self, read: Read) -> Result<Reading, RequestError> {
         let default = self.sessions.limits.reads.consistency;
-        let consistency = self.machine.consistency(&read, default);
-        let view = match self.sessions.newest(consistency).await {
-            Ok(view) => view,
-            Err(error) => {
-                let reply = self.machine.answered(Err(vec![error]));
-                return self.write(&reply).await;
-            }
+        let mut consistency = self.machine.consistency(&read, default);
+        if matches!(read, Read::GetConfig { .. }) && !self.access.is_recovery() {
+            // The candidate belongs to this node, but the rules for it do not.
+            consistency.get_or_insert(Consistency::Leased);
+        }
+        let mut view = self.sessions.newest(consistency).await?;
+        let (operation, datastore) = match &read {
+            Read::Get { .. } => ((BASE_MODULE, "get"), Some(Datastore::Running)),
+            Read::GetConfig { source, .. } => ((BASE_MODULE, "get-config"), Some(*source)),
+            Read::GetSchema { .. } => ((monitoring::MODULE, "get-schema"), None),
         };
-        let reading = self.machine.reading(read, view);
+        let rights = self.access.begin(&view, operation).await?;
+        if let Some((rights, datastore)) = rights.clone().zip(datastore) {
+            view = self.access.readable(&view, rights, datastore).await?;
+        }
+        Ok(self.machine.reading(read, view, rights))
+    }
+
+    async fn read(&mut self, read: Read) -> Result<(), Ending> {
+        let reading = match self.reading(read).await {
+            Ok(reading) => reading,
+            Err(error) => return self.refuse(error).await,
+        };
         let answer = tokio::select! {
             biased;
             answer = self.sessions.computations.answer(&self.user, reading) => answer,
@@ -414,10 +462,7 @@ impl Conversation<'_> {
                 let reply = self.machine.data(answer);
                 self.stream(reply).await
             }
-            Err(why) => {
-                let reply = self.machine.answered(Err(vec![filter_failed(why)]));
-                self.write(&reply).await
-            }
+            Err(why) => self.refuse(filter_failed(why)).await,
         }
     }
 

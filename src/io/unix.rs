@@ -1,25 +1,22 @@
 //! NETCONF over a local socket. The operating system tells which user the client runs as.
 
 use super::doors::AdmissionControl;
+use super::local_accounts::LocalAccounts;
 use super::service::{AuthenticatedClient, Connection, Service};
 use super::shutdown::Shutdown;
 use super::tasks;
-use crate::base::identity::Identity;
 use crate::management::view::Transport;
 use rustix::net::sockopt::set_socket_send_buffer_size;
-use smol_str::SmolStr;
 use std::fs::{self, Metadata, Permissions};
 use std::io;
 use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::fs::{FileTypeExt, MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
 use tokio::net::{UnixListener, UnixStream};
 
-/// The files with the names of the local users and groups.
-const PASSWD: &str = "/etc/passwd";
-const GROUP: &str = "/etc/group";
 /// Bytes of replies that the operating system buffers for a client. With a large buffer, the client
 /// and the node work at the same time and wake each other less often.
 const SEND_BUFFER_BYTES: usize = 256 << 10;
@@ -84,13 +81,16 @@ impl<S: Service> UnixServer<S> {
     /// removes the socket.
     pub(crate) async fn serve(self, mut shutdown: Shutdown) {
         let (tasks, running) = tasks::channel();
+        let accounts = Arc::new(LocalAccounts::new());
         loop {
             let accepted = tokio::select! {
                 () = shutdown.requested() => break,
                 accepted = self.listener.accept() => accepted,
             };
             match accepted {
-                Ok((stream, _)) => tasks.spawn(serve_one(self.service.clone(), stream)),
+                Ok((stream, _)) => {
+                    tasks.spawn(serve_one(self.service.clone(), Arc::clone(&accounts), stream))
+                }
                 Err(error) => self.admission.accept_failed("local socket", &error).await,
             }
         }
@@ -110,17 +110,9 @@ impl<S: Service> UnixServer<S> {
     }
 }
 
-async fn serve_one<S: Service>(service: S, stream: UnixStream) {
-    let (identity, admin) = match stream.peer_cred() {
-        Ok(credentials) => {
-            let admin = is_admin(credentials.uid());
-            (identity_of(credentials.uid(), credentials.gid(), admin), admin)
-        }
-        Err(error) => {
-            tracing::warn!(%error, "could not identify the user of a local connection, closing it");
-            return;
-        }
-    };
+async fn serve_one<S: Service>(service: S, accounts: Arc<LocalAccounts>, stream: UnixStream) {
+    let Some(identity) = accounts.identify(&stream).await else { return };
+    let admin = identity.recovery;
     if let Err(error) = set_socket_send_buffer_size(&stream, SEND_BUFFER_BYTES) {
         tracing::debug!(%error, "could not enlarge the send buffer of a local connection");
     }
@@ -167,12 +159,6 @@ async fn closed(socket: AsyncFd<OwnedFd>) {
     }
 }
 
-/// Returns whether a user is an administrator: root, or the account that the agent runs as. Both
-/// can access the data of the agent in any case.
-fn is_admin(uid: u32) -> bool {
-    uid == 0 || uid == rustix::process::geteuid().as_raw()
-}
-
 /// Returns an error unless the path is a socket on which no process listens.
 async fn check_is_stale(path: &Path, metadata: &Metadata) -> Result<(), UnixError> {
     let path = path.to_owned();
@@ -212,51 +198,12 @@ fn remove(path: &Path) -> io::Result<()> {
     }
 }
 
-/// Returns the identity of a local user. A user without a name has its number instead. Groups
-/// without a name are left out.
-fn identity_of(uid: u32, gid: u32, recovery: bool) -> Identity {
-    let user = name_in(&text_of(PASSWD), uid).unwrap_or_else(|| uid.to_string());
-    let groups = groups_in(&text_of(GROUP), &user, gid);
-    Identity { user: user.into(), groups, recovery }
-}
-
-fn text_of(file: &str) -> String {
-    fs::read_to_string(file).unwrap_or_else(|error| {
-        tracing::warn!(
-            file,
-            %error,
-            "could not read this file, so the names of local users or their groups are missing"
-        );
-        String::new()
-    })
-}
-
-/// Returns the first name of `uid` in a text in the format of passwd(5).
-fn name_in(passwd: &str, uid: u32) -> Option<String> {
-    passwd.lines().find_map(|line| {
-        let mut fields = line.split(':');
-        let name = fields.next().filter(|name| !name.is_empty())?;
-        let number = fields.nth(1)?;
-        (number.parse() == Ok(uid)).then(|| name.to_owned())
-    })
-}
-
-/// Returns the groups of a user in a text in the format of group(5), with the primary group `gid`.
-fn groups_in(group: &str, user: &str, gid: u32) -> Vec<SmolStr> {
-    let is_member = |line: &&str| {
-        let mut fields = line.split(':').skip(2);
-        let number = fields.next().and_then(|number| number.parse().ok());
-        number == Some(gid) || fields.next().is_some_and(|all| all.split(',').any(|it| it == user))
-    };
-    let names = group.lines().filter(is_member).filter_map(|line| line.split(':').next());
-    names.filter(|name| !name.is_empty()).map(SmolStr::from).collect()
-}
-
 #[cfg(test)]
 mod tests {
-    use super::{UnixError, UnixServer, groups_in, identity_of, is_admin, name_in};
+    use super::{UnixError, UnixServer};
     use crate::agent::event::EndCause;
     use crate::io::doors::AdmissionControl;
+    use crate::io::local_accounts::identity_of;
     use crate::io::service::{AuthenticatedClient, Connection, Service, SessionRefusal};
     use crate::io::shutdown;
     use crate::management::view::Transport;
@@ -359,29 +306,5 @@ mod tests {
         };
         assert!(matches!(error, UnixError::Listen { .. }));
         assert!(!error.to_string().contains('\n'));
-    }
-
-    #[test]
-    fn root_and_the_agents_own_account_are_administrators() {
-        assert!(is_admin(0) && is_admin(rustix::process::geteuid().as_raw()));
-        assert!(!is_admin(4_000_000_000));
-    }
-
-    #[test]
-    fn user_names_come_from_the_file() {
-        let passwd = "# comment\nroot:x:0:0:root:/root:/bin/sh\n\nbad\n:x:7:7::/:\nfred:x:1000:1000::/home:/bin/sh\nalso:x:1000:1:::\n";
-        for (uid, name) in [(0, Some("root")), (1000, Some("fred")), (7, None), (1, None)] {
-            assert_eq!(name_in(passwd, uid).as_deref(), name, "{uid}");
-        }
-        let unknown = identity_of(4_000_000_000, 4_000_000_000, false);
-        assert_eq!((&*unknown.user, unknown.groups.len()), ("4000000000", 0));
-    }
-
-    #[test]
-    fn groups_are_the_primary_one_and_those_that_list_the_user() {
-        let group = "root:x:0:\nbad\n:x:7:fred\nadm:x:4:ann,fred\nops:x:5:fredo\nfred:x:1000:\n";
-        assert_eq!(groups_in(group, "fred", 1000), ["adm", "fred"]);
-        assert_eq!(groups_in(group, "root", 0), ["root"]);
-        assert!(groups_in(group, "joe", 8).is_empty());
     }
 }

@@ -1,10 +1,14 @@
 //! Whether a node can serve clients, as far as it knows.
 
+use super::access::Enforcement;
 use super::view::{ClusterState, MemberState, NodePhase};
 use crate::base::policy::Policy;
 
 /// Returns why clients should not use this node yet, although it can answer reads.
 pub(crate) fn why_closed(cluster: &ClusterState) -> Option<String> {
+    if cluster.access_control == Enforcement::NeedsRepair {
+        return Some("the access rules need repair: see `quorate cluster status`".to_owned());
+    }
     let why = match cluster.phase {
         NodePhase::Subscribers => "the applications of this node have not started yet",
         NodePhase::Syncing => "this node is catching up with the leader",

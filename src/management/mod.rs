@@ -3,6 +3,7 @@
 //! This module does not depend on XML or on a protocol. `netconf` is one client interface, and
 //! others can use the same requests.
 
+pub(crate) mod access;
 pub(crate) mod error;
 pub(crate) mod filter;
 pub(crate) mod health;

@@ -3,7 +3,7 @@
 
 use crate::base::limits::{CLEAR_PASSWORDS_MAX, SHORT_EDIT_NODES};
 use crate::datastore::edit::{Edit, EditNode, EditValue};
-use crate::management::request::{ConfigSource, Request};
+use crate::management::request::Request;
 use crate::yang::schema::{NodeId, NodeKind, Schema, SchemaNode};
 use crate::yang::tree::{ChildRef, Container, Text};
 use std::collections::BTreeMap;
@@ -42,7 +42,7 @@ impl PasswordLeafs {
     /// Returns whether a request can contain passwords in clear text. A long request always counts
     /// as such, so this takes little time.
     pub(crate) fn may_be_in(&self, request: &mut Request) -> bool {
-        let Some(edit) = edit_in(request).filter(|_| !self.0.is_empty()) else { return false };
+        let Some(edit) = request.edit_mut().filter(|_| !self.0.is_empty()) else { return false };
         let mut nodes = EditedNodes(vec![edit.nodes.iter_mut()]);
         let mut first = nodes.by_ref().take(SHORT_EDIT_NODES);
         first.any(|node| self.clear(node).is_some()) || nodes.next().is_some()
@@ -53,7 +53,7 @@ impl PasswordLeafs {
     /// # Errors
     /// As `hash_edit`.
     pub(crate) fn hash(&self, request: &mut Request, hash: &Hash<'_>) -> Result<(), String> {
-        edit_in(request).map_or(Ok(()), |edit| self.hash_edit(edit, hash))
+        request.edit_mut().map_or(Ok(()), |edit| self.hash_edit(edit, hash))
     }
 
     /// Replaces the passwords by their hashes. This takes milliseconds for each password.
@@ -110,25 +110,6 @@ impl PasswordLeafs {
     ) -> Option<(PasswordPlace, &'a mut Text)> {
         let text = text.filter(|text| text.starts_with(CLEAR))?;
         Some((*self.0.get(&node)?, text))
-    }
-}
-
-/// Returns the content that a request brings with it.
-fn edit_in(request: &mut Request) -> Option<&mut Edit> {
-    match request {
-        Request::EditConfig { edit, .. }
-        | Request::CopyConfig { source: ConfigSource::Inline(edit), .. }
-        | Request::Validate { source: ConfigSource::Inline(edit) } => Some(edit),
-        Request::CopyConfig { .. }
-        | Request::Validate { .. }
-        | Request::DeleteConfig { .. }
-        | Request::Lock { .. }
-        | Request::Unlock { .. }
-        | Request::CloseSession
-        | Request::KillSession { .. }
-        | Request::Commit(_)
-        | Request::DiscardChanges
-        | Request::CancelCommit { .. } => None,
     }
 }
 

@@ -1,25 +1,30 @@
 //! Requests that only read. They are answered from a view.
 
+use super::access::WithoutNacm;
 use super::error::{ErrorTag, ErrorType, RequestError};
 use super::filter::Filter;
-use super::operational::{cluster, monitoring};
+use super::operational::{cluster, monitoring, nacm};
 use super::request::Datastore;
 use super::server::Server;
 use super::view::View;
 use crate::base::limits::SHORT_FILTER_ELEMENTS;
 use crate::base::steps::{Steps, Stopped};
+use crate::nacm::configuration::nacm_node;
+use crate::nacm::readable::Readable;
+use crate::nacm::rights::Rights;
 use crate::yang::schema::Schema;
-use crate::yang::tree::Tree;
-use crate::yang::xpath::EvaluationError;
+use crate::yang::tree::{Child, ChildRef, Tree};
+use crate::yang::visibility::Visibility;
+use crate::yang::xpath::{EvaluationError, ReportedTree, RetrievalMode};
 use std::sync::Arc;
 
 /// An operation that only reads.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum Read {
     /// `<get>` (RFC 6241, 7.7).
-    Get { filter: Option<Filter> },
+    Get { filter: Option<Filter>, mode: RetrievalMode },
     /// `<get-config>` (RFC 6241, 7.1).
-    GetConfig { source: Datastore, filter: Option<Filter> },
+    GetConfig { source: Datastore, filter: Option<Filter>, mode: RetrievalMode },
     /// `<get-schema>` (RFC 6022, 3.1).
     GetSchema { identifier: String, version: Option<String>, format: SchemaFormat },
 }
@@ -47,7 +52,10 @@ pub(crate) enum Consistency {
 pub(crate) struct Reading {
     pub(crate) read: Read,
     pub(crate) server: Arc<Server>,
+    /// Invariant: its datastores contain only what `rights` permit to read.
     pub(crate) view: Arc<View>,
+    /// `None` if the user may read everything.
+    pub(crate) rights: Option<Arc<Rights>>,
 }
 
 /// The data that a read returns.
@@ -66,7 +74,7 @@ impl Reading {
     /// because even freeing it takes long.
     pub(crate) fn is_short(&self) -> bool {
         match &self.read {
-            Read::Get { filter: Some(Filter::Subtree(filter)) }
+            Read::Get { filter: Some(Filter::Subtree(filter)), .. }
             | Read::GetConfig { filter: Some(Filter::Subtree(filter)), .. } => {
                 filter.count() <= SHORT_FILTER_ELEMENTS
             }
@@ -80,7 +88,7 @@ impl Reading {
     /// # Errors
     /// The filter takes more steps than `steps` grants.
     pub(crate) fn answer(&self, steps: &Steps<'_>) -> Result<ReadResult, Stopped> {
-        match answer(&self.read, &self.server, &self.view, steps) {
+        match answer(self, steps) {
             Ok(body) => Ok(Ok(body)),
             Err(Failure::Refused(error)) => Ok(Err(error)),
             Err(Failure::Stopped(stopped)) => Err(stopped),
@@ -100,31 +108,23 @@ impl From<RequestError> for Failure {
     }
 }
 
-fn answer(
-    read: &Read,
-    server: &Server,
-    view: &View,
-    steps: &Steps<'_>,
-) -> Result<ReadOutput, Failure> {
+fn answer(reading: &Reading, steps: &Steps<'_>) -> Result<ReadOutput, Failure> {
+    let Reading { read, server, view, rights } = reading;
     match read {
-        Read::Get { filter } => {
-            let filter = filter.as_ref();
-            tree(server, filter, &operational(server, view, filter), steps)
-        }
-        Read::GetConfig { source, filter } => {
-            let datastore = match source {
-                Datastore::Running => Some(&view.running),
-                Datastore::Candidate => view.candidate.as_ref(),
-                Datastore::Startup => view.startup.as_ref(),
-            };
-            match datastore {
-                Some(datastore) => tree(server, filter.as_ref(), datastore, steps),
-                None => Err(RequestError::not_supported(
-                    "this server does not have the requested datastore",
-                )
-                .into()),
+        Read::Get { filter, mode } => {
+            let mut state = operational(server, view, filter.as_ref());
+            if let Some(rights) = rights {
+                state = Readable::new(rights, &state, None, steps).map_err(Failure::Stopped)?.tree;
             }
+            tree(reading, (filter.as_ref(), *mode), &with_state(&view.running, &state), steps)
         }
+        Read::GetConfig { source, filter, mode } => match view.datastore(*source) {
+            Some(datastore) => tree(reading, (filter.as_ref(), *mode), datastore, steps),
+            None => Err(RequestError::not_supported(
+                "this server does not have the requested datastore",
+            )
+            .into()),
+        },
         Read::GetSchema { identifier, version, format } => {
             let version = version.as_deref();
             Ok(ReadOutput::Schema(schema_text(&server.schema, identifier, version, *format)?))
@@ -133,13 +133,21 @@ fn answer(
 }
 
 fn tree(
-    server: &Server,
-    filter: Option<&Filter>,
+    Reading { server, view, rights, .. }: &Reading,
+    (filter, mode): (Option<&Filter>, RetrievalMode),
     tree: &Tree,
     steps: &Steps<'_>,
 ) -> Result<ReadOutput, Failure> {
-    let schema = &server.schema;
-    let selected = filter.map(|filter| filter.select(schema, tree, steps)).transpose();
+    let visibility: Option<&dyn Visibility> = match rights {
+        Some(rights) => Some(&**rights),
+        None if view.has_access_control => None,
+        None => Some(&WithoutNacm(&server.schema)),
+    };
+    let reported = ReportedTree::new(&server.schema, tree, mode, visibility, steps);
+    let selected = match filter {
+        Some(filter) => filter.select(reported),
+        None => reported.unfiltered(),
+    };
     let selected = selected.map_err(|error| match error {
         EvaluationError::Stopped(stopped) => Failure::Stopped(stopped),
         EvaluationError::Steps
@@ -152,19 +160,39 @@ fn tree(
             error.to_string(),
         )),
     })?;
-    Ok(ReadOutput::Tree(selected.unwrap_or_else(|| tree.clone())))
+    Ok(ReadOutput::Tree(selected))
 }
 
-/// Returns running and the operational state (RFC 6241, 7.7). State that the filter cannot select
-/// is left out, because it can take a while to build.
+/// Returns running together with the operational state (RFC 6241, 7.7). A top-level container can have
+/// children of both.
+fn with_state(running: &Tree, state: &Tree) -> Tree {
+    let mut tree = running.clone();
+    for (node, child) in state.root.iter() {
+        if let (Some(mut both), ChildRef::Container(state)) =
+            (tree.root.container(node).cloned(), child)
+        {
+            state.iter().for_each(|(node, child)| both.set(node, child.to_owned()));
+            tree.root.set(node, Child::Container(both));
+        } else {
+            tree.root.set(node, child.to_owned());
+        }
+    }
+    tree
+}
+
+/// Returns the operational state. State that the filter cannot select is left out, because it can take
+/// a while to build.
 pub(crate) fn operational(server: &Server, view: &View, filter: Option<&Filter>) -> Tree {
     let wanted = |node| filter.is_none_or(|filter| filter.can_select(node));
-    let mut tree = view.running.clone();
+    let mut tree = Tree::empty(view.running.seed);
     for (node, child) in server.fixed_state.iter().filter(|(node, _)| wanted(*node)) {
         tree.root.set(node, child.to_owned());
     }
     if monitoring::node(&server.schema).is_some_and(wanted) {
         monitoring::add_current(server, view, &mut tree.root);
+    }
+    if view.has_access_control && nacm_node(&server.schema).is_some_and(wanted) {
+        nacm::add_current(server, &mut tree.root);
     }
     cluster::add_current(&server.schema, &view.cluster, wanted, &mut tree.root);
     tree

@@ -36,6 +36,44 @@ pub(crate) enum Request {
     Validate { source: ConfigSource },
 }
 
+impl Request {
+    /// Returns the name of the operation in the module `ietf-netconf`.
+    pub(crate) fn name(&self) -> &'static str {
+        match self {
+            Self::EditConfig { .. } => "edit-config",
+            Self::CopyConfig { .. } => "copy-config",
+            Self::DeleteConfig { .. } => "delete-config",
+            Self::Lock { .. } => "lock",
+            Self::Unlock { .. } => "unlock",
+            Self::CloseSession => "close-session",
+            Self::KillSession { .. } => "kill-session",
+            Self::Commit(_) => "commit",
+            Self::DiscardChanges => "discard-changes",
+            Self::CancelCommit { .. } => "cancel-commit",
+            Self::Validate { .. } => "validate",
+        }
+    }
+
+    /// Returns the content that the request brings with it.
+    pub(crate) fn edit_mut(&mut self) -> Option<&mut Edit> {
+        match self {
+            Self::EditConfig { edit, .. }
+            | Self::CopyConfig { source: ConfigSource::Inline(edit), .. }
+            | Self::Validate { source: ConfigSource::Inline(edit) } => Some(edit),
+            Self::CopyConfig { .. }
+            | Self::Validate { .. }
+            | Self::DeleteConfig { .. }
+            | Self::Lock { .. }
+            | Self::Unlock { .. }
+            | Self::CloseSession
+            | Self::KillSession { .. }
+            | Self::Commit(_)
+            | Self::DiscardChanges
+            | Self::CancelCommit { .. } => None,
+        }
+    }
+}
+
 /// An operation of the module `quorate-cluster` (`yang/quorate-cluster.yang`).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum ClusterRequest {
@@ -60,6 +98,22 @@ pub(crate) enum ClusterRequest {
     Outcome { transaction: TransactionName },
     /// Restores running to this revision, by a new commit.
     Rollback { revision: u64 },
+}
+
+impl ClusterRequest {
+    /// Returns the name of the operation.
+    pub(crate) fn name(&self) -> &'static str {
+        match self {
+            Self::Init { .. } => "cluster-init",
+            Self::Token { .. } => "create-join-token",
+            Self::Remove { .. } => "remove-member",
+            Self::TransferLeadership { .. } => "transfer-leadership",
+            Self::SetPolicy { .. } => "set-policy",
+            Self::FinishUpgrade => "finish-upgrade",
+            Self::Outcome { .. } => "get-outcome",
+            Self::Rollback { .. } => "rollback-to-revision",
+        }
+    }
 }
 
 /// The name that a client gives to a change (`transaction-id`), and the age of the change
@@ -91,7 +145,7 @@ pub(crate) enum TransactionName {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) enum ConfigSource {
     Datastore(Datastore),
-    /// The content of `<config>` in the request. It contains no operations.
+    /// The content of `<config>` in the request. It replaces everything.
     Inline(Edit),
 }
 

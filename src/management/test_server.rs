@@ -94,6 +94,7 @@ pub(crate) fn view() -> View {
         },
     };
     View {
+        has_access_control: false,
         running: Tree::empty(Seed::default()),
         candidate: Some(Tree::empty(Seed::default())),
         startup: None,

@@ -1,5 +1,6 @@
 //! The state that sessions read. It is immutable and shared.
 
+use super::access::Enforcement;
 use crate::base::ids::{Digest, SessionId};
 use crate::base::time::WallTime;
 use crate::datastore::store::Datastore;
@@ -15,10 +16,23 @@ pub(crate) struct View {
     /// `None` if the candidate is disabled.
     pub(crate) candidate: Option<Tree>,
     pub(crate) startup: Option<Tree>,
+    /// True if the rules in `/nacm` of running apply.
+    pub(crate) has_access_control: bool,
     /// The open sessions, sorted by id.
     pub(crate) sessions: Arc<Vec<SessionState>>,
     pub(crate) locks: Vec<LockState>,
     pub(crate) cluster: Arc<ClusterView>,
+}
+
+impl View {
+    /// Returns the content of a datastore, if the server has it.
+    pub(crate) fn datastore(&self, datastore: Datastore) -> Option<&Tree> {
+        match datastore {
+            Datastore::Running => Some(&self.running),
+            Datastore::Candidate => self.candidate.as_ref(),
+            Datastore::Startup => self.startup.as_ref(),
+        }
+    }
 }
 
 /// The state of the cluster. It is computed when it is first read, because the agent creates a view
@@ -79,6 +93,7 @@ pub(crate) struct ClusterState {
     pub(crate) digest: String,
     pub(crate) schema_id: String,
     pub(crate) feature_level: u32,
+    pub(crate) access_control: Enforcement,
     /// The names of the previous voters, until a joint membership change is complete.
     pub(crate) outgoing_voters: Vec<String>,
     pub(crate) members: Vec<MemberState>,
@@ -232,6 +247,16 @@ pub(crate) enum Transport {
     Unix,
 }
 
+impl Transport {
+    /// Returns the name for log lines.
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Self::Ssh => "ssh",
+            Self::Unix => "unix",
+        }
+    }
+}
+
 /// A held global lock (RFC 6022, 2.1.2).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct LockState {
@@ -279,6 +304,9 @@ pub(crate) struct Statistics {
     pub(crate) in_bad_hellos: std::sync::atomic::AtomicU32,
     pub(crate) in_sessions: std::sync::atomic::AtomicU32,
     pub(crate) dropped_sessions: std::sync::atomic::AtomicU32,
+    /// The counters of `/nacm` (RFC 8341).
+    pub(crate) denied_operations: std::sync::atomic::AtomicU32,
+    pub(crate) denied_data_writes: std::sync::atomic::AtomicU32,
     /// The sums over all sessions, including those that have ended.
     pub(crate) counters: Counters,
 }

@@ -1,11 +1,13 @@
 //! The `<rpc-error>` element (RFC 6241, 4.3 and appendix A).
 
+use super::BASE_NAMESPACE;
 use crate::management::error::{ErrorInfo, RequestError};
 use crate::xml::Writer;
 use crate::yang::path::InstancePath;
 use crate::yang::prefixes::Declarations;
 use crate::yang::print::instance_identifier;
-use crate::yang::schema::Schema;
+use crate::yang::schema::{NodeKind, Schema};
+use crate::yang::types::PrefixSink;
 
 /// The namespace of the elements in `error-info` that RFC 7950 defines.
 const YANG_NAMESPACE: &str = "urn:ietf:params:xml:ns:yang:1";
@@ -68,7 +70,16 @@ fn write_path(
     schema: &Schema,
 ) {
     let mut declarations = Declarations::default();
-    let text = instance_identifier(schema, path, &mut declarations);
+    let mut text = String::new();
+    // The path of an operation begins with the element of the request (RFC 6241, 4.3).
+    if path
+        .0
+        .first()
+        .is_some_and(|step| matches!(schema.node(step.node).kind, NodeKind::Rpc { .. }))
+    {
+        text = format!("/{}:rpc", declarations.prefix(BASE_NAMESPACE, "nc"));
+    }
+    text += &instance_identifier(schema, path, &mut declarations);
     writer.start(element);
     if let Some(namespace) = namespace {
         writer.default_namespace(namespace);

@@ -111,4 +111,6 @@ pub(super) fn xpath(text: &str, scope: &Scope<'_>, schema: &Schema) -> Result<Xp
 }
 
 #[cfg(test)]
+mod defaults_tests;
+#[cfg(test)]
 mod tests;

@@ -2,7 +2,7 @@
 //! server.
 
 use super::framing::Framing;
-use super::{BASE_NAMESPACE, is_base_element};
+use super::{BASE_NAMESPACE, is_base_element, with_defaults};
 use crate::base::ids::SessionId;
 use crate::management::operational::library;
 use crate::management::server::Features;
@@ -28,6 +28,7 @@ pub(crate) fn capabilities(schema: &Schema, features: Features) -> Vec<String> {
         (true, "validate:1.1"),
         (features.startup, "startup:1.0"),
         (true, "xpath:1.0"),
+        (schema.module_by_name(with_defaults::MODULE).is_some(), with_defaults::CAPABILITY),
     ];
     let standard = standard.into_iter().filter(|(enabled, _)| *enabled);
     let standard = standard.map(|(_, name)| format!("urn:ietf:params:netconf:capability:{name}"));

@@ -15,6 +15,7 @@ pub(crate) mod rpc;
 pub(crate) mod session;
 #[cfg(test)]
 mod testing;
+mod with_defaults;
 
 /// The namespace of all elements of the protocol (RFC 6241, 3.1).
 pub(crate) const BASE_NAMESPACE: &str = "urn:ietf:params:xml:ns:netconf:base:1.0";

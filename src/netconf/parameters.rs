@@ -16,7 +16,7 @@
 
 use super::payload::{self, Operations};
 use super::rpc::{RpcFault, RpcInput};
-use super::{BASE_NAMESPACE, filter, stated_namespace};
+use super::{BASE_NAMESPACE, filter, stated_namespace, with_defaults};
 use crate::base::ids::SessionId;
 use crate::base::limits::PERSIST_ID_BYTES_MAX;
 use crate::datastore::edit::{DefaultOperation, Edit};
@@ -26,6 +26,7 @@ use crate::management::operational::monitoring;
 use crate::management::read::{Read, SchemaFormat};
 use crate::management::request::{Commit, ConfigSource, Confirmed, Datastore, Request, TestOption};
 use crate::xml::{Attribute, ElementContent, is_white_space, trim};
+use crate::yang::xpath::RetrievalMode;
 
 /// The default of `confirm-timeout` (RFC 6241, 8.4.5.1).
 const CONFIRM_TIMEOUT_DEFAULT_S: u32 = 600;
@@ -42,7 +43,6 @@ struct Stores {
 const ALL: Stores = Stores { names: &["running", "candidate", "startup"], refused: &[] };
 const ALL_AND_CONFIG: Stores =
     Stores { names: &["running", "candidate", "startup", "config"], refused: &[] };
-const DELETED: Stores = Stores { names: &["startup"], refused: &["running", "candidate"] };
 
 impl RpcInput<'_, '_> {
     /// Parses the operation `name` up to its end. Returns `None` if there is no such operation.
@@ -52,7 +52,7 @@ impl RpcInput<'_, '_> {
             "edit-config" => self.edit_config()?,
             "copy-config" => self.copy_config()?,
             "delete-config" => {
-                Request::DeleteConfig { target: self.only_store(name, "target", DELETED)? }
+                Request::DeleteConfig { target: self.only_store(name, "target", ALL)? }
             }
             "lock" => Request::Lock { target: self.only_store(name, "target", ALL)? },
             "unlock" => Request::Unlock { target: self.only_store(name, "target", ALL)? },
@@ -73,28 +73,30 @@ impl RpcInput<'_, '_> {
     }
 
     pub(super) fn get(&mut self) -> Result<Read, RpcFault> {
-        let mut filter = None;
-        self.parameters("get", BASE_NAMESPACE, &mut |input, name| match name {
-            "filter" => {
-                filter = Some(input.filter()?);
-                Ok(())
-            }
-            _ => Err(unknown_element(name).into()),
-        })?;
-        Ok(Read::Get { filter })
-    }
-
-    pub(super) fn get_config(&mut self) -> Result<Read, RpcFault> {
-        let (mut source, mut filter) = (None, None);
-        self.parameters("get-config", BASE_NAMESPACE, &mut |input, name| {
+        let (mut filter, mut mode) = (None, RetrievalMode::default());
+        self.parameters("get", BASE_NAMESPACE, &mut |input, name| {
             match name {
-                "source" => source = Some(input.datastore(name, ALL)?),
                 "filter" => filter = Some(input.filter()?),
+                with_defaults::PARAMETER => mode = input.retrieval_mode("get")?,
                 _ => return Err(unknown_element(name).into()),
             }
             Ok(())
         })?;
-        Ok(Read::GetConfig { source: required(source, "source")?, filter })
+        Ok(Read::Get { filter, mode })
+    }
+
+    pub(super) fn get_config(&mut self) -> Result<Read, RpcFault> {
+        let (mut source, mut filter, mut mode) = (None, None, RetrievalMode::default());
+        self.parameters("get-config", BASE_NAMESPACE, &mut |input, name| {
+            match name {
+                "source" => source = Some(input.datastore(name, ALL)?),
+                "filter" => filter = Some(input.filter()?),
+                with_defaults::PARAMETER => mode = input.retrieval_mode("get-config")?,
+                _ => return Err(unknown_element(name).into()),
+            }
+            Ok(())
+        })?;
+        Ok(Read::GetConfig { source: required(source, "source")?, filter, mode })
     }
 
     pub(super) fn get_schema(&mut self) -> Result<Read, RpcFault> {
@@ -179,6 +181,8 @@ impl RpcInput<'_, '_> {
             match name {
                 "target" => target = Some(input.datastore(name, stores)?),
                 "source" => source = Some(input.source(name, ALL_AND_CONFIG)?),
+                // The mode has no effect if the target is a datastore (RFC 6243, 4.5.1).
+                with_defaults::PARAMETER => _ = input.retrieval_mode("copy-config")?,
                 _ => return Err(unknown_element(name).into()),
             }
             Ok(())
@@ -283,6 +287,8 @@ impl RpcInput<'_, '_> {
         let mut seen = Vec::new();
         while self.next_child(element)? {
             let name = self.reader.name();
+            let namespace =
+                if name == with_defaults::PARAMETER { with_defaults::NAMESPACE } else { namespace };
             if let Some(other) = stated_namespace(self.reader).filter(|other| *other != namespace) {
                 let other = other.to_owned();
                 return Err(self.foreign(name, other).into());

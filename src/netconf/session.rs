@@ -23,6 +23,7 @@ use crate::management::read::{Consistency, Read, ReadResult, Reading};
 use crate::management::request::{ClientName, ClusterRequest, Datastore, Request};
 use crate::management::server::Server;
 use crate::management::view::{Counters, View, count};
+use crate::nacm::rights::Rights;
 use crate::yang::schema::NodeId;
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -285,8 +286,8 @@ impl Session {
                 .is_some_and(|node| node.config)
         };
         match read {
-            Read::Get { filter: None } => true,
-            Read::Get { filter: Some(filter) } => {
+            Read::Get { filter: None, .. } => true,
+            Read::Get { filter: Some(filter), .. } => {
                 let top = schema.top.iter().filter(|node| is_configuration(node));
                 top.into_iter().any(|node| filter.can_select(*node))
             }
@@ -308,8 +309,13 @@ impl Session {
     }
 
     /// Returns the computation that answers `read` from `view`. It can take long.
-    pub(crate) fn reading(&self, read: Read, view: Arc<View>) -> Reading {
-        Reading { read, server: Arc::clone(&self.server), view }
+    pub(crate) fn reading(
+        &self,
+        read: Read,
+        view: Arc<View>,
+        rights: Option<Arc<Rights>>,
+    ) -> Reading {
+        Reading { read, server: Arc::clone(&self.server), view, rights }
     }
 
     /// Returns the reply with the result of a `reading`.

@@ -9,9 +9,10 @@ use super::state::{Committed, FIRST_EARLY_ID, LockTarget, Member, State};
 use crate::base::ids::{
     Digest, Incarnation, LogIndex, Revision, SessionId, SessionKey, Term, TxId,
 };
-use crate::base::level::{FeatureLevel, HOLDERS};
+use crate::base::level::{ACCESS_RULES, FeatureLevel, HOLDERS};
 use crate::base::rules::{Rule, Rules};
 use crate::base::time::WallTime;
+use crate::nacm::configuration::with_first_rules;
 use crate::replication::confirmed::{ConfirmedCommit, ConfirmedStep};
 use crate::replication::limits::SESSION_ID_BLOCK;
 use crate::yang::schema::Schema;
@@ -124,6 +125,9 @@ fn apply_body(
             }
             // The first member of a cluster begins with the newest formats that it knows.
             if state.level == FeatureLevel::default() {
+                if let Some(tree) = first_rules(state, *newest_level, knowledge.schema) {
+                    state.shared = tree;
+                }
                 state.level = *newest_level;
             }
             applied
@@ -144,9 +148,15 @@ fn apply_body(
         }
         Body::Token { request, token } => add_token(state, request, token),
         Body::Policy { request, policy } => set_policy(state, request, *policy),
-        Body::Level { request, level } => raise_level(state, request, *level),
+        Body::Level { request, level } => raise_level(state, request, *level, knowledge.schema),
         Body::Seat { request, change } => seat(state, request, change),
     }
+}
+
+/// Returns running with the first access rules, if they come into force with this new level (M6).
+pub(crate) fn first_rules(state: &State, level: FeatureLevel, own: &Schema) -> Option<Tree> {
+    let begins = state.level < ACCESS_RULES && level >= ACCESS_RULES;
+    begins.then(|| with_first_rules(state.models(own), &state.shared)).flatten()
 }
 
 /// Returns the next block of session-ids. It is empty if no ids are left.

@@ -2,7 +2,7 @@
 //! level and members (PROTOCOL A6).
 
 use super::apply::{
-    Applied, Effect, forget_applied_requests, is_closed, note, note_from, origin_of,
+    Applied, Effect, first_rules, forget_applied_requests, is_closed, note, note_from, origin_of,
 };
 use super::apply_sessions::release;
 use super::entry::{RequestHead, Seat};
@@ -11,6 +11,7 @@ use crate::base::ids::{Incarnation, SessionKey, TxId};
 use crate::base::level::{FeatureLevel, HOLDERS};
 use crate::base::policy::Policy;
 use crate::replication::limits::TOKENS_MAX;
+use crate::yang::schema::Schema;
 use std::sync::Arc;
 
 /// Turns a single member into a cluster that other nodes can join.
@@ -59,11 +60,12 @@ pub(super) fn set_policy(state: &mut State, request: &RequestHead, policy: Polic
     Applied::Done(Effect::default())
 }
 
-/// Raises the feature level of the cluster by one.
+/// Raises the feature level of the cluster.
 pub(super) fn raise_level(
     state: &mut State,
     request: &RequestHead,
     level: FeatureLevel,
+    schema: &Schema,
 ) -> Applied {
     if is_closed(state, request) {
         return Applied::Known;
@@ -71,10 +73,16 @@ pub(super) fn raise_level(
     if level <= state.level {
         return Applied::Void;
     }
+    let mut effect = Effect::default();
+    if let Some(tree) = first_rules(state, level, schema) {
+        let before = std::mem::replace(&mut state.shared, tree);
+        state.next_revision(before.clone(), 0);
+        effect.revision = Some((state.revision, before));
+    }
     state.level = level;
     state.applied_requests.insert(request.txid);
     note(state, request, format!("feature level {level}"));
-    Applied::Done(Effect::default())
+    Applied::Done(effect)
 }
 
 /// Applies a change of members to their records (A6).

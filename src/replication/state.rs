@@ -341,6 +341,11 @@ impl State {
         }
     }
 
+    /// Returns whether the rules in `/nacm` apply.
+    pub(crate) fn has_access_control(&self) -> bool {
+        self.level >= crate::base::level::ACCESS_RULES
+    }
+
     /// Returns the member with this name.
     pub(crate) fn member_named(&self, name: &str) -> Option<&Member> {
         self.members.iter().find(|member| member.name == name)

@@ -5,7 +5,7 @@ use super::oracle::Violation;
 use super::world::{MS, World, WorldEvent, WorldPhase};
 use crate::agent::effects::KINDS;
 use crate::base::level;
-use crate::base::limits::{BROKEN_LINK_MS, SESSION_LEASE_S};
+use crate::base::limits::{BROKEN_LINK_MS, SESSION_LEASE_S, UNSTEADY_LINK_MS};
 use crate::raft::SplitMix64;
 use crate::storage::simulated_disk::Unsynced;
 
@@ -241,7 +241,12 @@ impl World {
         }
         self.say(format_args!("the link between {leader} and {other} breaks"));
         self.cut(&[(leader, other), (other, leader)], 10 * OUTAGE_US, true);
-        self.run_until(self.time + 2 * BROKEN_LINK_MS * MS)
+        // Links that have failed repeatedly count as broken for a while, so the leader may stay so long.
+        let end = self.time + (UNSTEADY_LINK_MS + BROKEN_LINK_MS) * MS;
+        while self.time < end && [leader, other].iter().any(|n| self.nodes[*n].decides()) {
+            self.run_until(self.time + 2 * BROKEN_LINK_MS * MS)?;
+        }
+        Ok(())
     }
 
     /// Ends all faults.

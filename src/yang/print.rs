@@ -4,15 +4,22 @@
 //! element whose module differs from that of its parent. If a value contains prefixes, they are
 //! declared on its own element.
 
-use super::path::{InstancePath, InstanceStep, Selector};
+mod identifier;
+
 use super::prefixes::Declarations;
-use super::schema::{NodeId, NodeKind, Schema, SchemaNode, Type, TypeId};
+use super::schema::{NodeId, Schema, SchemaNode, Type, TypeId};
 use super::tree::{ChildRef, Container, Key, LeafListEntries, ListEntries, Text, Tree};
 use super::types::PrefixSink;
 use crate::xml::Writer;
 use crate::xml::writer::push_text;
 use std::sync::Arc;
 
+pub(crate) use identifier::instance_identifier;
+
+/// The namespace of the attribute `default` (RFC 6243, 6).
+pub(crate) const DEFAULT_ATTRIBUTE_NAMESPACE: &str = "urn:ietf:params:xml:ns:netconf:default:1.0";
+/// The beginning of a value that gets this attribute. No YANG value contains this character.
+const DEFAULT_MARK: &str = "\0";
 /// The maximum size in bytes of a container, entry or value that is written in one piece.
 const WHOLE_BYTES_MAX: usize = 8 << 10;
 /// The maximum number of entries of a leaf-list that is written in one piece.
@@ -144,76 +151,10 @@ pub(crate) fn print_all(schema: &Arc<Schema>, tree: &Tree) -> Vec<u8> {
     out
 }
 
-/// Returns a path as an instance-identifier (RFC 7950, 9.13). `sink` assigns the prefixes of the
-/// names and values.
-///
-/// The grammar has no form for a value that contains both kinds of quotes. Such a value is written
-/// as `concat()` of XPath, which is allowed in `error-path` (RFC 6241, 4.3).
-pub(crate) fn instance_identifier(
-    schema: &Schema,
-    path: &InstancePath,
-    sink: &mut dyn PrefixSink,
-) -> String {
-    let mut out = String::new();
-    for InstanceStep { node: id, selector } in &path.0 {
-        out.push('/');
-        push_name(&mut out, schema, *id, sink);
-        match (selector, &schema.node(*id).kind) {
-            (Selector::Keys(values), NodeKind::List(list)) => {
-                for (key, value) in list.keys.iter().zip(values) {
-                    out.push('[');
-                    push_name(&mut out, schema, *key, sink);
-                    out.push('=');
-                    push_quoted(&mut out, &schema.lexical(*key, value, sink));
-                    out.push(']');
-                }
-            }
-            (Selector::Value(value), _) => {
-                out.push_str("[.=");
-                push_quoted(&mut out, &schema.lexical(*id, value, sink));
-                out.push(']');
-            }
-            (Selector::Position(position), _) => out.push_str(&format!("[{position}]")),
-            (Selector::None | Selector::Keys(_), _) => {}
-        }
-    }
-    out
-}
-
-fn push_name(out: &mut String, schema: &Schema, id: NodeId, sink: &mut dyn PrefixSink) {
-    let node = schema.node(id);
-    let module = schema.module(node.module);
-    out.push_str(&sink.prefix(&module.namespace, &module.prefix));
-    out.push(':');
-    out.push_str(&node.name);
-}
-
-fn push_quoted(out: &mut String, value: &str) {
-    let quote = |part: &str| if part.contains('\'') { '"' } else { '\'' };
-    if !(value.contains('\'') && value.contains('"')) {
-        let quote = quote(value);
-        out.extend([quote]);
-        out.push_str(value);
-        out.push(quote);
-        return;
-    }
-    out.push_str("concat(");
-    for (at, part) in value.split_inclusive('\'').flat_map(split_quote).enumerate() {
-        let quote = quote(part);
-        out.push_str(if at == 0 { "" } else { "," });
-        out.push(quote);
-        out.push_str(part);
-        out.push(quote);
-    }
-    out.push(')');
-}
-
-/// Separates an apostrophe at the end of `part`, because the text before it may contain `"`, and a
-/// literal cannot contain both.
-fn split_quote(part: &str) -> impl Iterator<Item = &str> {
-    let before = part.strip_suffix('\'').unwrap_or(part);
-    let apostrophe = part.get(before.len()..).unwrap_or_default();
-    [before, apostrophe].into_iter().filter(|part| !part.is_empty())
+/// Returns a value that the printer writes with the attribute `default` (RFC 6243, 6). A tree with
+/// such values is only good for printing.
+pub(super) fn tagged_as_default(value: &str) -> Text {
+    [DEFAULT_MARK, value].into_iter().collect()
 }
 
 /// The XML tags of every node. They are created once for a schema.
@@ -454,9 +395,11 @@ impl NodeWriter<'_> {
 
     /// Returns whether the value is written in parts, because it exceeds `WHOLE_BYTES_MAX`. A value
     /// with prefixes is always written in one piece, because its start tag depends on the whole
-    /// value.
+    /// value. So is a tagged default.
     fn is_long(&self, node: NodeId, value: &str) -> bool {
-        value.len() > WHOLE_BYTES_MAX && self.tags.of(node).value != ValueForm::Prefixed
+        value.len() > WHOLE_BYTES_MAX
+            && self.tags.of(node).value != ValueForm::Prefixed
+            && !value.starts_with(DEFAULT_MARK)
     }
 
     /// Writes the next part of a value that is written in parts, from byte `at` on. Returns the
@@ -552,6 +495,7 @@ impl NodeWriter<'_> {
     fn leaf(&self, id: NodeId, value: &str, out: &mut Vec<u8>) {
         let tag = self.tags.of(id);
         match tag.value {
+            _ if value.starts_with(DEFAULT_MARK) => self.start_with_prefixes(id, value, out),
             ValueForm::Plain => {
                 tag.start.push(out);
                 out.extend_from_slice(value.as_bytes());
@@ -560,17 +504,26 @@ impl NodeWriter<'_> {
                 tag.start.push(out);
                 push_text(out, value);
             }
-            ValueForm::Prefixed => {
-                let mut declarations = Declarations::default();
-                let text = self.schema.lexical(id, value, &mut declarations);
-                let (_, start) = tag.start.as_bytes().split_last().unwrap_or((&b'>', &[]));
-                out.extend_from_slice(start);
-                declarations.write(out);
-                out.push(b'>');
-                push_text(out, &text);
-            }
+            ValueForm::Prefixed => self.start_with_prefixes(id, value, out),
         }
         tag.end.push(out);
+    }
+
+    /// Writes a start tag and a value. The tag declares the prefixes that the value and the
+    /// attribute `default` need.
+    fn start_with_prefixes(&self, id: NodeId, value: &str, out: &mut Vec<u8>) {
+        let default = value.strip_prefix(DEFAULT_MARK);
+        let mut declarations = Declarations::default();
+        let text = self.schema.lexical(id, default.unwrap_or(value), &mut declarations);
+        let (_, start) = self.tags.of(id).start.as_bytes().split_last().unwrap_or((&b'>', &[]));
+        out.extend_from_slice(start);
+        if default.is_some() {
+            let prefix = declarations.prefix(DEFAULT_ATTRIBUTE_NAMESPACE, "wd");
+            Writer::new(out).attribute(&format!("{prefix}:default"), "true");
+        }
+        declarations.write(out);
+        out.push(b'>');
+        push_text(out, &text);
     }
 }
 

@@ -9,6 +9,9 @@
 use crate::base::ids::Digest;
 use std::sync::Arc;
 
+/// The name of the module for access control (RFC 8341).
+pub(crate) const ACCESS_CONTROL: &str = "ietf-netconf-acm";
+
 /// The number of a schema node. It is valid only with the `Schema` that assigned it.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize,
@@ -105,13 +108,14 @@ pub(crate) struct SchemaNode {
     /// The rank of (module name, node name) among all nodes. It determines the order in digests and
     /// does not depend on the numbering.
     pub(crate) digest_rank: u32,
+    /// True if this node or a node below it has a default value.
+    pub(crate) has_defaults: bool,
     /// The `must` statements, in order.
     pub(crate) musts: Vec<Must>,
     /// The `when` expressions that apply to this node, including those of its cases, augments and
     /// uses.
     pub(crate) whens: Vec<When>,
     /// The extension `default-deny-all` or `default-deny-write` (RFC 8341).
-    #[cfg_attr(not(test), expect(dead_code, reason = "access control reads it"))]
     pub(crate) nacm: NacmExtension,
     /// The actions below this data node.
     pub(crate) actions: Vec<NodeId>,
@@ -123,6 +127,32 @@ impl SchemaNode {
     /// Returns the properties of a list, if the node is one.
     pub(crate) fn list(&self) -> Option<&List> {
         if let NodeKind::List(list) = &self.kind { Some(list) } else { None }
+    }
+
+    /// Returns whether the node is a key of a list.
+    pub(crate) fn is_key(&self) -> bool {
+        matches!(&self.kind, NodeKind::Leaf(leaf) if leaf.key.is_some())
+    }
+
+    /// Returns whether the node is a container without `presence`.
+    pub(crate) fn is_non_presence_container(&self) -> bool {
+        matches!(self.kind, NodeKind::Container { presence: false })
+    }
+
+    /// Returns the default values of a leaf or leaf-list. A key has none (RFC 7950, 7.8.2).
+    pub(crate) fn defaults(&self) -> &[Box<str>] {
+        match &self.kind {
+            NodeKind::Leaf(leaf) if leaf.key.is_none() => leaf.default.as_slice(),
+            NodeKind::LeafList(leaf_list) => &leaf_list.defaults,
+            NodeKind::Container { .. }
+            | NodeKind::Leaf(_)
+            | NodeKind::List(_)
+            | NodeKind::Anydata { .. }
+            | NodeKind::Anyxml { .. }
+            | NodeKind::Rpc { .. }
+            | NodeKind::Action { .. }
+            | NodeKind::Notification => &[],
+        }
     }
 
     /// Returns the type of a leaf or leaf-list.

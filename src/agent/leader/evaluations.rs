@@ -264,11 +264,12 @@ impl Agent {
         match outcome {
             Outcome::Errors(errors) => self.abort(now, attempt.asked.txid(), errors),
             Outcome::Change(evaluated) => {
+                self.rights.keep(&attempt.asked.identity, evaluated.rights.as_ref());
                 let times = attempt.times.saturating_add(1);
                 let earlier = Some(evaluated);
                 self.evaluate(now, Attempt { asked: attempt.asked, times, earlier });
             }
-            Outcome::Candidate(_)
+            Outcome::Candidate(..)
             | Outcome::ForLeader(_)
             | Outcome::Content(_)
             | Outcome::Arrived(_) => {}

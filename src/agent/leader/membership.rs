@@ -4,6 +4,7 @@
 use crate::agent::asked::{LeaderRequest, RequestContent};
 use crate::agent::leader::LeaderRole;
 use crate::agent::leader::head::NotProposed;
+use crate::agent::status::{lock_holder, pending_commit};
 use crate::agent::{Agent, fault};
 use crate::base::advice::{LISTEN_LINE, TOKEN_REFUSED};
 use crate::base::ids::{Boot, Digest, Incarnation, TxId};
@@ -13,9 +14,10 @@ use crate::base::rules::Rule;
 use crate::base::time::Now;
 use crate::management::error::RequestError;
 use crate::raft::{MembershipChange, RoleChange};
+use crate::replication::apply::first_rules;
 use crate::replication::entry::{Body, Seat};
 use crate::replication::message::{Applicant, Control};
-use crate::replication::state::{Member, RegisteredParticipant};
+use crate::replication::state::{LockTarget, Member, RegisteredParticipant};
 
 /// The content of a `NodeUp` request.
 struct StartedMember {
@@ -181,7 +183,17 @@ impl Agent {
                  version there, start it, and repeat this command"
             )));
         }
-        Ok(head.members.iter().map(|member| member.newest_level.max(next)).min())
+        let level = head.members.iter().map(|member| member.newest_level.max(next)).min();
+        // The first access rules are a change of running.
+        if level.and_then(|level| first_rules(head, level, &self.schema)).is_some() {
+            if let Some(lock) = head.lock(LockTarget::Running) {
+                return Err(fault::locked_by("running", &lock_holder(head, lock)));
+            }
+            if let Some(pending) = pending_commit(head) {
+                return Err(fault::in_use(fault::pending_commit(&pending, None)));
+            }
+        }
+        Ok(level)
     }
 
     fn evaluate_remove(&mut self, now: Now, asked: &LeaderRequest, member: Incarnation) {

@@ -298,7 +298,7 @@ impl Agent {
                 let reason = format!("its amendment cannot be made: {}", messages(&errors));
                 self.refuse_slot(now, member, "", &reason);
             }
-            Outcome::Candidate(_)
+            Outcome::Candidate(..)
             | Outcome::ForLeader(_)
             | Outcome::Content(_)
             | Outcome::Arrived(_) => {}

@@ -13,10 +13,12 @@ use crate::base::rules::{Rule, Rules};
 use crate::base::steps::{Steps, Stopped};
 use crate::base::time::Now;
 use crate::management::error::RequestError;
+use crate::nacm::write::WriteDenied;
 use crate::replication::confirmed::{ConfirmedStep, NotYours, cancel_step, commit_step};
 use crate::replication::entry::{Author, Body, Decision};
 use crate::replication::message::Room;
 use crate::replication::state::{LockTarget, State};
+use crate::yang::path::InstancePath;
 use crate::yang::tree::Tree;
 use std::sync::Arc;
 
@@ -69,12 +71,15 @@ impl Agent {
             Ok(subject) => subject,
             Err(error) => return self.abort(now, txid, vec![error]),
         };
-        let Some(evaluation) = self.evaluation_on_head(subject) else { return };
+        let Some(evaluation) = self.evaluation_on_head(&attempt.asked, subject) else { return };
         match evaluation.run(&Steps::only(self.parameters.steps_at_once)) {
-            Ok(Outcome::Change(evaluated)) => self.open_slot(now, attempt.asked, evaluated, step),
+            Ok(Outcome::Change(evaluated)) => {
+                self.rights.keep(&attempt.asked.identity, evaluated.rights.as_ref());
+                self.open_slot(now, attempt.asked, evaluated, step);
+            }
             Ok(Outcome::Errors(errors)) => self.abort(now, txid, errors),
             Ok(
-                Outcome::Candidate(_)
+                Outcome::Candidate(..)
                 | Outcome::ForLeader(_)
                 | Outcome::Content(_)
                 | Outcome::Arrived(_),
@@ -150,9 +155,11 @@ impl Agent {
     }
 
     /// Returns the input for evaluating a change on the head, or `None` if this node does not lead.
-    fn evaluation_on_head(&self, subject: Subject) -> Option<Evaluation> {
+    fn evaluation_on_head(&self, asked: &LeaderRequest, subject: Subject) -> Option<Evaluation> {
         let head = self.to_decide_on()?;
-        Some(self.evaluation_on(head.revision, head.view(self.parameters.incarnation), subject))
+        let running = head.view(self.parameters.incarnation);
+        let requester = asked.session().and_then(|_| self.rights.requester(head, &asked.identity));
+        Some(Evaluation { requester, ..self.evaluation_on(head.revision, running, subject) })
     }
 
     pub(in crate::agent) fn evaluation_on(
@@ -163,7 +170,7 @@ impl Agent {
     ) -> Evaluation {
         let schema = Arc::clone(&self.schema);
         let (before, index) = (before.clone(), self.leader.index.clone());
-        Evaluation { schema, base, before, index, rules: self.rules, subject }
+        Evaluation { schema, base, before, index, rules: self.rules, requester: None, subject }
     }
 
     /// Returns running as it was at a revision, if that revision is kept.
@@ -184,9 +191,16 @@ impl Agent {
             return Decided::HeadMoved;
         }
         let is_unchanged = evaluated.difference.is_empty();
+        // A reader must neither block others by a confirmed commit, nor fill the history.
+        let is_reader = evaluated.rights.as_ref().is_some_and(|rights| rights.are_read_only());
+        if is_reader
+            && matches!(step, Some(ConfirmedStep::Start { .. } | ConfirmedStep::Extend { .. }))
+        {
+            return Decided::Refused(WriteDenied { path: InstancePath::default() }.into());
+        }
         // A named change is logged even if it changes nothing, because its name must be known when
         // it is sent again. The data may have changed by then.
-        if is_unchanged && step.is_none() && asked.head.transaction.is_none() {
+        if is_unchanged && step.is_none() && (is_reader || asked.head.transaction.is_none()) {
             return Decided::Unchanged;
         }
         let origin = head.member(asked.txid().incarnation).map(|member| member.name.clone());
@@ -404,7 +418,17 @@ fn admit(
             None => Ok(None),
         },
     };
-    step.map_err(|error| {
-        vec![fault::not_yours(&error, pending_commit(head).as_ref(), Some(session))]
-    })
+    step.map_err(|error| vec![not_yours(head, asked, &error)])
+}
+
+/// Returns the error for a request that the pending confirmed commit does not allow. Nobody can end a
+/// persistent one without its persist-id, so a recovery session that tries to cancel it gets that id.
+fn not_yours(head: &State, asked: &LeaderRequest, why: &NotYours) -> RequestError {
+    let mut error = fault::not_yours(why, pending_commit(head).as_ref(), asked.session());
+    let persist_id = head.confirmed.as_ref().and_then(|pending| pending.persist_id.as_ref());
+    let cancels = asked.content.change().is_some_and(RequestedChange::undoes);
+    if let Some(id) = persist_id.filter(|_| cancels && asked.identity.recovery) {
+        error.message += &format!(". The persist-id is \"{id}\"");
+    }
+    error
 }

@@ -85,8 +85,11 @@ impl Agent {
         self.candidate_follows(candidate);
         self.watch_confirmed(now);
         for txid in decided {
-            let changed_data = self.state.outcomes.contains_key(&txid);
-            self.committed(now, txid, meta.position.index, changed_data);
+            let revision = self.state.outcomes.get(&txid).copied();
+            if let Some(revision) = revision.filter(|revision| *revision > previous.revision) {
+                self.log_commit(revision, Some(txid));
+            }
+            self.committed(now, txid, meta.position.index, revision.is_some());
         }
         let has_other_data = is_rebuilt || previous.revision != self.state.revision;
         self.participants_follow_snapshot(now, has_other_data);
@@ -216,10 +219,14 @@ impl Agent {
             // this node needs neither those entries nor those modules.
             self.effects.snapshot_wanted = true;
             self.candidate_follows(true);
+        } else if self.state.revision == Revision(0) {
+            // The first access rules make no revision.
+            self.candidate_follows(false);
         }
         let mut overtaken = None;
         if let Some((revision, before)) = effect.revision {
             overtaken = self.overtake_slot(now, revision);
+            self.audit(revision, &before, &entry.body);
             self.has_new_revision(committed_candidate, revision, before, &entry.body);
             tracing::debug!(revision = revision.0, index = position.index.0, "revision committed");
         }

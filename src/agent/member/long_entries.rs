@@ -135,7 +135,7 @@ impl Agent {
             ),
             // The thread has failed. Raft sends the entries again.
             Outcome::Change(_)
-            | Outcome::Candidate(_)
+            | Outcome::Candidate(..)
             | Outcome::ForLeader(_)
             | Outcome::Content(_)
             | Outcome::Errors(_) => {}

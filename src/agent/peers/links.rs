@@ -6,7 +6,9 @@ use crate::agent::Agent;
 use crate::agent::effects::ToPeer;
 use crate::base::ids::Incarnation;
 use crate::base::level;
-use crate::base::limits::{BROKEN_LINK_MS, LINKS_REPORT_COUNTS_MS, LINKS_REPORT_MS};
+use crate::base::limits::{
+    BROKEN_LINK_MS, LINKS_REPORT_COUNTS_MS, LINKS_REPORT_MS, UNSTEADY_LINK_MS,
+};
 use crate::base::rules::Rule;
 use crate::base::time::{Now, Timestamp};
 use crate::replication::message::PeerMessage;
@@ -21,7 +23,9 @@ pub(in crate::agent) struct KnownLinks {
     reports: BTreeMap<Incarnation, LinksReport>,
     /// Pairs of running members without a connection, and since when this is known.
     missing: BTreeMap<[Incarnation; 2], Timestamp>,
-    /// The pairs whose connection is missing for so long that no outdated report can be the reason.
+    /// The links that were missing lately for so long that no outdated report can be the reason.
+    outages: BTreeMap<[Incarnation; 2], LinkOutage>,
+    /// The links that are missing in this way now, or again and again.
     broken: Vec<[Incarnation; 2]>,
     /// The time since when a voter that is fit to lead is better connected than this leader.
     outdone_since: Option<Timestamp>,
@@ -32,6 +36,18 @@ struct LinksReport {
     at: Timestamp,
     /// The members that the sender reaches, including itself.
     reached: BTreeSet<Incarnation>,
+}
+
+#[derive(Debug)]
+struct LinkOutage {
+    /// The beginning of the first outage.
+    since: Timestamp,
+    last: Timestamp,
+    is_repeated: bool,
+}
+
+fn link(one: Incarnation, other: Incarnation) -> [Incarnation; 2] {
+    [one.min(other), one.max(other)]
 }
 
 impl KnownLinks {
@@ -45,7 +61,7 @@ impl KnownLinks {
         self.reports.insert(from, LinksReport { at: now.monotonic, reached });
     }
 
-    /// Returns the pairs of members that run, but have no connection to each other.
+    /// Returns the pairs of members that run, but have no steady connection.
     pub(in crate::agent) fn broken(&self) -> &[[Incarnation; 2]] {
         &self.broken
     }
@@ -59,12 +75,23 @@ impl KnownLinks {
         };
         let pairs = self.reports.iter().flat_map(|(from, report)| {
             let others = members.difference(&report.reached).filter(runs);
-            others.map(move |other| [*from.min(other), *from.max(other)])
+            others.map(move |other| link(*from, *other))
         });
         let since = |pair| (pair, self.missing.get(&pair).copied().unwrap_or(now));
         self.missing = pairs.map(since).collect();
-        let lasting = self.missing.iter().filter(|(_, since)| !is_recent(**since));
-        let broken = lasting.map(|(pair, _)| *pair).collect();
+        for (pair, since) in self.missing.iter().filter(|(_, since)| !is_recent(**since)) {
+            let first = self.outages.get(pair).map_or(*since, |outage| outage.since);
+            self.outages.insert(
+                *pair,
+                LinkOutage { since: first, last: now, is_repeated: first != *since },
+            );
+        }
+        self.outages.retain(|pair, outage| {
+            now.ms_since(outage.last) < UNSTEADY_LINK_MS && pair.iter().all(|end| runs(&end))
+        });
+        let broken =
+            self.outages.iter().filter(|(_, outage)| outage.is_repeated || outage.last == now);
+        let broken = broken.map(|(pair, _)| *pair).collect();
         std::mem::replace(&mut self.broken, broken) != self.broken
     }
 }
@@ -110,8 +137,10 @@ impl Agent {
         let voters = self.node.conf_state().voters;
         // Links to voters count first, because the majority depends on them.
         let links = |member: &Incarnation| {
-            let reached = &self.peers.links.reports.get(member)?.reached;
-            Some((voters.iter().filter(|voter| reached.contains(voter)).count(), reached.len()))
+            let KnownLinks { reports, broken, .. } = &self.peers.links;
+            let reached = reports.get(member)?.reached.iter();
+            let steady = reached.filter(|other| !broken.contains(&link(*member, **other)));
+            Some((steady.clone().filter(|other| voters.contains(other)).count(), steady.count()))
         };
         let lately = Timestamp(now.monotonic.0.saturating_sub(LINKS_REPORT_COUNTS_MS));
         let is_fit = |voter: &Incarnation| {

@@ -113,9 +113,11 @@ impl Agent {
         let is_kept = test_option != TestOption::TestOnly;
         let subject = Subject::Candidate { candidate, edit: Arc::new(edit), is_tested };
         let running = self.state.view(self.parameters.incarnation);
-        let evaluation = self.evaluation_on(self.state.revision, running, subject);
+        let mut evaluation = self.evaluation_on(self.state.revision, running, subject);
+        evaluation.requester =
+            self.rights.requester(&self.state, &self.session.identity_of(session));
         match evaluation.run(&Steps::only(self.parameters.steps_at_once)) {
-            Ok(outcome) => self.take_candidate(reply, outcome, is_kept),
+            Ok(outcome) => self.take_candidate(Sender { reply, session }, outcome, is_kept),
             Err(Stopped) => {
                 self.session.set_candidate_busy();
                 let purpose = EvaluationPurpose::Candidate { reply, session, is_kept };
@@ -135,14 +137,22 @@ impl Agent {
         is_kept: bool,
     ) {
         let is_open = self.session.open.contains_key(&session.id);
-        self.take_candidate(reply, outcome, is_kept && is_open);
+        self.take_candidate(Sender { reply, session }, outcome, is_kept && is_open);
         self.session.candidate_resolved();
     }
 
-    fn take_candidate(&mut self, reply: ReplyTo, outcome: Outcome, is_kept: bool) {
+    fn take_candidate(
+        &mut self,
+        Sender { reply, session }: Sender,
+        outcome: Outcome,
+        is_kept: bool,
+    ) {
         let answer = match outcome {
             Outcome::Errors(errors) => Answer::Errors(errors),
-            Outcome::Candidate(edited) => {
+            Outcome::Candidate(edited, rights) => {
+                if let Some(open) = self.session.open.get(&session.id) {
+                    self.rights.keep(&open.client.identity, rights.as_ref());
+                }
                 if let Some(own) = self.session.candidate.as_mut().filter(|_| is_kept) {
                     own.candidate = *edited;
                     self.view_is_stale = true;
@@ -155,19 +165,6 @@ impl Agent {
             | Outcome::Arrived(_) => return,
         };
         self.answer(reply, answer);
-    }
-
-    pub(super) fn replace_candidate(
-        &mut self,
-        from: Sender,
-        tree: Tree,
-    ) -> Result<(), Vec<RequestError>> {
-        let own = self.session.node_candidate()?;
-        own.free_for(from.session)?;
-        own.candidate.replace_whole(tree);
-        self.view_is_stale = true;
-        self.answer(from.reply, Answer::Ok);
-        Ok(())
     }
 
     pub(super) fn discard_changes(&mut self, from: Sender) -> Result<(), Vec<RequestError>> {

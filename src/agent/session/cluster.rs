@@ -11,6 +11,7 @@ use crate::base::ids::{Digest, Incarnation, Revision, SessionId, TxId};
 use crate::base::time::{Now, WallTime};
 use crate::base::token::{JoinToken, secret_digest};
 use crate::management::error::RequestError;
+use crate::management::operational::cluster::NAMESPACE;
 use crate::management::request::{ClusterRequest, TransactionName};
 use crate::replication::entry::Task;
 use crate::replication::message::{Applicant, Control};
@@ -43,10 +44,14 @@ impl Agent {
         // Every user may ask for an outcome, because every client can lose a reply.
         let asks = matches!(request, ClusterRequest::Outcome { .. });
         if !session.client.admin && !asks {
-            return Err(fault::access_denied());
+            return Err(fault::access_denied(
+                self.schema.rpc(Some(NAMESPACE), request.name()).found(),
+            ));
         }
-        // A rollback changes the data. A node that waits for `cluster-init` refuses such changes.
-        if matches!(request, ClusterRequest::Rollback { .. }) && self.phase == Phase::Unfounded {
+        // These operations can change the data. A node that waits for `cluster-init` refuses that.
+        if matches!(request, ClusterRequest::Rollback { .. } | ClusterRequest::FinishUpgrade)
+            && self.phase == Phase::Unfounded
+        {
             return Err(fault::unfounded());
         }
         let body = match request {

@@ -8,6 +8,7 @@ mod reads;
 pub(in crate::agent) mod requests;
 pub(in crate::agent) mod sessions;
 
+use super::access::RequestSource;
 use super::asked::RequestContent;
 use crate::base::ids::{Digest, Revision, SessionId, TxId};
 use crate::management::view::SessionState;
@@ -115,6 +116,11 @@ impl SessionRole {
     /// them.
     pub(super) fn forget_pending(&mut self, is_done: impl Fn(&RequestContent) -> bool) {
         self.pending.retain(|_, pending| !is_done(&pending.asked.content));
+    }
+
+    /// Returns where a pending request of a client came from.
+    pub(super) fn source_of(&self, txid: TxId) -> Option<&RequestSource> {
+        self.pending.get(&txid)?.source.as_ref()
     }
 
     /// Returns whether this pending request commits the candidate.

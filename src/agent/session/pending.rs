@@ -1,6 +1,7 @@
 //! The requests of this node's sessions, and of the node itself. The node sends them to the leader,
 //! again and again, until the log or the leader states the outcome (PROTOCOL O1 to O3, N3).
 
+use crate::agent::access::RequestSource;
 use crate::agent::asked::{
     ForLeader, LeaderRequest, OnWay, RequestContent, RequestedChange, is_too_big,
 };
@@ -37,6 +38,7 @@ pub(in crate::agent) struct Pending {
     /// finished.
     pub(in crate::agent) candidate: bool,
     pub(in crate::agent) asked: LeaderRequest,
+    pub(super) source: Option<RequestSource>,
     /// The term of the leader to which the request was last sent, or 0 if it was never sent.
     term: Term,
     given: Timestamp,
@@ -120,6 +122,7 @@ impl Agent {
             reply,
             candidate,
             asked,
+            source: open.map(|open| open.source.clone()),
             term: Term(0),
             given: now.monotonic,
             resend_ms: RESEND_MS,

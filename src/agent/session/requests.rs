@@ -11,6 +11,7 @@ use crate::datastore::stated::Stated;
 use crate::datastore::store::Datastore;
 use crate::management::error::RequestError;
 use crate::management::request::{Commit, ConfigSource, Request, TestOption};
+use crate::nacm::configuration::names_nacm;
 use crate::replication::confirmed::{CommitParameters, commit_step};
 use crate::replication::state::LockTarget;
 use crate::yang::tree::Tree;
@@ -73,8 +74,16 @@ impl Agent {
         &mut self,
         now: Now,
         from: Sender,
-        request: Request,
+        mut request: Request,
     ) -> Result<(), Vec<RequestError>> {
+        // Members of the earlier version could not read such a request.
+        if !self.state.has_access_control()
+            && request.edit_mut().is_some_and(|edit| names_nacm(&self.schema, edit))
+        {
+            let message = "there is no access control until all members are upgraded, and \
+                           `quorate cluster finish-upgrade` has been run";
+            return Err(vec![fault::not_supported(message)]);
+        }
         match request {
             Request::EditConfig { target: Datastore::Candidate, test_option, edit } => {
                 self.edit_candidate(now, from, test_option, edit)
@@ -86,6 +95,10 @@ impl Agent {
                 Ok(())
             }
             Request::EditConfig { target: Datastore::Startup, .. } => Err(no_startup()),
+            Request::CopyConfig { source: ConfigSource::Inline(edit), target } => {
+                let test_option = TestOption::Unstated;
+                self.try_request(now, from, Request::EditConfig { target, test_option, edit })
+            }
             Request::CopyConfig { source, target } => self.copy_config(now, from, source, target),
             Request::DeleteConfig { target } => Err(vec![delete_refused(target)]),
             Request::Lock { target } => self.lock(now, from, target),
@@ -179,10 +192,6 @@ impl Agent {
             Datastore::Candidate if source == ConfigSource::Datastore(Datastore::Running) => {
                 self.discard_changes(from)
             }
-            Datastore::Candidate => {
-                let (tree, _) = self.source_tree(source)?;
-                self.replace_candidate(from, tree)
-            }
             Datastore::Running => {
                 self.running_is_writable()?;
                 let takes_candidate = source == ConfigSource::Datastore(Datastore::Candidate)
@@ -196,7 +205,8 @@ impl Agent {
                 }
                 Ok(())
             }
-            Datastore::Startup => Err(no_startup()),
+            // The source or the target is startup.
+            Datastore::Candidate | Datastore::Startup => Err(no_startup()),
         }
     }
 

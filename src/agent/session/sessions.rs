@@ -1,5 +1,6 @@
 //! The sessions of this node: how they open and end, and what their end releases.
 
+use crate::agent::access::RequestSource;
 use crate::agent::asked::RequestContent;
 use crate::agent::event::{Answer, Client, End, EndCause, ReplyTo};
 use crate::agent::session::SessionRole;
@@ -11,6 +12,7 @@ use crate::base::limits::EARLY_SESSIONS_MAX;
 use crate::base::time::Now;
 use crate::management::request::ClientName;
 use crate::management::view::{SessionState, Transport};
+use crate::nacm::configuration::Nacm;
 use crate::replication::entry::{NamedRequest, Task};
 use crate::replication::limits::SESSION_ID_BLOCK;
 use crate::replication::message::{Age, Control};
@@ -34,6 +36,8 @@ pub(super) struct EarlyIds {
 #[derive(Debug)]
 pub(in crate::agent) struct OpenSession {
     pub(in crate::agent) client: Client,
+    /// The source of the last request.
+    pub(super) source: RequestSource,
     /// The message-id of the last request. A client can find the outcome by it, or by
     /// `transaction`.
     pub(in crate::agent) message_id: Option<SmolStr>,
@@ -119,6 +123,13 @@ impl Agent {
         if !self.is_open || !self.takes_part() {
             return self.open_before_ready(reply, client);
         }
+        if !client.identity.recovery
+            && Nacm::of(self.state.models(&self.schema), &self.state.shared)
+                .is_some_and(Nacm::needs_repair)
+        {
+            let why = "the access rules need repair: see `quorate cluster status`";
+            return self.answer(reply, Answer::Refused(why.to_owned()));
+        }
         if self.phase == Phase::Recovering {
             return self.open_without_leader(reply, client);
         }
@@ -178,9 +189,12 @@ impl Agent {
     }
 
     fn enter(&mut self, reply: ReplyTo, id: SessionId, client: Client) {
-        self.session
-            .open
-            .insert(id, OpenSession { client, message_id: None, transaction: None, age: None });
+        let host = client.source_host.as_deref().unwrap_or("local").into();
+        let source = RequestSource { host, transport: client.transport.name(), operation: "" };
+        self.session.open.insert(
+            id,
+            OpenSession { client, source, message_id: None, transaction: None, age: None },
+        );
         self.session.is_changed = true;
         self.view_is_stale = true;
         let key = self.session_key(id);
@@ -271,14 +285,16 @@ impl Agent {
 }
 
 impl SessionRole {
-    /// Records the message-id, the name and the age of the session's current request.
+    /// Records the operation, the message-id, the name and the age of the session's current request.
     pub(in crate::agent) fn note_request(
         &mut self,
         session: SessionKey,
+        operation: &'static str,
         message_id: String,
         transaction: Option<ClientName>,
     ) {
         if let Some(open) = self.open.get_mut(&session.id) {
+            open.source.operation = operation;
             open.message_id = Some(message_id.into());
             open.age = transaction.as_ref().map(age_of);
             open.transaction = transaction.map(|ClientName { name, request, .. }| NamedRequest {

@@ -217,10 +217,12 @@ fn the_source_of_a_copy_or_a_validation_is_validated_as_a_whole() {
     let mut world = World::new();
     let session = world.open();
     let inline = |world: &World, leaf: &str, value: &str| {
-        let Request::EditConfig { edit, .. } = world.set(Datastore::Running, leaf, Some(value))
+        let Request::EditConfig { mut edit, .. } = world.set(Datastore::Running, leaf, Some(value))
         else {
             panic!("no edit")
         };
+        edit.default_operation = DefaultOperation::Replace;
+        edit.nodes[0].operation = EditOperation::Replace;
         ConfigSource::Inline(edit)
     };
     world.stage(session, "b", "13");

@@ -62,6 +62,7 @@ const CHECKS: &[fn(&ClusterStatus) -> Vec<Line>] = &[
     unfounded,
     outdated,
     set_aside,
+    access_control,
     leader,
     full_disks,
     locks,
@@ -178,6 +179,31 @@ fn set_aside(state: &ClusterStatus) -> Vec<Line> {
         Line::new(Severity::Degraded, text)
     };
     state.set_aside.iter().map(line).collect()
+}
+
+fn access_control(state: &ClusterStatus) -> Vec<Line> {
+    vec![match state.access_control.as_deref() {
+        Some("needs-repair") => {
+            let text = "Access rules did not fit new YANG models, so only root and the account of \
+                        the agent are served, on the local socket.";
+            let remedy = "Repair /nacm there, and delete its rule-list quorate-needs-repair.";
+            Line::new(Severity::NotServing, text).remedy(remedy)
+        }
+        Some("locked-out") => {
+            let text = "No rule permits changes of /nacm, not even to administrators. Root can change \
+                        it on the local socket.";
+            Line::new(Severity::Hint, text)
+        }
+        Some("awaits-upgrade") if state.leader.is_some() => {
+            let text = "There is no access control until the upgrade is finished. From then on, \
+                        only users with `admin = true` may change the configuration, until you add rules.";
+            Line::new(Severity::Hint, text)
+        }
+        Some("disabled") => {
+            Line::new(Severity::Hint, "enable-nacm is false: every user may do everything.")
+        }
+        Some(_) | None => return Vec::new(),
+    }]
 }
 
 fn voters(state: &ClusterStatus) -> impl Iterator<Item = &MemberStatus> {
@@ -320,8 +346,8 @@ fn broken_links(state: &ClusterStatus) -> Vec<Line> {
     });
     let line = |(one, other)| {
         let text = format!(
-            "The link between {one} and {other} is broken: both run, but they have no connection. \
-             Check the network between them."
+            "The link between {one} and {other} is broken: both run, but they have no steady \
+             connection. Check the network between them."
         );
         Line::new(Severity::Degraded, text)
     };
@@ -343,7 +369,8 @@ fn lost_members(state: &ClusterStatus) -> Vec<Line> {
         if member.connected {
             let text = format!(
                 "{name} is connected, but has not answered for some time. It may be receiving or \
-                 storing a large change, or its disk does not respond."
+                 storing a large change, or its disk does not respond. Its own status may show \
+                 another reason."
             );
             return Line::new(Severity::Degraded, text);
         }
@@ -444,7 +471,7 @@ fn lagging_members(state: &ClusterStatus) -> Vec<Line> {
 fn upgrade(state: &ClusterStatus) -> Vec<Line> {
     let newest = state.members.iter().map(|member| member.newest_feature_level).min().flatten();
     let (Some(used), Some(newest)) = (state.feature_level, newest) else { return Vec::new() };
-    if newest <= used {
+    if newest <= used || state.phase != "ready" {
         return Vec::new();
     }
     let text =

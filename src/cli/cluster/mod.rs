@@ -132,7 +132,8 @@ enum ClusterCommand {
     /// majority: a majority of the voters has the change. The other members get it a moment later.
     ///
     /// fully-synchronous: every member has agreed to the change and has it. While a member is not
-    /// connected, the configuration cannot be changed.
+    /// connected, the configuration cannot be changed. If a member fails during a change, the client
+    /// gets ok after 2 s, because the change is committed; `status` counts these cases.
     Policy {
         /// The new policy.
         #[arg(value_parser = PossibleValuesParser::new(Policy::ALL.map(Policy::name)))]
@@ -228,6 +229,13 @@ impl ClusterArguments {
 pub(super) fn why_no_changes(client: &mut NetconfClient) -> anyhow::Result<Option<String>> {
     let state = state::read(client, "")?.context("the agent has no cluster-state")?;
     Ok(status::why_not_serving(&ClusterStatus::of(&state)))
+}
+
+/// Returns whether only recovery sessions can open, because the access rules need repair.
+pub(super) fn rules_need_repair(client: &mut NetconfClient) -> anyhow::Result<bool> {
+    let state = state::read(client, "access-control")?;
+    let access_control = state.and_then(|state| ClusterStatus::of(&state).access_control);
+    Ok(access_control.as_deref() == Some("needs-repair"))
 }
 
 fn carry_out(client: &mut NetconfClient, command: ClusterCommand) -> anyhow::Result<CommandOutput> {

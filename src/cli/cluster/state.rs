@@ -32,6 +32,7 @@ pub(super) struct ClusterStatus {
     pub(super) digest: Option<String>,
     pub(super) schema_id: Option<String>,
     pub(super) feature_level: Option<u64>,
+    pub(super) access_control: Option<String>,
     pub(super) set_aside: Vec<String>,
     pub(super) transactions: TransactionCounts,
     pub(super) ack_degraded: AckDegradedStatus,
@@ -192,6 +193,7 @@ impl ClusterStatus {
             digest: text("digest"),
             schema_id: text("schema-id"),
             feature_level: state.get("feature-level"),
+            access_control: text("access-control"),
             set_aside: state.all("set-aside").map(|file| file.text().to_owned()).collect(),
             transactions: state
                 .child("transactions")

@@ -138,6 +138,8 @@ fn behind(state: &ClusterStatus, member: &MemberStatus) -> String {
     let Some(progress) = &member.progress else { return String::new() };
     match progress.state.as_deref() {
         Some("snapshot") => format!("{}, receiving a snapshot", progress.lag),
+        // A new leader knows nothing about the log of a member that has not answered.
+        Some("probe") if progress.match_index == 0 && !member.active => "unknown".to_owned(),
         Some("probe") if member.active => format!("{}, comparing the logs", progress.lag),
         Some(_) | None => progress.lag.to_string(),
     }

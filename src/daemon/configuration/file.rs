@@ -73,6 +73,8 @@ pub(super) struct UserTable {
     pub(super) authorized_keys: Vec<KeyValue>,
     pub(super) authorized_keys_file: Option<PathBuf>,
     pub(super) admin: Option<bool>,
+    #[serde(default)]
+    pub(super) groups: Vec<String>,
 }
 
 /// The table `[datastores]`.

@@ -93,6 +93,8 @@ pub(crate) struct User {
     pub(crate) authorized_keys_file: Option<PathBuf>,
     /// True if the user may call the operations on the cluster.
     pub(crate) admin: bool,
+    /// The groups for access control, as the file lists them.
+    pub(crate) groups: Vec<String>,
 }
 
 /// The datastores that clients can use, and the access to running.
@@ -416,6 +418,10 @@ fn users(file: Vec<file::UserTable>) -> Result<Vec<User>, String> {
         if !names.insert(name.clone()) {
             return Err(format!("users: `{name}` is defined twice"));
         }
+        // No rule-list could name such a group (RFC 8341, `group-name-type`).
+        if user.groups.iter().any(|group| group.is_empty() || group.starts_with('*')) {
+            return Err(format!("users: a group of `{name}` is empty or begins with `*`"));
+        }
         if user.password_hash.is_none()
             && user.authorized_keys.is_empty()
             && user.authorized_keys_file.is_none()
@@ -431,6 +437,7 @@ fn users(file: Vec<file::UserTable>) -> Result<Vec<User>, String> {
         authorized_keys: user.authorized_keys.into_iter().map(|key| key.0).collect(),
         authorized_keys_file: user.authorized_keys_file,
         admin: user.admin.unwrap_or(false),
+        groups: user.groups,
     };
     Ok(file.into_iter().map(user).collect())
 }

@@ -37,7 +37,7 @@ fn all_keys() -> BTreeSet<String> {
         cluster,
         storage: file::StorageTable { snapshot_log_mib: _, log_segment_kib: _, reserve_mib: _ },
         monitor: file::MonitorTable { listen: _ },
-        log,
+        log: file::LogTable { level: _, format: _ },
     } = ConfigurationFile::default();
     let file::SshTable {
         listen: _,
@@ -48,13 +48,13 @@ fn all_keys() -> BTreeSet<String> {
     } = ssh;
     let file::UnixTable { path: _, mode: _ } = unix;
     let file::DatastoresTable { running_access: _, candidate: _ } = datastores;
-    let file::LogTable { level: _, format: _ } = log;
     let file::UserTable {
         name: _,
         password_hash: _,
         authorized_keys: _,
         authorized_keys_file: _,
         admin: _,
+        groups: _,
     } = user();
     [
         "data-dir",
@@ -76,6 +76,7 @@ fn all_keys() -> BTreeSet<String> {
         "users.authorized-keys",
         "users.authorized-keys-file",
         "users.admin",
+        "users.groups",
         "datastores.running-access",
         "datastores.candidate",
         "storage.snapshot-log-mib",
@@ -137,10 +138,11 @@ fn cluster_keys(cluster: &file::ClusterTable) -> [&'static str; 9] {
 fn user() -> file::UserTable {
     file::UserTable {
         name: "admin".to_owned(),
-        password_hash: Some(HashValue(PasswordHash::decoy())),
+        password_hash: Some(HashValue(PasswordHash::of("secret").unwrap())),
         authorized_keys: vec![KeyValue::try_from(KEY.to_owned()).unwrap()],
         authorized_keys_file: None,
         admin: Some(true),
+        groups: Vec::new(),
     }
 }
 

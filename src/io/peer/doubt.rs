@@ -7,6 +7,7 @@
 //! It is then accepted if enough lists contain the other node: without one of their senders, no
 //! majority could have removed it. A node decides in the same way whether it was removed itself.
 
+use super::PeerEvent;
 use super::link::{LinkIdentity, Links};
 use crate::agent::effects::MemberList;
 use crate::base::ids::Incarnation;
@@ -91,6 +92,13 @@ impl Links {
                      disconnected. Waiting until more members say that it still belongs to the \
                      cluster"
                 );
+            }
+            if was_logged {
+                let why = "this node cannot rule out that it was removed. Connections to more \
+                           members are needed, which confirm that it still belongs to the cluster";
+                self.events
+                    .tell(PeerEvent::Refused { peer: member.peer, why: why.to_owned() })
+                    .await;
             }
             // Check again after a while, because the log of this node can also change the result.
             timeout(DOUBT_TIMEOUT.saturating_sub(waited).max(DOUBT_TIMEOUT / 4), begun.changed())

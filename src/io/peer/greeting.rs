@@ -296,8 +296,8 @@ mod tests {
             ),
             (
                 Greeting {
-                    feature_level: FeatureLevel(9),
-                    feature_level_min: FeatureLevel(8),
+                    feature_level: FeatureLevel(99),
+                    feature_level_min: FeatureLevel(98),
                     ..good()
                 },
                 |it| matches!(it, PeerMismatch::FeatureLevel { .. }),

@@ -97,7 +97,7 @@ struct LaneSender {
 /// The links, at most one to each member.
 #[derive(Debug)]
 pub(super) struct Links {
-    events: PeerEventSender,
+    pub(super) events: PeerEventSender,
     /// The record of what the agent's thread does.
     pub(super) work: Work,
     pub(super) roster: Arc<Roster>,

@@ -41,6 +41,11 @@ impl SessionService {
         })
     }
 
+    /// Returns the published state without waiting, unless the node has no data that it may use.
+    pub(crate) fn usable_view(&self) -> Option<Arc<View>> {
+        Some(self.agent.view()).filter(|view| without_data(view).is_none())
+    }
+
     /// Returns the state that a read gets now, if the client requests nothing else.
     ///
     /// # Errors
@@ -54,7 +59,25 @@ impl SessionService {
         &self,
         consistency: Option<Consistency>,
     ) -> Result<Arc<View>, RequestError> {
-        let (agent, ReadPolicy { wait, without_lease, .. }) = (&self.agent, self.limits.reads);
+        self.newest_or(consistency, self.limits.reads.without_lease).await
+    }
+
+    /// Returns the newest state, and never an old one, whatever the setting `minority-reads` is.
+    pub(super) async fn leased(&self) -> Result<Arc<View>, RequestError> {
+        let view = self.newest_or(Some(Consistency::Leased), MinorityReads::Deny).await;
+        view.map_err(|error| {
+            let message =
+                "this node may not have the newest access rules: try again, or use another member";
+            RequestError { message: message.to_owned(), ..error }
+        })
+    }
+
+    async fn newest_or(
+        &self,
+        consistency: Option<Consistency>,
+        without_lease: MinorityReads,
+    ) -> Result<Arc<View>, RequestError> {
+        let (agent, ReadPolicy { wait, .. }) = (&self.agent, self.limits.reads);
         let mut view = newest_view(agent, consistency, wait).await;
         for _ in 1..READ_WAITS_FOR_LEADER {
             if view.is_ok() || !has_ready_leader(&agent.view()) {

@@ -1,17 +1,24 @@
 //! The users that can log in over SSH, with their passwords and keys.
 
 use super::authorized_keys::AuthorizedKeys;
+use super::system_users::SystemUsers;
+use crate::base::identity::Identity;
 use crate::base::limits::OPERATOR_FILE_BYTES_MAX;
 use crate::io::clock;
-use crate::io::password::PasswordHash;
+use crate::io::password::{PasswordEffort, PasswordHash};
 use crate::io::rare_line::RareLine;
+use crate::io::service::AuthenticatedClient;
+use crate::management::view::Transport;
 use russh::keys::PublicKey;
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, Read};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::{Arc, OnceLock, PoisonError, RwLock};
+
+/// The group of all users with `admin = true`.
+const ADMIN_GROUP: &str = "admin";
 
 /// One user.
 #[derive(Debug, Clone)]
@@ -25,30 +32,48 @@ pub(crate) struct Account {
     pub(crate) keys_file: Option<PathBuf>,
     /// True if the user may use the operations of the module `quorate-cluster`.
     pub(crate) admin: bool,
+    /// The groups for access control. An administrator is also in `ADMIN_GROUP`.
+    pub(crate) groups: Vec<String>,
 }
 
-/// All users. They can be replaced while the server runs.
-#[derive(Debug)]
+/// All users: those of the configuration file, and those in running. Both can change while the
+/// server runs. If both define a name, only the file counts.
 pub(crate) struct Accounts {
     users: RwLock<Arc<Users>>,
+    system_users: OnceLock<SystemUsers>,
     unreadable_keys: RareLine,
+    defined_twice: RareLine,
 }
 
-#[derive(Debug)]
-struct Users {
+/// The place that defines a user. A connection remembers it, so that a user of running never gets
+/// the rights of a user with the same name who is later added to the file.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum DefinedIn {
+    File,
+    Running,
+}
+
+/// The users of one such place.
+#[derive(Debug, Default)]
+pub(super) struct Users {
     by_name: BTreeMap<String, Account>,
-    /// The hash that is checked if the user does not exist or has no password.
-    decoy: PasswordHash,
+    effort: PasswordEffort,
 }
 
 impl Accounts {
     /// Creates the table of users. If two users have the same name, the later one counts.
     pub(crate) fn new(accounts: Vec<Account>) -> Self {
         let users = RwLock::new(Arc::new(Users::new(accounts)));
-        Self { users, unreadable_keys: RareLine::default() }
+        let (unreadable_keys, defined_twice) = Default::default();
+        Self { users, system_users: OnceLock::new(), unreadable_keys, defined_twice }
     }
 
-    /// Replaces all users. Open sessions continue.
+    /// Lets the users in running log in, too. Only the first call has an effect.
+    pub(crate) fn include(&self, system_users: SystemUsers) {
+        self.system_users.get_or_init(|| system_users);
+    }
+
+    /// Replaces the users of the file. Open sessions continue.
     pub(crate) fn replace(&self, accounts: Vec<Account>) {
         let users = Arc::new(Users::new(accounts));
         *self.users.write().unwrap_or_else(PoisonError::into_inner) = users;
@@ -58,30 +83,58 @@ impl Accounts {
         Arc::clone(&self.users.read().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// Returns whether this is the password of the user. The check takes as long for a user that
-    /// does not exist. It must not run on an async thread.
+    /// Returns the account of a user, and the effort for the passwords of all users.
+    fn find(&self, user: &str) -> (Option<Account>, PasswordEffort) {
+        let running = self.system_users.get().map(SystemUsers::all).unwrap_or_default();
+        let file = self.users();
+        let (in_file, in_running) = (file.by_name.get(user), running.by_name.get(user));
+        if in_file.and(in_running).is_some()
+            && let Some(suppressed) = self.defined_twice.admit(clock::now())
+        {
+            tracing::warn!(
+                user,
+                suppressed,
+                "ignored a user of ietf-system: the configuration file defines the same name"
+            );
+        }
+        (in_file.or(in_running).cloned(), file.effort.max(running.effort))
+    }
+
+    /// Returns whether this is the password of the user. A refusal takes the same time for all
+    /// users, also for those that do not exist. This must not run on an async thread.
     pub(crate) fn is_password(&self, user: &str, password: &str) -> bool {
-        let users = self.users();
-        let hash = users.by_name.get(user).and_then(|account| account.password.as_ref());
-        let right = hash.unwrap_or(&users.decoy).matches(password);
-        right && hash.is_some()
+        let defined_in = self.defined_in(user);
+        let (account, effort) = self.find(user);
+        let hash = account.and_then(|account| account.password);
+        // The file may be read again during the check.
+        effort.check(hash.as_ref(), password) && self.defined_in(user) == defined_in
     }
 
-    /// Returns whether there is a user with this name.
-    pub(crate) fn has(&self, user: &str) -> bool {
-        self.users().by_name.contains_key(user)
+    /// Returns the place that counts for this name.
+    pub(crate) fn defined_in(&self, user: &str) -> DefinedIn {
+        if self.users().by_name.contains_key(user) { DefinedIn::File } else { DefinedIn::Running }
     }
 
-    /// Returns whether this user may use the operations of the module `quorate-cluster`.
-    pub(crate) fn is_admin(&self, user: &str) -> bool {
-        self.users().by_name.get(user).is_some_and(|account| account.admin)
+    /// Returns the client for a new session of an authenticated user, without its address. Returns
+    /// `None` if the user was removed since the login, or is now defined in the other place.
+    pub(crate) fn client(&self, user: &str, defined_in: DefinedIn) -> Option<AuthenticatedClient> {
+        let mut identity = Identity::of_user(user);
+        let admin = match (defined_in, self.users().by_name.get(user)) {
+            (DefinedIn::File, Some(account)) => {
+                identity.groups.extend(account.groups.iter().map(Into::into));
+                identity.groups.extend(account.admin.then(|| ADMIN_GROUP.into()));
+                account.admin
+            }
+            (DefinedIn::Running, None) if self.system_users.get()?.has(user) => false,
+            (DefinedIn::File | DefinedIn::Running, _) => return None,
+        };
+        Some(AuthenticatedClient { identity, transport: Transport::Ssh, source_host: None, admin })
     }
 
     /// Returns whether this is a key of the user. This may read a file, so it must not run on an
     /// async thread.
     pub(crate) fn is_key(&self, user: &str, key: &PublicKey) -> bool {
-        let users = self.users();
-        let Some(account) = users.by_name.get(user) else { return false };
+        let (Some(account), _) = self.find(user) else { return false };
         let is_it = |known: &PublicKey| known.key_data() == key.key_data();
         account.keys.iter().any(is_it)
             || account.keys_file.as_deref().is_some_and(|path| match read_keys_file(path) {
@@ -105,15 +158,10 @@ impl Accounts {
 }
 
 impl Users {
-    fn new(accounts: Vec<Account>) -> Self {
-        // Use a hash from the configuration as the decoy if there is one. Its check takes as long
-        // as that of a real user, whatever the number of rounds is.
-        let decoy = accounts
-            .iter()
-            .find_map(|account| account.password.clone())
-            .unwrap_or_else(PasswordHash::decoy);
+    pub(super) fn new(accounts: Vec<Account>) -> Self {
+        let effort = PasswordEffort::of(accounts.iter().flat_map(|account| &account.password));
         let by_name = accounts.into_iter().map(|account| (account.name.clone(), account)).collect();
-        Self { by_name, decoy }
+        Self { by_name, effort }
     }
 }
 
@@ -140,7 +188,7 @@ pub(crate) fn read_keys_file(path: &Path) -> io::Result<AuthorizedKeys> {
 
 #[cfg(test)]
 mod tests {
-    use super::{Account, Accounts};
+    use super::{Account, Accounts, DefinedIn};
     use crate::io::password::PasswordHash;
     use russh::keys::PublicKey;
     use russh::keys::ssh_key::private::Ed25519Keypair;
@@ -151,7 +199,7 @@ mod tests {
 
     fn account(name: &str) -> Account {
         let (name, keys) = (name.to_owned(), Vec::new());
-        Account { name, password: None, keys, keys_file: None, admin: false }
+        Account { name, password: None, keys, keys_file: None, admin: false, groups: Vec::new() }
     }
 
     #[test]
@@ -164,7 +212,7 @@ mod tests {
         assert!(!accounts.is_password("admin", "Secret"));
         assert!(
             !accounts.is_password("robot", "secret"),
-            "the password of the decoy must not be accepted"
+            "the password of another user must not be accepted"
         );
         assert!(!accounts.is_password("nobody", "secret"));
         assert!(!accounts.is_password("", ""));
@@ -192,11 +240,20 @@ mod tests {
 
     #[test]
     fn only_users_with_the_setting_are_administrators() {
-        let accounts =
-            Accounts::new(vec![Account { admin: true, ..account("admin") }, account("robot")]);
-        for (user, admin) in [("admin", true), ("robot", false), ("nobody", false)] {
-            assert_eq!(accounts.is_admin(user), admin, "{user}");
+        let accounts = Accounts::new(vec![
+            Account { admin: true, groups: vec!["staff".to_owned()], ..account("boss") },
+            Account { groups: vec!["admin".to_owned()], ..account("deputy") },
+            account("robot"),
+        ]);
+        for (user, admin, groups) in
+            [("boss", true, "staff admin"), ("deputy", false, "admin"), ("robot", false, "")]
+        {
+            let client = accounts.client(user, DefinedIn::File).unwrap();
+            assert_eq!((client.admin, &*client.identity.groups.join(" ")), (admin, groups));
+            assert!(!client.identity.recovery);
         }
+        assert_eq!(accounts.client("nobody", DefinedIn::File), None);
+        assert_eq!(accounts.client("boss", DefinedIn::Running), None);
     }
 
     #[test]

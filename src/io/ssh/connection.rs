@@ -1,15 +1,14 @@
 //! One SSH connection: authentication (RFC 4252), channels and their requests (RFC 4254, RFC 6242).
 
 use super::SshContext;
+use super::accounts::DefinedIn;
 use super::backoff::Backoff;
 use super::channel;
-use crate::base::identity::Identity;
 use crate::base::limits::{SSH_CHANNELS_MAX, STRANGER_NAME_CHARS_MAX};
 use crate::io::clock;
 use crate::io::doors::{ConnectionPlace, InSession};
 use crate::io::service::{AuthenticatedClient, Service};
 use crate::io::tasks::Tasks;
-use crate::management::view::Transport;
 use russh::keys::{Algorithm, PublicKey};
 use russh::server::{
     Auth, ChannelOpenHandle, Handle, Handler, Msg, PublicKeyOffer, Response, Session,
@@ -38,7 +37,7 @@ pub(super) struct SshConnection<S> {
     /// Failed attempts. Requests with the method `none` do not count, because clients use them to
     /// get the list of methods.
     failures: usize,
-    user: Option<String>,
+    user: Option<(String, DefinedIn)>,
     place: Arc<ConnectionPlace>,
     /// Notified when the user has authenticated.
     authenticated: Option<oneshot::Sender<Handle>>,
@@ -101,7 +100,7 @@ impl<S: Service> SshConnection<S> {
 
     fn accept(&mut self, user: &str, method: &str) -> Auth {
         tracing::info!(user, source = %self.source, method, "authenticated");
-        self.user = Some(user.to_owned());
+        self.user = Some((user.to_owned(), self.shared.accounts.defined_in(user)));
         Auth::Accept
     }
 
@@ -217,7 +216,7 @@ impl<S: Service> Handler for SshConnection<S> {
     }
 
     async fn auth_succeeded(&mut self, session: &mut Session) -> Result<(), russh::Error> {
-        self.place.user_authenticated(self.user.as_deref().unwrap_or_default());
+        self.place.user_authenticated(self.user.as_ref().map_or("", |(user, _)| user));
         if let Some(authenticated) = self.authenticated.take()
             && authenticated.send(session.handle()).is_err()
         {
@@ -248,22 +247,18 @@ impl<S: Service> Handler for SshConnection<S> {
         name: &str,
         session: &mut Session,
     ) -> Result<(), russh::Error> {
-        let (SUBSYSTEM, Some(user)) = (name, &self.user) else {
+        let (SUBSYSTEM, Some((user, defined_in))) = (name, &self.user) else {
             tracing::debug!(name, source = %self.source, "subsystem refused");
             return session.channel_failure(id);
         };
         let Some(channel) = self.waiting.remove(&id) else { return session.channel_failure(id) };
-        if !self.shared.accounts.has(user) {
+        let Some(client) = self.shared.accounts.client(user, *defined_in) else {
             tracing::info!(%user, source = %self.source, "refused a session: the user was removed");
             return session.channel_failure(id);
-        }
-        session.channel_success(id)?;
-        let peer = AuthenticatedClient {
-            identity: Identity::of_user(user.as_str()),
-            transport: Transport::Ssh,
-            source_host: Some(self.source.ip().to_canonical().to_string()),
-            admin: self.shared.accounts.is_admin(user),
         };
+        session.channel_success(id)?;
+        let source_host = Some(self.source.ip().to_canonical().to_string());
+        let peer = AuthenticatedClient { source_host, ..client };
         let running_session = RunningSession::new(&self.running, &self.place);
         let service = self.shared.service.clone();
         let memory = self.place.account(peer.owner());

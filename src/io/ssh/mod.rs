@@ -7,6 +7,7 @@ mod channel;
 mod connection;
 pub(crate) mod host_key;
 mod stream;
+pub(crate) mod system_users;
 #[cfg(test)]
 mod tests;
 

@@ -3,10 +3,9 @@
 pub(crate) mod subtree;
 pub(crate) mod xpath;
 
-use crate::base::steps::Steps;
-use crate::yang::schema::{NodeId, Schema};
+use crate::yang::schema::NodeId;
 use crate::yang::tree::Tree;
-use crate::yang::xpath::EvaluationError;
+use crate::yang::xpath::{EvaluationError, ReportedTree};
 
 /// A filter that selects a part of a datastore. It belongs to the schema with which it was parsed.
 #[derive(Debug, Clone, PartialEq)]
@@ -25,21 +24,15 @@ impl Filter {
         }
     }
 
-    /// Returns the selected part of `tree`. Subtrees that are selected completely are shared with
-    /// `tree`.
+    /// Returns the selected part of `tree`.
     ///
     /// # Errors
-    /// The filter takes more steps than `steps` grants, or an XPath expression reaches another
+    /// The filter takes more steps than `tree` grants, or an XPath expression reaches another
     /// limit.
-    pub(crate) fn select(
-        &self,
-        schema: &Schema,
-        tree: &Tree,
-        steps: &Steps<'_>,
-    ) -> Result<Tree, EvaluationError> {
+    pub(crate) fn select<'a>(&'a self, tree: ReportedTree<'a>) -> Result<Tree, EvaluationError> {
         match self {
-            Self::Subtree(filter) => Ok(filter.select(schema, tree, steps)?),
-            Self::Xpath(filter) => filter.select(schema, tree, steps),
+            Self::Subtree(filter) => filter.select(tree),
+            Self::Xpath(filter) => filter.select(tree),
         }
     }
 }

@@ -9,13 +9,14 @@
 //! - The content of anydata and anyxml is selected as a whole or not at all.
 //! - A list entry of which something is selected contains its keys.
 
-use crate::base::steps::{Steps, Stopped};
+use crate::base::steps::Stopped;
 use crate::yang::schema::{NodeId, NodeKind, OrderedBy, Schema};
 use crate::yang::tree::container::ContainerBuilder;
 use crate::yang::tree::entries::EntriesBuilder;
 use crate::yang::tree::{
-    Child, ChildRef, Container, Key, LeafListEntries, ListEntries, Seed, Text, Tree,
+    Child, ChildRef, Container, Key, LeafListEntries, ListEntries, Text, Tree,
 };
+use crate::yang::xpath::{EvaluationError, ReportedTree, XpathNode};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A subtree filter. It belongs to the schema with which it was parsed.
@@ -81,20 +82,15 @@ impl Subtree {
         self.count
     }
 
-    /// Returns the selected part of `tree`. Subtrees that are selected completely are shared with
-    /// `tree`. The comparison of a filter element with a container or list entry counts as a step.
+    /// Returns the selected part of `tree`. The comparison of a filter element with a container or
+    /// list entry counts as a step.
     ///
     /// # Errors
-    /// The filter takes more steps than `steps` grants.
-    pub(crate) fn select(
-        &self,
-        schema: &Schema,
-        tree: &Tree,
-        steps: &Steps<'_>,
-    ) -> Result<Tree, Stopped> {
-        let selection = Selection { schema, seed: tree.seed, steps };
-        let root = selection.children(None, &tree.root, &[&self.top])?.unwrap_or_default();
-        Ok(Tree { root, seed: tree.seed })
+    /// The filter takes more steps than `tree` grants, or the `when` of a default reaches a limit.
+    pub(crate) fn select(&self, tree: ReportedTree<'_>) -> Result<Tree, EvaluationError> {
+        let (top, seed) = (tree.root(), tree.seed);
+        let root = Selection { tree }.children(None, top, &[&self.top])?.unwrap_or_default();
+        Ok(Tree { root, seed })
     }
 }
 
@@ -231,22 +227,38 @@ impl Siblings {
         self.matches.len() + self.selected.len() + self.contained.len()
     }
 
-    /// Returns whether every content match holds among these children.
-    fn hold(&self, children: &Container) -> bool {
-        !self.never
-            && self.matches.iter().all(|Match(nodes)| {
-                nodes.iter().any(|(node, wanted)| wanted.is_in(children, *node))
-            })
+    /// Returns whether every content match holds among the children of `node`.
+    fn hold(&self, tree: &mut ReportedTree<'_>, node: XpathNode) -> Result<bool, EvaluationError> {
+        if self.never {
+            return Ok(false);
+        }
+        for Match(alternatives) in &self.matches {
+            let mut holds = false;
+            for (id, wanted) in alternatives {
+                holds = holds || wanted.is_in(tree, node, *id)?;
+            }
+            if !holds {
+                return Ok(false);
+            }
+        }
+        Ok(true)
     }
 }
 
 impl Wanted {
-    fn is_in(&self, children: &Container, node: NodeId) -> bool {
-        match (self, children.get(node)) {
-            (Wanted::Leaf(wanted), Some(ChildRef::Leaf(value))) => wanted.as_str() == value,
-            (Wanted::Item(key), Some(ChildRef::LeafList(items))) => items.get(key).is_some(),
-            (_, _) => false,
-        }
+    fn is_in(
+        &self,
+        tree: &mut ReportedTree<'_>,
+        parent: XpathNode,
+        id: NodeId,
+    ) -> Result<bool, EvaluationError> {
+        Ok(match self {
+            Self::Leaf(wanted) => tree.leaf(parent, id)? == Some(wanted.as_str()),
+            Self::Item(key) => {
+                let child = tree.child(parent, id)?;
+                matches!(child, Some(Child::LeafList(items)) if items.get(key).is_some())
+            }
+        })
     }
 }
 
@@ -255,38 +267,40 @@ type Selected = BTreeMap<NodeId, Child>;
 
 /// The context of a selection.
 struct Selection<'s> {
-    schema: &'s Schema,
-    seed: Seed,
-    steps: &'s Steps<'s>,
+    tree: ReportedTree<'s>,
 }
 
-impl Selection<'_> {
-    /// Returns the children that any of `filters` selects, or `None` if there are none. `parent` is
-    /// a container or list entry, or `None` for the top level. The recursion is at most as deep as
-    /// the schema.
+impl<'s> Selection<'s> {
+    /// Returns the children of `node` that any of `filters` selects, or `None` if there are none.
+    /// `parent` is its schema node: a container or list, or `None` for the top level. The recursion
+    /// is at most as deep as the schema.
     fn children(
-        &self,
+        &mut self,
         parent: Option<NodeId>,
-        data: &Container,
+        node: XpathNode,
         filters: &[&Siblings],
-    ) -> Result<Option<Container>, Stopped> {
-        self.steps.take_count(filters.len())?;
-        let live: Vec<&Siblings> =
-            filters.iter().copied().filter(|filter| filter.hold(data)).collect();
+    ) -> Result<Option<Container>, EvaluationError> {
+        self.tree.steps.take_count(filters.len())?;
+        let mut live: Vec<&Siblings> = Vec::new();
+        for filter in filters {
+            if filter.hold(&mut self.tree, node)? {
+                live.push(filter);
+            }
+        }
         if live.is_empty() {
             return Ok(None);
         }
         if live.iter().any(|filter| filter.whole) {
-            return Ok(Some(data.clone()));
+            return self.tree.content(node).map(Some);
         }
-        self.steps.take_count(live.iter().map(|filter| filter.count()).sum())?;
+        self.tree.steps.take_count(live.iter().map(|filter| filter.count()).sum())?;
         let mut out = Selected::new();
         for id in live.iter().flat_map(|filter| &filter.selected) {
-            if let Some(child) = data.get(*id) {
-                out.insert(*id, child.to_owned());
+            if !out.contains_key(id) {
+                out.extend(self.tree.child(node, *id)?.map(|child| (*id, child)));
             }
         }
-        self.matched(data, &live, &mut out)?;
+        self.matched(node, &live, &mut out)?;
         let mut inside: BTreeMap<NodeId, Vec<(Option<&Key>, &Siblings)>> = BTreeMap::new();
         for containment in live.iter().flat_map(|filter| &filter.contained) {
             for (id, key) in &containment.nodes {
@@ -297,22 +311,20 @@ impl Selection<'_> {
             if out.contains_key(&id) {
                 continue;
             }
-            let selected = match data.get(id) {
-                Some(ChildRef::Container(child)) => {
-                    let filters: Vec<_> = filters.into_iter().map(|(_, filter)| filter).collect();
-                    self.children(Some(id), child, &filters)?.map(Child::Container)
-                }
-                Some(ChildRef::List(list)) => Some(self.entries(id, list, &filters)?)
-                    .filter(|l| !l.is_empty())
-                    .map(Child::List),
-                Some(ChildRef::Leaf(_) | ChildRef::LeafList(_) | ChildRef::Any(_)) | None => None,
-            };
-            out.extend(selected.map(|child| (id, child)));
+            if let Some(ChildRef::List(list)) = self.tree.stored(node).get(id) {
+                let some = self.entries(node, id, list, &filters)?;
+                out.extend((!some.is_empty()).then_some((id, Child::List(some))));
+            } else if let Some(child) = self.tree.enter_container(node, id)? {
+                let filters: Vec<_> = filters.into_iter().map(|(_, filter)| filter).collect();
+                let some = self.children(Some(id), child, &filters)?;
+                self.tree.leave();
+                out.extend(some.map(|some| (id, Child::Container(some))));
+            }
         }
         if out.is_empty() {
             return Ok(None);
         }
-        self.add_keys(parent, data, &mut out);
+        self.add_keys(parent, self.tree.stored(node), &mut out);
         let mut container = ContainerBuilder::default();
         for (id, child) in out {
             container.put(id, child);
@@ -322,26 +334,24 @@ impl Selection<'_> {
 
     /// Adds the content match nodes themselves, because they are part of the selection.
     fn matched(
-        &self,
-        data: &Container,
+        &mut self,
+        node: XpathNode,
         live: &[&Siblings],
         out: &mut Selected,
-    ) -> Result<(), Stopped> {
+    ) -> Result<(), EvaluationError> {
         let mut items: BTreeMap<NodeId, BTreeSet<&Key>> = BTreeMap::new();
         for (id, wanted) in live.iter().flat_map(|filter| &filter.matches).flat_map(|m| &m.0) {
             match wanted {
-                _ if out.contains_key(id) || !wanted.is_in(data, *id) => {}
-                Wanted::Leaf(value) => {
-                    out.insert(*id, Child::Leaf(value.clone()));
-                }
+                _ if out.contains_key(id) || !wanted.is_in(&mut self.tree, node, *id)? => {}
+                Wanted::Leaf(_) => out.extend(self.tree.child(node, *id)?.map(|leaf| (*id, leaf))),
                 Wanted::Item(key) => {
                     items.entry(*id).or_default().insert(key);
                 }
             }
         }
         for (id, keys) in items {
-            if let Some(ChildRef::LeafList(all)) = data.get(id) {
-                out.insert(id, Child::LeafList(self.items(all, &keys)?));
+            if let Some(Child::LeafList(all)) = self.tree.child(node, id)? {
+                out.insert(id, Child::LeafList(self.items(&all, &keys)?));
             }
         }
         Ok(())
@@ -352,9 +362,9 @@ impl Selection<'_> {
         all: &LeafListEntries,
         keys: &BTreeSet<&Key>,
     ) -> Result<LeafListEntries, Stopped> {
-        let mut some = EntriesBuilder::new(all.order(), self.seed);
+        let mut some = EntriesBuilder::new(all.order(), self.tree.seed);
         if all.order() == OrderedBy::User && keys.len() > 1 {
-            self.steps.take_count(all.len())?;
+            self.tree.steps.take_count(all.len())?;
             for (key, value) in all.iter().filter(|(key, _)| keys.contains(key)) {
                 some.push(key.clone(), value.clone());
             }
@@ -372,11 +382,12 @@ impl Selection<'_> {
     /// looked up. All entries are visited only if a filter does not give all keys, or if several
     /// entries of a user-ordered list must keep their order.
     fn entries(
-        &self,
+        &mut self,
+        parent: XpathNode,
         id: NodeId,
-        all: &ListEntries,
+        all: &'s ListEntries,
         filters: &[(Option<&Key>, &Siblings)],
-    ) -> Result<ListEntries, Stopped> {
+    ) -> Result<ListEntries, EvaluationError> {
         let mut keyed: BTreeMap<&Key, Vec<&Siblings>> = BTreeMap::new();
         let mut general: Vec<&Siblings> = Vec::new();
         for (key, filter) in filters {
@@ -385,17 +396,19 @@ impl Selection<'_> {
                 None => general.push(filter),
             }
         }
-        let mut some = EntriesBuilder::new(all.order(), self.seed);
-        let mut add =
-            |key: &Key, entry: &Container, filters: &[&Siblings]| -> Result<(), Stopped> {
-                if let Some(selected) = self.children(Some(id), entry, filters)? {
-                    some.push(key.clone(), selected);
-                }
-                Ok(())
-            };
+        let mut some = EntriesBuilder::new(all.order(), self.tree.seed);
+        let steps = self.tree.steps;
+        let mut add = |key: &'s Key, entry, filters: &[&Siblings]| -> Result<(), EvaluationError> {
+            let node = self.tree.enter_entry(parent, id, key, entry);
+            if let Some(selected) = self.children(Some(id), node, filters)? {
+                some.push(key.clone(), selected);
+            }
+            self.tree.leave();
+            Ok(())
+        };
         if general.is_empty() && (all.order() == OrderedBy::System || keyed.len() == 1) {
             for (key, filters) in keyed {
-                if let Some(entry) = all.get(key) {
+                if let Some((_, key, entry)) = all.locate(key) {
                     add(key, entry, &filters)?;
                 }
             }
@@ -403,7 +416,7 @@ impl Selection<'_> {
         }
         let general_len = general.len();
         for (key, entry) in all.iter() {
-            self.steps.take(1)?;
+            steps.take(1)?;
             general.truncate(general_len);
             general.extend(keyed.get(key).into_iter().flatten());
             if !general.is_empty() {
@@ -415,7 +428,7 @@ impl Selection<'_> {
 
     /// Adds the keys if `entry` is a list entry.
     fn add_keys(&self, parent: Option<NodeId>, entry: &Container, out: &mut Selected) {
-        let Some(NodeKind::List(list)) = parent.map(|id| &self.schema.node(id).kind) else {
+        let Some(NodeKind::List(list)) = parent.map(|id| &self.tree.schema.node(id).kind) else {
             return;
         };
         for key in &list.keys {

@@ -3,10 +3,11 @@
 //! Default values that are not reported are also invisible to a filter. So a filter selects what
 //! the client would find with the same expression in an unfiltered reply.
 
-use crate::base::steps::Steps;
 use crate::yang::schema::{NodeId, Schema};
 use crate::yang::tree::Tree;
-use crate::yang::xpath::{CompiledExpression, EvaluationError, SyntaxError, ValueType, select};
+use crate::yang::xpath::{
+    CompiledExpression, EvaluationError, ReportedTree, SyntaxError, ValueType, select,
+};
 use std::collections::BTreeSet;
 
 /// An XPath filter.
@@ -46,13 +47,8 @@ impl Xpath {
     /// above them.
     ///
     /// # Errors
-    /// The filter takes more steps than `steps` grants, or reaches another limit.
-    pub(crate) fn select(
-        &self,
-        schema: &Schema,
-        tree: &Tree,
-        steps: &Steps<'_>,
-    ) -> Result<Tree, EvaluationError> {
-        select(schema, tree, &self.expression, steps)
+    /// The filter takes more steps than `tree` grants, or reaches another limit.
+    pub(crate) fn select<'a>(&'a self, tree: ReportedTree<'a>) -> Result<Tree, EvaluationError> {
+        select(tree, &self.expression)
     }
 }

@@ -78,6 +78,11 @@ fn state(top: &mut Grow<'_>, cluster: &ClusterState) {
     top.leaf_if("digest", stated(&cluster.digest));
     top.leaf_if("schema-id", stated(&cluster.schema_id));
     top.leaf_if("feature-level", number(cluster.feature_level.into()));
+    // A node without data does not know the feature level of its cluster.
+    top.leaf_if(
+        "access-control",
+        (cluster.feature_level > 0).then(|| cluster.access_control.name()),
+    );
     top.leaf_list("set-aside", cluster.set_aside.iter().map(String::as_str));
     top.container("transactions", |entry| {
         entry.leaf("committed", cluster.committed.to_string());

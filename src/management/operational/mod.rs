@@ -4,3 +4,4 @@ pub(crate) mod cluster;
 mod grow;
 pub(crate) mod library;
 pub(crate) mod monitoring;
+pub(crate) mod nacm;

@@ -4,6 +4,7 @@ use crate::netconf::testing::{print, schema, tree};
 use crate::yang::libyang::compile_for_test;
 use crate::yang::print::print_all;
 use crate::yang::tree::{ChildRef, Tree};
+use crate::yang::xpath::ReportedTree;
 use std::fmt::Write as _;
 use std::sync::{Arc, OnceLock};
 
@@ -18,7 +19,9 @@ fn parse(schema: &Schema, content: &str) -> Subtree {
 }
 
 fn select(schema: &Schema, filter: &str, data: &Tree) -> Tree {
-    parse(schema, filter).select(schema, data, &Steps::only(u64::MAX)).unwrap()
+    parse(schema, filter)
+        .select(ReportedTree::explicit(schema, data, &Steps::only(u64::MAX)))
+        .unwrap()
 }
 
 /// Returns the schema of the examples in RFC 6241, 6.4, in their namespace. The key of a user is

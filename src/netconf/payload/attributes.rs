@@ -1,17 +1,17 @@
 //! The attributes of data in an edit: `operation` (RFC 6241, 7.2), `insert`, `key` and `value` (RFC
 //! 7950, 7.7.9 and 7.8.6), and `default` (RFC 6243, 4.5).
 
-use super::{Operations, Payload, PayloadFault, is_named};
+use super::{Operations, Payload, PayloadFault, is_named, removes};
 use crate::datastore::edit::{EditOperation, Insert};
 use crate::netconf::BASE_NAMESPACE as NETCONF;
 use crate::xml::{Attribute, Scope, is_ncname, trim};
 use crate::yang::error::{DataError, DataErrorKind};
 use crate::yang::path::Selector;
+use crate::yang::print::DEFAULT_ATTRIBUTE_NAMESPACE as WITH_DEFAULTS;
 use crate::yang::schema::{List, NodeId, NodeKind, OrderedBy, SchemaNode};
 use crate::yang::tree::Key;
 
 const YANG: &str = "urn:ietf:params:xml:ns:yang:1";
-const WITH_DEFAULTS: &str = "urn:ietf:params:xml:ns:netconf:default:1.0";
 
 /// The parsed attributes of an element.
 pub(super) struct EditAttributes {
@@ -43,6 +43,7 @@ impl Payload<'_, '_> {
             return Ok(read);
         }
         let mut placement = Placement::default();
+        let mut has_tag = false;
         let allowed = matches!(self.operations, Operations::Allowed(_));
         for attribute in self.reader.attributes() {
             let known = match (attribute.namespace, attribute.name) {
@@ -60,7 +61,10 @@ impl Payload<'_, '_> {
                     true
                 }
                 (Some(WITH_DEFAULTS), "default") if has_value(node) => {
+                    has_tag = true;
+                    let is_key = matches!(&node.kind, NodeKind::Leaf(leaf) if leaf.key.is_some());
                     read.is_default = boolean(attribute.value)
+                        .filter(|is_default| !(*is_default && is_key))
                         .ok_or_else(|| self.bad_attribute(id, node, &attribute))?;
                     true
                 }
@@ -78,6 +82,10 @@ impl Payload<'_, '_> {
                 };
                 return Err(self.attribute_fault(id, kind, message));
             }
+        }
+        if has_tag && (removes(read.operation) || read.operation == EditOperation::None) {
+            let message = "the attribute default needs the operation create, merge or replace";
+            return Err(self.attribute_fault(id, DataErrorKind::InvalidValue, message.to_owned()));
         }
         read.insert = self.placement(id, node, &placement)?.map(Box::new);
         Ok(read)

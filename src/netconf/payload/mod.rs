@@ -12,6 +12,8 @@
 //! - Attributes in unknown namespaces are metadata (RFC 7952) and are ignored. Attributes in the
 //!   namespaces of NETCONF and YANG, and those without a namespace, must be known, because they are
 //!   meant for the server.
+//!
+//! A node that is tagged as default becomes a `remove`, or a `create` without a value.
 
 mod attributes;
 mod checks;
@@ -80,7 +82,8 @@ pub(crate) fn read_config(
 ) -> Result<Edit, PayloadError> {
     let default_operation = match operations {
         Operations::Allowed(default) => default,
-        Operations::Forbidden => DefaultOperation::Merge,
+        // Such content is a whole configuration.
+        Operations::Forbidden => DefaultOperation::Replace,
     };
     let operation = match default_operation {
         DefaultOperation::Merge => EditOperation::Merge,
@@ -447,7 +450,7 @@ impl Payload<'_, '_> {
     /// Processes the tag `default` of the last child (RFC 6243, 4.5). The child is removed, if its
     /// value is really the default.
     fn remove_default(&mut self) -> Result<(), PayloadError> {
-        let Some(last) = self.top.children.last_mut() else { return Ok(()) };
+        let Some((last, earlier)) = self.top.children.split_last_mut() else { return Ok(()) };
         if !checks::is_default(self.schema, last.node, &last.value) {
             let id = last.node;
             let path = self.path().child(id, Selector::None);
@@ -455,12 +458,13 @@ impl Payload<'_, '_> {
             let fault = DataError::new(DataErrorKind::InvalidValue, message).at(path);
             return Err(PayloadError::Data(Box::new(fault)));
         }
-        last.operation = match last.operation {
-            EditOperation::Merge | EditOperation::Replace | EditOperation::Create => {
-                EditOperation::Remove
-            }
-            other @ (EditOperation::Delete | EditOperation::Remove | EditOperation::None) => other,
-        };
+        // `create` must still fail if the node exists (4.5.2). One entry of a leaf-list checks this.
+        let is_first = || earlier.iter().rev().all(|other| other.node != last.node);
+        if last.operation == EditOperation::Create && is_first() {
+            last.value = EditValue::Absent;
+        } else {
+            last.operation = EditOperation::Remove;
+        }
         Ok(())
     }
 

@@ -299,13 +299,13 @@ fn operations_can_be_forbidden() {
     let schema = schema();
     let document = config("<m:top>x</m:top>");
     let edit = read(&schema, document.as_bytes(), Operations::Forbidden).unwrap();
-    assert_eq!(show(&schema, &edit.nodes), "top=x");
+    assert_eq!(show(&schema, &edit.nodes), "top!replace=x");
 }
 
 #[test]
 fn a_value_that_is_tagged_as_the_default_is_removed() {
     accepts("<size wd:default='true'>5</size>", "size!remove=5");
-    accepts("<size wd:default='1' nc:operation='delete'>5</size>", "size!delete=5");
+    refuses("<size wd:default='1' nc:operation='delete'>5</size>", "invalid-value /m:box/m:size");
     accepts("<size wd:default='false'>5</size>", "size=5");
     accepts("<tag wd:default='true'>small</tag>", "tag!remove=[small]");
     refuses("<size wd:default='true'>6</size>", "invalid-value /m:box/m:size");

@@ -20,7 +20,8 @@ fn data(server: &Arc<Server>, view: &View, inner: &str) -> Result<String, Reques
     let message = format!("<rpc message-id='1'>{inner}</rpc>");
     let Rpc { operation, .. } = parse(message.as_bytes(), &server.schema, server.features).unwrap();
     let Ok(Operation::Read(read)) = operation else { panic!("{inner}: {operation:?}") };
-    let reading = Reading { read, server: Arc::clone(server), view: Arc::new(view.clone()) };
+    let reading =
+        Reading { read, server: Arc::clone(server), view: Arc::new(view.clone()), rights: None };
     let output = reading.answer(&Steps::only(u64::MAX)).unwrap()?;
     let encoder = Encoder::new(Framing::EndOfMessage);
     let mut reply = DataReply::new(encoder, &RpcAttributes::default(), output, &server.schema);
@@ -104,7 +105,7 @@ fn state_that_a_filter_cannot_select_is_not_built() {
     ] {
         let message = format!("<rpc message-id='1'><get><filter>{filter}</filter></get></rpc>");
         let rpc = parse(message.as_bytes(), &server.schema, server.features).unwrap();
-        let Ok(Operation::Read(Read::Get { filter: Some(filter) })) = rpc.operation else {
+        let Ok(Operation::Read(Read::Get { filter: Some(filter), .. })) = rpc.operation else {
             panic!("{message}");
         };
         let built = operational(&server, &view(), Some(&filter));

@@ -8,6 +8,7 @@ use crate::management::read::SchemaFormat;
 use crate::management::request::Datastore;
 use crate::management::request::{Commit, ConfigSource, Confirmed, TestOption};
 use crate::management::test_server::{ALL_FEATURES, NO_FEATURES, schema};
+use crate::yang::xpath::RetrievalMode;
 
 const BASE: &str = "urn:ietf:params:xml:ns:netconf:base:1.0";
 
@@ -71,7 +72,7 @@ fn every_operation_of_rfc_6241_is_parsed() {
         ),
         (
             "<validate><source><config/></source></validate>",
-            Request::Validate { source: ConfigSource::Inline(edit(DefaultOperation::Merge)) },
+            Request::Validate { source: ConfigSource::Inline(edit(DefaultOperation::Replace)) },
         ),
         (
             "<copy-config><source><running/></source><target><startup/></target></copy-config>",
@@ -80,7 +81,7 @@ fn every_operation_of_rfc_6241_is_parsed() {
         (
             "<copy-config><target><running/></target><source><config/></source></copy-config>",
             Request::CopyConfig {
-                source: ConfigSource::Inline(edit(DefaultOperation::Merge)),
+                source: ConfigSource::Inline(edit(DefaultOperation::Replace)),
                 target: Running,
             },
         ),
@@ -144,18 +145,22 @@ fn read_operations_are_parsed() {
             format,
         })
     };
-    let none = Operation::Read(Read::Get { filter: None });
+    let none = Operation::Read(Read::Get { filter: None, mode: RetrievalMode::Explicit });
     check("<get/>", &none);
     check("<get></get>", &none);
     let running = Datastore::Running;
     check(
         "<get-config><source><running/></source></get-config>",
-        &Operation::Read(Read::GetConfig { source: running, filter: None }),
+        &Operation::Read(Read::GetConfig {
+            source: running,
+            filter: None,
+            mode: RetrievalMode::Explicit,
+        }),
     );
     for filter in ["<filter/>", "<filter type='subtree'/>", "<nc:filter nc:type=\"subtree\"/>"] {
         let xml = format!("<get xmlns:nc='{BASE}'>{filter}</get>");
         let found = read(&rpc(&xml), ALL_FEATURES).unwrap().operation.unwrap();
-        assert!(matches!(found, Operation::Read(Read::Get { filter: Some(_) })), "{xml}");
+        assert!(matches!(found, Operation::Read(Read::Get { filter: Some(_), .. })), "{xml}");
     }
     for (inner, expected) in [
         ("<identifier>t</identifier>", get_schema(None, SchemaFormat::Yang)),
@@ -407,8 +412,6 @@ fn unknown_and_disabled_operations_are_not_supported() {
         ("<commit/>", NO_FEATURES),
         ("<discard-changes/>", NO_FEATURES),
         ("<cancel-commit/>", NO_FEATURES),
-        ("<delete-config><target><running/></target></delete-config>", ALL_FEATURES),
-        ("<delete-config><target><candidate/></target></delete-config>", ALL_FEATURES),
         ("<edit-config><target><running/></target><config/></edit-config>", NO_FEATURES),
         (
             "<copy-config><target><running/></target><source><config/></source></copy-config>",

@@ -55,7 +55,8 @@ fn run(session: &mut Session, done: &mut Done) {
             }
             SessionStep::Parse(message) => session.parsed(message.parse()),
             SessionStep::Read(read) => {
-                let answer = session.reading(read, Arc::new(view())).answer(&Steps::only(u64::MAX));
+                let answer =
+                    session.reading(read, Arc::new(view()), None).answer(&Steps::only(u64::MAX));
                 let mut reply = session.data(answer.unwrap());
                 while reply.fill(&mut sent) == Fill::More {}
             }

@@ -3,15 +3,19 @@
 use super::compile_types::Types;
 use super::compiled_context::{CompiledContext, ForeignType};
 use super::context::Context;
-use super::derived::{configuration_modules, digest, name_index, set_defaults, set_digest_ranks};
+use super::derived::{
+    configuration_modules, digest, mark_nodes_with_defaults, name_index, set_defaults,
+    set_digest_ranks,
+};
 use super::modules::modules_to_implement;
 use super::sources::Sources;
 use super::view::{ConditionView, ModuleView, NodeView, StatementKind};
 use super::{CompileError, CompileOptions};
 use crate::base::limits::DEPTH_MAX;
 use crate::yang::schema::{
-    CaseOf, Choice, ChoiceId, Leaf, LeafList, List, Module, ModuleId, Must, NacmExtension, NodeId,
-    NodeKind, OrderedBy, Schema, SchemaIdentity, SchemaNode, Submodule, Type, When,
+    ACCESS_CONTROL, CaseOf, Choice, ChoiceId, Leaf, LeafList, List, Module, ModuleId, Must,
+    NacmExtension, NodeId, NodeKind, OrderedBy, Schema, SchemaIdentity, SchemaNode, Submodule,
+    Type, When,
 };
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -46,6 +50,7 @@ pub(super) fn schema(
     };
     set_digest_ranks(&mut schema);
     set_defaults(&mut schema);
+    mark_nodes_with_defaults(&mut schema);
     Ok(schema)
 }
 
@@ -63,7 +68,8 @@ pub(super) struct Draft {
     /// The modules that each module imports.
     imports: Vec<Vec<ModuleId>>,
     /// The number of nodes in the top-level subtrees with `config true`. These nodes come first, so
-    /// that their numbers do not depend on modules without configuration.
+    /// that their numbers do not depend on modules without configuration. `/nacm` is the last of these
+    /// subtrees, and may not count (`is_plain_nacm`).
     configuration: usize,
 }
 
@@ -85,11 +91,17 @@ impl Draft {
         };
         let (mut top, mut rpcs, mut notifications) = (Vec::new(), Vec::new(), Vec::new());
         let is_configuration = |view: &NodeView<'_>| view.has(ffi::LYS_CONFIG_W);
-        for view in views.iter().filter(|view| view.implemented()) {
+        let implemented = views.iter().filter(|view| view.implemented());
+        let (acm, others): (Vec<&ModuleView<'_>>, Vec<_>) =
+            implemented.partition(|view| *view.name() == *ACCESS_CONTROL);
+        let mut configuration = 0;
+        for view in others.into_iter().chain(acm) {
             let data = view.data().into_iter().filter(is_configuration).collect();
             top.extend(converter.siblings(None, data)?);
+            if !is_plain_nacm(*view, converter.nodes.get(configuration..).unwrap_or_default()) {
+                configuration = converter.nodes.len();
+            }
         }
-        let configuration = converter.nodes.len();
         for view in views.iter().filter(|view| view.implemented()) {
             let state = view.data().into_iter().filter(|view| !is_configuration(view)).collect();
             top.extend(converter.siblings(None, state)?);
@@ -121,6 +133,16 @@ impl Draft {
     pub(super) fn configuration(&self) -> &[SchemaNode] {
         self.nodes.get(..self.configuration).unwrap_or_default()
     }
+}
+
+/// Returns whether these are the nodes of `/nacm` exactly as RFC 8341 defines them. They come into force
+/// with a feature level, and are not part of the `schema-id`. So members of versions with and without
+/// access control work together.
+fn is_plain_nacm(view: ModuleView<'_>, nodes: &[SchemaNode]) -> bool {
+    *view.name() == *ACCESS_CONTROL
+        && *view.revision() == *"2018-02-14"
+        && view.deviated_by().is_empty()
+        && nodes.iter().all(|node| nodes.first().is_some_and(|top| top.module == node.module))
 }
 
 /// Returns the modules of `options` and those that they import, directly or indirectly. Sorted by
@@ -297,6 +319,7 @@ impl<'c> SchemaConverter<'_, 'c> {
             children: Vec::new(),
             cases: above.cases.clone(),
             digest_rank: 0,
+            has_defaults: false,
             musts: self.musts(view),
             whens: self.whens(view, above),
             nacm: nacm(view).or(above.nacm).unwrap_or(NacmExtension::None),
@@ -451,10 +474,11 @@ fn bounded(max_elements: u32) -> Option<u32> {
 
 /// Returns the extension of RFC 8341 on this node.
 fn nacm(view: NodeView<'_>) -> Option<NacmExtension> {
-    const MODULE: &str = "ietf-netconf-acm";
-    if view.has_extension(MODULE, "default-deny-all") {
+    // `reader.rs` changes the names in `refine`.
+    let has = |name| view.has_extension(ACCESS_CONTROL, name);
+    if has("default-deny-all") || has("default-deny-all-refined") {
         Some(NacmExtension::DefaultDenyAll)
-    } else if view.has_extension(MODULE, "default-deny-write") {
+    } else if has("default-deny-write") || has("default-deny-write-refined") {
         Some(NacmExtension::DefaultDenyWrite)
     } else {
         None

@@ -3,7 +3,7 @@
 use super::compile::Draft;
 use crate::base::ids::Digest;
 use crate::yang::schema::{
-    IdentityId, Module, ModuleId, NameIndex, NodeId, NodeKind, Schema, SchemaNode,
+    ACCESS_CONTROL, IdentityId, Module, ModuleId, NameIndex, NodeId, NodeKind, Schema, SchemaNode,
 };
 use crate::yang::types::ModuleNames;
 use sha2::{Digest as _, Sha256};
@@ -32,7 +32,8 @@ pub(super) fn digest<'m>(
         field(&mut hasher, module.name.as_bytes());
         field(&mut hasher, module.revision.as_bytes());
         field(&mut hasher, module.namespace.as_bytes());
-        hasher.update([u8::from(module.implemented)]);
+        // Versions without access control only imported its module.
+        hasher.update([u8::from(module.implemented && *module.name != *ACCESS_CONTROL)]);
         names(&mut hasher, &module.features);
         names(&mut hasher, &module.deviated_by);
         field(&mut hasher, &Sha256::digest(module.source.as_bytes()));
@@ -152,5 +153,18 @@ pub(super) fn set_defaults(schema: &mut Schema) {
             Some(NodeKind::LeafList(list)) => list.defaults = values,
             Some(_) | None => {}
         }
+    }
+}
+
+/// Sets `has_defaults` of all nodes.
+pub(super) fn mark_nodes_with_defaults(schema: &mut Schema) {
+    let mut marked = BTreeSet::new();
+    for (node, id) in schema.nodes.iter().zip((0..).map(NodeId)) {
+        if !node.defaults().is_empty() {
+            marked.extend(schema.ancestors(id).chain([id]));
+        }
+    }
+    for (node, id) in schema.nodes.iter_mut().zip((0..).map(NodeId)) {
+        node.has_defaults = marked.contains(&id);
     }
 }

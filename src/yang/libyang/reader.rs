@@ -8,6 +8,7 @@
 //! - In YANG version 1, a backslash in double quotes that does not begin an escape sequence stands
 //!   for itself. Such a backslash is doubled.
 //! - In `key "prefix:name"`, the prefix of the module itself is removed.
+//! - The extensions of RFC 8341 get other names in `refine`, because libyang drops them there.
 //! - Some patterns are replaced (`patterns.rs`).
 //! - `include` statements of submodules are removed. Instead, the module includes all submodules,
 //!   also those that only another submodule includes (YANG version 1). libyang searches for
@@ -90,6 +91,7 @@ impl<'t> ModuleText<'t> {
                 text.get(token.range.clone()).filter(|_| token.kind == TokenKind::Word)?;
             let (argument, end) = module.argument(&mut lexer)?;
             module.statement(keyword, &open, &argument);
+            module.keep_protection(token.range.clone(), open.last().map(|it| it.0), &argument);
             let statement = token.range.start..end.range.end;
             if end.kind == TokenKind::Open {
                 open.push((keyword, statement.start));
@@ -182,6 +184,32 @@ impl<'t> ModuleText<'t> {
             }
             _ => {}
         }
+    }
+
+    /// Handles the definitions and uses of `default-deny-all` and `default-deny-write`.
+    fn keep_protection(
+        &mut self,
+        word: Range<usize>,
+        around: Option<&str>,
+        argument: &[Range<usize>],
+    ) {
+        let protects = |name: &str| matches!(name, "default-deny-all" | "default-deny-write");
+        let keyword = self.text.get(word.clone()).unwrap_or_default();
+        let text = match around {
+            _ if keyword == "extension" && protects(&self.value(argument)) => {
+                format!("extension {}-refined; extension", self.value(argument))
+            }
+            _ if !keyword.split_once(':').is_some_and(|(_, name)| protects(name)) => return,
+            Some("refine") => format!("{keyword}-refined"),
+            Some(around @ ("uses" | "augment" | "grouping" | "deviate")) => {
+                return tracing::warn!(
+                    module_prefix = self.prefix,
+                    "{keyword} has no effect in `{around}`: put it into the data nodes, or add a rule"
+                );
+            }
+            Some(_) | None => return,
+        };
+        self.edits.push(TextEdit { range: word, replacement: Replacement::Text(text) });
     }
 
     /// Records the end of a statement with this range at this depth.

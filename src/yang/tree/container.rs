@@ -118,6 +118,21 @@ impl Container {
         self.packed().value(node)
     }
 
+    /// Returns the container `node`, if it exists.
+    pub(crate) fn container(&self, node: NodeId) -> Option<&Container> {
+        if let ChildRef::Container(child) = self.get(node)? { Some(child) } else { None }
+    }
+
+    /// Returns the list `node`, if it exists.
+    pub(crate) fn list(&self, node: NodeId) -> Option<&ListEntries> {
+        if let ChildRef::List(child) = self.get(node)? { Some(child) } else { None }
+    }
+
+    /// Returns the leaf-list `node`, if it exists.
+    pub(crate) fn leaf_list(&self, node: NodeId) -> Option<&LeafListEntries> {
+        if let ChildRef::LeafList(child) = self.get(node)? { Some(child) } else { None }
+    }
+
     /// Returns all children in schema order.
     pub(crate) fn iter(&self) -> Children<'_> {
         Children::new(self.packed(), self.inner())

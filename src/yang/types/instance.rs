@@ -7,12 +7,27 @@ use crate::yang::schema::{Lookup, NodeId, NodeKind, Schema};
 use crate::yang::tree::Text;
 use std::fmt::Write;
 
+/// The value of a predicate that stands for the variable `$USER`. No value in XML has this character.
+const USER: &str = "\0";
+
+/// The `path` of an access rule (RFC 8341).
+#[derive(Debug, Default)]
+pub(crate) struct RulePath {
+    /// The nodes from the top. There are none in `/`.
+    pub(crate) nodes: Vec<NodeId>,
+    /// The key leafs that it names, with their values. A leaf-list stands for its value, and a list
+    /// without keys for the position.
+    pub(crate) keys: Vec<(NodeId, Text)>,
+    /// The last list or leaf-list with a predicate.
+    pub(crate) last_list: Option<NodeId>,
+}
+
 /// The rule for the keys of each list on the path.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum KeyPredicates {
     Required,
     /// For a node-instance-identifier: a missing key stands for all its values, and `/` alone
-    /// stands for all nodes.
+    /// stands for all nodes. A value can be `$USER`.
     Optional,
 }
 
@@ -98,6 +113,30 @@ impl Schema {
         Some(InstancePath(steps.collect()))
     }
 
+    /// Returns the meaning of a canonical node-instance-identifier in `leaf` for a user.
+    pub(crate) fn rule_path(&self, leaf: NodeId, value: &str, user: &str) -> Option<RulePath> {
+        let mut path = RulePath::default();
+        if value == "/" {
+            return Some(path);
+        }
+        let module = self.node(leaf).module;
+        let prefixes = ModuleNames { schema: self, default: module };
+        let scope = ValueScope { prefixes: &prefixes, module };
+        for step in self.instance_steps(value, KeyPredicates::Optional, scope).ok()? {
+            path.nodes.push(step.node);
+            for predicate in step.predicates {
+                let (key, value) = match predicate {
+                    IdentifierPredicate::Key(key, value) => (key, value),
+                    IdentifierPredicate::Value(value) => (step.node, value),
+                    IdentifierPredicate::Position(at) => (step.node, at.to_string().into()),
+                };
+                path.keys.push((key, if value == USER { Text::new(user) } else { value }));
+                path.last_list = Some(step.node);
+            }
+        }
+        Some(path)
+    }
+
     /// Returns the steps of an instance-identifier, or an error if one of its nodes is not in the
     /// schema.
     pub(super) fn instance_steps(
@@ -132,6 +171,9 @@ pub(super) fn push_name(out: &mut String, before: char, prefix: &str, name: &str
 /// Appends `='value']`. The value contains at most one kind of quotes, because it was read from
 /// between quotes.
 pub(super) fn push_value(out: &mut String, value: &str) {
+    if value == USER {
+        return out.push_str("=$USER]");
+    }
     let quote = if value.contains('\'') { '"' } else { '\'' };
     out.push('=');
     out.push(quote);
@@ -169,7 +211,7 @@ impl<'a> InstanceParser<'a> {
         let node = self.resolve(parent, prefix, name)?;
         let mut predicates = Vec::new();
         while self.rest.starts_with('[') {
-            predicates.push(self.predicate(node)?);
+            predicates.push(self.predicate(node, keys)?);
         }
         let predicates = self.checked(node, predicates, keys)?;
         self.steps.push(IdentifierStep { node, predicates });
@@ -221,13 +263,16 @@ impl<'a> InstanceParser<'a> {
     }
 
     /// Parses `[key = 'value']`, `[. = 'value']` or `[position]`.
-    fn predicate(&mut self, node: NodeId) -> Result<IdentifierPredicate, ValueError> {
+    fn predicate(
+        &mut self,
+        node: NodeId,
+        keys: KeyPredicates,
+    ) -> Result<IdentifierPredicate, ValueError> {
         self.expect('[')?;
         self.skip_space();
         let predicate = if let Some(rest) = self.rest.strip_prefix('.') {
             self.rest = rest;
-            let value = self.value()?;
-            IdentifierPredicate::Value(self.canonical(node, value)?)
+            IdentifierPredicate::Value(self.value(node, keys)?)
         } else if self.rest.starts_with(|first: char| first.is_ascii_digit()) {
             let not_digit = |c: char| !c.is_ascii_digit();
             let length = self.rest.find(not_digit).unwrap_or(self.rest.len());
@@ -240,19 +285,24 @@ impl<'a> InstanceParser<'a> {
         } else {
             let (prefix, name) = self.name()?;
             let key = self.resolve(Some(node), prefix, name)?;
-            let value = self.value()?;
-            IdentifierPredicate::Key(key, self.canonical(key, value)?)
+            IdentifierPredicate::Key(key, self.value(key, keys)?)
         };
         self.skip_space();
         self.expect(']')?;
         Ok(predicate)
     }
 
-    /// Parses `= 'value'`.
-    fn value(&mut self) -> Result<&'a str, ValueError> {
+    /// Parses `= 'value'`, and returns the canonical value for `node`.
+    fn value(&mut self, node: NodeId, keys: KeyPredicates) -> Result<Text, ValueError> {
         self.skip_space();
         self.expect('=')?;
         self.skip_space();
+        if keys == KeyPredicates::Optional
+            && let Some(rest) = self.rest.strip_prefix("$USER")
+        {
+            self.rest = rest;
+            return Ok(Text::new_static(USER));
+        }
         let quote = match self.rest.chars().next() {
             Some(quote @ ('\'' | '"')) => quote,
             Some(_) | None => return Err(self.error("a value is not in quotes")),
@@ -262,10 +312,6 @@ impl<'a> InstanceParser<'a> {
             return Err(self.error("a quote is not closed"));
         };
         self.rest = rest;
-        Ok(value)
-    }
-
-    fn canonical(&self, node: NodeId, value: &str) -> Result<Text, ValueError> {
         self.schema.canonical(node, value, self.scope.prefixes)
     }
 

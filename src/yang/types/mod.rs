@@ -16,6 +16,7 @@ mod xpath_names;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use instance::RulePath;
 pub(crate) use xpath_names::rename_prefixes;
 
 use super::schema::{ForeignText, ModuleId, NodeId, Restriction, Schema, Type, TypeId};
@@ -219,7 +220,8 @@ impl Schema {
                     })
                 }
                 ForeignText::NodeInstanceIdentifier => {
-                    self.instance_value(text, instance::KeyPredicates::Optional, scope)
+                    // It is an XPath expression, so white space may surround it.
+                    self.instance_value(text.trim_ascii(), instance::KeyPredicates::Optional, scope)
                 }
             },
         }

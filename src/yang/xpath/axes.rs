@@ -275,7 +275,7 @@ impl<'a> Evaluator<'a> {
         step: &'a LocationStep,
         visit: NodeVisitor<'_, 'a>,
     ) -> VisitFlow {
-        if !matches!(data.get(id), Some(ChildRef::List(_) | ChildRef::LeafList(_))) {
+        if !matches!(self.untrimmed(data, id)?, Some(ChildRef::List(_) | ChildRef::LeafList(_))) {
             return self.instances(frame, (parent, data, id), visit);
         }
         let before = self.arena.len();
@@ -346,7 +346,7 @@ impl<'a> Evaluator<'a> {
         (parent, data, id): (XpathNode, &'a Container, NodeId),
         visit: NodeVisitor<'_, 'a>,
     ) -> VisitFlow {
-        match data.get(id) {
+        match self.untrimmed(data, id)? {
             Some(ChildRef::Leaf(value)) => {
                 self.emit(frame, parent, (id, Instance::Only, Data::Value(value)), visit)
             }
@@ -394,7 +394,7 @@ impl<'a> Evaluator<'a> {
             }
             (Data::Value(_) | Data::Text(_) | Data::Opaque, _) => return CONTINUE,
         };
-        if self.defaults == super::Defaults::Hidden {
+        if self.defaults.adds_nothing() {
             for (id, _) in data.iter() {
                 if wanted.takes(self.schema, id)
                     && !self.instances(frame, (node, data, id), visit)?

@@ -1,17 +1,73 @@
-//! Nodes that exist by default, without being stored (RFC 7950, 6.4.1, 7.6.1, 7.7.2 and 7.9.3).
+//! Nodes that exist by default, without being stored (RFC 7950, 6.4.1, 7.6.1, 7.7.2 and 7.9.3),
+//! and stored nodes that equal their defaults (RFC 6243, 3.2).
 
 use super::Defaults;
 use super::axes::NodeVisitor;
 use super::evaluate::{EvaluationError, EvaluationFrame, Evaluator, VisitOutcome};
 use super::nodes::{Data, Instance, XpathNode};
-use crate::yang::schema::{CaseOf, NodeId, NodeKind};
-use crate::yang::tree::Container;
+use crate::yang::schema::{CaseOf, NodeId, NodeKind, OrderedBy, SchemaNode};
+use crate::yang::tree::{ChildRef, Container};
+use crate::yang::visibility::Visibility;
 use std::sync::LazyLock;
 
 /// The content of a non-presence container that is not stored.
 pub(super) static NOTHING: LazyLock<Container> = LazyLock::new(Container::default);
 
+impl Defaults {
+    /// Returns whether an evaluation sees only stored nodes.
+    pub(super) fn adds_nothing(self) -> bool {
+        matches!(self, Self::Hidden | Self::Trimmed)
+    }
+}
+
 impl<'a> Evaluator<'a> {
+    /// Returns whether the evaluation sees an instance of the child `id`.
+    pub(super) fn has_child(
+        &mut self,
+        parent: XpathNode,
+        id: NodeId,
+    ) -> Result<bool, EvaluationError> {
+        let mut found = self.untrimmed(self.content(parent), id)?.is_some();
+        if !found && !self.defaults.adds_nothing() {
+            self.each_instance(parent, id, &mut |_, _| {
+                found = true;
+                Ok(false)
+            })?;
+        }
+        Ok(found)
+    }
+
+    /// Returns a stored child, unless `Defaults::Trimmed` hides it.
+    #[inline]
+    pub(super) fn untrimmed(
+        &mut self,
+        data: &'a Container,
+        id: NodeId,
+    ) -> Result<Option<ChildRef<'a>>, EvaluationError> {
+        let Some(child) = data.get(id) else { return Ok(None) };
+        let is_trimmed = self.defaults == Defaults::Trimmed && self.has_only_defaults(id, child)?;
+        Ok((!is_trimmed).then_some(child))
+    }
+
+    fn has_only_defaults(
+        &mut self,
+        id: NodeId,
+        child: ChildRef<'_>,
+    ) -> Result<bool, EvaluationError> {
+        self.charge(1)?;
+        let node = self.schema.node(id);
+        let ChildRef::Container(inner) = child else { return Ok(equals_default(node, child)) };
+        if !node.has_defaults || !node.is_non_presence_container() {
+            return Ok(false);
+        }
+        for (id, child) in inner.iter() {
+            if !self.has_only_defaults(id, child)? {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
     /// Visits the instances of a child that exist by default. The caller ensures that the child is
     /// not stored.
     pub(super) fn default_instances(
@@ -23,31 +79,23 @@ impl<'a> Evaluator<'a> {
         let schema = self.schema;
         let node = schema.node(id);
         let is_visible = match self.defaults {
-            Defaults::Hidden => false,
+            Defaults::Hidden | Defaults::Trimmed => false,
+            Defaults::Reported => {
+                self.charge(1)?;
+                node.config && node.has_defaults
+            }
             Defaults::OfConfiguration => node.config,
             Defaults::All => true,
         };
         if !is_visible || !node.cases.iter().all(|case| self.is_case_in_use(data, *case)) {
             return Ok(true);
         }
-        let values: &'a [Box<str>] = match &node.kind {
-            NodeKind::Container { presence: false } => {
-                let inner: &'static Container = &NOTHING;
-                let child = (id, Instance::Only, Data::Inner(inner));
-                return self.default_instance(frame, parent, child, visit);
-            }
-            NodeKind::Leaf(leaf) if leaf.key.is_none() => leaf.default.as_slice(),
-            NodeKind::LeafList(leaf_list) => &leaf_list.defaults,
-            NodeKind::Container { .. }
-            | NodeKind::Leaf(_)
-            | NodeKind::List(_)
-            | NodeKind::Anydata { .. }
-            | NodeKind::Anyxml { .. }
-            | NodeKind::Rpc { .. }
-            | NodeKind::Action { .. }
-            | NodeKind::Notification => return Ok(true),
-        };
-        for (number, value) in (0..).zip(values) {
+        if node.is_non_presence_container() {
+            let inner: &'static Container = &NOTHING;
+            let child = (id, Instance::Only, Data::Inner(inner));
+            return self.default_instance(frame, parent, child, visit);
+        }
+        for (number, value) in (0..).zip(node.defaults()) {
             let is_entry = matches!(node.kind, NodeKind::LeafList(_));
             let place = if is_entry { Instance::Default(number) } else { Instance::Only };
             if !self.default_instance(frame, parent, (id, place, Data::Value(value)), visit)? {
@@ -57,8 +105,7 @@ impl<'a> Evaluator<'a> {
         Ok(true)
     }
 
-    /// Visits a node that exists by default, unless one of its `when` expressions is false (RFC
-    /// 7950, 7.21.5).
+    /// Visits a node that is not stored, if it exists by default.
     fn default_instance(
         &mut self,
         frame: &mut EvaluationFrame,
@@ -67,11 +114,47 @@ impl<'a> Evaluator<'a> {
         visit: NodeVisitor<'_, 'a>,
     ) -> Result<bool, EvaluationError> {
         self.emit(frame, parent, child, &mut |this, frame, node| {
-            if this.whens_hold(child.0, node)? {
+            if this.exists_by_default(child.0, node)? {
                 visit(this, frame, node)
             } else {
                 Ok(VisitOutcome::DROP)
             }
+        })
+    }
+
+    /// Returns whether the user may read `node`, and its `when` expressions are true (RFC 7950,
+    /// 7.21.5). To be reported, a container also needs content.
+    fn exists_by_default(&mut self, id: NodeId, node: XpathNode) -> Result<bool, EvaluationError> {
+        if self.visibility.is_some_and(|visibility| !self.may_read(visibility, id, node)) {
+            return Ok(false);
+        }
+        if self.defaults != Defaults::Reported {
+            return self.whens_hold(id, node);
+        }
+        // A `when` also sees empty containers, as it does in the validation.
+        self.defaults = Defaults::OfConfiguration;
+        let whens_hold = self.whens_hold(id, node);
+        self.defaults = Defaults::Reported;
+        if !whens_hold? {
+            return Ok(false);
+        }
+        for child in self.schema.children(Some(id)) {
+            if self.has_child(node, *child)? {
+                return Ok(true);
+            }
+        }
+        Ok(self.value(node).is_some())
+    }
+
+    fn may_read(&self, visibility: &dyn Visibility, id: NodeId, node: XpathNode) -> bool {
+        visibility.of_node(id).unwrap_or_else(|| {
+            let entry =
+                |at| self.key(at).and(self.arena.get(at).schema).zip(Some(self.content(at)));
+            let mut entries: Vec<_> =
+                self.arena.ancestors_or_self(node).filter_map(entry).collect();
+            entries.reverse();
+            let is_item = matches!(self.arena.get(node).place, Instance::Default(_));
+            visibility.is_visible(&entries, id, self.value(node).filter(|_| is_item))
         })
     }
 
@@ -88,6 +171,26 @@ impl<'a> Evaluator<'a> {
                     .and_then(|at| self.schema.choices.get(at))
                     .is_some_and(|choice| choice.default_case == Some(wanted.case))
             }
+        }
+    }
+}
+
+/// Returns whether a stored leaf or leaf-list has exactly the default values of `node`.
+pub(super) fn equals_default(node: &SchemaNode, stored: ChildRef<'_>) -> bool {
+    let defaults = || node.defaults().iter().map(|default| &**default);
+    match stored {
+        ChildRef::Leaf(value) => defaults().eq([value]),
+        ChildRef::LeafList(items) if items.len() == defaults().len() => {
+            let values = || items.iter().map(|(_, value)| value.as_str());
+            match items.order() {
+                OrderedBy::User => defaults().eq(values()),
+                OrderedBy::System => {
+                    defaults().all(|default| values().any(|value| value == default))
+                }
+            }
+        }
+        ChildRef::LeafList(_) | ChildRef::Container(_) | ChildRef::List(_) | ChildRef::Any(_) => {
+            false
         }
     }
 }

@@ -14,6 +14,7 @@ use crate::base::limits::{
 use crate::base::steps::{Steps, Stopped};
 use crate::yang::schema::{ModuleId, NodeId, Schema};
 use crate::yang::tree::Container;
+use crate::yang::visibility::Visibility;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -54,6 +55,8 @@ pub(crate) enum XpathValue<'a> {
 pub(crate) struct Evaluator<'a> {
     pub(super) schema: &'a Schema,
     pub(super) defaults: Defaults,
+    /// Restricts the nodes that exist by default.
+    pub(super) visibility: Option<&'a dyn Visibility>,
     pub(super) arena: Arena<'a>,
     pub(super) patterns: BTreeMap<String, regex::Regex>,
     pub(super) steps_left: u64,
@@ -113,6 +116,7 @@ impl<'a> Evaluator<'a> {
         Self {
             schema,
             defaults,
+            visibility: None,
             arena: Arena::new(root),
             patterns: BTreeMap::new(),
             steps_left: XPATH_STEPS_MAX,

@@ -28,6 +28,7 @@ mod lexer;
 mod nodes;
 mod numbers;
 mod parser;
+mod report;
 mod select;
 pub(crate) mod stored;
 mod strings;
@@ -49,6 +50,7 @@ pub(crate) use ast::{CompiledExpression, ValueType};
 pub(crate) use evaluate::XpathValue;
 pub(crate) use evaluate::{EvaluationError, Evaluator};
 pub(crate) use nodes::XpathNode;
+pub(crate) use report::{ReportedTree, RetrievalMode};
 pub(crate) use select::select;
 
 /// The reason why a text is not an XPath expression.
@@ -115,6 +117,10 @@ impl ExpressionPrefixes<'_> {
 pub(crate) enum Defaults {
     /// None.
     Hidden,
+    /// None. Stored nodes that equal their defaults are not seen either (RFC 6243, 3.2).
+    Trimmed,
+    /// The defaults in use in configuration, and the containers around them (RFC 6243, 3.1).
+    Reported,
     /// Non-presence containers and defaults in use, but only in configuration.
     OfConfiguration,
     /// Non-presence containers and defaults in use, also in state data.

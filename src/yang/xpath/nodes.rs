@@ -153,8 +153,8 @@ impl<'a> Arena<'a> {
             (Instance::Entry(a), Instance::Entry(b)) => self.compare_entries(schema, x, a, b),
             (Instance::Default(a), Instance::Default(b)) => a.cmp(&b),
             // The node that stands for all entries comes before the entries.
-            (Instance::Only, Instance::Entry(_)) => Ordering::Less,
-            (Instance::Entry(_), Instance::Only) => Ordering::Greater,
+            (Instance::Only, Instance::Entry(_) | Instance::Default(_)) => Ordering::Less,
+            (Instance::Entry(_) | Instance::Default(_), Instance::Only) => Ordering::Greater,
             (Instance::Only | Instance::Entry(_) | Instance::Default(_), _) => Ordering::Equal,
         })
     }

@@ -2,30 +2,25 @@
 //! selected nodes with everything in them, their ancestors, and the keys of all list entries on the
 //! path.
 
-use super::Defaults;
 use super::ast::{Axis, CompiledExpression, Expr, LocationPath, LocationStep, NodeTest};
 use super::axes::MatchingChildren;
 use super::evaluate::{EvaluationContext, EvaluationError, EvaluationFrame, Evaluator};
-use super::nodes::{Data, Instance, ROOT, XpathNode};
-use crate::base::steps::{Steps, Stopped};
-use crate::yang::schema::{NodeId, Schema};
+use super::nodes::{Data, Instance, NodeFacts, ROOT, XpathNode};
+use super::report::ReportedTree;
+use crate::yang::schema::{NodeId, OrderedBy};
 use crate::yang::tree::container::ContainerBuilder;
 use crate::yang::tree::entries::EntriesBuilder;
-use crate::yang::tree::{Child, ChildRef, Container, Key, Seed, Tree};
+use crate::yang::tree::{Child, ChildRef, Container, Key, LeafListEntries, Tree};
 
-/// Returns the part of a tree that a node-set expression selects. It shares completely selected
-/// subtrees with the tree. Defaults are not visible to the expression.
+/// Returns the part of a tree that a node-set expression selects.
 ///
 /// # Errors
-/// Returns an error if a limit is reached. The number of steps is only limited by `steps`.
-pub(crate) fn select(
-    schema: &Schema,
-    tree: &Tree,
-    compiled: &CompiledExpression,
-    steps: &Steps<'_>,
+/// Returns an error if a limit is reached. The number of steps is only limited by those of `tree`.
+pub(crate) fn select<'a>(
+    mut tree: ReportedTree<'a>,
+    compiled: &'a CompiledExpression,
 ) -> Result<Tree, EvaluationError> {
-    let mut evaluator = Evaluator::new(schema, &tree.root, Defaults::Hidden).stoppable(steps);
-    evaluator.grant(u64::MAX);
+    let evaluator = &mut tree.evaluator;
     let mut frame = EvaluationFrame::new(compiled, ROOT);
     let mut nodes = Vec::new();
     let root = std::slice::from_ref(&compiled.root);
@@ -36,8 +31,8 @@ pub(crate) fn select(
     if parts.len() > 1 || !evaluator.arena.is_level(&nodes) {
         evaluator.sort(&mut nodes)?;
     }
-    let picked = SelectionBuilder { evaluator: &evaluator, seed: tree.seed, steps };
-    Ok(Tree { root: picked.inner(None, &tree.root, &nodes, 0)?, seed: tree.seed })
+    let seed = tree.seed;
+    Ok(Tree { root: SelectionBuilder { tree }.inner(&nodes, 0)?, seed })
 }
 
 impl<'a> Evaluator<'a> {
@@ -75,21 +70,16 @@ impl<'a> Evaluator<'a> {
         nodes: &mut Vec<XpathNode>,
     ) -> Result<(), EvaluationError> {
         let facts = *self.arena.get(parent);
-        let Data::Inner(data) = facts.data else { return Ok(()) };
-        let mut pick = |this: &mut Self, id| {
-            nodes.push(this.arena.push(parent, id, Instance::Only, Data::Opaque));
-            this.charge(1)
+        let Data::Inner(_) = facts.data else { return Ok(()) };
+        let matching = self.resolve(frame, step, facts.schema)?;
+        let ids: &[NodeId] = match &matching {
+            MatchingChildren::One(id) => id.as_slice(),
+            MatchingChildren::Several(ids) => ids,
         };
-        match self.resolve(frame, step, facts.schema)? {
-            MatchingChildren::One(id) => {
-                for id in id.into_iter().filter(|id| data.get(*id).is_some()) {
-                    pick(self, id)?;
-                }
-            }
-            MatchingChildren::Several(ids) => {
-                for id in ids.iter().filter(|id| data.get(**id).is_some()) {
-                    pick(self, *id)?;
-                }
+        for id in ids {
+            if self.has_child(parent, *id)? {
+                nodes.push(self.arena.push(parent, *id, Instance::Only, Data::Opaque));
+                self.charge(1)?;
             }
         }
         Ok(())
@@ -97,47 +87,54 @@ impl<'a> Evaluator<'a> {
 }
 
 /// Builds a tree from selected nodes.
-struct SelectionBuilder<'e, 'a> {
-    evaluator: &'e Evaluator<'a>,
-    seed: Seed,
-    steps: &'e Steps<'e>,
+struct SelectionBuilder<'a> {
+    tree: ReportedTree<'a>,
 }
 
-impl SelectionBuilder<'_, '_> {
+impl<'a> SelectionBuilder<'a> {
     /// Returns the ancestor of `node` that has `depth` ancestors, or `node` itself.
     fn at_depth(&self, node: XpathNode, depth: u32) -> XpathNode {
-        let arena = &self.evaluator.arena;
+        let arena = &self.tree.evaluator.arena;
         let above = arena.get(node).depth.saturating_sub(depth);
         (0..above).fold(node, |node, _| arena.get(node).parent)
     }
 
+    fn facts_at_depth(&self, node: XpathNode, depth: u32) -> &NodeFacts<'a> {
+        self.tree.evaluator.arena.get(self.at_depth(node, depth))
+    }
+
+    /// Removes the first nodes from `nodes`, as long as their ancestors at `depth` have the same
+    /// `property`. Returns the property and these nodes.
+    fn next_group<'n, T: PartialEq>(
+        &self,
+        nodes: &mut &'n [XpathNode],
+        depth: u32,
+        property: impl Fn(&NodeFacts<'a>) -> Option<T>,
+    ) -> Option<(T, &'n [XpathNode])> {
+        let of = |node: &XpathNode| property(self.facts_at_depth(*node, depth));
+        let first = of(nodes.first()?);
+        let len = nodes.iter().take_while(|node| of(node) == first).count();
+        first.zip(nodes.split_off(..len))
+    }
+
     /// Returns the selected part of a container, list entry or tree that has `depth` ancestors.
     /// `nodes` are the selected nodes in it, in document order.
-    fn inner(
-        &self,
-        owner: Option<NodeId>,
-        data: &Container,
-        nodes: &[XpathNode],
-        depth: u32,
-    ) -> Result<Container, Stopped> {
-        let arena = &self.evaluator.arena;
-        let is_whole = |node: &XpathNode| arena.get(*node).depth <= depth;
-        if nodes.first().is_some_and(is_whole) {
-            return Ok(data.clone());
+    fn inner(&mut self, mut nodes: &[XpathNode], depth: u32) -> Result<Container, EvaluationError> {
+        let Some(first) = nodes.first().copied() else { return Ok(Container::default()) };
+        let node = self.at_depth(first, depth);
+        if node == first {
+            return self.tree.content(node);
         }
-        self.steps.take_count(nodes.len())?;
+        self.tree.steps.take_count(nodes.len())?;
         let mut builder = ContainerBuilder::default();
-        let child = |node: &XpathNode| arena.get(self.at_depth(*node, depth + 1)).schema;
-        for group in nodes.chunk_by(|a, b| child(a) == child(b)) {
-            let Some(id) = group.first().and_then(child) else { continue };
-            let Some(all) = data.get(id) else { continue };
-            if let Some(some) = self.child(id, all, group, depth + 1)? {
+        while let Some((id, group)) = self.next_group(&mut nodes, depth + 1, |child| child.schema) {
+            if let Some(some) = self.child(node, id, group, depth + 1)? {
                 builder.put(id, some);
             }
         }
-        let schema = self.evaluator.schema;
-        for key in owner.map_or(&[][..], |owner| schema.keys(owner)) {
-            if let Some(value) = data.leaf(*key) {
+        let owner = self.tree.evaluator.arena.get(node).schema;
+        for key in owner.map_or(&[][..], |owner| self.tree.schema.keys(owner)) {
+            if let Some(value) = self.tree.stored(node).leaf(*key) {
                 // If the key itself was selected, this replaces it.
                 builder.put_leaf(*key, value);
             }
@@ -146,53 +143,67 @@ impl SelectionBuilder<'_, '_> {
     }
 
     fn child(
-        &self,
+        &mut self,
+        parent: XpathNode,
         id: NodeId,
-        all: ChildRef<'_>,
-        nodes: &[XpathNode],
+        mut nodes: &[XpathNode],
         depth: u32,
-    ) -> Result<Option<Child>, Stopped> {
-        let arena = &self.evaluator.arena;
+    ) -> Result<Option<Child>, EvaluationError> {
         let is_all = |node: &XpathNode| {
-            let facts = arena.get(*node);
+            let facts = self.tree.evaluator.arena.get(*node);
             facts.depth == depth && matches!(facts.place, Instance::Only)
         };
         if nodes.first().is_some_and(is_all) {
-            return Ok(Some(all.to_owned()));
+            return self.tree.child(parent, id);
         }
-        let key = |node: &XpathNode| match arena.get(self.at_depth(*node, depth)).place {
+        if self.tree.schema.type_of(id).is_some() {
+            return Ok(match self.tree.child(parent, id)? {
+                Some(Child::LeafList(all)) => {
+                    Some(Child::LeafList(self.items(id, &all, nodes, depth)))
+                }
+                // If the text node of a leaf was selected, return the leaf.
+                leaf => leaf,
+            });
+        }
+        let Some(ChildRef::List(list)) = self.tree.stored(parent).get(id) else {
+            return Ok(Some(Child::Container(self.inner(nodes, depth)?)));
+        };
+        let key = |entry: &NodeFacts<'a>| match entry.place {
             Instance::Entry(key) => Some(key),
             Instance::Only | Instance::Default(_) => None,
         };
-        let same_entry = |a: &XpathNode, b: &XpathNode| key(a) == key(b);
-        let groups = nodes.chunk_by(same_entry).filter_map(|group| {
-            let key: &Key = group.first().and_then(key)?;
-            Some((key, group))
-        });
-        Ok(match all {
-            // If the text node of a leaf was selected, return the leaf.
-            ChildRef::Leaf(_) | ChildRef::Any(_) => Some(all.to_owned()),
-            ChildRef::Container(inner) => {
-                Some(Child::Container(self.inner(Some(id), inner, nodes, depth)?))
+        let mut some = EntriesBuilder::new(list.order(), self.tree.seed);
+        while let Some((key, group)) = self.next_group(&mut nodes, depth, key) {
+            some.push(key.clone(), self.inner(group, depth)?);
+        }
+        Ok(Some(Child::List(some.finish())))
+    }
+
+    /// Returns the selected entries of a leaf-list.
+    fn items(
+        &self,
+        id: NodeId,
+        all: &LeafListEntries,
+        nodes: &[XpathNode],
+        depth: u32,
+    ) -> LeafListEntries {
+        let ReportedTree { schema, evaluator, seed, .. } = &self.tree;
+        let key = |node: &XpathNode| {
+            let item = self.at_depth(*node, depth);
+            let of_default = || Some(schema.leaf_list_key(id, evaluator.value(item)?));
+            evaluator.key(item).cloned().or_else(of_default)
+        };
+        let mut keys: Vec<Key> = nodes.iter().filter_map(key).collect();
+        if all.order() == OrderedBy::System {
+            // Defaults are in the order of their statements.
+            keys.sort_unstable();
+        }
+        let mut some = EntriesBuilder::new(all.order(), *seed);
+        for key in keys {
+            if let Some(value) = all.get(&key) {
+                some.push(key, value.clone());
             }
-            ChildRef::List(list) => {
-                let mut some = EntriesBuilder::new(list.order(), self.seed);
-                for (key, group) in groups {
-                    if let Some(entry) = list.get(key) {
-                        some.push(key.clone(), self.inner(Some(id), entry, group, depth)?);
-                    }
-                }
-                Some(some.finish()).filter(|some| !some.is_empty()).map(Child::List)
-            }
-            ChildRef::LeafList(items) => {
-                let mut some = EntriesBuilder::new(items.order(), self.seed);
-                for (key, _) in groups {
-                    if let Some(value) = items.get(key) {
-                        some.push(key.clone(), value.clone());
-                    }
-                }
-                Some(some.finish()).filter(|some| !some.is_empty()).map(Child::LeafList)
-            }
-        })
+        }
+        some.finish()
     }
 }

@@ -175,6 +175,7 @@ impl Evaluator<'_> {
             };
             let child = match self.stored_child(node, id, key.as_ref()) {
                 None => self.default_child(frame, node, id, &selector)?,
+                Some(_) if !self.has_child(node, id)? => None,
                 child => child,
             };
             let Some(child) = child else { return Ok(None) };

@@ -95,6 +95,23 @@ fn the_leader_stays_if_nobody_is_better_connected() {
     assert_eq!(term(&cluster), before);
 }
 
+#[test]
+fn a_link_that_fails_again_and_again_counts_as_broken_for_a_while() {
+    let mut cluster = Cluster::new(3);
+    let (leader, other) = (cluster.leader(), cluster.follower());
+    for _ in 0..3 {
+        cluster.cut_link(leader, other);
+        cluster.wait(1_500);
+        cluster.cut.clear();
+        cluster.connect_all();
+        cluster.wait(700);
+    }
+    assert!(![leader, other].contains(&cluster.leader()));
+    assert_eq!(cluster.ends_of_broken_links(leader).len(), 2);
+    cluster.wait(crate::base::limits::UNSTEADY_LINK_MS);
+    assert!(cluster.ends_of_broken_links(leader).is_empty());
+}
+
 impl Cluster {
     fn cut_link(&mut self, one: u64, other: u64) {
         self.cut.push([one, other]);

@@ -344,3 +344,11 @@ fn a_broken_link_is_named_once_and_its_member_is_not_taken_for_lost() {
     let members = vec![without("n2", own("n1")), without("n1", silent("n2")), member("n3")];
     check(&state(members), 4, &["The link between n1 and n2 is broken", "2 of 3 voters"]);
 }
+
+#[test]
+fn the_lag_of_a_member_that_has_never_answered_this_leader_is_unknown() {
+    let progress = ReplicationStatus { match_index: 0, lag: 371, state: Some("probe".to_owned()) };
+    let page =
+        page(&state(vec![own("n1"), MemberStatus { progress: Some(progress), ..silent("n2") }]));
+    assert!(page.contains("unknown") && !page.contains("371"), "{page}");
+}

@@ -62,6 +62,7 @@ fn blocker() -> Blocker {
 fn leader() -> ClusterState {
     ClusterState {
         feature_level: 4,
+        access_control: crate::management::access::Enforcement::Enforced,
         cluster_name: "lab".to_owned(),
         cluster_id: 0xC1,
         lineage: 0x11,
@@ -132,7 +133,8 @@ fn a_leader_shows_everything() {
             .to_owned()
             + &format!(
                 "<digest>{}</digest><set-aside>set-aside-9.xml</set-aside><schema-id>{}</schema-id>\
-                 <feature-level>4</feature-level>",
+                 <feature-level>4</feature-level>\
+         <access-control>enforced</access-control>",
                 "d".repeat(64),
                 "5".repeat(64)
             )

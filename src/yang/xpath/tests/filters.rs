@@ -2,16 +2,19 @@
 
 use super::*;
 use crate::base::steps::{Steps, Stopped};
+use crate::yang::xpath::ReportedTree;
 
 fn selected(expression: &str) -> Tree {
-    select(schema(), tree(), &parse(expression).unwrap(), &Steps::only(u64::MAX)).unwrap()
+    let steps = Steps::only(u64::MAX);
+    select(ReportedTree::explicit(schema(), tree(), &steps), &parse(expression).unwrap()).unwrap()
 }
 
 #[test]
 fn a_filter_takes_no_more_steps_than_it_is_given() {
     let expression = parse("//*[count(//*)>0]").unwrap();
     for steps in [0, 1, 100, 1000] {
-        let selected = select(schema(), tree(), &expression, &Steps::only(steps));
+        let selected =
+            select(ReportedTree::explicit(schema(), tree(), &Steps::only(steps)), &expression);
         assert_eq!(selected.err(), Some(EvaluationError::Stopped(Stopped)), "{steps}");
     }
 }

@@ -1,0 +1,160 @@
+//! The part of access control (RFC 8341) that the agent decides: whose changes are checked, and
+//! what the log says about changes. Sessions check protocol operations and reads themselves.
+
+use crate::agent::asked::RequestedChange;
+use crate::agent::{Agent, Phase};
+use crate::base::identity::Identity;
+use crate::base::ids::{Revision, TxId};
+use crate::base::limits::{KNOWN_RIGHTS_BYTES_MAX, USER_CLASSES_MAX};
+use crate::base::steps::{Steps, Stopped};
+use crate::datastore::edit::DefaultOperation;
+use crate::management::access::{BASE_MODULE, Enforcement, check_operation};
+use crate::management::error::RequestError;
+use crate::management::operational::cluster;
+use crate::nacm::configuration::{Nacm, changed_rules};
+use crate::nacm::rights::Rights;
+use crate::nacm::rule::locks_everybody_out;
+use crate::replication::entry::Body;
+use crate::replication::state::State;
+use crate::yang::schema::Schema;
+use crate::yang::tree::Tree;
+use smol_str::SmolStr;
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+/// A user whose change must be checked.
+#[derive(Debug, Clone)]
+pub(super) struct Requester {
+    identity: Identity,
+    /// The rights at the last change of this user. The rules may have changed since.
+    known: Option<Arc<Rights>>,
+}
+
+impl Requester {
+    /// Returns the rights under the rules in `running`, or `None` if the schema has no access control.
+    pub(super) fn rights(
+        &self,
+        schema: &Arc<Schema>,
+        running: &Tree,
+        steps: &Steps<'_>,
+    ) -> Result<Option<Arc<Rights>>, Stopped> {
+        let Some(nacm) = Nacm::of(schema, running) else { return Ok(None) };
+        Ok(Some(match self.known.as_ref().filter(|known| known.follow_from(nacm)) {
+            Some(known) => Arc::clone(known),
+            None => Arc::new(Rights::new(schema, nacm, &self.identity, steps)?),
+        }))
+    }
+}
+
+/// The rights of the users who have changed something lately. The agent does not share them with the
+/// sessions, because then the steps of an evaluation would depend on other threads.
+#[derive(Debug, Default)]
+pub(super) struct KnownRights(VecDeque<(Identity, Arc<Rights>)>);
+
+impl KnownRights {
+    /// Returns the user of a session for an evaluation on `state`, or `None` if nothing is checked.
+    pub(super) fn requester(&self, state: &State, identity: &Identity) -> Option<Requester> {
+        (state.has_access_control() && !identity.recovery).then(|| {
+            let known = self.0.iter().find(|(known, _)| known == identity);
+            Requester { identity: identity.clone(), known: known.map(|(_, it)| Arc::clone(it)) }
+        })
+    }
+
+    /// Keeps the rights that an evaluation has used.
+    pub(super) fn keep(&mut self, identity: &Identity, rights: Option<&Arc<Rights>>) {
+        let Some(rights) = rights.cloned() else { return };
+        match self.0.iter_mut().find(|(known, _)| known == identity) {
+            Some((_, known)) => *known = rights,
+            None => self.0.push_front((identity.clone(), rights)),
+        }
+        let mut bytes = 0;
+        let fitting = self.0.iter().take_while(|(_, rights)| {
+            bytes += rights.bytes;
+            bytes <= KNOWN_RIGHTS_BYTES_MAX
+        });
+        self.0.truncate(fitting.count().min(USER_CLASSES_MAX));
+    }
+}
+
+/// Checks the protocol operation of a change once more, because its origin may have had older rules.
+pub(super) fn check_operation_of(
+    schema: &Schema,
+    rights: &Rights,
+    change: &RequestedChange,
+) -> Result<(), RequestError> {
+    let check = |name| check_operation(schema, rights, (BASE_MODULE, name));
+    match change {
+        RequestedChange::Edit(edit) if edit.default_operation == DefaultOperation::Replace => {
+            check("copy-config").or_else(|_| check("edit-config"))
+        }
+        RequestedChange::Edit(_) => check("edit-config"),
+        RequestedChange::Replace(..) => check("copy-config"),
+        RequestedChange::Candidate { .. } => check("commit"),
+        RequestedChange::Restore(_) => {
+            check_operation(schema, rights, (cluster::MODULE, "rollback-to-revision"))
+        }
+        RequestedChange::Initial(_)
+        | RequestedChange::Cancel { .. }
+        | RequestedChange::Rollback(_)
+        | RequestedChange::Validate(..) => Ok(()),
+    }
+}
+
+/// Where a request came from, for the log. Only its origin knows this.
+#[derive(Debug, Clone)]
+pub(super) struct RequestSource {
+    pub(super) host: SmolStr,
+    pub(super) transport: &'static str,
+    pub(super) operation: &'static str,
+}
+
+/// Returns whether the access rules of a state are enforced.
+pub(super) fn enforcement(state: &State, own: &Schema) -> Enforcement {
+    let nacm = Nacm::of(state.models(own), &state.shared);
+    Enforcement::of(nacm.filter(|_| state.has_access_control()))
+}
+
+impl Agent {
+    /// Logs a new revision, if this member is its origin. The leader logs it if there is no origin, or
+    /// if the origin is away. Entries that are applied again after a start are not logged.
+    pub(super) fn audit(&self, revision: Revision, before: &Tree, body: &Body) {
+        let txid = body.request().map(|request| request.txid);
+        let own = (self.parameters.incarnation, self.parameters.boot.counter);
+        let is_origin = txid.is_some_and(|txid| (txid.incarnation, txid.boot) == own);
+        let has_origin = txid.is_some_and(|txid| self.reaches(txid.incarnation));
+        if !is_origin && (has_origin || self.phase != Phase::Ready || !self.node.is_leader()) {
+            return;
+        }
+        self.log_commit(revision, txid);
+        if let Body::Level { .. } = body {
+            tracing::warn!(
+                "access control is in force now: users without `admin = true` can read, but cannot \
+                 change the configuration until rules in /nacm permit it"
+            );
+        }
+        if changed_rules(&self.schema, before, &self.state.shared).is_some_and(locks_everybody_out)
+        {
+            tracing::warn!(
+                "no rule permits changes of /nacm any more: only a recovery session (root on the \
+                 local socket) can change the access rules"
+            );
+        }
+    }
+
+    /// Writes the line for a committed change. It never contains values.
+    pub(super) fn log_commit(&self, revision: Revision, txid: Option<TxId>) {
+        let line = self.state.history.iter().rev().find(|line| line.revision == revision);
+        let source = txid.and_then(|txid| self.session.source_of(txid));
+        let comment = line.and_then(|line| line.comment.as_deref());
+        tracing::info!(
+            user = line.map(|line| line.user.as_str()).filter(|user| !user.is_empty()),
+            source = source.map(|source| source.host.as_str()),
+            transport = source.map(|source| source.transport),
+            transaction = txid.map(tracing::field::display),
+            revision = revision.0,
+            operation = source.map(|source| source.operation),
+            comment,
+            "change committed"
+        );
+    }
+}

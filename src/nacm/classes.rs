@@ -1,0 +1,102 @@
+//! Keeps the rights and the readable trees of the classes of users that were active lately.
+
+use super::configuration::Nacm;
+use super::readable::Readable;
+use super::rights::{Rights, UserClass};
+use crate::base::limits::{READABLE_BYTES_MAX, USER_CLASS_KEPT_MS, USER_CLASSES_MAX};
+use crate::base::time::Timestamp;
+use crate::datastore::store::Datastore;
+use std::sync::Arc;
+
+/// The classes, the least recently used one first. Methods return what they remove, because the caller
+/// may have to free it on another thread.
+///
+/// Invariant: there are at most `USER_CLASSES_MAX` classes. Together they have at most
+/// `READABLE_BYTES_MAX` bytes, unless there is only one.
+#[derive(Debug, Default)]
+pub(crate) struct UserClasses(Vec<KeptClass>);
+
+/// The data of one class.
+#[derive(Debug)]
+pub(crate) struct KeptClass {
+    class: UserClass,
+    rights: Arc<Rights>,
+    running: Option<Readable>,
+    candidate: Option<Readable>,
+    used: Timestamp,
+}
+
+impl UserClasses {
+    /// Returns the rights of a class under this `/nacm`, if they are known.
+    pub(crate) fn rights(&self, class: &UserClass, nacm: Nacm<'_>) -> Option<Arc<Rights>> {
+        let kept = self.0.iter().find(|kept| kept.class == *class && kept.rights.follow_from(nacm));
+        kept.map(|kept| Arc::clone(&kept.rights))
+    }
+
+    /// Keeps the rights of a class, instead of its earlier ones.
+    pub(crate) fn keep_rights(
+        &mut self,
+        now: Timestamp,
+        class: UserClass,
+        rights: Arc<Rights>,
+    ) -> Vec<KeptClass> {
+        let mut removed: Vec<_> = self.0.extract_if(.., |kept| kept.class == class).collect();
+        removed.extend(self.push(KeptClass {
+            class,
+            rights,
+            running: None,
+            candidate: None,
+            used: now,
+        }));
+        removed
+    }
+
+    /// Returns a readable tree for these rights that is similar to that of the datastore.
+    pub(crate) fn readable(&self, rights: &Arc<Rights>, datastore: Datastore) -> Option<Readable> {
+        let kept = self.0.iter().find(|kept| Arc::ptr_eq(&kept.rights, rights))?;
+        let candidate = kept.candidate.as_ref();
+        let own = candidate.filter(|_| datastore == Datastore::Candidate);
+        own.or(kept.running.as_ref()).or(candidate).cloned()
+    }
+
+    /// Keeps a readable tree, if its rights are still kept.
+    pub(crate) fn keep_readable(
+        &mut self,
+        now: Timestamp,
+        rights: &Arc<Rights>,
+        datastore: Datastore,
+        readable: Readable,
+    ) -> Vec<KeptClass> {
+        let at = self.0.iter().position(|kept| Arc::ptr_eq(&kept.rights, rights));
+        let Some(kept) = at.map(|at| self.0.remove(at)) else { return Vec::new() };
+        self.push(match datastore {
+            Datastore::Candidate => KeptClass { candidate: Some(readable), used: now, ..kept },
+            Datastore::Running | Datastore::Startup => {
+                KeptClass { running: Some(readable), used: now, ..kept }
+            }
+        })
+    }
+
+    /// Removes the trees that nobody has read for long. Each of them keeps an old version of the
+    /// configuration in memory.
+    pub(crate) fn remove_unused(&mut self, now: Timestamp) -> Vec<Readable> {
+        let unused = self.0.iter_mut().filter(|kept| now.ms_since(kept.used) >= USER_CLASS_KEPT_MS);
+        unused.flat_map(|kept| [kept.running.take(), kept.candidate.take()]).flatten().collect()
+    }
+
+    fn push(&mut self, kept: KeptClass) -> Vec<KeptClass> {
+        self.0.push(kept);
+        let mut removed = Vec::new();
+        while self.0.len() > USER_CLASSES_MAX
+            || self.0.len() > 1 && self.bytes() > READABLE_BYTES_MAX
+        {
+            removed.push(self.0.remove(0));
+        }
+        removed
+    }
+
+    fn bytes(&self) -> usize {
+        let trees = self.0.iter().flat_map(|kept| kept.running.iter().chain(&kept.candidate));
+        trees.map(|tree| tree.bytes).chain(self.0.iter().map(|kept| kept.rights.bytes)).sum()
+    }
+}

@@ -1,0 +1,17 @@
+//! Access control (RFC 8341).
+//!
+//! `/nacm` is compiled into the `Rights` of a class of users. Reads get a tree that contains only what
+//! the class may read (`readable`), so no other code has to check read access. Changes are checked
+//! before they are validated (`write`).
+
+pub(crate) mod classes;
+pub(crate) mod configuration;
+#[cfg(test)]
+mod oracle;
+mod place;
+pub(crate) mod readable;
+pub(crate) mod rights;
+pub(crate) mod rule;
+#[cfg(test)]
+mod tests;
+pub(crate) mod write;

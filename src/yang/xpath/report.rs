@@ -1,0 +1,232 @@
+//! A tree as a read reports it: with or without default values (RFC 6243, 3).
+//!
+//! Where the RFC leaves a choice:
+//! - State data get no defaults, because only their source knows which values are in use. A state
+//!   leaf that has its default value is tagged in `report-all-tagged`, and left out in `trim`.
+//! - `trim` leaves a leaf-list out only if all of it equals its defaults. Otherwise the reply would
+//!   mean other data.
+//! - A non-presence container is reported only if something in it is reported.
+//! - Filters see default values, but not the attribute `default`.
+
+use super::Defaults;
+use super::defaults::{NOTHING, equals_default};
+use super::evaluate::{EvaluationError, Evaluator};
+use super::nodes::{Data, Instance, ROOT, XpathNode};
+use crate::base::steps::Steps;
+use crate::yang::print::tagged_as_default;
+use crate::yang::schema::{NodeId, Schema};
+use crate::yang::tree::container::ContainerBuilder;
+use crate::yang::tree::{
+    Child, ChildRef, Container, EntriesBuilder, Key, LeafListEntries, Seed, Text, Tree,
+};
+use crate::yang::visibility::Visibility;
+
+/// A tree in a retrieval mode. Filters walk through it, because defaults are handled before them
+/// (RFC 6243, 4.5.1). Only the requested parts are computed, and parts without defaults in their
+/// schema are shared with the stored tree.
+///
+/// The methods fail if the steps are used up, or if a `when` expression reaches a limit.
+pub(crate) struct ReportedTree<'a> {
+    pub(crate) schema: &'a Schema,
+    pub(crate) seed: Seed,
+    pub(crate) steps: &'a Steps<'a>,
+    pub(super) evaluator: Evaluator<'a>,
+    mode: RetrievalMode,
+}
+
+/// The value of the parameter `with-defaults` (RFC 6243, 3).
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub(crate) enum RetrievalMode {
+    /// The stored data. This is the basic mode.
+    #[default]
+    Explicit,
+    /// The stored data and the defaults in use.
+    ReportAll,
+    /// The same, but the defaults have the attribute `default`.
+    ReportAllTagged,
+    /// The stored data that differ from their defaults.
+    Trim,
+}
+
+impl<'a> ReportedTree<'a> {
+    /// Returns `tree` in `mode`. No node is added that `visibility` hides.
+    pub(crate) fn new(
+        schema: &'a Schema,
+        tree: &'a Tree,
+        mode: RetrievalMode,
+        visibility: Option<&'a dyn Visibility>,
+        steps: &'a Steps<'a>,
+    ) -> Self {
+        let defaults = match mode {
+            RetrievalMode::Explicit => Defaults::Hidden,
+            RetrievalMode::ReportAll | RetrievalMode::ReportAllTagged => Defaults::Reported,
+            RetrievalMode::Trim => Defaults::Trimmed,
+        };
+        let mut evaluator = Evaluator::new(schema, &tree.root, defaults).stoppable(steps);
+        evaluator.visibility = visibility;
+        evaluator.grant(u64::MAX);
+        Self { schema, seed: tree.seed, steps, evaluator, mode }
+    }
+
+    /// Returns `tree` as it is stored.
+    #[cfg(test)]
+    pub(crate) fn explicit(schema: &'a Schema, tree: &'a Tree, steps: &'a Steps<'a>) -> Self {
+        Self::new(schema, tree, RetrievalMode::Explicit, None, steps)
+    }
+
+    /// Returns the complete tree.
+    pub(crate) fn unfiltered(mut self) -> Result<Tree, EvaluationError> {
+        Ok(Tree { root: self.content(ROOT)?, seed: self.seed })
+    }
+
+    /// Returns the parent of the top-level nodes.
+    pub(crate) fn root(&self) -> XpathNode {
+        ROOT
+    }
+
+    /// Returns the stored children of a node. Its list entries and keys are the same in every mode.
+    pub(crate) fn stored(&self, node: XpathNode) -> &'a Container {
+        self.evaluator.content(node)
+    }
+
+    /// Returns the child `id`, if it is a container that is stored or exists by default.
+    pub(crate) fn enter_container(
+        &mut self,
+        parent: XpathNode,
+        id: NodeId,
+    ) -> Result<Option<XpathNode>, EvaluationError> {
+        let is_implied = self.schema.node(id).is_non_presence_container();
+        let data: &Container = match self.evaluator.untrimmed(self.stored(parent), id)? {
+            Some(ChildRef::Container(data)) => data,
+            None if is_implied && self.evaluator.has_child(parent, id)? => &NOTHING,
+            Some(_) | None => return Ok(None),
+        };
+        Ok(Some(self.evaluator.arena.push(parent, id, Instance::Only, Data::Inner(data))))
+    }
+
+    /// Returns the node of a stored entry of the list `id`.
+    pub(crate) fn enter_entry(
+        &mut self,
+        parent: XpathNode,
+        id: NodeId,
+        key: &'a Key,
+        entry: &'a Container,
+    ) -> XpathNode {
+        self.evaluator.arena.push(parent, id, Instance::Entry(key), Data::Inner(entry))
+    }
+
+    /// Frees the node that was entered last.
+    pub(crate) fn leave(&mut self) {
+        let arena = &mut self.evaluator.arena;
+        arena.truncate(arena.len() - 1);
+    }
+
+    /// Returns the value of the leaf `id`, without a tag.
+    pub(crate) fn leaf(
+        &mut self,
+        parent: XpathNode,
+        id: NodeId,
+    ) -> Result<Option<&'a str>, EvaluationError> {
+        if self.is_as_stored(Some(id)) {
+            return Ok(self.stored(parent).leaf(id));
+        }
+        Ok(self.values(parent, id)?.pop())
+    }
+
+    /// Returns everything in the root, a container or a list entry. The recursion is at most as deep
+    /// as the schema.
+    pub(crate) fn content(&mut self, node: XpathNode) -> Result<Container, EvaluationError> {
+        let (owner, data) = (self.evaluator.arena.get(node).schema, self.stored(node));
+        if self.is_as_stored(owner) {
+            return Ok(data.clone());
+        }
+        let children = self.schema.children(owner);
+        self.steps.take_count(children.len())?;
+        let mut content = ContainerBuilder::default();
+        let mut stored = data.iter().peekable();
+        for id in children {
+            let stored = stored.next_if(|(next, _)| next == id).map(|(_, child)| child);
+            if let Some(child) = self.report(node, *id, stored)? {
+                content.put(*id, child);
+            }
+        }
+        Ok(content.finish())
+    }
+
+    /// Returns the child `id` with everything in it.
+    pub(crate) fn child(
+        &mut self,
+        parent: XpathNode,
+        id: NodeId,
+    ) -> Result<Option<Child>, EvaluationError> {
+        self.report(parent, id, self.stored(parent).get(id))
+    }
+
+    /// Returns true if the mode changes nothing in this schema node. `None` is the root.
+    fn is_as_stored(&self, id: Option<NodeId>) -> bool {
+        self.mode == RetrievalMode::Explicit
+            || id.is_some_and(|id| !self.schema.node(id).has_defaults)
+    }
+
+    fn report(
+        &mut self,
+        parent: XpathNode,
+        id: NodeId,
+        stored: Option<ChildRef<'a>>,
+    ) -> Result<Option<Child>, EvaluationError> {
+        if self.is_as_stored(Some(id)) {
+            return Ok(stored.map(ChildRef::to_owned));
+        }
+        if self.schema.type_of(id).is_some() {
+            return self.report_values(parent, id, stored);
+        }
+        if let Some(ChildRef::List(list)) = stored {
+            let mut entries = EntriesBuilder::new(list.order(), self.seed);
+            for (key, entry) in list.iter() {
+                let node = self.enter_entry(parent, id, key, entry);
+                entries.push(key.clone(), self.content(node)?);
+                self.leave();
+            }
+            return Ok(Some(Child::List(entries.finish())));
+        }
+        let Some(node) = self.enter_container(parent, id)? else { return Ok(None) };
+        let content = self.content(node)?;
+        self.leave();
+        Ok(Some(Child::Container(content)))
+    }
+
+    /// Returns a leaf or leaf-list that has defaults.
+    fn report_values(
+        &mut self,
+        parent: XpathNode,
+        id: NodeId,
+        stored: Option<ChildRef<'a>>,
+    ) -> Result<Option<Child>, EvaluationError> {
+        let node = self.schema.node(id);
+        if let Some(stored) = stored.filter(|stored| !equals_default(node, *stored)) {
+            return Ok(Some(stored.to_owned()));
+        }
+        let is_set_by_client = stored.is_some() && node.config;
+        let is_tagged = self.mode == RetrievalMode::ReportAllTagged && !is_set_by_client;
+        let text =
+            |value: &str| if is_tagged { tagged_as_default(value) } else { Text::new(value) };
+        let values = self.values(parent, id)?;
+        let Some(first) = values.first() else { return Ok(None) };
+        let Some(elements) = node.elements() else { return Ok(Some(Child::Leaf(text(first)))) };
+        let mut items = LeafListEntries::new(elements.order, self.seed);
+        for value in values {
+            items.insert(self.schema.leaf_list_key(id, value), text(value));
+        }
+        Ok(Some(Child::LeafList(items)))
+    }
+
+    /// Returns the values of a leaf or leaf-list, as an expression sees them.
+    fn values(&mut self, parent: XpathNode, id: NodeId) -> Result<Vec<&'a str>, EvaluationError> {
+        let mut values = Vec::new();
+        self.evaluator.each_instance(parent, id, &mut |evaluator, node| {
+            values.extend(evaluator.value(node));
+            Ok(true)
+        })?;
+        Ok(values)
+    }
+}

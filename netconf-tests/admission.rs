@@ -15,10 +15,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-/// Returns a user for the configuration file. `admin` is an administrator.
+/// Returns a user for the configuration file. All may write, but only `admin` is an administrator.
 fn user(name: &str) -> String {
     let admin = name == "admin";
-    format!("[[users]]\nname = {name:?}\npassword-hash = {PASSWORD_HASH:?}\nadmin = {admin}\n")
+    format!(
+        "[[users]]\nname = {name:?}\npassword-hash = {PASSWORD_HASH:?}\nadmin = {admin}\ngroups = [\"admin\"]\n"
+    )
 }
 
 /// Starts an agent with SSH and these users. All of them have the same password.

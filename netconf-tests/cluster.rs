@@ -85,12 +85,13 @@ fn every_member_refuses_requested_nodes_whose_when_is_false() {
         session.set_running(&hand);
         session.edit("running", &tuned(wrong)).fails_with("unknown-element");
         session.edit("candidate", &tuned(wrong)).fails_with("unknown-element");
-        session.ok(&format!(
-            "<copy-config><target><candidate/></target>\
+        session
+            .request(&format!(
+                "<copy-config><target><candidate/></target>\
              <source><config>{}</config></source></copy-config>",
-            tuned(wrong)
-        ));
-        session.request("<commit/>").fails_with("unknown-element");
+                tuned(wrong)
+            ))
+            .fails_with("unknown-element");
         session.ok("<discard-changes/>");
         session.edit("candidate", &tuned(by_rule)).ok();
         session.ok("<commit/>");

@@ -340,7 +340,7 @@ fn the_state_is_not_configuration() {
     let mut session = agent.session();
     assert!(session.request("<get/>").data().find("cluster-state").is_some());
     let running = session.request("<get-config><source><running/></source></get-config>");
-    assert!(running.data().children.is_empty());
+    assert!(running.without_nacm().data().children.is_empty());
     let config = format!("<cluster-state xmlns=\"{NS}\"><policy>majority</policy></cluster-state>");
     session.edit("running", &config).error();
 }

@@ -23,7 +23,7 @@ fn agent() -> Agent {
     Agent::stopped(Settings { file, modules, ..Settings::default() })
 }
 
-fn copy(from: &Path, to: &Path) {
+pub(crate) fn copy(from: &Path, to: &Path) {
     fs::create_dir_all(to).expect("a directory");
     for file in fs::read_dir(from).expect("a directory") {
         let file = file.expect("a file");
@@ -31,6 +31,11 @@ fn copy(from: &Path, to: &Path) {
             fs::copy(file.path(), to.join(file.file_name())).expect("a copy");
         }
     }
+}
+
+/// Gives an agent the data directory with this name.
+pub(crate) fn copy_data(name: &str, agent: &Agent) {
+    copy(&directories().join(name), &agent.path("data"));
 }
 
 #[test]

@@ -1,11 +1,12 @@
-//! Tests with other clients: ncclient and netconf-console2 from the virtual environment `.venv` of
-//! the repository, and OpenSSH with handwritten messages.
+//! Tests with other clients: ncclient, scrapli and netconf-console2 from the virtual environment
+//! `.venv` of the repository, and OpenSSH with handwritten messages.
 //!
 //! `tools/check` creates the environment. To create it by hand:
 //! `python3 -m venv .venv && .venv/bin/pip install -r netconf-tests/requirements.txt`.
 //! If there is no Python, `QUORATE_INTEROP=skip` omits these tests, and they print a line that says
 //! so.
 
+use crate::support::access::{self, People};
 use crate::support::agent::{Agent, PASSWORD, PASSWORD_HASH, Settings, Ssh, root};
 use crate::support::wire::Wire;
 use std::path::PathBuf;
@@ -30,7 +31,8 @@ fn program(name: &str) -> Option<PathBuf> {
 }
 
 fn agent() -> Agent {
-    let file = format!("[[users]]\nname = {USER:?}\npassword-hash = {PASSWORD_HASH:?}\n");
+    let file =
+        format!("[[users]]\nname = {USER:?}\npassword-hash = {PASSWORD_HASH:?}\nadmin = true\n");
     Agent::start_with(Settings { file, ssh: Ssh::On, ..Settings::default() })
 }
 
@@ -44,6 +46,36 @@ fn ncclient_works() {
         .output()
         .expect("python");
     assert!(output.status.success(), "{}", output_text(&output));
+}
+
+/// Runs a client as a reader, and as an operator who may change one subtree (RFC 8341).
+fn check_roles(python: PathBuf, client: &str) {
+    let agent = Agent::start_with(access::settings());
+    let mut people = People::at(&agent);
+    people.reset("permit * /a:interfaces", "box{name=public vault{x=classified}}");
+    let output = Command::new(python)
+        .arg(root().join("netconf-tests/interop/with_roles.py"))
+        .args([client, &agent.ssh_port().to_string(), PASSWORD])
+        .output()
+        .expect("python");
+    assert!(output.status.success(), "{}", output_text(&output));
+    people.check(
+        "root read /a:box => box{name=public vault{x=classified}}
+         root read /a:interfaces => interfaces{interface{name=candidate} interface{name=running}}",
+    );
+}
+
+#[test]
+fn ncclient_and_scrapli_work_as_reader_and_as_operator() {
+    let Some(python) = program("python") else { return };
+    check_roles(python.clone(), "ncclient");
+    check_roles(python, "scrapli");
+}
+
+#[test]
+#[ignore = "Ansible is large: `tools/check --long` installs it"]
+fn ansible_works_as_reader_and_as_operator() {
+    check_roles(root().join(".venv-ansible/bin/python"), "ansible");
 }
 
 fn output_text(output: &Output) -> String {

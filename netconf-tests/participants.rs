@@ -38,7 +38,7 @@ impl Participant for Recorder {
         self.record(&format!(
             "start {} {}",
             configuration.revision(),
-            configuration.xml().len() > 1
+            configuration.xml().contains("<interfaces")
         ));
     }
 

@@ -78,7 +78,11 @@ fn requests_of_real_clients_are_understood() {
     ] {
         session.send_message(&message);
         let reply = session.reply_to("1");
-        assert_eq!(reply.data().canonical(), crate::support::session::data(""), "{message}");
+        assert_eq!(
+            reply.without_nacm().data().canonical(),
+            crate::support::session::data(""),
+            "{message}"
+        );
     }
     session.close();
 }
@@ -103,7 +107,7 @@ fn pipelined_requests_are_answered_in_order() {
         match n % 3 {
             // Each read returns all changes before it. There is one more entry after every three
             // requests.
-            0 => assert_eq!(reply.data().children.len(), n / 3),
+            0 => assert_eq!(reply.without_nacm().data().children.len(), n / 3),
             _ => reply.ok(),
         }
     }

@@ -323,9 +323,7 @@ fn whole_configurations_with_nodes_under_a_false_when_are_refused() {
         }
         let edit = edit_config("candidate", REPLACE, &wrong);
         assert_eq!(error_texts(&session.request(&edit)), hand);
-        session.ok(&copy("candidate"));
-        assert_eq!(error_texts(&session.request("<commit/>")), hand);
-        session.ok("<discard-changes/>");
+        assert_eq!(error_texts(&session.request(&copy("candidate"))), hand);
         session.holds("running", &content(before));
     }
 }

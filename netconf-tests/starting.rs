@@ -216,16 +216,6 @@ fn a_newer_revision_in_a_directory_replaces_the_built_in_one() {
     assert_eq!(datastores_revision(&agent), "2099-01-01");
 }
 
-/// ietf-netconf-acm is refused, because the agent would not enforce its rules.
-#[test]
-fn the_module_for_access_control_is_refused() {
-    let why = &["ietf-netconf-acm", "no access control"];
-    refuses(Agent::try_start(arguments(&["--module", "ietf-netconf-acm"])), why);
-    refuses(Agent::try_start(arguments(&["--feature", "ietf-netconf-acm:*"])), why);
-    // ietf-system imports ietf-netconf-acm only for its extensions, so it is accepted.
-    Agent::start_with(arguments(&["--module", "ietf-system"]));
-}
-
 /// The error names the configuration file if it has an unknown key, invalid TOML or an invalid
 /// value.
 #[test]

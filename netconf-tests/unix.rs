@@ -1,7 +1,7 @@
 //! The local socket, and `quorate netconf`, which connects its standard input and output to the
 //! socket.
 
-use crate::support::agent::{Agent, Settings};
+use crate::support::agent::{Agent, Settings, program};
 use crate::support::eventually;
 use crate::support::session::{REPLACE, Session, Speaks, data, edit_config};
 use crate::support::wire::Wire;
@@ -14,6 +14,60 @@ fn quorate() -> Command {
 
 fn connect(agent: &Agent) -> Wire {
     Wire::command(quorate().arg("netconf").arg("--socket").arg(agent.socket())).expect("a process")
+}
+
+/// The number of an account that no machine has, and of its primary group.
+pub(crate) const ACCOUNT: &str = "54321";
+
+/// Starts an agent whose name service knows `ACCOUNT` as `remote`, in the groups `staff` and
+/// `no admin`. Returns `None` if the test cannot use another account.
+pub(crate) fn agent_with_name_service(mut settings: Settings) -> Option<Agent> {
+    if !rustix::process::geteuid().is_root() {
+        eprintln!("only root can use another account: this test is OMITTED");
+        return None;
+    }
+    settings.file += "[unix]\nmode = \"0666\"\n";
+    let agent = Agent::stopped(settings);
+    let open = |name| std::fs::set_permissions(agent.path(name), PermissionsExt::from_mode(0o755));
+    let getent = format!(
+        "case $* in 'passwd {ACCOUNT}') echo remote:x:{ACCOUNT}:7::/: ;; \
+         group*' 7 8') echo 'no admin:x:7:'; echo staff:x:8: ;; esac"
+    );
+    for (name, script) in [("getent", &*getent), ("id", "echo 7 8")] {
+        std::fs::write(agent.path(name), format!("#!/bin/sh\n{script}\n")).expect("a file");
+        open(name).expect("a file");
+    }
+    open("").expect("a directory");
+    let path = agent.path("").display().to_string();
+    let mut agent = agent.with_variables(&[("PATH", path)]);
+    agent.run();
+    Some(agent)
+}
+
+/// Runs `quorate netconf` as `ACCOUNT`, as the OpenSSH server runs a subsystem.
+pub(crate) fn connect_as_account(agent: &Agent) -> Wire {
+    let mut command = Command::new("setpriv");
+    // The account may have no access to the directories above the program.
+    command.current_dir(program().parent().expect("a directory"));
+    command.args(["--reuid", ACCOUNT, "--regid", ACCOUNT, "--clear-groups"]);
+    command.args(["./quorate", "netconf", "--socket"]).arg(agent.socket());
+    Wire::command(&mut command).expect("a process")
+}
+
+#[test]
+fn the_name_service_identifies_all_accounts_except_those_for_recovery() {
+    let Some(agent) = agent_with_name_service(Settings::default()) else { return };
+    let has_user = |name: &str| {
+        let reply = Session::open(connect_as_account(&agent), Speaks::Base11).request("<get/>");
+        reply.raw.contains(&format!("<username>{name}</username>"))
+    };
+    assert!(has_user("remote"));
+    std::fs::write(agent.path("id"), "#!/bin/sh\nexit 1\n").expect("a file");
+    connect_as_account(&agent).closes();
+    agent.session().close();
+    // Without the programs, only the local files count.
+    std::fs::remove_file(agent.path("getent")).expect("a file");
+    assert!(has_user(ACCOUNT));
 }
 
 /// The user of a session is the account of the client.

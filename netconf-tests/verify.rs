@@ -93,7 +93,8 @@ fn an_undamaged_directory_is_described() {
     let running = &report["datastores"][0];
     assert_eq!(running["name"], "running");
     // There is one instance for each text, and two for each server: the entry and its name.
-    assert_eq!(running["instances"], ORDERS + 2 * SERVERS);
+    // The first access rules have ten.
+    assert_eq!(running["instances"], ORDERS + 2 * SERVERS + 10);
     let number = |value: &serde_json::Value| value.as_u64().expect("a number");
     let snapshot = number(&report["snapshot"]["index"]);
     assert_eq!(number(&report["log"]["first"]), snapshot + 1);

@@ -97,12 +97,14 @@ need_cargo() {
 
 # Creates the virtual environment of the interoperability tests. Creates it again when their
 # requirements change.
+# An argument is a suffix for the names of the environment and of its list of packages.
 need_venv() {
-    local requirements=$root/netconf-tests/requirements.txt stamp=$root/.venv/requirements.txt
+    local venv=$root/.venv${1:-}
+    local requirements=$root/netconf-tests/requirements${1:-}.txt stamp=$venv/requirements.txt
     cmp --silent "$requirements" "$stamp" && return 0
     python3 -c 'import ensurepip, venv' 2>/dev/null || need_packages python3 python3-venv
-    rm -rf "$root/.venv"
-    python3 -m venv "$root/.venv"
-    "$root/.venv/bin/pip" install --quiet --disable-pip-version-check --requirement "$requirements"
+    rm -rf "$venv"
+    python3 -m venv "$venv"
+    "$venv/bin/pip" install --quiet --disable-pip-version-check --requirement "$requirements"
     cp "$requirements" "$stamp"
 }

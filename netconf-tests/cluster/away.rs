@@ -63,3 +63,14 @@ fn without_a_known_member_a_node_must_join_again() {
     node.ready();
     assert_eq!(read_ids(&mut cluster.session(2)), BTreeSet::from([1]));
 }
+
+/// One member of five cannot prove that it was not removed, but it need not be started.
+#[test]
+fn status_says_why_a_member_is_not_trusted_yet() {
+    let mut cluster = Cluster::start(5);
+    cluster.await_same_data();
+    cluster.nodes[1..].iter_mut().for_each(|node| node.agent.kill());
+    cluster.nodes[1].spawn_with(&[]);
+    let expected = "node-0 runs, but does not work with this node: this node cannot rule out";
+    eventually(expected, || cluster.nodes[1].status_text().1.contains(expected).then_some(()));
+}

@@ -169,6 +169,24 @@ def xpath_filters():
         fails("invalid-value", m.get, filter=("xpath", "count(/*)"))
 
 
+def default_values():
+    def enabled(m, mode):
+        """Returns the value and the tag of a leaf whose default is true."""
+        only = ("subtree", f'<top xmlns="{TEST}"><enabled/></top>')
+        replies = m.get(only, with_defaults=mode), m.get_config("running", only, with_defaults=mode)
+        tag = "{urn:ietf:params:xml:ns:netconf:default:1.0}default"
+        first, second = ([(leaf.text, leaf.get(tag)) for leaf in reply.data.iter(f"{{{TEST}}}enabled")] for reply in replies)
+        assert first == second, mode
+        return first
+
+    modes = "explicit", "trim", "report-all", "report-all-tagged"
+    plain, tagged = [("true", None)], [("true", "true")]
+    with connect() as m:
+        assert [enabled(m, mode) for mode in modes] == [[], [], plain, tagged]
+        m.edit_config(target="running", config=top("<enabled>true</enabled>"))
+        assert [enabled(m, mode) for mode in modes] == [plain, [], plain, plain]
+
+
 def main():
     basics()
     candidate_under_lock()
@@ -177,6 +195,7 @@ def main():
     a_session_is_killed()
     fifty_requests_in_flight()
     xpath_filters()
+    default_values()
     old_framing()
     a_large_reply(None, "漢字é🦀")
     # With end-of-message framing, ncclient decodes each received part separately, and fails on

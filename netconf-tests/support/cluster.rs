@@ -88,6 +88,20 @@ impl Cluster {
         cluster
     }
 
+    /// Starts members with these settings. All members are ready.
+    #[track_caller]
+    pub(crate) fn start_like(members: usize, settings: &Settings) -> Self {
+        let mut cluster = Self { nodes: Vec::new(), file: settings.file.clone() };
+        for _ in 0..members {
+            let node = cluster.add();
+            let own = cluster.nodes[node].agent.settings();
+            let arguments = [&own.arguments[..], &settings.arguments].concat();
+            *own = Settings { arguments, ..settings.clone() };
+            cluster.start_node(node);
+        }
+        cluster
+    }
+
     /// Starts members with these data directories. All members are ready.
     #[track_caller]
     pub(crate) fn start_in(directories: &[PathBuf]) -> Self {

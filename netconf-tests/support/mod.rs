@@ -1,6 +1,7 @@
 //! The parts that the tests share: agents in their own directories, a NETCONF client, and XML that
 //! can be compared.
 
+pub(crate) mod access;
 pub(crate) mod agent;
 pub(crate) mod application;
 pub(crate) mod cluster;

@@ -57,6 +57,14 @@ impl Reply {
         self.element.find("ok").is_some_and(|ok| ok.namespace == BASE)
     }
 
+    /// Removes `/nacm` from the parsed data. Every new agent has it.
+    pub(crate) fn without_nacm(mut self) -> Self {
+        for data in &mut self.element.children {
+            data.children.retain(|top| top.name != "nacm");
+        }
+        self
+    }
+
     /// Returns the `<data>` of the reply.
     #[track_caller]
     pub(crate) fn data(&self) -> &Element {

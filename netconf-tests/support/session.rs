@@ -208,11 +208,11 @@ impl Session {
         self.request(&edit_config(target, "", config))
     }
 
-    /// Returns the content of a datastore in canonical form.
+    /// Returns the content of a datastore in canonical form, without the access rules.
     #[track_caller]
     pub(crate) fn read(&mut self, datastore: &str) -> String {
         let operation = format!("<get-config><source><{datastore}/></source></get-config>");
-        self.request(&operation).data().canonical()
+        self.request(&operation).without_nacm().data().canonical()
     }
 
     /// Checks that a datastore has exactly this content.

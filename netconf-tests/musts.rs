@@ -1,0 +1,41 @@
+//! Checks the tables in `musts/`, which have a row for each sentence of an RFC that contains MUST.
+//!
+//! The first line of a table is `# N sentences ...`. A row is `section | first words | test_name`,
+//! or `section | first words | no test: reason`. Other lines are empty or begin with `#`.
+
+use crate::support::agent::root;
+use std::fs::{read_dir, read_to_string};
+
+/// Returns the names and the texts of the files in `directory` whose names begin with `prefix`.
+fn files(directory: &str, prefix: &str) -> Vec<(String, String)> {
+    let paths = read_dir(root().join(directory)).unwrap().map(|entry| entry.unwrap().path());
+    paths
+        .map(|path| (path.file_stem().unwrap().to_string_lossy().into_owned(), path))
+        .filter(|(name, path)| name.starts_with(prefix) && path.is_file())
+        .map(|(name, path)| (name, read_to_string(path).unwrap()))
+        .collect()
+}
+
+fn check(rfc: &str, table: &str) {
+    let is_row = |line: &&str| !line.is_empty() && !line.starts_with('#');
+    let rows: Vec<&str> = table.lines().filter(is_row).collect();
+    let heading = format!("# {} sentences", rows.len());
+    assert!(table.starts_with(&heading), "{rfc}: the first line does not say {heading:?}");
+    let sources = files("netconf-tests", &format!("{rfc}_"));
+    for row in rows {
+        let columns: Vec<&str> = row.split('|').map(str::trim).collect();
+        assert!(columns.len() == 3 && !columns.contains(&""), "{rfc}: malformed row: {row}");
+        let test = format!("#[test]\nfn {}()", columns[2]);
+        let exists = sources.iter().any(|(_, source)| source.contains(&test));
+        assert!(exists || columns[2].starts_with("no test: "), "{rfc}: unknown test: {row}");
+    }
+}
+
+#[test]
+fn every_must_has_a_test_or_a_reason() {
+    let tables = files("netconf-tests/musts", "");
+    assert!(!tables.is_empty());
+    for (rfc, table) in tables {
+        check(&rfc, &table);
+    }
+}

@@ -1,0 +1,121 @@
+//! The users of ietf-system log in by SSH (RFC 7317, 3.5).
+
+use crate::ssh::Keys;
+use crate::support::agent::{Agent, PASSWORD, PASSWORD_HASH, Settings, Ssh};
+use crate::support::cluster::Cluster;
+use crate::support::eventually;
+use crate::support::session::{Session, Speaks};
+use crate::support::ssh::Client;
+use crate::support::xml::BASE;
+use std::net::Ipv4Addr;
+use std::sync::atomic::{AtomicU8, Ordering};
+
+/// Hashes of `PASSWORD` from `openssl passwd`.
+const MD5: &str = "$1$salt$uXdHrfCd.CnHQasvSgrAO0";
+const SHA_256: &str = "$5$salt$VceWD7himthAFDjAznpLECWSsOgDma/ItrVvf6K05b4";
+const MOST_ROUNDS: &str = "$6$rounds=100000$salt$hDw4Hs2gd3dt3zuhVahKOEe/RIo97D6TyjJrzw4dMF9t794VsWCAyR3ZlcEx/J4UVV/tkJDsiO3Ua41xkLbX3.";
+const TOO_MANY_ROUNDS: &str = "$6$rounds=100001$salt$mu5S51EzkQ8jbRhpfS7pAY.ddEwTxD106cxEOUdRKgIO86wRJ19aJ9RQ5nBW1srNY7jddyWcqtVzZJdJV0xMn/";
+
+fn settings() -> Settings {
+    Settings {
+        file: format!("[[users]]\nname = \"boss\"\npassword-hash = {PASSWORD_HASH:?}\n"),
+        modules: Some(vec!["ietf-system".to_owned()]),
+        arguments: vec!["--feature".to_owned(), "ietf-system:*".to_owned()],
+        ssh: Ssh::On,
+        ..Settings::default()
+    }
+}
+
+/// Replaces the content of `/system/authentication`.
+#[track_caller]
+fn set(agent: &Agent, content: &str) {
+    let system = format!(
+        "<system xmlns=\"urn:ietf:params:xml:ns:yang:ietf-system\" xmlns:nc=\"{BASE}\"><radius>\
+         <server><name>r</name><udp><address>r</address><shared-secret>s</shared-secret></udp>\
+         </server></radius><authentication nc:operation=\"replace\">{content}</authentication></system>"
+    );
+    agent.session().edit("running", &system).ok();
+}
+
+fn user(name: &str, password: &str, more: &str) -> String {
+    format!("<user><name>{name}</name><password>{password}</password>{more}</user>")
+}
+
+/// Connects from a new address, so that earlier failures cause no delay.
+fn connect(agent: &Agent) -> Client {
+    static NEXT: AtomicU8 = AtomicU8::new(1);
+    Client::connect(
+        agent.ssh_port(),
+        Ipv4Addr::new(127, 0, 1, NEXT.fetch_add(1, Ordering::Relaxed)),
+    )
+}
+
+#[test]
+fn only_strong_and_affordable_hashes_are_used() {
+    let agent = Agent::start_with(settings());
+    for (name, hash, accepted) in [
+        ("clear", &*format!("$0${PASSWORD}"), true),
+        ("sha-512", PASSWORD_HASH, true),
+        ("sha-256", SHA_256, true),
+        ("md5", MD5, false),
+        ("most", MOST_ROUNDS, true),
+        ("more", TOO_MANY_ROUNDS, false),
+        ("absurd", &MOST_ROUNDS.replace("100000", "999999999"), false),
+        ("two\nlines", PASSWORD_HASH, false),
+    ] {
+        set(&agent, &user(name, hash, ""));
+        assert_eq!(connect(&agent).password(name, PASSWORD), accepted, "{name}");
+        assert!(!connect(&agent).password(name, "wrong"), "{name}");
+    }
+    eventually("a warning", || agent.log().find("ignored credentials of a user"));
+    assert!(!agent.log().contains("$salt$"));
+}
+
+#[test]
+fn the_order_of_methods_can_exclude_local_passwords() {
+    let agent = Agent::start_with(settings());
+    for (method, accepted) in [("local-users", true), ("radius", false)] {
+        let order = format!("<user-authentication-order>{method}</user-authentication-order>");
+        set(&agent, &(order + &user("ann", PASSWORD_HASH, "")));
+        assert_eq!(connect(&agent).password("ann", PASSWORD), accepted, "{method}");
+        assert!(connect(&agent).password("boss", PASSWORD));
+    }
+}
+
+#[test]
+fn users_are_known_on_every_member_at_once_and_the_file_wins() {
+    let (mut cluster, keys) = (Cluster::start_like(2, &settings()), Keys::new());
+    let (public, private) = (keys.public("ed25519"), keys.private("ed25519"));
+    let key = |data: &str| {
+        format!(
+            "<authorized-key><name>{data}</name><algorithm>ssh-ed25519</algorithm>\
+             <key-data>{data}</key-data></authorized-key>"
+        )
+    };
+    let both = key("AAAA") + &key(public.split(' ').nth(1).expect("a key"));
+    let users = user("admin", PASSWORD_HASH, &both) + &user("boss", "$0$other", &both);
+    for (writer, other) in [(0, 1), (1, 0)] {
+        let (writer, agent) = (&cluster.nodes[writer].agent, &cluster.nodes[other].agent);
+        set(writer, &users);
+        let mut client = connect(agent);
+        assert!(!client.key("admin", &keys.private("stranger")) && client.key("admin", &private));
+        assert!(connect(agent).password("admin", PASSWORD));
+        let mut session = Session::open(client.netconf(), Speaks::Base11);
+        let token = session.request("<create-join-token xmlns=\"urn:quorate:cluster\"/>");
+        token.fails_with("access-denied");
+
+        assert!(connect(agent).password("boss", PASSWORD));
+        assert!(!connect(agent).password("boss", "other") && !connect(agent).key("boss", &private));
+        let warning = "the configuration file defines the same name";
+        eventually("a warning", || agent.log().find(warning));
+        assert_eq!(agent.log().matches(warning).count(), 1);
+
+        set(writer, "");
+        assert!(!connect(agent).key("admin", &private));
+        assert!(!connect(agent).password("admin", PASSWORD));
+        let _refused = client.netconf();
+        eventually("no further session", || agent.log().find("the user was removed"));
+        session.close();
+    }
+    assert!(cluster.nodes[1].agent.terminate().success());
+}

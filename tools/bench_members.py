@@ -76,7 +76,7 @@ class Agent(Process):
         public = key.with_suffix(".pub").read_text().strip()
         user = pwd.getpwuid(os.getuid()).pw_name
         (self.directory / "quorate.toml").write_text(
-            f'[[users]]\nname = "{user}"\nauthorized-keys = ["{public}"]\n')
+            f'[[users]]\nname = "{user}"\nadmin = true\nauthorized-keys = ["{public}"]\n')
 
     def start(self):
         """Starts the process and returns at once."""

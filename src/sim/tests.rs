@@ -140,7 +140,7 @@ fn planted_bugs_of_apply_are_detected() {
         ("proposals-stay", "own-term", (3, 100), "S9"),
         ("decides-on-head", "lock-fences", (5, 100), "S10"),
         ("decides-on-head", "base-revision", (2, 100), "S14"),
-        (stale, "base-digest", (119, 300), "S7"),
+        (stale, "base-digest", (172, 300), "S7"),
         (stale, "generation-named", (0, 100), "S11"),
         ("decides-on-head+base-revision+base-digest", "result-digest", (24, 100), "S7"),
         ("requests-known", "first-outcome-stands", (12, 100), "S13"),

@@ -349,7 +349,9 @@ async fn without_a_lease_running_is_only_readable_if_minority_reads_are_allowed(
     for (without_lease, request, refused) in [
         (MinorityReads::Deny, get_config("running"), true),
         (MinorityReads::Deny, rpc("<get/>"), true),
-        (MinorityReads::Deny, get_config("candidate"), false),
+        // The access rules for the candidate are in running.
+        (MinorityReads::Deny, get_config("candidate"), true),
+        (MinorityReads::Allow, get_config("candidate"), false),
         (MinorityReads::Deny, rpc(state), false),
         (MinorityReads::Allow, get_config("running"), false),
     ] {

@@ -145,6 +145,7 @@ pub(super) async fn keep_connected(
     mut shutdown: Shutdown,
 ) {
     tokio::select! {
+        biased;
         () = shutdown.requested() => {}
         () = keep_trying(&shared, &peer, &mut stop) => {}
     }

@@ -39,11 +39,12 @@ use self::roster::Roster;
 use self::work::Work;
 use crate::agent::effects::{MemberList, SendSnapshot, ToPeer};
 use crate::base::ids::{Incarnation, LogIndex};
-use crate::base::limits::PEER_LONG_MESSAGE_BYTES;
+use crate::base::limits::{PEER_LONG_MESSAGE_BYTES, PEER_SILENCE_MS};
 use crate::raft::Delivery;
 use crate::replication::message::{Lane, PeerMessage};
 use crate::replication::state::Authority;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, mpsc, watch};
 
 /// An event on the connections to other members.
@@ -195,9 +196,16 @@ impl PeerEventSender {
         room: Option<LargeEntryPermit>,
     ) -> bool {
         let event = PeerEvent::Message { from, message, room };
-        match lane {
-            Lane::Prompt => self.prompt.send(event).await.is_ok(),
-            Lane::Bulk => self.bulk.send(event).await.is_ok(),
+        let queue = match lane {
+            Lane::Prompt => &self.prompt,
+            Lane::Bulk => &self.bulk,
+        };
+        let is_taken = queue.send(event).await.is_ok();
+        if !is_taken {
+            // A node that stops closes its links a moment after the end of its agent. If this link
+            // ended first, the member would connect again, and then warn of a lost connection.
+            tokio::time::sleep(Duration::from_millis(PEER_SILENCE_MS)).await;
         }
+        is_taken
     }
 }

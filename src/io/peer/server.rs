@@ -255,7 +255,9 @@ async fn accept(shared: &Arc<PeerContext>, listener: Option<TcpListener>, mut sh
                 let stop = shutdown.clone();
                 shared.tasks.clone().spawn(async move {
                     let mut stopping = stop.clone();
+                    // No link may begin after the shutdown signal, because nobody would close it.
                     tokio::select! {
+                        biased;
                         () = stopping.requested() => {}
                         () = place.closed() => {}
                         () = Box::pin(shared.serve_connection(stream, source, &place)) => {}

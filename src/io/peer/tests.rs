@@ -254,6 +254,19 @@ async fn messages_are_delivered_in_both_directions_on_both_connections() {
 }
 
 #[tokio::test]
+async fn a_message_for_an_agent_that_has_just_ended_does_not_end_the_link() {
+    let (mut first, mut second, _) = pair().await;
+    first.events.prompt.close();
+    second.send(&first, Lane::Prompt, vec![1]);
+    for _ in 0..20 {
+        second.send(&first, Lane::Bulk, vec![2]);
+        assert_eq!(first.receive(Lane::Bulk).await.1, [2]);
+    }
+    first.end().await;
+    assert_eq!(second.lost().await, Incarnation(1));
+}
+
+#[tokio::test]
 async fn long_entries_are_sent_as_attachments_and_do_not_delay_urgent_messages() {
     let (first, mut second, _) = pair().await;
     let entries = [vec![3; 30 << 20], vec![4; 1]].map(EntryPayload::from);

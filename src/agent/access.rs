@@ -158,3 +158,31 @@ impl Agent {
         );
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::{
+        Arc, Identity, KNOWN_RIGHTS_BYTES_MAX, KnownRights, Nacm, Rights, Steps, Tree,
+        USER_CLASSES_MAX,
+    };
+    use crate::yang::libyang::compile_for_test;
+    use crate::yang::tree::Seed;
+
+    #[test]
+    fn the_rights_of_the_newest_users_are_kept_within_the_limits() {
+        let module = include_str!("../../yang/ietf/ietf-netconf-acm.yang");
+        let schema = compile_for_test(&[("ietf-netconf-acm", module)]);
+        let empty = Tree::empty(Seed(1));
+        let nacm = Nacm::of(&schema, &empty).unwrap();
+        for (bytes, kept) in [(1, USER_CLASSES_MAX), (KNOWN_RIGHTS_BYTES_MAX / 3, 3)] {
+            let mut known = KnownRights::default();
+            let users: Vec<_> = (0..=kept).map(|it| Identity::of_user(it.to_string())).collect();
+            for user in &users {
+                let mut rights = Rights::new(&schema, nacm, user, &Steps::only(u64::MAX)).unwrap();
+                rights.bytes = bytes;
+                known.keep(user, Some(&Arc::new(rights)));
+            }
+            assert!(known.0.iter().map(|(user, _)| user).eq(users.iter().skip(1).rev()));
+        }
+    }
+}

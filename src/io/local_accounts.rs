@@ -65,10 +65,6 @@ impl LocalAccounts {
         if is_admin(uid) {
             return Ok(identity_of(uid, gid, true));
         }
-        let Ok(_place) = self.waiting.try_acquire() else {
-            return Err(io::Error::other("too many connections wait for the name service"));
-        };
-        let _turn = timeout(PATIENCE, self.running.acquire()).await?.map_err(io::Error::other)?;
         let ask = move || match ask_name_service(uid, gid) {
             // Small systems do not have the programs.
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
@@ -76,7 +72,16 @@ impl LocalAccounts {
             }
             answer => answer,
         };
-        tokio::task::spawn_blocking(ask).await?
+        self.in_turn(async { tokio::task::spawn_blocking(ask).await? }).await
+    }
+
+    /// Runs a look-up as soon as few enough others are running.
+    async fn in_turn<T>(&self, look_up: impl Future<Output = io::Result<T>>) -> io::Result<T> {
+        let Ok(_place) = self.waiting.try_acquire() else {
+            return Err(io::Error::other("too many connections wait for the name service"));
+        };
+        let _turn = timeout(PATIENCE, self.running.acquire()).await?.map_err(io::Error::other)?;
+        look_up.await
     }
 }
 
@@ -167,8 +172,29 @@ fn groups_in(group: &str, user: &str, gid: u32) -> Vec<SmolStr> {
 #[cfg(test)]
 mod tests {
     use super::{
-        Duration, PATIENCE, ask_name_service, groups_in, identity_of, is_admin, name_in, output_of,
+        ACCOUNT_LOOKUPS_MAX, ACCOUNT_LOOKUPS_WAITING_MAX, Duration, LocalAccounts, PATIENCE,
+        ask_name_service, groups_in, identity_of, is_admin, name_in, output_of,
     };
+    use std::sync::Arc;
+    use tokio::time::{Instant, sleep};
+
+    #[tokio::test(start_paused = true)]
+    async fn a_slow_name_service_has_few_questions_and_few_clients_that_wait() {
+        let (accounts, start) = (Arc::new(LocalAccounts::new()), Instant::now());
+        let mut clients = tokio::task::JoinSet::new();
+        for _ in 0..=ACCOUNT_LOOKUPS_WAITING_MAX {
+            let accounts = Arc::clone(&accounts);
+            let slow = async {
+                sleep(2 * PATIENCE).await;
+                Ok(())
+            };
+            clients.spawn(async move { (accounts.in_turn(slow).await.is_ok(), start.elapsed()) });
+        }
+        let mut expected = vec![(false, Duration::ZERO)];
+        expected.extend([(false, PATIENCE); ACCOUNT_LOOKUPS_WAITING_MAX - ACCOUNT_LOOKUPS_MAX]);
+        expected.extend([(true, 2 * PATIENCE); ACCOUNT_LOOKUPS_MAX]);
+        assert_eq!(clients.join_all().await, expected);
+    }
 
     #[test]
     fn the_name_service_knows_names_and_groups() {

@@ -12,6 +12,7 @@ use crate::base::steps::{Steps, Stopped};
 use crate::nacm::configuration::nacm_node;
 use crate::nacm::readable::Readable;
 use crate::nacm::rights::Rights;
+use crate::yang::print::LateDefaults;
 use crate::yang::schema::Schema;
 use crate::yang::tree::{Child, ChildRef, Tree};
 use crate::yang::visibility::Visibility;
@@ -61,7 +62,8 @@ pub(crate) struct Reading {
 /// The data that a read returns.
 #[derive(Debug)]
 pub(crate) enum ReadOutput {
-    Tree(Tree),
+    /// A tree, and the defaults that it still lacks.
+    Tree(Tree, LateDefaults),
     /// The text of a module or submodule.
     Schema(Arc<str>),
 }
@@ -143,9 +145,9 @@ fn tree(
         None if view.has_access_control => None,
         None => Some(&WithoutNacm(&server.schema)),
     };
-    let reported = ReportedTree::new(&server.schema, tree, mode, visibility, steps);
+    let mut reported = ReportedTree::new(&server.schema, tree, mode, visibility, steps);
     let selected = match filter {
-        Some(filter) => filter.select(reported),
+        Some(filter) => filter.select(&mut reported),
         None => reported.unfiltered(),
     };
     let selected = selected.map_err(|error| match error {
@@ -160,7 +162,7 @@ fn tree(
             error.to_string(),
         )),
     })?;
-    Ok(ReadOutput::Tree(selected))
+    Ok(ReadOutput::Tree(selected, reported.late))
 }
 
 /// Returns running together with the operational state (RFC 6241, 7.7). A top-level container can have

@@ -107,7 +107,9 @@ impl DataReply {
         start(&mut writer, attributes);
         writer.start("data");
         let rest = match output {
-            ReadOutput::Tree(tree) => Rest::Tree(Printer::new(Arc::clone(schema), &tree)),
+            ReadOutput::Tree(tree, late) => {
+                Rest::Tree(Printer::new(Arc::clone(schema), &tree).adding(late))
+            }
             ReadOutput::Schema(text) => {
                 writer.default_namespace(monitoring::NAMESPACE);
                 Rest::Schema(text, 0)

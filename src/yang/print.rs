@@ -5,6 +5,7 @@
 //! declared on its own element.
 
 mod identifier;
+mod late_defaults;
 
 use super::prefixes::Declarations;
 use super::schema::{NodeId, Schema, SchemaNode, Type, TypeId};
@@ -15,6 +16,7 @@ use crate::xml::writer::push_text;
 use std::sync::Arc;
 
 pub(crate) use identifier::instance_identifier;
+pub(crate) use late_defaults::LateDefaults;
 
 /// The namespace of the attribute `default` (RFC 6243, 6).
 pub(crate) const DEFAULT_ATTRIBUTE_NAMESPACE: &str = "urn:ietf:params:xml:ns:netconf:default:1.0";
@@ -32,6 +34,7 @@ pub(crate) struct Printer {
     schema: Arc<Schema>,
     /// The nodes that are partly written, the outermost first.
     levels: Vec<OpenNode>,
+    late: LateDefaults,
 }
 
 /// The state after a call of `Printer::fill`.
@@ -89,7 +92,12 @@ impl Printer {
     /// Creates a printer for all of `tree`, which must be a tree of `schema`.
     pub(crate) fn new(schema: Arc<Schema>, tree: &Tree) -> Self {
         let level = OpenNode::Children { owner: None, data: tree.root.clone(), from: NodeId(0) };
-        Self { schema, levels: vec![level] }
+        Self { schema, levels: vec![level], late: LateDefaults::default() }
+    }
+
+    /// Returns a printer that adds these defaults. They must belong to its tree.
+    pub(crate) fn adding(self, late: LateDefaults) -> Self {
+        Self { late, ..self }
     }
 
     /// Appends text to `out` until `out` has at least `until` bytes or everything is written.
@@ -98,11 +106,17 @@ impl Printer {
     /// piece (see `WHOLE_BYTES_MAX` and `WHOLE_ITEMS_MAX`). A value that contains prefixes is also
     /// written in one piece, whatever its length.
     pub(crate) fn fill(&mut self, out: &mut Vec<u8>, until: usize) -> PrintProgress {
-        let pen = NodeWriter { schema: &self.schema, tags: self.schema.tags() };
+        let (schema, tags, late) = (&*self.schema, self.schema.tags(), &self.late);
+        let is_late = |level: &OpenNode| matches!(level, OpenNode::Entries { list, .. } if late.are_for(list));
         while out.len() < until {
+            let pen =
+                NodeWriter { schema, tags, late, adds_defaults: self.levels.iter().any(is_late) };
             match self.levels.pop() {
                 None => return PrintProgress::Done,
-                Some(OpenNode::Children { owner, data, from }) => {
+                Some(OpenNode::Children { owner, mut data, from }) => {
+                    if let Some(defaults) = owner.and_then(|owner| pen.defaults_in(owner)) {
+                        data = late_defaults::completed(data, defaults);
+                    }
                     pen.children(&mut self.levels, (owner, data, from), out, until);
                 }
                 Some(OpenNode::Entries { node, list, after }) => {
@@ -292,9 +306,16 @@ impl Schema {
 struct NodeWriter<'s> {
     schema: &'s Schema,
     tags: &'s Tags,
+    late: &'s LateDefaults,
+    /// True inside a list that lacks its defaults.
+    adds_defaults: bool,
 }
 
 impl NodeWriter<'_> {
+    fn defaults_in(&self, owner: NodeId) -> Option<&Container> {
+        if self.adds_defaults { self.late.of(owner) } else { None }
+    }
+
     /// Writes the children of a level and then its end tag. Stops early if `out` is long enough, or
     /// if a child must be written piece by piece.
     fn children(
@@ -446,15 +467,18 @@ impl NodeWriter<'_> {
     fn whole(&self, id: NodeId, data: &Container, out: &mut Vec<u8>, limit: usize) -> bool {
         let tag = self.tags.of(id);
         tag.start.push(out);
-        let written = match data.leafs_alone() {
-            Some(mut leafs) => leafs.all(|(id, value)| {
+        let written = match (self.defaults_in(id), data.leafs_alone()) {
+            (Some(defaults), _) => late_defaults::each_child(data, defaults, |id, child| {
+                self.child(id, child, out, limit)
+            }),
+            (None, Some(mut leafs)) => leafs.all(|(id, value)| {
                 // Do not write a value that exceeds the limit, because it would be removed again.
                 value.len() <= limit && {
                     self.leaf(id, value, out);
                     out.len() <= limit
                 }
             }),
-            None => data.iter().all(|(id, child)| self.child(id, child, out, limit)),
+            (None, None) => data.iter().all(|(id, child)| self.child(id, child, out, limit)),
         };
         if written {
             tag.end.push(out);
@@ -471,7 +495,9 @@ impl NodeWriter<'_> {
             ChildRef::Leaf(value) => self.leaf(id, value, out),
             ChildRef::Container(inner) => return self.whole(id, inner, out, limit),
             ChildRef::List(list) => {
-                return list.iter().all(|(_, entry)| self.whole(id, entry, out, limit));
+                let adds_defaults = self.adds_defaults || self.late.are_for(list);
+                let pen = Self { adds_defaults, ..*self };
+                return list.iter().all(|(_, entry)| pen.whole(id, entry, out, limit));
             }
             ChildRef::LeafList(items) => {
                 return items.iter().all(|(_, value)| {

@@ -29,7 +29,10 @@ impl Filter {
     /// # Errors
     /// The filter takes more steps than `tree` grants, or an XPath expression reaches another
     /// limit.
-    pub(crate) fn select<'a>(&'a self, tree: ReportedTree<'a>) -> Result<Tree, EvaluationError> {
+    pub(crate) fn select<'a>(
+        &'a self,
+        tree: &mut ReportedTree<'a>,
+    ) -> Result<Tree, EvaluationError> {
         match self {
             Self::Subtree(filter) => filter.select(tree),
             Self::Xpath(filter) => filter.select(tree),

@@ -87,7 +87,7 @@ impl Subtree {
     ///
     /// # Errors
     /// The filter takes more steps than `tree` grants, or the `when` of a default reaches a limit.
-    pub(crate) fn select(&self, tree: ReportedTree<'_>) -> Result<Tree, EvaluationError> {
+    pub(crate) fn select(&self, tree: &mut ReportedTree<'_>) -> Result<Tree, EvaluationError> {
         let (top, seed) = (tree.root(), tree.seed);
         let root = Selection { tree }.children(None, top, &[&self.top])?.unwrap_or_default();
         Ok(Tree { root, seed })
@@ -266,11 +266,11 @@ impl Wanted {
 type Selected = BTreeMap<NodeId, Child>;
 
 /// The context of a selection.
-struct Selection<'s> {
-    tree: ReportedTree<'s>,
+struct Selection<'t, 's> {
+    tree: &'t mut ReportedTree<'s>,
 }
 
-impl<'s> Selection<'s> {
+impl<'s> Selection<'_, 's> {
     /// Returns the children of `node` that any of `filters` selects, or `None` if there are none.
     /// `parent` is its schema node: a container or list, or `None` for the top level. The recursion
     /// is at most as deep as the schema.
@@ -283,7 +283,7 @@ impl<'s> Selection<'s> {
         self.tree.steps.take_count(filters.len())?;
         let mut live: Vec<&Siblings> = Vec::new();
         for filter in filters {
-            if filter.hold(&mut self.tree, node)? {
+            if filter.hold(self.tree, node)? {
                 live.push(filter);
             }
         }
@@ -342,7 +342,7 @@ impl<'s> Selection<'s> {
         let mut items: BTreeMap<NodeId, BTreeSet<&Key>> = BTreeMap::new();
         for (id, wanted) in live.iter().flat_map(|filter| &filter.matches).flat_map(|m| &m.0) {
             match wanted {
-                _ if out.contains_key(id) || !wanted.is_in(&mut self.tree, node, *id)? => {}
+                _ if out.contains_key(id) || !wanted.is_in(self.tree, node, *id)? => {}
                 Wanted::Leaf(_) => out.extend(self.tree.child(node, *id)?.map(|leaf| (*id, leaf))),
                 Wanted::Item(key) => {
                     items.entry(*id).or_default().insert(key);

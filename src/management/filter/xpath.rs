@@ -48,7 +48,10 @@ impl Xpath {
     ///
     /// # Errors
     /// The filter takes more steps than `tree` grants, or reaches another limit.
-    pub(crate) fn select<'a>(&'a self, tree: ReportedTree<'a>) -> Result<Tree, EvaluationError> {
+    pub(crate) fn select<'a>(
+        &'a self,
+        tree: &mut ReportedTree<'a>,
+    ) -> Result<Tree, EvaluationError> {
         select(tree, &self.expression)
     }
 }

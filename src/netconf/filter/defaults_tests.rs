@@ -7,7 +7,7 @@ use crate::management::filter::Filter;
 use crate::netconf::document::read_fragment;
 use crate::xml::Reader;
 use crate::yang::libyang::compile_for_test;
-use crate::yang::print::{DEFAULT_ATTRIBUTE_NAMESPACE, print_all};
+use crate::yang::print::{DEFAULT_ATTRIBUTE_NAMESPACE, PrintProgress, Printer};
 use crate::yang::schema::{NodeId, Schema};
 use crate::yang::tree::{Child, Container, Seed, Tree};
 use crate::yang::visibility::Visibility;
@@ -45,13 +45,20 @@ impl DefaultsCase {
             '<' => Filter::Subtree(super::subtree(&mut reader, schema).unwrap()),
             _ => Filter::Xpath(super::xpath(filter, reader.scope(), schema).unwrap()),
         });
-        let reported = ReportedTree::new(schema, &self.tree, mode, Some(self), &steps);
+        let mut reported = ReportedTree::new(schema, &self.tree, mode, Some(self), &steps);
         let tree = match &filter {
-            Some(filter) => filter.select(reported)?,
+            Some(filter) => filter.select(&mut reported)?,
             None => reported.unfiltered()?,
         };
         let tag = format!(" wd:default=\"true\" xmlns:wd=\"{DEFAULT_ATTRIBUTE_NAMESPACE}\"");
-        let xml = String::from_utf8(print_all(schema, &tree)).unwrap();
+        let mut printer = Printer::new(Arc::clone(schema), &tree).adding(reported.late);
+        let mut xml = Vec::new();
+        for until in (100..).step_by(100) {
+            if printer.fill(&mut xml, until) == PrintProgress::Done {
+                break;
+            }
+        }
+        let xml = String::from_utf8(xml).unwrap();
         Ok(xml.replace(" xmlns=\"urn:m\"", "").replace(&tag, "*"))
     }
 
@@ -85,6 +92,7 @@ impl Visibility for DefaultsCase {
 const LISTS: &str = "list a { key k; leaf k { type uint16; }
     leaf x { type uint8; default 1; }
     container c { leaf y { type uint8; default 2; } }
+    container state { config false; leaf s { type uint8; default 2; } }
     list b { key k; leaf k { type uint16; } leaf-list z { type uint8; default 3; default 4; } } }";
 
 #[test]
@@ -128,18 +136,48 @@ fn state_is_reported_as_it_is_given() {
 }
 
 #[test]
-fn only_selected_entries_with_defaults_take_steps() {
+fn only_entries_that_must_be_copied_take_steps() {
     let entries = (0..1000).map(|key| format!("<a><k>{key}</k></a>")).collect::<Vec<_>>().concat();
     let short = |statements| DefaultsCase { steps: 100, ..DefaultsCase::new(statements, &entries) };
     let (with, without) = (short(LISTS), short("list a { key k; leaf k { type uint16; } }"));
+    let conditional = short(
+        "list a { key k; leaf k { type uint16; } leaf x { when 1; type uint8; default 1; } }",
+    );
     with.check(Explicit, "", &entries);
     for mode in [Trim, ReportAll, ReportAllTagged] {
         for one in ["<a><k>700</k></a>", "/a[k=700]"] {
             assert!(with.read(mode, one).unwrap().starts_with("<a><k>700</k>"));
         }
         for all in ["", "<a/>", "/a"] {
-            assert_eq!(with.read(mode, all), Err(Stopped.into()));
+            assert_eq!(with.read(mode, all).is_ok(), mode == ReportAll);
+            assert_eq!(conditional.read(mode, all), Err(Stopped.into()));
             without.check(mode, all, &entries);
+        }
+    }
+}
+
+/// Rules for instances make the agent copy the entries. Without them, the printer adds the defaults.
+#[test]
+fn printed_defaults_equal_copied_ones() {
+    let statements = "container r { list a { key k; leaf k { type uint16; }
+        leaf x { type uint8; default 1; }
+        leaf long { type string; }
+        container c { leaf y { type uint8; default 2; } leaf u { type uint8; } }
+        container p { presence p; leaf y { type uint8; default 5; } }
+        list b { key k; leaf k { type uint16; } leaf-list z { type uint8; default 3; default 4; } }
+        leaf last { type string; default <; } } }";
+    let long = format!("<long>{}</long>", "v".repeat(10_000));
+    let many: String = (0..400).map(|key| format!("<b><k>{key}</k></b>")).collect();
+    let few = "<b><k>1</k><z>3</z></b><b><k>2</k></b>";
+    let entries = ["", "<x>1</x><c><u>7</u></c><p/>", &long, &many, few, "<last>z</last>"];
+    let entries = (0..).zip(entries).map(|(key, entry)| format!("<a ><k>{key}</k>{entry}</a>"));
+    let data = format!("<r xmlns='urn:m'>{}</r>", entries.collect::<String>());
+    let printed = DefaultsCase::new(statements, &data);
+    let copied = DefaultsCase { hidden: &["no/such"], ..DefaultsCase::new(statements, &data) };
+    let mixed = "/r/a[k=3]/b/k | /r/a[k=4]/b";
+    for filter in ["", "/r/a", "<r><a/></r>", "/r/a/k", "/r/a/b", "/r/a[k=4]", mixed] {
+        for mode in [ReportAll, ReportAllTagged] {
+            printed.check(mode, filter, &copied.read(mode, filter).unwrap());
         }
     }
 }

@@ -20,7 +20,7 @@ fn parse(schema: &Schema, content: &str) -> Subtree {
 
 fn select(schema: &Schema, filter: &str, data: &Tree) -> Tree {
     parse(schema, filter)
-        .select(ReportedTree::explicit(schema, data, &Steps::only(u64::MAX)))
+        .select(&mut ReportedTree::explicit(schema, data, &Steps::only(u64::MAX)))
         .unwrap()
 }
 

@@ -113,6 +113,11 @@ impl<V> Entries<V> {
             && self.pages.known_equal(&other.pages)
     }
 
+    /// Returns a number that only the clones of these entries have, as long as one of them exists.
+    pub(crate) fn address(&self) -> usize {
+        self.pages.root.as_ref().map_or(0, |root| std::sync::Arc::as_ptr(root).addr())
+    }
+
     /// Returns the differences between `self` and `new`. Each row that is compared takes about one
     /// step.
     ///

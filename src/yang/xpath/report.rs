@@ -13,17 +13,19 @@ use super::defaults::{NOTHING, equals_default};
 use super::evaluate::{EvaluationError, Evaluator};
 use super::nodes::{Data, Instance, ROOT, XpathNode};
 use crate::base::steps::Steps;
-use crate::yang::print::tagged_as_default;
+use crate::yang::print::{LateDefaults, tagged_as_default};
 use crate::yang::schema::{NodeId, Schema};
 use crate::yang::tree::container::ContainerBuilder;
 use crate::yang::tree::{
     Child, ChildRef, Container, EntriesBuilder, Key, LeafListEntries, Seed, Text, Tree,
 };
 use crate::yang::visibility::Visibility;
+use std::collections::BTreeMap;
 
 /// A tree in a retrieval mode. Filters walk through it, because defaults are handled before them
 /// (RFC 6243, 4.5.1). Only the requested parts are computed, and parts without defaults in their
-/// schema are shared with the stored tree.
+/// schema are shared with the stored tree. So are lists whose entries all get the same defaults: the
+/// printer adds these.
 ///
 /// The methods fail if the steps are used up, or if a `when` expression reaches a limit.
 pub(crate) struct ReportedTree<'a> {
@@ -32,6 +34,10 @@ pub(crate) struct ReportedTree<'a> {
     pub(crate) steps: &'a Steps<'a>,
     pub(super) evaluator: Evaluator<'a>,
     mode: RetrievalMode,
+    /// The defaults that the returned parts lack.
+    pub(crate) late: LateDefaults,
+    /// The results of `prints_defaults`.
+    printed: BTreeMap<NodeId, bool>,
 }
 
 /// The value of the parameter `with-defaults` (RFC 6243, 3).
@@ -65,7 +71,8 @@ impl<'a> ReportedTree<'a> {
         let mut evaluator = Evaluator::new(schema, &tree.root, defaults).stoppable(steps);
         evaluator.visibility = visibility;
         evaluator.grant(u64::MAX);
-        Self { schema, seed: tree.seed, steps, evaluator, mode }
+        let (late, printed) = Default::default();
+        Self { schema, seed: tree.seed, steps, evaluator, mode, late, printed }
     }
 
     /// Returns `tree` as it is stored.
@@ -75,7 +82,7 @@ impl<'a> ReportedTree<'a> {
     }
 
     /// Returns the complete tree.
-    pub(crate) fn unfiltered(mut self) -> Result<Tree, EvaluationError> {
+    pub(crate) fn unfiltered(&mut self) -> Result<Tree, EvaluationError> {
         Ok(Tree { root: self.content(ROOT)?, seed: self.seed })
     }
 
@@ -181,6 +188,10 @@ impl<'a> ReportedTree<'a> {
             return self.report_values(parent, id, stored);
         }
         if let Some(ChildRef::List(list)) = stored {
+            if self.mode != RetrievalMode::Trim && self.prints_defaults(parent, id)? {
+                self.late.add_to(list);
+                return Ok(Some(Child::List(list.clone())));
+            }
             let mut entries = EntriesBuilder::new(list.order(), self.seed);
             for (key, entry) in list.iter() {
                 let node = self.enter_entry(parent, id, key, entry);
@@ -193,6 +204,38 @@ impl<'a> ReportedTree<'a> {
         let content = self.content(node)?;
         self.leave();
         Ok(Some(Child::Container(content)))
+    }
+
+    /// Returns whether all instances of a list or container get the same defaults, whatever they
+    /// contain. Then `late` has these defaults.
+    fn prints_defaults(&mut self, parent: XpathNode, id: NodeId) -> Result<bool, EvaluationError> {
+        if let Some(known) = self.printed.get(&id) {
+            return Ok(*known);
+        }
+        let (schema, visibility) = (self.schema, self.evaluator.visibility);
+        let empty = self.evaluator.arena.push(parent, id, Instance::Only, Data::Inner(&NOTHING));
+        self.steps.take_count(schema.children(Some(id)).len())?;
+        let mut is_same = true;
+        for child in schema.children(Some(id)).iter().filter(|it| schema.node(**it).has_defaults) {
+            let node = schema.node(*child);
+            if !node.config && self.mode == RetrievalMode::ReportAll {
+                continue;
+            }
+            let has_values = node.type_id().is_some();
+            let is_implied = has_values || node.is_non_presence_container();
+            is_same = is_same
+                && node.config
+                && (!is_implied || node.cases.is_empty() && node.whens.is_empty())
+                && visibility.is_none_or(|visibility| visibility.of_node(*child).is_some())
+                && (has_values || self.prints_defaults(empty, *child)?);
+        }
+        if is_same {
+            let content = self.content(empty)?;
+            self.late.set(id, content);
+        }
+        self.leave();
+        self.printed.insert(id, is_same);
+        Ok(is_same)
     }
 
     /// Returns a leaf or leaf-list that has defaults.

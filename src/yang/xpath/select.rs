@@ -17,7 +17,7 @@ use crate::yang::tree::{Child, ChildRef, Container, Key, LeafListEntries, Tree};
 /// # Errors
 /// Returns an error if a limit is reached. The number of steps is only limited by those of `tree`.
 pub(crate) fn select<'a>(
-    mut tree: ReportedTree<'a>,
+    tree: &mut ReportedTree<'a>,
     compiled: &'a CompiledExpression,
 ) -> Result<Tree, EvaluationError> {
     let evaluator = &mut tree.evaluator;
@@ -87,11 +87,11 @@ impl<'a> Evaluator<'a> {
 }
 
 /// Builds a tree from selected nodes.
-struct SelectionBuilder<'a> {
-    tree: ReportedTree<'a>,
+struct SelectionBuilder<'t, 'a> {
+    tree: &'t mut ReportedTree<'a>,
 }
 
-impl<'a> SelectionBuilder<'a> {
+impl<'a> SelectionBuilder<'_, 'a> {
     /// Returns the ancestor of `node` that has `depth` ancestors, or `node` itself.
     fn at_depth(&self, node: XpathNode, depth: u32) -> XpathNode {
         let arena = &self.tree.evaluator.arena;
@@ -187,7 +187,7 @@ impl<'a> SelectionBuilder<'a> {
         nodes: &[XpathNode],
         depth: u32,
     ) -> LeafListEntries {
-        let ReportedTree { schema, evaluator, seed, .. } = &self.tree;
+        let ReportedTree { schema, evaluator, seed, .. } = &*self.tree;
         let key = |node: &XpathNode| {
             let item = self.at_depth(*node, depth);
             let of_default = || Some(schema.leaf_list_key(id, evaluator.value(item)?));

@@ -6,7 +6,8 @@ use crate::yang::xpath::ReportedTree;
 
 fn selected(expression: &str) -> Tree {
     let steps = Steps::only(u64::MAX);
-    select(ReportedTree::explicit(schema(), tree(), &steps), &parse(expression).unwrap()).unwrap()
+    select(&mut ReportedTree::explicit(schema(), tree(), &steps), &parse(expression).unwrap())
+        .unwrap()
 }
 
 #[test]
@@ -14,7 +15,7 @@ fn a_filter_takes_no_more_steps_than_it_is_given() {
     let expression = parse("//*[count(//*)>0]").unwrap();
     for steps in [0, 1, 100, 1000] {
         let selected =
-            select(ReportedTree::explicit(schema(), tree(), &Steps::only(steps)), &expression);
+            select(&mut ReportedTree::explicit(schema(), tree(), &Steps::only(steps)), &expression);
         assert_eq!(selected.err(), Some(EvaluationError::Stopped(Stopped)), "{steps}");
     }
 }

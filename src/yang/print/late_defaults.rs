@@ -1,0 +1,71 @@
+//! Default values that are added while a tree is printed (RFC 6243), so that long lists need not be
+//! copied.
+
+use crate::yang::schema::NodeId;
+use crate::yang::tree::{ChildRef, Container, ListEntries};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The lists of one tree that lack their defaults, and these defaults.
+///
+/// Invariant: `content` has each list and container with defaults that can be in one of `lists`.
+#[derive(Debug, Default)]
+pub(crate) struct LateDefaults {
+    /// The addresses of the lists. The schema node is not enough, because a filter may have selected
+    /// only some leafs from another instance of the same list.
+    lists: BTreeSet<usize>,
+    /// The content that an entry or container has if nothing is stored in it.
+    content: BTreeMap<NodeId, Container>,
+}
+
+impl LateDefaults {
+    /// Sets the defaults for all instances of a list or container.
+    pub(in crate::yang) fn set(&mut self, node: NodeId, content: Container) {
+        self.content.insert(node, content);
+    }
+
+    /// Lets the printer add the defaults to everything in this list.
+    pub(in crate::yang) fn add_to(&mut self, list: &ListEntries) {
+        self.lists.insert(list.address());
+    }
+
+    pub(super) fn are_for(&self, list: &ListEntries) -> bool {
+        self.lists.contains(&list.address())
+    }
+
+    pub(super) fn of(&self, node: NodeId) -> Option<&Container> {
+        self.content.get(&node)
+    }
+}
+
+/// Visits the children of `stored`, and those of `defaults` that it lacks, in schema order. Returns
+/// false as soon as `visit` does.
+pub(super) fn each_child<'a>(
+    stored: &'a Container,
+    defaults: &'a Container,
+    mut visit: impl FnMut(NodeId, ChildRef<'a>) -> bool,
+) -> bool {
+    let mut defaults = defaults.iter();
+    let mut next = defaults.next();
+    for (id, child) in stored.iter() {
+        while let Some((other, default)) = next.filter(|(other, _)| *other <= id) {
+            if other < id && !visit(other, default) {
+                return false;
+            }
+            next = defaults.next();
+        }
+        if !visit(id, child) {
+            return false;
+        }
+    }
+    next.into_iter().chain(defaults).all(|(id, default)| visit(id, default))
+}
+
+/// Returns `stored` with the children of `defaults` that it lacks.
+pub(super) fn completed(mut stored: Container, defaults: &Container) -> Container {
+    for (id, default) in defaults.iter() {
+        if stored.get(id).is_none() {
+            stored.set(id, default.to_owned());
+        }
+    }
+    stored
+}

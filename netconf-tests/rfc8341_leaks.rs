@@ -28,7 +28,8 @@ const HIDDEN: [&[&str]; 8] = [
 ];
 
 /// Changes of `/maze` that fail because of hidden data, each with a text of its error.
-const FAILING: [(&str, &str); 12] = [
+const FAILING: [(&str, &str); 13] = [
+    ("mode=listed", "too-few-elements"),
     ("limit=1", "must-violation"),
     ("mode=silent", "must-violation"),
     ("mode=strict entries{entry{id=1 needed=1} entry{id=2 needed=1}}", "missing-element"),
@@ -83,6 +84,16 @@ impl LeakSearch<'_> {
     fn reset(&mut self, denied: &str) {
         let rules = HIDDEN.map(|paths| format!("; deny {denied} /a:maze/{}", self.pick(paths)));
         let rules = format!("write-default=permit; for admin{}", rules.concat());
+        self.trace += &format!("\nwith {rules}");
+        self.people.reset(&rules, DATA);
+    }
+
+    /// Restores the data, and permits to read only some nodes. The hidden entry has none of them.
+    fn reset_to_few(&mut self) {
+        let paths =
+            ["limit", "mode", "entries/a:entry/a:port-list", "entries/a:entry[a:id='1']/a:port"];
+        let rules = paths.map(|path| format!("; permit read /a:maze/a:{path}")).concat();
+        let rules = format!("write-default=permit; read-default=deny; for admin{rules}");
         self.trace += &format!("\nwith {rules}");
         self.people.reset(&rules, DATA);
     }
@@ -196,5 +207,10 @@ fn no_reply_contains_hidden_data() {
             search.reset(denied);
             (0..40).for_each(|_| search.random_request());
         }
+        search.reset_to_few();
+        for (change, error) in FAILING {
+            search.provoke(&[&format!("test maze{{{change}}}")], error);
+        }
+        (0..40).for_each(|_| search.random_request());
     }
 }

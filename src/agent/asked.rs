@@ -1,21 +1,22 @@
 //! The requests that an origin sends to the leader, and their form in messages.
 
-use crate::agent::Agent;
+use crate::agent::{Agent, fault};
 use crate::base::identity::Identity;
 use crate::base::ids::{Incarnation, LogIndex, Revision, SessionKey, Term, TxId};
 use crate::base::limits::{EVALUATION_STEPS_AT_ONCE, LOG_ENTRY_BYTES_MAX};
 use crate::base::steps::{Steps, Stopped};
 use crate::base::time::Now;
+use crate::datastore::apply::tree_of;
 use crate::datastore::candidate::Candidate;
 use crate::datastore::edit::Edit;
 use crate::datastore::stated::Stated;
+use crate::management::error::RequestError;
 use crate::replication::confirmed::{CommitParameters, ConfirmedStep};
 use crate::replication::entry::RequestHead;
 use crate::replication::message::{
     Age, CandidateChange, Control, RequestBody, StatedNodes, TxRequest,
 };
 use crate::replication::state::LockTarget;
-use crate::yang::path::InstancePath;
 use crate::yang::schema::Schema;
 use crate::yang::tree::{
     Seed, Tree, TreeDecoder, decode_diff, diff_within, encode_diff_within, encode_tree_within,
@@ -113,7 +114,40 @@ pub(crate) enum RequestedChange {
     /// A rollback that the leader decides by itself.
     Rollback(ConfirmedStep),
     /// Changes nothing, but checks whether this content is valid.
-    Validate(Tree, Stated),
+    Validate(ValidatedContent),
+}
+
+/// The source of a `<validate>`.
+#[derive(Debug, Clone)]
+pub(crate) enum ValidatedContent {
+    Tree(Tree, Stated),
+    /// The content of the request. It can be too long to become a tree on the agent's thread.
+    Inline(Edit),
+}
+
+impl ValidatedContent {
+    /// Returns the content as a tree, or its errors.
+    ///
+    /// # Errors
+    /// `steps` are used up.
+    pub(super) fn tree(
+        &self,
+        schema: &Schema,
+        seed: Seed,
+        steps: &Steps<'_>,
+    ) -> Result<Result<Tree, Vec<RequestError>>, Stopped> {
+        Ok(match self {
+            Self::Tree(tree, _) => Ok(tree.clone()),
+            Self::Inline(edit) => {
+                edit.count(steps)?;
+                tree_of(schema, seed, edit).map_err(|error| fault::of_data(vec![error]))
+            }
+        })
+    }
+
+    pub(super) fn stated(&self) -> Stated {
+        if let Self::Tree(_, stated) = self { stated.clone() } else { Stated::Everything }
+    }
 }
 
 impl RequestedChange {
@@ -192,7 +226,7 @@ impl LeaderRequest {
                 match change_to_wire(change, schema, (here, on_way.is_new), steps)? {
                     Ok(Some(body)) => body,
                     Ok(None) => return Ok(ForLeader::Nothing),
-                    Err(conflicts) => return Ok(ForLeader::Conflicts(conflicts)),
+                    Err(errors) => return Ok(ForLeader::Errors(errors)),
                 }
             }
             RequestContent::Lock(target) => RequestBody::Lock(*target),
@@ -236,8 +270,9 @@ pub(super) struct OnWay {
 #[derive(Debug)]
 pub(crate) enum ForLeader {
     Request(Box<TxRequest>),
-    /// The candidate conflicts with newer changes of running, so the request is not sent.
-    Conflicts(Vec<InstancePath>),
+    /// The request is not sent: its candidate conflicts with newer changes of running, or the content
+    /// of a `<validate>` is not a tree.
+    Errors(Vec<RequestError>),
     /// The request is never sent to another member.
     Nothing,
 }
@@ -266,7 +301,7 @@ pub(super) fn read_body(
         RequestBody::Validate(bytes, stated) => {
             let stated = decode_stated(stated, schema, seed)?;
             let tree = decode_tree(&bytes, schema, seed)?;
-            RequestContent::of(RequestedChange::Validate(tree, stated))
+            RequestContent::of(RequestedChange::Validate(ValidatedContent::Tree(tree, stated)))
         }
         RequestBody::Candidate(change) => {
             let CandidateChange { base: revision, diff, footprint, stated, .. } = *change;
@@ -290,8 +325,8 @@ pub(super) fn read_body(
     }))
 }
 
-/// The body for a change, `None` if it is never sent, or the conflicts of a candidate.
-type ChangeToWire = Result<Option<RequestBody>, Vec<InstancePath>>;
+/// The body for a change, `None` if it is never sent, or the errors that prevent it.
+type ChangeToWire = Result<Option<RequestBody>, Vec<RequestError>>;
 
 fn change_to_wire(
     change: &RequestedChange,
@@ -312,10 +347,13 @@ fn change_to_wire(
             encode_tree_within(tree, schema, steps)?,
             encode_stated(stated, schema, steps)?,
         ),
-        RequestedChange::Validate(tree, stated) => RequestBody::Validate(
-            encode_tree_within(tree, schema, steps)?,
-            encode_stated(stated, schema, steps)?,
-        ),
+        RequestedChange::Validate(content) => match content.tree(schema, running.seed, steps)? {
+            Ok(tree) => RequestBody::Validate(
+                encode_tree_within(&tree, schema, steps)?,
+                encode_stated(&content.stated(), schema, steps)?,
+            ),
+            Err(errors) => return Ok(Err(errors)),
+        },
         RequestedChange::Candidate { candidate, parameters, confirms } => {
             // The leader keeps only some revisions. So the candidate is rebased onto the latest
             // revision of this node first. If it conflicts with that revision, an earlier copy may
@@ -323,7 +361,7 @@ fn change_to_wire(
             let rebased = candidate.rebase_within(schema, revision, running, steps)?;
             let (base, before, after) = match &rebased {
                 Ok(tree) => (revision, running, tree),
-                Err(conflicts) if is_new => return Ok(Err(conflicts.clone())),
+                Err(conflicts) if is_new => return Ok(Err(fault::conflicts(conflicts.clone()))),
                 Err(_) => (candidate.base_revision(), candidate.base(), candidate.tree()),
             };
             let difference = diff_within(before, after, steps)?;

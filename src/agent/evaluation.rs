@@ -282,7 +282,9 @@ impl Evaluation {
         let earlier = candidate.tree().clone();
         // Even an edit without effect makes the candidate stop following running.
         let untouched = limits.filter(|rights| rights.are_read_only()).map(|_| candidate.clone());
-        if let Some(Err(denied)) = limits.map(|rights| rights.check_edit(&earlier, edit)) {
+        if let Some(rights) = limits
+            && let Err(denied) = rights.check_edit(&earlier, edit, steps)?
+        {
             return Ok(Err(vec![denied.into()]));
         }
         if let Err(error) = candidate.edit(&self.schema, edit) {
@@ -328,7 +330,7 @@ impl Evaluation {
         let edit = if let RequestedChange::Edit(edit) = change { Some(edit) } else { None };
         if let Some((rights, edit)) = limits.zip(edit) {
             edit.count(steps)?;
-            if let Err(denied) = rights.check_edit(&self.before, edit) {
+            if let Err(denied) = rights.check_edit(&self.before, edit, steps)? {
                 return Ok(Err(vec![denied.into()]));
             }
         }
@@ -379,9 +381,11 @@ impl Evaluation {
                     Err(error) => return Ok(Err(fault::of_data(vec![error]))),
                 }
             }
-            RequestedChange::Replace(tree, _) | RequestedChange::Validate(tree, _) => {
-                (tree.clone(), Some(Footprint::whole()))
-            }
+            RequestedChange::Replace(tree, _) => (tree.clone(), Some(Footprint::whole())),
+            RequestedChange::Validate(content) => match content.tree(schema, before.seed, steps)? {
+                Ok(tree) => (tree, Some(Footprint::whole())),
+                Err(errors) => return Ok(Err(errors)),
+            },
             RequestedChange::Candidate { candidate, .. } => {
                 match candidate.rebase_within(schema, self.base, before, steps)? {
                     Ok(tree) => (tree, Some(candidate.footprint().clone())),
@@ -474,9 +478,8 @@ impl Evaluation {
             Some(RequestedChange::Edit(edit) | RequestedChange::Initial(edit)) => {
                 (nothing, Some(edit))
             }
-            Some(RequestedChange::Replace(_, stated) | RequestedChange::Validate(_, stated)) => {
-                (stated.clone(), None)
-            }
+            Some(RequestedChange::Replace(_, stated)) => (stated.clone(), None),
+            Some(RequestedChange::Validate(content)) => (content.stated(), None),
             Some(RequestedChange::Candidate { candidate, .. }) => {
                 (candidate.stated().clone(), None)
             }

@@ -10,7 +10,7 @@ use super::change::{Change, Configuration};
 use std::time::Duration;
 
 /// The reason why a participant refuses a change. The client that requested the change receives
-/// this text.
+/// this text, whatever its access rights are. So the text must not contain secret data.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct Refusal(pub String);

@@ -115,6 +115,21 @@ impl<'a> Nacm<'a> {
         })
     }
 
+    pub(super) fn values(self, name: &str) -> impl Iterator<Item = &'a str> + use<'a> {
+        let list = self.child(name).and_then(|node| self.content?.leaf_list(node));
+        list.into_iter().flat_map(|list| list.iter().map(|(_, value)| value.as_str()))
+    }
+
+    /// Returns the groups that have users, with `*` if there is one. Returns `None` if a transport can
+    /// put users into any group.
+    pub(super) fn groups_with_users(self) -> Option<BTreeSet<&'a str>> {
+        (self.leaf("enable-external-groups") == Some("false")).then(|| {
+            let groups = self.container("groups").into_iter().flat_map(|it| it.entries("group"));
+            let used = groups.filter(|group| group.values("user-name").next().is_some());
+            used.filter_map(|group| group.leaf("name")).flat_map(|name| [name, "*"]).collect()
+        })
+    }
+
     /// Returns the value of `enable-nacm`.
     pub(crate) fn is_enabled(self) -> bool {
         self.leaf("enable-nacm") != Some("false")

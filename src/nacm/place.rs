@@ -129,12 +129,15 @@ impl<'r> RulePlace<'r> {
 }
 
 impl Rights {
-    /// Returns the number of steps of a path up to the last node that may be read.
+    /// Returns the number of steps of a path up to the last node that may be read. The path ends before
+    /// keys that may not be read, because the permitted nodes in their entry may not exist.
     pub(crate) fn readable_steps(&self, path: &InstancePath) -> usize {
         let (mut place, mut readable) = (RulePlace::top(self), 0);
         for (count, step) in (1..).zip(&path.0) {
             place.enter_selected(step.node, &step.selector);
-            if place.hides(step.node) {
+            let is_named = |node: &NodeId| place.may(Access::Read, *node);
+            let keys = self.schema.keys(step.node);
+            if place.hides(step.node) || !(keys.is_empty() || keys.iter().any(is_named)) {
                 break;
             }
             if place.may(Access::Read, step.node) {

@@ -4,6 +4,7 @@ use super::configuration::Nacm;
 use crate::yang::schema::{ACCESS_CONTROL, ModuleId, NodeId, Schema};
 use crate::yang::tree::Text;
 use crate::yang::types::RulePath;
+use std::collections::BTreeSet;
 
 /// An access operation on data (RFC 8341, 3.2.2).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -120,17 +121,37 @@ fn covers(rule: Nacm<'_>, operation: &str) -> bool {
     operations == "*" || operations.split(' ').any(|name| name == operation)
 }
 
-/// Returns true if no rule permits any change of `/nacm`, so that only recovery sessions can change it.
+/// Returns true if no rule permits any user to change `/nacm`, so that only recovery sessions can.
 pub(crate) fn locks_everybody_out(nacm: Nacm<'_>) -> bool {
-    let is_in_nacm = |path: &str| path.trim_start_matches('/').starts_with(ACCESS_CONTROL);
-    let opens = |rule: Nacm<'_>| {
-        permits(rule)
-            && rule.leaf("path").is_none_or(|path| path == "/" || is_in_nacm(path))
-            && matches!(rule.leaf("module-name"), None | Some("*" | ACCESS_CONTROL))
+    let whole = format!("/{ACCESS_CONTROL}:nacm");
+    // A rule decides if it permits some change of `/nacm`, or denies all of them.
+    let decides = |rule: &Nacm<'_>| {
+        let (path, is_covered) =
+            (rule.leaf("path"), |access: &Access| covers(*rule, access.name()));
+        let is_for_all = path.is_none_or(|path| path == "/" || path == whole);
+        let is_for_part = is_for_all || path.is_some_and(|path| path.starts_with(&whole));
+        matches!(rule.leaf("module-name"), None | Some("*" | ACCESS_CONTROL))
             && rule.leaf("rpc-name").or(rule.leaf("notification-name")).is_none()
-            && Access::WRITES.iter().any(|access| covers(rule, access.name()))
+            && if permits(*rule) {
+                is_for_part && Access::WRITES.iter().any(is_covered)
+            } else {
+                is_for_all && Access::WRITES.iter().all(is_covered)
+            }
     };
-    nacm.is_enabled() && !nacm.entries("rule-list").flat_map(|list| list.entries("rule")).any(opens)
+    let (with_users, mut denied) = (nacm.groups_with_users(), BTreeSet::new());
+    for list in nacm.entries("rule-list") {
+        let is_open = |group: &str| {
+            with_users.as_ref().is_none_or(|groups| groups.contains(group))
+                && !denied.contains(group)
+                && !denied.contains("*")
+        };
+        match list.entries("rule").find(decides).map(permits) {
+            Some(true) if list.values("group").any(is_open) => return false,
+            Some(false) => denied.extend(list.values("group")),
+            Some(true) | None => {}
+        }
+    }
+    nacm.is_enabled()
 }
 
 /// Returns whether a rule denies something in a module that has another name in `schema`.

@@ -58,6 +58,10 @@ pub(super) fn nacm(content: &str) -> Tree {
 
 /// Returns a configuration with rules for all groups, each as `ACTION OPERATION PATH`.
 fn rules(rules: &[&str]) -> Tree {
+    nacm(&rule_list("*", rules))
+}
+
+fn rule_list(group: &str, rules: &[&str]) -> String {
     let rule = |(name, rule): (usize, &&str)| {
         let words: Vec<&str> = rule.split(' ').collect();
         let [action, operation, path] = words[..] else { panic!("{rule}") };
@@ -67,7 +71,7 @@ fn rules(rules: &[&str]) -> Tree {
         )
     };
     let rules: String = rules.iter().enumerate().map(rule).collect();
-    nacm(&format!("<rule-list><name>all</name><group>*</group>{rules}</rule-list>"))
+    format!("<rule-list><name>{group}</name><group>{group}</group>{rules}</rule-list>")
 }
 
 /// Returns a user with the group `admin` from the transport.
@@ -83,7 +87,7 @@ pub(super) fn rights(rules: &Tree) -> Rights {
 /// Returns `ok`, `failed`, or the path in the denial of an edit.
 fn check(rights: &Rights, before: &str, edit: &str) -> String {
     let (before, edit) = (tree(before), edit_of(&SCHEMA, edit));
-    let checked = rights.check_edit(&before, &edit).and_then(|()| {
+    let checked = rights.check_edit(&before, &edit, &any_steps()).unwrap().and_then(|()| {
         let Ok(after) = apply_edit(&SCHEMA, &before, &edit) else { return Ok("failed") };
         rights.check_change(&before, &after.tree, Some(&edit), &any_steps()).unwrap().map(|()| "ok")
     });
@@ -113,6 +117,42 @@ fn the_answer_to_an_edit_does_not_depend_on_hidden_data() {
         for before in ["", "c{ x=1 ll=1 l[a] u[h] }", "c{ x=2 ll=2 l[b] }"] {
             assert_eq!(check(&rights, before, edit), denied, "{edit} on {before}");
         }
+    }
+}
+
+#[test]
+fn an_entry_without_readable_content_is_as_unknown_as_a_missing_one() {
+    let permit =
+        rule_list("*", &["permit read /m:c/m:l/m:v", "permit read /m:c/m:l/m:two[m:i='1']"]);
+    let rights = rights(&nacm(&format!("<read-default>deny</read-default>{permit}")));
+    for edit in ["c{ l[a]{ v:remove } }", "c{ l[a]{ v=1 } }", "none:c{ l[a]{ v:remove } }"] {
+        for before in ["", "c{ l[a] }", "c{ l[a]{ two[2,2] s{ w=1 } } }"] {
+            assert_eq!(check(&rights, before, edit), "/c/l[a]", "{edit} on {before}");
+        }
+    }
+    assert_eq!(check(&rights, "c{ l[a]{ v=1 } }", "c{ l[a]{ v=1 } }"), "ok");
+    assert_eq!(check(&rights, "c{ l[a]{ two[1,2] } }", "c{ l[a]{ v:remove } }"), "ok");
+}
+
+#[test]
+fn rules_that_apply_to_nobody_do_not_prevent_a_lockout() {
+    let (permit, deny) =
+        (|group| rule_list(group, &["permit * /"]), |group| rule_list(group, &["deny * /"]));
+    let internal = "<enable-external-groups>false</enable-external-groups><groups>\
+        <group><name>a</name><user-name>u</user-name></group><group><name>b</name></group></groups>";
+    for (content, is_locked) in [
+        (permit("a") + internal, false),
+        (permit("*") + internal, false),
+        (permit("b") + internal, true),
+        (permit("b"), false),
+        (permit("a").replace("<group>a</group>", ""), true),
+        (deny("*") + &permit("a"), true),
+        (deny("b") + &permit("a"), false),
+        (rule_list("a", &["deny * /", "permit * /"]), true),
+        (rule_list("a", &["deny delete /", "deny * /m:c", "permit * /"]), false),
+    ] {
+        let found = locks_everybody_out(Nacm::of(&SCHEMA, &nacm(&content)).unwrap());
+        assert_eq!(found, is_locked, "{content}");
     }
 }
 

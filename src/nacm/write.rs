@@ -26,14 +26,21 @@ pub(crate) struct WriteDenied {
 
 impl Rights {
     /// Checks what an edit requests, before it is applied to `data`: `create` and `delete` need their
-    /// rights even if they would fail, and hidden nodes need them even if they do not change. The time
-    /// is proportional to the size of the edit.
-    pub(crate) fn check_edit(&self, data: &Tree, edit: &Edit) -> Result<(), WriteDenied> {
-        let steps = Steps::only(u64::MAX);
-        let mut check = WriteCheck::new(self, &steps);
+    /// rights even if they would fail, and hidden nodes need them even if they do not change.
+    ///
+    /// # Errors
+    /// `steps` are used up.
+    pub(crate) fn check_edit(
+        &self,
+        data: &Tree,
+        edit: &Edit,
+        steps: &Steps<'_>,
+    ) -> Result<Result<(), WriteDenied>, Stopped> {
+        let mut check = WriteCheck::new(self, steps);
         match check.requested(&edit.nodes, Some(&data.root), false) {
-            Ok(()) => Ok(()),
-            Err(WriteStop::Denied | WriteStop::Stopped) => Err(WriteDenied { path: check.path }),
+            Ok(()) => Ok(Ok(())),
+            Err(WriteStop::Stopped) => Err(Stopped),
+            Err(WriteStop::Denied) => Ok(Err(WriteDenied { path: check.path })),
         }
     }
 
@@ -188,9 +195,19 @@ impl<'a> WriteCheck<'a> {
         is_hidden: bool,
     ) -> Result<(), WriteStop> {
         let node = edit.node;
-        let is_hidden = is_hidden || self.place.hides(node);
-        let is_unknown = is_hidden || !self.place.may(Access::Read, node);
+        let data = parent.and_then(|parent| match edit.key() {
+            Some(key) => parent.list(node)?.get(key),
+            None => parent.container(node),
+        });
+        let is_unknown = is_hidden || self.place.hides(node) || !self.place.may(Access::Read, node);
         let is_implied = self.schema.node(node).is_non_presence_container();
+        // An entry that only `read-default` denies is as unknown as a missing one, unless it is shown
+        // for its content.
+        let is_hidden = is_hidden
+            || self.place.hides(node)
+            || is_unknown
+                && !is_implied
+                && !data.map_or(Ok(false), |data| self.shows_instance(node, data))?;
         let is_last = edit.children().iter().all(|child| self.schema.node(child.node).is_key());
         let never = |access: Access| self.place.whole_entry(access, node) == Some(false);
         let has_value = matches!(edit.value, EditValue::Leaf(_) | EditValue::Any(_));
@@ -219,10 +236,6 @@ impl<'a> WriteCheck<'a> {
             }
         };
         needed.map_or(Ok(()), |access| self.need(access, node))?;
-        let data = parent.and_then(|parent| match edit.key() {
-            Some(key) => parent.list(node)?.get(key),
-            None => parent.container(node),
-        });
         let is_item = |(parent, key): (&Container, _)| {
             parent.leaf_list(node).is_some_and(|list| list.get(key).is_some())
         };
@@ -232,6 +245,36 @@ impl<'a> WriteCheck<'a> {
             self.need(Access::Update, node)?;
         }
         self.requested(edit.children(), data, is_hidden)
+    }
+
+    /// Returns whether a read shows this container or list entry.
+    fn shows_instance(&mut self, node: NodeId, data: &Container) -> Result<bool, WriteStop> {
+        if self.place.hides(node) {
+            return Ok(false);
+        }
+        let is_implied = self.schema.node(node).is_non_presence_container();
+        Ok(!is_implied && self.place.may(Access::Read, node)
+            || any(data.iter(), |(child, data)| self.shows(child, data))?)
+    }
+
+    /// Returns whether a read shows any instance of a child.
+    fn shows(&mut self, node: NodeId, data: ChildRef<'_>) -> Result<bool, WriteStop> {
+        if let Some(shows_all) = self.place.whole(Access::Read, node) {
+            return Ok(shows_all);
+        }
+        let may_read = |this: &mut Self| Ok(this.place.may(Access::Read, node));
+        match data {
+            ChildRef::Leaf(_) | ChildRef::Any(_) => may_read(self),
+            ChildRef::Container(data) => self.shows_instance(node, data),
+            ChildRef::List(list) => any(list.iter(), |(_, entry)| {
+                self.at(node, keys_of(self.schema, node, entry), |this| {
+                    this.shows_instance(node, entry)
+                })
+            }),
+            ChildRef::LeafList(list) => any(list.iter(), |(_, value)| {
+                self.at(node, Selector::Value(value.clone()), may_read)
+            }),
+        }
     }
 
     fn changes(&mut self, old: &Container, new: &Container, diff: &Diff) -> Result<(), WriteStop> {
@@ -388,6 +431,13 @@ impl<'a> WriteCheck<'a> {
         }
         data.iter().try_for_each(|(child, data)| self.subtree(access, child, data))
     }
+}
+
+fn any<T>(
+    items: impl Iterator<Item = T>,
+    test: impl FnMut(T) -> Result<bool, WriteStop>,
+) -> Result<bool, WriteStop> {
+    items.map(test).find(|result| !matches!(result, Ok(false))).unwrap_or(Ok(false))
 }
 
 fn keys_of(schema: &Schema, list: NodeId, entry: &Container) -> Selector {

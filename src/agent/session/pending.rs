@@ -231,10 +231,10 @@ impl Agent {
                 let message = PeerMessage::Request(request);
                 self.effects.sends.push(ToPeer { to: on_way.to, message });
             }
-            ForLeader::Conflicts(conflicts) if is_new => {
-                self.fail(txid, fault::conflicts(conflicts));
+            ForLeader::Errors(errors) if is_new || pending.asked.test_only => {
+                self.fail(txid, errors)
             }
-            ForLeader::Conflicts(_) | ForLeader::Nothing => {}
+            ForLeader::Errors(_) | ForLeader::Nothing => {}
         }
     }
 

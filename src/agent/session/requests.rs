@@ -1,6 +1,6 @@
 //! Passes each NETCONF operation to the part of the agent that handles it.
 
-use crate::agent::asked::{RequestContent, RequestedChange};
+use crate::agent::asked::{RequestContent, RequestedChange, ValidatedContent};
 use crate::agent::event::{Answer, ReplyTo};
 use crate::agent::session::pending::Order;
 use crate::agent::{Agent, Phase, fault};
@@ -99,7 +99,9 @@ impl Agent {
                 let test_option = TestOption::Unstated;
                 self.try_request(now, from, Request::EditConfig { target, test_option, edit })
             }
-            Request::CopyConfig { source, target } => self.copy_config(now, from, source, target),
+            Request::CopyConfig { source: ConfigSource::Datastore(source), target } => {
+                self.copy_config(now, from, source, target)
+            }
             Request::DeleteConfig { target } => Err(vec![delete_refused(target)]),
             Request::Lock { target } => self.lock(now, from, target),
             Request::Unlock { target } => self.unlock(now, from, target),
@@ -182,19 +184,17 @@ impl Agent {
         &mut self,
         now: Now,
         from: Sender,
-        source: ConfigSource,
+        source: Datastore,
         target: Datastore,
     ) -> Result<(), Vec<RequestError>> {
-        if source == ConfigSource::Datastore(target) {
+        if source == target {
             return Err(vec![fault::invalid_value("source and target are the same datastore")]);
         }
         match target {
-            Datastore::Candidate if source == ConfigSource::Datastore(Datastore::Running) => {
-                self.discard_changes(from)
-            }
+            Datastore::Candidate if source == Datastore::Running => self.discard_changes(from),
             Datastore::Running => {
                 self.running_is_writable()?;
-                let takes_candidate = source == ConfigSource::Datastore(Datastore::Candidate)
+                let takes_candidate = source == Datastore::Candidate
                     && self.session.candidate_free_for(from.session).is_ok();
                 let (tree, stated) = self.source_tree(source)?;
                 if takes_candidate {
@@ -210,24 +210,18 @@ impl Agent {
         }
     }
 
-    /// Returns the content of a source as the clients of this node see it, and the data that it
+    /// Returns the content of a datastore as the clients of this node see it, and the data that it
     /// states.
-    fn source_tree(&self, source: ConfigSource) -> Result<(Tree, Stated), Vec<RequestError>> {
+    fn source_tree(&self, source: Datastore) -> Result<(Tree, Stated), Vec<RequestError>> {
         match source {
-            ConfigSource::Datastore(Datastore::Running) => {
+            Datastore::Running => {
                 Ok((self.state.view(self.parameters.incarnation).clone(), Stated::Everything))
             }
-            ConfigSource::Datastore(Datastore::Candidate) => {
+            Datastore::Candidate => {
                 let candidate = self.session.candidate_now()?;
                 Ok((candidate.tree().clone(), candidate.stated().clone()))
             }
-            ConfigSource::Datastore(Datastore::Startup) => Err(no_startup()),
-            ConfigSource::Inline(edit) => {
-                let seed = self.state.shared.seed;
-                crate::datastore::apply::tree_of(&self.schema, seed, &edit)
-                    .map(|tree| (tree, Stated::Everything))
-                    .map_err(|error| fault::of_data(vec![error]))
-            }
+            Datastore::Startup => Err(no_startup()),
         }
     }
 
@@ -237,8 +231,14 @@ impl Agent {
         from: Sender,
         source: ConfigSource,
     ) -> Result<(), Vec<RequestError>> {
-        let (tree, stated) = self.source_tree(source)?;
-        self.order_change(now, from, RequestedChange::Validate(tree, stated), true);
+        let content = match source {
+            ConfigSource::Inline(edit) => ValidatedContent::Inline(edit),
+            ConfigSource::Datastore(source) => {
+                let (tree, stated) = self.source_tree(source)?;
+                ValidatedContent::Tree(tree, stated)
+            }
+        };
+        self.order_change(now, from, RequestedChange::Validate(content), true);
         Ok(())
     }
 

@@ -144,6 +144,21 @@ fn the_end_of_a_session_stops_its_evaluation_and_other_changes_continue() {
     assert_eq!(world.running(), "b=3");
 }
 
+/// The content fails while it becomes a tree, so the time of the error shows where this happens.
+#[test]
+fn the_content_of_a_costly_validate_becomes_a_tree_on_another_thread() {
+    let mut world = world();
+    let session = world.open();
+    let Request::EditConfig { mut edit, .. } = world.set_running("a", None) else { panic!() };
+    let EditValue::Container(leafs) = &mut edit.nodes[0].value else { panic!() };
+    leafs[0].operation = EditOperation::Delete;
+    let reply =
+        world.begin_costly(session, Request::Validate { source: ConfigSource::Inline(edit) });
+    assert_eq!(world.answers.get(&reply), None);
+    world.end_evaluation(0);
+    assert_eq!(world.refused(reply), ErrorTag::DataMissing);
+}
+
 #[test]
 fn locks_are_checked_again_after_an_evaluation() {
     let mut world = world();

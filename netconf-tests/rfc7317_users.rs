@@ -71,6 +71,41 @@ fn only_strong_and_affordable_hashes_are_used() {
     assert!(!agent.log().contains("$salt$"));
 }
 
+/// The reader has as many requests as there are threads for them.
+#[test]
+fn a_reader_with_many_passwords_does_not_delay_an_administrator() {
+    let agent = Agent::start_with(settings());
+    let users: String =
+        (0..100).map(|name| user(&name.to_string(), &format!("$0${name:1000}"), "")).collect();
+    let request = format!(
+        "<validate><source><config><system xmlns=\"urn:ietf:params:xml:ns:yang:ietf-system\">\
+         <authentication>{users}</authentication></system></config></source></validate>"
+    );
+    let mut reader = connect(&agent);
+    assert!(reader.password("boss", PASSWORD));
+    let mut sessions: Vec<_> =
+        (0..16).map(|_| Session::open(reader.netconf(), Speaks::Base11)).collect();
+    sessions.iter_mut().for_each(|session| drop(session.send(&request)));
+    for _ in 0..2 {
+        set(&agent, &user("ann", "$0$new", ""));
+    }
+    assert!(sessions.iter_mut().all(|session| session.wire.is_silent()));
+}
+
+#[test]
+fn strangers_write_few_and_short_lines_to_the_log() {
+    let mut agent = Agent::start_with(settings());
+    // Such a password is rejected without the time for a hash.
+    let (name, password) = ("n".repeat(20_000), "p".repeat(2000));
+    for host in 1..=110 {
+        let mut client = Client::connect(agent.ssh_port(), Ipv4Addr::new(127, 0, 2, host));
+        assert!(!client.password(&name, &password));
+    }
+    assert!(agent.terminate().success());
+    assert_eq!(agent.log().matches("authentication failed").count(), 100);
+    assert!(agent.log().lines().all(|line| line.len() < 1000));
+}
+
 #[test]
 fn the_order_of_methods_can_exclude_local_passwords() {
     let agent = Agent::start_with(settings());

@@ -256,7 +256,7 @@ impl<T: Send + 'static> DeferredDrop<T> {
     }
 
     /// Returns the value. The caller drops it.
-    fn into_inner(mut self) -> T {
+    pub(crate) fn into_inner(mut self) -> T {
         match self.value.take() {
             Some(value) => value,
             None => unreachable!("the value is only removed at the end"),

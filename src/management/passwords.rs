@@ -48,19 +48,21 @@ impl PasswordLeafs {
         first.any(|node| self.clear(node).is_some()) || nodes.next().is_some()
     }
 
-    /// Replaces the passwords in a request by their hashes.
-    ///
-    /// # Errors
-    /// As `hash_edit`.
-    pub(crate) fn hash(&self, request: &mut Request, hash: &Hash<'_>) -> Result<(), String> {
-        request.edit_mut().map_or(Ok(()), |edit| self.hash_edit(edit, hash))
-    }
-
     /// Replaces the passwords by their hashes. This takes milliseconds for each password.
     ///
     /// # Errors
-    /// If there are too many passwords, if one of them cannot be hashed, or if one is a key.
+    /// As `passwords_in`, or if a password cannot be hashed.
     pub(crate) fn hash_edit(&self, edit: &mut Edit, hash: &Hash<'_>) -> Result<(), String> {
+        let hashes: Result<_, _> = self.passwords_in(edit)?.iter().map(|it| hash(it)).collect();
+        self.put_hashes(edit, hashes?);
+        Ok(())
+    }
+
+    /// Returns the passwords in clear text, without their prefix.
+    ///
+    /// # Errors
+    /// If there are too many passwords, or if one is a key.
+    pub(crate) fn passwords_in(&self, edit: &mut Edit) -> Result<Vec<String>, String> {
         let nodes = EditedNodes(vec![edit.nodes.iter_mut()]);
         let found: Vec<_> =
             nodes.filter_map(|node| self.clear(node)).take(CLEAR_PASSWORDS_MAX + 1).collect();
@@ -72,10 +74,18 @@ impl PasswordLeafs {
         if found.iter().any(|(place, _)| *place == PasswordPlace::Key) {
             return Err("keys and leaf-lists can only contain hashes".to_owned());
         }
-        for (_, text) in found {
-            *text = Text::new(hash(text.strip_prefix(CLEAR).unwrap_or_default())?);
+        Ok(found
+            .iter()
+            .map(|(_, text)| text.strip_prefix(CLEAR).unwrap_or_default().to_owned())
+            .collect())
+    }
+
+    /// Replaces the passwords by their hashes, which are in the order of `passwords_in`.
+    pub(crate) fn put_hashes(&self, edit: &mut Edit, hashes: Vec<String>) {
+        let found = EditedNodes(vec![edit.nodes.iter_mut()]).filter_map(|node| self.clear(node));
+        for (hash, (_, text)) in hashes.into_iter().zip(found) {
+            *text = Text::new(hash);
         }
-        Ok(())
     }
 
     /// Replaces any number of passwords by their hashes, in data that must not be refused. Returns the
@@ -166,14 +176,17 @@ mod tests {
     #[test]
     fn clear_text_is_replaced_in_leafs_and_refused_elsewhere() {
         let hash = |password: &str| Ok(format!("hash-of-{password}"));
-        let mut request = validate("c{ x='$0$secret' ul=a l[b]{ v='$0$text' } }");
-        leafs().hash(&mut request, &hash).unwrap();
-        assert_eq!(request, validate("c{ x=hash-of-secret ul=a l[b]{ v='$0$text' } }"));
+        let mut request = edit("c{ x='$0$secret' ul=a l[b]{ v='$0$text' } } c{ x='$0$more' }");
+        leafs().hash_edit(&mut request, &hash).unwrap();
+        assert_eq!(
+            request,
+            edit("c{ x=hash-of-secret ul=a l[b]{ v='$0$text' } } c{ x=hash-of-more }")
+        );
         // These are refused before anything is hashed.
         let many = "c{ x='$0$secret' }".repeat(CLEAR_PASSWORDS_MAX + 1);
         for (text, expected) in [("c{ x='$0$a' ul='$0$b' }", "leaf-list"), (&many, "at most 100")] {
             let hash = |_: &str| -> Result<String, String> { panic!("hashed") };
-            let refused = leafs().hash(&mut validate(text), &hash).unwrap_err();
+            let refused = leafs().hash_edit(&mut edit(text), &hash).unwrap_err();
             assert!(refused.contains(expected), "{refused}");
         }
     }

@@ -33,12 +33,30 @@ impl SessionService {
         if !self.passwords.may_be_in(&mut request) {
             return Ok(request);
         }
-        let passwords = Arc::clone(&self.passwords);
-        let hash = move || passwords.hash(&mut request, &PasswordHash::text_of).map(|()| request);
-        self.computations.work(user, hash).await.map_err(|why| {
+        let failed = |why| {
             let message = format!("cannot store a password: {why}");
             RequestError::new(ErrorType::Application, ErrorTag::OperationFailed, message)
-        })
+        };
+        let leafs = Arc::clone(&self.passwords);
+        let find = move || {
+            let passwords = request.edit_mut().map(|edit| leafs.passwords_in(edit)).transpose()?;
+            Ok((request, passwords.unwrap_or_default()))
+        };
+        let (request, passwords) = self.computations.work(user, find).await.map_err(failed)?;
+        let (mut request, mut hashes) = (self.computations.with_deferred_drop(request), Vec::new());
+        // Each password takes a turn of its own, so that other users wait for one of them at most.
+        for password in passwords {
+            let hash = self.computations.work(user, move || PasswordHash::text_of(&password));
+            hashes.push(hash.await.map_err(failed)?);
+        }
+        let leafs = Arc::clone(&self.passwords);
+        let replace = move || {
+            if let Some(edit) = request.get_mut().edit_mut() {
+                leafs.put_hashes(edit, hashes);
+            }
+            request.into_inner()
+        };
+        Ok(self.computations.work(user, replace).await)
     }
 
     /// Returns the published state without waiting, unless the node has no data that it may use.

@@ -2,21 +2,40 @@
 
 The rules do not apply to root. So this part needs root, and connects as the account `nobody`.
 """
+import itertools
 import os
 import pwd
+import re
 import socket
 import statistics
+import subprocess
 import time
 
-from bench_instructions import CountedAgent
 from bench_members import Agent
 from bench_rows import Failed, Rows
 
-ENTRIES, RULES, READS, COMMITS = 100_000, 10_000, 15, 2000
+ENTRIES, RULES, READS, COMMITS, ROUNDS = 100_000, 10_000, 15, 500, 5
 BASE, END = "urn:ietf:params:xml:ns:netconf:base:1.0", b"]]>]]>"
 ROUTES = '<routes xmlns="urn:bench:routes">{}</routes>'
 ENTRY_RULES = [("deny", f"/r:routes/r:route[r:id='{number * 10:07}']") for number in range(RULES)]
 OTHER_RULES = [("deny", f"/n:nacm/n:groups/n:group[n:name='{number}']") for number in range(RULES)]
+
+
+class ProfiledAgent(Agent):
+    """An agent under valgrind that can count the instructions of a part of its run."""
+
+    def spawn(self, command, settings=None):
+        super().spawn(["valgrind", "--tool=callgrind", "--callgrind-out-file=profile", *command], settings)
+
+    def instructions_of(self, action):
+        self.tell("zero")
+        action()
+        self.tell("dump")
+        newest = max(self.directory.glob("profile.*"), key=lambda path: int(path.suffix[1:]))
+        return int(re.search(r"^totals: (\d+)", newest.read_text(), re.MULTILINE)[1])
+
+    def tell(self, command):
+        subprocess.run(["vgdb", f"--pid={self.process.pid}", command], check=True, capture_output=True, timeout=60)
 
 
 class Session:
@@ -114,22 +133,27 @@ class AccessBench(Rows):
         return root, Session(agent, "nobody")
 
     def commits(self):
-        permit, budget = [("permit", "/r:routes")], None
-        for name, rules in (("recovery session", None), ("a rule for the subtree", permit),
-                            ("10 000 rules for entries", ENTRY_RULES + permit)):
-            counts = [self.instructions(f"{name} {commits}", rules, commits) for commits in (1, COMMITS + 1)]
-            each = (counts[1] - counts[0]) / COMMITS / 1000
-            self.row(1000, f"instructions of a commit, {name}", each, "thousand", budget)
-            budget = budget or 1.05 * each
-
-    def instructions(self, name, rules, commits):
-        agent = CountedAgent(self.options.agent, self.options.work / name)
+        """Counts in one agent. The median of the rounds leaves out snapshots, whose cost depends on the
+        size of the data, whether these are rules or not."""
+        agent = ProfiledAgent(self.options.agent, self.options.work / "commits")
         try:
             root, user = self.sessions(agent, 1000)
-            root.set_rules(rules or [])
-            for number in range(commits):
-                route = f"<route><id>{number * 2 % 1000 + 1:07}</id><metric>{number}</metric></route>"
-                (user if rules else root).edit(ROUTES.format(route))
-            return agent.instructions()
+            permit, budget, numbers = [("permit", "/r:routes")], None, itertools.count()
+
+            def commit(session, count):
+                for number in itertools.islice(numbers, count):
+                    route = f"<route><id>{number * 2 % 1000 + 1:07}</id><metric>{number}</metric></route>"
+                    session.edit(ROUTES.format(route))
+
+            for name, session, rules in (("recovery session", root, []), ("a rule for the subtree", user, permit),
+                                         ("10 000 rules for other data", user, OTHER_RULES + permit),
+                                         ("10 000 rules for entries", user, ENTRY_RULES + permit)):
+                root.set_rules(rules)
+                commit(session, 1)
+                counts = [agent.instructions_of(lambda: commit(session, COMMITS)) for _ in range(ROUNDS)]
+                each = statistics.median(counts) / COMMITS / 1000
+                self.row(1000, f"instructions of a commit, {name}", each, "thousand", budget,
+                         note=f"{min(counts) / COMMITS / 1000:.0f} to {max(counts) / COMMITS / 1000:.0f}")
+                budget = budget or 1.05 * each
         finally:
             agent.stop()

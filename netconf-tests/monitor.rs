@@ -1,5 +1,6 @@
 //! Health checks and metrics over HTTP, and `quorate health`.
 
+use crate::support::access::xml;
 use crate::support::agent::{Agent, Settings, program};
 use crate::support::cluster::Cluster;
 use crate::support::eventually;
@@ -102,6 +103,26 @@ fn a_member_without_the_others_is_alive_but_not_ready() {
     eventually("metrics without a leader", || {
         get(agent, "/metrics").1.contains("\nquorate_has_leader 0\n").then_some(())
     });
+}
+
+#[test]
+fn no_member_is_healthy_for_writes_while_the_policy_needs_a_missing_one() {
+    let mut cluster = Cluster::start_with(3, LISTEN);
+    cluster.nodes[0].cluster_command(&["policy", "fully-synchronous"]);
+    let gone = cluster.follower();
+    cluster.nodes[gone].agent.kill();
+    for agent in cluster.running().into_iter().map(|node| &cluster.nodes[node].agent) {
+        eventually("an error", || (get(agent, "/readyz?writes").0 == 503).then_some(()));
+        eventually("the reason", || health(agent, &["--writes"]).1.find("fully-synchronous"));
+    }
+}
+
+#[test]
+fn a_node_whose_rules_need_repair_is_not_ready() {
+    let agent = Agent::start_with(Settings { file: LISTEN.to_owned(), ..Settings::default() });
+    agent.session().edit("running", &xml("n:nacm{rule-list{name=quorate-needs-repair}}")).ok();
+    assert_eq!(get(&agent, "/readyz").0, 503);
+    assert!(get(&agent, "/metrics").1.contains("\nquorate_ready 0\n"));
 }
 
 /// A node may wait long for another member before it starts.

@@ -23,7 +23,7 @@ while data := os.read(ready := select.select(list(other), [], [])[0][0], 4096):
 
 /// Returns the lines of the log that contain all these texts, without quotes.
 fn lines(agent: &Agent, texts: &[&str]) -> Vec<String> {
-    let log = agent.log().replace('"', "");
+    let log = agent.log().replace('"', "").replace('\n', " \n");
     log.lines().filter(|line| texts.iter().all(|it| line.contains(it))).map(str::to_owned).collect()
 }
 
@@ -151,6 +151,7 @@ fn commits_and_denials_are_counted_and_logged_without_values() {
     people.check(&"ann edit box{mode=VALUE item{id=VALUE y=VALUE}} => denied\n".repeat(5));
     people.check(&"ann stage box{item{id=VALUE y=VALUE}} => denied\n".repeat(8));
     people.check("bob kill-session{session-id=999} => forbidden");
+    people.check("boss c:set-policy{policy=majority} => ok");
     check_counters(&mut people, 1, 13);
     drop(people);
     // The count of further denials is written after a minute, or when the agent stops.
@@ -159,6 +160,7 @@ fn commits_and_denials_are_counted_and_logged_without_values() {
         (2, "change committed", ""),
         (1, "change committed", "user=boss operation=edit-config revision=1 transaction="),
         (1, "change committed", "user=boss operation=commit revision=2 transaction="),
+        (1, "cluster operation requested", "user=boss operation=set-policy"),
         (10, "access denied", "user=ann operation=edit-config"),
         (1, "access denied", "user=bob operation=kill-session"),
     ] {
@@ -168,6 +170,26 @@ fn commits_and_denials_are_counted_and_logged_without_values() {
     }
     assert_eq!(lines(&agent, &["denied", "user=ann", "count=3"]).len(), 1);
     assert!(!agent.log().contains("VALUE"));
+}
+
+/// The origin is killed while its clients write, so that some of their changes are on their way.
+#[test]
+fn the_leader_logs_the_changes_of_an_origin_that_fails() {
+    let mut cluster = Cluster::start_like(3, &settings());
+    let (leader, origin) = (cluster.leader(), cluster.follower());
+    let mut sessions: Vec<Session> = (0..8).map(|_| cluster.session(origin)).collect();
+    for (round, session) in (0..20).flat_map(|round| (0..8).map(move |session| (round, session))) {
+        sessions[session].send(&operation(&format!("edit box{{tag={round}-{session}}}")));
+    }
+    eventually("a change", || lines(&cluster.nodes[origin].agent, &["revision=20 "]).pop());
+    cluster.nodes[origin].agent.kill();
+    cluster.session(leader).ok(&operation("edit box{name=last}"));
+    for revision in 1..=People::at(&cluster.nodes[leader].agent).revision() {
+        let texts = ["change committed", &format!("revision={revision} ")];
+        let count = || cluster.nodes.iter().flat_map(|node| lines(&node.agent, &texts)).count();
+        eventually(texts[1], || (count() > 0).then_some(()));
+        assert!(revision > 1 || count() == 1, "the leader repeats old lines");
+    }
 }
 
 #[test]

@@ -64,6 +64,18 @@ fn without_a_known_member_a_node_must_join_again() {
     assert_eq!(read_ids(&mut cluster.session(2)), BTreeSet::from([1]));
 }
 
+/// A script that restarts one member after the other waits for the exit status 0.
+#[test]
+fn a_new_leader_does_not_report_a_missing_member_as_connected() {
+    let mut cluster = Cluster::start(3);
+    let gone = cluster.follower();
+    cluster.nodes[gone].agent.kill();
+    let next = &cluster.nodes[cluster.follower()];
+    next.cluster_command(&["transfer-leadership"]);
+    let (status, page) = next.status_text();
+    assert_eq!(status, 4, "{page}");
+}
+
 /// One member of five cannot prove that it was not removed, but it need not be started.
 #[test]
 fn status_says_why_a_member_is_not_trusted_yet() {

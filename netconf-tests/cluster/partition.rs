@@ -3,7 +3,7 @@
 //! missing, `QUORATE_NAMESPACES=skip` omits the tests, and they print a line that says so.
 
 use super::load::{check_ledgers, under_load};
-use crate::support::cluster::Cluster;
+use crate::support::cluster::{Cluster, Node};
 use crate::support::eventually;
 use crate::support::routes::{read_ids, read_routes, routes};
 use crate::support::session::edit_config;
@@ -240,6 +240,47 @@ fn a_broken_link_to_the_leader_stops_no_member_for_long() {
     for node in &cluster.nodes {
         eventually(&link, || node.status_text().1.contains(&link).then_some(()));
     }
+}
+
+/// The new node reaches only one of three voters, so it stays a learner.
+#[test]
+fn an_unfinished_join_does_not_count_as_a_failed_voter() {
+    let Some(network) = Network::new(4) else { return };
+    let mut cluster = Cluster::start_at((0..3).map(|node| network.place(node)));
+    let has_votes = |node: &Node, votes: &[bool]| {
+        let status = node.try_status()?;
+        let members = status["member"].as_array()?.iter();
+        members.map(|member| member["voting"] == true).eq(votes.iter().copied()).then_some(())
+    };
+    eventually("three voters", || has_votes(&cluster.nodes[0], &[true; 3]));
+    network.cut(3, 1);
+    network.cut(3, 2);
+    let (address, runner) = network.place(3);
+    let learner = cluster.add_at(address, runner);
+    cluster.start_joining(learner, 0);
+    eventually("a learner", || has_votes(&cluster.nodes[1], &[true, true, true, false]));
+    let advice = "at least half of the other members";
+    eventually(advice, || cluster.nodes[learner].status_text().1.contains(advice).then_some(()));
+    cluster.nodes[learner].agent.kill();
+    cluster.nodes[2].agent.kill();
+    cluster.nodes[1].agent.crash();
+    let mut session = cluster.session(1);
+    eventually("a change", || session.edit("running", &routes([1])).is_ok().then_some(()));
+}
+
+/// No member reaches more than the leader, so the link stays in the way.
+#[test]
+fn a_member_that_only_the_leader_cannot_reach_is_not_replaced() {
+    let Some(network) = Network::new(4) else { return };
+    let cluster = network.cluster();
+    let leader = cluster.leader();
+    let [apart, one, other] = others(&cluster, &[leader])[..] else { panic!() };
+    network.cut(leader, apart);
+    network.cut(one, other);
+    let (leader, name) = (&cluster.nodes[leader], &cluster.nodes[apart].name);
+    eventually("both links", || (leader.status_text().1.matches("is broken").count() == 2).then_some(()));
+    let refused = String::from_utf8(leader.try_cluster_command(&["replace", name]).stderr).unwrap();
+    assert!(refused.contains("is still running"), "{refused}");
 }
 
 #[test]

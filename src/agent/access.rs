@@ -4,7 +4,7 @@
 use crate::agent::asked::RequestedChange;
 use crate::agent::{Agent, Phase};
 use crate::base::identity::Identity;
-use crate::base::ids::{Revision, TxId};
+use crate::base::ids::{Incarnation, LogIndex, Revision, TxId};
 use crate::base::limits::{KNOWN_RIGHTS_BYTES_MAX, USER_CLASSES_MAX};
 use crate::base::steps::{Steps, Stopped};
 use crate::datastore::edit::DefaultOperation;
@@ -19,7 +19,7 @@ use crate::replication::state::State;
 use crate::yang::schema::Schema;
 use crate::yang::tree::Tree;
 use smol_str::SmolStr;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 /// A user whose change must be checked.
@@ -108,6 +108,9 @@ pub(super) struct RequestSource {
     pub(super) operation: &'static str,
 }
 
+/// For each origin, its committed changes that it may not have applied and logged yet.
+pub(super) type UnloggedChanges = BTreeMap<Incarnation, VecDeque<(LogIndex, Revision, TxId)>>;
+
 /// Returns whether the access rules of a state are enforced.
 pub(super) fn enforcement(state: &State, own: &Schema) -> Enforcement {
     let nacm = Nacm::of(state.models(own), &state.shared);
@@ -117,13 +120,15 @@ pub(super) fn enforcement(state: &State, own: &Schema) -> Enforcement {
 impl Agent {
     /// Logs a new revision, if this member is its origin. The leader logs it if there is no origin, or
     /// if the origin is away. Entries that are applied again after a start are not logged.
-    pub(super) fn audit(&self, revision: Revision, before: &Tree, body: &Body) {
+    pub(super) fn audit(&mut self, index: LogIndex, revision: Revision, before: &Tree, body: &Body) {
         let txid = body.request().map(|request| request.txid);
         let own = (self.parameters.incarnation, self.parameters.boot.counter);
         let is_origin = txid.is_some_and(|txid| (txid.incarnation, txid.boot) == own);
-        let has_origin = txid.is_some_and(|txid| self.reaches(txid.incarnation));
-        if !is_origin && (has_origin || self.phase != Phase::Ready || !self.node.is_leader()) {
+        if !is_origin && (self.phase != Phase::Ready || !self.node.is_leader()) {
             return;
+        }
+        if let Some(txid) = txid.filter(|txid| !is_origin && self.reaches(txid.incarnation)) {
+            return self.unlogged_by(txid.incarnation).push_back((index, revision, txid));
         }
         self.log_commit(revision, txid);
         if let Body::Level { .. } = body {
@@ -139,6 +144,21 @@ impl Agent {
                  local socket) can change the access rules"
             );
         }
+    }
+
+    /// Logs the last changes of an origin that is lost. If it has logged one of them just before, that
+    /// change has two lines.
+    pub(super) fn audit_for(&mut self, origin: Incarnation) {
+        for (_, revision, txid) in std::mem::take(self.unlogged_by(origin)) {
+            self.log_commit(revision, Some(txid));
+        }
+    }
+
+    fn unlogged_by(&mut self, origin: Incarnation) -> &mut VecDeque<(LogIndex, Revision, TxId)> {
+        let applied = self.peers.applied_by(origin);
+        let changes = self.peers.unlogged.entry(origin).or_default();
+        changes.drain(..changes.partition_point(|(index, ..)| *index <= applied));
+        changes
     }
 
     /// Writes the line for a committed change. It never contains values.

@@ -69,6 +69,9 @@ pub(crate) struct MemberList {
     /// The feature level in force.
     pub(crate) level: FeatureLevel,
     pub(crate) members: Vec<PeerAddress>,
+    /// The other members that have no vote, as far as this node knows. They are not sent or stored.
+    #[serde(skip)]
+    pub(crate) learners: Vec<Incarnation>,
 }
 
 impl MemberList {
@@ -85,6 +88,7 @@ impl MemberList {
             next_incarnation: state.next_incarnation,
             level: state.level,
             members: state.members.iter().map(member).collect(),
+            learners: Vec::new(),
         }
     }
 }

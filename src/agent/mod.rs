@@ -442,7 +442,7 @@ impl Agent {
             let is_new = self.facts.last_leader.is_some() || seen.1 == own;
             self.facts.last_leader = Some((seen.0, leader));
             if !self.peers.alone {
-                let name = self.state.member(leader).map_or("", |member| &*member.name);
+                let name = self.state.member(leader).map(|member| &*member.name);
                 tracing::info!(leader = name, term = seen.0.0, "a leader was elected");
             }
             self.facts.last_leadership_change = is_new.then_some(now.wall);

@@ -10,6 +10,7 @@ mod contacts;
 mod disks;
 mod links;
 
+use crate::agent::access::UnloggedChanges;
 use crate::agent::effects::{Lease, MemberList, PeerAddress, ToPeer};
 use crate::agent::member::MemberRole;
 use crate::agent::{Agent, Phase};
@@ -33,6 +34,8 @@ pub(in crate::agent) struct Peers {
     ticked: Timestamp,
     connected: BTreeSet<Incarnation>,
     pub(in crate::agent) links: links::KnownLinks,
+    /// Only a leader uses it.
+    pub(in crate::agent) unlogged: UnloggedChanges,
     /// True if a member whose key is not known here has tried to connect since the last connection
     /// to a known member.
     strangers: bool,
@@ -52,8 +55,8 @@ pub(in crate::agent) struct Peers {
     removed: BTreeMap<Incarnation, Timestamp>,
     /// The last lease that was published to readers.
     shown_lease: Option<Lease>,
-    /// The last list of members that the transport got, with the feature level.
-    shown_peers: (FeatureLevel, Vec<PeerAddress>),
+    /// The last list of members that the transport got, with the feature level and the learners.
+    shown_peers: (FeatureLevel, Vec<PeerAddress>, Vec<Incarnation>),
     /// True if the transport has got the certificate authority.
     shown_authority: bool,
     /// The last applied entry that this member has reported to the leader.
@@ -96,6 +99,7 @@ impl Peers {
             catch_up: None,
             contacts: BTreeMap::new(),
             removed: BTreeMap::new(),
+            unlogged: UnloggedChanges::default(),
             shown_lease: None,
             shown_peers: Default::default(),
             shown_authority: false,
@@ -247,6 +251,7 @@ impl Agent {
         self.peers.connected.remove(&peer);
         self.view_is_stale = true;
         self.node.unreachable(peer);
+        self.audit_for(peer);
         if self.node.leader() == Some(peer) && !self.node.is_leader() {
             self.node.forget_leader();
             self.node.hurry();
@@ -488,10 +493,11 @@ impl Agent {
         let own = self.parameters.incarnation;
         self.peers.alone = conf.voters == [own] && conf.learners.is_empty() && !conf.is_joint();
         // `keep_up_peers` sets the index at the end of this step.
-        let list = MemberList::of(&self.state, LogIndex(0));
-        let (level, members) = &self.peers.shown_peers;
-        if (*level, members) != (list.level, &list.members) {
-            self.peers.shown_peers = (list.level, list.members.clone());
+        let mut list = MemberList::of(&self.state, LogIndex(0));
+        list.learners.extend(conf.learners.iter().filter(|learner| **learner != own));
+        let shown = (list.level, list.members.clone(), list.learners.clone());
+        if shown != self.peers.shown_peers {
+            self.peers.shown_peers = shown;
             self.effects.peers = Some(list);
         }
     }
@@ -500,6 +506,7 @@ impl Agent {
     pub(in crate::agent) fn end_contacts(&mut self, now: Now) {
         self.member.forget_long_entry();
         self.peers.contacts.clear();
+        self.peers.unlogged.clear();
         self.peers.disks_full.clear();
         self.peers.keepalive_at = now.monotonic;
         self.peers.said_applied = LogIndex(0);

@@ -103,6 +103,7 @@ impl Agent {
 
     fn node_phase(&self) -> NodePhase {
         let has_others = matches!(self.phase, Phase::Recovering | Phase::Ready);
+        let has_others = has_others && !self.state.members.is_empty();
         if has_others && self.leaderless_since.is_some() && self.peers.are_all_strangers() {
             return NodePhase::Outdated;
         }
@@ -250,7 +251,7 @@ impl Snapshot {
             connected: own || connected,
             broken_links: others.map(|other| self.name_of(*other)).collect(),
             newest_feature_level: member.newest_level.0,
-            active: own || heard.map_or(connected, |ms| ms <= ACTIVE_MS),
+            active: own || connected && heard.is_none_or(|ms| ms <= ACTIVE_MS),
             last_contact_ms: heard,
             disk_full: self.disks_full.contains(&member.incarnation),
             refused: self.refused(member.incarnation).unwrap_or_default(),
@@ -296,9 +297,11 @@ pub(super) fn pending_commit(state: &State) -> Option<PendingCommit> {
     Some(PendingCommit { owner, is_persistent: pending.persist_id.is_some() })
 }
 
-/// Returns the time of the last commit. The log has it, so it is the same after a restart.
+/// Returns the time of the last commit. The log has it, so it is the same after a restart. Later lines
+/// with the same revision are changes of the cluster.
 fn last_commit(state: &State) -> Option<WallTime> {
-    state.history.iter().rev().find(|line| line.txid.is_some()).map(|line| line.at)
+    let lines = state.history.iter().rev().take_while(|line| line.revision == state.revision);
+    lines.last().filter(|line| line.revision.0 > 0).map(|line| line.at)
 }
 
 fn history_line(line: &Committed) -> HistoryLine {

@@ -54,6 +54,7 @@ mod tests {
             next_incarnation: 5,
             level: OLDEST,
             members: vec![member],
+            learners: Vec::new(),
         };
         write(&disk, &list).unwrap();
         assert_eq!(read(&disk).unwrap(), list);

@@ -388,6 +388,10 @@ impl Conversation<'_> {
         if let ClusterRequest::Init { name, .. } = &request {
             fresh.authority = Some(new_authority(name)?);
         }
+        // Log the request and not its answer, because the operation may take effect without one.
+        if !matches!(request, ClusterRequest::Outcome { .. }) {
+            self.access.note_cluster_operation();
+        }
         let session = self.key;
         self.ask(SessionEvent::Cluster { session, message_id, request, transaction, fresh }, rights)
             .await

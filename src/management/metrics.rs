@@ -1,5 +1,6 @@
 //! The metrics of a node, in the text format of Prometheus.
 
+use super::health::why_closed;
 use super::server::Server;
 use super::view::{ClusterState, NodePhase, Transport, View};
 use std::fmt::{self, Display, Write as _};
@@ -155,7 +156,7 @@ fn add_standing(page: &mut MetricsPage, cluster: &ClusterState) {
         (
             "quorate_ready",
             "1 if this node serves clients and has contact with a leader.",
-            flag(cluster.phase == NodePhase::Ready),
+            flag(cluster.phase == NodePhase::Ready && why_closed(cluster).is_none()),
         ),
         ("quorate_is_leader", "1 if this node leads.", flag(cluster.role == "leader")),
         ("quorate_has_leader", "1 if this node knows a leader.", flag(has_leader)),

@@ -226,7 +226,7 @@ impl Agent {
         let mut overtaken = None;
         if let Some((revision, before)) = effect.revision {
             overtaken = self.overtake_slot(now, revision);
-            self.audit(revision, &before, &entry.body);
+            self.audit(position.index, revision, &before, &entry.body);
             self.has_new_revision(committed_candidate, revision, before, &entry.body);
             tracing::debug!(revision = revision.0, index = position.index.0, "revision committed");
         }

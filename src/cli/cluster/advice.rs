@@ -114,7 +114,8 @@ fn phase(state: &ClusterStatus) -> Vec<Line> {
         }
         "joining" => {
             "This node is joining a cluster, and waits for the data of the leader. If this takes long, \
-             check that the leader and this node reach each other."
+             check that this node and the leader reach each other, and that it reaches at least half \
+             of the other members."
         }
         "recovering" | "syncing" | "subscribers" => {
             "This node is starting, and does not serve clients yet."
@@ -432,7 +433,8 @@ fn members_without_data(state: &ClusterStatus) -> Vec<Line> {
     vec![Line::new(Severity::NotServing, text)]
 }
 
-fn fully_synchronous(state: &ClusterStatus) -> Vec<Line> {
+/// Reports members that are missing although the policy needs all of them.
+pub(super) fn fully_synchronous(state: &ClusterStatus) -> Vec<Line> {
     let is_missing = |member: &&MemberStatus| !member.active && !is_this_node(state, member);
     let missing = || state.members.iter().filter(is_missing);
     let strict = state.policy == "fully-synchronous";

@@ -339,7 +339,7 @@ fn replace(client: &mut NetconfClient, name: &str) -> anyhow::Result<CommandOutp
         format!("there is no member {name}. To let a node join: quorate cluster token")
     })?;
     anyhow::ensure!(
-        !member.connected && member.refused.is_none(),
+        !member.connected && member.refused.is_none() && member.broken_links.is_empty(),
         "{name} is still running. To remove it anyway: quorate cluster remove {name}"
     );
     call(client, "remove-member", vec![("name", name)])?;

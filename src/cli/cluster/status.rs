@@ -1,6 +1,6 @@
 //! `quorate cluster status`: shows the leader, the progress of all members, and advice.
 
-use super::advice::{Severity, advice};
+use super::advice::{fully_synchronous, Severity, advice};
 use super::state::{self, ClusterStatus, MemberStatus};
 use crate::cli::client::NetconfClient;
 use crate::cli::table::Table;
@@ -28,8 +28,9 @@ fn exit_status(state: &ClusterStatus) -> u8 {
 
 /// Returns the first advice that says why clients are not served.
 pub(super) fn why_not_serving(state: &ClusterStatus) -> Option<String> {
-    let mut lines = advice(state).into_iter();
-    lines.find(|line| line.severity == Severity::NotServing).map(|line| line.text)
+    let certain = advice(state).into_iter().find(|line| line.severity == Severity::NotServing);
+    // Only the leader knows that a member is missing, but a health check has to decide.
+    certain.or_else(|| fully_synchronous(state).pop()).map(|line| line.text)
 }
 
 fn page(state: &ClusterStatus) -> String {

@@ -58,7 +58,14 @@ impl Opinion {
                 contradict += 1;
             }
         }
-        Self::new(log, agree, contradict)
+        // A learner has no part in a removal. If it counted while it is away, a majority of the voters
+        // might never accept each other.
+        let is_away = |learner: &&Incarnation| {
+            **learner != member.peer && greetings.iter().all(|(greeter, _)| greeter != *learner)
+        };
+        let opinion = Self::new(log, agree, contradict);
+        let unknown = opinion.unknown.saturating_sub(log.learners.iter().filter(is_away).count());
+        Self { unknown, ..opinion }
     }
 
     /// Returns whether the statement is accepted. It is accepted immediately if the unknown
@@ -129,6 +136,9 @@ mod tests {
     use crate::io::peer::link::LinkIdentity;
     use std::time::Duration;
 
+    /// Members from this number on have no vote.
+    const LEARNER: u64 = 10;
+
     fn list(at: u64, members: &[u64]) -> MemberList {
         let member = |incarnation: &u64| PeerAddress {
             incarnation: Incarnation(*incarnation),
@@ -137,8 +147,9 @@ mod tests {
             key: Digest([0; 32]),
         };
         let next_incarnation = members.iter().max().unwrap() + 1;
+        let learners = members.iter().copied().filter(|it| *it >= LEARNER).map(Incarnation).collect();
         let members = members.iter().map(member).collect();
-        MemberList { at: LogIndex(at), next_incarnation, level: OLDEST, members }
+        MemberList { at: LogIndex(at), next_incarnation, level: OLDEST, members, learners }
     }
 
     /// Checks whether member 1 is accepted, immediately and after the waiting time.
@@ -171,6 +182,13 @@ mod tests {
         check(&all, &[], (false, false));
         check(&all, &[(2, list(5, &all))], (false, true));
         check(&all, &[(2, list(5, &all)), (4, list(3, &[1, 2]))], (true, true));
+    }
+
+    #[test]
+    fn learners_count_only_while_they_are_connected() {
+        check(&[1, 2, 3, LEARNER, LEARNER + 1], &[], (false, true));
+        check(&[1, 2, 3, 4, 5, LEARNER], &[], (false, false));
+        check(&[1, 2, 3, LEARNER], &[(LEARNER, list(9, &[2, 3, LEARNER]))], (false, false));
     }
 
     #[test]

@@ -186,6 +186,7 @@ mod tests {
             at: LogIndex(at),
             next_incarnation,
             members: members.iter().map(member).collect(),
+            learners: Vec::new(),
         }
     }
 

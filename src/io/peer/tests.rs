@@ -88,7 +88,7 @@ fn members(members: Vec<PeerAddress>) -> MemberList {
     static AT: AtomicU64 = AtomicU64::new(1);
     let last = members.iter().map(|member| member.incarnation.0).max().unwrap_or_default();
     let at = LogIndex(AT.fetch_add(1, Ordering::Relaxed));
-    MemberList { at, next_incarnation: last + 1, level: OLDEST, members }
+    MemberList { at, next_incarnation: last + 1, level: OLDEST, members, learners: Vec::new() }
 }
 
 /// Returns the entry of a member without an address. Such a member can only connect itself.

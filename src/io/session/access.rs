@@ -150,6 +150,19 @@ impl<'a> SessionAccess<'a> {
         result.unwrap_or_else(|Stopped| unreachable!("no task takes that many steps"))
     }
 
+    /// Logs who has requested an operation of the cluster. Others than administrators are denied.
+    pub(super) fn note_cluster_operation(&self) {
+        if self.client.admin {
+            tracing::info!(
+                user = self.client.identity.user.as_str(),
+                source = self.client.source_host.as_deref().unwrap_or("local"),
+                transport = self.client.transport.name(),
+                operation = self.operation,
+                "cluster operation requested"
+            );
+        }
+    }
+
     /// Counts and logs a failed request if access was denied. The line never contains values.
     pub(super) fn note(&self, errors: &[RequestError]) {
         let Some(error) = errors.iter().find(|it| it.tag == ErrorTag::AccessDenied) else { return };

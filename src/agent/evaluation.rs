@@ -158,10 +158,10 @@ impl Difference {
         schema: &Schema,
         before: &Tree,
         after: &Tree,
+        difference: &Diff,
         steps: &Steps<'_>,
     ) -> Result<Self, Stopped> {
-        let difference = diff_within(before, after, steps)?;
-        let bytes = encode_diff_within(&difference, schema, steps)?;
+        let bytes = encode_diff_within(difference, schema, steps)?;
         let paths = difference.roots(FOOTPRINT_ROOTS_MAX);
         let only_removes = difference.only_removes();
         // The digests are not counted as steps, because they take little time compared with the
@@ -196,6 +196,7 @@ impl Evaluation {
         let rights = self.requester.as_ref().map(|it| it.rights(&self.schema, &self.before, steps));
         let rights = rights.transpose()?.flatten();
         let limits = rights.as_deref().filter(|rights| !rights.are_unlimited());
+        let mut checked = None;
         let found = match &self.subject {
             Subject::Change { change, restored, earlier } => {
                 let merged = match earlier {
@@ -205,7 +206,7 @@ impl Evaluation {
                 match merged {
                     Some(merged) => Ok(merged),
                     None => self.validated(
-                        self.permitted(change, restored.as_ref(), limits, steps)?,
+                        self.permitted((change, restored.as_ref()), limits, &mut checked, steps)?,
                         steps,
                     )?,
                 }
@@ -243,7 +244,11 @@ impl Evaluation {
             Ok(found) => found,
             Err(errors) => return Ok(Outcome::Errors(errors)),
         };
-        let difference = Difference::new(&self.schema, &self.before, &after, steps)?;
+        let diff = match checked {
+            Some((requested, diff)) if requested.root.same(&after.root) => diff,
+            Some(_) | None => diff_within(&self.before, &after, steps)?,
+        };
+        let difference = Difference::new(&self.schema, &self.before, &after, &diff, steps)?;
         let (base, before, index) = (self.base, self.before.clone(), Some(index));
         let evaluated = Evaluated { base, before, after, index, footprint, difference, rights };
         Ok(Outcome::Change(Arc::new(evaluated)))
@@ -315,12 +320,13 @@ impl Evaluation {
     }
 
     /// Returns the requested content of running, if the rights in `limits` permit the change. Nodes
-    /// that a `when` removes later need no right (RFC 8341, 3.2.5).
+    /// that a `when` removes later need no right (RFC 8341, 3.2.5). If the check needs the diff to this
+    /// content, `checked` gets both, so that the diff is computed only once.
     fn permitted(
         &self,
-        change: &RequestedChange,
-        restored: Option<&Tree>,
+        (change, restored): (&RequestedChange, Option<&Tree>),
         limits: Option<&Rights>,
+        checked: &mut Option<(Tree, Diff)>,
         steps: &Steps<'_>,
     ) -> Result<Requested, Stopped> {
         let limits = limits.filter(|_| !matches!(change, RequestedChange::Validate(..)));
@@ -346,10 +352,11 @@ impl Evaluation {
         {
             *after = with_rules_of(&self.schema, after, &self.before);
         }
-        if let Some(rights) = limits
-            && let Err(denied) = rights.check_change(&self.before, after, edit, steps)?
-        {
-            return Ok(Err(vec![denied.into()]));
+        if let Some(rights) = limits {
+            match rights.check_change(&self.before, after, edit, steps)? {
+                Ok(diff) => *checked = diff.map(|diff| (after.clone(), diff)),
+                Err(denied) => return Ok(Err(vec![denied.into()])),
+            }
         }
         let rules =
             changed_rules(&self.schema, &self.before, after).map_or(0, |it| it.rule_count());

@@ -81,7 +81,12 @@ impl<'a> Nacm<'a> {
     }
 
     pub(super) fn child(self, name: &str) -> Option<NodeId> {
-        self.schema.child_in_module(Some(self.node), ACCESS_CONTROL, name).found()
+        // There are few children, so this is faster than the index of all names.
+        let parent = self.schema.node(self.node);
+        parent.children.iter().copied().find(|child| {
+            let child = self.schema.node(*child);
+            *child.name == *name && child.module == parent.module
+        })
     }
 
     /// Returns the value of a leaf, or its default value.

@@ -89,7 +89,7 @@ fn check(rights: &Rights, before: &str, edit: &str) -> String {
     let (before, edit) = (tree(before), edit_of(&SCHEMA, edit));
     let checked = rights.check_edit(&before, &edit, &any_steps()).unwrap().and_then(|()| {
         let Ok(after) = apply_edit(&SCHEMA, &before, &edit) else { return Ok("failed") };
-        rights.check_change(&before, &after.tree, Some(&edit), &any_steps()).unwrap().map(|()| "ok")
+        rights.check_change(&before, &after.tree, Some(&edit), &any_steps()).unwrap().map(|_| "ok")
     });
     checked.map_or_else(|denied| show_path(&SCHEMA, &denied.path), str::to_owned)
 }

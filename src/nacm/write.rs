@@ -45,6 +45,7 @@ impl Rights {
     }
 
     /// Checks all differences between two trees. `edit` is the request that has caused them, if any.
+    /// Returns the differences if it had to compute them.
     ///
     /// # Errors
     /// `steps` are used up.
@@ -54,7 +55,7 @@ impl Rights {
         after: &Tree,
         edit: Option<&Edit>,
         steps: &Steps<'_>,
-    ) -> Result<Result<(), WriteDenied>, Stopped> {
+    ) -> Result<Result<Option<Diff>, WriteDenied>, Stopped> {
         let mut check = WriteCheck::new(self, steps);
         let (old, new) = (&before.root, &after.root);
         let needs_no_diff = |(node, _): (NodeId, ChildRef<'_>)| {
@@ -62,10 +63,11 @@ impl Rights {
             both.is_some_and(|(old, new)| old.same(new)) || check.may_write_all(node)
         };
         if old.iter().chain(new.iter()).all(needs_no_diff) {
-            return Ok(Ok(()));
+            return Ok(Ok(None));
         }
-        match check.changes(old, new, &diff_within(before, after, steps)?) {
-            Ok(()) => Ok(Ok(())),
+        let diff = diff_within(before, after, steps)?;
+        match check.changes(old, new, &diff) {
+            Ok(()) => Ok(Ok(Some(diff))),
             Err(WriteStop::Stopped) => Err(Stopped),
             Err(WriteStop::Denied) => {
                 let mut path = check.path;
@@ -117,6 +119,11 @@ impl<'a> WriteCheck<'a> {
 
     fn may_write_all(&self, node: NodeId) -> bool {
         Access::WRITES.iter().all(|access| self.place.whole(*access, node) == Some(true))
+    }
+
+    /// Returns the same for the instance that was entered.
+    fn may_write_instance(&self, node: NodeId) -> bool {
+        Access::WRITES.iter().all(|access| self.place.whole_entry(*access, node) == Some(true))
     }
 
     fn need(&self, access: Access, node: NodeId) -> Result<(), WriteStop> {
@@ -195,6 +202,9 @@ impl<'a> WriteCheck<'a> {
         is_hidden: bool,
     ) -> Result<(), WriteStop> {
         let node = edit.node;
+        if self.may_write_instance(node) {
+            return Ok(());
+        }
         let data = parent.and_then(|parent| match edit.key() {
             Some(key) => parent.list(node)?.get(key),
             None => parent.container(node),
@@ -320,7 +330,11 @@ impl<'a> WriteCheck<'a> {
                     match (old.get(key), new.get(key), change) {
                         (Some(old), Some(new), EntryChange::Changed(inner)) => {
                             self.at(node, keys_of(schema, node, new), |this| {
-                                this.changes(old, new, inner)
+                                if this.may_write_instance(node) {
+                                    Ok(())
+                                } else {
+                                    this.changes(old, new, inner)
+                                }
                             })?;
                         }
                         (_, Some(new), _) => self.entry(Access::Create, node, new)?,

@@ -30,6 +30,7 @@ fn a_password_in_clear_text_is_stored_as_a_hash() {
     session
         .edit("running", &user(&format!("$0${}", "x".repeat(10_000))))
         .fails_with("operation-failed");
+    session.edit("running", &user("$0$")).fails_with("operation-failed");
     // Clients write errors to their logs.
     let reply = session.edit("running", &user("\n$0$open sesame"));
     reply.fails_with("invalid-value");

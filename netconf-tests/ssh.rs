@@ -187,6 +187,23 @@ fn a_source_with_wrong_passwords_is_delayed() {
     );
 }
 
+/// These guesses would get their turns within minutes.
+#[test]
+fn guesses_that_wait_for_their_turn_do_not_delay_the_end() {
+    let mut agent = agent(&Keys::new(), "");
+    let clients: Vec<_> =
+        (0..30).map(|_| Client::connect(agent.ssh_port(), Ipv4Addr::LOCALHOST)).collect();
+    let failures = |agent: &Agent| agent.log().matches("authentication failed").count();
+    std::thread::scope(|scope| {
+        for mut client in clients {
+            scope.spawn(move || client.password("nobody", "wrong"));
+        }
+        eventually("a delayed guess", || (failures(&agent) > 3).then_some(()));
+        assert!(agent.terminate().success());
+    });
+    assert!(failures(&agent) < 15, "{}", agent.log());
+}
+
 /// The server offers only the subsystem: no shell, command, terminal, other subsystem or
 /// forwarding.
 #[test]

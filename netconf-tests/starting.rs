@@ -1,6 +1,6 @@
 //! How the agent starts, fails to start, and ends.
 
-use crate::support::agent::{Agent, NotStarted, Settings, StandardFlags, root};
+use crate::support::agent::{Agent, NotStarted, Settings, Ssh, StandardFlags, root};
 use crate::support::session::edit_config;
 use crate::support::xml::Element;
 use std::net::TcpListener;
@@ -330,6 +330,17 @@ fn files_below(directory: &std::path::Path) -> Vec<std::path::PathBuf> {
         }
     }
     files
+}
+
+#[test]
+fn the_data_are_private_whatever_the_umask_is() {
+    let runner = ["sh", "-c", "umask 0; exec \"$@\"", "sh"].map(str::to_owned).to_vec();
+    let mut agent = Agent::start_with(Settings { runner, ssh: Ssh::On, ..Settings::default() });
+    agent.crash();
+    for path in files_below(&agent.path("data")).into_iter().chain([agent.path("data")]) {
+        let mode = std::fs::metadata(&path).expect("a file").permissions().mode();
+        assert_eq!(mode & 0o077, 0, "{path:?}");
+    }
 }
 
 /// After SIGTERM, the agent answers pending requests, closes all sessions, and exits with status 0.

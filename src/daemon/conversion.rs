@@ -388,7 +388,10 @@ impl ModelChange<'_> {
             read_fitting(text, self.schema).map_err(|error| error.to_string())?;
         let count = PasswordLeafs::of(self.schema).hash_stored(&mut edit, &PasswordHash::text_of);
         if count > 0 {
-            tracing::warn!(count, "could not hash stored passwords: they are keys, or too long");
+            tracing::warn!(
+                count,
+                "could not hash stored passwords: they are keys, empty or too long"
+            );
         }
         let fitted = self.fit(&edit, &initial.tree)?;
         misfits.extend(fitted.misfits);

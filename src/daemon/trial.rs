@@ -15,7 +15,9 @@ use crate::yang::libyang::{
 };
 use anyhow::Context;
 use rustix::process::Signal;
+use std::fs::OpenOptions;
 use std::io::Write;
+use std::os::unix::fs::OpenOptionsExt;
 use std::os::unix::process::ExitStatusExt;
 use std::path::Path;
 use std::process::{Command, ExitStatus, Stdio};
@@ -86,8 +88,9 @@ pub(crate) fn try_models(settings: &Settings, remember: Remember) -> anyhow::Res
 
 /// Saves the record. If that fails, the next start only runs the child process again.
 fn save_record(file: &Path, compiled: &[u8]) {
+    let open = || OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(file);
     if file.parent().is_some_and(Path::is_dir)
-        && let Err(error) = std::fs::write(file, compiled)
+        && let Err(error) = open().and_then(|mut file| file.write_all(compiled))
     {
         tracing::debug!(%error, file = %file.display(), "could not save the record of the models");
     }

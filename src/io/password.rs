@@ -94,11 +94,11 @@ impl PasswordHash {
     /// Hashes a password with a new salt.
     ///
     /// # Errors
-    /// If the system provides no random numbers, or if the password is longer than
+    /// If the system provides no random numbers, or if the password is empty or longer than
     /// `PASSWORD_BYTES_MAX`.
     pub(crate) fn of(password: &str) -> io::Result<Self> {
-        if password.len() > PASSWORD_BYTES_MAX {
-            let message = format!("a password can have at most {PASSWORD_BYTES_MAX} bytes");
+        if !(1..=PASSWORD_BYTES_MAX).contains(&password.len()) {
+            let message = format!("a password must have 1 to {PASSWORD_BYTES_MAX} bytes");
             return Err(io::Error::new(io::ErrorKind::InvalidInput, message));
         }
         let salt = random::bytes::<SALT_BYTES>()?;

@@ -7,10 +7,10 @@ use super::shutdown::Shutdown;
 use super::tasks;
 use crate::management::view::Transport;
 use rustix::net::sockopt::set_socket_send_buffer_size;
-use std::fs::{self, Metadata, Permissions};
+use std::fs::{self, DirBuilder, Metadata, Permissions};
 use std::io;
 use std::os::fd::{AsFd, OwnedFd};
-use std::os::unix::fs::{FileTypeExt, MetadataExt, PermissionsExt};
+use std::os::unix::fs::{DirBuilderExt, FileTypeExt, MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use tokio::io::Interest;
@@ -64,7 +64,7 @@ impl<S: Service> UnixServer<S> {
         if let Some(parent) = path.parent()
             && !parent.as_os_str().is_empty()
         {
-            fs::create_dir_all(parent).map_err(fail)?;
+            DirBuilder::new().recursive(true).mode(0o755).create(parent).map_err(fail)?;
         }
         // Create the socket under a temporary name, and rename it when its mode is set. So the
         // socket at `path` never has a wrong mode.

@@ -147,7 +147,8 @@ mod tests {
             key: Digest([0; 32]),
         };
         let next_incarnation = members.iter().max().unwrap() + 1;
-        let learners = members.iter().copied().filter(|it| *it >= LEARNER).map(Incarnation).collect();
+        let learners =
+            members.iter().copied().filter(|it| *it >= LEARNER).map(Incarnation).collect();
         let members = members.iter().map(member).collect();
         MemberList { at: LogIndex(at), next_incarnation, level: OLDEST, members, learners }
     }

@@ -21,6 +21,7 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::sync::{oneshot, watch};
+use tokio::time::timeout;
 
 /// The only supported subsystem (RFC 6242, 3).
 const SUBSYSTEM: &str = "netconf";
@@ -113,9 +114,10 @@ impl<S: Service> SshConnection<S> {
         let short: String = user.chars().take(STRANGER_NAME_CHARS_MAX).collect();
         let turn = |backoff: &mut Backoff| backoff.turn(clock::now(), source, &short);
         while let delay_ms @ 1.. = self.with_backoff(turn) {
-            tokio::select! {
-                () = tokio::time::sleep(Duration::from_millis(delay_ms)) => {}
-                () = self.place.closed() => return self.reject(),
+            // Nobody waits for the authentication any more if the server has closed the connection.
+            let Some(authenticated) = &mut self.authenticated else { return self.reject() };
+            if timeout(Duration::from_millis(delay_ms), authenticated.closed()).await.is_ok() {
+                return self.reject();
             }
         }
         let (accounts, backoff) =

@@ -7,9 +7,9 @@ use russh::keys::ssh_key::LineEnding;
 use russh::keys::ssh_key::private::Ed25519Keypair;
 use russh::keys::ssh_key::public::RsaPublicKey;
 use russh::keys::{Algorithm, HashAlg, PrivateKey};
-use std::fs::{File, OpenOptions, Permissions};
+use std::fs::{DirBuilder, File, OpenOptions, Permissions};
 use std::io::{self, Read, Write};
-use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 /// The file mode of a new host key. Other users must not have access to an existing host key
@@ -150,7 +150,7 @@ fn make(path: &Path) -> io::Result<PrivateKey> {
         Some(parent) if parent != Path::new("") => parent,
         _ => Path::new("."),
     };
-    std::fs::create_dir_all(directory)?;
+    DirBuilder::new().recursive(true).mode(0o700).create(directory)?;
     let temporary = temporary_path(path);
     let written = write_new(&temporary, text.as_bytes())
         // Create a link instead of renaming the file, so that the key of another process that was

@@ -125,6 +125,15 @@ fn a_hidden_instance_does_not_hide_the_others() {
 }
 
 #[test]
+fn a_when_sees_the_default_of_a_hidden_node() {
+    let statements = "leaf mode { type string; default on; }
+        leaf a { when '../mode'; type string; default A; }
+        leaf b { when 'not(../mode)'; type string; default B; }";
+    let case = DefaultsCase { hidden: &["mode"], ..DefaultsCase::new(statements, "") };
+    case.check(ReportAll, "", "<a>A</a>");
+}
+
+#[test]
 fn state_is_reported_as_it_is_given() {
     let mut case = DefaultsCase::new("leaf s { config false; type string; default up; }", "");
     case.check(ReportAll, "", "");

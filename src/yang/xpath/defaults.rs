@@ -131,10 +131,12 @@ impl<'a> Evaluator<'a> {
         if self.defaults != Defaults::Reported {
             return self.whens_hold(id, node);
         }
-        // A `when` also sees empty containers, as it does in the validation.
+        // A `when` also sees empty containers, as it does in the validation. It also sees the defaults of
+        // hidden nodes, which everybody can find in the schema.
         self.defaults = Defaults::OfConfiguration;
+        let visibility = self.visibility.take();
         let whens_hold = self.whens_hold(id, node);
-        self.defaults = Defaults::Reported;
+        (self.defaults, self.visibility) = (Defaults::Reported, visibility);
         if !whens_hold? {
             return Ok(false);
         }

@@ -183,12 +183,38 @@ fn the_leader_logs_the_changes_of_an_origin_that_fails() {
     }
     eventually("a change", || lines(&cluster.nodes[origin].agent, &["revision=20 "]).pop());
     cluster.nodes[origin].agent.kill();
-    cluster.session(leader).ok(&operation("edit box{name=last}"));
-    for revision in 1..=People::at(&cluster.nodes[leader].agent).revision() {
+    check_audit(&cluster, leader);
+    assert!(lines(&cluster.nodes[leader].agent, &["change committed", "revision=1 "]).is_empty());
+}
+
+/// The request arrives at the paused leader. Without the third member, it is committed only when its
+/// origin runs again.
+#[test]
+fn the_leader_logs_a_change_whose_origin_has_restarted() {
+    let mut cluster = Cluster::start_like(3, &settings());
+    let (leader, origin) = (cluster.leader(), cluster.follower());
+    let mut session = cluster.session(origin);
+    session.ok(&operation("edit box{name=first}"));
+    cluster.nodes[3 - leader - origin].agent.kill();
+    cluster.nodes[leader].pause();
+    session.send(&operation("edit box{name=late}"));
+    std::thread::sleep(std::time::Duration::from_millis(50));
+    cluster.nodes[origin].agent.kill();
+    cluster.nodes[leader].resume();
+    cluster.nodes[origin].agent.run();
+    check_audit(&cluster, leader);
+}
+
+/// Makes a last change at this node, and checks that some member has logged each revision after the
+/// first one.
+#[track_caller]
+fn check_audit(cluster: &Cluster, node: usize) {
+    let mut people = People::at(&cluster.nodes[node].agent);
+    eventually("a change", || people.ask("root", "edit box{name=last}").is_ok().then_some(()));
+    for revision in 2..=people.revision() {
         let texts = ["change committed", &format!("revision={revision} ")];
         let count = || cluster.nodes.iter().flat_map(|node| lines(&node.agent, &texts)).count();
         eventually(texts[1], || (count() > 0).then_some(()));
-        assert!(revision > 1 || count() == 1, "the leader repeats old lines");
     }
 }
 

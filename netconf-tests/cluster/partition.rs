@@ -278,7 +278,9 @@ fn a_member_that_only_the_leader_cannot_reach_is_not_replaced() {
     network.cut(leader, apart);
     network.cut(one, other);
     let (leader, name) = (&cluster.nodes[leader], &cluster.nodes[apart].name);
-    eventually("both links", || (leader.status_text().1.matches("is broken").count() == 2).then_some(()));
+    eventually("both links", || {
+        (leader.status_text().1.matches("is broken").count() == 2).then_some(())
+    });
     let refused = String::from_utf8(leader.try_cluster_command(&["replace", name]).stderr).unwrap();
     assert!(refused.contains("is still running"), "{refused}");
 }

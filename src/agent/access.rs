@@ -120,14 +120,20 @@ pub(super) fn enforcement(state: &State, own: &Schema) -> Enforcement {
 impl Agent {
     /// Logs a new revision, if this member is its origin. The leader logs it if there is no origin, or
     /// if the origin is away. Entries that are applied again after a start are not logged.
-    pub(super) fn audit(&mut self, index: LogIndex, revision: Revision, before: &Tree, body: &Body) {
+    pub(super) fn audit(
+        &mut self,
+        index: LogIndex,
+        revision: Revision,
+        before: &Tree,
+        body: &Body,
+    ) {
         let txid = body.request().map(|request| request.txid);
         let own = (self.parameters.incarnation, self.parameters.boot.counter);
         let is_origin = txid.is_some_and(|txid| (txid.incarnation, txid.boot) == own);
         if !is_origin && (self.phase != Phase::Ready || !self.node.is_leader()) {
             return;
         }
-        if let Some(txid) = txid.filter(|txid| !is_origin && self.reaches(txid.incarnation)) {
+        if let Some(txid) = txid.filter(|txid| self.peers.has_origin_of(*txid)) {
             return self.unlogged_by(txid.incarnation).push_back((index, revision, txid));
         }
         self.log_commit(revision, txid);

@@ -14,7 +14,7 @@ use crate::agent::access::UnloggedChanges;
 use crate::agent::effects::{Lease, MemberList, PeerAddress, ToPeer};
 use crate::agent::member::MemberRole;
 use crate::agent::{Agent, Phase};
-use crate::base::ids::{Boot, Incarnation, LogIndex, Term};
+use crate::base::ids::{Boot, Incarnation, LogIndex, Term, TxId};
 use crate::base::level::FeatureLevel;
 use crate::base::limits::{KEEPALIVE_MS, LEASE_MS, TICK_MS};
 use crate::base::rules::Rule;
@@ -33,6 +33,8 @@ pub(in crate::agent) struct Peers {
     pub(in crate::agent) alone: bool,
     ticked: Timestamp,
     connected: BTreeSet<Incarnation>,
+    /// The boot counters of the connected members that have sent their `Hello`.
+    boots: BTreeMap<Incarnation, u64>,
     pub(in crate::agent) links: links::KnownLinks,
     /// Only a leader uses it.
     pub(in crate::agent) unlogged: UnloggedChanges,
@@ -99,6 +101,7 @@ impl Peers {
             catch_up: None,
             contacts: BTreeMap::new(),
             removed: BTreeMap::new(),
+            boots: BTreeMap::new(),
             unlogged: UnloggedChanges::default(),
             shown_lease: None,
             shown_peers: Default::default(),
@@ -139,6 +142,11 @@ impl Peers {
     /// were replaced while this node was away.
     pub(in crate::agent) fn are_all_strangers(&self) -> bool {
         self.strangers && self.connected.is_empty()
+    }
+
+    /// Returns whether the process that made this request is connected.
+    pub(in crate::agent) fn has_origin_of(&self, txid: TxId) -> bool {
+        self.boots.get(&txid.incarnation) == Some(&txid.boot)
     }
 
     /// Returns the members that are connected.
@@ -250,6 +258,7 @@ impl Agent {
     pub(in crate::agent) fn lose(&mut self, now: Now, peer: Incarnation) {
         self.peers.connected.remove(&peer);
         self.view_is_stale = true;
+        self.peers.boots.remove(&peer);
         self.node.unreachable(peer);
         self.audit_for(peer);
         if self.node.leader() == Some(peer) && !self.node.is_leader() {
@@ -267,6 +276,7 @@ impl Agent {
         boot: Boot,
         you_acked: LogPosition,
     ) {
+        self.peers.boots.insert(peer, boot.counter);
         let known = self.state.member(peer).map(|member| member.boot);
         let restored = known.is_some_and(|known| {
             boot.counter < known.counter || boot.counter == known.counter && boot != known

@@ -51,8 +51,14 @@ pub(crate) fn why_no_changes(cluster: &ClusterState) -> Option<String> {
     if full.iter().any(|one| one.name == *leader) || lacks_storage(cluster) {
         return Some(format!("these disks are full: {}. Free some space there", names(full)));
     }
-    let missing: Vec<&MemberState> =
-        cluster.members.iter().filter(|one| is_missing(cluster, one)).collect();
+    // A member with broken links runs, so it counts unless the leader cannot reach it.
+    let has_no_leader =
+        |one: &MemberState| one.broken_links.is_empty() || one.broken_links.contains(leader);
+    let missing: Vec<&MemberState> = cluster
+        .members
+        .iter()
+        .filter(|one| is_missing(cluster, one) && has_no_leader(one))
+        .collect();
     (cluster.policy == Policy::FullySynchronous && !missing.is_empty()).then(|| {
         format!("the policy fully-synchronous needs the missing members: {}", names(missing))
     })
@@ -91,6 +97,11 @@ mod tests {
             let found = why_no_changes(&cluster(full, missing, policy));
             assert_eq!(found.is_some(), expected.is_some(), "{found:?}");
             assert!(found.unwrap_or_default().contains(expected.unwrap_or_default()));
+        }
+        let mut apart = cluster(&[], &[3], Policy::FullySynchronous);
+        for (other_end, is_refused) in [("n1", true), ("n2", false)] {
+            apart.members[2].broken_links = vec![other_end.to_owned()];
+            assert_eq!(why_no_changes(&apart).is_some(), is_refused);
         }
         assert!(why_no_changes(&ClusterState::default()).is_some());
     }

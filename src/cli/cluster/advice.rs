@@ -435,7 +435,14 @@ fn members_without_data(state: &ClusterStatus) -> Vec<Line> {
 
 /// Reports members that are missing although the policy needs all of them.
 pub(super) fn fully_synchronous(state: &ClusterStatus) -> Vec<Line> {
-    let is_missing = |member: &&MemberStatus| !member.active && !is_this_node(state, member);
+    // A member with broken links runs, so it counts unless the leader cannot reach it.
+    let has_leader = |MemberStatus { broken_links, .. }: &MemberStatus| {
+        !broken_links.is_empty()
+            && state.leader.as_ref().is_some_and(|it| !broken_links.contains(it))
+    };
+    let is_missing = |member: &&MemberStatus| {
+        !member.active && !is_this_node(state, member) && (is_leader(state) || !has_leader(member))
+    };
     let missing = || state.members.iter().filter(is_missing);
     let strict = state.policy == "fully-synchronous";
     if !strict || state.leader.is_none() || missing().next().is_none() {

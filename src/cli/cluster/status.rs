@@ -1,6 +1,6 @@
 //! `quorate cluster status`: shows the leader, the progress of all members, and advice.
 
-use super::advice::{fully_synchronous, Severity, advice};
+use super::advice::{Severity, advice, fully_synchronous};
 use super::state::{self, ClusterStatus, MemberStatus};
 use crate::cli::client::NetconfClient;
 use crate::cli::table::Table;

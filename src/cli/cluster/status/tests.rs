@@ -178,6 +178,16 @@ fn a_follower_does_not_suggest_to_remove_a_member() {
 }
 
 #[test]
+fn a_link_between_followers_does_not_stop_changes_that_need_all_members() {
+    for (broken_links, is_stopped) in [(vec![], true), (vec!["n2".to_owned()], false)] {
+        let members = vec![member("n1"), own("n2"), MemberStatus { broken_links, ..silent("n3") }];
+        let (member_name, policy) = (Some("n2".to_owned()), "fully-synchronous".to_owned());
+        let state = ClusterStatus { member_name, policy, ..state(members) };
+        assert_eq!(why_not_serving(&state).is_some(), is_stopped);
+    }
+}
+
+#[test]
 fn without_a_leader_the_advice_names_the_members_to_start() {
     let alone =
         |members| ClusterStatus { leader: None, phase: "stale".to_owned(), ..state(members) };

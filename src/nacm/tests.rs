@@ -14,6 +14,7 @@ use crate::datastore::store::Datastore::{Candidate, Running};
 use crate::datastore::testing::{edit_of, show, show_path};
 use crate::netconf::document::read_fragment;
 use crate::yang::libyang::compile_for_test;
+use crate::yang::path_text;
 use crate::yang::schema::Schema;
 use crate::yang::tree::{Seed, Tree};
 use std::sync::{Arc, LazyLock};
@@ -132,6 +133,34 @@ fn an_entry_without_readable_content_is_as_unknown_as_a_missing_one() {
     }
     assert_eq!(check(&rights, "c{ l[a]{ v=1 } }", "c{ l[a]{ v=1 } }"), "ok");
     assert_eq!(check(&rights, "c{ l[a]{ two[1,2] } }", "c{ l[a]{ v:remove } }"), "ok");
+}
+
+#[test]
+fn a_new_entry_needs_a_right_of_its_own_but_a_container_does_not() {
+    let rights = rights(&rules(&["permit * /m:c/m:l/m:k", "permit * /m:c/m:x"]));
+    assert_eq!(check(&rights, "", "c{ x=1 }"), "ok");
+    assert_eq!(check(&rights, "", "c{ l[a] }"), "/c/l[a]");
+}
+
+#[test]
+fn a_path_is_known_up_to_its_last_readable_node() {
+    let permit = rule_list("*", &["permit read /m:c/m:l/m:v", "permit read /m:c/m:u"]);
+    let rights = rights(&nacm(&format!("<read-default>deny</read-default>{permit}")));
+    for (path, steps) in [("/m:c/u[k='a']/v", 3), ("/m:c/x", 0), ("/m:c/l[k='a']/v", 0)] {
+        assert_eq!(
+            rights.readable_steps(&path_text::parse(&SCHEMA, path).unwrap()),
+            steps,
+            "{path}"
+        );
+    }
+}
+
+#[test]
+fn the_readable_entries_follow_a_new_order() {
+    let rights = rights(&rules(&["deny read /m:c/m:u[m:k='h']"]));
+    let first = Readable::new(&rights, &tree("c{ u[a] u[h] u[b] }"), None, &any_steps()).unwrap();
+    let second = Readable::new(&rights, &tree("c{ u[b] u[h] u[a] }"), Some(&first), &any_steps());
+    assert_eq!(second.unwrap().tree, tree("c{ u[b] u[a] }"));
 }
 
 #[test]

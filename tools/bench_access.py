@@ -11,6 +11,7 @@ import statistics
 import subprocess
 import time
 
+from bench_instructions import CountedAgent
 from bench_members import Agent
 from bench_rows import Failed, Rows
 
@@ -21,11 +22,10 @@ ENTRY_RULES = [("deny", f"/r:routes/r:route[r:id='{number * 10:07}']") for numbe
 OTHER_RULES = [("deny", f"/n:nacm/n:groups/n:group[n:name='{number}']") for number in range(RULES)]
 
 
-class ProfiledAgent(Agent):
+class ProfiledAgent(CountedAgent):
     """An agent under valgrind that can count the instructions of a part of its run."""
 
-    def spawn(self, command, settings=None):
-        super().spawn(["valgrind", "--tool=callgrind", "--callgrind-out-file=profile", *command], settings)
+    valgrind = ["valgrind", "--tool=callgrind", "--callgrind-out-file=profile"]
 
     def instructions_of(self, action):
         self.tell("zero")

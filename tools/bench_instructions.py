@@ -25,8 +25,13 @@ def need_valgrind():
 class CountedAgent(Agent):
     """An agent under valgrind."""
 
+    valgrind = VALGRIND
+
     def spawn(self, command, settings=None):
-        super().spawn([*VALGRIND, *command], settings)
+        # A new agent chooses a random seed for the shape of its trees. This would change the
+        # instructions of a commit by up to a third, so all agents begin with the same data.
+        shutil.copytree(ROOT / "netconf-tests/data/level-8", self.directory / "data")
+        super().spawn([*self.valgrind, *command, "--module", "example-config"], settings)
 
     def instructions(self):
         """Stops the agent, and returns the number of instructions that it has executed."""

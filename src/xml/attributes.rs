@@ -2,7 +2,7 @@
 //! declaration (2.8).
 
 use super::characters;
-use memchr::memchr3;
+use memchr::{memchr, memchr3};
 use std::borrow::Cow;
 
 /// Returns name and text of the element at the beginning of `source`, if it is a plain element: no
@@ -41,10 +41,16 @@ pub(super) fn split_tag(content: &str) -> Option<(&str, &str, &str)> {
     Some((prefix, name, rest))
 }
 
+/// Does the same as `split_once` for an ASCII character, in half the time.
+fn split_at(text: &str, separator: u8) -> Option<(&str, &str)> {
+    let (before, rest) = text.split_at_checked(memchr(separator, text.as_bytes())?)?;
+    Some((before, rest.get(1..)?))
+}
+
 /// Splits a qualified name into its prefix, which may be empty, and its local name. Returns `None`
 /// if the name is not valid.
 pub(super) fn split_qname(name: &str) -> Option<(&str, &str)> {
-    let (prefix, local) = match name.split_once(':') {
+    let (prefix, local) = match split_at(name, b':') {
         Some((prefix, local)) if characters::is_ncname(prefix) => (prefix, local),
         Some(_) => return None,
         None => ("", name),
@@ -66,13 +72,13 @@ pub(super) fn next_attribute<'a>(
     if !rest.starts_with([' ', '\t', '\n', '\r']) {
         return Err("there is no white space before an attribute");
     }
-    let (name, after) = trimmed.split_once('=').ok_or("an attribute has no value")?;
+    let (name, after) = split_at(trimmed, b'=').ok_or("an attribute has no value")?;
     let after = super::trim(after);
-    let quote = after.chars().next().filter(|first| matches!(first, '"' | '\''));
+    let quote = after.bytes().next().filter(|first| matches!(first, b'"' | b'\''));
     let quote = quote.ok_or("the value of an attribute is not quoted")?;
     let (value, after) = after
-        .strip_prefix(quote)
-        .and_then(|open| open.split_once(quote))
+        .get(1..)
+        .and_then(|open| split_at(open, quote))
         .ok_or("the value of an attribute has no closing quote")?;
     *rest = after;
     Ok(Some((super::trim(name), value)))

@@ -24,7 +24,8 @@ pub(crate) fn is_white_space(text: &str) -> bool {
 
 /// Returns the text without XML white space at its beginning and end.
 pub(crate) fn trim(text: &str) -> &str {
-    text.trim_matches([' ', '\t', '\n', '\r'])
+    // This also removes form feeds, which XML does not allow anywhere.
+    text.trim_ascii()
 }
 
 /// Returns whether the text is a name without a colon (Namespaces in XML, 3).

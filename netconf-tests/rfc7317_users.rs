@@ -154,3 +154,25 @@ fn users_are_known_on_every_member_at_once_and_the_file_wins() {
     }
     assert!(cluster.nodes[1].agent.terminate().success());
 }
+
+/// The limit applies to each kind of warning, and not to the lines for an audit.
+#[test]
+fn a_repeated_warning_does_not_flood_the_log() {
+    const REPEATED_LINES_MAX: usize = 200;
+    let agent = Agent::start_with(settings());
+    set(&agent, &user("ann", PASSWORD_HASH, ""));
+    let mut client = connect(&agent);
+    assert!(client.password("ann", PASSWORD));
+    for number in 0..REPEATED_LINES_MAX + 20 {
+        set(&agent, &user(&number.to_string(), PASSWORD_HASH, ""));
+    }
+    for _ in 0..REPEATED_LINES_MAX + 20 {
+        let _refused = client.netconf();
+    }
+    assert!(!connect(&agent).password("ann", PASSWORD));
+    let log = agent.log();
+    assert_eq!(log.matches("the user was removed").count(), REPEATED_LINES_MAX + 1);
+    assert_eq!(log.matches("too many lines like the next one").count(), 1);
+    assert_eq!(log.matches("authentication failed").count(), 1);
+    assert_eq!(log.matches("change committed").count(), REPEATED_LINES_MAX + 21);
+}

@@ -2,11 +2,17 @@
 
 use super::configuration::LogSettings;
 use super::configuration::value::{LogFormat, LogLevel};
-use crate::base::limits::LOG_READER_WAIT_MS;
+use crate::base::limits::{LOG_READER_WAIT_MS, REPEATED_LINES_MAX};
+use crate::io::clock;
+use crate::io::rare_line::RareLine;
 use anyhow::Context;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
-use std::io::{self, IsTerminal};
-use std::sync::Mutex;
+use std::collections::HashMap;
+use std::io::{self, IsTerminal, Write};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use tracing::callsite::Identifier;
+use tracing::{Level, Metadata};
+use tracing_subscriber::fmt::MakeWriter;
 use tracing_subscriber::{EnvFilter, reload};
 
 /// Changes the log level while the process runs.
@@ -27,26 +33,90 @@ impl LogControl {
 struct LogOutput {
     format: LogFormat,
     lost: u64,
+    /// The limit for each place in the code that has written a warning or an error.
+    repeated: HashMap<Identifier, RareLine>,
 }
 
-impl io::Write for LogOutput {
-    fn write(&mut self, line: &[u8]) -> io::Result<usize> {
+impl LogOutput {
+    fn write_line(&mut self, line: &[u8]) -> io::Result<()> {
         let mut stderr = io::stderr();
         let wait_ms = if self.lost == 0 { LOG_READER_WAIT_MS } else { 0 };
         let wait = Timespec { tv_sec: 0, tv_nsec: (wait_ms * 1_000_000).into() };
         if poll(&mut [PollFd::new(&stderr, PollFlags::OUT)], Some(&wait)) == Ok(0) {
             self.lost += 1;
-            return Ok(line.len());
+            return Ok(());
         }
         if let count @ 1.. = std::mem::take(&mut self.lost) {
             let message = "log lines were lost, because the reader of the log was too slow";
-            let note = match self.format {
-                LogFormat::Json => serde_json::json!({"level": "WARN", "fields": {"message": message, "count": count}}).to_string(),
-                LogFormat::Text | LogFormat::Untimed => format!(" WARN {message} count={count}"),
-            };
-            stderr.write_all(format!("{note}\n").as_bytes())?;
+            stderr.write_all(&self.note(message, count))?;
         }
-        stderr.write_all(line).map(|()| line.len())
+        stderr.write_all(line)
+    }
+
+    /// Writes a warning or an error, unless its place in the code has written too many lately.
+    fn write_limited(&mut self, place: Identifier, line: &[u8]) -> io::Result<()> {
+        let limit =
+            self.repeated.entry(place).or_insert_with(|| RareLine::up_to(REPEATED_LINES_MAX));
+        match limit.admit(clock::now()) {
+            Some(0) => self.write_line(line),
+            Some(count) => {
+                let note = self.note("more lines like the next one were not logged", count);
+                self.write_line(&[&note, line].concat())
+            }
+            None if limit.suppressed() == 1 => {
+                let message =
+                    "too many lines like the next one, leaving them out for up to a minute";
+                let note = self.note(message, REPEATED_LINES_MAX.into());
+                self.write_line(&[&note, line].concat())
+            }
+            None => Ok(()),
+        }
+    }
+
+    /// Returns a line about the log itself.
+    fn note(&self, message: &str, count: u64) -> Vec<u8> {
+        let note = match self.format {
+            LogFormat::Json => {
+                let fields = serde_json::json!({"message": message, "count": count});
+                serde_json::json!({"level": "WARN", "fields": fields}).to_string()
+            }
+            LogFormat::Text | LogFormat::Untimed => format!(" WARN {message} count={count}"),
+        };
+        format!("{note}\n").into_bytes()
+    }
+}
+
+/// Lets all threads write to the output, one line at a time.
+struct SharedOutput(Mutex<LogOutput>);
+
+/// Writes one line.
+struct LineWriter<'a> {
+    output: MutexGuard<'a, LogOutput>,
+    /// The place in the code, if the line is a warning or an error. Other lines are never left out,
+    /// because an audit needs them.
+    place: Option<Identifier>,
+}
+
+impl<'a> MakeWriter<'a> for SharedOutput {
+    type Writer = LineWriter<'a>;
+
+    fn make_writer(&'a self) -> LineWriter<'a> {
+        LineWriter { output: self.0.lock().unwrap_or_else(PoisonError::into_inner), place: None }
+    }
+
+    fn make_writer_for(&'a self, line: &Metadata<'_>) -> LineWriter<'a> {
+        let place = (*line.level() <= Level::WARN).then(|| line.callsite());
+        LineWriter { place, ..self.make_writer() }
+    }
+}
+
+impl Write for LineWriter<'_> {
+    fn write(&mut self, line: &[u8]) -> io::Result<usize> {
+        match self.place.clone() {
+            Some(place) => self.output.write_limited(place, line)?,
+            None => self.output.write_line(line)?,
+        }
+        Ok(line.len())
     }
 
     fn flush(&mut self) -> io::Result<()> {
@@ -59,11 +129,12 @@ impl io::Write for LogOutput {
 /// # Errors
 /// If the process has a `tracing` subscriber already.
 pub(crate) fn start(log: LogSettings) -> anyhow::Result<LogControl> {
+    let output = LogOutput { format: log.format, lost: 0, repeated: HashMap::new() };
     let builder = tracing_subscriber::fmt()
         .with_env_filter(filter(log.level))
         // A failed write must not end the process, for example when the terminal is closed.
         .log_internal_errors(false)
-        .with_writer(Mutex::new(LogOutput { format: log.format, lost: 0 }))
+        .with_writer(SharedOutput(Mutex::new(output)))
         .with_ansi(io::stderr().is_terminal())
         .with_target(log.level >= LogLevel::Debug);
     macro_rules! started {

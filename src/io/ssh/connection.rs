@@ -255,7 +255,7 @@ impl<S: Service> Handler for SshConnection<S> {
         };
         let Some(channel) = self.waiting.remove(&id) else { return session.channel_failure(id) };
         let Some(client) = self.shared.accounts.client(user, *defined_in) else {
-            tracing::info!(%user, source = %self.source, "refused a session: the user was removed");
+            tracing::warn!(%user, source = %self.source, "refused a session: the user was removed");
             return session.channel_failure(id);
         };
         session.channel_success(id)?;

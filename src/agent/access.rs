@@ -5,7 +5,7 @@ use crate::agent::asked::RequestedChange;
 use crate::agent::{Agent, Phase};
 use crate::base::identity::Identity;
 use crate::base::ids::{Incarnation, LogIndex, Revision, TxId};
-use crate::base::limits::{KNOWN_RIGHTS_BYTES_MAX, USER_CLASSES_MAX};
+use crate::base::limits::{KNOWN_RIGHTS_BYTES_MAX, UNLOGGED_CHANGES_MAX, USER_CLASSES_MAX};
 use crate::base::steps::{Steps, Stopped};
 use crate::datastore::edit::DefaultOperation;
 use crate::management::access::{BASE_MODULE, Enforcement, check_operation};
@@ -108,8 +108,16 @@ pub(super) struct RequestSource {
     pub(super) operation: &'static str,
 }
 
-/// For each origin, its committed changes that it may not have applied and logged yet.
-pub(super) type UnloggedChanges = BTreeMap<Incarnation, VecDeque<(LogIndex, Revision, TxId)>>;
+/// A committed change that its origin may not have applied and logged yet.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct UnloggedChange {
+    index: LogIndex,
+    revision: Revision,
+    txid: TxId,
+}
+
+/// For each origin, at most `UNLOGGED_CHANGES_MAX` changes, oldest first.
+pub(super) type UnloggedChanges = BTreeMap<Incarnation, VecDeque<UnloggedChange>>;
 
 /// Returns whether the access rules of a state are enforced.
 pub(super) fn enforcement(state: &State, own: &Schema) -> Enforcement {
@@ -119,7 +127,7 @@ pub(super) fn enforcement(state: &State, own: &Schema) -> Enforcement {
 
 impl Agent {
     /// Logs a new revision, if this member is its origin. The leader logs it if there is no origin, or
-    /// if the origin is away. Entries that are applied again after a start are not logged.
+    /// if the origin is away or far behind. Entries that are applied again after a start are not logged.
     pub(super) fn audit(
         &mut self,
         index: LogIndex,
@@ -134,7 +142,14 @@ impl Agent {
             return;
         }
         if let Some(txid) = txid.filter(|txid| self.peers.has_origin_of(*txid)) {
-            return self.unlogged_by(txid.incarnation).push_back((index, revision, txid));
+            let changes = self.unlogged_by(txid.incarnation);
+            changes.push_back(UnloggedChange { index, revision, txid });
+            if changes.len() > UNLOGGED_CHANGES_MAX
+                && let Some(oldest) = changes.pop_front()
+            {
+                self.log_commit(oldest.revision, Some(oldest.txid));
+            }
+            return;
         }
         self.log_commit(revision, txid);
         if let Body::Level { .. } = body {
@@ -155,15 +170,15 @@ impl Agent {
     /// Logs the last changes of an origin that is lost. If it has logged one of them just before, that
     /// change has two lines.
     pub(super) fn audit_for(&mut self, origin: Incarnation) {
-        for (_, revision, txid) in std::mem::take(self.unlogged_by(origin)) {
+        for UnloggedChange { revision, txid, .. } in std::mem::take(self.unlogged_by(origin)) {
             self.log_commit(revision, Some(txid));
         }
     }
 
-    fn unlogged_by(&mut self, origin: Incarnation) -> &mut VecDeque<(LogIndex, Revision, TxId)> {
+    fn unlogged_by(&mut self, origin: Incarnation) -> &mut VecDeque<UnloggedChange> {
         let applied = self.peers.applied_by(origin);
         let changes = self.peers.unlogged.entry(origin).or_default();
-        changes.drain(..changes.partition_point(|(index, ..)| *index <= applied));
+        changes.drain(..changes.partition_point(|change| change.index <= applied));
         changes
     }
 

@@ -515,6 +515,12 @@ pub(crate) const KNOWN_RIGHTS_BYTES_MAX: usize = 64 << 20;
 pub(crate) const READABLE_BYTES_MAX: usize = 256 << 20;
 /// Milliseconds after which such a tree is dropped if nobody reads it.
 pub(crate) const USER_CLASS_KEPT_MS: u64 = 120_000;
+/// Rules, rule-lists and groups that are read to find out whether everybody is locked out. If that does
+/// not show it, there is no warning.
+pub(crate) const LOCKOUT_NAMES_MAX: u64 = 4096;
+/// Committed changes of one origin that it has not applied yet. The leader logs older ones in its place,
+/// while the history still has their users.
+pub(crate) const UNLOGGED_CHANGES_MAX: usize = 256;
 /// Log lines about denied requests of one user within `STRANGER_LINE_MS`.
 pub(crate) const DENIALS_LOGGED: u32 = 10;
 /// Milliseconds that a log line waits for the reader of the log. Then lines are dropped until it reads

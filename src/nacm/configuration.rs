@@ -127,12 +127,17 @@ impl<'a> Nacm<'a> {
 
     /// Returns the groups that have users, with `*` if there is one. Returns `None` if a transport can
     /// put users into any group.
-    pub(super) fn groups_with_users(self) -> Option<BTreeSet<&'a str>> {
-        (self.leaf("enable-external-groups") == Some("false")).then(|| {
-            let groups = self.container("groups").into_iter().flat_map(|it| it.entries("group"));
-            let used = groups.filter(|group| group.values("user-name").next().is_some());
-            used.filter_map(|group| group.leaf("name")).flat_map(|name| [name, "*"]).collect()
-        })
+    pub(super) fn groups_with_users(
+        self,
+        steps: &Steps<'_>,
+    ) -> Result<Option<BTreeSet<&'a str>>, Stopped> {
+        if self.leaf("enable-external-groups") != Some("false") {
+            return Ok(None);
+        }
+        let groups = || self.container("groups").into_iter().flat_map(|it| it.entries("group"));
+        groups().try_for_each(|_| steps.take(1))?;
+        let used = groups().filter(|group| group.values("user-name").next().is_some());
+        Ok(Some(used.filter_map(|group| group.leaf("name")).flat_map(|name| [name, "*"]).collect()))
     }
 
     /// Returns the value of `enable-nacm`.

@@ -1,6 +1,8 @@
 //! One rule of `/nacm`, with schema nodes instead of names.
 
 use super::configuration::Nacm;
+use crate::base::limits::LOCKOUT_NAMES_MAX;
+use crate::base::steps::{Steps, Stopped};
 use crate::yang::schema::{ACCESS_CONTROL, ModuleId, NodeId, Schema};
 use crate::yang::tree::Text;
 use crate::yang::types::RulePath;
@@ -122,7 +124,12 @@ fn covers(rule: Nacm<'_>, operation: &str) -> bool {
 }
 
 /// Returns true if no rule permits any user to change `/nacm`, so that only recovery sessions can.
+/// Returns false if the first `LOCKOUT_NAMES_MAX` rules and groups do not show that.
 pub(crate) fn locks_everybody_out(nacm: Nacm<'_>) -> bool {
+    nacm.is_enabled() && lets_somebody_in(nacm, &Steps::only(LOCKOUT_NAMES_MAX)) == Ok(false)
+}
+
+fn lets_somebody_in(nacm: Nacm<'_>, steps: &Steps<'_>) -> Result<bool, Stopped> {
     let whole = format!("/{ACCESS_CONTROL}:nacm");
     // A rule decides if it permits some change of `/nacm`, or denies all of them.
     let decides = |rule: &Nacm<'_>| {
@@ -138,20 +145,24 @@ pub(crate) fn locks_everybody_out(nacm: Nacm<'_>) -> bool {
                 is_for_all && Access::WRITES.iter().all(is_covered)
             }
     };
-    let (with_users, mut denied) = (nacm.groups_with_users(), BTreeSet::new());
+    let (with_users, mut denied) = (nacm.groups_with_users(steps)?, BTreeSet::new());
     for list in nacm.entries("rule-list") {
         let is_open = |group: &str| {
             with_users.as_ref().is_none_or(|groups| groups.contains(group))
                 && !denied.contains(group)
                 && !denied.contains("*")
         };
-        match list.entries("rule").find(decides).map(permits) {
-            Some(true) if list.values("group").any(is_open) => return false,
+        list.values("group").try_for_each(|_| steps.take(1))?;
+        let deciding = list.entries("rule").find(|rule| steps.take(1).is_err() || decides(rule));
+        // This also fails if the search has used up the steps.
+        steps.take(1)?;
+        match deciding.map(permits) {
+            Some(true) if list.values("group").any(is_open) => return Ok(true),
             Some(false) => denied.extend(list.values("group")),
             Some(true) | None => {}
         }
     }
-    nacm.is_enabled()
+    Ok(false)
 }
 
 /// Returns whether a rule denies something in a module that has another name in `schema`.

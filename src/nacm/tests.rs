@@ -6,7 +6,9 @@ use super::readable::Readable;
 use super::rights::{Rights, UserClass};
 use super::rule::locks_everybody_out;
 use crate::base::identity::Identity;
-use crate::base::limits::{READABLE_BYTES_MAX, USER_CLASS_KEPT_MS, USER_CLASSES_MAX};
+use crate::base::limits::{
+    LOCKOUT_NAMES_MAX, READABLE_BYTES_MAX, USER_CLASS_KEPT_MS, USER_CLASSES_MAX,
+};
 use crate::base::steps::Steps;
 use crate::base::time::Timestamp;
 use crate::datastore::apply::{apply_edit, tree_of};
@@ -182,6 +184,15 @@ fn rules_that_apply_to_nobody_do_not_prevent_a_lockout() {
     ] {
         let found = locks_everybody_out(Nacm::of(&SCHEMA, &nacm(&content)).unwrap());
         assert_eq!(found, is_locked, "{content}");
+    }
+}
+
+#[test]
+fn the_search_for_a_lockout_reads_a_limited_number_of_rules() {
+    // The rule-list and its group count, too.
+    for (count, is_found) in [(LOCKOUT_NAMES_MAX - 2, true), (LOCKOUT_NAMES_MAX - 1, false)] {
+        let tree = rules(&vec!["permit * /m:c"; usize::try_from(count).unwrap()]);
+        assert_eq!(locks_everybody_out(Nacm::of(&SCHEMA, &tree).unwrap()), is_found);
     }
 }
 

@@ -87,3 +87,19 @@ fn a_costly_change_is_refused_if_another_change_makes_it_invalid() {
     assert!(!is_ok);
     other.holds("running", "<costly xmlns=\"urn:quorate:test\"><closed/></costly>");
 }
+
+/// The content becomes a tree on the member that received it.
+#[test]
+fn a_long_validate_is_evaluated_on_a_separate_thread_of_every_member() {
+    let cluster = Cluster::start_with(3, LOG);
+    for node in [cluster.leader(), cluster.follower()] {
+        let agent = &cluster.nodes[node].agent;
+        let threads = || agent.log().matches("on a separate thread").count();
+        let before = threads();
+        agent.session().ok(&format!(
+            "<validate><source><config>{}</config></source></validate>",
+            routes(0..5000)
+        ));
+        assert!(threads() > before, "on node {node}");
+    }
+}

@@ -91,3 +91,15 @@ fn a_denial_does_not_vanish_when_its_module_is_renamed() {
     health.args(["health", "--socket"]).arg(agent.socket());
     assert!(!health.output().expect("a process").status.success());
 }
+
+/// The entry 1 is shown for its content, the entry 2 is hidden, and there is no entry 3.
+#[test]
+fn an_edit_does_not_show_whether_a_hidden_entry_exists() {
+    check(
+        "data box{item{id=1 x=1} item{id=2 y=2}}
+         with read-default=deny; permit read /a:box/a:item/a:x
+         ann edit box{item{id=1 x=1}} => ok
+         ann edit box{item{id=2 x@remove}} => denied /a:box/a:item[a:id='2']
+         ann edit box{item{id=3 x@remove}} => denied /a:box/a:item[a:id='3']",
+    );
+}

@@ -301,3 +301,20 @@ fn a_node_that_is_interrupted_while_it_joins_can_try_again_with_its_token() {
     cluster.nodes[third].spawn_with(&["--join", &member, "--token", &unused]);
     cluster.ready(third);
 }
+
+/// The new node hears of the leader before it has the names of the members.
+#[test]
+fn a_join_is_not_shown_as_a_commit_and_logs_no_leader_without_a_name() {
+    let mut cluster = Cluster::start(1);
+    cluster.session(0).edit("running", &routes([1])).ok();
+    let last_commit =
+        |cluster: &Cluster| cluster.nodes[0].status()["transactions"]["last-commit"].clone();
+    let before = last_commit(&cluster);
+    assert!(before.is_string(), "{before}");
+    // The time is shown in seconds.
+    std::thread::sleep(Duration::from_secs(1));
+    let new = cluster.join(0);
+    assert_eq!(last_commit(&cluster), before);
+    let log = cluster.nodes[new].agent.log();
+    assert!(log.contains("a leader was elected") && !log.contains("leader=\"\""), "{log}");
+}

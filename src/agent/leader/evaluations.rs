@@ -145,6 +145,7 @@ impl Agent {
         if all.any(is_same) {
             return;
         }
+        tracing::debug!(%txid, "encoding a change for the leader on a separate thread");
         let here = self.state.view(self.parameters.incarnation);
         let subject = Subject::ToLeader(Box::new(asked), on_way);
         let evaluation = self.evaluation_on(self.state.revision, here, subject);

@@ -328,3 +328,12 @@ fn a_node_that_has_just_joined_is_not_told_that_it_was_removed() {
     assert!(!sends.is_empty());
     assert!(!sends.iter().any(|send| matches!(send.message, PeerMessage::Removed)));
 }
+
+#[test]
+fn a_node_without_the_list_of_members_is_joining_even_if_only_strangers_connect() {
+    let mut cluster = Cluster::new(1);
+    cluster.add(2, &[], Vec::new());
+    cluster.nodes.get_mut(&2).unwrap().agent.stranger_came(Incarnation(3));
+    cluster.wait(3000);
+    assert_eq!(cluster.phase(2), crate::management::view::NodePhase::Joining);
+}

@@ -3,6 +3,7 @@
 
 use crate::agent::Agent;
 use crate::agent::effects::{Effects, StartedEvaluation};
+use crate::agent::input::SnapshotContent;
 use crate::agent::leader::evaluations::EvaluationId;
 use crate::agent::recording::read::{Records, state_of};
 use crate::agent::recording::{Outline, Record};
@@ -96,7 +97,7 @@ impl Player {
             Record::SnapshotArrived { now, from, meta, state, frame } => {
                 self.say(now.monotonic, &meta);
                 let state = state_of(&state, &self.schema).map_err(|error| error.to_string())?;
-                self.agent.snapshot_arrived(now, from, (meta, state), &frame);
+                self.agent.snapshot_arrived(now, from, SnapshotContent { meta, state }, &frame);
             }
             Record::TakeEffects(now) => {
                 let effects = self.agent.take_effects(now);

@@ -82,7 +82,7 @@ pub(super) fn check_operation_of(
     rights: &Rights,
     change: &RequestedChange,
 ) -> Result<(), RequestError> {
-    let check = |name| check_operation(schema, rights, (BASE_MODULE, name));
+    let check = |name| check_operation(schema, rights, BASE_MODULE, name);
     match change {
         RequestedChange::Edit(edit) if edit.default_operation == DefaultOperation::Replace => {
             check("copy-config").or_else(|_| check("edit-config"))
@@ -91,7 +91,7 @@ pub(super) fn check_operation_of(
         RequestedChange::Replace(..) => check("copy-config"),
         RequestedChange::Candidate { .. } => check("commit"),
         RequestedChange::Restore(_) => {
-            check_operation(schema, rights, (cluster::MODULE, "rollback-to-revision"))
+            check_operation(schema, rights, cluster::MODULE, "rollback-to-revision")
         }
         RequestedChange::Initial(_)
         | RequestedChange::Cancel { .. }

@@ -218,12 +218,12 @@ impl LeaderRequest {
         &self,
         on_way: OnWay,
         schema: &Schema,
-        here: (Revision, &Tree),
+        here: LocalRunning<'_>,
         steps: &Steps<'_>,
     ) -> Result<ForLeader, Stopped> {
         let body = match &self.content {
             RequestContent::Change(change) => {
-                match change_to_wire(change, schema, (here, on_way.is_new), steps)? {
+                match change_to_wire(change, schema, here, on_way.is_new, steps)? {
                     Ok(Some(body)) => body,
                     Ok(None) => return Ok(ForLeader::Nothing),
                     Err(errors) => return Ok(ForLeader::Errors(errors)),
@@ -264,6 +264,13 @@ pub(super) struct OnWay {
     pub(super) age: Age,
     /// True if the request was never sent before.
     pub(super) is_new: bool,
+}
+
+/// Running on the origin of a request.
+#[derive(Clone, Copy)]
+pub(super) struct LocalRunning<'a> {
+    pub(super) revision: Revision,
+    pub(super) tree: &'a Tree,
 }
 
 /// A request in the form for the leader.
@@ -331,7 +338,8 @@ type ChangeToWire = Result<Option<RequestBody>, Vec<RequestError>>;
 fn change_to_wire(
     change: &RequestedChange,
     schema: &Schema,
-    ((revision, running), is_new): ((Revision, &Tree), bool),
+    LocalRunning { revision, tree: running }: LocalRunning<'_>,
+    is_new: bool,
     steps: &Steps<'_>,
 ) -> Result<ChangeToWire, Stopped> {
     Ok(Ok(Some(match change {

@@ -6,7 +6,7 @@
 
 use crate::agent::access::{Requester, check_operation_of};
 use crate::agent::asked::{
-    ForLeader, LeaderRequest, OnWay, RequestContent, RequestedChange, read_body,
+    ForLeader, LeaderRequest, LocalRunning, OnWay, RequestContent, RequestedChange, read_body,
 };
 use crate::agent::fault;
 use crate::base::ids::{Digest, Revision};
@@ -17,7 +17,7 @@ use crate::datastore::apply::{Edited, apply_edit};
 use crate::datastore::candidate::Candidate;
 use crate::datastore::edit::Edit;
 use crate::datastore::footprint::Footprint;
-use crate::datastore::merge::merge;
+use crate::datastore::merge::{ChangedTree, merge};
 use crate::datastore::stated::Stated;
 use crate::management::error::RequestError;
 use crate::nacm::configuration::{changed_rules, has_rules, with_rules_of};
@@ -27,7 +27,7 @@ use crate::replication::apply::data_digest;
 use crate::replication::entry::{Body, Entry};
 use crate::replication::message::RequestBody;
 use crate::yang::schema::Schema;
-use crate::yang::tree::{Diff, KeyPath, Tree, diff_within, encode_diff_within};
+use crate::yang::tree::{Diff, DiffBase, KeyPath, Tree, encode_diff_within};
 use crate::yang::validate::{
     Before, Index, Settled, TreeBefore, check_values, check_whens, settle,
 };
@@ -61,15 +61,29 @@ pub(super) enum Subject {
     },
     /// An amendment of a participant to a change. It is the last of `amendments`, and `after`
     /// contains the earlier ones.
-    Amendment { after: Tree, change: RequestContent, amendments: Vec<Arc<Edit>> },
-    /// An edit of the candidate.
-    Candidate { candidate: Box<Candidate>, edit: Arc<Edit>, is_tested: bool },
+    Amendment {
+        after: Tree,
+        change: RequestContent,
+        amendments: Vec<Arc<Edit>>,
+    },
+    Candidate(CandidateEdit),
     /// A request of this node, which must get the form for the leader.
     ToLeader(Box<LeaderRequest>, OnWay),
     /// The content of a request of another member, with running at the base of its candidate.
-    FromMember { body: Box<RequestBody>, base: Option<Tree> },
+    FromMember {
+        body: Box<RequestBody>,
+        base: Option<Tree>,
+    },
     /// Long log entries that have arrived at a follower, whose running is `before`.
     Arrived(Vec<EntryPayload>),
+}
+
+/// An edit of the candidate.
+#[derive(Debug, Clone)]
+pub(super) struct CandidateEdit {
+    pub(super) candidate: Box<Candidate>,
+    pub(super) edit: Arc<Edit>,
+    pub(super) is_tested: bool,
 }
 
 /// A long log entry that was read when it arrived.
@@ -179,7 +193,11 @@ impl Difference {
 type Requested = Result<(Tree, Option<Footprint>), Vec<RequestError>>;
 
 /// A valid tree with its validation index, and the data that the change touched.
-type Valid = (Tree, Index, Option<Footprint>);
+struct ValidChange {
+    after: Tree,
+    index: Index,
+    footprint: Option<Footprint>,
+}
 
 impl Evaluation {
     /// Returns whether this only gives a request the form for the leader.
@@ -196,19 +214,19 @@ impl Evaluation {
         let rights = self.requester.as_ref().map(|it| it.rights(&self.schema, &self.before, steps));
         let rights = rights.transpose()?.flatten();
         let limits = rights.as_deref().filter(|rights| !rights.are_unlimited());
-        let mut checked = None;
+        let before = DiffBase::new(&self.before);
         let found = match &self.subject {
-            Subject::Change { change, restored, earlier } => {
+            Subject::Change { change, earlier, .. } => {
                 let merged = match earlier {
                     Some(earlier) => self.merged(change, earlier, limits, steps)?,
                     None => None,
                 };
                 match merged {
                     Some(merged) => Ok(merged),
-                    None => self.validated(
-                        self.permitted((change, restored.as_ref()), limits, &mut checked, steps)?,
-                        steps,
-                    )?,
+                    None => {
+                        let requested = self.permitted(&before, change, limits, steps)?;
+                        self.validated(&before, requested, steps)?
+                    }
                 }
             }
             Subject::Amendment { after, amendments, .. } => {
@@ -219,16 +237,15 @@ impl Evaluation {
                         .map(|edited| (edited.tree, None))
                         .map_err(|error| fault::of_data(vec![error]));
                 }
-                self.validated(amended, steps)?
+                self.validated(&before, amended, steps)?
             }
-            Subject::Candidate { candidate, edit, is_tested } => {
-                let edited =
-                    self.edited((**candidate).clone(), (edit, limits), *is_tested, steps)?;
+            Subject::Candidate(edit) => {
+                let edited = self.edited(&before, edit, limits, steps)?;
                 return Ok(edited
                     .map_or_else(Outcome::Errors, |it| Outcome::Candidate(Box::new(it), rights)));
             }
             Subject::ToLeader(asked, on_way) => {
-                let here = (self.base, &self.before);
+                let here = LocalRunning { revision: self.base, tree: &self.before };
                 return asked.to_wire(*on_way, &self.schema, here, steps).map(Outcome::ForLeader);
             }
             Subject::FromMember { body, base } => {
@@ -240,14 +257,11 @@ impl Evaluation {
                 return Ok(Outcome::Arrived(self.read(payloads).map(Box::new)));
             }
         };
-        let (after, index, footprint) = match found {
+        let ValidChange { after, index, footprint } = match found {
             Ok(found) => found,
             Err(errors) => return Ok(Outcome::Errors(errors)),
         };
-        let diff = match checked {
-            Some((requested, diff)) if requested.root.same(&after.root) => diff,
-            Some(_) | None => diff_within(&self.before, &after, steps)?,
-        };
+        let diff = before.diff_to(&after, steps)?;
         let difference = Difference::new(&self.schema, &self.before, &after, &diff, steps)?;
         let (base, before, index) = (self.base, self.before.clone(), Some(index));
         let evaluated = Evaluated { base, before, after, index, footprint, difference, rights };
@@ -278,13 +292,13 @@ impl Evaluation {
 
     fn edited(
         &self,
-        mut candidate: Candidate,
-        (edit, limits): (&Edit, Option<&Rights>),
-        is_tested: bool,
+        running: &DiffBase<'_>,
+        CandidateEdit { candidate: unedited, edit, is_tested }: &CandidateEdit,
+        limits: Option<&Rights>,
         steps: &Steps<'_>,
     ) -> Result<Result<Candidate, Vec<RequestError>>, Stopped> {
         edit.count(steps)?;
-        let earlier = candidate.tree().clone();
+        let (earlier, mut candidate) = (DiffBase::new(unedited.tree()), (**unedited).clone());
         // Even an edit without effect makes the candidate stop following running.
         let untouched = limits.filter(|rights| rights.are_read_only()).map(|_| candidate.clone());
         if let Some(rights) = limits
@@ -301,9 +315,9 @@ impl Evaluation {
         {
             return Ok(Err(vec![denied.into()]));
         }
-        let faults = if is_tested {
+        let faults = if *is_tested {
             let stated = || Ok(candidate.stated().clone());
-            self.settled(candidate.tree(), &stated, steps)?.err().unwrap_or_default()
+            self.settled(running, candidate.tree(), &stated, steps)?.err().unwrap_or_default()
         } else {
             // The candidate may be invalid until it is committed, but it must not get nodes whose
             // `when` is false (RFC 7950, 8.3.2).
@@ -320,13 +334,12 @@ impl Evaluation {
     }
 
     /// Returns the requested content of running, if the rights in `limits` permit the change. Nodes
-    /// that a `when` removes later need no right (RFC 8341, 3.2.5). If the check needs the diff to this
-    /// content, `checked` gets both, so that the diff is computed only once.
+    /// that a `when` removes later need no right (RFC 8341, 3.2.5).
     fn permitted(
         &self,
-        (change, restored): (&RequestedChange, Option<&Tree>),
+        before: &DiffBase<'_>,
+        change: &RequestedChange,
         limits: Option<&Rights>,
-        checked: &mut Option<(Tree, Diff)>,
         steps: &Steps<'_>,
     ) -> Result<Requested, Stopped> {
         let limits = limits.filter(|_| !matches!(change, RequestedChange::Validate(..)));
@@ -340,7 +353,7 @@ impl Evaluation {
                 return Ok(Err(vec![denied.into()]));
             }
         }
-        let mut requested = self.requested(change, restored, steps)?;
+        let mut requested = self.requested(change, steps)?;
         let Ok((after, _)) = &mut requested else { return Ok(requested) };
         // A file, or data from before access control, must not lock the administrators out.
         if matches!(
@@ -352,11 +365,10 @@ impl Evaluation {
         {
             *after = with_rules_of(&self.schema, after, &self.before);
         }
-        if let Some(rights) = limits {
-            match rights.check_change(&self.before, after, edit, steps)? {
-                Ok(diff) => *checked = diff.map(|diff| (after.clone(), diff)),
-                Err(denied) => return Ok(Err(vec![denied.into()])),
-            }
+        if let Some(rights) = limits
+            && let Err(denied) = rights.check_change(before, after, edit, steps)?
+        {
+            return Ok(Err(vec![denied.into()]));
         }
         let rules =
             changed_rules(&self.schema, &self.before, after).map_or(0, |it| it.rule_count());
@@ -368,12 +380,7 @@ impl Evaluation {
     }
 
     /// Returns the requested content of running, before it is validated.
-    fn requested(
-        &self,
-        change: &RequestedChange,
-        restored: Option<&Tree>,
-        steps: &Steps<'_>,
-    ) -> Result<Requested, Stopped> {
+    fn requested(&self, change: &RequestedChange, steps: &Steps<'_>) -> Result<Requested, Stopped> {
         let (schema, before) = (&self.schema, &self.before);
         Ok(Ok(match change {
             RequestedChange::Initial(_) if self.base != Revision(0) => (before.clone(), None),
@@ -400,7 +407,11 @@ impl Evaluation {
                 }
             }
             RequestedChange::Restore(_) => {
-                let restored = restored.unwrap_or(before);
+                let restored = if let Subject::Change { restored: Some(tree), .. } = &self.subject {
+                    tree
+                } else {
+                    before
+                };
                 // The models may have changed since then.
                 if let Err(error) = check_values(schema, &restored.root, steps)? {
                     return Ok(Err(fault::of_data(vec![error])));
@@ -417,17 +428,18 @@ impl Evaluation {
     /// no footprint.
     fn validated(
         &self,
+        before: &DiffBase<'_>,
         requested: Requested,
         steps: &Steps<'_>,
-    ) -> Result<Result<Valid, Vec<RequestError>>, Stopped> {
+    ) -> Result<Result<ValidChange, Vec<RequestError>>, Stopped> {
         let (requested, footprint) = match requested {
             Ok(requested) => requested,
             Err(errors) => return Ok(Err(errors)),
         };
-        Ok(match self.settled(&requested, &|| self.stated(steps), steps)? {
-            Ok((tree, index)) => {
-                let footprint = footprint.filter(|_| tree == requested);
-                Ok((tree, index, footprint))
+        Ok(match self.settled(before, &requested, &|| self.stated(steps), steps)? {
+            Ok((after, index)) => {
+                let footprint = footprint.filter(|_| after == requested);
+                Ok(ValidChange { after, index, footprint })
             }
             Err(faults) => Err(fault::of_data(faults)),
         })
@@ -437,6 +449,7 @@ impl Evaluation {
     /// false.
     fn settled(
         &self,
+        before: &DiffBase<'_>,
         after: &Tree,
         stated: &dyn Fn() -> Result<Stated, Stopped>,
         steps: &Steps<'_>,
@@ -450,7 +463,7 @@ impl Evaluation {
             }
             Subject::Change { .. }
             | Subject::Amendment { .. }
-            | Subject::Candidate { .. }
+            | Subject::Candidate(_)
             | Subject::ToLeader(..)
             | Subject::FromMember { .. }
             | Subject::Arrived(_) => Before::Valid,
@@ -466,7 +479,7 @@ impl Evaluation {
             };
             Ok(known.has(path))
         };
-        let before = TreeBefore { tree: &self.before, known, index: &self.index };
+        let before = TreeBefore { tree: before, known, index: &self.index };
         settle(&self.schema, before, after, &is_stated, steps)
     }
 
@@ -475,7 +488,7 @@ impl Evaluation {
         let (change, amendments) = match &self.subject {
             Subject::Change { change, .. } => (Some(&**change), &[][..]),
             Subject::Amendment { change, amendments, .. } => (change.change(), &**amendments),
-            Subject::Candidate { candidate, .. } => return Ok(candidate.stated().clone()),
+            Subject::Candidate(edit) => return Ok(edit.candidate.stated().clone()),
             Subject::ToLeader(..) | Subject::FromMember { .. } | Subject::Arrived(_) => {
                 return Ok(Stated::nothing(self.before.seed));
             }
@@ -514,7 +527,7 @@ impl Evaluation {
         earlier: &Evaluated,
         limits: Option<&Rights>,
         steps: &Steps<'_>,
-    ) -> Result<Option<Valid>, Stopped> {
+    ) -> Result<Option<ValidChange>, Stopped> {
         let (Some(footprint), Some(index)) = (&earlier.footprint, &earlier.index) else {
             return Ok(None);
         };
@@ -525,17 +538,19 @@ impl Evaluation {
         {
             return Ok(None);
         }
+        let valid = |after, index| ValidChange { after, index, footprint: Some(footprint.clone()) };
         if replaces || !self.rules.hold(Rule::MergedWithHead) {
             // The result replaces all data, so it does not contain the changes of others.
-            return Ok(Some((earlier.after.clone(), index.clone(), Some(footprint.clone()))));
+            return Ok(Some(valid(earlier.after.clone(), index.clone())));
         }
-        let ours = (&earlier.after, footprint);
+        let ours = ChangedTree { tree: &earlier.after, footprint };
         let Some(merged) = merge(&self.schema, &earlier.before, ours, &self.before, steps)? else {
             return Ok(None);
         };
-        let valid = TreeBefore { tree: &earlier.after, known: Before::Valid, index };
-        Ok(match settle(&self.schema, valid, &merged, &|_| Ok(true), steps)? {
-            Ok((tree, index)) if tree == merged => Some((tree, index, Some(footprint.clone()))),
+        let before =
+            TreeBefore { tree: &DiffBase::new(&earlier.after), known: Before::Valid, index };
+        Ok(match settle(&self.schema, before, &merged, &|_| Ok(true), steps)? {
+            Ok((tree, index)) if tree == merged => Some(valid(tree, index)),
             Ok(_) | Err(_) => None,
         })
     }

@@ -17,6 +17,13 @@ use crate::yang::tree::Tree;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
+/// The replicated state at a position of the log.
+#[derive(Debug, Clone)]
+pub(crate) struct SnapshotContent {
+    pub(crate) meta: SnapshotMeta,
+    pub(crate) state: State,
+}
+
 /// The data with which an agent starts.
 pub(crate) struct AgentStart {
     pub(crate) schema: Arc<Schema>,

@@ -43,14 +43,16 @@ use crate::replication::message::{PeerMessage, Room};
 use crate::replication::state::State;
 use crate::yang::schema::Schema;
 use crate::yang::tree::Tree;
-use effects::Effects;
+use effects::{Effects, Persist};
 use event::{Answer, ReplyTo, SessionEvent};
 pub(crate) use fault::UNFOUNDED;
 use input::AgentStart;
+use input::SnapshotContent;
 use leader::LeaderRole;
 use leader::decisions::{Ack, Conclusion};
 use member::MemberRole;
 use member::divergence::Claim;
+use member::long_entries::RaftFrame;
 use member::participants::LocalParticipant;
 use peers::Peers;
 use serde::{Deserialize, Serialize};
@@ -232,7 +234,7 @@ impl Agent {
         }
         match message {
             PeerMessage::Consensus { frame, lane, large } => {
-                self.frame_came(now, from, lane, (frame, large));
+                self.frame_came(now, from, lane, RaftFrame { bytes: frame, large });
             }
             PeerMessage::Hello { boot, you_acked, .. } => {
                 self.heard_hello(now, from, boot, you_acked)
@@ -258,7 +260,7 @@ impl Agent {
             PeerMessage::Prepare(prepare) => self.prepare(now, from, *prepare),
             PeerMessage::Vote { term, slot, ask, verdict } => {
                 if self.leading_term() == Some(term) {
-                    self.handle_vote(now, from, (slot, ask), verdict);
+                    self.handle_vote(now, from, question::QuestionId { term, slot, ask }, verdict);
                 }
             }
             PeerMessage::SlotAbort { term, slot } => self.slot_aborted(now, term, slot),
@@ -293,13 +295,13 @@ impl Agent {
         &mut self,
         now: Now,
         from: Incarnation,
-        snapshot: (SnapshotMeta, State),
+        snapshot: SnapshotContent,
         frame: &[u8],
     ) {
         self.consensus_came(now, from, frame, Vec::new());
         // Keep the state only if Raft will install this snapshot. It may prefer one of an earlier
         // leader, which can be newer.
-        if self.node.pending_snapshot() == Some(snapshot.0.position) {
+        if self.node.pending_snapshot() == Some(snapshot.meta.position) {
             self.member.received_snapshot(snapshot);
         }
         self.look_around(now);
@@ -407,7 +409,8 @@ impl Agent {
         for message in messages {
             self.consensus(message, true);
         }
-        self.write(now, (number, sync), persist, persisted_messages);
+        let persist = Persist { number, sync, is_long: self.is_long(&persist), write: persist };
+        self.write(now, persist, persisted_messages);
         if let Some(meta) = ready.snapshot {
             self.install(now, &meta);
         }
@@ -491,10 +494,10 @@ impl Agent {
     }
 
     /// Returns the content and the position of a snapshot that is taken now.
-    pub(crate) fn snapshot(&self) -> (SnapshotMeta, State) {
+    pub(crate) fn snapshot(&self) -> SnapshotContent {
         let position = LogPosition { index: self.applied, term: self.applied_term };
         let meta = SnapshotMeta { position, conf_state: self.node.conf_state() };
-        (meta, self.state.clone())
+        SnapshotContent { meta, state: self.state.clone() }
     }
 
     /// Offers a durable snapshot to members that are behind, and shortens the log in memory.

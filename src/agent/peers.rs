@@ -11,11 +11,10 @@ mod disks;
 mod links;
 
 use crate::agent::access::UnloggedChanges;
-use crate::agent::effects::{Lease, MemberList, PeerAddress, ToPeer};
+use crate::agent::effects::{Lease, MemberList, ToPeer};
 use crate::agent::member::MemberRole;
 use crate::agent::{Agent, Phase};
 use crate::base::ids::{Boot, Incarnation, LogIndex, Term, TxId};
-use crate::base::level::FeatureLevel;
 use crate::base::limits::{KEEPALIVE_MS, LEASE_MS, TICK_MS};
 use crate::base::rules::Rule;
 use crate::base::time::{Now, Timestamp};
@@ -57,8 +56,8 @@ pub(in crate::agent) struct Peers {
     removed: BTreeMap<Incarnation, Timestamp>,
     /// The last lease that was published to readers.
     shown_lease: Option<Lease>,
-    /// The last list of members that the transport got, with the feature level and the learners.
-    shown_peers: (FeatureLevel, Vec<PeerAddress>, Vec<Incarnation>),
+    /// The last list of members that the transport got, without its index.
+    shown_peers: MemberList,
     /// True if the transport has got the certificate authority.
     shown_authority: bool,
     /// The last applied entry that this member has reported to the leader.
@@ -104,7 +103,7 @@ impl Peers {
             boots: BTreeMap::new(),
             unlogged: UnloggedChanges::default(),
             shown_lease: None,
-            shown_peers: Default::default(),
+            shown_peers: MemberList::default(),
             shown_authority: false,
             said_applied: LogIndex(0),
             disks_full: Vec::new(),
@@ -505,7 +504,8 @@ impl Agent {
         // `keep_up_peers` sets the index at the end of this step.
         let mut list = MemberList::of(&self.state, LogIndex(0));
         list.learners.extend(conf.learners.iter().filter(|learner| **learner != own));
-        let shown = (list.level, list.members.clone(), list.learners.clone());
+        // A new incarnation counts only when it has become a member.
+        let shown = MemberList { next_incarnation: 0, ..list.clone() };
         if shown != self.peers.shown_peers {
             self.peers.shown_peers = shown;
             self.effects.peers = Some(list);

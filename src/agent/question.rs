@@ -20,6 +20,20 @@ pub(super) struct Question {
     pub(super) ask: PrepareAsk,
 }
 
+/// Identifies the question that a vote answers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct QuestionId {
+    pub(super) term: Term,
+    pub(super) slot: u64,
+    pub(super) ask: PrepareAsk,
+}
+
+impl Question {
+    pub(super) fn id(&self) -> QuestionId {
+        QuestionId { term: self.term, slot: self.slot, ask: self.ask }
+    }
+}
+
 /// Returns the paths that a change touches. If there are too many, they are combined into common
 /// parents.
 pub(super) fn changed_paths(before: &Tree, after: &Tree) -> Vec<KeyPath> {

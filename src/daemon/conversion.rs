@@ -18,6 +18,7 @@
 use super::configuration::Settings;
 use super::converter::{Bounds, convert};
 use super::former;
+use super::kept_files::FileSeries;
 use super::kept_files::{backup, content_of_backup, delete_oldest, kept_files};
 use super::misfits::misfits;
 use super::readiness::Supervisor;
@@ -57,6 +58,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 const FORMER: &str = "former-";
+const FORMER_FILES: FileSeries = FileSeries { prefix: FORMER, max: FORMER_FILES_MAX };
 /// The maximum size of converted data. They must fit into one log entry, together with its comment.
 const DATA_BYTES_MAX: usize = LOG_ENTRY_BYTES_MAX - (64 << 10);
 /// The space that the log needs in addition to the converted data.
@@ -193,7 +195,7 @@ impl ModelChange<'_> {
         // without some parts. Do not save the current data: if they were restored later, nobody
         // would notice that parts are missing.
         let has_former = matches!(method, Method::Restored(_))
-            || write(disk, &former, &text, (FORMER, FORMER_FILES_MAX), for_log)?;
+            || write(disk, &former, &text, FORMER_FILES, for_log)?;
         // Nobody knows what a program leaves out.
         anyhow::ensure!(
             has_former || !matches!(method, Method::Program),
@@ -209,7 +211,7 @@ impl ModelChange<'_> {
             let (parts, file) = (misfits.len(), set_aside_file(revision.0));
             let (path, reason) = (&first.path, &first.reason);
             let text = [first_line_for(source, &from).as_bytes(), &set_aside(&misfits)].concat();
-            let kept = (SET_ASIDE, SET_ASIDE_FILES_MAX);
+            let kept = FileSeries { prefix: SET_ASIDE, max: SET_ASIDE_FILES_MAX };
             let is_saved = write(disk, &file, &text, kept, for_log)?;
             if !is_saved && has_former {
                 // The status names this file, and there is always space for a few bytes.
@@ -486,7 +488,7 @@ fn write(
     disk: &dyn Disk,
     file: &str,
     text: &[u8],
-    kept: (&str, usize),
+    kept: FileSeries,
     for_log: u64,
 ) -> anyhow::Result<bool> {
     // An earlier start may have saved it.

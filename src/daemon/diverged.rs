@@ -1,5 +1,6 @@
 //! Saves the data of a member that has diverged, for an analysis of the cause.
 
+use super::kept_files::FileSeries;
 use super::kept_files::delete_oldest;
 use crate::agent::effects::DivergedData;
 use crate::base::limits::DIVERGED_FILES_MAX;
@@ -37,7 +38,7 @@ fn write(data: &DivergedData, disk: &dyn Disk, schema: &Arc<Schema>) -> Result<S
     text.extend_from_slice(&write_document(schema, running));
     let file = format!("{PREFIX}{index}.xml");
     replace_file(disk, &file, &text)?;
-    delete_oldest(disk, (PREFIX, DIVERGED_FILES_MAX), &file)?;
+    delete_oldest(disk, FileSeries { prefix: PREFIX, max: DIVERGED_FILES_MAX }, &file)?;
     Ok(file)
 }
 

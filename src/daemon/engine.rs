@@ -32,6 +32,7 @@ use crate::agent::effects::{
 };
 use crate::agent::event::{Answer, End, ReplyTo};
 use crate::agent::input::Input;
+use crate::agent::input::SnapshotContent;
 use crate::agent::leader::evaluations::EvaluationId;
 use crate::agent::member::overload::Measured;
 use crate::api::hook::{CallId, HookAnswer, HookCall};
@@ -300,7 +301,7 @@ impl Engine {
             PeerEvent::SnapshotArrived(arrived) => {
                 let ReceivedSnapshot { from, meta, state, frame } = *arrived;
                 let index = meta.position.index;
-                self.agent.snapshot_arrived(now, from, (meta, state), &frame);
+                self.agent.snapshot_arrived(now, from, SnapshotContent { meta, state }, &frame);
                 self.schedule.received(index, self.log.bytes());
             }
             PeerEvent::SnapshotSent { to, delivery } => {
@@ -517,7 +518,7 @@ impl Environment for Engine {
             // The receiver is gone if the process is stopping.
             ready.send(()).ok();
             if !self.set_aside.is_empty() {
-                let (_, state) = self.agent.snapshot();
+                let state = self.agent.snapshot().state;
                 let (disk, schema) = (Arc::clone(&self.disk), Arc::clone(&self.schema));
                 forget_served_again(disk, state.shared, schema);
             }

@@ -5,6 +5,14 @@ use crate::base::ids::Digest;
 use crate::storage::{Disk, DiskError};
 use sha2::{Digest as _, Sha256};
 
+/// The files of one kind.
+#[derive(Clone, Copy)]
+pub(super) struct FileSeries {
+    pub(super) prefix: &'static str,
+    /// The number of files that are kept.
+    pub(super) max: usize,
+}
+
 /// Returns the files with this prefix, in the order of their numbers.
 pub(super) fn kept_files(disk: &dyn Disk, prefix: &str) -> Result<Vec<String>, DiskError> {
     let mut files = disk.list()?;
@@ -13,11 +21,11 @@ pub(super) fn kept_files(disk: &dyn Disk, prefix: &str) -> Result<Vec<String>, D
     Ok(files)
 }
 
-/// Deletes the oldest files with this prefix until `max` are left. `newest` was written last. A file
+/// Deletes the oldest files of a series until `max` are left. `newest` was written last. A file
 /// with a higher number is older, too: it belongs to the cluster in which this node was before.
 pub(super) fn delete_oldest(
     disk: &dyn Disk,
-    (prefix, max): (&str, usize),
+    FileSeries { prefix, max }: FileSeries,
     newest: &str,
 ) -> Result<(), DiskError> {
     let mut files = kept_files(disk, prefix)?;
@@ -69,7 +77,7 @@ mod tests {
             ("a-3.xml", &["a-2.xml", "a-3.xml"]),
         ] {
             disk.create(newest, 0).unwrap();
-            delete_oldest(&disk, ("a-", 2), newest).unwrap();
+            delete_oldest(&disk, super::FileSeries { prefix: "a-", max: 2 }, newest).unwrap();
             assert_eq!(kept_files(&disk, "a-").unwrap(), expected);
         }
     }

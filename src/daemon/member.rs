@@ -2,6 +2,7 @@
 //! founder of a new cluster of one, or a new member of a cluster that it joins.
 
 use super::configuration::{Join, LocalData, Settings};
+use super::kept_files::FileSeries;
 use super::kept_files::delete_oldest;
 use super::replay::{recovered_state, replay};
 use super::start::FOUNDER;
@@ -327,7 +328,7 @@ fn export(disk: &dyn Disk, revision: u64, text: &[u8]) -> Result<String, DiskErr
         number = number.saturating_add(1);
     }
     replace_file(disk, &file, text)?;
-    delete_oldest(disk, (DISCARDED, DISCARDED_FILES_MAX), &file)?;
+    delete_oldest(disk, FileSeries { prefix: DISCARDED, max: DISCARDED_FILES_MAX }, &file)?;
     Ok(file)
 }
 

@@ -6,6 +6,7 @@ use crate::base::limits::VALIDATION_ERRORS_MAX;
 use crate::base::steps::Steps;
 use crate::yang::error::DataError;
 use crate::yang::schema::Schema;
+use crate::yang::tree::DiffBase;
 use crate::yang::tree::Tree;
 use crate::yang::validate::{Before, Index, TreeBefore, settle};
 use std::sync::Arc;
@@ -17,7 +18,8 @@ use std::sync::Arc;
 pub(crate) fn misfits(schema: &Arc<Schema>, tree: &Tree) -> Vec<String> {
     let mut misfits = differences(schema, tree);
     let (nothing, index) = (Tree::empty(tree.seed), Index::empty(tree.seed));
-    let before = TreeBefore { tree: &nothing, known: Before::Unknown, index: &index };
+    let before =
+        TreeBefore { tree: &DiffBase::new(&nothing), known: Before::Unknown, index: &index };
     if let Ok(Err(faults)) = settle(schema, before, tree, &|_| Ok(true), &Steps::only(u64::MAX)) {
         misfits.extend(faults.iter().map(|fault| located(schema, fault)));
     }

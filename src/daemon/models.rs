@@ -9,6 +9,7 @@ use crate::yang::error::DataError;
 use crate::yang::libyang::{CompileOptions, compile};
 use crate::yang::path_text;
 use crate::yang::schema::Schema;
+use crate::yang::tree::DiffBase;
 use crate::yang::tree::Tree;
 use crate::yang::validate::rules::ValidationRules;
 use crate::yang::validate::{Before, Index, TreeBefore, settle};
@@ -70,7 +71,8 @@ pub(crate) fn load(settings: &Settings, datastores: Datastores) -> anyhow::Resul
 /// `presence`, because it always exists.
 pub(super) fn warn_of_requirements(schema: &Schema, nothing: &Tree) {
     let index = Index::empty(nothing.seed);
-    let before = TreeBefore { tree: nothing, known: Before::Unknown, index: &index };
+    let before =
+        TreeBefore { tree: &DiffBase::new(nothing), known: Before::Unknown, index: &index };
     let steps = Steps::only(VALIDATION_STEPS_MAX);
     let Ok(Err(faults)) = settle(schema, before, nothing, &|_| Ok(true), &steps) else { return };
     for DataError { path, message, .. } in faults {

@@ -1,6 +1,7 @@
 //! Runs the participants of this process, each on a thread of its own. So a slow participant delays
 //! only its own answers.
 
+use super::start::Registered;
 use crate::api::change::{Change, Configuration};
 use crate::api::hook::{CallId, Hook, HookAnswer, HookCall, ParticipantId, Proposed};
 use crate::api::participant::{Participant, Refusal};
@@ -62,12 +63,13 @@ struct Worker {
 impl ParticipantThreads {
     /// Starts a thread for each participant, which sends its answers to `answers`.
     pub(crate) fn start(
-        participants: Vec<(ParticipantId, String, Box<dyn Participant>)>,
+        participants: Vec<Registered>,
         schema: &Arc<Schema>,
         answers: &mpsc::Sender<(CallId, HookAnswer)>,
     ) -> std::io::Result<Self> {
         let mut threads = BTreeMap::new();
-        for (id, name, participant) in participants {
+        for ((registration, participant), number) in participants.into_iter().zip(0..) {
+            let (id, name) = (ParticipantId(number), registration.name);
             let calls = Arc::new(Calls::default());
             let queue = Arc::clone(&calls);
             let (sender, end) = channel();
@@ -306,9 +308,9 @@ mod tests {
         let (answer_sender, mut answered) = mpsc::channel(8);
         let slow = Box::new(Slow { go: continued, calls: sender });
         let id = ParticipantId(0);
+        let registration = crate::api::participant::Registration::new("slow");
         let mut participants =
-            ParticipantThreads::start(vec![(id, "slow".to_owned(), slow)], &schema, &answer_sender)
-                .unwrap();
+            ParticipantThreads::start(vec![(registration, slow)], &schema, &answer_sender).unwrap();
         let tree = Tree::empty(Seed(1));
         let start =
             |call| Hook::Start { id: CallId(call), revision: Revision(0), tree: tree.clone() };

@@ -4,6 +4,7 @@
 use crate::agent::Agent;
 use crate::agent::effects::Effects;
 use crate::agent::evaluation::Outcome;
+use crate::agent::input::SnapshotContent;
 use crate::agent::input::{AgentStart, Input};
 use crate::agent::leader::evaluations::EvaluationId;
 use crate::agent::recording::{self, Outline, Record, RecordingError};
@@ -11,8 +12,7 @@ use crate::base::ids::Incarnation;
 use crate::base::limits::RECORDING_BYTES_MAX;
 use crate::base::steps::Stopped;
 use crate::base::time::Now;
-use crate::raft::{LogPosition, SnapshotMeta};
-use crate::replication::state::State;
+use crate::raft::LogPosition;
 use crate::yang::schema::Schema;
 use anyhow::Context;
 use std::fs::File;
@@ -68,7 +68,7 @@ impl RecordedAgent {
         &mut self,
         now: Now,
         from: Incarnation,
-        (meta, state): (SnapshotMeta, State),
+        SnapshotContent { meta, state }: SnapshotContent,
         frame: &[u8],
     ) {
         self.record(|schema| {
@@ -76,7 +76,7 @@ impl RecordedAgent {
             let state = recording::bytes_of(&state, schema)?;
             Ok(Record::SnapshotArrived { now, from, meta, state, frame })
         });
-        self.agent.snapshot_arrived(now, from, (meta, state), frame);
+        self.agent.snapshot_arrived(now, from, SnapshotContent { meta, state }, frame);
     }
 
     pub(super) fn take_effects(&mut self, now: Now) -> Effects {

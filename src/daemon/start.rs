@@ -268,11 +268,7 @@ fn start_participants(
     schema: &Arc<Schema>,
 ) -> anyhow::Result<(ParticipantThreads, HookAnswers)> {
     let (answers, hook_answers) = mpsc::channel(PARTICIPANTS_MAX);
-    let numbered =
-        participants.into_iter().zip(0..).map(|((registration, participant), number)| {
-            (ParticipantId(number), registration.name, participant)
-        });
-    Ok((ParticipantThreads::start(numbered.collect(), schema, &answers)?, hook_answers))
+    Ok((ParticipantThreads::start(participants, schema, &answers)?, hook_answers))
 }
 
 /// Returns the datastores that are configured. There is no startup datastore.

@@ -170,7 +170,9 @@ impl Footprint {
                 if found.len() >= limit {
                     return found.into_iter().collect();
                 }
-                found.insert(KeyPath(best_path((steps, *origin), (theirs, their_origin))));
+                let ours = FootprintRoot { steps, origin: *origin };
+                let theirs = FootprintRoot { steps: theirs, origin: their_origin };
+                found.insert(KeyPath(best_path(ours, theirs)));
             }
         }
         found.into_iter().collect()
@@ -190,20 +192,24 @@ fn lies_in(root: &[KeyStep], steps: &[KeyStep]) -> bool {
     rest.first().is_some_and(|(node, key)| *node == last.0 && (last.1.is_none() || *key == last.1))
 }
 
+/// One entry of `Footprint::roots`.
+#[derive(Clone, Copy)]
+struct FootprintRoot<'a> {
+    steps: &'a [KeyStep],
+    origin: Option<NodeId>,
+}
+
 /// Returns the path that describes an overlap of two roots best.
-fn best_path(
-    ours: (&[KeyStep], Option<NodeId>),
-    theirs: (&[KeyStep], Option<NodeId>),
-) -> Vec<KeyStep> {
-    let chosen = |(steps, origin): (&[KeyStep], Option<NodeId>)| {
+fn best_path(ours: FootprintRoot<'_>, theirs: FootprintRoot<'_>) -> Vec<KeyStep> {
+    let chosen = |FootprintRoot { steps, origin }| {
         let (_, parent) = steps.split_last()?;
         let mut path = parent.to_vec();
         path.push((origin?, None));
         Some(path)
     };
-    let deeper = if depth(theirs.0) > depth(ours.0) { theirs.0 } else { ours.0 };
+    let deeper = if depth(theirs.steps) > depth(ours.steps) { theirs.steps } else { ours.steps };
     chosen(ours)
-        .or_else(|| chosen(theirs).filter(|_| depth(ours.0) <= depth(theirs.0)))
+        .or_else(|| chosen(theirs).filter(|_| depth(ours.steps) <= depth(theirs.steps)))
         .unwrap_or_else(|| deeper.to_vec())
 }
 

@@ -28,6 +28,13 @@ struct Graft<'a> {
     seed: Seed,
 }
 
+/// An entry of the list or leaf-list `id`.
+#[derive(Clone, Copy)]
+struct EntryName<'a> {
+    id: NodeId,
+    key: &'a Key,
+}
+
 impl Graft<'_> {
     fn container(
         &self,
@@ -46,7 +53,7 @@ impl Graft<'_> {
                 Ok(())
             }
             None => self.child(target, *id, theirs, rest),
-            Some(key) => self.entry(target, (*id, key), theirs, rest),
+            Some(key) => self.entry(target, EntryName { id: *id, key }, theirs, rest),
         }
     }
 
@@ -84,7 +91,7 @@ impl Graft<'_> {
     fn entry(
         &self,
         target: &mut Container,
-        (id, key): (NodeId, &Key),
+        EntryName { id, key }: EntryName<'_>,
         theirs: Option<ChildRef<'_>>,
         rest: &[KeyStep],
     ) -> Result<(), Blocked> {

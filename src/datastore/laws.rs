@@ -537,7 +537,10 @@ fn edits_without_a_conflict_commute_and_agree_with_rebase() {
                 }
                 // The other edit may have set values that did not change. Its footprint contains
                 // them, but the diff does not.
-                let ours_on_base = (candidate.tree(), &candidate.footprint);
+                let ours_on_base = crate::datastore::merge::ChangedTree {
+                    tree: candidate.tree(),
+                    footprint: &candidate.footprint,
+                };
                 let steps = Steps::only(u64::MAX);
                 let merged = merge(random.schema, &base, ours_on_base, &head.tree, &steps).unwrap();
                 assert!(merged.is_none_or(|merged| merged == tree), "{ours:#?} {theirs:#?}");

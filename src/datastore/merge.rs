@@ -7,8 +7,15 @@ use crate::base::steps::{Steps, Stopped};
 use crate::yang::schema::Schema;
 use crate::yang::tree::{Tree, diff_within};
 
-/// Adds to `ours` the changes between `base` and `theirs`. `ours` was made from `base` too, and its
-/// changes lie in `footprint`. Returns `None` if both changes touched the same data.
+/// A tree, and the data that were touched to make it.
+#[derive(Clone, Copy)]
+pub(crate) struct ChangedTree<'a> {
+    pub(crate) tree: &'a Tree,
+    pub(crate) footprint: &'a Footprint,
+}
+
+/// Adds to `ours` the changes between `base` and `theirs`. `ours` was made from `base` too.
+/// Returns `None` if both changes touched the same data.
 ///
 /// The time depends on the size of the changes in `theirs`, not on that of the changes in `ours`.
 ///
@@ -17,7 +24,7 @@ use crate::yang::tree::{Tree, diff_within};
 pub(crate) fn merge(
     schema: &Schema,
     base: &Tree,
-    (ours, footprint): (&Tree, &Footprint),
+    ChangedTree { tree: ours, footprint }: ChangedTree<'_>,
     theirs: &Tree,
     steps: &Steps<'_>,
 ) -> Result<Option<Tree>, Stopped> {

@@ -378,8 +378,8 @@ impl Conversation<'_> {
         request: ClusterRequest,
         transaction: Option<ClientName>,
     ) -> Result<(), Ending> {
-        let operation = (cluster::MODULE, request.name());
-        let rights = match self.access.begin(&self.sessions.agent.view(), operation).await {
+        let view = self.sessions.agent.view();
+        let rights = match self.access.begin(&view, cluster::MODULE, request.name()).await {
             Ok(rights) => rights,
             Err(error) => return self.refuse(error).await,
         };
@@ -439,12 +439,12 @@ impl Conversation<'_> {
             consistency.get_or_insert(Consistency::Leased);
         }
         let mut view = self.sessions.newest(consistency).await?;
-        let (operation, datastore) = match &read {
-            Read::Get { .. } => ((BASE_MODULE, "get"), Some(Datastore::Running)),
-            Read::GetConfig { source, .. } => ((BASE_MODULE, "get-config"), Some(*source)),
-            Read::GetSchema { .. } => ((monitoring::MODULE, "get-schema"), None),
+        let (module, operation, datastore) = match &read {
+            Read::Get { .. } => (BASE_MODULE, "get", Some(Datastore::Running)),
+            Read::GetConfig { source, .. } => (BASE_MODULE, "get-config", Some(*source)),
+            Read::GetSchema { .. } => (monitoring::MODULE, "get-schema", None),
         };
-        let rights = self.access.begin(&view, operation).await?;
+        let rights = self.access.begin(&view, module, operation).await?;
         if let Some((rights, datastore)) = rights.clone().zip(datastore) {
             view = self.access.readable(&view, rights, datastore).await?;
         }

@@ -75,7 +75,8 @@ pub(crate) fn operation_denied(rpc: Option<NodeId>, message: &str) -> RequestErr
 pub(crate) fn check_operation(
     schema: &Schema,
     rights: &Rights,
-    (module, name): (&str, &str),
+    module: &str,
+    name: &str,
 ) -> Result<(), RequestError> {
     let module = schema.module_by_name(module).map(|module| schema.module(module));
     let rpc = module.and_then(|module| schema.rpc(Some(&module.namespace), name).found());

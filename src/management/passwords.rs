@@ -45,7 +45,7 @@ impl PasswordLeafs {
         let Some(edit) = request.edit_mut().filter(|_| !self.0.is_empty()) else { return false };
         let mut nodes = EditedNodes(vec![edit.nodes.iter_mut()]);
         let mut first = nodes.by_ref().take(SHORT_EDIT_NODES);
-        first.any(|node| self.clear(node).is_some()) || nodes.next().is_some()
+        first.any(|(node, text)| self.clear(node, text).is_some()) || nodes.next().is_some()
     }
 
     /// Replaces the passwords by their hashes. This takes milliseconds for each password.
@@ -64,8 +64,10 @@ impl PasswordLeafs {
     /// If there are too many passwords, or if one is a key.
     pub(crate) fn passwords_in(&self, edit: &mut Edit) -> Result<Vec<String>, String> {
         let nodes = EditedNodes(vec![edit.nodes.iter_mut()]);
-        let found: Vec<_> =
-            nodes.filter_map(|node| self.clear(node)).take(CLEAR_PASSWORDS_MAX + 1).collect();
+        let found: Vec<_> = nodes
+            .filter_map(|(node, text)| self.clear(node, text))
+            .take(CLEAR_PASSWORDS_MAX + 1)
+            .collect();
         if found.len() > CLEAR_PASSWORDS_MAX {
             return Err(format!(
                 "a request can contain at most {CLEAR_PASSWORDS_MAX} of them in clear text: send hashes"
@@ -82,7 +84,8 @@ impl PasswordLeafs {
 
     /// Replaces the passwords by their hashes, which are in the order of `passwords_in`.
     pub(crate) fn put_hashes(&self, edit: &mut Edit, hashes: Vec<String>) {
-        let found = EditedNodes(vec![edit.nodes.iter_mut()]).filter_map(|node| self.clear(node));
+        let found = EditedNodes(vec![edit.nodes.iter_mut()])
+            .filter_map(|(node, text)| self.clear(node, text));
         for (hash, (_, text)) in hashes.into_iter().zip(found) {
             *text = Text::new(hash);
         }
@@ -93,7 +96,7 @@ impl PasswordLeafs {
     pub(crate) fn hash_stored(&self, edit: &mut Edit, hash: &Hash<'_>) -> usize {
         let nodes = EditedNodes(vec![edit.nodes.iter_mut()]);
         let mut left = 0;
-        for (place, text) in nodes.filter_map(|node| self.clear(node)) {
+        for (place, text) in nodes.filter_map(|(node, text)| self.clear(node, text)) {
             match hash(text.strip_prefix(CLEAR).unwrap_or_default()) {
                 Ok(hashed) if place == PasswordPlace::Leaf => *text = Text::new(hashed),
                 Ok(_) | Err(_) => left += 1,
@@ -116,7 +119,8 @@ impl PasswordLeafs {
     /// Returns the value of a node if it is a password in clear text.
     fn clear<'a>(
         &self,
-        (node, text): (NodeId, Option<&'a mut Text>),
+        node: NodeId,
+        text: Option<&'a mut Text>,
     ) -> Option<(PasswordPlace, &'a mut Text)> {
         let text = text.filter(|text| text.starts_with(CLEAR))?;
         Some((*self.0.get(&node)?, text))

@@ -118,10 +118,10 @@ fn answer(reading: &Reading, steps: &Steps<'_>) -> Result<ReadOutput, Failure> {
             if let Some(rights) = rights {
                 state = Readable::new(rights, &state, None, steps).map_err(Failure::Stopped)?.tree;
             }
-            tree(reading, (filter.as_ref(), *mode), &with_state(&view.running, &state), steps)
+            tree(reading, filter.as_ref(), *mode, &with_state(&view.running, &state), steps)
         }
         Read::GetConfig { source, filter, mode } => match view.datastore(*source) {
-            Some(datastore) => tree(reading, (filter.as_ref(), *mode), datastore, steps),
+            Some(datastore) => tree(reading, filter.as_ref(), *mode, datastore, steps),
             None => Err(RequestError::not_supported(
                 "this server does not have the requested datastore",
             )
@@ -136,7 +136,8 @@ fn answer(reading: &Reading, steps: &Steps<'_>) -> Result<ReadOutput, Failure> {
 
 fn tree(
     Reading { server, view, rights, .. }: &Reading,
-    (filter, mode): (Option<&Filter>, RetrievalMode),
+    filter: Option<&Filter>,
+    mode: RetrievalMode,
     tree: &Tree,
     steps: &Steps<'_>,
 ) -> Result<ReadOutput, Failure> {

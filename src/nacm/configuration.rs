@@ -192,7 +192,8 @@ impl<'a> Nacm<'a> {
     /// Returns the content with another first entry of a list. `leafs` begins with the key.
     fn with_entry(
         self,
-        (list, seed): (&str, Seed),
+        list: &str,
+        seed: Seed,
         leafs: &[(&str, &str)],
         complete: impl FnOnce(Nacm<'_>) -> Option<Container>,
     ) -> Option<Container> {
@@ -233,8 +234,8 @@ pub(crate) fn with_first_rules(schema: &Schema, tree: &Tree) -> Option<Tree> {
     let nacm = Nacm::of(schema, &tree)?;
     let (node, mut content) = (nacm.node, nacm.content?.clone());
     if let Some(groups) = nacm.container("groups") {
-        let with_admin = groups
-            .with_entry(("group", tree.seed), &[("name", ADMIN)], |it| it.content.cloned())?;
+        let with_admin =
+            groups.with_entry("group", tree.seed, &[("name", ADMIN)], |it| it.content.cloned())?;
         content.set(groups.node, Child::Container(with_admin));
     }
     tree.root.set(node, Child::Container(content));
@@ -291,8 +292,8 @@ fn with_rule_list(
     rule: &[(&str, &str)],
 ) -> Option<Tree> {
     let (nacm, seed) = (Nacm::of(schema, tree)?, tree.seed);
-    let content = nacm.with_entry(("rule-list", seed), list, |list| {
-        list.with_entry(("rule", seed), rule, |rule| rule.content.cloned())
+    let content = nacm.with_entry("rule-list", seed, list, |list| {
+        list.with_entry("rule", seed, rule, |rule| rule.content.cloned())
     })?;
     let mut tree = tree.clone();
     tree.root.set(nacm.node, Child::Container(content));

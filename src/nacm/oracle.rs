@@ -1,12 +1,14 @@
 //! Compares the compiled rights with the steps of RFC 8341, 3.4.4 and 3.4.5, written out naively, for
-//! random rules, data and changes.
+//! random rules, data, changes and requests.
 
 use super::readable::Readable;
-use super::tests::{SCHEMA, any_steps, nacm, rights, tree};
+use super::tests::{SCHEMA, answer, any_steps, nacm, rights, tree};
 use crate::datastore::apply::apply_edit;
+use crate::datastore::edit::{EditNode, EditOperation};
 use crate::datastore::testing::{Dice, edit_of, show};
+use crate::yang::path::Selector;
 use crate::yang::schema::{NacmExtension, NodeId};
-use crate::yang::tree::{ChildRef, Container, Tree};
+use crate::yang::tree::{ChildRef, Container, DiffBase, Tree};
 use proptest::prelude::*;
 
 /// The values of keys. The user has the first one as its name.
@@ -255,7 +257,8 @@ fn check(dice: &mut Dice) {
         let after = (0..=dice.below(3)).fold(before.clone(), |tree, _| edited(dice, &tree));
         let case =
             || format!("{}\n{}\n{}", naive.xml, show(&SCHEMA, &before), show(&SCHEMA, &after));
-        let checked = rights.check_change(&before, &after, None, &any_steps()).unwrap();
+        let checked =
+            rights.check_change(&DiffBase::new(&before), &after, None, &any_steps()).unwrap();
         assert_eq!(
             checked.is_ok(),
             naive.may_change(&nodes(&before), &nodes(&after)),

@@ -18,7 +18,7 @@ use crate::netconf::document::read_fragment;
 use crate::yang::libyang::compile_for_test;
 use crate::yang::path_text;
 use crate::yang::schema::Schema;
-use crate::yang::tree::{Seed, Tree};
+use crate::yang::tree::{DiffBase, Seed, Tree};
 use std::sync::{Arc, LazyLock};
 
 const ACM: (&str, &str) =
@@ -87,12 +87,16 @@ pub(super) fn rights(rules: &Tree) -> Rights {
     Rights::new(&SCHEMA, Nacm::of(&SCHEMA, rules).unwrap(), &user("a"), &any_steps()).unwrap()
 }
 
-/// Returns `ok`, `failed`, or the path in the denial of an edit.
 fn check(rights: &Rights, before: &str, edit: &str) -> String {
-    let (before, edit) = (tree(before), edit_of(&SCHEMA, edit));
+    answer(rights, &tree(before), edit)
+}
+
+/// Returns `ok`, `failed`, or the path in the denial of an edit.
+pub(super) fn answer(rights: &Rights, before: &Tree, edit: &str) -> String {
+    let (before, edit) = (DiffBase::new(before), edit_of(&SCHEMA, edit));
     let checked = rights.check_edit(&before, &edit, &any_steps()).unwrap().and_then(|()| {
         let Ok(after) = apply_edit(&SCHEMA, &before, &edit) else { return Ok("failed") };
-        rights.check_change(&before, &after.tree, Some(&edit), &any_steps()).unwrap().map(|_| "ok")
+        rights.check_change(&before, &after.tree, Some(&edit), &any_steps()).unwrap().map(|()| "ok")
     });
     checked.map_or_else(|denied| show_path(&SCHEMA, &denied.path), str::to_owned)
 }

@@ -12,8 +12,8 @@ use crate::datastore::edit::{Edit, EditNode, EditOperation, EditValue, Insert};
 use crate::yang::path::{InstancePath, InstanceStep, Selector};
 use crate::yang::schema::{NodeId, Schema};
 use crate::yang::tree::{
-    ChildRef, Container, Diff, Entries, EntriesChange, EntryChange, Key, NodeChange, Text, Tree,
-    diff_within,
+    ChildRef, Container, Diff, DiffBase, Entries, EntriesChange, EntryChange, Key, NodeChange,
+    Text, Tree,
 };
 use std::collections::BTreeSet;
 
@@ -45,17 +45,16 @@ impl Rights {
     }
 
     /// Checks all differences between two trees. `edit` is the request that has caused them, if any.
-    /// Returns the differences if it had to compute them.
     ///
     /// # Errors
     /// `steps` are used up.
     pub(crate) fn check_change(
         &self,
-        before: &Tree,
+        before: &DiffBase<'_>,
         after: &Tree,
         edit: Option<&Edit>,
         steps: &Steps<'_>,
-    ) -> Result<Result<Option<Diff>, WriteDenied>, Stopped> {
+    ) -> Result<Result<(), WriteDenied>, Stopped> {
         let mut check = WriteCheck::new(self, steps);
         let (old, new) = (&before.root, &after.root);
         let needs_no_diff = |(node, _): (NodeId, ChildRef<'_>)| {
@@ -63,11 +62,11 @@ impl Rights {
             both.is_some_and(|(old, new)| old.same(new)) || check.may_write_all(node)
         };
         if old.iter().chain(new.iter()).all(needs_no_diff) {
-            return Ok(Ok(None));
+            return Ok(Ok(()));
         }
-        let diff = diff_within(before, after, steps)?;
+        let diff = before.diff_to(after, steps)?;
         match check.changes(old, new, &diff) {
-            Ok(()) => Ok(Ok(Some(diff))),
+            Ok(()) => Ok(Ok(())),
             Err(WriteStop::Stopped) => Err(Stopped),
             Err(WriteStop::Denied) => {
                 let mut path = check.path;
@@ -297,7 +296,7 @@ impl<'a> WriteCheck<'a> {
             };
             match (old.get(*node), new.get(*node)) {
                 _ if self.may_write_all(*node) => {}
-                (Some(old), Some(new)) => self.change(*node, (old, new), change)?,
+                (Some(old), Some(new)) => self.change(*node, old, new, change)?,
                 (None, Some(new)) => self.subtree(Access::Create, *node, new)?,
                 (Some(_), None) if diff.changes.iter().any(replaces) => {}
                 (Some(old), None) => self.subtree(Access::Delete, *node, old)?,
@@ -311,7 +310,8 @@ impl<'a> WriteCheck<'a> {
     fn change(
         &mut self,
         node: NodeId,
-        (old, new): (ChildRef<'_>, ChildRef<'_>),
+        old: ChildRef<'_>,
+        new: ChildRef<'_>,
         change: &NodeChange,
     ) -> Result<(), WriteStop> {
         let schema = self.schema;

@@ -2,9 +2,8 @@
 //! member and each attempt to send them. Therefore it only gets the length of a large entry, and
 //! everything else shares one copy of the bytes.
 
-use crate::base::ids::{LogIndex, Term};
 use crate::base::limits::RAFT_LARGE_BYTES;
-use crate::raft::EntryPayload;
+use crate::raft::{EntryPayload, LogPosition};
 use raft::eraftpb::{Entry, EntryType};
 use std::collections::BTreeMap;
 
@@ -33,16 +32,16 @@ pub(super) fn length(entry: &Entry) -> Option<usize> {
 
 /// The bytes of the large entries that the crate has received but not yet returned in a `Ready`.
 #[derive(Debug, Default)]
-pub(super) struct LargeEntries(BTreeMap<(LogIndex, Term), EntryPayload>);
+pub(super) struct LargeEntries(BTreeMap<LogPosition, EntryPayload>);
 
 impl LargeEntries {
     /// Stores the bytes of an entry.
-    pub(super) fn keep(&mut self, position: (LogIndex, Term), payload: EntryPayload) {
+    pub(super) fn keep(&mut self, position: LogPosition, payload: EntryPayload) {
         self.0.insert(position, payload);
     }
 
     /// Returns the bytes of an entry.
-    pub(super) fn get(&self, position: (LogIndex, Term)) -> Option<EntryPayload> {
+    pub(super) fn get(&self, position: LogPosition) -> Option<EntryPayload> {
         self.0.get(&position).cloned()
     }
 

@@ -9,6 +9,7 @@
 //! snapshot. Then nothing is compared.
 
 use crate::base::ids::{LogIndex, Term};
+use crate::raft::LogPosition;
 use crate::raft::{EntryPayload, RaftNode, StepError, large};
 use raft::eraftpb::{Message, MessageType};
 
@@ -31,11 +32,11 @@ pub(super) fn mark(term: Term, data: &[u8], before: Option<Mark>) -> Option<Mark
 }
 
 /// Returns the mark of an entry in the log of this member, if it is known.
-pub(super) type OwnMark<'a> = &'a dyn Fn((LogIndex, Term)) -> Option<Mark>;
+pub(super) type OwnMark<'a> = &'a dyn Fn(LogPosition) -> Option<Mark>;
 
 /// Returns whether this member has the entry at `message.index`, or cannot know it.
 pub(super) fn matches_at_index(message: &Message, own: OwnMark<'_>) -> bool {
-    matches((message.index, message.log_term), stated_mark(message), own)
+    matches(message.index, message.log_term, stated_mark(message), own)
 }
 
 /// Checks the entries of the leader that are already known here, and the one before them. `large`
@@ -54,15 +55,15 @@ pub(super) fn check_matching(
         let payload = large::length(entry).and_then(|_| large.next());
         let data = payload.map_or(entry.data.as_slice(), |payload| payload);
         before = mark(Term(entry.term), data, before);
-        if !matches((entry.index, entry.term), before, own) {
+        if !matches(entry.index, entry.term, before, own) {
             return Err(StepError::TwoLeaders { index: LogIndex(entry.index) });
         }
     }
     Ok(())
 }
 
-fn matches((index, term): (u64, u64), stated: Option<Mark>, own: OwnMark<'_>) -> bool {
-    let known = stated.and_then(|_| own((LogIndex(index), Term(term))));
+fn matches(index: u64, term: u64, stated: Option<Mark>, own: OwnMark<'_>) -> bool {
+    let known = stated.and_then(|_| own(LogPosition { index: LogIndex(index), term: Term(term) }));
     known.is_none() || known == stated
 }
 
@@ -74,7 +75,7 @@ fn stated_mark(message: &Message) -> Option<Mark> {
 impl RaftNode {
     /// Returns the mark of an entry as messages state it. It is empty if the mark is not known.
     pub(super) fn mark_to_state(&self, index: u64, term: u64) -> Vec<u8> {
-        let mark = self.raw.store().mark((LogIndex(index), Term(term)));
+        let mark = self.raw.store().mark(LogPosition { index: LogIndex(index), term: Term(term) });
         mark.map(|mark| mark.to_le_bytes().to_vec()).unwrap_or_default()
     }
 

@@ -254,7 +254,7 @@ impl RaftNode {
         }
         let entries = message.entries.iter().filter(|entry| large::length(entry).is_some());
         for (entry, payload) in entries.zip(large) {
-            let position = (LogIndex(entry.index), Term(entry.term));
+            let position = LogPosition { index: LogIndex(entry.index), term: Term(entry.term) };
             // An entry can arrive again while it is being written.
             if self.raw.store().payload(position).is_none() {
                 self.large.keep(position, payload);
@@ -321,7 +321,7 @@ impl RaftNode {
         let (context, length) = large::stand_in(&data);
         self.raw.propose(context, length).map_err(|_dropped| ProposeError::Dropped)?;
         let index = self.last_index();
-        self.large.keep((index, term), EntryPayload::from(data));
+        self.large.keep(LogPosition { index, term }, EntryPayload::from(data));
         Ok(index)
     }
 

@@ -202,7 +202,7 @@ impl RaftNode {
     }
 
     fn payload_of(&self, entry: &Entry) -> Option<EntryPayload> {
-        let position = (LogIndex(entry.index), Term(entry.term));
+        let position = LogPosition { index: LogIndex(entry.index), term: Term(entry.term) };
         self.large.get(position).or_else(|| self.raw.store().payload(position))
     }
 

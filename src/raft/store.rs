@@ -76,13 +76,13 @@ impl RaftStorage {
     }
 
     /// Returns the data of an entry.
-    pub(super) fn payload(&self, (index, term): (LogIndex, Term)) -> Option<EntryPayload> {
+    pub(super) fn payload(&self, LogPosition { index, term }: LogPosition) -> Option<EntryPayload> {
         let entry = self.entries.get(self.offset(index.0)).filter(|_| index > self.base.index)?;
         (entry.term == term).then(|| entry.data.clone())
     }
 
     /// Returns the mark of an entry, if it is known.
-    pub(super) fn mark(&self, (index, term): (LogIndex, Term)) -> Option<Mark> {
+    pub(super) fn mark(&self, LogPosition { index, term }: LogPosition) -> Option<Mark> {
         if self.term_at(index.0) != Some(term) {
             return None;
         }
@@ -153,7 +153,7 @@ impl RaftStorage {
         let covered = self.snapshot.as_ref().map(|snapshot| snapshot.position.index);
         let index = covered.unwrap_or_default().min(index).min(self.last().index);
         let Some(term) = self.term_at(index.0).filter(|_| index > self.base.index) else { return };
-        self.base_mark = self.mark((index, term));
+        self.base_mark = self.mark(LogPosition { index, term });
         self.entries.drain(..self.offset(index.0 + 1));
         self.base = LogPosition { index, term };
     }

@@ -21,7 +21,12 @@ pub(crate) struct NamedChange {
 }
 
 /// A name with its change, as in a snapshot.
-pub(crate) type Named = (NameDigest, LogTime, NamedChange);
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Named {
+    digest: NameDigest,
+    at: LogTime,
+    change: NamedChange,
+}
 
 /// The names of the last `NAMES_KEPT_S` seconds, or of a shorter time if there are too many.
 ///
@@ -38,16 +43,16 @@ pub(crate) struct Names {
 impl Names {
     /// Returns the names from the content of a snapshot.
     pub(crate) fn restore(names: Vec<Named>, forgotten: Option<LogTime>) -> Self {
-        let changes = names.iter().map(|(digest, _, change)| (*digest, *change)).collect();
-        let order = names.iter().map(|(digest, at, _)| (*digest, *at)).collect();
+        let changes = names.iter().map(|named| (named.digest, named.change)).collect();
+        let order = names.iter().map(|named| (named.digest, named.at)).collect();
         Self { changes, order, forgotten }
     }
 
     /// Returns the content for a snapshot: the names, oldest first, and the time of the newest
     /// forgotten one.
     pub(crate) fn parts(&self) -> (Vec<Named>, Option<LogTime>) {
-        let named = |(digest, at): &(NameDigest, LogTime)| {
-            self.changes.get(digest).map(|change| (*digest, *at, *change))
+        let named = |&(digest, at): &(NameDigest, LogTime)| {
+            self.changes.get(&digest).map(|&change| Named { digest, at, change })
         };
         (self.order.iter().filter_map(named).collect(), self.forgotten)
     }

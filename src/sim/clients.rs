@@ -4,6 +4,7 @@
 use super::history::Effective;
 use super::model::Spot;
 use super::node::NodeInput;
+use super::oracle::OkReply;
 use super::oracle::{Fate, Violation, ensure};
 use super::plans::Action;
 use super::world::{MS, Sent, World, WorldEvent, WorldPhase};
@@ -405,14 +406,17 @@ impl World {
         match action {
             Action::Edit(_) => {
                 let value = asked.value.as_deref().unwrap_or_default();
-                let revision =
-                    self.oracle.acknowledged(n, &self.nodes, (value, fence, waited_us))?;
+                let revision = self.oracle.acknowledged(
+                    n,
+                    &self.nodes,
+                    OkReply { value, fence, waited_us },
+                )?;
                 client.seen = client.seen.max(revision);
             }
             // The client has sent this change before. It does not matter which copy was committed: the
             // reply to either of them means that the change took place.
             Action::Again(sent) => {
-                let of = (sent.value.as_str(), None, waited_us);
+                let of = OkReply { value: &sent.value, fence: None, waited_us };
                 self.oracle.acknowledged(n, &self.nodes, of)?;
             }
             Action::Remove(spot) => self.oracle.history.was_absent(*spot, asked.floor)?,
@@ -431,8 +435,11 @@ impl World {
             Action::Stage(_) if client.candidate => client.staged.clone_from(&asked.value),
             Action::Commit | Action::CommitConfirmed { .. } => {
                 if let Some(value) = client.staged.take() {
-                    let revision =
-                        self.oracle.acknowledged(n, &self.nodes, (&value, fence, waited_us))?;
+                    let revision = self.oracle.acknowledged(
+                        n,
+                        &self.nodes,
+                        OkReply { value: &value, fence, waited_us },
+                    )?;
                     client.seen = client.seen.max(revision);
                 }
             }

@@ -24,6 +24,13 @@ struct Watched {
     before: Tree,
 }
 
+/// The replicated state before and after a log entry.
+#[derive(Clone, Copy)]
+pub(super) struct Transition<'a> {
+    pub(super) before: &'a State,
+    pub(super) after: &'a State,
+}
+
 impl ConfirmedCommits {
     /// Checks that a confirmed commit ends once, by an entry that names it, and that a rollback
     /// restores the former data, but not too early (S11).
@@ -32,7 +39,7 @@ impl ConfirmedCommits {
         time: u64,
         index: LogIndex,
         body: &Body,
-        (before, after): (&State, &State),
+        Transition { before, after }: Transition<'_>,
     ) -> Result<(), Violation> {
         let pending = self.pending.take();
         let generation = pending.as_ref().map(|pending| pending.generation);

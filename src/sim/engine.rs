@@ -9,6 +9,7 @@ use super::participants::Scripted;
 use super::world::{MS, World, WorldEvent};
 use crate::agent::effects::{Course, Effects, Lease};
 use crate::agent::input::AgentStart;
+use crate::agent::input::SnapshotContent;
 use crate::agent::{Agent, Parameters};
 use crate::base::ids::{Boot, ClusterId, Digest, Incarnation, Lineage, LogIndex};
 use crate::base::level;
@@ -41,6 +42,13 @@ const HEARTBEAT_TICKS: usize = 5;
 enum Follows {
     More,
     Nothing,
+}
+
+/// The data that a node finds on its disk when it starts.
+struct DiskContent {
+    log: RecoveredLog,
+    state: State,
+    room: Room,
 }
 
 impl World {
@@ -77,7 +85,8 @@ impl World {
         };
         let state = self.recovered_state(disk, base.index)?;
         let participants = Scripted::all(self.participants);
-        let mut agent = self.agent(n, (boot, &participants), (raft, state), room)?;
+        let parameters = self.parameters(n, boot, &participants);
+        let mut agent = self.agent(n, parameters, DiskContent { log: raft, state, room })?;
         agent.start(self.nodes[n].clock.now(self.time));
         let single = self.founders == 1;
         let node = &mut self.nodes[n];
@@ -117,13 +126,12 @@ impl World {
     fn agent(
         &mut self,
         n: usize,
-        (boot, participants): (Boot, &[Scripted]),
-        (log, state): (RecoveredLog, State),
-        room: Room,
+        parameters: Parameters,
+        DiskContent { log, state, room }: DiskContent,
     ) -> Result<Agent, Violation> {
         let start = AgentStart {
             schema: Arc::clone(&self.model.schema),
-            parameters: self.parameters(n, boot, participants),
+            parameters,
             raft: self.raft_config(n),
             log,
             state,
@@ -319,7 +327,7 @@ impl World {
             && life.agent.has_sound_data()
             && life.log.bytes() >= life.snapshot_at
         {
-            let (meta, state) = life.agent.snapshot();
+            let SnapshotContent { meta, state } = life.agent.snapshot();
             life.snapshot = Some((meta, Box::new(state)));
             let takes = self.chance.below(60 * MS);
             self.for_life(n, takes, |node, life| WorldEvent::SnapshotTaken { node, life });

@@ -2,6 +2,7 @@
 //! by rules that are implemented here a second time.
 
 use super::confirmed::ConfirmedCommits;
+use super::confirmed::Transition;
 use super::electorate::Electorate;
 use super::model::{Model, Spot};
 use super::oracle::{Violation, ensure};
@@ -77,7 +78,8 @@ pub(super) struct History {
 
 impl History {
     pub(super) fn new(
-        (model, rules): (Model, Rules),
+        model: Model,
+        rules: Rules,
         initial: State,
         founders: BTreeSet<Incarnation>,
     ) -> Self {
@@ -198,7 +200,8 @@ impl History {
     pub(super) fn applied(
         &mut self,
         time: u64,
-        (n, term): (usize, Term),
+        n: usize,
+        term: Term,
         entry: &LogEntry,
     ) -> Result<(), Violation> {
         if let Some(done) = self.done(entry.index) {
@@ -213,12 +216,12 @@ impl History {
         let mut seats = Rc::clone(self.entries.last().map_or(&self.founders, |done| &done.seats));
         let state = match entry.kind {
             EntryKind::Normal if entry.data.is_empty() => before,
-            EntryKind::Normal => self.commit(time, entry, (&entry.data, &before))?,
+            EntryKind::Normal => self.commit(time, entry, &entry.data, &before)?,
             EntryKind::Membership => {
                 let change = MembershipChange::decode(&entry.data)
                     .map_err(|what| Violation::new("S18", format!("{}: {what}", entry.index)))?;
                 self.seats_change(&change, Rc::make_mut(&mut seats))?;
-                self.commit(time, entry, (change.context(), &before))?
+                self.commit(time, entry, change.context(), &before)?
             }
         };
         self.entries.push(Done { entry: entry.clone(), state, seats, known_in: term });
@@ -283,7 +286,8 @@ impl History {
         &mut self,
         time: u64,
         raw: &LogEntry,
-        (data, before): (&[u8], &State),
+        data: &[u8],
+        before: &State,
     ) -> Result<State, Violation> {
         let entry = Entry::decode(data)
             .map_err(|error| Violation::new("S14", format!("entry {}: {error}", raw.index)))?;
@@ -309,7 +313,12 @@ impl History {
             self.took_effect(raw.index, request, &entry.body)?;
         }
         self.locks_after(raw.index, &entry.body, &after)?;
-        self.confirmed.entry_applied(time, raw.index, &entry.body, (before, &after))?;
+        self.confirmed.entry_applied(
+            time,
+            raw.index,
+            &entry.body,
+            Transition { before, after: &after },
+        )?;
         self.sessions_after(&entry.body, &after);
         if let Body::Decision(decision) = &entry.body {
             self.decided(position, decision, before, &after)?;

@@ -180,7 +180,7 @@ impl World {
         while self.is_member(n) {
             let next = LogIndex(self.oracle.history.len() + 1);
             let Some(entry) = self.nodes[n].journal.entry(next) else { break };
-            self.oracle.history.applied(self.time, (n, term), entry)?;
+            self.oracle.history.applied(self.time, n, term, entry)?;
         }
         Ok(())
     }

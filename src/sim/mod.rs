@@ -103,7 +103,7 @@ pub struct Report {
 
 /// Runs the simulation with this seed. A panic of a node is also a violation.
 pub fn simulate(seed: u64, options: Options, model: &Model, sink: Option<Sink>) -> Report {
-    let mut world = World::new(seed, options.nodes, (model, options.rules), sink);
+    let mut world = World::new(seed, options.nodes, model, options.rules, sink);
     let outcome = catch_unwind(AssertUnwindSafe(|| world.live()));
     let violation = match outcome {
         Ok(Ok(())) => None,

@@ -49,12 +49,20 @@ pub(super) struct Packet {
     what: Cargo,
 }
 
+/// A snapshot on its way, with the Raft message that announces it.
+#[derive(Debug, Clone)]
+struct SnapshotCargo {
+    index: LogIndex,
+    bytes: Vec<u8>,
+    frame: Vec<u8>,
+}
+
 #[derive(Debug, Clone)]
 enum Cargo {
     /// A message, with the data that is sent beside it.
     Message(Lane, Vec<u8>, Vec<EntryPayload>),
     /// A snapshot, with the frame that follows it.
-    Snapshot(LogIndex, Vec<u8>, Vec<u8>),
+    Snapshot(SnapshotCargo),
 }
 
 /// A message of an agent that left its connection. It arrives at any time, whatever happens to the
@@ -157,7 +165,7 @@ impl World {
         let is_request = matches!(message, PeerMessage::Request(_));
         if may_stray
             && self.network.pair(from, to).connected
-            && self.strays((from, to), &bytes, is_request)
+            && self.strays(from, to, &bytes, is_request)
         {
             return;
         }
@@ -166,7 +174,7 @@ impl World {
 
     /// Decides whether a message goes astray instead of being sent. Sometimes only a copy goes
     /// astray.
-    fn strays(&mut self, (from, to): (usize, usize), bytes: &[u8], is_request: bool) -> bool {
+    fn strays(&mut self, from: usize, to: usize, bytes: &[u8], is_request: bool) -> bool {
         let Weather { stray, stray_us, .. } = self.network.weather;
         let draw = if stray > 0 { self.chance.below(1000) } else { u64::MAX };
         if draw < 2 * stray {
@@ -247,7 +255,11 @@ impl World {
         if bytes.is_empty() || !self.network.pair(from, to).connected {
             return self.snapshot_failed(from, to);
         }
-        self.dispatch(from, to, Cargo::Snapshot(snapshot.index, bytes, snapshot.frame));
+        self.dispatch(
+            from,
+            to,
+            Cargo::Snapshot(SnapshotCargo { index: snapshot.index, bytes, frame: snapshot.frame }),
+        );
     }
 
     fn snapshot_failed(&mut self, from: usize, to: usize) {
@@ -282,7 +294,7 @@ impl World {
                 takes += if bulk_us > 0 { self.chance.below(bulk_us) } else { 0 };
                 Lane::Bulk
             }
-            Cargo::Snapshot(_, bytes, _) => {
+            Cargo::Snapshot(SnapshotCargo { bytes, .. }) => {
                 takes += 10 * MS + u64::try_from(bytes.len()).unwrap_or(0);
                 Lane::Bulk
             }
@@ -324,9 +336,9 @@ impl World {
                 self.say(format_args!("{from}->{to} {}", brief(&message)));
                 self.give(to, NodeInput::Peer(sender, message));
             }
-            Cargo::Snapshot(index, bytes, frame) => {
-                self.say(format_args!("{from}->{to} snapshot {index}"));
-                self.take_snapshot_in(from, to, (index, &bytes, frame))?;
+            Cargo::Snapshot(snapshot) => {
+                self.say(format_args!("{from}->{to} snapshot {}", snapshot.index));
+                self.take_snapshot_in(from, to, snapshot)?;
             }
         }
         Ok(())
@@ -336,7 +348,7 @@ impl World {
         &mut self,
         from: usize,
         to: usize,
-        (index, bytes, frame): (LogIndex, &[u8], Vec<u8>),
+        SnapshotCargo { index, ref bytes, frame }: SnapshotCargo,
     ) -> Result<(), Violation> {
         let meta = self.nodes[from].snapshots.get(&index).cloned();
         let (Some(meta), true) = (meta, self.nodes[to].life.is_some()) else {

@@ -7,6 +7,7 @@ use crate::agent::Agent;
 use crate::agent::effects::{Course, Lease};
 use crate::agent::evaluation::Outcome;
 use crate::agent::event::{ReplyTo, SessionEvent};
+use crate::agent::input::SnapshotContent;
 use crate::agent::leader::evaluations::EvaluationId;
 use crate::api::hook::{CallId, HookAnswer};
 use crate::base::ids::{Incarnation, LogIndex, Revision};
@@ -189,7 +190,7 @@ impl Life {
             NodeInput::Hook(call, answer) => agent.hook_answered(now, call, answer),
             NodeInput::Evaluated(id, outcome) => agent.evaluated(now, id, outcome),
             NodeInput::SnapshotArrived { from, meta, state, frame } => {
-                agent.snapshot_arrived(now, from, (meta, *state), &frame);
+                agent.snapshot_arrived(now, from, SnapshotContent { meta, state: *state }, &frame);
             }
             NodeInput::SnapshotSent(to, delivery) => agent.snapshot_sent(now, to, delivery),
             NodeInput::SnapshotWritten(meta) => agent.snapshot_written(meta),

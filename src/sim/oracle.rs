@@ -175,14 +175,23 @@ impl fmt::Display for Counts {
     }
 }
 
+/// The answer ok to the change that sets `value`.
+#[derive(Clone, Copy)]
+pub(super) struct OkReply<'a> {
+    pub(super) value: &'a str,
+    pub(super) fence: Option<LogIndex>,
+    pub(super) waited_us: u64,
+}
+
 impl Oracle {
     pub(super) fn new(
-        (model, rules): (Model, Rules),
+        model: Model,
+        rules: Rules,
         state: State,
         founders: BTreeSet<Incarnation>,
     ) -> Self {
         Self {
-            history: History::new((model.clone(), rules), state, founders),
+            history: History::new(model.clone(), rules, state, founders),
             model,
             leaders: BTreeMap::new(),
             written: BTreeMap::new(),
@@ -218,7 +227,7 @@ impl Oracle {
             // Compare large parts only every 16 entries. A difference in them does not disappear.
             let whole = seen.applied.index.0 / 16 != life.compared.0 / 16;
             let own = node.incarnation;
-            self.compare((n, own), &seen, whole)?;
+            self.compare(n, own, &seen, whole)?;
         }
         self.counts.lost = self.history.lost;
         self.counts.joined = self.history.joined;
@@ -248,7 +257,7 @@ impl Oracle {
         let mut index = LogIndex(life.compared.0 + 1);
         while index <= seen.applied.index {
             match nodes[n].journal.entry(index) {
-                Some(entry) => self.history.applied(time, (n, seen.term), entry)?,
+                Some(entry) => self.history.applied(time, n, seen.term, entry)?,
                 // The entry was part of a snapshot.
                 None => ensure("S17", self.history.len() >= index.0, || {
                     format!("{n} has applied entry {index}, which is not known to be committed")
@@ -262,7 +271,8 @@ impl Oracle {
     /// Checks that nodes with the same applied index have the same state (S14, S1).
     fn compare(
         &mut self,
-        (n, own): (usize, Incarnation),
+        n: usize,
+        own: Incarnation,
         seen: &Inspection<'_>,
         whole: bool,
     ) -> Result<(), Violation> {
@@ -314,7 +324,7 @@ impl Oracle {
         &mut self,
         n: usize,
         nodes: &[Node],
-        (value, fence, waited_us): (&str, Option<LogIndex>, u64),
+        OkReply { value, fence, waited_us }: OkReply<'_>,
     ) -> Result<Revision, Violation> {
         self.fates.insert(value.to_owned(), Fate::Must);
         let Some(position) = self.history.position_of(value) else {

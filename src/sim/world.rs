@@ -199,7 +199,8 @@ impl World {
     pub(super) fn new(
         seed: u64,
         size: usize,
-        (model, rules): (&Model, Rules),
+        model: &Model,
+        rules: Rules,
         sink: Option<Sink>,
     ) -> Self {
         let mut chance = SplitMix64::new(seed);
@@ -268,7 +269,7 @@ impl World {
             sent: Vec::new(),
             habits,
             participants,
-            oracle: Oracle::new((model.clone(), rules), state, founders),
+            oracle: Oracle::new(model.clone(), rules, state, founders),
             phase: WorldPhase::Faults,
             chance,
         }

@@ -6,6 +6,7 @@
 
 mod identifier;
 mod late_defaults;
+mod long_values;
 
 use super::prefixes::Declarations;
 use super::schema::{NodeId, Schema, SchemaNode, Type, TypeId};
@@ -13,6 +14,7 @@ use super::tree::{ChildRef, Container, Key, LeafListEntries, ListEntries, Text, 
 use super::types::PrefixSink;
 use crate::xml::Writer;
 use crate::xml::writer::push_text;
+use long_values::{LongValue, OpenValue};
 use std::sync::Arc;
 
 pub(crate) use identifier::instance_identifier;
@@ -49,32 +51,28 @@ pub(crate) enum PrintProgress {
 /// A node of the tree that is partly written.
 #[derive(Debug)]
 enum OpenNode {
-    /// The children with the number `from` or higher, in a container, an entry or the tree itself.
-    Children { owner: Option<NodeId>, data: Container, from: NodeId },
+    Children(OpenChildren),
     /// The entries of a list after `after`.
-    Entries { node: NodeId, list: ListEntries, after: Option<Key> },
+    Entries {
+        node: NodeId,
+        list: ListEntries,
+        after: Option<Key>,
+    },
     /// The entries of a leaf-list after `after`.
-    Items { node: NodeId, items: LeafListEntries, after: Option<Key> },
-    /// The rest of a value that is written in parts, from byte `at` on.
-    Value { node: NodeId, value: LongValue, at: usize },
+    Items {
+        node: NodeId,
+        items: LeafListEntries,
+        after: Option<Key>,
+    },
+    Value(OpenValue),
 }
 
-/// The source of a value that is written in parts.
+/// The children with the number `from` or higher, in a container, an entry or the tree itself.
 #[derive(Debug)]
-enum LongValue {
-    Leaf(Container),
-    Item(Text),
-    Any(Arc<str>),
-}
-
-impl LongValue {
-    fn text(&self, node: NodeId) -> &str {
-        match self {
-            Self::Leaf(parent) => parent.leaf(node).unwrap_or_default(),
-            Self::Item(value) => value,
-            Self::Any(xml) => xml,
-        }
-    }
+struct OpenChildren {
+    owner: Option<NodeId>,
+    data: Container,
+    from: NodeId,
 }
 
 /// The reason why a loop over the entries of a list ended.
@@ -91,7 +89,11 @@ enum Stop {
 impl Printer {
     /// Creates a printer for all of `tree`, which must be a tree of `schema`.
     pub(crate) fn new(schema: Arc<Schema>, tree: &Tree) -> Self {
-        let level = OpenNode::Children { owner: None, data: tree.root.clone(), from: NodeId(0) };
+        let level = OpenNode::Children(OpenChildren {
+            owner: None,
+            data: tree.root.clone(),
+            from: NodeId(0),
+        });
         Self { schema, levels: vec![level], late: LateDefaults::default() }
     }
 
@@ -113,11 +115,11 @@ impl Printer {
                 NodeWriter { schema, tags, late, adds_defaults: self.levels.iter().any(is_late) };
             match self.levels.pop() {
                 None => return PrintProgress::Done,
-                Some(OpenNode::Children { owner, mut data, from }) => {
+                Some(OpenNode::Children(OpenChildren { owner, mut data, from })) => {
                     if let Some(defaults) = owner.and_then(|owner| pen.defaults_in(owner)) {
                         data = late_defaults::completed(data, defaults);
                     }
-                    pen.children(&mut self.levels, (owner, data, from), out, until);
+                    pen.children(&mut self.levels, OpenChildren { owner, data, from }, out, until);
                 }
                 Some(OpenNode::Entries { node, list, after }) => {
                     let stop = match &after {
@@ -132,7 +134,11 @@ impl Printer {
                         Stop::Inside(key, data) => {
                             self.levels.push(OpenNode::Entries { node, list, after: Some(key) });
                             let (owner, from) = (Some(node), NodeId(0));
-                            self.levels.push(OpenNode::Children { owner, data, from });
+                            self.levels.push(OpenNode::Children(OpenChildren {
+                                owner,
+                                data,
+                                from,
+                            }));
                         }
                     }
                 }
@@ -146,9 +152,9 @@ impl Printer {
                         self.levels.extend(long);
                     }
                 }
-                Some(OpenNode::Value { node, value, at }) => {
-                    if let Some(at) = pen.part((node, &value, at), out, until) {
-                        self.levels.push(OpenNode::Value { node, value, at });
+                Some(OpenNode::Value(open)) => {
+                    if let Some(at) = pen.part(&open, out, until) {
+                        self.levels.push(OpenNode::Value(OpenValue { at, ..open }));
                     }
                 }
             }
@@ -321,7 +327,7 @@ impl NodeWriter<'_> {
     fn children(
         &self,
         levels: &mut Vec<OpenNode>,
-        (owner, data, from): (Option<NodeId>, Container, NodeId),
+        OpenChildren { owner, data, from }: OpenChildren,
         out: &mut Vec<u8>,
         until: usize,
     ) {
@@ -343,18 +349,30 @@ impl NodeWriter<'_> {
                 }
                 ChildRef::Leaf(value) if self.is_long(id, value) => {
                     self.tags.of(id).start.push(out);
-                    OpenNode::Value { node: id, value: LongValue::Leaf(data.clone()), at: 0 }
+                    OpenNode::Value(OpenValue {
+                        node: id,
+                        value: LongValue::Leaf(data.clone()),
+                        at: 0,
+                    })
                 }
                 ChildRef::Any(xml) if self.is_long(id, xml) => {
                     self.tags.of(id).start.push(out);
-                    OpenNode::Value { node: id, value: LongValue::Any(Arc::clone(xml)), at: 0 }
+                    OpenNode::Value(OpenValue {
+                        node: id,
+                        value: LongValue::Any(Arc::clone(xml)),
+                        at: 0,
+                    })
                 }
                 ChildRef::Container(inner) => {
                     if self.try_whole(id, inner, out) {
                         continue;
                     }
                     self.tags.of(id).start.push(out);
-                    OpenNode::Children { owner: Some(id), data: inner.clone(), from: NodeId(0) }
+                    OpenNode::Children(OpenChildren {
+                        owner: Some(id),
+                        data: inner.clone(),
+                        from: NodeId(0),
+                    })
                 }
                 ChildRef::LeafList(_) | ChildRef::Leaf(_) | ChildRef::Any(_) => {
                     self.child(id, child, out, usize::MAX);
@@ -366,7 +384,7 @@ impl NodeWriter<'_> {
         }
         match (stop, owner) {
             (Some((from, below)), _) => {
-                levels.push(OpenNode::Children { owner, data, from });
+                levels.push(OpenNode::Children(OpenChildren { owner, data, from }));
                 levels.extend(below);
             }
             (None, Some(owner)) => self.tags.of(owner).end.push(out),
@@ -403,7 +421,11 @@ impl NodeWriter<'_> {
         for (key, value) in items {
             if self.is_long(node, value) {
                 self.tags.of(node).start.push(out);
-                let long = OpenNode::Value { node, value: LongValue::Item(value.clone()), at: 0 };
+                let long = OpenNode::Value(OpenValue {
+                    node,
+                    value: LongValue::Item(value.clone()),
+                    at: 0,
+                });
                 return Some((key.clone(), Some(long)));
             }
             self.leaf(node, value, out);
@@ -411,43 +433,6 @@ impl NodeWriter<'_> {
                 return Some((key.clone(), None));
             }
         }
-        None
-    }
-
-    /// Returns whether the value is written in parts, because it exceeds `WHOLE_BYTES_MAX`. A value
-    /// with prefixes is always written in one piece, because its start tag depends on the whole
-    /// value. So is a tagged default.
-    fn is_long(&self, node: NodeId, value: &str) -> bool {
-        value.len() > WHOLE_BYTES_MAX
-            && self.tags.of(node).value != ValueForm::Prefixed
-            && !value.starts_with(DEFAULT_MARK)
-    }
-
-    /// Writes the next part of a value that is written in parts, from byte `at` on. Returns the
-    /// position of the part after it, or `None` after the end tag.
-    fn part(
-        &self,
-        (node, value, at): (NodeId, &LongValue, usize),
-        out: &mut Vec<u8>,
-        until: usize,
-    ) -> Option<usize> {
-        let text = value.text(node);
-        let length = until.saturating_sub(out.len()).max(1);
-        let mut end = at.saturating_add(length).min(text.len());
-        while !text.is_char_boundary(end) {
-            end = end.saturating_add(1);
-        }
-        let part = text.get(at..end).unwrap_or_default();
-        match (value, &self.tags.of(node).value) {
-            (LongValue::Any(_), _) | (_, ValueForm::Plain) => {
-                out.extend_from_slice(part.as_bytes())
-            }
-            (_, ValueForm::Escaped | ValueForm::Prefixed) => push_text(out, part),
-        }
-        if end < text.len() {
-            return Some(end);
-        }
-        self.tags.of(node).end.push(out);
         None
     }
 

@@ -98,6 +98,14 @@ impl Decisions {
     }
 }
 
+/// A request of another member, whose content is not read yet.
+#[derive(Debug)]
+pub(in crate::agent) struct ForwardedRequest {
+    pub(super) asked: LeaderRequest,
+    /// True for a candidate that conflicts with a newer revision that the member has.
+    conflicts: bool,
+}
+
 impl Agent {
     /// Handles a request from another member (PROTOCOL L2).
     pub(in crate::agent) fn take_request(
@@ -135,18 +143,22 @@ impl Agent {
         };
         if body.encoded_bytes() >= RAFT_LARGE_BYTES {
             self.leader.decisions.known.insert(txid, Known::Working);
-            return self.read_request_beside(now, (asked, conflicts), body, base);
+            return self.read_request_beside(
+                now,
+                ForwardedRequest { asked, conflicts },
+                body,
+                base,
+            );
         }
         let content = read_body(body, base, &self.schema, self.state.shared.seed);
-        self.take_content(now, (asked, conflicts), content);
+        self.take_content(now, ForwardedRequest { asked, conflicts }, content);
     }
 
-    /// Handles the content of a request from another member. `conflicts` is true if it is a
-    /// candidate that conflicts with a newer revision that the member has.
+    /// Handles the content of a request from another member.
     pub(in crate::agent) fn take_content(
         &mut self,
         now: Now,
-        (asked, conflicts): (LeaderRequest, bool),
+        ForwardedRequest { asked, conflicts }: ForwardedRequest,
         content: Result<Option<RequestContent>, String>,
     ) {
         let txid = asked.txid();

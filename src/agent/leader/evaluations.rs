@@ -5,6 +5,7 @@
 //! (`evaluation.rs`). A short merge is done at once. A long one runs on a thread of its own again.
 //! During the last attempt, no other change is evaluated.
 
+use super::decisions::ForwardedRequest;
 use crate::agent::asked::{LeaderRequest, OnWay};
 use crate::agent::effects::StartedEvaluation;
 use crate::agent::evaluation::{Evaluated, Evaluation, Outcome, Subject};
@@ -64,7 +65,7 @@ pub(in crate::agent) enum EvaluationPurpose {
     },
     /// A long request of another member, without its content. The flag is true if it conflicts
     /// with a newer revision that the member has.
-    FromMember(Box<(LeaderRequest, bool)>),
+    FromMember(Box<ForwardedRequest>),
     /// Long entries in the next frame of a member. They are read before they enter the log. This is
     /// never refused, and never waits.
     Arrival {
@@ -81,7 +82,15 @@ pub(in crate::agent) struct Evaluations {
     last: u64,
     /// `None` if the evaluation was stopped and its thread has not ended yet.
     running: BTreeMap<EvaluationId, Option<EvaluationPurpose>>,
-    waiting: VecDeque<(EvaluationId, EvaluationPurpose, Evaluation)>,
+    waiting: VecDeque<WaitingEvaluation>,
+}
+
+/// An evaluation that waits for a thread.
+#[derive(Debug)]
+struct WaitingEvaluation {
+    id: EvaluationId,
+    purpose: EvaluationPurpose,
+    evaluation: Evaluation,
 }
 
 impl Agent {
@@ -110,7 +119,11 @@ impl Agent {
         if is_last || is_arrival || self.leader.evaluations.running.len() < EVALUATIONS_MAX {
             self.begin_evaluation(id, purpose, evaluation);
         } else {
-            self.leader.evaluations.waiting.push_back((id, purpose, evaluation));
+            self.leader.evaluations.waiting.push_back(WaitingEvaluation {
+                id,
+                purpose,
+                evaluation,
+            });
         }
     }
 
@@ -141,7 +154,7 @@ impl Agent {
         let txid = asked.txid();
         let is_same = |purpose: &EvaluationPurpose| matches!(purpose, EvaluationPurpose::ToLeader { txid: known, .. } if *known == txid);
         let Evaluations { running, waiting, .. } = &self.leader.evaluations;
-        let mut all = running.values().flatten().chain(waiting.iter().map(|(_, one, _)| one));
+        let mut all = running.values().flatten().chain(waiting.iter().map(|it| &it.purpose));
         if all.any(is_same) {
             return;
         }
@@ -156,7 +169,7 @@ impl Agent {
     pub(super) fn read_request_beside(
         &mut self,
         now: Now,
-        request: (LeaderRequest, bool),
+        request: ForwardedRequest,
         body: RequestBody,
         base: Option<Tree>,
     ) {
@@ -165,8 +178,8 @@ impl Agent {
         self.evaluate_beside(now, EvaluationPurpose::FromMember(Box::new(request)), evaluation);
     }
 
-    fn request_was_read(&mut self, now: Now, request: (LeaderRequest, bool), outcome: Outcome) {
-        self.leader.decisions.forget(request.0.txid());
+    fn request_was_read(&mut self, now: Now, request: ForwardedRequest, outcome: Outcome) {
+        self.leader.decisions.forget(request.asked.txid());
         // Without an outcome, the member sends the request again.
         if let Outcome::Content(content) = outcome {
             self.take_content(now, request, content);
@@ -215,7 +228,8 @@ impl Agent {
     fn evaluation_ended(&mut self, now: Now, id: EvaluationId, outcome: Result<Outcome, Stopped>) {
         let purpose = self.leader.evaluations.running.remove(&id).flatten();
         while self.leader.evaluations.running.len() < EVALUATIONS_MAX
-            && let Some((id, purpose, evaluation)) = self.leader.evaluations.waiting.pop_front()
+            && let Some(WaitingEvaluation { id, purpose, evaluation }) =
+                self.leader.evaluations.waiting.pop_front()
         {
             self.begin_evaluation(id, purpose, evaluation);
         }
@@ -250,7 +264,7 @@ impl Agent {
                 self.candidate_edited(reply, session, outcome, is_kept);
             }
             EvaluationPurpose::ToLeader { txid, on_way } => {
-                self.prepared(now, (txid, on_way), outcome);
+                self.prepared(now, txid, on_way, outcome);
             }
             EvaluationPurpose::FromMember(request) => {
                 self.request_was_read(now, *request, outcome);
@@ -280,7 +294,7 @@ impl Agent {
     /// Stops the evaluations for which `is_needless` returns true.
     pub(super) fn stop_evaluations(&mut self, is_needless: impl Fn(&EvaluationPurpose) -> bool) {
         let Evaluations { running, waiting, .. } = &mut self.leader.evaluations;
-        waiting.retain(|(_, purpose, _)| !is_needless(purpose));
+        waiting.retain(|it| !is_needless(&it.purpose));
         for (id, purpose) in running {
             if purpose.take_if(|purpose| is_needless(purpose)).is_some() {
                 self.effects.stopped_evaluations.push(*id);
@@ -293,7 +307,7 @@ impl Agent {
     pub(super) fn stop_changes_of(&mut self, session: SessionKey) -> Vec<TxId> {
         let is_its = |purpose: &EvaluationPurpose| matches!(purpose, EvaluationPurpose::Change(attempt) if attempt.asked.session() == Some(session));
         let Evaluations { running, waiting, .. } = &self.leader.evaluations;
-        let all = running.values().flatten().chain(waiting.iter().map(|(_, purpose, _)| purpose));
+        let all = running.values().flatten().chain(waiting.iter().map(|it| &it.purpose));
         let txid = |purpose: &EvaluationPurpose| match purpose {
             EvaluationPurpose::Change(attempt) => Some(attempt.asked.txid()),
             EvaluationPurpose::Amendment { .. }

@@ -17,6 +17,7 @@ use crate::agent::leader::evaluations::{Attempt, EvaluationPurpose};
 use crate::agent::leader::slot_queue::{Slot, SlotQueue, VoteStage, WaitingRequest};
 use crate::agent::leader::transactions::Decided;
 use crate::agent::question::Question;
+use crate::agent::question::QuestionId;
 use crate::agent::{Agent, fault};
 use crate::base::ids::{Incarnation, Revision, SessionKey};
 use crate::base::limits::{PREPARE_TIMEOUT_MS, TX_QUEUE_MAX};
@@ -228,7 +229,7 @@ impl Agent {
         &mut self,
         now: Now,
         member: Incarnation,
-        (number, ask): (u64, PrepareAsk),
+        QuestionId { slot: number, ask, .. }: QuestionId,
         verdict: Verdict,
     ) {
         let Some(slot) =

@@ -58,10 +58,10 @@ impl Agent {
     /// Replaces the state with a snapshot. If the snapshot shows that requests of this node are
     /// committed, answers them.
     pub(in crate::agent) fn install(&mut self, now: Now, meta: &SnapshotMeta) {
-        let Some((_, state)) = self.member.incoming.take_if(|(arrived, _)| arrived == meta) else {
+        let Some(received) = self.member.incoming.take_if(|it| it.meta == *meta) else {
             return self.give_up("installed a snapshot that was not received".to_owned());
         };
-        let previous = std::mem::replace(&mut self.state, state);
+        let previous = std::mem::replace(&mut self.state, received.state);
         let is_rebuilt = self.member.is_rebuilt(now);
         self.applied = meta.position.index;
         self.member.received = meta.position.index;

@@ -17,7 +17,7 @@ use std::collections::{BTreeMap, VecDeque};
 #[derive(Debug, Default)]
 pub(super) struct LongEntries {
     /// The frames of each member that wait. The long entries of the first one are being read.
-    arriving: BTreeMap<Incarnation, VecDeque<WaitingFrame>>,
+    arriving: BTreeMap<Incarnation, VecDeque<RaftFrame>>,
     /// The last long entries, oldest first.
     ///
     /// Invariant: at most `LONG_ENTRIES_READ_MAX`. Others are read again when they are applied.
@@ -26,12 +26,12 @@ pub(super) struct LongEntries {
 
 /// A Raft frame, with the bytes of its long entries.
 #[derive(Debug)]
-struct WaitingFrame {
-    bytes: Vec<u8>,
-    large: Vec<EntryPayload>,
+pub(in crate::agent) struct RaftFrame {
+    pub(in crate::agent) bytes: Vec<u8>,
+    pub(in crate::agent) large: Vec<EntryPayload>,
 }
 
-impl WaitingFrame {
+impl RaftFrame {
     fn len(&self) -> usize {
         let large = self.large.iter().map(|payload| payload.len());
         large.fold(self.bytes.len(), usize::saturating_add)
@@ -59,7 +59,7 @@ impl LongEntries {
 
     #[cfg(test)]
     pub(super) fn waiting_bytes(&self) -> usize {
-        self.arriving.values().flatten().map(WaitingFrame::len).sum()
+        self.arriving.values().flatten().map(RaftFrame::len).sum()
     }
 }
 
@@ -75,15 +75,14 @@ impl Agent {
         now: Now,
         from: Incarnation,
         lane: Lane,
-        (bytes, large): (Vec<u8>, Vec<EntryPayload>),
+        frame: RaftFrame,
     ) {
         let waits = self.member.long_entries.arriving.contains_key(&from);
-        if large.is_empty() && (!waits || lane == Lane::Prompt) {
-            return self.consensus_came(now, from, &bytes, large);
+        if frame.large.is_empty() && (!waits || lane == Lane::Prompt) {
+            return self.consensus_came(now, from, &frame.bytes, frame.large);
         }
         let frames = self.member.long_entries.arriving.entry(from).or_default();
-        let frame = WaitingFrame { bytes, large };
-        let waiting = frames.iter().map(WaitingFrame::len).fold(frame.len(), usize::saturating_add);
+        let waiting = frames.iter().map(RaftFrame::len).fold(frame.len(), usize::saturating_add);
         if waits && waiting > RAFT_WAITING_BYTES_MAX {
             return tracing::debug!(%from, "dropped a message that came too fast");
         }
@@ -103,7 +102,7 @@ impl Agent {
                 let payloads = first.large.clone();
                 return self.read_beside(now, from, payloads);
             }
-            if let Some(WaitingFrame { bytes, large }) = frames.pop_front() {
+            if let Some(RaftFrame { bytes, large }) = frames.pop_front() {
                 self.consensus_came(now, from, &bytes, large);
             }
         }
@@ -118,7 +117,7 @@ impl Agent {
         outcome: Outcome,
     ) {
         let frames = self.member.long_entries.arriving.get_mut(&from);
-        let Some(WaitingFrame { bytes, large }) = frames.and_then(VecDeque::pop_front) else {
+        let Some(RaftFrame { bytes, large }) = frames.and_then(VecDeque::pop_front) else {
             return;
         };
         match outcome {

@@ -21,19 +21,23 @@ pub(super) struct LongWrite {
 }
 
 impl Agent {
+    /// Returns whether another thread should carry out this write.
+    pub(in crate::agent) fn is_long(&self, write: &LogWrite) -> bool {
+        is_long(write) && self.node.has_durable_term()
+    }
+
     /// Writes to the log, and then sends the messages that promise this write.
     pub(in crate::agent) fn write(
         &mut self,
         now: Now,
-        (number, sync): (ReadyNumber, WaitForSync),
-        write: LogWrite,
+        persist: Persist,
         mut promises: Vec<Outgoing>,
     ) {
-        let is_long = is_long(&write) && self.node.has_durable_term();
+        let Persist { number, sync, is_long, .. } = persist;
         // The commit index must not be only in memory for as long as this write takes.
         let contains_commit_index = if is_long { WaitForSync::No } else { sync };
-        self.member.note_commit_index(now, &write, contains_commit_index);
-        self.effects.persist.push(Persist { number, sync, write, is_long });
+        self.member.note_commit_index(now, &persist.write, contains_commit_index);
+        self.effects.persist.push(persist);
         if is_long {
             let wait = self.rules.hold(Rule::LongWriteBeforeSends);
             let promises = if wait { std::mem::take(&mut promises) } else { Vec::new() };

@@ -5,7 +5,7 @@ mod applied;
 mod commit_index;
 mod departure;
 pub(in crate::agent) mod divergence;
-mod long_entries;
+pub(in crate::agent) mod long_entries;
 mod long_write;
 pub(in crate::agent) mod opening;
 pub(crate) mod overload;
@@ -16,10 +16,10 @@ mod shortage;
 pub(crate) mod start;
 
 use super::event::ReplyTo;
+use crate::agent::input::SnapshotContent;
 use crate::base::ids::{Digest, Incarnation, LogIndex};
 use crate::base::time::Timestamp;
-use crate::raft::{EntryToApply, SnapshotMeta};
-use crate::replication::state::State;
+use crate::raft::EntryToApply;
 use commit_index::CommitIndex;
 use divergence::{Claim, Divergence, Heard};
 use long_entries::LongEntries;
@@ -70,7 +70,7 @@ pub(super) struct MemberRole {
     /// entry is applied nevertheless.
     settled: Option<Digest>,
     /// A snapshot that was received and will replace the state.
-    incoming: Option<(SnapshotMeta, State)>,
+    incoming: Option<SnapshotContent>,
     conversion: Option<Conversion>,
     commit_index: CommitIndex,
     overload: Overload,
@@ -119,7 +119,7 @@ impl MemberRole {
     }
 
     /// Keeps a received snapshot until Raft installs it.
-    pub(super) fn received_snapshot(&mut self, snapshot: (SnapshotMeta, State)) {
+    pub(super) fn received_snapshot(&mut self, snapshot: SnapshotContent) {
         self.incoming = Some(snapshot);
     }
 

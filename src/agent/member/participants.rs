@@ -6,6 +6,7 @@ use crate::agent::Agent;
 use crate::agent::effects::ToPeer;
 use crate::agent::member::MemberRole;
 use crate::agent::member::opening::Delivered;
+use crate::agent::question::QuestionId;
 use crate::agent::question::{Question, changed_paths, concerns};
 use crate::api::hook::{CallId, Hook, HookAnswer, HookCall, ParticipantId, Proposed};
 use crate::base::ids::{Incarnation, Revision, Term};
@@ -50,10 +51,18 @@ struct Answering {
     leader: Incarnation,
     question: Question,
     to_ask: VecDeque<(CallKind, ParticipantId)>,
-    asked: Option<(CallId, ParticipantId, Timestamp)>,
+    asked: Option<OpenCall>,
     /// The participants that have prepared the change.
     prepared: Vec<ParticipantId>,
     /// The time at which the prepared change is released if no decision arrives.
+    until: Timestamp,
+}
+
+/// A call that a participant has not answered yet.
+#[derive(Clone, Copy)]
+struct OpenCall {
+    id: CallId,
+    participant: ParticipantId,
     until: Timestamp,
 }
 
@@ -77,7 +86,7 @@ impl Participants {
     /// Returns when the current call or the prepared change times out.
     pub(in crate::agent) fn deadline(&self) -> Option<Timestamp> {
         let answering = self.answering.as_ref()?;
-        Some(answering.asked.map_or(answering.until, |(_, _, until)| until))
+        Some(answering.asked.map_or(answering.until, |call| call.until))
     }
 
     fn registration(&self, id: ParticipantId) -> Option<&LocalParticipant> {
@@ -152,8 +161,9 @@ impl Agent {
             return;
         }
         let Prepare { term, slot, base, base_digest, diff, user, session, ask, .. } = prepare;
+        let id = QuestionId { term, slot, ask };
         if stale {
-            return self.send_verdict(now, from, (term, slot, ask), Verdict::Stale);
+            return self.send_verdict(now, from, id, Verdict::Stale);
         }
         let before = self.state.view(self.parameters.incarnation).clone();
         if data_digest(&before, &self.schema) != base_digest {
@@ -176,7 +186,7 @@ impl Agent {
             } else {
                 Verdict::Yes
             };
-            return self.send_verdict(now, from, (term, slot, ask), verdict);
+            return self.send_verdict(now, from, id, verdict);
         }
         let after = decode_diff(&diff, &*self.schema, before.seed)
             .map_err(|error| error.to_string())
@@ -188,7 +198,7 @@ impl Agent {
             }
             Err(reason) => {
                 let no = Verdict::No { participant: String::new(), reason };
-                self.send_verdict(now, from, (term, slot, ask), no);
+                self.send_verdict(now, from, id, no);
             }
         }
     }
@@ -211,12 +221,12 @@ impl Agent {
         if let Some(delivered) = &self.member.participants.delivered {
             question.before = delivered.tree.clone();
         }
-        let asked = (question.term, question.slot, question.ask);
+        let asked = question.id();
         if let Some(known) = &self.member.participants.answering {
-            if known.at() == asked && known.asked.is_none() && known.to_ask.is_empty() {
+            if known.question.id() == asked && known.asked.is_none() && known.to_ask.is_empty() {
                 return self.send_verdict(now, leader, asked, Verdict::Yes);
             }
-            if known.at() == asked
+            if known.question.id() == asked
                 || (known.question.term, known.question.slot) > (question.term, question.slot)
             {
                 return;
@@ -258,7 +268,7 @@ impl Agent {
         let id = self.member.participants.next_call();
         let Some(answering) = &mut self.member.participants.answering else { return };
         let Some((phase, participant)) = answering.to_ask.pop_front() else {
-            let (leader, slot) = (answering.leader, answering.at());
+            let (leader, slot) = (answering.leader, answering.question.id());
             if answering.question.ask != PrepareAsk::Prepare {
                 self.member.participants.answering = None;
             }
@@ -282,7 +292,8 @@ impl Agent {
         let deadline_ms =
             self.member.participants.registration(participant).map_or(0, |known| known.deadline_ms);
         if let Some(answering) = &mut self.member.participants.answering {
-            answering.asked = Some((id, participant, now.monotonic.plus_ms(deadline_ms)));
+            let until = now.monotonic.plus_ms(deadline_ms);
+            answering.asked = Some(OpenCall { id, participant, until });
         }
         self.effects.hooks.push(HookCall { participant, call });
     }
@@ -298,7 +309,7 @@ impl Agent {
             return;
         }
         let Some(answering) = &mut self.member.participants.answering else { return };
-        let Some((_, participant, _)) = answering.asked.take_if(|(asked, _, _)| *asked == call)
+        let Some(OpenCall { participant, .. }) = answering.asked.take_if(|open| open.id == call)
         else {
             return;
         };
@@ -307,7 +318,12 @@ impl Agent {
             HookAnswer::No(reason) => self.refuse(now, participant, reason),
             HookAnswer::Amend(edit) => {
                 if let Some(answering) = self.member.participants.answering.take() {
-                    self.send_verdict(now, answering.leader, answering.at(), Verdict::Amend(edit));
+                    self.send_verdict(
+                        now,
+                        answering.leader,
+                        answering.question.id(),
+                        Verdict::Amend(edit),
+                    );
                 }
             }
         }
@@ -317,8 +333,8 @@ impl Agent {
     /// arrives in time, the prepared change is released.
     pub(in crate::agent) fn participant_deadline(&mut self, now: Now) {
         let Some(answering) = &mut self.member.participants.answering else { return };
-        match answering.asked.take_if(|(_, _, until)| now.monotonic >= *until) {
-            Some((_, participant, _)) => {
+        match answering.asked.take_if(|call| now.monotonic >= call.until) {
+            Some(OpenCall { participant, .. }) => {
                 let known = self.member.participants.registration(participant);
                 let waited = known.map_or(0, |known| known.deadline_ms);
                 self.refuse(now, participant, format!("it did not answer within {waited} ms"));
@@ -334,21 +350,16 @@ impl Agent {
         let known = self.member.participants.registration(participant);
         let participant = known.map_or_else(String::new, |known| known.name.clone());
         let Some(answering) = &self.member.participants.answering else { return };
-        let (leader, slot) = (answering.leader, answering.at());
+        let (leader, slot) = (answering.leader, answering.question.id());
         self.abort_prepared();
         self.send_verdict(now, leader, slot, Verdict::No { participant, reason });
     }
 
-    fn send_verdict(
-        &mut self,
-        now: Now,
-        to: Incarnation,
-        (term, slot, ask): (Term, u64, PrepareAsk),
-        verdict: Verdict,
-    ) {
+    fn send_verdict(&mut self, now: Now, to: Incarnation, question: QuestionId, verdict: Verdict) {
         if to == self.parameters.incarnation {
-            return self.handle_vote(now, to, (slot, ask), verdict);
+            return self.handle_vote(now, to, question, verdict);
         }
+        let QuestionId { term, slot, ask } = question;
         let message = PeerMessage::Vote { term, slot, ask, verdict };
         self.effects.sends.push(ToPeer { to, message });
     }
@@ -404,12 +415,6 @@ impl Agent {
             let call = Hook::Commit { revision, change: change.clone() };
             self.effects.hooks.push(HookCall { participant, call });
         }
-    }
-}
-
-impl Answering {
-    fn at(&self) -> (Term, u64, PrepareAsk) {
-        (self.question.term, self.question.slot, self.question.ask)
     }
 }
 

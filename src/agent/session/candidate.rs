@@ -1,6 +1,7 @@
 //! The candidate of this node (RFC 6241, 8.3). All sessions of the node share it. After a restart
 //! it is unmodified.
 
+use crate::agent::evaluation::CandidateEdit;
 use crate::agent::evaluation::{Outcome, Subject};
 use crate::agent::event::{Answer, ReplyTo};
 use crate::agent::leader::evaluations::EvaluationPurpose;
@@ -111,7 +112,8 @@ impl Agent {
         let candidate = Box::new(own.candidate.clone());
         let is_tested = matches!(test_option, TestOption::TestThenSet | TestOption::TestOnly);
         let is_kept = test_option != TestOption::TestOnly;
-        let subject = Subject::Candidate { candidate, edit: Arc::new(edit), is_tested };
+        let subject =
+            Subject::Candidate(CandidateEdit { candidate, edit: Arc::new(edit), is_tested });
         let running = self.state.view(self.parameters.incarnation);
         let mut evaluation = self.evaluation_on(self.state.revision, running, subject);
         evaluation.requester =

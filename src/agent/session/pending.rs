@@ -2,6 +2,7 @@
 //! again and again, until the log or the leader states the outcome (PROTOCOL O1 to O3, N3).
 
 use crate::agent::access::RequestSource;
+use crate::agent::asked::LocalRunning;
 use crate::agent::asked::{
     ForLeader, LeaderRequest, OnWay, RequestContent, RequestedChange, is_too_big,
 };
@@ -189,7 +190,8 @@ impl Agent {
         }
         let Some(to) = leader else { return };
         let on_way = OnWay { to, to_term: term, age: self.age_for_leader(now, &asked), is_new };
-        let here = (self.state.revision, self.state.view(self.parameters.incarnation));
+        let tree = self.state.view(self.parameters.incarnation);
+        let here = LocalRunning { revision: self.state.revision, tree };
         let steps = Steps::only(self.parameters.steps_at_once);
         match asked.to_wire(on_way, &self.schema, here, &steps) {
             Ok(message) => self.send_to_leader(txid, on_way, message),
@@ -202,7 +204,8 @@ impl Agent {
     pub(in crate::agent) fn prepared(
         &mut self,
         now: Now,
-        (txid, on_way): (TxId, OnWay),
+        txid: TxId,
+        on_way: OnWay,
         outcome: Outcome,
     ) {
         let Outcome::ForLeader(message) = outcome else { return };

@@ -27,13 +27,14 @@ mod waiting;
 use super::*;
 use crate::agent::effects::{DivergedData, Lease, Persist, Rejoin, ToPeer};
 use crate::agent::event::{Admission, EndCause, Fresh, JoinRequest};
+use crate::agent::input::SnapshotContent;
 use crate::base::ids::{Digest, LogIndex};
 use crate::base::level::{self, FeatureLevel};
 use crate::base::limits::LOG_ENTRY_BYTES_MAX;
 use crate::base::policy::Policy;
 use crate::base::token::JoinToken;
 use crate::management::request::{ClientName, ClusterRequest, TransactionName};
-use crate::raft::{Delivery, SnapshotMeta};
+use crate::raft::Delivery;
 use crate::replication::entry::Body;
 use crate::replication::message::PeerMessage;
 use crate::replication::state::{Authority, ClusterIdentity};
@@ -46,7 +47,7 @@ struct Node {
     lease: Lease,
     ends: Vec<(SessionId, EndCause)>,
     hooks: Vec<HookCall>,
-    snapshots: BTreeMap<LogIndex, (SnapshotMeta, State)>,
+    snapshots: BTreeMap<LogIndex, SnapshotContent>,
     ready: bool,
     /// The participants of the node do not report that they have started.
     slow_start: bool,
@@ -259,8 +260,9 @@ impl Cluster {
                 }
             }
             if effects.snapshot_wanted {
-                let (meta, state) = node.agent.snapshot();
-                node.snapshots.insert(meta.position.index, (meta.clone(), state));
+                let snapshot = node.agent.snapshot();
+                let meta = snapshot.meta.clone();
+                node.snapshots.insert(meta.position.index, snapshot);
                 node.agent.snapshot_written(meta);
             }
             let mut arrived = Vec::new();

@@ -27,7 +27,6 @@ use crate::management::request::{Commit, ConfigSource, Confirmed, Request, TestO
 use crate::management::view::{Counters, Transport, View};
 use crate::raft::{LogWrite, RecoveredLog};
 use crate::replication::message::Room;
-use crate::replication::state::State;
 use crate::yang::schema::{Lookup, Schema};
 use crate::yang::tree::{Text, Tree};
 use std::collections::BTreeMap;

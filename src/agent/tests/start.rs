@@ -115,7 +115,7 @@ fn an_empty_node_starts_with_a_schema_that_has_mandatory_nodes() {
 #[test]
 fn a_snapshot_is_decoded_under_another_schema_or_refused() {
     let world = with_content();
-    let (_, state) = world.agent.snapshot();
+    let state = world.agent.snapshot().state;
     let mut bytes = Vec::new();
     let mut keep = |piece: &[u8]| bytes.extend_from_slice(piece);
     crate::replication::snapshot::encode(&state, &world.schema, &mut keep).unwrap();

@@ -4,6 +4,7 @@ use super::{
 };
 use crate::base::ids::{Digest, Lineage, Revision};
 use crate::daemon::configuration::Overrides;
+use crate::daemon::kept_files::FileSeries;
 use crate::daemon::set_aside::{forget_set_aside, set_aside_files};
 use crate::management::test_server::schema;
 use crate::storage::Reserve;
@@ -16,7 +17,8 @@ use std::sync::Arc;
 fn saving_earlier_data_uses_the_reserve_or_is_skipped() {
     let disk = SimulatedDisk::new();
     let keep = |name: &str| {
-        let is_written = write(&disk, name, &[b'a'; 1000], (FORMER, 2), 1000).unwrap();
+        let is_written =
+            write(&disk, name, &[b'a'; 1000], FileSeries { prefix: FORMER, max: 2 }, 1000).unwrap();
         assert_eq!(is_written, disk.size(name).is_ok());
         is_written
     };
@@ -45,9 +47,9 @@ fn an_alarm_ends_when_the_complete_data_are_served_again() {
     };
     for (file, name) in [("set-aside-1.xml", "a"), ("set-aside-2.xml", "b")] {
         let text = first_line_for(&data(name), &schema) + "<set-aside/>";
-        write(&disk, file, text.as_bytes(), (SET_ASIDE, 4), 0).unwrap();
+        write(&disk, file, text.as_bytes(), FileSeries { prefix: SET_ASIDE, max: 4 }, 0).unwrap();
     }
-    write(&disk, "set-aside-3.xml", b"", (SET_ASIDE, 4), 0).unwrap();
+    write(&disk, "set-aside-3.xml", b"", FileSeries { prefix: SET_ASIDE, max: 4 }, 0).unwrap();
     forget_set_aside(&disk, &data("a"), &schema).unwrap();
     assert_eq!(set_aside_files(&disk), ["set-aside-2.xml", "set-aside-3.xml"]);
 }
@@ -74,7 +76,7 @@ fn earlier_data_are_restored_only_at_the_revision_that_replaced_them() {
     let line = |lineage, revision| of(lineage).first_line(Revision(revision), Digest([1; 32]));
     let file = format!("{FORMER}5-{}.xml", short(schema.schema_id));
     let mut text = backup(&line(1, 6), b"data");
-    write(&*disk, &file, &text, (FORMER, 2), 0).unwrap();
+    write(&*disk, &file, &text, FileSeries { prefix: FORMER, max: 2 }, 0).unwrap();
     let found = Some((file.clone(), b"data".to_vec()));
     for (lineage, revision, expected) in [(1, 6, found), (1, 8, None), (2, 6, None)] {
         let found = of(1).earlier_data(&line(lineage, revision)).unwrap();
@@ -82,7 +84,7 @@ fn earlier_data_are_restored_only_at_the_revision_that_replaced_them() {
     }
     // One letter has changed on the disk.
     *text.last_mut().unwrap() += 1;
-    write(&*disk, &file, &text, (FORMER, 2), 0).unwrap();
+    write(&*disk, &file, &text, FileSeries { prefix: FORMER, max: 2 }, 0).unwrap();
     assert_eq!(of(1).earlier_data(&line(1, 6)).unwrap(), None);
 }
 

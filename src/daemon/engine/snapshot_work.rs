@@ -2,6 +2,7 @@
 
 use super::{Engine, EngineError, now};
 use crate::agent::input::Input;
+use crate::agent::input::SnapshotContent;
 use crate::base::ids::LogIndex;
 use crate::daemon::snapshots::{self, CleanUp};
 use crate::io::clock;
@@ -56,7 +57,7 @@ impl Engine {
     }
 
     fn write_snapshot(&mut self) {
-        let (meta, state) = self.agent.snapshot();
+        let SnapshotContent { meta, state } = self.agent.snapshot();
         self.usage.snapshot_begins(state.revision);
         let (disk, schema) = (Arc::clone(&self.disk), Arc::clone(&self.schema));
         let (space, is_full) = (self.space, self.agent.room().is_full());

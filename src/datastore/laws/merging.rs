@@ -1,6 +1,7 @@
 //! The laws of merging an edit into a newer revision.
 
 use super::*;
+use crate::datastore::merge::ChangedTree;
 
 #[test]
 fn merging_agrees_with_repeating_the_edit_on_the_new_head() {
@@ -10,7 +11,8 @@ fn merging_agrees_with_repeating_the_edit_on_the_new_head() {
         let (ours, theirs) = (random.edit(), random.edit());
         let Ok(head) = apply_edit(random.schema, &base, &theirs) else { return };
         let Ok(edited) = apply_edit(random.schema, &base, &ours) else { return };
-        let (on_base, steps) = ((&edited.tree, &edited.footprint), Steps::only(u64::MAX));
+        let on_base = ChangedTree { tree: &edited.tree, footprint: &edited.footprint };
+        let steps = Steps::only(u64::MAX);
         let merged = merge(random.schema, &base, on_base, &head.tree, &steps).unwrap();
         let Some(merged) = merged.filter(|_| !edited.has_preconditions) else {
             anew += 1;
@@ -45,7 +47,7 @@ fn an_edit_that_could_fail_on_the_new_head_is_not_merged() {
         let made = |text: &str| apply_edit(&schema, &base, &edit(text)).unwrap();
         let (ours_on_base, head) = (made(ours), made(theirs).tree);
         let steps = Steps::only(u64::MAX);
-        let changed = (&ours_on_base.tree, &ours_on_base.footprint);
+        let changed = ChangedTree { tree: &ours_on_base.tree, footprint: &ours_on_base.footprint };
         let merged = merge(&schema, &base, changed, &head, &steps).unwrap();
         assert!(ours_on_base.has_preconditions || merged.is_none(), "{ours} beside {theirs}");
     }

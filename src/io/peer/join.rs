@@ -396,7 +396,7 @@ pub(super) async fn admit(
             );
         }
     };
-    let Ok(request) = request else {
+    let Ok((request, answers)) = request else {
         return context.refused("", "the join request is not valid");
     };
     let session = match ExportedSecret::of(&stream) {
@@ -405,8 +405,8 @@ pub(super) async fn admit(
             return tracing::debug!(%source, %error, "could not answer a join request");
         }
     };
-    let name = brief(&request.0.name);
-    let reply = match grant(request, &session, &context, agent).await {
+    let name = brief(&request.name);
+    let reply = match grant(request, answers, &session, &context, agent).await {
         Ok(grant) => {
             let incarnation = grant.incarnation.0;
             tracing::info!(%source, name, incarnation, "a node joined the cluster");
@@ -444,7 +444,8 @@ pub(super) async fn admit(
 }
 
 async fn grant(
-    (request, answers): (JoinRequestFrame, bool),
+    request: JoinRequestFrame,
+    answers: bool,
     session: &ExportedSecret,
     context: &JoinContext<'_>,
     agent: &AgentHandle,

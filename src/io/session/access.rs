@@ -58,12 +58,13 @@ impl<'a> SessionAccess<'a> {
     pub(super) async fn begin(
         &mut self,
         view: &View,
-        (module, operation): (&str, &'static str),
+        module: &str,
+        operation: &'static str,
     ) -> Result<Option<Arc<Rights>>, RequestError> {
         self.operation = operation;
         let rights = self.rights(view).await.filter(|rights| !rights.are_unlimited());
         let Some(rights) = rights else { return Ok(None) };
-        check_operation(&self.sessions.server.schema, &rights, (module, operation))?;
+        check_operation(&self.sessions.server.schema, &rights, module, operation)?;
         Ok(Some(rights))
     }
 
@@ -83,12 +84,12 @@ impl<'a> SessionAccess<'a> {
         } else {
             self.sessions.agent.view()
         };
-        let rights = self.begin(&view, (BASE_MODULE, request.name())).await?;
+        let rights = self.begin(&view, BASE_MODULE, request.name()).await?;
         let discards = is_for_candidate
             && matches!(request, Request::CopyConfig { source: ConfigSource::Datastore(_), .. });
         if let Some(rights) = rights.as_ref().filter(|_| discards) {
-            let operation = (BASE_MODULE, Request::DiscardChanges.name());
-            check_operation(&self.sessions.server.schema, rights, operation)?;
+            let name = Request::DiscardChanges.name();
+            check_operation(&self.sessions.server.schema, rights, BASE_MODULE, name)?;
         }
         Ok(rights)
     }

@@ -48,6 +48,14 @@ pub(super) struct SshConnection<S> {
     running: Arc<watch::Sender<usize>>,
 }
 
+/// Tells the task that owns a connection about its progress.
+pub(super) struct ConnectionSignals {
+    /// Notified when the user has authenticated.
+    pub(super) authenticated: oneshot::Sender<Handle>,
+    /// The number of running sessions.
+    pub(super) running: Arc<watch::Sender<usize>>,
+}
+
 /// A running session. It is counted until this value is dropped.
 struct RunningSession {
     running: Arc<watch::Sender<usize>>,
@@ -68,14 +76,13 @@ impl Drop for RunningSession {
 }
 
 impl<S: Service> SshConnection<S> {
-    /// Creates the state of an unauthenticated connection. `authenticated` is notified when the
-    /// user has authenticated, and `running` counts the sessions.
+    /// Creates the state of an unauthenticated connection.
     pub(super) fn new(
         shared: Arc<SshContext<S>>,
         tasks: Tasks,
         source: SocketAddr,
-        (place, authenticated): (Arc<ConnectionPlace>, oneshot::Sender<Handle>),
-        running: Arc<watch::Sender<usize>>,
+        place: Arc<ConnectionPlace>,
+        ConnectionSignals { authenticated, running }: ConnectionSignals,
     ) -> Self {
         Self {
             shared,

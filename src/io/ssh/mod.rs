@@ -26,6 +26,7 @@ use crate::base::limits::{
     FAILED_LOGINS_LOGGED, SESSION_END_TIMEOUT_S, SSH_INACTIVITY_TIMEOUT_S, SSH_KEEPALIVE_S,
     SSH_KEEPALIVES_MAX,
 };
+use connection::ConnectionSignals;
 use russh::keys::{Algorithm, EcdsaCurve, HashAlg, PrivateKey};
 use russh::{Disconnect, MethodSet, Preferred, SshId, cipher, kex, mac, server};
 use std::borrow::Cow;
@@ -198,13 +199,8 @@ impl<S: Service> Accepted<S> {
         let running = Arc::new(watch::Sender::new(0));
         let mut sessions = running.subscribe();
         let config = Arc::clone(&shared.config);
-        let handler = SshConnection::new(
-            shared,
-            tasks,
-            source,
-            (Arc::clone(&place), tell_authenticated),
-            running,
-        );
+        let signals = ConnectionSignals { authenticated: tell_authenticated, running };
+        let handler = SshConnection::new(shared, tasks, source, Arc::clone(&place), signals);
         let in_russh = BufReader::with_capacity(READ_AHEAD_BYTES, stream.clone());
         let connection = async move {
             match server::run_stream(config, in_russh, handler).await {

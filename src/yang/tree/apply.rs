@@ -45,8 +45,8 @@ impl Diff {
             match step(&mut frames, base.seed) {
                 Ok(None) => {}
                 Ok(Some(root)) => return Ok(Tree { root, seed: base.seed }),
-                Err((mismatch, last)) => {
-                    return Err(ApplyMismatch { path: path_of(&frames, last), mismatch });
+                Err((mismatch, (node, key))) => {
+                    return Err(ApplyMismatch { path: path_of(&frames, node, key), mismatch });
                 }
             }
         }
@@ -334,7 +334,7 @@ fn place<V: Clone>(list: &mut Entries<V>, placed: &[Placed]) -> Result<(), (Mism
 }
 
 /// Returns the path of the innermost frame with one more step.
-fn path_of(frames: &[ApplyFrame<'_>], last: (NodeId, Option<Key>)) -> KeyPath {
+fn path_of(frames: &[ApplyFrame<'_>], node: NodeId, key: Option<Key>) -> KeyPath {
     let mut path = KeyPath::default();
     for frame in frames {
         match frame {
@@ -354,7 +354,7 @@ fn path_of(frames: &[ApplyFrame<'_>], last: (NodeId, Option<Key>)) -> KeyPath {
     if matches!(frames.last(), Some(ApplyFrame::List { .. })) {
         path.0.pop();
     }
-    path.0.push(last);
+    path.0.push((node, key));
     path
 }
 

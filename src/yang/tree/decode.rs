@@ -162,7 +162,7 @@ impl<'n> RecordDecoder<'n> {
             ) => {
                 let parent = *parent;
                 let (module, name) = (input.text()?, input.text()?);
-                let unknown = || DecodeError::UnknownNode(self.path_to((module, name)));
+                let unknown = || DecodeError::UnknownNode(self.path_to(module, name));
                 let node = self.names.child(parent, module, name).ok_or_else(unknown)?;
                 self.nodes.push((parent, node));
                 Ok(())
@@ -234,13 +234,14 @@ impl<'n> RecordDecoder<'n> {
             DataKind::None => false,
         };
         if !same_kind {
-            return Err(DecodeError::OtherKind(self.path_to(self.names.name(*node))));
+            let (module, name) = self.names.name(*node);
+            return Err(DecodeError::OtherKind(self.path_to(module, name)));
         }
         Ok(*node)
     }
 
     /// Returns the schema node path of a child of the open item.
-    fn path_to(&self, child: (&str, &str)) -> String {
+    fn path_to(&self, module: &str, name: &str) -> String {
         let open = self.frames.iter().filter_map(|frame| match frame {
             DecodeFrame::Children { parent, .. } | DecodeFrame::Changes { parent, .. } => *parent,
             DecodeFrame::Entries { .. }
@@ -248,7 +249,7 @@ impl<'n> RecordDecoder<'n> {
             | DecodeFrame::EntryChanges { .. }
             | DecodeFrame::ItemChanges { .. } => None,
         });
-        let names = open.map(|node| self.names.name(node)).chain([child]);
+        let names = open.map(|node| self.names.name(node)).chain([(module, name)]);
         names.map(|(module, name)| format!("/{module}:{name}")).collect()
     }
 

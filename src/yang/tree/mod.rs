@@ -9,6 +9,7 @@ mod compare;
 pub(crate) mod container;
 pub(crate) mod decode;
 pub(crate) mod diff;
+mod diff_base;
 mod digest;
 pub(crate) mod encode;
 pub(crate) mod entries;
@@ -36,6 +37,7 @@ pub(crate) use decode::{TreeDecoder, decode_diff};
 pub(crate) use diff::{
     ContainerExistence, Diff, EntriesChange, EntryChange, NodeChange, diff, diff_within,
 };
+pub(crate) use diff_base::DiffBase;
 pub(crate) use encode::{encode_diff, encode_diff_within, encode_tree, encode_tree_within};
 pub(crate) use entries::{Entries, EntriesBuilder, InsertPosition};
 pub(crate) use key::Key;

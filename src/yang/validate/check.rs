@@ -79,13 +79,28 @@ pub(super) struct UniqueStatement {
 /// leafs.
 pub(super) type UniqueValues = BTreeMap<UniqueStatement, BTreeMap<Vec<Text>, BTreeSet<Key>>>;
 
+/// A tree with its schema and its index.
+#[derive(Clone, Copy)]
+pub(super) struct CheckedTree<'a> {
+    pub(super) schema: &'a Schema,
+    pub(super) tree: &'a Tree,
+    pub(super) index: &'a Index,
+}
+
+/// The rules to check in a subtree: `selected` in all of it, and `touched` in some places.
+#[derive(Clone, Copy)]
+struct CheckScope<'a> {
+    selected: RulesToCheck<'a>,
+    touched: Option<&'a Touched>,
+}
+
 /// Checks the constraints in `touched`, within the limits.
 ///
 /// # Errors
 /// Returns `Stopped` if the steps of the caller are used up.
 pub(super) fn check(
-    (schema, set): (&Schema, &RuleSet),
-    (tree, index): (&Tree, &Index),
+    set: &RuleSet,
+    CheckedTree { schema, tree, index }: CheckedTree<'_>,
     touched: &Touched,
     limit: &Limit<'_>,
 ) -> Result<Violations, Stopped> {
@@ -101,8 +116,8 @@ pub(super) fn check(
     let mut check =
         Checker { schema, set, index, found: found_here, errors_max, is_over, stopped, uniques };
     let root = evaluator.root();
-    let result =
-        check.instance(&mut evaluator, (None, root), RulesToCheck::Some(&[]), Some(touched));
+    let scope = CheckScope { selected: RulesToCheck::Some(&[]), touched: Some(touched) };
+    let result = check.instance(&mut evaluator, None, root, scope);
     check.stopped?;
     limit.left.set(evaluator.steps_left());
     if let Err(error) = result {
@@ -144,9 +159,9 @@ impl<'a> Checker<'_, 'a> {
     fn instance(
         &mut self,
         evaluator: &mut Evaluator<'a>,
-        (id, node): (Option<NodeId>, XpathNode),
-        selected: RulesToCheck<'_>,
-        touched: Option<&Touched>,
+        id: Option<NodeId>,
+        node: XpathNode,
+        CheckScope { selected, touched }: CheckScope<'_>,
     ) -> Result<(), EvaluationError> {
         let merged: Vec<RuleId>;
         let selected = match (selected, touched) {
@@ -167,7 +182,7 @@ impl<'a> Checker<'_, 'a> {
             if self.is_full() {
                 break;
             }
-            self.child(evaluator, (node, *child), selected, touched)?;
+            self.child(evaluator, node, *child, CheckScope { selected, touched })?;
         }
         Ok(())
     }
@@ -181,9 +196,9 @@ impl<'a> Checker<'_, 'a> {
     fn child(
         &mut self,
         evaluator: &mut Evaluator<'a>,
-        (parent, child): (XpathNode, NodeId),
-        selected: RulesToCheck<'_>,
-        touched: Option<&Touched>,
+        parent: XpathNode,
+        child: NodeId,
+        CheckScope { selected, touched }: CheckScope<'_>,
     ) -> Result<(), EvaluationError> {
         let all = touched.and_then(|touched| touched.inner.get(&(child, None)));
         let some = !selected.within(self.set.subtree(Some(child))).is_empty();
@@ -210,7 +225,12 @@ impl<'a> Checker<'_, 'a> {
             evaluator.each_instance(parent, child, &mut |evaluator, node| {
                 let key = evaluator.key(node).filter(|_| has_entries).cloned();
                 let inner = touched.zip(key).and_then(|(t, key)| t.inner.get(&(child, Some(key))));
-                self.instance(evaluator, (Some(child), node), selected, inner.or(all))?;
+                self.instance(
+                    evaluator,
+                    Some(child),
+                    node,
+                    CheckScope { selected, touched: inner.or(all) },
+                )?;
                 Ok(!self.is_full())
             })?;
         } else if let Some(touched) = touched {
@@ -220,7 +240,12 @@ impl<'a> Checker<'_, 'a> {
                 }
                 let Some(key) = key else { continue };
                 evaluator.entry(parent, child, key, &mut |evaluator, node| {
-                    self.instance(evaluator, (Some(child), node), selected, Some(inner))?;
+                    self.instance(
+                        evaluator,
+                        Some(child),
+                        node,
+                        CheckScope { selected, touched: Some(inner) },
+                    )?;
                     Ok(true)
                 })?;
             }

@@ -389,10 +389,10 @@ impl IndexUpdate<'_> {
                     for (key, _) in entries {
                         old.get(key)
                             .iter()
-                            .for_each(|old| self.item(*node, (key, old), ValueChange::Removed));
+                            .for_each(|old| self.item(*node, key, old, ValueChange::Removed));
                         new.get(key)
                             .iter()
-                            .for_each(|new| self.item(*node, (key, new), ValueChange::Added));
+                            .for_each(|new| self.item(*node, key, new, ValueChange::Added));
                     }
                 }
                 NodeChange::List(_) | NodeChange::LeafList(_) => {
@@ -425,9 +425,8 @@ impl IndexUpdate<'_> {
                 }
                 (_, old, new) => {
                     old.into_iter()
-                        .for_each(|old| self.entry(node, (key, old), ValueChange::Removed));
-                    new.into_iter()
-                        .for_each(|new| self.entry(node, (key, new), ValueChange::Added));
+                        .for_each(|old| self.entry(node, key, old, ValueChange::Removed));
+                    new.into_iter().for_each(|new| self.entry(node, key, new, ValueChange::Added));
                 }
             }
         }
@@ -445,10 +444,10 @@ impl IndexUpdate<'_> {
             ChildRef::Leaf(value) => self.value(node, value, change),
             ChildRef::Container(inner) => self.all(inner, change),
             ChildRef::List(list) => {
-                list.iter().for_each(|entry| self.entry(node, entry, change));
+                list.iter().for_each(|(key, entry)| self.entry(node, key, entry, change));
             }
             ChildRef::LeafList(list) => {
-                list.iter().for_each(|item| self.item(node, item, change));
+                list.iter().for_each(|(key, item)| self.item(node, key, item, change));
             }
             ChildRef::Any(_) => {}
         }
@@ -460,7 +459,7 @@ impl IndexUpdate<'_> {
         }
     }
 
-    fn entry(&mut self, node: NodeId, (key, content): (&Key, &Container), change: ValueChange) {
+    fn entry(&mut self, node: NodeId, key: &Key, content: &Container, change: ValueChange) {
         if !self.take_steps() {
             return;
         }
@@ -473,7 +472,7 @@ impl IndexUpdate<'_> {
         self.path.pop();
     }
 
-    fn item(&mut self, node: NodeId, (key, value): (&Key, &Text), change: ValueChange) {
+    fn item(&mut self, node: NodeId, key: &Key, value: &Text, change: ValueChange) {
         if !self.take_steps() {
             return;
         }

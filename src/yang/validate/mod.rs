@@ -24,7 +24,7 @@ mod valid_part_laws;
 mod valid_part_tests;
 mod values;
 
-use self::check::check;
+use self::check::{CheckedTree, check};
 pub(crate) use self::index::Index;
 use self::rules::{RuleSet, ValidationRules};
 use self::touched::Touched;
@@ -33,7 +33,7 @@ pub(crate) use self::values::check_values;
 use super::error::{DataError, DataErrorKind};
 use super::path::InstancePath;
 use super::schema::{NodeId, NodeKind, Schema};
-use super::tree::{Child, ChildRef, Container, Diff, Key, KeyPath, Tree, diff_within};
+use super::tree::{Child, ChildRef, Container, DiffBase, Key, KeyPath, Tree};
 use crate::base::limits::{VALIDATION_ERRORS_MAX, VALIDATION_STEPS_MAX};
 use crate::base::steps::{Steps, Stopped};
 use std::cell::Cell;
@@ -55,7 +55,7 @@ pub(crate) enum Before {
 /// The tree before a change.
 #[derive(Clone, Copy)]
 pub(crate) struct TreeBefore<'a> {
-    pub(crate) tree: &'a Tree,
+    pub(crate) tree: &'a DiffBase<'a>,
     pub(crate) known: Before,
     /// The index of `tree`. `settle` also accepts that of another tree.
     pub(crate) index: &'a Index,
@@ -100,12 +100,11 @@ fn settle_within(
 ) -> Result<Settled, Stopped> {
     let index = before.index.at_within(schema, before.tree, limit.steps)?;
     let before = TreeBefore { index: &index, ..before };
-    let (settled, mut difference) =
-        match without_false_whens(schema, before, after, is_stated, limit)? {
-            Ok(settled) => settled,
-            Err(faults) => return Ok(Err(faults)),
-        };
-    let checked = check_constraints(schema, before, &settled, &mut difference, limit)?;
+    let settled = match without_false_whens(schema, before, after, is_stated, limit)? {
+        Ok(settled) => settled,
+        Err(faults) => return Ok(Err(faults)),
+    };
+    let checked = check_constraints(schema, before, &settled, limit)?;
     Ok(checked.map(|index| (settled, index)))
 }
 
@@ -127,30 +126,29 @@ pub(crate) fn check_whens(
     Ok(found.err().unwrap_or_default())
 }
 
-/// Removes the nodes of `before` whose `when` the change made false, and returns the result with its
-/// difference from `before`. It is an error if the request contains such a node.
+/// Removes the nodes of `before` whose `when` the change made false. It is an error if the request
+/// contains such a node.
 fn without_false_whens(
     schema: &Schema,
     before: TreeBefore<'_>,
     after: &Tree,
     is_stated: &IsStated<'_>,
     limit: &Limit<'_>,
-) -> Result<Result<(Tree, LazyDiff), Vec<DataError>>, Stopped> {
+) -> Result<Result<Tree, Vec<DataError>>, Stopped> {
     let mut settled = after.clone();
     let mut faults = Vec::new();
     // Nodes that were reported as errors. The nodes inside of them are not reported.
     let mut refused: BTreeSet<Vec<NodeStep>> = BTreeSet::new();
-    let mut difference = LazyDiff::default();
     for set in &ValidationRules::of(schema).whens {
-        let touched = difference.touched((schema, set), before, &settled, limit.steps)?;
-        let violations = check((schema, set), (&settled, before.index), &touched, limit)?;
+        let touched = touched_by(schema, set, before, &settled, limit.steps)?;
+        let data = CheckedTree { schema, tree: &settled, index: before.index };
+        let violations = check(set, data, &touched, limit)?;
         faults.extend(violations.errors);
         for (place, path) in violations.under_false_when {
             if refused.len() >= limit.errors {
                 break;
             }
             if before.tree.has(&place) && !is_stated(&place)? {
-                difference = LazyDiff::default();
                 remove(schema, &mut settled.root, &place.0);
             } else if !lies_in(&place.0, &refused) {
                 faults.push(false_when_error(schema, path));
@@ -159,7 +157,7 @@ fn without_false_whens(
         }
     }
     if faults.is_empty() {
-        return Ok(Ok((settled, difference)));
+        return Ok(Ok(settled));
     }
     faults.truncate(limit.errors);
     Ok(Err(faults))
@@ -193,57 +191,45 @@ fn check_constraints(
     schema: &Schema,
     before: TreeBefore<'_>,
     after: &Tree,
-    difference: &mut LazyDiff,
     limit: &Limit<'_>,
 ) -> Result<Result<Index, Vec<DataError>>, Stopped> {
     let ValidationRules { constraints: set, plan, .. } = ValidationRules::of(schema);
-    let mut touched = difference.touched((schema, set), before, after, limit.steps)?;
+    let mut touched = touched_by(schema, set, before, after, limit.steps)?;
     let (index, lost_targets) = if plan.is_empty() {
         (before.index.at_within(schema, after, limit.steps)?, BTreeSet::new())
     } else {
-        let difference = difference.get(before.tree, after, limit.steps)?;
-        before.index.updated_to(schema, after, difference, limit.steps)?
+        let difference = before.tree.diff_to(after, limit.steps)?;
+        before.index.updated_to(schema, after, &difference, limit.steps)?
     };
     for lost in lost_targets {
         for place in index.referrers(schema, lost) {
             touched.add(&place.0, lost.rule);
         }
     }
-    let errors = check((schema, set), (after, &index), &touched, limit)?.errors;
+    let data = CheckedTree { schema, tree: after, index: &index };
+    let errors = check(set, data, &touched, limit)?.errors;
     Ok(if errors.is_empty() { Ok(index) } else { Err(errors) })
 }
 
-/// A difference between two trees that is computed when it is first needed.
-#[derive(Default)]
-struct LazyDiff(Option<Diff>);
-
-impl LazyDiff {
-    fn touched(
-        &mut self,
-        (schema, set): (&Schema, &RuleSet),
-        before: TreeBefore<'_>,
-        after: &Tree,
-        steps: &Steps<'_>,
-    ) -> Result<Touched, Stopped> {
-        Ok(match before.known {
-            _ if set.is_empty() => Touched::default(),
-            Before::Unknown => Touched::everything(),
-            Before::Valid => set.touched(schema, self.get(before.tree, after, steps)?),
-            Before::MayLack => {
-                let mut touched = set.touched(schema, self.get(before.tree, after, steps)?);
-                touched.rules.extend(set.of_permanent_nodes(schema));
-                touched
-            }
-        })
+/// Returns the places in which the change can have violated rules of `set`.
+fn touched_by(
+    schema: &Schema,
+    set: &RuleSet,
+    before: TreeBefore<'_>,
+    after: &Tree,
+    steps: &Steps<'_>,
+) -> Result<Touched, Stopped> {
+    if set.is_empty() {
+        return Ok(Touched::default());
     }
-
-    fn get(&mut self, before: &Tree, after: &Tree, steps: &Steps<'_>) -> Result<&Diff, Stopped> {
-        let known = match self.0.take() {
-            Some(known) => known,
-            None => diff_within(before, after, steps)?,
-        };
-        Ok(self.0.insert(known))
+    if before.known == Before::Unknown {
+        return Ok(Touched::everything());
     }
+    let mut touched = set.touched(schema, &*before.tree.diff_to(after, steps)?);
+    if before.known == Before::MayLack {
+        touched.rules.extend(set.of_permanent_nodes(schema));
+    }
+    Ok(touched)
 }
 
 fn false_when_error(schema: &Schema, path: InstancePath) -> DataError {

@@ -100,12 +100,12 @@ pub(super) fn put(
     let child = match (known, child, key) {
         (Some(ChildRef::List(known)), ChildRef::List(part), Some(key)) => {
             let whole = if let Some(ChildRef::List(whole)) = whole { Some(whole) } else { None };
-            part.get(key).and_then(|it| with_entry(known, whole, (key, it))).map(Child::List)
+            part.get(key).and_then(|it| with_entry(known, whole, key, it)).map(Child::List)
         }
         (Some(ChildRef::LeafList(known)), ChildRef::LeafList(part), Some(key)) => {
             let whole =
                 if let Some(ChildRef::LeafList(whole)) = whole { Some(whole) } else { None };
-            part.get(key).and_then(|it| with_entry(known, whole, (key, it))).map(Child::LeafList)
+            part.get(key).and_then(|it| with_entry(known, whole, key, it)).map(Child::LeafList)
         }
         (Some(ChildRef::Container(known)), child, _) if known.iter().next().is_none() => {
             Some(child.to_owned())
@@ -113,7 +113,7 @@ pub(super) fn put(
         (Some(_), _, _) => None,
         (None, child, _) => Some(child.to_owned()),
     };
-    child.is_some_and(|child| insert(into, above, (*node, child)))
+    child.is_some_and(|child| insert(into, above, *node, child))
 }
 
 /// Adds an entry to a list. If the user orders the list, the entry comes before those that follow it
@@ -121,7 +121,8 @@ pub(super) fn put(
 fn with_entry<V: Clone>(
     known: &Entries<V>,
     whole: Option<&Entries<V>>,
-    (key, value): (&Key, &V),
+    key: &Key,
+    value: &V,
 ) -> Option<Entries<V>> {
     let mut entries = known.clone();
     if let Some(whole) = whole.filter(|_| known.order() == OrderedBy::User) {
@@ -142,11 +143,7 @@ fn with_entry<V: Clone>(
 /// Inserts a child into the container or list entry at `steps`. A container is created if it does
 /// not exist. Returns false if the list entry does not exist. The recursion is not deeper than the
 /// schema.
-pub(super) fn insert(
-    into: &mut Container,
-    steps: &[NodeStep],
-    (id, child): (NodeId, Child),
-) -> bool {
+pub(super) fn insert(into: &mut Container, steps: &[NodeStep], id: NodeId, child: Child) -> bool {
     let Some(((node, key), below)) = steps.split_first() else {
         into.set(id, child);
         return true;
@@ -154,7 +151,7 @@ pub(super) fn insert(
     let changed = match (into.get(*node), key) {
         (Some(ChildRef::List(list)), Some(key)) => {
             let Some(mut entry) = list.get(key).cloned() else { return false };
-            let is_inserted = insert(&mut entry, below, (id, child));
+            let is_inserted = insert(&mut entry, below, id, child);
             let mut list = list.clone();
             list.insert(key.clone(), entry);
             is_inserted.then_some(Child::List(list))
@@ -165,7 +162,7 @@ pub(super) fn insert(
                 Some(ChildRef::Container(inner)) => inner.clone(),
                 Some(_) | None => Container::default(),
             };
-            insert(&mut inner, below, (id, child)).then_some(Child::Container(inner))
+            insert(&mut inner, below, id, child).then_some(Child::Container(inner))
         }
     };
     let Some(changed) = changed else { return false };

@@ -3,7 +3,7 @@
 use super::check::check;
 use super::rules::ValidationRules;
 use super::touched::Touched;
-use super::{Before, Index, LazyDiff, Limit, TreeBefore, check_constraints, settle};
+use super::{Before, Index, Limit, TreeBefore, check_constraints, settle};
 use crate::base::limits::{AGENT_STACK_BYTES, DEPTH_MAX, VALIDATION_ERRORS_MAX};
 use crate::base::steps::Steps;
 use crate::yang::error::{DataError, DataErrorKind};
@@ -11,6 +11,7 @@ use crate::yang::libyang::compile_for_test;
 use crate::yang::path_text;
 use crate::yang::print::print_all;
 use crate::yang::schema::Schema;
+use crate::yang::tree::DiffBase;
 use crate::yang::tree::{Seed, Tree};
 use std::cell::Cell;
 use std::sync::Arc;
@@ -56,7 +57,7 @@ pub(super) fn settle_indexed(
     after: &Tree,
 ) -> Result<Tree, Vec<DataError>> {
     let new = Index::empty(before.seed);
-    let before = TreeBefore { tree: before, known, index: &new.at(schema, before) };
+    let before = TreeBefore { tree: &DiffBase::new(before), known, index: &new.at(schema, before) };
     let (tree, index) =
         settle(schema, before, after, &|_| Ok(false), &Steps::only(u64::MAX)).unwrap()?;
     assert_eq!(index.rows_for_test(), new.at(schema, &tree).rows_for_test());
@@ -265,7 +266,12 @@ fn an_expression_beyond_the_step_limit_is_an_error_and_ends_the_check() {
     let check = |left, steps| {
         let (steps, left) = (&Steps::only(steps), Cell::new(left));
         let limit = Limit { left, steps, errors: VALIDATION_ERRORS_MAX };
-        check((&schema, set), (&tree, &index), &Touched::everything(), &limit)
+        check(
+            set,
+            super::check::CheckedTree { schema: &schema, tree: &tree, index: &index },
+            &Touched::everything(),
+            &limit,
+        )
     };
     let found = check(50_000, u64::MAX).unwrap();
     let messages: Vec<&str> = found.errors.iter().map(|error| error.message.as_str()).collect();
@@ -308,10 +314,11 @@ fn a_change_of_one_entry_is_checked_in_one_entry() {
     let before = tree((100, "<low>3</low>"), 0..ENTRIES);
     let index = Index::empty(Seed(1)).at(&schema, &before);
     let errors = |after: &Tree| {
-        let before = TreeBefore { tree: &before, known: Before::Valid, index: &index };
+        let before =
+            TreeBefore { tree: &DiffBase::new(&before), known: Before::Valid, index: &index };
         let steps = &Steps::only(u64::MAX);
         let limit = Limit { left: Cell::new(STEPS), steps, errors: VALIDATION_ERRORS_MAX };
-        let found = check_constraints(&schema, before, after, &mut LazyDiff::default(), &limit);
+        let found = check_constraints(&schema, before, after, &limit);
         found.unwrap().err().map_or(0, |errors| errors.len())
     };
     for (content, count) in [

@@ -7,6 +7,7 @@ use crate::base::steps::{Steps, Stopped};
 use crate::yang::error::{DataError, DataErrorKind};
 use crate::yang::path::{InstancePath, Selector};
 use crate::yang::schema::{NodeId, NodeKind, Schema};
+use crate::yang::tree::DiffBase;
 use crate::yang::tree::{ChildRef, KeyPath, Tree};
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -93,7 +94,11 @@ impl Fitting<'_> {
         let (mut rounds, mut growth, mut last) = (0_u32, 0_usize, String::new());
         while growth <= DEPTH_MAX {
             rounds = rounds.saturating_add(1);
-            let unknown = TreeBefore { tree: &nothing, known: Before::Unknown, index: &no_index };
+            let unknown = TreeBefore {
+                tree: &DiffBase::new(&nothing),
+                known: Before::Unknown,
+                index: &no_index,
+            };
             let faults = match self.check(unknown, &self.tree).map_err(too_long)? {
                 Ok((tree, index)) => {
                     self.tree = tree;
@@ -138,7 +143,8 @@ impl Fitting<'_> {
     fn follow(&mut self, mut before: Tree) -> Result<(), Stopped> {
         let mut index = Index::empty(before.seed).at_within(self.schema, &before, self.steps)?;
         while self.steps.left() > self.half {
-            let known = TreeBefore { tree: &before, known: Before::Valid, index: &index };
+            let known =
+                TreeBefore { tree: &DiffBase::new(&before), known: Before::Valid, index: &index };
             let Err(faults) = self.check(known, &self.tree)? else { break };
             index = index.at_within(self.schema, &self.tree, self.steps)?;
             before = self.tree.clone();
@@ -156,7 +162,7 @@ impl Fitting<'_> {
         let kept = self.kept.len();
         for fault in faults {
             self.keep_if_useless(&fault);
-            let places = parts_at_fault(self.schema, &self.tree, &fault, (growth, &self.kept));
+            let places = parts_at_fault(self.schema, &self.tree, &fault, growth, &self.kept);
             if places.is_empty() {
                 lacking.push(fault);
                 continue;
@@ -168,16 +174,16 @@ impl Fitting<'_> {
         let is_changed = !parts.is_empty() || self.kept.len() > kept;
         // The parts of a node follow it directly in this order.
         let mut parts = parts.into_iter().peekable();
-        while let Some((place, reason)) = parts.next() {
+        while let Some((place, (reason, lacks))) = parts.next() {
             if !parts.peek().is_some_and(|(next, _)| next.starts_with(&place)) {
-                self.remove(place, reason);
+                self.remove(place, reason, lacks);
             }
         }
         (is_changed, lacking)
     }
 
     /// Removes a part, unless it was already removed with another one.
-    fn remove(&mut self, place: Vec<NodeStep>, (reason, lacks): (String, bool)) {
+    fn remove(&mut self, place: Vec<NodeStep>, reason: String, lacks: bool) {
         let seed = self.tree.seed;
         let Some(part) = extract(&self.tree.root, &place, seed) else { return };
         remove(self.schema, &mut self.tree.root, &place);
@@ -220,7 +226,8 @@ impl Fitting<'_> {
         }
         if !lacking.is_empty() && self.tree != smallest {
             let (nothing, none) = (Tree::empty(self.tree.seed), Index::empty(self.tree.seed));
-            let before = TreeBefore { tree: &nothing, known: Before::Unknown, index: &none };
+            let before =
+                TreeBefore { tree: &DiffBase::new(&nothing), known: Before::Unknown, index: &none };
             if let Ok(checked) = self.check(before, &self.tree) {
                 lacking = checked.err().unwrap_or_default();
             }
@@ -244,7 +251,8 @@ impl Fitting<'_> {
             removed.is_some_and(|it| put(&mut with.root, Some(whole), place, &it.part.root))
         });
         if are_put {
-            let before = TreeBefore { tree: &self.tree, known: Before::Valid, index };
+            let before =
+                TreeBefore { tree: &DiffBase::new(&self.tree), known: Before::Valid, index };
             let limit = Limit::new(self.steps, 1);
             let settled = settle_within(self.schema, before, &with, &|_| Ok(true), &limit);
             if let Ok(Ok((tree, next))) = settled {
@@ -352,9 +360,9 @@ impl Fitting<'_> {
                 && !names_parent
             {
                 // The nodes that the container lacks may be the missing ones.
-                from.iter().for_each(|child| self.copy(&place, child));
+                from.iter().for_each(|(id, child)| self.copy(&place, id, child));
             } else {
-                self.copy(&above, (id, child));
+                self.copy(&above, id, child);
             }
         }
     }
@@ -365,7 +373,8 @@ impl Fitting<'_> {
         for place in std::mem::take(&mut self.copied) {
             let mut without = self.tree.clone();
             remove(self.schema, &mut without.root, &place);
-            let before = TreeBefore { tree: &self.tree, known: Before::Valid, index };
+            let before =
+                TreeBefore { tree: &DiffBase::new(&self.tree), known: Before::Valid, index };
             let is_needed = match self.check(before, &without) {
                 Ok(Ok(_)) => false,
                 Ok(Err(faults)) => !faults.iter().all(|fault| lacking.contains(fault)),
@@ -378,11 +387,11 @@ impl Fitting<'_> {
     }
 
     /// Copies a child into the container at `above`, unless it has this child or had it before.
-    fn copy(&mut self, above: &[NodeStep], (id, child): (NodeId, ChildRef<'_>)) {
+    fn copy(&mut self, above: &[NodeStep], id: NodeId, child: ChildRef<'_>) {
         let place: Vec<NodeStep> = above.iter().cloned().chain([(id, None)]).collect();
         let exists = extract(&self.tree.root, &place, self.tree.seed).is_some();
         if !exists && !self.copied.contains(&place) {
-            insert(&mut self.tree.root, above, (id, child.to_owned()));
+            insert(&mut self.tree.root, above, id, child.to_owned());
             self.copied.push(place);
         }
     }
@@ -404,7 +413,8 @@ fn parts_at_fault(
     schema: &Schema,
     tree: &Tree,
     fault: &DataError,
-    (growth, kept): (usize, &BTreeSet<Vec<NodeStep>>),
+    growth: usize,
+    kept: &BTreeSet<Vec<NodeStep>>,
 ) -> Vec<Vec<NodeStep>> {
     let mut place = place_at_fault(schema, fault);
     let exists = !kept.contains(&place) && extract(&tree.root, &place, tree.seed).is_some();

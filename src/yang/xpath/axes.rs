@@ -1,10 +1,14 @@
 //! Axes and node tests (XPath 1.0, 2.2 and 2.3).
 
+mod siblings;
+
 use super::ast::{Axis, LocationStep, NodeTest};
 use super::evaluate::{EvaluationError, EvaluationFrame, Evaluator, VisitOutcome};
-use super::nodes::{Data, Instance, ROOT, XpathNode};
+use super::nodes::NodeFacts;
+use super::nodes::{ChildInstance, ChildPlace};
+use super::nodes::{Data, Instance, XpathNode};
 use crate::yang::schema::{NodeId, Schema};
-use crate::yang::tree::{ChildRef, Container, Key};
+use crate::yang::tree::{ChildRef, Key};
 use std::cmp::Ordering;
 use std::rc::Rc;
 
@@ -49,6 +53,13 @@ pub(super) type NodeVisitor<'v, 'a> = &'v mut dyn FnMut(
 /// The result of a visit. It is true if the next node should be visited, too.
 type VisitFlow = Result<bool, EvaluationError>;
 const CONTINUE: VisitFlow = Ok(true);
+
+/// The descendants that are visited, and the children in which they are searched.
+#[derive(Clone, Copy)]
+struct Descent<'w> {
+    test: &'w NodeTest,
+    wanted: ChildFilter<'w>,
+}
 
 /// The children that are visited.
 #[derive(Clone, Copy)]
@@ -141,11 +152,8 @@ impl<'a> Evaluator<'a> {
                 let siblings = self.siblings(frame, node, Ordering::Less)?;
                 self.visit_each(frame, &siblings, test, visit)
             }
-            Axis::Following => {
-                self.following_or_preceding(frame, (node, Ordering::Greater), test, visit)
-            }
-            Axis::Preceding => {
-                self.following_or_preceding(frame, (node, Ordering::Less), test, visit)
+            Axis::Following | Axis::Preceding => {
+                self.following_or_preceding(frame, node, current.step, visit)
             }
             Axis::None => CONTINUE,
         }
@@ -202,10 +210,9 @@ impl<'a> Evaluator<'a> {
         let facts = *self.arena.get(node);
         let data = match facts.data {
             Data::Inner(data) => data,
-            Data::Value(value) => {
-                let Some(id) = facts.schema else { return CONTINUE };
+            Data::Value(_) => {
                 if matches!(step.test, NodeTest::Node | NodeTest::Text) {
-                    return self.text_node(frame, (node, id), value, visit);
+                    return self.text_node(frame, node, visit);
                 }
                 return CONTINUE;
             }
@@ -222,10 +229,17 @@ impl<'a> Evaluator<'a> {
         }
         match self.resolve(frame, step, facts.schema)? {
             MatchingChildren::One(None) => CONTINUE,
-            MatchingChildren::One(Some(id)) => self.named(frame, (node, data, id), step, visit),
+            MatchingChildren::One(Some(id)) => {
+                self.named(frame, ChildPlace { parent: node, data, id }, step, visit)
+            }
             MatchingChildren::Several(ids) => {
                 for id in ids.iter() {
-                    if !self.named(frame, (node, data, *id), step, visit)? {
+                    if !self.named(
+                        frame,
+                        ChildPlace { parent: node, data, id: *id },
+                        step,
+                        visit,
+                    )? {
                         return Ok(false);
                     }
                 }
@@ -271,23 +285,26 @@ impl<'a> Evaluator<'a> {
     fn named(
         &mut self,
         frame: &mut EvaluationFrame,
-        (parent, data, id): (XpathNode, &'a Container, NodeId),
+        ChildPlace { parent, data, id }: ChildPlace<'a>,
         step: &'a LocationStep,
         visit: NodeVisitor<'_, 'a>,
     ) -> VisitFlow {
         if !matches!(self.untrimmed(data, id)?, Some(ChildRef::List(_) | ChildRef::LeafList(_))) {
-            return self.instances(frame, (parent, data, id), visit);
+            return self.instances(frame, ChildPlace { parent, data, id }, visit);
         }
         let before = self.arena.len();
         let keys = self.entries_named(frame, parent, id, &step.predicates)?;
         self.arena.truncate(before);
-        let Some(keys) = keys else { return self.instances(frame, (parent, data, id), visit) };
+        let Some(keys) = keys else {
+            return self.instances(frame, ChildPlace { parent, data, id }, visit);
+        };
         match data.get(id) {
             Some(ChildRef::List(list)) => {
                 let mut found: Vec<_> = keys.iter().filter_map(|key| list.locate(key)).collect();
                 found.sort_unstable_by_key(|(rank, _, _)| *rank);
                 for (_, key, entry) in found {
-                    let child = (id, Instance::Entry(key), Data::Inner(entry));
+                    let child =
+                        ChildInstance { id, place: Instance::Entry(key), data: Data::Inner(entry) };
                     if !self.emit(frame, parent, child, visit)? {
                         return Ok(false);
                     }
@@ -297,7 +314,8 @@ impl<'a> Evaluator<'a> {
                 let mut found: Vec<_> = keys.iter().filter_map(|key| items.locate(key)).collect();
                 found.sort_unstable_by_key(|(rank, _, _)| *rank);
                 for (_, key, value) in found {
-                    let child = (id, Instance::Entry(key), Data::Value(value));
+                    let child =
+                        ChildInstance { id, place: Instance::Entry(key), data: Data::Value(value) };
                     if !self.emit(frame, parent, child, visit)? {
                         return Ok(false);
                     }
@@ -313,7 +331,7 @@ impl<'a> Evaluator<'a> {
         &mut self,
         frame: &mut EvaluationFrame,
         parent: XpathNode,
-        (id, place, data): (NodeId, Instance<'a>, Data<'a>),
+        ChildInstance { id, place, data }: ChildInstance<'a>,
         visit: NodeVisitor<'_, 'a>,
     ) -> VisitFlow {
         self.charge(1)?;
@@ -326,36 +344,52 @@ impl<'a> Evaluator<'a> {
         Ok(!outcome.stop)
     }
 
+    /// Visits the text of a leaf or leaf-list entry.
     fn text_node(
         &mut self,
         frame: &mut EvaluationFrame,
-        (leaf, id): (XpathNode, NodeId),
-        value: &'a str,
+        leaf: XpathNode,
         visit: NodeVisitor<'_, 'a>,
     ) -> VisitFlow {
+        let NodeFacts { schema: Some(id), data: Data::Value(value), .. } = *self.arena.get(leaf)
+        else {
+            return CONTINUE;
+        };
         if value.is_empty() {
             return CONTINUE;
         }
-        self.emit(frame, leaf, (id, Instance::Only, Data::Text(value)), visit)
+        self.emit(
+            frame,
+            leaf,
+            ChildInstance { id, place: Instance::Only, data: Data::Text(value) },
+            visit,
+        )
     }
 
     /// Visits all instances of a child.
     pub(super) fn instances(
         &mut self,
         frame: &mut EvaluationFrame,
-        (parent, data, id): (XpathNode, &'a Container, NodeId),
+        ChildPlace { parent, data, id }: ChildPlace<'a>,
         visit: NodeVisitor<'_, 'a>,
     ) -> VisitFlow {
         match self.untrimmed(data, id)? {
-            Some(ChildRef::Leaf(value)) => {
-                self.emit(frame, parent, (id, Instance::Only, Data::Value(value)), visit)
-            }
-            Some(ChildRef::Container(inner)) => {
-                self.emit(frame, parent, (id, Instance::Only, Data::Inner(inner)), visit)
-            }
+            Some(ChildRef::Leaf(value)) => self.emit(
+                frame,
+                parent,
+                ChildInstance { id, place: Instance::Only, data: Data::Value(value) },
+                visit,
+            ),
+            Some(ChildRef::Container(inner)) => self.emit(
+                frame,
+                parent,
+                ChildInstance { id, place: Instance::Only, data: Data::Inner(inner) },
+                visit,
+            ),
             Some(ChildRef::List(list)) => {
                 for (key, entry) in list.iter() {
-                    let child = (id, Instance::Entry(key), Data::Inner(entry));
+                    let child =
+                        ChildInstance { id, place: Instance::Entry(key), data: Data::Inner(entry) };
                     if !self.emit(frame, parent, child, visit)? {
                         return Ok(false);
                     }
@@ -364,17 +398,21 @@ impl<'a> Evaluator<'a> {
             }
             Some(ChildRef::LeafList(items)) => {
                 for (key, value) in items.iter() {
-                    let child = (id, Instance::Entry(key), Data::Value(value));
+                    let child =
+                        ChildInstance { id, place: Instance::Entry(key), data: Data::Value(value) };
                     if !self.emit(frame, parent, child, visit)? {
                         return Ok(false);
                     }
                 }
                 CONTINUE
             }
-            Some(ChildRef::Any(_)) => {
-                self.emit(frame, parent, (id, Instance::Only, Data::Opaque), visit)
-            }
-            None => self.default_instances(frame, (parent, data, id), visit),
+            Some(ChildRef::Any(_)) => self.emit(
+                frame,
+                parent,
+                ChildInstance { id, place: Instance::Only, data: Data::Opaque },
+                visit,
+            ),
+            None => self.default_instances(frame, ChildPlace { parent, data, id }, visit),
         }
     }
 
@@ -389,15 +427,15 @@ impl<'a> Evaluator<'a> {
         let facts = *self.arena.get(node);
         let data = match (facts.data, facts.schema) {
             (Data::Inner(data), _) => data,
-            (Data::Value(value), Some(id)) => {
-                return self.text_node(frame, (node, id), value, visit);
+            (Data::Value(_), Some(_)) => {
+                return self.text_node(frame, node, visit);
             }
             (Data::Value(_) | Data::Text(_) | Data::Opaque, _) => return CONTINUE,
         };
         if self.defaults.adds_nothing() {
             for (id, _) in data.iter() {
                 if wanted.takes(self.schema, id)
-                    && !self.instances(frame, (node, data, id), visit)?
+                    && !self.instances(frame, ChildPlace { parent: node, data, id }, visit)?
                 {
                     return Ok(false);
                 }
@@ -407,7 +445,9 @@ impl<'a> Evaluator<'a> {
         let schema = self.schema;
         let children = facts.schema.map_or(&schema.top, |id| &schema.node(id).children);
         for id in children {
-            if wanted.takes(schema, *id) && !self.instances(frame, (node, data, *id), visit)? {
+            if wanted.takes(schema, *id)
+                && !self.instances(frame, ChildPlace { parent: node, data, id: *id }, visit)?
+            {
                 return Ok(false);
             }
         }
@@ -436,7 +476,12 @@ impl<'a> Evaluator<'a> {
             Some(_) | None => None,
         };
         let Some(goal) = goal else {
-            return self.descend(frame, node, (&step.test, ChildFilter::All), visit);
+            return self.descend(
+                frame,
+                node,
+                Descent { test: &step.test, wanted: ChildFilter::All },
+                visit,
+            );
         };
         let below = match frame.below.get_mut(goal.number) {
             Some(Some(below)) => Rc::clone(below),
@@ -452,7 +497,12 @@ impl<'a> Evaluator<'a> {
         // If the name belongs to the next step, only nodes above a match are needed, and not the
         // match itself.
         let itself = if goal.number == step.number { &goal.test } else { &NodeTest::Nothing };
-        self.descend(frame, node, (&step.test, ChildFilter::Towards(itself, &below)), visit)
+        self.descend(
+            frame,
+            node,
+            Descent { test: &step.test, wanted: ChildFilter::Towards(itself, &below) },
+            visit,
+        )
     }
 
     /// Visits the descendants of a node. The recursion is not deeper than the schema.
@@ -460,7 +510,7 @@ impl<'a> Evaluator<'a> {
         &mut self,
         frame: &mut EvaluationFrame,
         node: XpathNode,
-        (test, wanted): (&NodeTest, ChildFilter<'_>),
+        Descent { test, wanted }: Descent<'_>,
         visit: NodeVisitor<'_, 'a>,
     ) -> VisitFlow {
         self.each_child(frame, node, wanted, &mut |this, frame, child| {
@@ -470,71 +520,11 @@ impl<'a> Evaluator<'a> {
             }
             if !outcome.stop {
                 let before = this.arena.len();
-                outcome.stop = !this.descend(frame, child, (test, wanted), visit)?;
+                outcome.stop = !this.descend(frame, child, Descent { test, wanted }, visit)?;
                 outcome.keep |= this.arena.len() > before;
             }
             Ok(outcome)
         })
-    }
-
-    /// Returns the siblings before or after a node. The nearest one comes first.
-    fn siblings(
-        &mut self,
-        frame: &mut EvaluationFrame,
-        node: XpathNode,
-        side: Ordering,
-    ) -> Result<Vec<XpathNode>, EvaluationError> {
-        let Some(parent) = self.arena.parent(node) else { return Ok(Vec::new()) };
-        let (mut siblings, mut passed) = (Vec::new(), false);
-        self.each_child(frame, parent, ChildFilter::All, &mut |this, _, child| {
-            if this.arena.is_same_child(child, node) {
-                passed = true;
-                return Ok(VisitOutcome { keep: false, stop: side == Ordering::Less });
-            }
-            if passed == (side == Ordering::Less) {
-                return Ok(VisitOutcome::DROP);
-            }
-            siblings.push(child);
-            Ok(VisitOutcome::KEEP)
-        })?;
-        if side == Ordering::Less {
-            siblings.reverse();
-        }
-        Ok(siblings)
-    }
-
-    /// Visits the nodes before or after a node, without its ancestors and descendants. The nearest
-    /// one comes first.
-    fn following_or_preceding(
-        &mut self,
-        frame: &mut EvaluationFrame,
-        (node, side): (XpathNode, Ordering),
-        test: &NodeTest,
-        visit: NodeVisitor<'_, 'a>,
-    ) -> VisitFlow {
-        let up: Vec<XpathNode> =
-            self.arena.ancestors_or_self(node).filter(|up| *up != ROOT).collect();
-        for from in up {
-            for sibling in self.siblings(frame, from, side)? {
-                let mut inside = vec![sibling];
-                self.descend(
-                    frame,
-                    sibling,
-                    (&NodeTest::Node, ChildFilter::All),
-                    &mut |_, _, node| {
-                        inside.push(node);
-                        Ok(VisitOutcome::KEEP)
-                    },
-                )?;
-                if side == Ordering::Less {
-                    inside.reverse();
-                }
-                if !self.visit_each(frame, &inside, test, visit)? {
-                    return Ok(false);
-                }
-            }
-        }
-        CONTINUE
     }
 
     /// Returns a stored child. For a list or leaf-list, this is the entry with the key.

@@ -40,6 +40,12 @@ impl ComparisonOperator {
     }
 }
 
+/// One side of a comparison, with its value.
+struct Operand<'a> {
+    value: XpathValue<'a>,
+    expr: &'a Expr,
+}
+
 impl<'a> Evaluator<'a> {
     pub(super) fn compare(
         &mut self,
@@ -55,11 +61,14 @@ impl<'a> Evaluator<'a> {
                 self.compare_nodes(frame, how, &left, &right)
             }
             (XpathValue::Nodes(nodes), other) => {
-                self.compare_any(frame, how, &nodes, (other, &sides.right))
+                self.compare_any(frame, how, &nodes, Operand { value: other, expr: &sides.right })
             }
-            (other, XpathValue::Nodes(nodes)) => {
-                self.compare_any(frame, how.reversed(), &nodes, (other, &sides.left))
-            }
+            (other, XpathValue::Nodes(nodes)) => self.compare_any(
+                frame,
+                how.reversed(),
+                &nodes,
+                Operand { value: other, expr: &sides.left },
+            ),
             (left, right) => Ok(compare_values(how, &left, &right)),
         }
     }
@@ -70,7 +79,7 @@ impl<'a> Evaluator<'a> {
         frame: &mut EvaluationFrame,
         how: ComparisonOperator,
         nodes: &[XpathNode],
-        (value, expr): (XpathValue<'a>, &'a Expr),
+        Operand { value, expr }: Operand<'a>,
     ) -> Result<bool, EvaluationError> {
         if let XpathValue::Boolean(_) = value {
             return Ok(compare_values(how, &XpathValue::Boolean(!nodes.is_empty()), &value));

@@ -4,6 +4,7 @@
 use super::Defaults;
 use super::axes::NodeVisitor;
 use super::evaluate::{EvaluationError, EvaluationFrame, Evaluator, VisitOutcome};
+use super::nodes::{ChildInstance, ChildPlace};
 use super::nodes::{Data, Instance, XpathNode};
 use crate::yang::schema::{CaseOf, NodeId, NodeKind, OrderedBy, SchemaNode};
 use crate::yang::tree::{ChildRef, Container};
@@ -73,7 +74,7 @@ impl<'a> Evaluator<'a> {
     pub(super) fn default_instances(
         &mut self,
         frame: &mut EvaluationFrame,
-        (parent, data, id): (XpathNode, &'a Container, NodeId),
+        ChildPlace { parent, data, id }: ChildPlace<'a>,
         visit: NodeVisitor<'_, 'a>,
     ) -> Result<bool, EvaluationError> {
         let schema = self.schema;
@@ -92,13 +93,18 @@ impl<'a> Evaluator<'a> {
         }
         if node.is_non_presence_container() {
             let inner: &'static Container = &NOTHING;
-            let child = (id, Instance::Only, Data::Inner(inner));
+            let child = ChildInstance { id, place: Instance::Only, data: Data::Inner(inner) };
             return self.default_instance(frame, parent, child, visit);
         }
         for (number, value) in (0..).zip(node.defaults()) {
             let is_entry = matches!(node.kind, NodeKind::LeafList(_));
             let place = if is_entry { Instance::Default(number) } else { Instance::Only };
-            if !self.default_instance(frame, parent, (id, place, Data::Value(value)), visit)? {
+            if !self.default_instance(
+                frame,
+                parent,
+                ChildInstance { id, place, data: Data::Value(value) },
+                visit,
+            )? {
                 return Ok(false);
             }
         }
@@ -110,11 +116,11 @@ impl<'a> Evaluator<'a> {
         &mut self,
         frame: &mut EvaluationFrame,
         parent: XpathNode,
-        child: (NodeId, Instance<'a>, Data<'a>),
+        child: ChildInstance<'a>,
         visit: NodeVisitor<'_, 'a>,
     ) -> Result<bool, EvaluationError> {
         self.emit(frame, parent, child, &mut |this, frame, node| {
-            if this.exists_by_default(child.0, node)? {
+            if this.exists_by_default(child.id, node)? {
                 visit(this, frame, node)
             } else {
                 Ok(VisitOutcome::DROP)

@@ -6,6 +6,7 @@ use super::defaults::NOTHING;
 use super::evaluate::{
     EvaluationContext, EvaluationError, EvaluationFrame, Evaluator, VisitOutcome,
 };
+use super::nodes::ChildPlace;
 use super::nodes::{Data, Instance, ROOT, XpathNode};
 use crate::base::limits::XPATH_STEPS_MAX;
 use crate::yang::path::{InstancePath, InstanceStep, Selector};
@@ -33,10 +34,14 @@ impl<'a> Evaluator<'a> {
         each: InstanceVisitor<'_, 'a>,
     ) -> Result<(), EvaluationError> {
         let Data::Inner(data) = self.arena.get(parent).data else { return Ok(()) };
-        self.instances(&mut EvaluationFrame::none(), (parent, data, id), &mut |this, _, node| {
-            let goes_on = each(this, node)?;
-            Ok(VisitOutcome { keep: false, stop: !goes_on })
-        })?;
+        self.instances(
+            &mut EvaluationFrame::none(),
+            ChildPlace { parent, data, id },
+            &mut |this, _, node| {
+                let goes_on = each(this, node)?;
+                Ok(VisitOutcome { keep: false, stop: !goes_on })
+            },
+        )?;
         Ok(())
     }
 

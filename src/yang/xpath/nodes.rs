@@ -24,6 +24,22 @@ pub(super) struct NodeFacts<'a> {
     pub(super) data: Data<'a>,
 }
 
+/// The place of the child `id` in `parent`, whose content is `data`.
+#[derive(Clone, Copy)]
+pub(super) struct ChildPlace<'a> {
+    pub(super) parent: XpathNode,
+    pub(super) data: &'a Container,
+    pub(super) id: NodeId,
+}
+
+/// One instance of the child `id`, before it gets a number in the arena.
+#[derive(Clone, Copy)]
+pub(super) struct ChildInstance<'a> {
+    pub(super) id: NodeId,
+    pub(super) place: Instance<'a>,
+    pub(super) data: Data<'a>,
+}
+
 /// Distinguishes the instances of a schema node with the same parent.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Instance<'a> {

@@ -4,6 +4,7 @@ use super::ast::Expr;
 use super::evaluate::{
     EvaluationContext, EvaluationError, EvaluationFrame, Evaluator, VisitOutcome,
 };
+use super::nodes::ChildPlace;
 use super::nodes::{Data, ROOT, XpathNode};
 use super::strings::FunctionCall;
 use crate::yang::path::{InstanceStep, Selector};
@@ -195,15 +196,19 @@ impl Evaluator<'_> {
         let Data::Inner(data) = self.arena.get(node).data else { return Ok(None) };
         let mut found = None;
         if data.get(id).is_none() {
-            self.default_instances(frame, (node, data, id), &mut |this, _, child| {
-                let is_other = matches!((selector, this.arena.get(child).data),
+            self.default_instances(
+                frame,
+                ChildPlace { parent: node, data, id },
+                &mut |this, _, child| {
+                    let is_other = matches!((selector, this.arena.get(child).data),
                     (Selector::Value(value), Data::Value(other)) if value != other);
-                if is_other {
-                    return Ok(VisitOutcome::DROP);
-                }
-                found = Some(child);
-                Ok(VisitOutcome { keep: true, stop: true })
-            })?;
+                    if is_other {
+                        return Ok(VisitOutcome::DROP);
+                    }
+                    found = Some(child);
+                    Ok(VisitOutcome { keep: true, stop: true })
+                },
+            )?;
         }
         Ok(found)
     }

@@ -210,8 +210,9 @@ fn a_node_becomes_ready_if_its_first_snapshot_contains_its_boot() {
     let voters = cluster.nodes[&1].agent.node.conf_state().voters;
     assert_eq!(voters, [Incarnation(1)], "a node without log entries does not vote");
     let node = cluster.nodes.get_mut(&1).unwrap();
-    let (meta, state) = node.agent.snapshot();
-    node.snapshots.insert(meta.position.index, (meta.clone(), state));
+    let snapshot = node.agent.snapshot();
+    let meta = snapshot.meta.clone();
+    node.snapshots.insert(meta.position.index, snapshot);
     node.agent.snapshot_written(meta);
     cluster.add(2, &[], Vec::new());
     cluster.connect_all();

@@ -26,7 +26,7 @@ impl Cluster {
     }
 
     /// Kills the member, and starts it in this boot with an older copy of its data.
-    fn restore(&mut self, id: u64, (meta, state): (SnapshotMeta, State), boot: Boot) {
+    fn restore(&mut self, id: u64, SnapshotContent { meta, state }: SnapshotContent, boot: Boot) {
         let parameters = Parameters { boot, ..self.nodes[&id].agent.parameters.clone() };
         self.kill(id);
         let LogPosition { index: committed, term } = meta.position;
@@ -204,9 +204,9 @@ fn a_quarantined_member_is_quarantined_again_after_a_restart() {
     let id = cluster.follower();
     let leader = cluster.leader();
     let name = format!("node-{id}");
-    let (meta, state) = cluster.nodes[&id].agent.snapshot();
+    let old = cluster.nodes[&id].agent.snapshot();
     cluster.nodes.get_mut(&id).unwrap().agent.parameters.was_quarantined = true;
-    cluster.restore(id, (meta.clone(), state.clone()), Boot { counter: 9, nonce: 77 });
+    cluster.restore(id, old.clone(), Boot { counter: 9, nonce: 77 });
     cluster.wait(100);
     assert_eq!(cluster.phase(id), NodePhase::Quarantined);
     cluster.wait(2_000);

@@ -160,6 +160,32 @@ impl NaiveRules {
         all.iter().filter(|(path, _)| is_shown(owner(path))).cloned().collect()
     }
 
+    /// Returns the result of the steps for a request, or `None` if the RFC leaves a choice. It permits
+    /// the request if it permits its changes. But `create` and `delete` always need their rights, and
+    /// we demand rights for hidden nodes even if they do not change.
+    fn may_request(&self, named: &[NamedNode], changes: Option<bool>) -> Option<bool> {
+        let may = |operation, path: &NaivePath| {
+            self.decide(operation, path).unwrap_or(self.defaults[usize::from(operation != "read")])
+        };
+        let lacks_right = |node: &NamedNode| match node.operation {
+            _ if is_implied(&node.path) || SCHEMA.node(node.path.last().unwrap().0).is_key() => {
+                false
+            }
+            EditOperation::Create => !may("create", &node.path),
+            EditOperation::Delete => !may("delete", &node.path),
+            EditOperation::Merge
+            | EditOperation::Replace
+            | EditOperation::Remove
+            | EditOperation::None => false,
+        };
+        if named.iter().any(lacks_right) || changes == Some(false) {
+            return Some(false);
+        }
+        let may_all =
+            |operation| named.iter().all(|node| !node.has_anchor && may(operation, &node.path));
+        (may_all("read") || ["create", "update", "delete"].into_iter().all(may_all)).then_some(true)
+    }
+
     fn may_change(&self, before: &[NaiveNode], after: &[NaiveNode]) -> bool {
         let may = |operation, path: &NaivePath| {
             is_implied(path) || self.decide(operation, path).unwrap_or(self.defaults[1])
@@ -187,6 +213,32 @@ impl NaiveRules {
             && before.iter().all(is_kept_or_deleted)
             && fixed(before, after) == fixed(after, before)
     }
+}
+
+/// A node of a request.
+struct NamedNode {
+    path: NaivePath,
+    operation: EditOperation,
+    has_anchor: bool,
+}
+
+fn named_nodes(edits: &[EditNode], above: &NaivePath) -> Vec<NamedNode> {
+    let with_descendants = |edit: &EditNode| {
+        let keys = match edit.selector() {
+            Selector::Keys(keys) => keys.iter().map(|key| Some(key.to_string())).collect(),
+            Selector::Value(value) => vec![Some(value.to_string())],
+            Selector::None | Selector::Position(_) => Vec::new(),
+        };
+        let path = [above.clone(), vec![(edit.node, keys)]].concat();
+        let mut nodes = named_nodes(edit.children(), &path);
+        nodes.push(NamedNode {
+            path,
+            operation: edit.operation,
+            has_anchor: edit.insert().is_some(),
+        });
+        nodes
+    };
+    edits.iter().flat_map(with_descendants).collect()
 }
 
 fn is_implied(path: &NaivePath) -> bool {
@@ -223,18 +275,23 @@ fn nodes(tree: &Tree) -> Vec<NaiveNode> {
     all
 }
 
-/// Returns a tree after a random edit. In the patterns, `K` stands for a value, and `!` for an operation.
-fn edited(dice: &mut Dice, tree: &Tree) -> Tree {
+/// Returns the text of a random edit. In the patterns, `K` stands for a value, and `!` for one of the
+/// `operations`.
+fn random_edit(dice: &mut Dice, operations: &[&str]) -> String {
     let patterns = "x=K! ll=K! ll=K@before=K l[K]! l[K]{v=K!} l[K]{more=K!} l[K]{s{w=K!}} l[K]{two[K,K]!} \
                     l[K]{two[K,K]{v=K!}} u[K]! u[K]{v=K!} u[K]@after=K p!{} p{y=K!} p{z=K!} one=K! other=K!";
     let pattern = *dice.pick(&patterns.split(' ').collect::<Vec<_>>());
     let fill = |letter| match letter {
         'K' => (*dice.pick(&KEYS)).to_owned(),
-        '!' => (*dice.pick(&["", "", "", ":remove"])).to_owned(),
+        '!' => (*dice.pick(operations)).to_owned(),
         other => other.to_string(),
     };
-    let text: String = pattern.chars().map(fill).collect();
-    let edit = edit_of(&SCHEMA, &format!("c{{ {text} }}"));
+    format!("c{{ {} }}", pattern.chars().map(fill).collect::<String>())
+}
+
+/// Returns a tree after a random edit.
+fn edited(dice: &mut Dice, tree: &Tree) -> Tree {
+    let edit = edit_of(&SCHEMA, &random_edit(dice, &["", "", "", ":remove"]));
     apply_edit(&SCHEMA, tree, &edit).map_or_else(|_| tree.clone(), |edited| edited.tree)
 }
 
@@ -242,6 +299,11 @@ proptest! {
     #[test]
     fn compiled_rights_decide_like_the_steps_of_the_rfc(seed: u64) {
         check(&mut Dice(seed));
+    }
+
+    #[test]
+    fn requests_are_answered_like_the_steps_of_the_rfc(seed: u64) {
+        check_requests(&mut Dice(seed));
     }
 }
 
@@ -270,5 +332,39 @@ fn check(dice: &mut Dice) {
         assert_eq!(nodes(&built.tree), naive.readable(&nodes(&after)), "{}", case());
         assert_eq!(followed.tree, built.tree, "{}", case());
         (before, earlier) = (after, Some(followed));
+    }
+}
+
+fn check_requests(dice: &mut Dice) {
+    let naive = NaiveRules::random(dice);
+    let no_writes = "</groups><rule-list><name>w</name><group>*</group><rule><name>w</name>\
+        <access-operations>create update delete</access-operations><action>deny</action></rule></rule-list>";
+    let only_reads = naive
+        .xml
+        .replace("<write-default>permit", "<write-default>deny")
+        .replace("</groups>", no_writes);
+    let (rights, reader) = (rights(&nacm(&naive.xml)), rights(&nacm(&only_reads)));
+    let mut before = tree("cc=1");
+    for _ in 0..60 {
+        before = edited(dice, &before);
+        let text = random_edit(dice, &["", "", ":create", ":delete", ":remove", ":replace"]);
+        let case = || format!("{}\n{}\n{text}", naive.xml, show(&SCHEMA, &before));
+        let edit = edit_of(&SCHEMA, &text);
+        let after = apply_edit(&SCHEMA, &before, &edit).ok();
+        let changes = after.map(|after| naive.may_change(&nodes(&before), &nodes(&after.tree)));
+        if let Some(expected) = naive.may_request(&named_nodes(&edit.nodes, &Vec::new()), changes) {
+            assert_eq!(!answer(&rights, &before, &text).starts_with('/'), expected, "{}", case());
+        }
+        // The answer must not depend on hidden data (RFC 8341, 5). For `replace` it has to, because
+        // that deletes the hidden descendants of a readable node.
+        let shown = Readable::new(&reader, &before, None, &any_steps()).unwrap().tree;
+        if !text.contains(":replace") {
+            assert_eq!(
+                answer(&reader, &before, &text),
+                answer(&reader, &shown, &text),
+                "{}",
+                case()
+            );
+        }
     }
 }

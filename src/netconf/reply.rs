@@ -13,10 +13,12 @@ use crate::yang::schema::Schema;
 use std::sync::Arc;
 
 const ELEMENT: &str = "rpc-reply";
+/// The first size of the buffer for a reply. It is enough for `<ok/>`.
+const SHORT_REPLY_BYTES: usize = 256;
 
 /// Returns a reply with `<ok/>`, without framing.
 pub(super) fn ok(attributes: &RpcAttributes) -> Vec<u8> {
-    let mut out = Vec::new();
+    let mut out = Vec::with_capacity(SHORT_REPLY_BYTES);
     let mut writer = Writer::new(&mut out);
     start(&mut writer, attributes);
     writer.empty("ok").end(ELEMENT);
@@ -30,7 +32,7 @@ pub(super) fn output(
     namespace: &str,
     elements: &[(&'static str, String)],
 ) -> Vec<u8> {
-    let mut out = Vec::new();
+    let mut out = Vec::with_capacity(SHORT_REPLY_BYTES);
     let mut writer = Writer::new(&mut out);
     start(&mut writer, attributes);
     for (name, text) in elements {
@@ -46,7 +48,7 @@ pub(super) fn errors(
     errors: &[RequestError],
     schema: &Schema,
 ) -> Vec<u8> {
-    let mut out = Vec::new();
+    let mut out = Vec::with_capacity(SHORT_REPLY_BYTES);
     let mut writer = Writer::new(&mut out);
     start(&mut writer, attributes);
     for one in errors {
@@ -102,7 +104,7 @@ impl DataReply {
         output: ReadOutput,
         schema: &Arc<Schema>,
     ) -> Self {
-        let mut piece = Vec::new();
+        let mut piece = Vec::with_capacity(SHORT_REPLY_BYTES);
         let mut writer = Writer::new(&mut piece);
         start(&mut writer, attributes);
         writer.start("data");

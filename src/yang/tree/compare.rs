@@ -68,7 +68,10 @@ struct Ascending<'a, V> {
 
 impl<'a, V> Ascending<'a, V> {
     fn new(pages: &'a Pages<V>) -> Self {
-        Self { pieces: Piece::root(pages).into_iter().collect(), opened: 0 }
+        // This is usually enough for the nodes on the way to one entry.
+        let mut pieces = Vec::with_capacity(128);
+        pieces.extend(Piece::root(pages));
+        Self { pieces, opened: 0 }
     }
 
     fn peek(&self) -> Option<Piece<'a, V>> {

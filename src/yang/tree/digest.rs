@@ -41,6 +41,8 @@ use sha2::{Digest as _, Sha256};
 const PAGE: u8 = 0;
 const NODE: u8 = 1;
 const CONTAINER: u8 = 2;
+/// The usual size of a child with its names. Buffers begin with this size, so that they need not grow.
+const NAMED_CHILD_BYTES: usize = 80;
 
 impl Tree {
     /// Returns the digest of the content. The digests of subtrees are stored with them, so that a
@@ -130,7 +132,8 @@ impl Digester<'_> {
         let mut ranked: Vec<(u32, NodeId, ChildRef<'a>)> =
             children.map(|(node, child)| (self.names.rank(node), node, child)).collect();
         ranked.sort_unstable_by_key(|(rank, _, _)| *rank);
-        let mut out = vec![CONTAINER];
+        let mut out = Vec::with_capacity(NAMED_CHILD_BYTES * ranked.len());
+        out.push(CONTAINER);
         write_len(&mut out, ranked.len());
         for (_, node, child) in ranked {
             self.write_name(node, &mut out);
@@ -298,7 +301,7 @@ impl Form {
         let mut ranked: Vec<(u32, usize, NodeId)> =
             (0..).zip(&nodes).map(|(at, node)| (digester.names.rank(*node), at, *node)).collect();
         ranked.sort_unstable();
-        let mut text = Vec::new();
+        let mut text = Vec::with_capacity(NAMED_CHILD_BYTES * ranked.len());
         write_len(&mut text, ranked.len());
         for (_, _, node) in &ranked {
             digester.write_name(*node, &mut text);

@@ -143,12 +143,15 @@ type RecordSink<'a> = dyn FnMut(&[u8]) -> Result<(), Stopped> + 'a;
 
 impl<'a> RecordEncoder<'a> {
     fn new(names: &'a dyn NodeNames, sink: &'a mut RecordSink<'a>) -> Self {
+        // This is enough for most changes of one leaf.
+        let mut bytes = Vec::with_capacity(128);
+        bytes.push(VERSION);
         Self {
             names,
             numbers: BTreeMap::new(),
             nodes: Vec::new(),
             likely: 0,
-            bytes: vec![VERSION],
+            bytes,
             sink,
             stopped: Ok(()),
         }

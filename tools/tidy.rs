@@ -414,6 +414,17 @@ fn a_type_name_means_one_thing() {
     check_no_faults(&faults);
 }
 
+/// Other code must use the methods of a role.
+#[test]
+fn the_fields_of_a_role_are_private() {
+    for (role, _) in ROLES {
+        let text = fs::read_to_string(format!("src/agent/{role}/mod.rs")).expect("a role");
+        let (_, rest) = text.split_once("Role {\n").expect("the struct of the role");
+        let mut fields = rest.lines().take_while(|line| *line != "}");
+        assert_eq!(fields.find(|line| line.starts_with("    pub")), None, "in the role {role}");
+    }
+}
+
 /// Values that belong together are a struct, whose fields have names and cannot be swapped unnoticed.
 #[test]
 fn no_parameter_of_a_function_is_a_tuple() {

@@ -36,7 +36,7 @@ impl Agent {
             now.monotonic,
             self.peers.tick_due(),
             self.rollback_due(now),
-            self.leader.decisions.slots.deadline(),
+            self.leader.vote_deadline(),
             self.member.participants_deadline(),
             self.pending_due(),
             self.ack_due(now)
@@ -75,7 +75,7 @@ impl Agent {
             term: self.node.term(),
             leads: self.node.is_leader().then(|| self.node.term()),
             seats: self.node.conf_state(),
-            decides: self.leader.head.state().is_some(),
+            decides: self.leader.head().is_some(),
             asked_in: self.member.asked_in(),
             pending: self.session.pending_ids().len(),
             connected: self.peers.connected(),

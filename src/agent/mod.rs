@@ -356,7 +356,7 @@ impl Agent {
         let due = [
             self.peers.tick_due(),
             self.rollback_due(now),
-            self.leader.decisions.slots.deadline(),
+            self.leader.vote_deadline(),
             self.member.participants_deadline(),
             self.pending_due(),
             self.ack_due(now),
@@ -472,7 +472,7 @@ impl Agent {
         if !self.rules.hold(Rule::HeadEnds) {
             return;
         }
-        self.leader.head.end();
+        self.leader.stop_deciding();
         self.stop_leading_evaluations();
         self.leader.new_decisions();
         self.member.forget_transfers();

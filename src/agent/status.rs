@@ -89,7 +89,7 @@ impl Agent {
             last_term: self.node.last_position().term,
             applied: self.applied,
             state: self.state.clone(),
-            queue: self.leader.decisions.queue_length(),
+            queue: self.leader.queue_length(),
             facts: self.facts.clone(),
             now: now.monotonic,
             heard: self.peers.heard_all(now),

@@ -15,7 +15,7 @@ pub(crate) mod password;
 pub(crate) mod peer;
 mod process;
 pub(crate) mod random;
-pub(crate) mod rare_line;
+mod rare_line;
 pub(crate) mod service;
 pub(crate) mod session;
 pub(crate) mod shutdown;

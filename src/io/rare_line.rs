@@ -7,7 +7,7 @@ use std::sync::{Mutex, PoisonError};
 /// One kind of log line. Counts the suppressed lines. The next line that is written states their
 /// number in the field `suppressed`.
 #[derive(Debug)]
-pub(crate) struct RareLine {
+pub(super) struct RareLine {
     /// The number of lines within `STRANGER_LINE_MS`.
     lines_max: u32,
     period: Mutex<LinePeriod>,
@@ -27,13 +27,8 @@ impl Default for RareLine {
 }
 
 impl RareLine {
-    pub(crate) fn up_to(lines_max: u32) -> Self {
+    pub(super) fn up_to(lines_max: u32) -> Self {
         Self { lines_max, period: Mutex::default() }
-    }
-
-    /// Returns how many lines were suppressed since the last one.
-    pub(crate) fn suppressed(&self) -> u64 {
-        self.period.lock().unwrap_or_else(PoisonError::into_inner).suppressed
     }
 
     /// Returns how many lines were suppressed, if the period of the last line is over.
@@ -45,7 +40,7 @@ impl RareLine {
 
     /// Returns how many lines were suppressed since the last one, or `None` if this one must be
     /// suppressed.
-    pub(crate) fn admit(&self, now: Timestamp) -> Option<u64> {
+    pub(super) fn admit(&self, now: Timestamp) -> Option<u64> {
         let mut period = self.period.lock().unwrap_or_else(PoisonError::into_inner);
         if period.since.is_none_or(|since| now.ms_since(since) >= STRANGER_LINE_MS) {
             (period.since, period.lines) = (Some(now), 0);

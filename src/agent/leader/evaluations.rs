@@ -63,8 +63,7 @@ pub(in crate::agent) enum EvaluationPurpose {
         txid: TxId,
         on_way: OnWay,
     },
-    /// A long request of another member, without its content. The flag is true if it conflicts
-    /// with a newer revision that the member has.
+    /// A long request of another member, without its content.
     FromMember(Box<ForwardedRequest>),
     /// Long entries in the next frame of a member. They are read before they enter the log. This is
     /// never refused, and never waits.

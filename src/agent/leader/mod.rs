@@ -12,20 +12,24 @@ mod slot;
 mod slot_queue;
 mod transactions;
 
+use crate::agent::read_index::ReadIndex;
+use crate::base::ids::TxId;
 use crate::base::time::Timestamp;
+use crate::replication::apply::Position;
+use crate::replication::state::State;
 use crate::yang::schema::Schema;
 use crate::yang::tree::{Seed, Tree};
 use crate::yang::validate::Index;
-use decisions::Decisions;
+use decisions::{Barrier, Decisions};
 use evaluations::Evaluations;
-use head::Head;
+use head::{Head, InFlight};
 use slot_queue::SlotQueue;
 
 /// The state that the agent needs to lead.
 pub(super) struct LeaderRole {
-    pub(super) head: Head,
+    head: Head,
     /// The state of the current term of leadership.
-    pub(super) decisions: Decisions,
+    decisions: Decisions,
     evaluations: Evaluations,
     /// The time at which this node began to lead.
     since: Timestamp,
@@ -52,6 +56,53 @@ impl LeaderRole {
     /// Returns the time at which this node began to lead.
     pub(super) fn since(&self) -> Timestamp {
         self.since
+    }
+
+    /// Returns the head, if this node is the leader and may decide.
+    pub(super) fn head(&self) -> Option<&State> {
+        self.head.state()
+    }
+
+    /// Begins to decide, because this leader has applied everything before its term.
+    pub(super) fn begin_deciding(&mut self, state: State) {
+        self.head.begin(state);
+    }
+
+    /// Stops deciding. Entries that were proposed may still be committed.
+    pub(super) fn stop_deciding(&mut self) {
+        self.head.end();
+    }
+
+    /// Returns whether a proposed entry is not applied yet.
+    pub(super) fn has_proposed(&self) -> bool {
+        self.head.last_index().is_some()
+    }
+
+    /// Returns the result of the entry at `position`, if this node computed it when it proposed the
+    /// entry.
+    pub(super) fn take_proposed(&mut self, position: Position) -> Option<InFlight> {
+        self.head.take(position)
+    }
+
+    /// Forgets a request, because its entry is applied.
+    pub(super) fn forget_request(&mut self, txid: TxId) {
+        self.decisions.forget(txid);
+    }
+
+    /// Returns the number of requests that wait for their turn.
+    pub(super) fn queue_length(&self) -> usize {
+        self.decisions.queue_length()
+    }
+
+    /// Returns when the open vote times out.
+    pub(super) fn vote_deadline(&self) -> Option<Timestamp> {
+        self.decisions.slots.deadline()
+    }
+
+    /// Returns the conclusions that wait for a read index. The session role asks for it, together with
+    /// that for its reads.
+    pub(super) fn barriers(&mut self) -> &mut ReadIndex<Barrier> {
+        &mut self.decisions.barriers
     }
 
     /// Sets the validation index. It belongs to the next content of running.

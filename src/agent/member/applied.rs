@@ -128,7 +128,7 @@ impl Agent {
         bytes: &[u8],
         mut read: Option<ReadEntry>,
     ) {
-        let (entry, applied) = match self.leader.head.take(position) {
+        let (entry, applied) = match self.leader.take_proposed(position) {
             Some(ours) => {
                 self.state = ours.state;
                 (ours.entry, ours.applied)
@@ -157,7 +157,7 @@ impl Agent {
                 tracing::debug!(index = position.index.0, "log entry had no effect");
                 if let Some(request) = entry.body.request() {
                     // Forget the request, so that the leader can decide another copy of it.
-                    self.leader.decisions.forget(request.txid);
+                    self.leader.forget_request(request.txid);
                 }
             }
             Applied::Diverged { stated, found } if self.peers.alone => {
@@ -191,7 +191,7 @@ impl Agent {
             return None;
         }
         // The index of a leader belongs to its head.
-        if self.leader.head.state().is_none() {
+        if self.leader.head().is_none() {
             self.leader.set_index(index);
         }
         Some(after)
@@ -239,7 +239,7 @@ impl Agent {
             if let Body::Init { .. } = entry.body {
                 self.is_founded(now, txid);
             }
-            self.leader.decisions.forget(txid);
+            self.leader.forget_request(txid);
             self.committed(now, txid, position.index, changed_data);
         }
         self.look_after_sessions(now, &entry.body);
@@ -260,7 +260,7 @@ impl Agent {
         self.facts.committed = self.facts.committed.saturating_add(1);
         // Followers keep the validation index current, so that a new leader can validate at once.
         // The index of a leader belongs to its head, which is newer than this revision.
-        if self.phase == Phase::Ready && self.leader.head.state().is_none() {
+        if self.phase == Phase::Ready && self.leader.head().is_none() {
             self.follow_with_index();
         }
         let (user, session) = author(body);

@@ -69,7 +69,7 @@ impl Agent {
         let former = self.parameters.incarnation;
         self.effects.rejoin = Some(Rejoin { former, token, members });
         self.abort_prepared();
-        self.leader.head.end();
+        self.leader.stop_deciding();
         self.phase = Phase::Quarantined;
         self.view_is_stale = true;
         self.answer_open_requests();
@@ -131,7 +131,7 @@ impl Agent {
         let why =
             "it is quarantined, because its disk, or that of another member, is an older copy";
         self.peer_refused(now, from, why.to_owned());
-        let Some(head) = self.leader.head.state() else { return };
+        let Some(head) = self.leader.head() else { return };
         if head.member(from).is_none() || from == self.parameters.incarnation {
             return;
         }

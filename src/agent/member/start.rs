@@ -54,7 +54,7 @@ impl Agent {
     /// Begins to decide requests, because this node leads and has applied everything before its
     /// term (PROTOCOL L1).
     pub(in crate::agent) fn begin_to_lead(&mut self, now: Now) {
-        self.leader.head.begin(self.state.clone());
+        self.leader.begin_deciding(self.state.clone());
         self.begin_contacts(now);
         let schema_id = self.schema.schema_id;
         if self.state.schema_id != schema_id {
@@ -121,7 +121,7 @@ impl Agent {
 
     /// Updates the validation index to running, or to the head if this node leads.
     pub(super) fn follow_with_index(&mut self) {
-        let state = self.leader.head.state().unwrap_or(&self.state);
+        let state = self.leader.head().unwrap_or(&self.state);
         if state.former.is_none() {
             let running = state.shared.clone();
             self.leader.follow_with_index(&self.schema, &running);
@@ -257,7 +257,7 @@ impl Agent {
         };
         if self.phase != Phase::Starting
             || undecided
-            || self.peers.alone && self.leader.head.last_index().is_some()
+            || self.peers.alone && self.leader.has_proposed()
             || self.session.has_pending(initial)
         {
             return;

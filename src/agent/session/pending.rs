@@ -162,7 +162,7 @@ impl Agent {
     /// Sends a request to the leader, if there is one (PROTOCOL O1).
     fn give(&mut self, now: Now, txid: TxId) {
         let term = self.node.term();
-        let leads = self.leader.head.state().is_some();
+        let leads = self.leader.head().is_some();
         let leader = self.node.leader().filter(|leader| *leader != self.parameters.incarnation);
         let is_known = self.member.participants_are_known();
         let is_up = self.phase != Phase::Recovering && is_known;

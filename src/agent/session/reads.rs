@@ -63,13 +63,13 @@ impl Agent {
                 Err(NoLeader) => self.session.reads.new.leader_changed(),
             }
         }
-        if self.leader.head.state().is_some()
+        if self.leader.head().is_some()
             && !self.peers.alone
-            && let Some(question) = self.leader.decisions.barriers.question(at)
+            && let Some(question) = self.leader.barriers().question(at)
         {
             match self.ask(QuestionPurpose::Conclusions, question) {
-                Ok(()) => self.leader.decisions.barriers.asked(at, question),
-                Err(NoLeader) => self.leader.decisions.barriers.leader_changed(),
+                Ok(()) => self.leader.barriers().asked(at, question),
+                Err(NoLeader) => self.leader.barriers().leader_changed(),
             }
         }
     }
@@ -102,9 +102,9 @@ impl Agent {
             }
             self.finish_reads();
         } else if context == self.context_of(QuestionPurpose::Conclusions, question)
-            && self.leader.head.state().is_some()
+            && self.leader.head().is_some()
         {
-            self.leader.decisions.barriers.received(question);
+            self.leader.barriers().received(question);
         }
     }
 

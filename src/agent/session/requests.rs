@@ -176,7 +176,7 @@ impl Agent {
     }
 
     fn may_confirm(&self, session: SessionKey, parameters: &CommitParameters) -> bool {
-        let pending = self.leader.head.state().unwrap_or(&self.state).confirmed.as_ref();
+        let pending = self.leader.head().unwrap_or(&self.state).confirmed.as_ref();
         pending.is_some() && commit_step(pending, session, parameters).is_ok()
     }
 

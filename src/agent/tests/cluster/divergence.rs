@@ -15,8 +15,8 @@ impl Cluster {
         let agent = &mut self.nodes.get_mut(&id).unwrap().agent;
         let edited = crate::datastore::apply::apply_edit(&self.schema, &agent.state.shared, &edit);
         agent.state.shared = edited.unwrap().tree;
-        if agent.leader.head.state().is_some() {
-            agent.leader.head.begin(agent.state.clone());
+        if agent.leader.head().is_some() {
+            agent.leader.begin_deciding(agent.state.clone());
         }
     }
 

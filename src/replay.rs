@@ -15,7 +15,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 /// Receives a line for each event.
-pub type Sink = Box<dyn FnMut(&str)>;
+pub type ReplayTrace = Box<dyn FnMut(&str)>;
 
 /// The result of repeating a recording.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -33,7 +33,7 @@ pub struct Replayed {
 /// # Errors
 /// If this version of the program cannot read the recording, if the agent panics, or if it does
 /// something else than the recorded one. The text says where.
-pub fn replay(recording: &[u8], sink: Option<Sink>) -> Result<Replayed, String> {
+pub fn replay(recording: &[u8], sink: Option<ReplayTrace>) -> Result<Replayed, String> {
     let mut records = Records::new(recording).map_err(|error| error.to_string())?;
     let Some(Ok(Record::Start(start))) = records.next() else {
         return Err("the recording has no beginning".to_owned());
@@ -75,7 +75,7 @@ struct Player {
     /// The times of the first and of the last input.
     times: Option<(Timestamp, Timestamp)>,
     ended: Option<String>,
-    sink: Option<Sink>,
+    sink: Option<ReplayTrace>,
 }
 
 impl Player {

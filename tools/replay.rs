@@ -2,7 +2,7 @@
 //! starts this program.
 #![allow(clippy::print_stdout, reason = "a tool may print")]
 
-use quorate::replay::{Replayed, Sink, replay};
+use quorate::replay::{ReplayTrace, Replayed, replay};
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
@@ -19,7 +19,7 @@ fn main() -> ExitCode {
             return ExitCode::from(2);
         }
     };
-    let sink = trace.then(|| -> Sink { Box::new(|line: &str| println!("{line}")) });
+    let sink = trace.then(|| -> ReplayTrace { Box::new(|line: &str| println!("{line}")) });
     match replay(&recording, sink) {
         Ok(Replayed { records, time_ms, ended }) => {
             println!("{records} records of {time_ms} ms: the agent did the same again");

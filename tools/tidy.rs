@@ -398,7 +398,10 @@ fn a_type_name_means_one_thing() {
             let mut words = line
                 .split_whitespace()
                 .skip_while(|word| word.starts_with("pub") || word.ends_with(')'));
-            if !matches!(words.next(), Some("struct" | "enum" | "trait")) {
+            let kind = words.next();
+            // An indented `type` belongs to the implementation of a trait.
+            let is_alias = kind == Some("type") && !line.starts_with(' ');
+            if !is_alias && !matches!(kind, Some("struct" | "enum" | "trait")) {
                 continue;
             }
             let named = words.next().unwrap_or_default();

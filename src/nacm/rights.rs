@@ -37,8 +37,16 @@ pub(crate) struct Rights {
 /// Rules by the key leafs that their paths name, and then by the values of these leafs.
 pub(super) type EntryRules = BTreeMap<Vec<NodeId>, BTreeMap<Vec<Text>, Vec<AccessRule>>>;
 
-/// The first rule without keys for each access, path and module. `None` stands for all.
-type FirstRules = BTreeMap<(Access, Option<NodeId>, Option<ModuleId>), Ruling>;
+/// The first rule without keys for each scope.
+type FirstRules = BTreeMap<RuleScope, Ruling>;
+
+/// The requests that a rule matches. `None` stands for all paths or modules.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct RuleScope {
+    access: Access,
+    target: Option<NodeId>,
+    module: Option<ModuleId>,
+}
 
 /// The rights on a schema node, apart from the rules for list entries above it.
 #[derive(Debug, Clone, Copy)]
@@ -146,7 +154,8 @@ impl Rights {
             return;
         }
         for access in Access::ALL.into_iter().filter(|access| *access.among(&rule.accesses)) {
-            first.entry((access, rule.target(), rule.module)).or_insert(rule.ruling);
+            let scope = RuleScope { access, target: rule.target(), module: rule.module };
+            first.entry(scope).or_insert(rule.ruling);
         }
     }
 
@@ -226,8 +235,8 @@ fn own_rights(nacm: Nacm<'_>, access: Access, first: &FirstRules) -> Vec<NodeRig
     let mut found: Vec<(Option<Ruling>, bool)> = Vec::with_capacity(schema.nodes.len());
     for (id, node) in (0..).map(NodeId).zip(&schema.nodes) {
         let at = |target| {
-            let rules =
-                [None, Some(node.module)].map(|module| first.get(&(access, target, module)));
+            let rules = [None, Some(node.module)]
+                .map(|module| first.get(&RuleScope { access, target, module }));
             rules.into_iter().flatten().copied()
         };
         let above = node.parent.and_then(|parent| found.get(index(parent)));

@@ -11,7 +11,7 @@ use std::borrow::Cow;
 #[derive(Debug, Default)]
 pub(crate) struct Scope<'a> {
     declarations: Vec<NamespaceDeclaration<'a>>,
-    marks: Vec<Mark>,
+    marks: Vec<ScopeLevel>,
     /// The position of the default namespace's declaration. Most elements have no prefix, so this
     /// look-up must be fast.
     default: Option<usize>,
@@ -28,7 +28,7 @@ struct NamespaceDeclaration<'a> {
 }
 
 #[derive(Debug)]
-struct Mark {
+struct ScopeLevel {
     depth: usize,
     len: usize,
 }
@@ -150,7 +150,7 @@ impl<'a> Scope<'a> {
             return Err("an attribute is repeated");
         }
         if own == self.declarations.len() {
-            self.marks.push(Mark { depth, len: own });
+            self.marks.push(ScopeLevel { depth, len: own });
         }
         if prefix.is_empty() {
             self.default = Some(self.declarations.len());

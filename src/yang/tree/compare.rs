@@ -114,10 +114,18 @@ pub(super) fn difference_in_key_order<'a, V>(
         };
         match (order, old.peek(), new.peek()) {
             (Ordering::Less, _, _) => {
-                entries.extend(old.advance().map(|(key, value)| (key, Some(value), None)));
+                entries.extend(old.advance().map(|(key, value)| RowOfBoth {
+                    key,
+                    before: Some(value),
+                    after: None,
+                }));
             }
             (Ordering::Greater, _, _) => {
-                entries.extend(new.advance().map(|(key, value)| (key, None, Some(value))));
+                entries.extend(new.advance().map(|(key, value)| RowOfBoth {
+                    key,
+                    before: None,
+                    after: Some(value),
+                }));
             }
             (Ordering::Equal, Some(Piece::Node(_, a)), Some(Piece::Node(_, b))) => {
                 if a.known_equal(b) {
@@ -137,7 +145,7 @@ pub(super) fn difference_in_key_order<'a, V>(
             (Ordering::Equal, _, Some(Piece::Node(..))) => drop(new.advance()),
             (Ordering::Equal, _, _) => {
                 if let (Some((key, before)), Some((_, after))) = (old.advance(), new.advance()) {
-                    entries.push((key, Some(before), Some(after)));
+                    entries.push(RowOfBoth { key, before: Some(before), after: Some(after) });
                 }
             }
         }
@@ -181,7 +189,12 @@ struct UserOrderComparison<'a, V> {
     opened: usize,
 }
 
-type RowOfBoth<'a, V> = (&'a Key, Option<&'a V>, Option<&'a V>);
+#[derive(Debug)]
+pub(super) struct RowOfBoth<'a, V> {
+    pub(super) key: &'a Key,
+    pub(super) before: Option<&'a V>,
+    pub(super) after: Option<&'a V>,
+}
 type NodesByKey<'a, V> = BTreeMap<&'a Key, &'a Arc<BtreeNode<V>>>;
 
 impl<'a, V> UserOrderComparison<'a, V> {
@@ -207,7 +220,7 @@ impl<'a, V> UserOrderComparison<'a, V> {
         let old = old_head.iter().chain(&old_tail);
         for pair in old.zip(new_head.iter().chain(&new_tail)) {
             if let (Piece::Row((key, old)), Piece::Row((_, new))) = pair {
-                self.rows.push((key, Some(old), Some(new)));
+                self.rows.push(RowOfBoth { key, before: Some(old), after: Some(new) });
             }
         }
     }
@@ -258,8 +271,12 @@ impl<'a, V> UserOrderComparison<'a, V> {
         }
         let placed = self.placed(&positions);
         let mut entries = self.rows;
-        entries.extend(rows.into_iter().map(|(key, (old, new))| (key, old, new)));
-        entries.sort_unstable_by_key(|(key, _, _)| *key);
+        entries.extend(rows.into_iter().map(|(key, (before, after))| RowOfBoth {
+            key,
+            before,
+            after,
+        }));
+        entries.sort_unstable_by_key(|row| row.key);
         EntriesDifference { entries, placed, opened: self.opened }
     }
 

@@ -2,6 +2,7 @@
 //!
 //! Law: `diff(a, b).apply(a) == b`, and `diff(a, a)` is empty. Shared subtrees are never opened.
 
+use super::compare::RowOfBoth;
 use super::{ChildRef, Container, Entries, Key, LeafListEntries, ListEntries, Text, Tree};
 use crate::base::steps::{Steps, Stopped};
 use crate::yang::schema::NodeId;
@@ -89,7 +90,7 @@ pub(crate) struct Placed {
 pub(super) struct EntriesDifference<'a, V> {
     /// The keys with the old and the new entry, in ascending order: each key whose entry differs,
     /// and a few others.
-    pub(super) entries: Vec<(&'a Key, Option<&'a V>, Option<&'a V>)>,
+    pub(super) entries: Vec<RowOfBoth<'a, V>>,
     /// As in `EntriesChange`.
     pub(super) placed: Vec<Placed>,
     /// The number of nodes that were opened.
@@ -303,7 +304,7 @@ impl<'a> TreeComparison<'a> {
     ) -> Result<Option<PendingChange>, Stopped> {
         let difference = old.difference(new, self.steps)?;
         let mut entries = Vec::with_capacity(difference.entries.len());
-        for (key, before, after) in difference.entries {
+        for RowOfBoth { key, before, after } in difference.entries {
             let entry = match (before, after) {
                 (Some(before), Some(after)) if before.known_equal(after) => continue,
                 (Some(before), Some(after)) => {
@@ -346,7 +347,7 @@ fn compare_leaf_lists(
 ) -> Result<Option<PendingChange>, Stopped> {
     let difference = old.difference(new, steps)?;
     let mut entries = Vec::with_capacity(difference.entries.len());
-    for (key, before, after) in difference.entries {
+    for RowOfBoth { key, before, after } in difference.entries {
         let entry = match (before, after) {
             (Some(before), Some(after)) if before == after => continue,
             (Some(_), Some(after)) => EntryChange::Changed(after.clone()),

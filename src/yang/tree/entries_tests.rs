@@ -3,6 +3,7 @@
 //! of pages is that of newly built `Entries`, and that the differences between two versions turn
 //! the old one into the new one.
 
+use super::compare::RowOfBoth;
 use super::entries::{Entries, EntriesBuilder, InsertPosition};
 use super::key::KeyBuilder;
 use super::pages::{BtreeBody, BtreeNode, Pages, level};
@@ -162,7 +163,7 @@ fn patched(old: &Entries<u32>, new: &Entries<u32>) -> Entries<u32> {
     let difference = old.difference(new, &Steps::only(u64::MAX)).unwrap();
     let mut result = old.clone();
     let mut last = None;
-    for (key, before, after) in difference.entries {
+    for RowOfBoth { key, before, after } in difference.entries {
         assert!(last < Some(key), "ascending");
         last = Some(key);
         assert_eq!(old.get(key), before);

@@ -127,11 +127,10 @@ fn one_edit_of_a_large_list_opens_few_nodes() {
         let mut edited = list.clone();
         edited.insert(number_key(70_000), leaf("other"));
         let difference = list.difference(&edited, &Steps::only(u64::MAX)).unwrap();
-        let changed =
-            difference.entries.iter().filter(|(_, before, after)| match (before, after) {
-                (Some(before), Some(after)) => !before.known_equal(after),
-                (_, _) => true,
-            });
+        let changed = difference.entries.iter().filter(|row| match (row.before, row.after) {
+            (Some(before), Some(after)) => !before.known_equal(after),
+            (_, _) => true,
+        });
         assert_eq!(changed.count(), 1);
         assert!(difference.placed.is_empty());
         assert!(difference.opened <= 2 * 12, "{}", difference.opened);

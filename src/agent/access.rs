@@ -142,14 +142,8 @@ impl Agent {
             return;
         }
         if let Some(txid) = txid.filter(|txid| self.peers.has_origin_of(*txid)) {
-            let changes = self.unlogged_by(txid.incarnation);
-            changes.push_back(UnloggedChange { index, revision, txid });
-            if changes.len() > UNLOGGED_CHANGES_MAX
-                && let Some(oldest) = changes.pop_front()
-            {
-                self.log_commit(oldest.revision, Some(oldest.txid));
-            }
-            return;
+            self.unlogged_by(txid.incarnation).push_back(UnloggedChange { index, revision, txid });
+            return self.audit_for(txid.incarnation, UNLOGGED_CHANGES_MAX);
         }
         self.log_commit(revision, txid);
         if let Body::Level { .. } = body {
@@ -167,10 +161,13 @@ impl Agent {
         }
     }
 
-    /// Logs the last changes of an origin that is lost. If it has logged one of them just before, that
-    /// change has two lines.
-    pub(super) fn audit_for(&mut self, origin: Incarnation) {
-        for UnloggedChange { revision, txid, .. } in std::mem::take(self.unlogged_by(origin)) {
+    /// Logs the changes of an origin that is lost or far behind, except for the newest `kept` ones. If
+    /// the origin logs one of them, too, that change has two lines.
+    pub(super) fn audit_for(&mut self, origin: Incarnation, kept: usize) {
+        while self.unlogged_by(origin).len() > kept
+            && let Some(UnloggedChange { revision, txid, .. }) =
+                self.unlogged_by(origin).pop_front()
+        {
             self.log_commit(revision, Some(txid));
         }
     }

@@ -259,7 +259,7 @@ impl Agent {
         self.view_is_stale = true;
         self.peers.boots.remove(&peer);
         self.node.unreachable(peer);
-        self.audit_for(peer);
+        self.audit_for(peer, 0);
         if self.node.leader() == Some(peer) && !self.node.is_leader() {
             self.node.forget_leader();
             self.node.hurry();

@@ -171,8 +171,8 @@ fn a_repeated_warning_does_not_flood_the_log() {
     }
     assert!(!connect(&agent).password("ann", PASSWORD));
     let log = agent.log();
-    assert_eq!(log.matches("the user was removed").count(), REPEATED_LINES_MAX + 1);
-    assert_eq!(log.matches("too many lines like the next one").count(), 1);
+    assert_eq!(log.matches("the user was removed").count(), REPEATED_LINES_MAX);
+    assert_eq!(log.matches("Z  WARN too many lines like the next one").count(), 1);
     assert_eq!(log.matches("authentication failed").count(), 1);
     assert_eq!(log.matches("change committed").count(), REPEATED_LINES_MAX + 21);
 }

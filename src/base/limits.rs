@@ -366,8 +366,8 @@ pub(crate) const PEER_SNAPSHOT_PAUSE_MS_MAX: u64 = 60_000;
 /// Milliseconds between two log lines of a kind that any stranger can cause. The lines in between
 /// are counted.
 pub(crate) const STRANGER_LINE_MS: u64 = 60_000;
-/// Warnings or errors of any one kind within `STRANGER_LINE_MS`.
-pub(crate) const REPEATED_LINES_MAX: u32 = 200;
+/// Warnings or errors from one place in the code within `STRANGER_LINE_MS`.
+pub(crate) const REPEATED_LINES_MAX: u64 = 200;
 /// Characters of a name or version that another node states about itself, when it is logged.
 pub(crate) const STRANGER_NAME_CHARS_MAX: usize = NODE_NAME_BYTES_MAX;
 /// Seconds that a node that wants to join waits for a member to accept its request, and then for

@@ -1,18 +1,21 @@
 //! Log output: lines of text or JSON on standard error.
 
+mod repeated;
+
 use super::configuration::LogSettings;
 use super::configuration::value::{LogFormat, LogLevel};
 use crate::base::limits::{LOG_READER_WAIT_MS, REPEATED_LINES_MAX};
 use crate::io::clock;
-use crate::io::rare_line::RareLine;
 use anyhow::Context;
+use repeated::{LeftOut, RepeatedLines, Repetition};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
-use std::collections::HashMap;
 use std::io::{self, IsTerminal, Write};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use tracing::callsite::Identifier;
 use tracing::{Level, Metadata};
 use tracing_subscriber::fmt::MakeWriter;
+use tracing_subscriber::fmt::format::Writer;
+use tracing_subscriber::fmt::time::{FormatTime, SystemTime};
 use tracing_subscriber::{EnvFilter, reload};
 
 /// Changes the log level while the process runs.
@@ -33,8 +36,7 @@ impl LogControl {
 struct LogOutput {
     format: LogFormat,
     lost: u64,
-    /// The limit for each place in the code that has written a warning or an error.
-    repeated: HashMap<Identifier, RareLine>,
+    repeated: RepeatedLines<Identifier>,
 }
 
 impl LogOutput {
@@ -53,34 +55,39 @@ impl LogOutput {
         stderr.write_all(line)
     }
 
-    /// Writes a warning or an error, unless its place in the code has written too many lately.
-    fn write_limited(&mut self, place: Identifier, line: &[u8]) -> io::Result<()> {
-        let limit =
-            self.repeated.entry(place).or_insert_with(|| RareLine::up_to(REPEATED_LINES_MAX));
-        match limit.admit(clock::now()) {
-            Some(0) => self.write_line(line),
-            Some(count) => {
-                let note = self.note("more lines like the next one were not logged", count);
-                self.write_line(&[&note, line].concat())
-            }
-            None if limit.suppressed() == 1 => {
+    /// Writes a line, unless it is a warning or an error from a `place` that has written too many.
+    fn write_limited(&mut self, place: Option<Identifier>, line: &[u8]) -> io::Result<()> {
+        if place.is_none() && self.repeated.is_empty() {
+            return self.write_line(line);
+        }
+        let now = clock::now();
+        for LeftOut { count, last } in self.repeated.end_periods(now) {
+            let note = self.note("lines were left out, the last of them follows", count);
+            self.write_line(&[note, last].concat())?;
+        }
+        match place.map_or(Repetition::Permitted, |place| self.repeated.count(now, place, line)) {
+            Repetition::Permitted => self.write_line(line),
+            Repetition::AtLimit => {
                 let message =
-                    "too many lines like the next one, leaving them out for up to a minute";
-                let note = self.note(message, REPEATED_LINES_MAX.into());
-                self.write_line(&[&note, line].concat())
+                    "too many lines like the next one, leaving out more of them for up to a minute";
+                self.write_line(&[&self.note(message, REPEATED_LINES_MAX), line].concat())
             }
-            None => Ok(()),
+            Repetition::LeftOut => Ok(()),
         }
     }
 
     /// Returns a line about the log itself.
     fn note(&self, message: &str, count: u64) -> Vec<u8> {
+        let mut time = String::new();
+        // A line without a time is better than none.
+        SystemTime.format_time(&mut Writer::new(&mut time)).ok();
         let note = match self.format {
             LogFormat::Json => {
                 let fields = serde_json::json!({"message": message, "count": count});
-                serde_json::json!({"level": "WARN", "fields": fields}).to_string()
+                serde_json::json!({"timestamp": time, "level": "WARN", "fields": fields, "target": module_path!()}).to_string()
             }
-            LogFormat::Text | LogFormat::Untimed => format!(" WARN {message} count={count}"),
+            LogFormat::Text => format!("{time}  WARN {message} count={count}"),
+            LogFormat::Untimed => format!(" WARN {message} count={count}"),
         };
         format!("{note}\n").into_bytes()
     }
@@ -112,11 +119,7 @@ impl<'a> MakeWriter<'a> for SharedOutput {
 
 impl Write for LineWriter<'_> {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        match self.place.clone() {
-            Some(place) => self.output.write_limited(place, line)?,
-            None => self.output.write_line(line)?,
-        }
-        Ok(line.len())
+        self.output.write_limited(self.place.clone(), line).map(|()| line.len())
     }
 
     fn flush(&mut self) -> io::Result<()> {
@@ -129,7 +132,7 @@ impl Write for LineWriter<'_> {
 /// # Errors
 /// If the process has a `tracing` subscriber already.
 pub(crate) fn start(log: LogSettings) -> anyhow::Result<LogControl> {
-    let output = LogOutput { format: log.format, lost: 0, repeated: HashMap::new() };
+    let output = LogOutput { format: log.format, lost: 0, repeated: RepeatedLines::new() };
     let builder = tracing_subscriber::fmt()
         .with_env_filter(filter(log.level))
         // A failed write must not end the process, for example when the terminal is closed.

@@ -1,6 +1,7 @@
 //! How the agent starts, fails to start, and ends.
 
 use crate::support::agent::{Agent, NotStarted, Settings, Ssh, StandardFlags, root};
+use crate::support::routes::routes;
 use crate::support::session::edit_config;
 use crate::support::xml::Element;
 use std::net::TcpListener;
@@ -456,4 +457,29 @@ fn a_recording_contains_the_requests_and_is_never_replaced() {
     assert!(agent.log().contains("not recording: the file exists"), "{}", agent.log());
     agent.session().holds("running", named);
     assert!(std::fs::read(&file).expect("a recording") == recording);
+}
+
+#[test]
+#[ignore = "tools/check --long runs it, because it builds the program that repeats recordings"]
+fn the_recording_of_a_real_agent_can_be_repeated() {
+    let agent = Agent::stopped(Settings::default());
+    let file = agent.path("recording");
+    let mut agent = agent.with_arguments(&["--record", &file.to_string_lossy()]);
+    agent.run();
+    let mut session = agent.session();
+    session.edit("running", &routes(0..5000)).ok();
+    session.edit("candidate", &routes([9000])).ok();
+    session.ok("<commit><confirmed/></commit>");
+    session.close();
+    assert!(agent.terminate().success());
+    let replay = std::process::Command::new(root().join("tools/simulate"))
+        .arg("--replay")
+        .arg(&file)
+        .output()
+        .expect("a process");
+    let output = String::from_utf8_lossy(&replay.stdout);
+    assert!(
+        replay.status.success() && output.contains("the agent did the same again"),
+        "{replay:?}"
+    );
 }

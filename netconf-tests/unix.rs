@@ -20,12 +20,17 @@ fn connect(agent: &Agent) -> Wire {
 pub(crate) const ACCOUNT: &str = "54321";
 
 /// Starts an agent whose name service knows `ACCOUNT` as `remote`, in the groups `staff` and
-/// `no admin`. Returns `None` if the test cannot use another account.
+/// `no admin`. Only root can use another account. `QUORATE_ACCOUNTS=skip` omits these tests; then the
+/// result is `None`.
 pub(crate) fn agent_with_name_service(mut settings: Settings) -> Option<Agent> {
-    if !rustix::process::geteuid().is_root() {
-        eprintln!("only root can use another account: this test is OMITTED");
+    if std::env::var("QUORATE_ACCOUNTS").is_ok_and(|value| value == "skip") {
+        eprintln!("QUORATE_ACCOUNTS=skip: tests with other accounts are OMITTED");
         return None;
     }
+    assert!(
+        rustix::process::geteuid().is_root(),
+        "only root can use another account: run as root, or set QUORATE_ACCOUNTS=skip"
+    );
     settings.file += "[unix]\nmode = \"0666\"\n";
     let agent = Agent::stopped(settings);
     let open = |name| std::fs::set_permissions(agent.path(name), PermissionsExt::from_mode(0o755));

@@ -52,4 +52,13 @@ fn members_are_upgraded_one_after_the_other_while_clients_write() {
         await_changes(cluster);
     });
     check_ledgers(&cluster, &ledgers);
+    let newest = Cluster::start(1).nodes[0].status()["feature-level"].clone();
+    assert!(newest.is_number(), "{newest}");
+    for node in &cluster.nodes {
+        let status = node.status();
+        assert_eq!(
+            (&status["feature-level"], status["access-control"].as_str()),
+            (&newest, Some("enforced"))
+        );
+    }
 }

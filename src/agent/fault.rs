@@ -43,7 +43,8 @@ pub(super) fn locked(what: &str, holder: &Blocker) -> String {
 /// Says who has a confirmed commit pending, and how `asking` can end it.
 pub(super) fn pending_commit(pending: &PendingCommit, asking: Option<SessionKey>) -> String {
     let way = if pending.is_persistent {
-        "<commit> and <cancel-commit> with its persist-id end it"
+        "<commit> and <cancel-commit> with its persist-id end it, and root on the local socket \
+         learns the persist-id from the reply to <cancel-commit/>"
     } else if asking.is_some_and(|asking| asking.id == pending.owner.session) {
         "<commit> confirms it, and <cancel-commit> undoes it"
     } else {

@@ -322,7 +322,8 @@ fn confirmed_commit(state: &ClusterStatus) -> Vec<Line> {
             since(owner)
         );
         let remedy = if commit.persistent {
-            "To undo it: <cancel-commit> with its persist-id".to_owned()
+            "To undo it: <cancel-commit> with its persist-id. Root on the local socket learns it from \
+             the reply to <cancel-commit/>".to_owned()
         } else {
             format!("To undo it: <kill-session> with the session-id {}", owner.session_id)
         };

@@ -23,6 +23,7 @@ use crate::base::token::{JoinToken, SECRET_BYTES, secret_digest};
 use crate::io::handle::AgentHandle;
 use crate::io::rare_line::RareLine;
 use crate::io::{clock, random};
+use crate::management::error::RequestError;
 use crate::management::view::View;
 use crate::storage::MemberIdentity;
 use rustls::pki_types::ServerName;
@@ -443,6 +444,15 @@ pub(super) async fn admit(
     }
 }
 
+/// Returns the text of an error for the operator of the node that joins.
+fn refusal(error: RequestError) -> String {
+    if error.app_tag.as_deref() == Some("quorate:outcome-unknown") {
+        return "the cluster has lost its majority, so this node may or may not become a member. When \
+                the majority is back, join again with the same token".to_owned();
+    }
+    error.message
+}
+
 async fn grant(
     request: JoinRequestFrame,
     answers: bool,
@@ -486,7 +496,7 @@ async fn grant(
         Ok(Some(Answer::Admitted(admission))) => *admission,
         Ok(Some(Answer::Refused(reason))) => return Err(reason),
         Ok(Some(Answer::Errors(errors))) => {
-            return Err(errors.into_iter().next().map(|it| it.message).unwrap_or_default());
+            return Err(errors.into_iter().next().map(refusal).unwrap_or_default());
         }
         Ok(Some(Answer::Opened(_) | Answer::Ok | Answer::Output(_)) | None) => {
             return Err("this member is shutting down: ask another one".to_owned());

@@ -447,8 +447,8 @@ pub(super) async fn admit(
 /// Returns the text of an error for the operator of the node that joins.
 fn refusal(error: RequestError) -> String {
     if error.app_tag.as_deref() == Some("quorate:outcome-unknown") {
-        return "the cluster has lost its majority, so this node may or may not become a member. When \
-                the majority is back, join again with the same token".to_owned();
+        return "it is unknown whether this node becomes a member. When the cluster has a leader again, \
+                join again with the same token".to_owned();
     }
     error.message
 }

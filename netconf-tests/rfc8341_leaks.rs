@@ -164,8 +164,20 @@ impl LeakSearch<'_> {
 
     fn random_request(&mut self) {
         let read = self.word("read staged get report-all report-all-tagged trim");
-        let request = match self.random.below(10) {
+        let request = match self.random.below(11) {
             0 | 1 => format!("{read} {}", self.xpath()),
+            10 => format!(
+                "get-data {} {}",
+                self.pick(&[
+                    "candidate",
+                    "intended",
+                    "operational with-origin",
+                    "operational origin-filter=or:default"
+                ]),
+                self.word(
+                    "config-filter=true max-depth=3 xpath-filter=//a:preset subtree-filter{a:maze}"
+                )
+            ),
             2 => format!(
                 "filter maze{{{}}}",
                 self.word("limit=9 secret preset word vault slot{x=1} entries{entry{port=1}}")

@@ -10,7 +10,8 @@ use std::net::Ipv4Addr;
 
 const OWN: &str = "urn:quorate:test:access";
 const NACM: &str = "urn:ietf:params:xml:ns:yang:ietf-netconf-acm";
-const PREFIXES: [(&str, &str); 9] = [
+pub(crate) const NMDA: &str = "urn:ietf:params:xml:ns:yang:ietf-netconf-nmda";
+const PREFIXES: [(&str, &str); 13] = [
     ("a", OWN),
     ("b", "urn:quorate:test:access:more"),
     ("n", NACM),
@@ -19,6 +20,10 @@ const PREFIXES: [(&str, &str); 9] = [
     ("ncm", "urn:ietf:params:xml:ns:yang:ietf-netconf-monitoring"),
     ("wd", "urn:ietf:params:xml:ns:yang:ietf-netconf-with-defaults"),
     ("yang", "urn:ietf:params:xml:ns:yang:1"),
+    ("nmda", NMDA),
+    ("ds", "urn:ietf:params:xml:ns:yang:ietf-datastores"),
+    ("or", "urn:ietf:params:xml:ns:yang:ietf-origin"),
+    ("tag", "urn:ietf:params:xml:ns:netconf:default:1.0"),
     ("absent", "urn:quorate:test:absent"),
 ];
 
@@ -45,7 +50,7 @@ fn declarations() -> String {
 }
 
 /// Converts `box{name=a item@delete{id=1}}` to XML. A prefix also applies to the descendants.
-/// `@first` moves an entry.
+/// `@first` moves an entry. `@intended` and `@default` are origins, and `@tagged` is a default value.
 pub(crate) fn xml(text: &str) -> String {
     xml_in(OWN, text)
 }
@@ -62,6 +67,8 @@ fn xml_in(namespace: &str, text: &str) -> String {
             let mut attributes = match operation {
                 "" => String::new(),
                 "first" => " yang:insert=\"first\"".to_owned(),
+                "intended" | "default" => format!(" or:origin=\"or:{operation}\""),
+                "tagged" => " tag:default=\"true\"".to_owned(),
                 _ => format!(" nc:operation=\"{operation}\""),
             };
             let own = PREFIXES.iter().find(|known| known.0 == prefix).map(|known| known.1);
@@ -140,6 +147,8 @@ pub(crate) fn operation(text: &str) -> String {
             read("running", &format!("wd:with-defaults={verb}"))
         }
         "get" => format!("<get>{xpath}</get>"),
+        // The first word is the datastore, and the rest are the other parameters.
+        "get-data" | "edit-data" => xml_in(NMDA, &format!("{verb}{{datastore=ds:{rest}}}")),
         _ => xml_in(BASE, text),
     }
 }
@@ -233,7 +242,9 @@ fn is_outcome(reply: &Reply, expected: &str) -> bool {
         return match expected {
             "nothing" => data.children.is_empty(),
             "something" => !data.children.is_empty(),
-            _ => expected.contains('{') && data.canonical() == session::data(&xml(expected)),
+            _ if !expected.contains('{') => false,
+            // The namespace of `<data>` depends on the operation.
+            _ => data.canonical().lines().skip(1).eq(session::data(&xml(expected)).lines().skip(1)),
         };
     }
     if reply.element.find("rpc-error").is_none() {

@@ -77,13 +77,14 @@ impl KnownRights {
 }
 
 /// Checks the protocol operation of a change once more, because its origin may have had older rules.
+/// The error has no path: the origin adds it.
 pub(super) fn check_operation_of(
     schema: &Schema,
     rights: &Rights,
     change: &RequestedChange,
 ) -> Result<(), RequestError> {
     let check = |name| check_operation(schema, rights, BASE_MODULE, name);
-    match change {
+    let checked = match change {
         RequestedChange::Edit(edit) if edit.default_operation == DefaultOperation::Replace => {
             check("copy-config").or_else(|_| check("edit-config"))
         }
@@ -97,7 +98,8 @@ pub(super) fn check_operation_of(
         | RequestedChange::Cancel { .. }
         | RequestedChange::Rollback(_)
         | RequestedChange::Validate(..) => Ok(()),
-    }
+    };
+    checked.map_err(|error| RequestError { path: None, ..error })
 }
 
 /// Where a request came from, for the log. Only its origin knows this.

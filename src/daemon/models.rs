@@ -18,13 +18,15 @@ use std::sync::Arc;
 
 /// The modules that the agent itself implements: NETCONF with access control (RFC 8341), monitoring
 /// (RFC 6022) and default values (RFC 6243), the YANG library (RFC 8525, and RFC 7895 within it), the
-/// datastores that they refer to, and the cluster.
-const OWN_MODULES: [&str; 8] = [
+/// datastores of NMDA (RFC 8342 and 8526), and the cluster.
+const OWN_MODULES: [&str; 10] = [
     "ietf-datastores",
     "ietf-netconf",
     "ietf-netconf-acm",
     "ietf-netconf-monitoring",
+    "ietf-netconf-nmda",
     "ietf-netconf-with-defaults",
+    "ietf-origin",
     "ietf-yang-library",
     "quorate-netconf",
     "quorate-cluster",
@@ -33,7 +35,7 @@ const OWN_MODULES: [&str; 8] = [
 /// The texts of these modules and of everything that they import, so that the program needs no
 /// files. Directories can provide other texts. The newest revision is used; if the revisions are
 /// equal, the text in this list is used.
-const SOURCES: [(&str, &str); 10] = [
+const SOURCES: [(&str, &str); 13] = [
     ("quorate-netconf", include_str!("../../yang/quorate-netconf.yang")),
     ("quorate-cluster", include_str!("../../yang/quorate-cluster.yang")),
     ("ietf-datastores", include_str!("../../yang/ietf/ietf-datastores.yang")),
@@ -41,8 +43,11 @@ const SOURCES: [(&str, &str); 10] = [
     ("ietf-netconf", include_str!("../../yang/ietf/ietf-netconf.yang")),
     ("ietf-netconf-acm", include_str!("../../yang/ietf/ietf-netconf-acm.yang")),
     ("ietf-netconf-monitoring", include_str!("../../yang/ietf/ietf-netconf-monitoring.yang")),
+    ("ietf-netconf-nmda", include_str!("../../yang/ietf/ietf-netconf-nmda.yang")),
     ("ietf-netconf-with-defaults", include_str!("../../yang/ietf/ietf-netconf-with-defaults.yang")),
+    ("ietf-origin", include_str!("../../yang/ietf/ietf-origin.yang")),
     ("ietf-yang-library", include_str!("../../yang/ietf/ietf-yang-library.yang")),
+    ("ietf-yang-metadata", include_str!("../../yang/ietf/ietf-yang-metadata.yang")),
     ("ietf-yang-types", include_str!("../../yang/ietf/ietf-yang-types.yang")),
 ];
 
@@ -103,7 +108,9 @@ pub(super) fn options(
     });
     let features = netconf_features(datastores)
         .into_iter()
-        .map(|feature| ("ietf-netconf".to_owned(), feature.to_owned()))
+        .map(|feature| ("ietf-netconf", feature))
+        .chain([("ietf-netconf-nmda", "origin"), ("ietf-netconf-nmda", "with-defaults")])
+        .map(|(module, feature)| (module.to_owned(), feature.to_owned()))
         .chain(asked)
         .collect();
     let mut dirs = settings.yang_dirs.clone();
@@ -134,19 +141,27 @@ mod tests {
 
     /// The `schema-id` also covers the numbers of the configuration nodes.
     #[test]
-    fn the_module_for_default_values_does_not_change_the_schema_id() {
+    fn the_modules_for_default_values_and_nmda_do_not_change_the_schema_id() {
         let model = "module m { namespace urn:m; prefix m; import ietf-netconf { prefix nc; } \
                      leaf a { type nc:session-id-type; } }";
-        let [with, without] = ["", "ietf-netconf-with-defaults"].map(|left_out| {
-            let modules = OWN_MODULES.into_iter().chain(["m"]).filter(|name| *name != left_out);
-            let sources = SOURCES.into_iter().chain([("m", model)]);
-            let options = CompileOptions {
-                modules: modules.map(|name| (name.to_owned(), None)).collect(),
-                sources: sources.map(|(name, text)| (name.to_owned(), text.to_owned())).collect(),
-                ..CompileOptions::default()
-            };
-            compile(&options).unwrap()
-        });
+        let [with, without] =
+            [&[][..], &["ietf-netconf-with-defaults", "ietf-netconf-nmda", "ietf-origin"]].map(
+                |left_out| {
+                    let modules = OWN_MODULES
+                        .into_iter()
+                        .chain(["m"])
+                        .filter(|name| !left_out.contains(name));
+                    let sources = SOURCES.into_iter().chain([("m", model)]);
+                    let options = CompileOptions {
+                        modules: modules.map(|name| (name.to_owned(), None)).collect(),
+                        sources: sources
+                            .map(|(name, text)| (name.to_owned(), text.to_owned()))
+                            .collect(),
+                        ..CompileOptions::default()
+                    };
+                    compile(&options).unwrap()
+                },
+            );
         assert_eq!(with.schema_id, without.schema_id);
         assert_ne!(with.content_id, without.content_id);
     }

@@ -16,9 +16,9 @@ use crate::base::limits::{
     DRAIN_TIMEOUT_S, REPLY_CHUNK_BYTES, SESSION_END_TIMEOUT_S, WRITE_STALL_TIMEOUT_S,
 };
 use crate::base::time::Timestamp;
-use crate::management::access::{BASE_MODULE, concealed};
+use crate::management::access::concealed;
 use crate::management::error::{ErrorTag, ErrorType, RequestError};
-use crate::management::operational::{cluster, monitoring};
+use crate::management::operational::cluster;
 use crate::management::passwords::PasswordLeafs;
 use crate::management::read::{Consistency, Read, Reading};
 use crate::management::request::{ClientName, ClusterRequest, Datastore, Request};
@@ -414,7 +414,8 @@ impl Conversation<'_> {
         let reply = match self.sessions.agent.ask_counted(event, memory).await {
             Some(Answer::Ok) => self.machine.answered(Ok(())),
             Some(Answer::Output(elements)) => self.machine.output(&elements),
-            Some(Answer::Errors(errors)) => {
+            Some(Answer::Errors(mut errors)) => {
+                self.access.name_operation(&mut errors);
                 self.access.note(&errors);
                 self.machine.answered(Err(match rights {
                     Some(rights) => concealed(errors, &rights),
@@ -434,18 +435,14 @@ impl Conversation<'_> {
     async fn reading(&mut self, read: Read) -> Result<Reading, RequestError> {
         let default = self.sessions.limits.reads.consistency;
         let mut consistency = self.machine.consistency(&read, default);
-        if matches!(read, Read::GetConfig { .. }) && !self.access.is_recovery() {
+        if read.datastore() == Some(Datastore::Candidate) && !self.access.is_recovery() {
             // The candidate belongs to this node, but the rules for it do not.
             consistency.get_or_insert(Consistency::Leased);
         }
         let mut view = self.sessions.newest(consistency).await?;
-        let (module, operation, datastore) = match &read {
-            Read::Get { .. } => (BASE_MODULE, "get", Some(Datastore::Running)),
-            Read::GetConfig { source, .. } => (BASE_MODULE, "get-config", Some(*source)),
-            Read::GetSchema { .. } => (monitoring::MODULE, "get-schema", None),
-        };
+        let (module, operation) = read.name();
         let rights = self.access.begin(&view, module, operation).await?;
-        if let Some((rights, datastore)) = rights.clone().zip(datastore) {
+        if let Some((rights, datastore)) = rights.clone().zip(read.datastore()) {
             view = self.access.readable(&view, rights, datastore).await?;
         }
         Ok(self.machine.reading(read, view, rights))

@@ -13,6 +13,9 @@ use crate::yang::visibility::Visibility;
 /// The module of the operations of RFC 6241.
 pub(crate) const BASE_MODULE: &str = "ietf-netconf";
 
+/// The module of `<get-data>` and `<edit-data>` (RFC 8526).
+pub(crate) const NMDA_MODULE: &str = "ietf-netconf-nmda";
+
 /// Whether access rules are enforced.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) enum Enforcement {
@@ -71,6 +74,12 @@ pub(crate) fn operation_denied(rpc: Option<NodeId>, message: &str) -> RequestErr
     RequestError { path, ..RequestError::new(ErrorType::Protocol, ErrorTag::AccessDenied, message) }
 }
 
+/// Returns the schema node of the protocol operation with this module and name.
+pub(crate) fn operation_node(schema: &Schema, module: &str, name: &str) -> Option<NodeId> {
+    let module = schema.module(schema.module_by_name(module)?);
+    schema.rpc(Some(&module.namespace), name).found()
+}
+
 /// Checks that the user may use the protocol operation with this module and name.
 pub(crate) fn check_operation(
     schema: &Schema,
@@ -78,8 +87,7 @@ pub(crate) fn check_operation(
     module: &str,
     name: &str,
 ) -> Result<(), RequestError> {
-    let module = schema.module_by_name(module).map(|module| schema.module(module));
-    let rpc = module.and_then(|module| schema.rpc(Some(&module.namespace), name).found());
+    let rpc = operation_node(schema, module, name);
     if rpc.is_some_and(|rpc| rights.may_execute(rpc)) {
         return Ok(());
     }

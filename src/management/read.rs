@@ -1,6 +1,6 @@
 //! Requests that only read. They are answered from a view.
 
-use super::access::WithoutNacm;
+use super::access::{BASE_MODULE, NMDA_MODULE, WithoutNacm};
 use super::error::{ErrorTag, ErrorType, RequestError};
 use super::filter::Filter;
 use super::operational::{cluster, monitoring, nacm};
@@ -16,7 +16,7 @@ use crate::yang::print::LateDefaults;
 use crate::yang::schema::Schema;
 use crate::yang::tree::{Child, ChildRef, Tree};
 use crate::yang::visibility::Visibility;
-use crate::yang::xpath::{EvaluationError, ReportedTree, RetrievalMode};
+use crate::yang::xpath::{EvaluationError, Narrowing, Origins, ReportedTree, RetrievalMode};
 use std::sync::Arc;
 
 /// An operation that only reads.
@@ -26,8 +26,59 @@ pub(crate) enum Read {
     Get { filter: Option<Filter>, mode: RetrievalMode },
     /// `<get-config>` (RFC 6241, 7.1).
     GetConfig { source: Datastore, filter: Option<Filter>, mode: RetrievalMode },
+    /// `<get-data>` (RFC 8526, 3.1.1).
+    GetData {
+        source: DataSource,
+        filter: Option<Filter>,
+        mode: RetrievalMode,
+        narrowing: Narrowing,
+    },
     /// `<get-schema>` (RFC 6022, 3.1).
     GetSchema { identifier: String, version: Option<String>, format: SchemaFormat },
+}
+
+/// The datastore of `<get-data>`. Intended is the same as running.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum DataSource {
+    Configuration(Datastore),
+    /// Running with the defaults in use, and the state (RFC 8342, 5.3).
+    Operational(Origins),
+}
+
+impl Read {
+    /// Returns the module and the name of the operation.
+    pub(crate) fn name(&self) -> (&'static str, &'static str) {
+        match self {
+            Self::Get { .. } => (BASE_MODULE, "get"),
+            Self::GetConfig { .. } => (BASE_MODULE, "get-config"),
+            Self::GetData { .. } => (NMDA_MODULE, "get-data"),
+            Self::GetSchema { .. } => (monitoring::MODULE, "get-schema"),
+        }
+    }
+
+    /// Returns the datastore that has the configuration for the reply.
+    pub(crate) fn datastore(&self) -> Option<Datastore> {
+        match self {
+            Self::GetConfig { source, .. }
+            | Self::GetData { source: DataSource::Configuration(source), .. } => Some(*source),
+            Self::Get { .. } | Self::GetData { .. } => Some(Datastore::Running),
+            Self::GetSchema { .. } => None,
+        }
+    }
+
+    /// Returns whether the reply also contains state data.
+    pub(crate) fn has_state(&self) -> bool {
+        matches!(self, Self::Get { .. } | Self::GetData { source: DataSource::Operational(_), .. })
+    }
+
+    pub(crate) fn filter(&self) -> Option<&Filter> {
+        match self {
+            Self::Get { filter, .. }
+            | Self::GetConfig { filter, .. }
+            | Self::GetData { filter, .. } => filter.as_ref(),
+            Self::GetSchema { .. } => None,
+        }
+    }
 }
 
 /// The requested format of a schema (RFC 6022, 3.1).
@@ -64,6 +115,8 @@ pub(crate) struct Reading {
 pub(crate) enum ReadOutput {
     /// A tree, and the defaults that it still lacks.
     Tree(Tree, LateDefaults),
+    /// The same for `<get-data>`.
+    Data(Tree, LateDefaults, Origins),
     /// The text of a module or submodule.
     Schema(Arc<str>),
 }
@@ -75,12 +128,9 @@ impl Reading {
     /// Returns whether the read may run on the thread of the session. A long filter may not,
     /// because even freeing it takes long.
     pub(crate) fn is_short(&self) -> bool {
-        match &self.read {
-            Read::Get { filter: Some(Filter::Subtree(filter)), .. }
-            | Read::GetConfig { filter: Some(Filter::Subtree(filter)), .. } => {
-                filter.count() <= SHORT_FILTER_ELEMENTS
-            }
-            Read::Get { .. } | Read::GetConfig { .. } | Read::GetSchema { .. } => true,
+        match self.read.filter() {
+            Some(Filter::Subtree(filter)) => filter.count() <= SHORT_FILTER_ELEMENTS,
+            Some(Filter::Xpath(_)) | None => true,
         }
     }
 
@@ -112,31 +162,36 @@ impl From<RequestError> for Failure {
 
 fn answer(reading: &Reading, steps: &Steps<'_>) -> Result<ReadOutput, Failure> {
     let Reading { read, server, view, rights } = reading;
-    match read {
-        Read::Get { filter, mode } => {
-            let mut state = operational(server, view, filter.as_ref());
-            if let Some(rights) = rights {
-                state = Readable::new(rights, &state, None, steps).map_err(Failure::Stopped)?.tree;
-            }
-            tree(reading, filter.as_ref(), *mode, &with_state(&view.running, &state), steps)
-        }
-        Read::GetConfig { source, filter, mode } => match view.datastore(*source) {
-            Some(datastore) => tree(reading, filter.as_ref(), *mode, datastore, steps),
-            None => Err(RequestError::not_supported(
-                "this server does not have the requested datastore",
-            )
-            .into()),
-        },
+    let mode = match read {
+        Read::Get { mode, .. } | Read::GetConfig { mode, .. } | Read::GetData { mode, .. } => *mode,
         Read::GetSchema { identifier, version, format } => {
             let version = version.as_deref();
-            Ok(ReadOutput::Schema(schema_text(&server.schema, identifier, version, *format)?))
+            return Ok(ReadOutput::Schema(schema_text(
+                &server.schema,
+                identifier,
+                version,
+                *format,
+            )?));
         }
+    };
+    let Some(datastore) = read.datastore().and_then(|source| view.datastore(source)) else {
+        return Err(RequestError::not_supported(
+            "this server does not have the requested datastore",
+        )
+        .into());
+    };
+    if !read.has_state() {
+        return tree(reading, mode, datastore, steps);
     }
+    let mut state = operational(server, view, read.filter());
+    if let Some(rights) = rights {
+        state = Readable::new(rights, &state, None, steps).map_err(Failure::Stopped)?.tree;
+    }
+    tree(reading, mode, &with_state(datastore, &state), steps)
 }
 
 fn tree(
-    Reading { server, view, rights, .. }: &Reading,
-    filter: Option<&Filter>,
+    Reading { read, server, view, rights }: &Reading,
     mode: RetrievalMode,
     tree: &Tree,
     steps: &Steps<'_>,
@@ -147,7 +202,16 @@ fn tree(
         None => Some(&WithoutNacm(&server.schema)),
     };
     let mut reported = ReportedTree::new(&server.schema, tree, mode, visibility, steps);
-    let selected = match filter {
+    let mut nmda_origins = None;
+    if let Read::GetData { source, narrowing, .. } = read {
+        (reported, nmda_origins) = match *source {
+            DataSource::Configuration(_) => (reported.narrowed(*narrowing), Some(Origins::Hidden)),
+            DataSource::Operational(origins) => {
+                (reported.narrowed(*narrowing).operational(origins), Some(origins))
+            }
+        };
+    }
+    let selected = match read.filter() {
         Some(filter) => filter.select(&mut reported),
         None => reported.unfiltered(),
     };
@@ -163,7 +227,10 @@ fn tree(
             error.to_string(),
         )),
     })?;
-    Ok(ReadOutput::Tree(selected, reported.late))
+    Ok(match nmda_origins {
+        Some(origins) => ReadOutput::Data(selected, reported.late, origins),
+        None => ReadOutput::Tree(selected, reported.late),
+    })
 }
 
 /// Returns running together with the operational state (RFC 6241, 7.7). A top-level container can have

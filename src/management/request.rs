@@ -34,10 +34,12 @@ pub(crate) enum Request {
     CancelCommit { persist_id: Option<String> },
     /// `<validate>` (RFC 6241, 8.6.4.1).
     Validate { source: ConfigSource },
+    /// `<edit-data>` (RFC 8526, 3.1.2).
+    EditData { target: Datastore, edit: Edit },
 }
 
 impl Request {
-    /// Returns the name of the operation in the module `ietf-netconf`.
+    /// Returns the name of the operation.
     pub(crate) fn name(&self) -> &'static str {
         match self {
             Self::EditConfig { .. } => "edit-config",
@@ -51,6 +53,7 @@ impl Request {
             Self::DiscardChanges => "discard-changes",
             Self::CancelCommit { .. } => "cancel-commit",
             Self::Validate { .. } => "validate",
+            Self::EditData { .. } => "edit-data",
         }
     }
 
@@ -58,6 +61,7 @@ impl Request {
     pub(crate) fn edit_mut(&mut self) -> Option<&mut Edit> {
         match self {
             Self::EditConfig { edit, .. }
+            | Self::EditData { edit, .. }
             | Self::CopyConfig { source: ConfigSource::Inline(edit), .. }
             | Self::Validate { source: ConfigSource::Inline(edit) } => Some(edit),
             Self::CopyConfig { .. }

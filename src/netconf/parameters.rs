@@ -16,7 +16,7 @@
 
 use super::payload::{self, Operations};
 use super::rpc::{RpcFault, RpcInput};
-use super::{BASE_NAMESPACE, filter, stated_namespace, with_defaults};
+use super::{BASE_NAMESPACE, filter, nmda, stated_namespace, with_defaults};
 use crate::base::ids::SessionId;
 use crate::base::limits::PERSIST_ID_BYTES_MAX;
 use crate::datastore::edit::{DefaultOperation, Edit};
@@ -31,6 +31,13 @@ use crate::yang::xpath::RetrievalMode;
 /// The default of `confirm-timeout` (RFC 6241, 8.4.5.1).
 const CONFIRM_TIMEOUT_DEFAULT_S: u32 = 600;
 
+/// The values of `default-operation`.
+pub(super) const DEFAULT_OPERATIONS: [(&str, DefaultOperation); 3] = [
+    ("merge", DefaultOperation::Merge),
+    ("replace", DefaultOperation::Replace),
+    ("none", DefaultOperation::None),
+];
+
 /// The elements that `source` or `target` of an operation can contain.
 #[derive(Debug, Clone, Copy)]
 struct Stores {
@@ -38,11 +45,17 @@ struct Stores {
     names: &'static [&'static str],
     /// The datastores that exist, but do not support the operation.
     refused: &'static [&'static str],
+    /// The operation, if it also accepts the leaf `datastore` (RFC 8526, 3.2).
+    nmda_operation: Option<&'static str>,
 }
 
-const ALL: Stores = Stores { names: &["running", "candidate", "startup"], refused: &[] };
+const ALL: Stores =
+    Stores { names: &["running", "candidate", "startup"], refused: &[], nmda_operation: None };
 const ALL_AND_CONFIG: Stores =
-    Stores { names: &["running", "candidate", "startup", "config"], refused: &[] };
+    Stores { names: &["running", "candidate", "startup", "config"], ..ALL };
+const LOCK: Stores = Stores { nmda_operation: Some("lock"), ..ALL };
+const UNLOCK: Stores = Stores { nmda_operation: Some("unlock"), ..ALL };
+const VALIDATE: Stores = Stores { nmda_operation: Some("validate"), ..ALL_AND_CONFIG };
 
 impl RpcInput<'_, '_> {
     /// Parses the operation `name` up to its end. Returns `None` if there is no such operation.
@@ -54,8 +67,8 @@ impl RpcInput<'_, '_> {
             "delete-config" => {
                 Request::DeleteConfig { target: self.only_store(name, "target", ALL)? }
             }
-            "lock" => Request::Lock { target: self.only_store(name, "target", ALL)? },
-            "unlock" => Request::Unlock { target: self.only_store(name, "target", ALL)? },
+            "lock" => Request::Lock { target: self.only_store(name, "target", LOCK)? },
+            "unlock" => Request::Unlock { target: self.only_store(name, "target", UNLOCK)? },
             "close-session" => {
                 self.no_parameters(name)?;
                 Request::CloseSession
@@ -131,19 +144,12 @@ impl RpcInput<'_, '_> {
     fn edit_config(&mut self) -> Result<Request, RpcFault> {
         let (mut target, mut edit) = (None, None);
         let (mut default_operation, mut test_option) = (None, TestOption::default());
-        let stores = self.written(Stores { names: &["candidate", "running"], refused: &[] });
+        let stores = self.written(Stores { names: &["candidate", "running"], ..ALL });
         self.parameters("edit-config", BASE_NAMESPACE, &mut |input, name| {
             match name {
                 "target" => target = Some(input.datastore(name, stores)?),
                 "default-operation" => {
-                    default_operation = Some(input.one_of(
-                        name,
-                        &[
-                            ("merge", DefaultOperation::Merge),
-                            ("replace", DefaultOperation::Replace),
-                            ("none", DefaultOperation::None),
-                        ],
-                    )?);
+                    default_operation = Some(input.one_of(name, &DEFAULT_OPERATIONS)?)
                 }
                 "test-option" => {
                     test_option = input.one_of(
@@ -199,7 +205,7 @@ impl RpcInput<'_, '_> {
         let mut source = None;
         self.parameters("validate", BASE_NAMESPACE, &mut |input, name| match name {
             "source" => {
-                source = Some(input.source(name, ALL_AND_CONFIG)?);
+                source = Some(input.source(name, VALIDATE)?);
                 Ok(())
             }
             _ => Err(unknown_element(name).into()),
@@ -287,16 +293,23 @@ impl RpcInput<'_, '_> {
         let mut seen = Vec::new();
         while self.next_child(element)? {
             let name = self.reader.name();
-            let namespace =
-                if name == with_defaults::PARAMETER { with_defaults::NAMESPACE } else { namespace };
-            if let Some(other) = stated_namespace(self.reader).filter(|other| *other != namespace) {
+            let is_expected = |stated: &str| match name {
+                // `<get-data>` has its own copy of the parameter, but clients also send the original.
+                with_defaults::PARAMETER => {
+                    stated == with_defaults::NAMESPACE
+                        || [stated, namespace] == [nmda::NAMESPACE; 2]
+                }
+                nmda::DATASTORE => stated == nmda::NAMESPACE,
+                _ => stated == namespace,
+            };
+            if let Some(other) = stated_namespace(self.reader).filter(|other| !is_expected(other)) {
                 let other = other.to_owned();
                 return Err(self.foreign(name, other).into());
             }
             if seen.contains(&name) {
                 return Err(bad_element(name, format!("{name} is given twice")).into());
             }
-            seen.push(name);
+            seen.extend(Some(name).filter(|name| !nmda::LEAF_LISTS.contains(name)));
             take(self, name)?;
         }
         Ok(())
@@ -359,6 +372,11 @@ impl RpcInput<'_, '_> {
             ))
             .into());
         }
+        if let Some(operation) =
+            stores.nmda_operation.filter(|_| name == nmda::DATASTORE && self.has_nmda())
+        {
+            return self.augmented_store(operation).map(ConfigSource::Datastore);
+        }
         if !stores.names.contains(&name) {
             return Err(unknown_element(name).into());
         }
@@ -374,7 +392,7 @@ impl RpcInput<'_, '_> {
 
     /// Parses `<config>`. This element cannot have the attribute `operation`, because its content
     /// gets the default operation.
-    fn config(&mut self, operations: Operations) -> Result<Edit, RpcFault> {
+    pub(super) fn config(&mut self, operations: Operations) -> Result<Edit, RpcFault> {
         let is_operation = |attribute: &Attribute<'_>| {
             attribute.namespace == Some(BASE_NAMESPACE) && attribute.name == "operation"
         };
@@ -441,7 +459,7 @@ impl RpcInput<'_, '_> {
     }
 
     /// Parses a leaf of the type empty.
-    fn empty(&mut self, name: &str) -> Result<(), RpcFault> {
+    pub(super) fn empty(&mut self, name: &str) -> Result<(), RpcFault> {
         if is_white_space(&self.text(name)?) {
             return Ok(());
         }

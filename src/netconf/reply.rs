@@ -2,7 +2,7 @@
 
 use super::framing::Encoder;
 use super::rpc::RpcAttributes;
-use super::{BASE_NAMESPACE, error};
+use super::{BASE_NAMESPACE, error, nmda};
 use crate::base::limits::REPLY_CHUNK_BYTES;
 use crate::management::error::RequestError;
 use crate::management::operational::monitoring;
@@ -10,6 +10,7 @@ use crate::management::read::ReadOutput;
 use crate::xml::Writer;
 use crate::yang::print::{PrintProgress, Printer};
 use crate::yang::schema::Schema;
+use crate::yang::xpath::Origins;
 use std::sync::Arc;
 
 const ELEMENT: &str = "rpc-reply";
@@ -111,6 +112,11 @@ impl DataReply {
         let rest = match output {
             ReadOutput::Tree(tree, late) => {
                 Rest::Tree(Printer::new(Arc::clone(schema), &tree).adding(late))
+            }
+            ReadOutput::Data(tree, late, origins) => {
+                writer.default_namespace(nmda::NAMESPACE);
+                let printer = Printer::new(Arc::clone(schema), &tree).adding(late);
+                Rest::Tree(if origins == Origins::Shown { printer.with_origins() } else { printer })
             }
             ReadOutput::Schema(text) => {
                 writer.default_namespace(monitoring::NAMESPACE);

@@ -3,7 +3,7 @@
 use super::arrival::Arrival;
 use super::payload::PayloadError;
 use super::request_digest::request_digest;
-use super::{BASE_NAMESPACE, is_base_element, parameters, stated_namespace};
+use super::{BASE_NAMESPACE, is_base_element, nmda, parameters, stated_namespace};
 use crate::base::ids::RequestDigest;
 use crate::base::limits::TRANSACTION_ID_CHARS_MAX;
 use crate::datastore::edit::DefaultOperation;
@@ -313,6 +313,12 @@ impl RpcInput<'_, '_> {
             (None | Some(BASE_NAMESPACE), _) => self.request(name)?.map(Operation::Request),
             (Some(cluster::NAMESPACE), _) if self.has_cluster() => {
                 self.cluster(name)?.map(Operation::Cluster)
+            }
+            (Some(nmda::NAMESPACE), "get-data") if self.has_nmda() => {
+                Some(Operation::Read(self.get_data()?))
+            }
+            (Some(nmda::NAMESPACE), "edit-data") if self.has_nmda() => {
+                Some(Operation::Request(self.edit_data()?))
             }
             (Some(_), _) => None,
         };

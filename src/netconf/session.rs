@@ -285,14 +285,12 @@ impl Session {
                 .and_then(|at| schema.nodes.get(at))
                 .is_some_and(|node| node.config)
         };
-        match read {
-            Read::Get { filter: None, .. } => true,
-            Read::Get { filter: Some(filter), .. } => {
+        match read.filter().filter(|_| read.has_state()) {
+            Some(filter) => {
                 let top = schema.top.iter().filter(|node| is_configuration(node));
                 top.into_iter().any(|node| filter.can_select(*node))
             }
-            Read::GetConfig { source, .. } => *source != Datastore::Candidate,
-            Read::GetSchema { .. } => false,
+            None => read.datastore().is_some_and(|source| source != Datastore::Candidate),
         }
     }
 

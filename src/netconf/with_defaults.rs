@@ -15,7 +15,8 @@ pub(super) const PARAMETER: &str = "with-defaults";
 pub(super) const CAPABILITY: &str =
     "with-defaults:1.0?basic-mode=explicit&also-supported=report-all,report-all-tagged,trim";
 
-const MODES: [(&str, RetrievalMode); 4] = [
+/// The values of the parameter.
+pub(super) const MODES: [(&str, RetrievalMode); 4] = [
     ("explicit", RetrievalMode::Explicit),
     ("report-all", RetrievalMode::ReportAll),
     ("report-all-tagged", RetrievalMode::ReportAllTagged),

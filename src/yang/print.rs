@@ -4,26 +4,26 @@
 //! element whose module differs from that of its parent. If a value contains prefixes, they are
 //! declared on its own element.
 
+mod annotations;
 mod identifier;
 mod late_defaults;
 mod long_values;
 
 use super::prefixes::Declarations;
 use super::schema::{NodeId, Schema, SchemaNode, Type, TypeId};
-use super::tree::{ChildRef, Container, Key, LeafListEntries, ListEntries, Text, Tree};
-use super::types::PrefixSink;
+use super::tree::{ChildRef, Container, Key, LeafListEntries, ListEntries, Tree};
 use crate::xml::Writer;
 use crate::xml::writer::push_text;
+use annotations::{is_annotated, states_origin, write_origin};
 use long_values::{LongValue, OpenValue};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
+pub(super) use annotations::Annotations;
 pub(crate) use identifier::instance_identifier;
 pub(crate) use late_defaults::LateDefaults;
 
 /// The namespace of the attribute `default` (RFC 6243, 6).
 pub(crate) const DEFAULT_ATTRIBUTE_NAMESPACE: &str = "urn:ietf:params:xml:ns:netconf:default:1.0";
-/// The beginning of a value that gets this attribute. No YANG value contains this character.
-const DEFAULT_MARK: &str = "\0";
 /// The maximum size in bytes of a container, entry or value that is written in one piece.
 const WHOLE_BYTES_MAX: usize = 8 << 10;
 /// The maximum number of entries of a leaf-list that is written in one piece.
@@ -37,6 +37,7 @@ pub(crate) struct Printer {
     /// The nodes that are partly written, the outermost first.
     levels: Vec<OpenNode>,
     late: LateDefaults,
+    has_origins: bool,
 }
 
 /// The state after a call of `Printer::fill`.
@@ -94,12 +95,17 @@ impl Printer {
             data: tree.root.clone(),
             from: NodeId(0),
         });
-        Self { schema, levels: vec![level], late: LateDefaults::default() }
+        Self { schema, levels: vec![level], late: LateDefaults::default(), has_origins: false }
     }
 
     /// Returns a printer that adds these defaults. They must belong to its tree.
     pub(crate) fn adding(self, late: LateDefaults) -> Self {
         Self { late, ..self }
+    }
+
+    /// Returns a printer that writes the attribute `origin` on the top-level nodes of the configuration.
+    pub(crate) fn with_origins(self) -> Self {
+        Self { has_origins: true, ..self }
     }
 
     /// Appends text to `out` until `out` has at least `until` bytes or everything is written.
@@ -108,7 +114,8 @@ impl Printer {
     /// piece (see `WHOLE_BYTES_MAX` and `WHOLE_ITEMS_MAX`). A value that contains prefixes is also
     /// written in one piece, whatever its length.
     pub(crate) fn fill(&mut self, out: &mut Vec<u8>, until: usize) -> PrintProgress {
-        let (schema, tags, late) = (&*self.schema, self.schema.tags(), &self.late);
+        let (schema, late) = (&*self.schema, &self.late);
+        let tags = if self.has_origins { schema.tags_with_origins() } else { schema.tags() };
         let is_late = |level: &OpenNode| matches!(level, OpenNode::Entries { list, .. } if late.are_for(list));
         while out.len() < until {
             let pen =
@@ -171,15 +178,14 @@ pub(crate) fn print_all(schema: &Arc<Schema>, tree: &Tree) -> Vec<u8> {
     out
 }
 
-/// Returns a value that the printer writes with the attribute `default` (RFC 6243, 6). A tree with
-/// such values is only good for printing.
-pub(super) fn tagged_as_default(value: &str) -> Text {
-    [DEFAULT_MARK, value].into_iter().collect()
-}
-
 /// The XML tags of every node. They are created once for a schema.
 #[derive(Debug)]
-pub(crate) struct Tags(Vec<Tag>);
+pub(crate) struct Tags {
+    by_node: Vec<Tag>,
+    has_origins: bool,
+    /// The tags for replies with origins. They are created for the first such reply.
+    with_origins: OnceLock<Box<Tags>>,
+}
 
 #[derive(Debug)]
 struct Tag {
@@ -246,27 +252,42 @@ enum ValueForm {
 
 impl Tags {
     /// Creates the tags of all nodes of `schema`.
-    fn new(schema: &Schema) -> Self {
-        Self(schema.nodes.iter().map(|node| tag(schema, node)).collect())
+    fn new(schema: &Schema, has_origins: bool) -> Self {
+        let tag = |node| tag(schema, node, has_origins && states_origin(node));
+        Self {
+            by_node: schema.nodes.iter().map(tag).collect(),
+            has_origins,
+            with_origins: OnceLock::new(),
+        }
     }
 
     fn of(&self, id: NodeId) -> &Tag {
-        match usize::try_from(id.0).ok().and_then(|at| self.0.get(at)) {
+        match usize::try_from(id.0).ok().and_then(|at| self.by_node.get(at)) {
             Some(tag) => tag,
             None => unreachable!("node {} belongs to another schema", id.0),
         }
     }
 }
 
-fn tag(schema: &Schema, node: &SchemaNode) -> Tag {
+fn tag(schema: &Schema, node: &SchemaNode, has_origin: bool) -> Tag {
     let mut start = Vec::new();
     let mut writer = Writer::new(&mut start);
     writer.start(&node.name);
     if node.parent.is_none_or(|parent| schema.node(parent).module != node.module) {
         writer.default_namespace(&schema.module(node.module).namespace);
     }
+    let value = match node.type_id() {
+        // The origin of a leaf depends on its value.
+        Some(_) if has_origin => ValueForm::Prefixed,
+        Some(type_id) => value_of(schema, type_id),
+        None => ValueForm::Plain,
+    };
+    if has_origin && node.type_id().is_none() {
+        let mut declarations = Declarations::default();
+        write_origin(&mut writer, &mut declarations, "intended");
+        declarations.declare(&mut writer);
+    }
     writer.content();
-    let value = node.type_id().map_or(ValueForm::Plain, |type_id| value_of(schema, type_id));
     let end = Markup::new(format!("</{}>", node.name).as_bytes());
     Tag { start: Markup::new(&start), end, value }
 }
@@ -304,7 +325,11 @@ fn is_plain(schema: &Schema, type_id: TypeId) -> bool {
 impl Schema {
     /// Returns the tags of all nodes.
     fn tags(&self) -> &Tags {
-        self.tags.get_or_init(|| Tags::new(self))
+        self.tags.get_or_init(|| Tags::new(self, false))
+    }
+
+    fn tags_with_origins(&self) -> &Tags {
+        self.tags().with_origins.get_or_init(|| Box::new(Tags::new(self, true)))
     }
 }
 
@@ -506,7 +531,7 @@ impl NodeWriter<'_> {
     fn leaf(&self, id: NodeId, value: &str, out: &mut Vec<u8>) {
         let tag = self.tags.of(id);
         match tag.value {
-            _ if value.starts_with(DEFAULT_MARK) => self.start_with_prefixes(id, value, out),
+            _ if is_annotated(value) => self.start_with_prefixes(id, value, out),
             ValueForm::Plain => {
                 tag.start.push(out);
                 out.extend_from_slice(value.as_bytes());
@@ -518,23 +543,6 @@ impl NodeWriter<'_> {
             ValueForm::Prefixed => self.start_with_prefixes(id, value, out),
         }
         tag.end.push(out);
-    }
-
-    /// Writes a start tag and a value. The tag declares the prefixes that the value and the
-    /// attribute `default` need.
-    fn start_with_prefixes(&self, id: NodeId, value: &str, out: &mut Vec<u8>) {
-        let default = value.strip_prefix(DEFAULT_MARK);
-        let mut declarations = Declarations::default();
-        let text = self.schema.lexical(id, default.unwrap_or(value), &mut declarations);
-        let (_, start) = self.tags.of(id).start.as_bytes().split_last().unwrap_or((&b'>', &[]));
-        out.extend_from_slice(start);
-        if default.is_some() {
-            let prefix = declarations.prefix(DEFAULT_ATTRIBUTE_NAMESPACE, "wd");
-            Writer::new(out).attribute(&format!("{prefix}:default"), "true");
-        }
-        declarations.write(out);
-        out.push(b'>');
-        push_text(out, &text);
     }
 }
 

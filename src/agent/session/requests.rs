@@ -56,6 +56,7 @@ impl Agent {
             |source: &ConfigSource| matches!(source, ConfigSource::Datastore(Datastore::Candidate));
         match request {
             Request::EditConfig { target, .. }
+            | Request::EditData { target, .. }
             | Request::Lock { target }
             | Request::Unlock { target }
             | Request::DeleteConfig { target } => *target == Datastore::Candidate,
@@ -95,7 +96,8 @@ impl Agent {
                 Ok(())
             }
             Request::EditConfig { target: Datastore::Startup, .. } => Err(no_startup()),
-            Request::CopyConfig { source: ConfigSource::Inline(edit), target } => {
+            Request::EditData { target, edit }
+            | Request::CopyConfig { source: ConfigSource::Inline(edit), target } => {
                 let test_option = TestOption::Unstated;
                 self.try_request(now, from, Request::EditConfig { target, test_option, edit })
             }

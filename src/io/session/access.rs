@@ -9,7 +9,9 @@ use crate::base::time::Timestamp;
 use crate::io::clock;
 use crate::io::rare_line::RareLine;
 use crate::io::service::AuthenticatedClient;
-use crate::management::access::{BASE_MODULE, check_operation};
+use crate::management::access::{
+    BASE_MODULE, NMDA_MODULE, check_operation, operation_denied, operation_node,
+};
 use crate::management::error::{ErrorTag, ErrorType, RequestError};
 use crate::management::request::{ConfigSource, Datastore, Request};
 use crate::management::view::{View, count};
@@ -44,13 +46,14 @@ pub(super) struct SessionAccess<'a> {
     client: &'a AuthenticatedClient,
     /// The rights at the last request, while they are kept for their class.
     known: Weak<Rights>,
-    /// The name of the current operation.
+    /// The module and the name of the current operation.
+    module: &'static str,
     operation: &'static str,
 }
 
 impl<'a> SessionAccess<'a> {
     pub(super) fn new(sessions: &'a SessionService, client: &'a AuthenticatedClient) -> Self {
-        Self { sessions, client, known: Weak::new(), operation: "" }
+        Self { sessions, client, known: Weak::new(), module: "", operation: "" }
     }
 
     /// Checks an operation with the rules of `view`. Returns the rights for the rest of the request, or
@@ -58,10 +61,10 @@ impl<'a> SessionAccess<'a> {
     pub(super) async fn begin(
         &mut self,
         view: &View,
-        module: &str,
+        module: &'static str,
         operation: &'static str,
     ) -> Result<Option<Arc<Rights>>, RequestError> {
-        self.operation = operation;
+        (self.module, self.operation) = (module, operation);
         let rights = self.rights(view).await.filter(|rights| !rights.are_unlimited());
         let Some(rights) = rights else { return Ok(None) };
         check_operation(&self.sessions.server.schema, &rights, module, operation)?;
@@ -78,17 +81,21 @@ impl<'a> SessionAccess<'a> {
             Request::EditConfig { target: Datastore::Candidate, .. }
                 | Request::CopyConfig { target: Datastore::Candidate, .. }
         );
-        // No leader checks this edit, and somebody else may commit it. So the rules must be current.
-        let view = if is_for_candidate && !self.is_recovery() {
+        let is_edit_data = matches!(request, Request::EditData { .. });
+        // No leader checks an edit of the candidate, and somebody else may commit it. Nor does the leader
+        // learn that an edit was `<edit-data>`. So the rules must be current.
+        let view = if (is_for_candidate || is_edit_data) && !self.is_recovery() {
             self.sessions.leased().await?
         } else {
             self.sessions.agent.view()
         };
-        let rights = self.begin(&view, BASE_MODULE, request.name()).await?;
+        let module = if is_edit_data { NMDA_MODULE } else { BASE_MODULE };
+        let rights = self.begin(&view, module, request.name()).await?;
         let discards = is_for_candidate
             && matches!(request, Request::CopyConfig { source: ConfigSource::Datastore(_), .. });
-        if let Some(rights) = rights.as_ref().filter(|_| discards) {
-            let name = Request::DiscardChanges.name();
+        let implied =
+            discards.then_some("discard-changes").or(is_edit_data.then_some("edit-config"));
+        if let Some((rights, name)) = rights.as_ref().zip(implied) {
             check_operation(&self.sessions.server.schema, rights, BASE_MODULE, name)?;
         }
         Ok(rights)
@@ -161,6 +168,18 @@ impl<'a> SessionAccess<'a> {
                 operation = self.operation,
                 "cluster operation requested"
             );
+        }
+    }
+
+    /// Lets each denial of an operation name the current one. The leader cannot do that, because another
+    /// version of the program has other numbers for the schema nodes of operations.
+    pub(super) fn name_operation(&self, errors: &mut [RequestError]) {
+        let is_denial = |error: &&mut RequestError| {
+            (error.error_type, error.tag) == (ErrorType::Protocol, ErrorTag::AccessDenied)
+        };
+        for error in errors.iter_mut().filter(is_denial) {
+            let rpc = operation_node(&self.sessions.server.schema, self.module, self.operation);
+            *error = operation_denied(rpc, &error.message);
         }
     }
 

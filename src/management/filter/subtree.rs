@@ -290,17 +290,30 @@ impl<'s> Selection<'_, 's> {
         if live.is_empty() {
             return Ok(None);
         }
-        if live.iter().any(|filter| filter.whole) {
-            return self.tree.content(node).map(Some);
+        if !live.iter().any(|filter| filter.whole) {
+            return self.parts(parent, node, &live);
         }
+        let own = self.tree.select_content(node)?;
+        live.retain(|filter| !filter.whole);
+        let below = if self.tree.limits_depth() { self.parts(parent, node, &live)? } else { None };
+        Ok(own.into_iter().chain(below).reduce(|own, below| own.union(&below)))
+    }
+
+    /// Does the same for filters whose content matches hold, and that do not select all of `node`.
+    fn parts(
+        &mut self,
+        parent: Option<NodeId>,
+        node: XpathNode,
+        live: &[&Siblings],
+    ) -> Result<Option<Container>, EvaluationError> {
         self.tree.steps.take_count(live.iter().map(|filter| filter.count()).sum())?;
         let mut out = Selected::new();
         for id in live.iter().flat_map(|filter| &filter.selected) {
             if !out.contains_key(id) {
-                out.extend(self.tree.child(node, *id)?.map(|child| (*id, child)));
+                out.extend(self.tree.select_child(node, *id)?.map(|child| (*id, child)));
             }
         }
-        self.matched(node, &live, &mut out)?;
+        self.matched(node, live, &mut out)?;
         let mut inside: BTreeMap<NodeId, Vec<(Option<&Key>, &Siblings)>> = BTreeMap::new();
         for containment in live.iter().flat_map(|filter| &filter.contained) {
             for (id, key) in &containment.nodes {
@@ -308,18 +321,24 @@ impl<'s> Selection<'_, 's> {
             }
         }
         for (id, filters) in inside {
-            if out.contains_key(&id) {
+            if out.contains_key(&id) && !self.tree.limits_depth() {
                 continue;
             }
-            if let Some(ChildRef::List(list)) = self.tree.stored(node).get(id) {
+            let some = if let Some(ChildRef::List(list)) = self.tree.stored(node).get(id) {
                 let some = self.entries(node, id, list, &filters)?;
-                out.extend((!some.is_empty()).then_some((id, Child::List(some))));
+                (!some.is_empty()).then_some(Child::List(some))
             } else if let Some(child) = self.tree.enter_container(node, id)? {
                 let filters: Vec<_> = filters.into_iter().map(|(_, filter)| filter).collect();
                 let some = self.children(Some(id), child, &filters)?;
                 self.tree.leave();
-                out.extend(some.map(|some| (id, Child::Container(some))));
-            }
+                some.map(Child::Container)
+            } else {
+                None
+            };
+            let both = out.remove(&id).into_iter().chain(some);
+            out.extend(
+                both.reduce(|own, below| own.union(below.as_ref())).map(|child| (id, child)),
+            );
         }
         if out.is_empty() {
             return Ok(None);
@@ -343,14 +362,16 @@ impl<'s> Selection<'_, 's> {
         for (id, wanted) in live.iter().flat_map(|filter| &filter.matches).flat_map(|m| &m.0) {
             match wanted {
                 _ if out.contains_key(id) || !wanted.is_in(self.tree, node, *id)? => {}
-                Wanted::Leaf(_) => out.extend(self.tree.child(node, *id)?.map(|leaf| (*id, leaf))),
+                Wanted::Leaf(_) => {
+                    out.extend(self.tree.select_child(node, *id)?.map(|leaf| (*id, leaf)))
+                }
                 Wanted::Item(key) => {
                     items.entry(*id).or_default().insert(key);
                 }
             }
         }
         for (id, keys) in items {
-            if let Some(Child::LeafList(all)) = self.tree.child(node, id)? {
+            if let Some(Child::LeafList(all)) = self.tree.select_child(node, id)? {
                 out.insert(id, Child::LeafList(self.items(&all, &keys)?));
             }
         }

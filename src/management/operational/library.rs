@@ -2,6 +2,7 @@
 //! which clients still read.
 
 use super::grow::Grow;
+use crate::management::access::NMDA_MODULE;
 use crate::management::server::Features;
 use crate::yang::schema::{Schema, Submodule};
 use crate::yang::tree::Container;
@@ -62,14 +63,15 @@ fn submodule_leafs(entry: &mut Grow<'_>, submodule: &Submodule) {
     entry.leaf_if("revision", stated(&submodule.revision));
 }
 
-/// Returns the datastores that requests can name (RFC 8342). `operational` is one of them if RFC
-/// 8526 is implemented.
+/// Returns the datastores that requests can name (RFC 8342). `intended` and `operational` are
+/// among them if RFC 8526 is implemented.
 fn datastores(schema: &Schema, features: Features) -> Vec<&'static str> {
-    let nmda = schema.module_by_name("ietf-netconf-nmda").is_some();
+    let nmda = schema.module_by_name(NMDA_MODULE).is_some();
     [
         (true, "ietf-datastores:running"),
         (features.candidate, "ietf-datastores:candidate"),
         (features.startup, "ietf-datastores:startup"),
+        (nmda, "ietf-datastores:intended"),
         (nmda, "ietf-datastores:operational"),
     ]
     .into_iter()

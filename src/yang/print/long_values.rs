@@ -1,6 +1,7 @@
 //! Writes long values in parts, so that a reply needs little memory.
 
-use super::{DEFAULT_MARK, NodeWriter, ValueForm, WHOLE_BYTES_MAX};
+use super::annotations::is_annotated;
+use super::{NodeWriter, ValueForm, WHOLE_BYTES_MAX};
 use crate::xml::writer::push_text;
 use crate::yang::schema::NodeId;
 use crate::yang::tree::{Container, Text};
@@ -35,11 +36,11 @@ impl LongValue {
 impl NodeWriter<'_> {
     /// Returns whether the value is written in parts, because it exceeds `WHOLE_BYTES_MAX`. A value
     /// with prefixes is always written in one piece, because its start tag depends on the whole
-    /// value. So is a tagged default.
+    /// value. So is a value with attributes.
     pub(super) fn is_long(&self, node: NodeId, value: &str) -> bool {
         value.len() > WHOLE_BYTES_MAX
             && self.tags.of(node).value != ValueForm::Prefixed
-            && !value.starts_with(DEFAULT_MARK)
+            && !is_annotated(value)
     }
 
     /// Writes the next part of a value that is written in parts, from byte `at` on. Returns the

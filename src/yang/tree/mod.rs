@@ -31,6 +31,7 @@ mod order;
 mod pages;
 mod roots;
 mod sequence;
+mod union;
 
 pub(crate) use container::{Child, ChildRef, Container};
 pub(crate) use decode::{TreeDecoder, decode_diff};

@@ -8,16 +8,20 @@
 //! - A non-presence container is reported only if something in it is reported.
 //! - Filters see default values, but not the attribute `default`.
 
+mod narrowing;
+
+pub(crate) use narrowing::{Narrowing, OriginFilter};
+
 use super::Defaults;
 use super::defaults::{NOTHING, equals_default};
 use super::evaluate::{EvaluationError, Evaluator};
 use super::nodes::{Data, Instance, ROOT, XpathNode};
 use crate::base::steps::Steps;
-use crate::yang::print::{LateDefaults, tagged_as_default};
+use crate::yang::print::{Annotations, LateDefaults};
 use crate::yang::schema::{NodeId, Schema};
 use crate::yang::tree::container::ContainerBuilder;
 use crate::yang::tree::{
-    Child, ChildRef, Container, EntriesBuilder, Key, LeafListEntries, Seed, Text, Tree,
+    Child, ChildRef, Container, EntriesBuilder, Key, LeafListEntries, Seed, Tree,
 };
 use crate::yang::visibility::Visibility;
 use std::collections::BTreeMap;
@@ -38,6 +42,18 @@ pub(crate) struct ReportedTree<'a> {
     pub(crate) late: LateDefaults,
     /// The results of `prints_defaults`.
     printed: BTreeMap<NodeId, bool>,
+    /// `None` unless this is the operational datastore.
+    origins: Option<Origins>,
+    narrowing: Narrowing,
+    /// The results of `has_state`.
+    with_state: BTreeMap<NodeId, bool>,
+}
+
+/// The parameter `with-origin` for the operational datastore (RFC 8526, 3.1.1.1).
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Origins {
+    Hidden,
+    Shown,
 }
 
 /// The value of the parameter `with-defaults` (RFC 6243, 3).
@@ -71,8 +87,28 @@ impl<'a> ReportedTree<'a> {
         let mut evaluator = Evaluator::new(schema, &tree.root, defaults).stoppable(steps);
         evaluator.visibility = visibility;
         evaluator.grant(u64::MAX);
-        let (late, printed) = Default::default();
-        Self { schema, seed: tree.seed, steps, evaluator, mode, late, printed }
+        let (late, printed, narrowing, with_state) = Default::default();
+        Self {
+            schema,
+            seed: tree.seed,
+            steps,
+            evaluator,
+            mode,
+            late,
+            printed,
+            origins: None,
+            narrowing,
+            with_state,
+        }
+    }
+
+    /// Returns the tree as the operational datastore. It has the values in use, so there is no mode
+    /// `explicit`, and each value that equals its default counts as one (RFC 8526, 3.1.1.2).
+    pub(crate) fn operational(mut self, origins: Origins) -> Self {
+        if self.mode == RetrievalMode::Explicit {
+            (self.mode, self.evaluator.defaults) = (RetrievalMode::ReportAll, Defaults::Reported);
+        }
+        Self { origins: Some(origins), ..self }
     }
 
     /// Returns `tree` as it is stored.
@@ -83,7 +119,7 @@ impl<'a> ReportedTree<'a> {
 
     /// Returns the complete tree.
     pub(crate) fn unfiltered(&mut self) -> Result<Tree, EvaluationError> {
-        Ok(Tree { root: self.content(ROOT)?, seed: self.seed })
+        Ok(Tree { root: self.select_content(ROOT)?.unwrap_or_default(), seed: self.seed })
     }
 
     /// Returns the parent of the top-level nodes.
@@ -142,7 +178,7 @@ impl<'a> ReportedTree<'a> {
 
     /// Returns everything in the root, a container or a list entry. The recursion is at most as deep
     /// as the schema.
-    pub(crate) fn content(&mut self, node: XpathNode) -> Result<Container, EvaluationError> {
+    fn content(&mut self, node: XpathNode) -> Result<Container, EvaluationError> {
         let (owner, data) = (self.evaluator.arena.get(node).schema, self.stored(node));
         if self.is_as_stored(owner) {
             return Ok(data.clone());
@@ -188,7 +224,11 @@ impl<'a> ReportedTree<'a> {
             return self.report_values(parent, id, stored);
         }
         if let Some(ChildRef::List(list)) = stored {
-            if self.mode != RetrievalMode::Trim && self.prints_defaults(parent, id)? {
+            let tags_stored = self.mode == RetrievalMode::ReportAllTagged && self.origins.is_some();
+            if self.mode != RetrievalMode::Trim
+                && !tags_stored
+                && self.prints_defaults(parent, id)?
+            {
                 self.late.add_to(list);
                 return Ok(Some(Child::List(list.clone())));
             }
@@ -249,10 +289,10 @@ impl<'a> ReportedTree<'a> {
         if let Some(stored) = stored.filter(|stored| !equals_default(node, *stored)) {
             return Ok(Some(stored.to_owned()));
         }
-        let is_set_by_client = stored.is_some() && node.config;
+        let is_set_by_client = stored.is_some() && node.config && self.origins.is_none();
         let is_tagged = self.mode == RetrievalMode::ReportAllTagged && !is_set_by_client;
-        let text =
-            |value: &str| if is_tagged { tagged_as_default(value) } else { Text::new(value) };
+        let has_default_origin = self.origins == Some(Origins::Shown) && stored.is_none();
+        let text = |value: &str| Annotations { is_tagged, has_default_origin }.on(value);
         let values = self.values(parent, id)?;
         let Some(first) = values.first() else { return Ok(None) };
         let Some(elements) = node.elements() else { return Ok(Some(Child::Leaf(text(first)))) };

@@ -32,7 +32,7 @@ pub(crate) fn select<'a>(
         evaluator.sort(&mut nodes)?;
     }
     let seed = tree.seed;
-    Ok(Tree { root: SelectionBuilder { tree }.inner(&nodes, 0)?, seed })
+    Ok(Tree { root: SelectionBuilder { tree }.inner(&nodes, 0)?.unwrap_or_default(), seed })
 }
 
 impl<'a> Evaluator<'a> {
@@ -118,18 +118,25 @@ impl<'a> SelectionBuilder<'_, 'a> {
     }
 
     /// Returns the selected part of a container, list entry or tree that has `depth` ancestors.
-    /// `nodes` are the selected nodes in it, in document order.
-    fn inner(&mut self, mut nodes: &[XpathNode], depth: u32) -> Result<Container, EvaluationError> {
-        let Some(first) = nodes.first().copied() else { return Ok(Container::default()) };
+    /// `nodes` are the selected nodes in it, in document order. Returns `None` if nothing is left of them.
+    fn inner(
+        &mut self,
+        mut nodes: &[XpathNode],
+        depth: u32,
+    ) -> Result<Option<Container>, EvaluationError> {
+        let Some((&first, others)) = nodes.split_first() else { return Ok(None) };
         let node = self.at_depth(first, depth);
         if node == first {
-            return self.tree.content(node);
+            let own = self.tree.select_content(node)?;
+            let below = if self.tree.limits_depth() { self.inner(others, depth)? } else { None };
+            return Ok(own.into_iter().chain(below).reduce(|own, below| own.union(&below)));
         }
         self.tree.steps.take_count(nodes.len())?;
-        let mut builder = ContainerBuilder::default();
+        let (mut builder, mut is_empty) = (ContainerBuilder::default(), true);
         while let Some((id, group)) = self.next_group(&mut nodes, depth + 1, |child| child.schema) {
             if let Some(some) = self.child(node, id, group, depth + 1)? {
                 builder.put(id, some);
+                is_empty = false;
             }
         }
         let owner = self.tree.evaluator.arena.get(node).schema;
@@ -139,7 +146,7 @@ impl<'a> SelectionBuilder<'_, 'a> {
                 builder.put_leaf(*key, value);
             }
         }
-        Ok(builder.finish())
+        Ok((!is_empty).then(|| builder.finish()))
     }
 
     fn child(
@@ -153,11 +160,14 @@ impl<'a> SelectionBuilder<'_, 'a> {
             let facts = self.tree.evaluator.arena.get(*node);
             facts.depth == depth && matches!(facts.place, Instance::Only)
         };
-        if nodes.first().is_some_and(is_all) {
-            return self.tree.child(parent, id);
+        if let Some((_, others)) = nodes.split_first().filter(|(first, _)| is_all(first)) {
+            let own = self.tree.select_child(parent, id)?;
+            let is_cut = self.tree.limits_depth() && !others.is_empty();
+            let below = if is_cut { self.child(parent, id, others, depth)? } else { None };
+            return Ok(own.into_iter().chain(below).reduce(|own, below| own.union(below.as_ref())));
         }
         if self.tree.schema.type_of(id).is_some() {
-            return Ok(match self.tree.child(parent, id)? {
+            return Ok(match self.tree.select_child(parent, id)? {
                 Some(Child::LeafList(all)) => {
                     Some(Child::LeafList(self.items(id, &all, nodes, depth)))
                 }
@@ -166,7 +176,7 @@ impl<'a> SelectionBuilder<'_, 'a> {
             });
         }
         let Some(ChildRef::List(list)) = self.tree.stored(parent).get(id) else {
-            return Ok(Some(Child::Container(self.inner(nodes, depth)?)));
+            return Ok(self.inner(nodes, depth)?.map(Child::Container));
         };
         let key = |entry: &NodeFacts<'a>| match entry.place {
             Instance::Entry(key) => Some(key),
@@ -174,9 +184,11 @@ impl<'a> SelectionBuilder<'_, 'a> {
         };
         let mut some = EntriesBuilder::new(list.order(), self.tree.seed);
         while let Some((key, group)) = self.next_group(&mut nodes, depth, key) {
-            some.push(key.clone(), self.inner(group, depth)?);
+            if let Some(entry) = self.inner(group, depth)? {
+                some.push(key.clone(), entry);
+            }
         }
-        Ok(Some(Child::List(some.finish())))
+        Ok(Some(some.finish()).filter(|some| !some.is_empty()).map(Child::List))
     }
 
     /// Returns the selected entries of a leaf-list.

@@ -1,0 +1,109 @@
+//! The attributes `default` (RFC 6243, 6) and `origin` (RFC 8342, 7) in replies.
+//!
+//! In the tree of a reply, a value that gets one of them begins with a character that no YANG value
+//! contains. Such a tree is only good for printing.
+
+use super::{DEFAULT_ATTRIBUTE_NAMESPACE, NodeWriter};
+use crate::xml::Writer;
+use crate::xml::writer::push_text;
+use crate::yang::prefixes::Declarations;
+use crate::yang::schema::{NodeId, SchemaNode};
+use crate::yang::tree::Text;
+use crate::yang::types::PrefixSink;
+
+/// The namespace of the attribute `origin`, and of its values.
+const ORIGIN_NAMESPACE: &str = "urn:ietf:params:xml:ns:yang:ietf-origin";
+const DEFAULT_MARK: &str = "\0";
+const ORIGIN_MARK: &str = "\u{1}";
+
+/// The attributes of a value.
+#[derive(Debug, Clone, Copy)]
+pub(in crate::yang) struct Annotations {
+    /// The value gets `default="true"`.
+    pub(in crate::yang) is_tagged: bool,
+    /// The value gets the origin `default`.
+    pub(in crate::yang) has_default_origin: bool,
+}
+
+impl Annotations {
+    /// Returns a value that the printer writes with these attributes.
+    pub(in crate::yang) fn on(self, value: &str) -> Text {
+        let tag = if self.is_tagged { DEFAULT_MARK } else { "" };
+        let origin = if self.has_default_origin { ORIGIN_MARK } else { "" };
+        [tag, origin, value].into_iter().collect()
+    }
+}
+
+/// Returns whether a value has attributes.
+pub(super) fn is_annotated(value: &str) -> bool {
+    matches!(value.as_bytes(), [0 | 1, ..])
+}
+
+/// Returns whether the node has the origin `intended` in a reply with origins, unless it is a default.
+/// Other nodes inherit it.
+pub(super) fn states_origin(node: &SchemaNode) -> bool {
+    node.config && node.parent.is_none()
+}
+
+/// Adds the attribute `origin` to the start tag that is being written.
+pub(super) fn write_origin(writer: &mut Writer<'_>, declarations: &mut Declarations, origin: &str) {
+    let prefix = declarations.prefix(ORIGIN_NAMESPACE, "or");
+    writer.attribute(&format!("{prefix}:origin"), &format!("{prefix}:{origin}"));
+}
+
+impl NodeWriter<'_> {
+    /// Writes a start tag and a value. The tag declares the prefixes that the value and its attributes
+    /// need.
+    pub(super) fn start_with_prefixes(&self, id: NodeId, value: &str, out: &mut Vec<u8>) {
+        let tagged = value.strip_prefix(DEFAULT_MARK);
+        let value = tagged.unwrap_or(value);
+        let default = value.strip_prefix(ORIGIN_MARK);
+        let mut declarations = Declarations::default();
+        let text = self.schema.lexical(id, default.unwrap_or(value), &mut declarations);
+        let (_, start) = self.tags.of(id).start.as_bytes().split_last().unwrap_or((&b'>', &[]));
+        out.extend_from_slice(start);
+        if tagged.is_some() {
+            let prefix = declarations.prefix(DEFAULT_ATTRIBUTE_NAMESPACE, "wd");
+            Writer::new(out).attribute(&format!("{prefix}:default"), "true");
+        }
+        if default.is_some() {
+            write_origin(&mut Writer::new(out), &mut declarations, "default");
+        } else if self.tags.has_origins && states_origin(self.schema.node(id)) {
+            write_origin(&mut Writer::new(out), &mut declarations, "intended");
+        }
+        declarations.write(out);
+        out.push(b'>');
+        push_text(out, &text);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Annotations;
+    use crate::yang::libyang::compile_for_test;
+    use crate::yang::print::Printer;
+    use crate::yang::tree::{Child, Seed, Tree};
+
+    #[test]
+    fn a_top_level_leaf_has_one_origin_whose_prefix_differs_from_that_of_its_value() {
+        let module = "module m { namespace urn:m; prefix or; identity a; identity b { base a; } \
+                      leaf l { type identityref { base a; } } }";
+        let schema = compile_for_test(&[("m", module)]);
+        for (is_default, attributes) in [
+            (false, " or1:origin=\"or1:intended\""),
+            (true, " wd:default=\"true\" or1:origin=\"or1:default\""),
+        ] {
+            let value =
+                Annotations { is_tagged: is_default, has_default_origin: is_default }.on("m:b");
+            let (mut tree, mut out) = (Tree::empty(Seed(1)), Vec::new());
+            tree.root.set(schema.top[0], Child::Leaf(value));
+            Printer::new(schema.clone(), &tree).with_origins().fill(&mut out, usize::MAX);
+            let out = String::from_utf8(out).unwrap();
+            assert!(
+                out.starts_with(&format!("<l xmlns=\"urn:m\"{attributes} xmlns:or=\"urn:m\"")),
+                "{out}"
+            );
+            assert!(out.ends_with(">or:b</l>"), "{out}");
+        }
+    }
+}

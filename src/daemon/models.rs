@@ -143,6 +143,7 @@ mod tests {
     #[test]
     fn the_modules_for_default_values_and_nmda_do_not_change_the_schema_id() {
         let model = "module m { namespace urn:m; prefix m; import ietf-netconf { prefix nc; } \
+                     import ietf-origin { prefix or; } leaf o { type or:origin-ref; } \
                      leaf a { type nc:session-id-type; } }";
         let [with, without] =
             [&[][..], &["ietf-netconf-with-defaults", "ietf-netconf-nmda", "ietf-origin"]].map(

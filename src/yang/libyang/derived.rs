@@ -32,8 +32,9 @@ pub(super) fn digest<'m>(
         field(&mut hasher, module.name.as_bytes());
         field(&mut hasher, module.revision.as_bytes());
         field(&mut hasher, module.namespace.as_bytes());
-        // Versions without access control only imported its module.
-        hasher.update([u8::from(module.implemented && *module.name != *ACCESS_CONTROL)]);
+        // Versions without access control or NMDA only imported these modules.
+        let was_imported = matches!(&*module.name, ACCESS_CONTROL | "ietf-origin");
+        hasher.update([u8::from(module.implemented && !was_imported)]);
         names(&mut hasher, &module.features);
         names(&mut hasher, &module.deviated_by);
         field(&mut hasher, &Sha256::digest(module.source.as_bytes()));

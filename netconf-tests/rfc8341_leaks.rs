@@ -167,16 +167,15 @@ impl LeakSearch<'_> {
         let request = match self.random.below(11) {
             0 | 1 => format!("{read} {}", self.xpath()),
             10 => format!(
-                "get-data {} {}",
+                "get-data {} {} {}",
                 self.pick(&[
                     "candidate",
                     "intended",
                     "operational with-origin",
                     "operational origin-filter=or:default"
                 ]),
-                self.word(
-                    "config-filter=true max-depth=3 xpath-filter=//a:preset subtree-filter{a:maze}"
-                )
+                self.word("config-filter=true max-depth=1 max-depth=3"),
+                self.word("xpath-filter=//a:* xpath-filter=//a:preset subtree-filter{a:maze}")
             ),
             2 => format!(
                 "filter maze{{{}}}",

@@ -144,6 +144,8 @@ fn origins_are_shown_and_filtered() {
          ann get-data operational BOX origin-filter=or:system origin-filter=or:default with-origin => \
              box@intended{level@default=low item{id=1 colour@default=red}}
          ann get-data operational BOX origin-filter=or:learned => nothing
+         ann get-data operational xpath-filter=/a:maze max-depth=1 origin-filter=or:default => nothing
+         ann get-data operational xpath-filter=/a:maze max-depth=1 origin-filter=or:intended => maze{}
          ann get-data operational BOX negated-origin-filter=or:default negated-origin-filter=or:intended => nothing
          root get-data operational xpath-filter=//ncm:in-bad-hellos origin-filter=or:learned with-origin => \
              ncm:netconf-state{statistics{in-bad-hellos=0}}",

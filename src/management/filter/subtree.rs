@@ -296,7 +296,7 @@ impl<'s> Selection<'_, 's> {
         let own = self.tree.select_content(node)?;
         live.retain(|filter| !filter.whole);
         let below = if self.tree.limits_depth() { self.parts(parent, node, &live)? } else { None };
-        Ok(own.into_iter().chain(below).reduce(|own, below| own.union(&below)))
+        Ok(Container::union(own, below, self.tree.steps)?)
     }
 
     /// Does the same for filters whose content matches hold, and that do not select all of `node`.
@@ -335,10 +335,8 @@ impl<'s> Selection<'_, 's> {
             } else {
                 None
             };
-            let both = out.remove(&id).into_iter().chain(some);
-            out.extend(
-                both.reduce(|own, below| own.union(below.as_ref())).map(|child| (id, child)),
-            );
+            let both = Child::union(out.remove(&id), some, self.tree.steps)?;
+            out.extend(both.map(|child| (id, child)));
         }
         if out.is_empty() {
             return Ok(None);

@@ -129,7 +129,7 @@ impl<'a> SelectionBuilder<'_, 'a> {
         if node == first {
             let own = self.tree.select_content(node)?;
             let below = if self.tree.limits_depth() { self.inner(others, depth)? } else { None };
-            return Ok(own.into_iter().chain(below).reduce(|own, below| own.union(&below)));
+            return Ok(Container::union(own, below, self.tree.steps)?);
         }
         self.tree.steps.take_count(nodes.len())?;
         let (mut builder, mut is_empty) = (ContainerBuilder::default(), true);
@@ -164,7 +164,7 @@ impl<'a> SelectionBuilder<'_, 'a> {
             let own = self.tree.select_child(parent, id)?;
             let is_cut = self.tree.limits_depth() && !others.is_empty();
             let below = if is_cut { self.child(parent, id, others, depth)? } else { None };
-            return Ok(own.into_iter().chain(below).reduce(|own, below| own.union(below.as_ref())));
+            return Ok(Child::union(own, below, self.tree.steps)?);
         }
         if self.tree.schema.type_of(id).is_some() {
             return Ok(match self.tree.select_child(parent, id)? {

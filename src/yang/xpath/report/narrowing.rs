@@ -4,7 +4,7 @@
 //! - Without a filter, the top-level nodes are the selected ones.
 //! - A list entry always has its keys, also at the last level of `max-depth`.
 //! - A non-presence container has no origin of its own. At the last level of `max-depth`, it counts as
-//!   `intended` if something in it was set, and otherwise as `default`.
+//!   `intended`, because it inherits this origin in the reply.
 
 use super::{EvaluationError, ROOT, ReportedTree, XpathNode};
 use crate::yang::schema::NodeId;
@@ -114,7 +114,7 @@ impl<'a> ReportedTree<'a> {
         self.steps.take_count(children.len().saturating_add(1))?;
         let mut is_kept = owner.is_some_and(|owner| {
             let is_implied = schema.node(owner).is_non_presence_container();
-            (is_last || !is_implied) && self.matches(owner, !is_implied || !stored.is_empty())
+            (is_last || !is_implied) && self.matches(owner, true)
         });
         let mut content = ContainerBuilder::default();
         let keys = owner.map_or(&[][..], |owner| schema.keys(owner));

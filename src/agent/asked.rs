@@ -273,6 +273,14 @@ pub(super) struct LocalRunning<'a> {
     pub(super) tree: &'a Tree,
 }
 
+/// A request of another member, whose content is not read yet.
+#[derive(Debug)]
+pub(super) struct ForwardedRequest {
+    pub(super) asked: LeaderRequest,
+    /// True for a candidate that conflicts with a newer revision that the member has.
+    pub(super) conflicts: bool,
+}
+
 /// A request in the form for the leader.
 #[derive(Debug)]
 pub(crate) enum ForLeader {

@@ -3,7 +3,7 @@
 //!
 //! All state in this file belongs to one term of leadership, and is discarded at its end.
 
-use crate::agent::asked::{LeaderRequest, RequestContent, read_body};
+use crate::agent::asked::{ForwardedRequest, LeaderRequest, RequestContent, read_body};
 use crate::agent::effects::ToPeer;
 use crate::agent::leader::LeaderRole;
 use crate::agent::leader::slot_queue::SlotQueue;
@@ -96,14 +96,6 @@ impl Decisions {
     pub(in crate::agent) fn forget(&mut self, txid: TxId) {
         self.known.remove(&txid);
     }
-}
-
-/// A request of another member, whose content is not read yet.
-#[derive(Debug)]
-pub(in crate::agent) struct ForwardedRequest {
-    pub(super) asked: LeaderRequest,
-    /// True for a candidate that conflicts with a newer revision that the member has.
-    conflicts: bool,
 }
 
 impl Agent {

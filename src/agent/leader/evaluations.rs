@@ -5,8 +5,7 @@
 //! (`evaluation.rs`). A short merge is done at once. A long one runs on a thread of its own again.
 //! During the last attempt, no other change is evaluated.
 
-use super::decisions::ForwardedRequest;
-use crate::agent::asked::{LeaderRequest, OnWay};
+use crate::agent::asked::{ForwardedRequest, LeaderRequest, OnWay};
 use crate::agent::effects::StartedEvaluation;
 use crate::agent::evaluation::{Evaluated, Evaluation, Outcome, Subject};
 use crate::agent::event::ReplyTo;

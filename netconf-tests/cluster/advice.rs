@@ -118,7 +118,13 @@ fn the_advice_helps_against_a_forgotten_lock_and_a_forgotten_confirmed_commit() 
     let mut owner = cluster.session(1);
     owner.edit("candidate", &routes([3])).ok();
     owner.ok("<commit><confirmed/><persist>p</persist></commit>");
-    await_status(&cluster.nodes[2], WELL, &["<cancel-commit> with its persist-id"]);
+    let advice = "from the reply to <cancel-commit/>";
+    await_status(
+        &cluster.nodes[2],
+        WELL,
+        &["<cancel-commit> with its persist-id", "Root on the local socket"],
+    );
+    assert!(other.edit("running", &routes([4])).fails_with("in-use").message.contains(advice));
     other.ok("<cancel-commit><persist-id>p</persist-id></cancel-commit>");
     other.edit("running", &routes([4])).ok();
 }

@@ -534,6 +534,15 @@ mod tests {
     use tokio::net::TcpListener;
     use tokio_rustls::TlsAcceptor;
 
+    #[test]
+    fn a_join_with_an_unknown_outcome_can_be_repeated() {
+        let error = super::RequestError::not_supported("use get-outcome");
+        assert_eq!(super::refusal(error.clone()), "use get-outcome");
+        assert!(
+            super::refusal(error.tagged("quorate:outcome-unknown")).ends_with("the same token")
+        );
+    }
+
     /// The removed member listens at the address that the node was told to join, and certifies
     /// every node.
     #[tokio::test]

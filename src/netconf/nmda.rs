@@ -225,3 +225,40 @@ impl RpcInput<'_, '_> {
         Some(path)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::NAMESPACE;
+    use crate::management::error::ErrorTag;
+    use crate::management::test_server::ALL_FEATURES;
+    use crate::netconf::{BASE_NAMESPACE, rpc};
+    use crate::yang::libyang::compile_for_test;
+
+    #[test]
+    fn only_operational_has_origins_and_only_one_kind_of_filter_for_them() {
+        let schema = compile_for_test(&[
+            ("ietf-datastores", include_str!("../../yang/ietf/ietf-datastores.yang")),
+            ("ietf-netconf", include_str!("../../yang/ietf/ietf-netconf.yang")),
+            ("ietf-netconf-nmda", include_str!("../../yang/ietf/ietf-netconf-nmda.yang")),
+            ("ietf-origin", include_str!("../../yang/ietf/ietf-origin.yang")),
+        ]);
+        let wanted = "<origin-filter>or:default</origin-filter>";
+        let negated = wanted.replace("origin-filter", "negated-origin-filter");
+        for (datastore, parameters, expected) in [
+            ("running", "", None),
+            ("running", "<with-origin/>", Some(ErrorTag::InvalidValue)),
+            ("running", wanted, Some(ErrorTag::UnknownElement)),
+            ("operational", &wanted.repeat(2), None),
+            ("operational", &format!("{wanted}{negated}"), Some(ErrorTag::BadElement)),
+        ] {
+            let message = format!(
+                "<rpc message-id='1' xmlns='{BASE_NAMESPACE}'><get-data xmlns='{NAMESPACE}' \
+                 xmlns:ds='urn:ietf:params:xml:ns:yang:ietf-datastores' \
+                 xmlns:or='urn:ietf:params:xml:ns:yang:ietf-origin'>\
+                 <datastore>ds:{datastore}</datastore>{parameters}</get-data></rpc>"
+            );
+            let parsed = rpc::parse(message.as_bytes(), &schema, ALL_FEATURES).unwrap().operation;
+            assert_eq!(parsed.err().map(|error| error.tag), expected, "{message}");
+        }
+    }
+}

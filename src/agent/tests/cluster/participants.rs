@@ -1,7 +1,9 @@
 //! Votes of participants on several members (PROTOCOL L5, M1).
 
 use super::*;
+use crate::agent::question::Question;
 use crate::base::limits::{PREPARE_LEASE_MS, PREPARE_TIMEOUT_MS};
+use crate::replication::message::PrepareAsk;
 
 #[test]
 fn participants_of_several_members_amend_a_change_in_the_order_of_their_priority() {
@@ -64,4 +66,37 @@ fn a_member_whose_participant_does_not_answer_holds_up_only_a_strict_cluster() {
         assert_eq!(answer == Some(Answer::Ok), is_committed, "{answer:?}");
         assert!(answer.is_some());
     }
+}
+
+#[test]
+fn a_member_repeats_its_vote_only_for_the_same_question() {
+    let mut cluster = Cluster::with(3, |_| vec![registration(0, 1)]);
+    let (leader, follower) = (cluster.leader(), cluster.follower());
+    let at = cluster.open(leader);
+    cluster.begin(at, cluster.set(Datastore::Running, "a", Some("x")));
+    let Hook::Validate { change, .. } = cluster.nodes[&follower].hooks.last().unwrap().call.clone()
+    else {
+        panic!()
+    };
+    let question = Question {
+        term: cluster.nodes[&follower].agent.node.term(),
+        slot: 99,
+        base: cluster.nodes[&follower].agent.state.revision,
+        before: change.before,
+        after: change.after,
+        user: String::new(),
+        session: None,
+        ask: PrepareAsk::Prepare,
+    };
+    let gets_vote = |cluster: &mut Cluster| {
+        let (now, node) = (cluster.now(), cluster.nodes.get_mut(&follower).unwrap());
+        node.agent.member_asked(now, Incarnation(leader), question.clone());
+        cluster.carry_out(follower);
+        cluster.network.drain(..).any(|(_, sent)| matches!(sent.message, PeerMessage::Vote { .. }))
+    };
+    for _ in ["validate", "prepare"] {
+        assert!(!gets_vote(&mut cluster), "the participant has not answered yet");
+        cluster.answer_call(follower, HookAnswer::Yes);
+    }
+    assert!(gets_vote(&mut cluster));
 }

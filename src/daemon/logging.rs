@@ -99,8 +99,8 @@ struct SharedOutput(Mutex<LogOutput>);
 /// Writes one line.
 struct LineWriter<'a> {
     output: MutexGuard<'a, LogOutput>,
-    /// The place in the code, if the line is a warning or an error. Other lines are never left out,
-    /// because an audit needs them.
+    /// The place in the code, if the line is a warning or an error. Other lines may repeat without
+    /// a limit, because an audit needs them.
     place: Option<Identifier>,
 }
 

@@ -41,7 +41,7 @@ pub(super) fn split_tag(content: &str) -> Option<(&str, &str, &str)> {
     Some((prefix, name, rest))
 }
 
-/// Does the same as `split_once` for an ASCII character, in half the time.
+/// Splits `text` at the first `separator`, which is an ASCII character.
 fn split_at(text: &str, separator: u8) -> Option<(&str, &str)> {
     let (before, rest) = text.split_at_checked(memchr(separator, text.as_bytes())?)?;
     Some((before, rest.get(1..)?))

@@ -5,7 +5,7 @@ use crate::agent::event::{ReplyTo, SessionEvent};
 use crate::agent::member::overload::Measured;
 use crate::agent::member::start::Conversion;
 use crate::agent::{Agent, Parameters};
-use crate::api::hook::{CallId, HookAnswer};
+use crate::api::hook::{CallId, HookAnswer, ParticipantId, VoterEvent};
 use crate::base::ids::Incarnation;
 use crate::base::rules::Rules;
 use crate::base::time::Now;
@@ -71,6 +71,7 @@ pub(crate) enum Input {
     Tick,
     /// The process is about to stop.
     PrepareToEnd,
+    Voter(ParticipantId, VoterEvent),
 }
 
 impl Agent {
@@ -88,6 +89,7 @@ impl Agent {
             Input::SnapshotProgress { arrived, of } => self.snapshot_progress(arrived, of),
             Input::SnapshotWritten(meta) => self.snapshot_written(meta),
             Input::Participant(call, answer) => self.hook_answered(now, call, answer),
+            Input::Voter(connection, event) => self.voter_event(now, connection, event),
             Input::Persisted(number) => self.persisted(number),
             Input::Measured(measured) => self.measured(measured),
             Input::Room(room) => self.set_room(room),
@@ -124,6 +126,7 @@ impl AgentStart {
                 session_lease_ms: 30_000,
                 initial: None,
                 participants: Vec::new(),
+                required: Vec::new(),
                 steps_at_once: crate::base::limits::EVALUATION_STEPS_AT_ONCE,
             },
             raft: RaftConfig {

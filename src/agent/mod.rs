@@ -28,7 +28,7 @@ mod status;
 #[cfg(test)]
 mod tests;
 
-use crate::api::hook::{CallId, HookAnswer};
+use crate::api::hook::{CallId, HookAnswer, RequiredApplication};
 use crate::base::ids::{Boot, ClusterId, Digest, Incarnation, Lineage, LogIndex, Revision, Term};
 use crate::base::level::FeatureLevel;
 use crate::base::limits::ACK_TIMEOUT_MS;
@@ -88,6 +88,8 @@ pub(crate) struct Parameters {
     pub(crate) initial: Option<Edit>,
     /// The participants on this node, by number.
     pub(crate) participants: Vec<LocalParticipant>,
+    /// The applications without which some data must not change.
+    pub(crate) required: Vec<RequiredApplication>,
     /// The number of computation steps that an evaluation may take on the agent's thread. A longer
     /// evaluation runs on a thread of its own.
     pub(crate) steps_at_once: u64,

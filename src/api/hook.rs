@@ -2,12 +2,22 @@
 
 use crate::base::ids::{Revision, SessionId};
 use crate::datastore::edit::Edit;
+use crate::yang::path::InstancePath;
+use crate::yang::schema::NodeId;
 use crate::yang::tree::Tree;
 use serde::{Deserialize, Serialize};
+use smol_str::SmolStr;
 
 /// The number of a registered participant.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct ParticipantId(pub(crate) u32);
+
+impl ParticipantId {
+    /// All applications together. They get `Start`, and `Commit` for every revision, under this id.
+    pub(crate) const APPLICATIONS: Self = Self(u32::MAX);
+    /// The lowest id of the connection of an application. Linked participants have lower ones.
+    pub(crate) const FIRST_CONNECTION: Self = Self(1 << 16);
+}
 
 /// The number of a call. The answer contains it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -24,18 +34,25 @@ pub(crate) struct HookCall {
 #[derive(Debug, Clone)]
 pub(crate) enum Hook {
     /// Passes the whole configuration, before any other hook. Answered with `Yes` when the
-    /// participant has processed it.
-    Start { id: CallId, revision: Revision, tree: Tree },
+    /// participant has processed it. `stale` is true if the node has no leader.
+    Start { id: CallId, revision: Revision, tree: Tree, stale: bool },
     /// The participant may add edits to the change.
     Rewrite { id: CallId, change: Proposed },
     /// The participant may refuse the change. It reserves nothing.
     Validate { id: CallId, change: Proposed },
     /// The participant may refuse the change. If it agrees, it reserves what it needs to commit.
     Prepare { id: CallId, change: Proposed },
-    /// A change is durable. It may be another change than the prepared one.
-    Commit { revision: Revision, change: Proposed },
-    /// The prepared change will not be committed.
-    Abort,
+    /// A change is durable. It may be another change than the prepared one. `bytes` is its size in the
+    /// log.
+    Commit { revision: Revision, change: Proposed, bytes: u64 },
+    /// The change of the `Prepare` call `of` will not be committed. That call may be unanswered.
+    Abort { of: CallId },
+    /// To an application: the next `Commit` is the change that it has prepared in the call `of`.
+    Decided { of: CallId },
+    /// To an application: it takes part in votes from now on.
+    Voting,
+    /// To an application: it has missed the deadline of the call `of`, and is away until it answers.
+    Late { of: CallId },
 }
 
 /// A proposed or committed change of running.
@@ -45,6 +62,8 @@ pub(crate) struct Proposed {
     pub(crate) after: Tree,
     pub(crate) user: String,
     pub(crate) session: Option<SessionId>,
+    /// The name of the member that received the request. Empty if it is not known.
+    pub(crate) origin: SmolStr,
 }
 
 /// The answer of a participant to a hook.
@@ -56,4 +75,38 @@ pub(crate) enum HookAnswer {
     Amend(Edit),
     /// The participant refuses the change. The client receives the reason.
     No(String),
+    /// The same, with the `error-app-tag` and the `error-path` for the client.
+    Refuses { reason: String, app_tag: Option<String>, path: Option<InstancePath> },
+}
+
+/// An event of the connection of an application that votes or is required.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) enum VoterEvent {
+    /// The application has processed the whole configuration.
+    Present(Attached),
+    /// The connection is closed.
+    Gone,
+}
+
+/// The registration of an application.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Attached {
+    pub(crate) name: String,
+    /// Changes at, below or above these schema nodes concern the application. If the list is empty,
+    /// every change does.
+    pub(crate) paths: Vec<Vec<NodeId>>,
+    /// Participants with a lower priority are called first.
+    pub(crate) priority: i32,
+    pub(crate) deadline_ms: u64,
+    pub(crate) validates: bool,
+    pub(crate) prepares: bool,
+}
+
+/// An application without which some data must not change.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct RequiredApplication {
+    pub(crate) name: String,
+    /// Changes at, below or above these schema nodes are refused while the application is away. If
+    /// the list is empty, all changes are.
+    pub(crate) paths: Vec<Vec<NodeId>>,
 }

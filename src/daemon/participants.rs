@@ -120,8 +120,9 @@ impl Calls {
         let is_full = queue.calls.len() >= PARTICIPANT_CALLS_MAX;
         let needs_answer =
             matches!(call, Hook::Rewrite { .. } | Hook::Validate { .. } | Hook::Prepare { .. });
-        let repeats = matches!((&call, queue.calls.back()), (Hook::Abort, Some(Hook::Abort)));
-        if let Hook::Commit { revision, change } = &call
+        let repeats =
+            matches!((&call, queue.calls.back()), (Hook::Abort { .. }, Some(Hook::Abort { .. })));
+        if let Hook::Commit { revision, change, .. } = &call
             && is_full
         {
             queue.catch_up(*revision, change.after.clone());
@@ -153,7 +154,7 @@ impl CallQueue {
         let start = self.calls.iter().rev().find_map(id_of);
         self.calls.clear();
         let id = start.unwrap_or(CallId(0));
-        self.calls.push_back(Hook::Start { id, revision, tree });
+        self.calls.push_back(Hook::Start { id, revision, tree, stale: false });
     }
 }
 
@@ -161,7 +162,7 @@ impl Worker {
     fn run(&mut self, calls: &Calls) {
         while let Some(call) = calls.next() {
             match call {
-                Hook::Start { id, revision, tree } => {
+                Hook::Start { id, revision, tree, .. } => {
                     let configuration = self.configuration(tree, revision);
                     self.guarded("start", |participant| participant.start(&configuration));
                     self.answer(id, HookAnswer::Yes);
@@ -185,7 +186,7 @@ impl Worker {
                         self.guarded("prepare", |participant| participant.prepare(&change));
                     self.answer(id, yes_or_no(verdict));
                 }
-                Hook::Commit { revision, change } => {
+                Hook::Commit { revision, change, .. } => {
                     let change = self.change(change, revision);
                     let done = self.guarded("commit", |participant| participant.commit(&change));
                     if let Some(Err(error)) = done {
@@ -200,9 +201,11 @@ impl Worker {
                         );
                     }
                 }
-                Hook::Abort => {
+                Hook::Abort { .. } => {
                     self.guarded("abort", |participant| participant.abort());
                 }
+                // Only applications get these.
+                Hook::Decided { .. } | Hook::Voting | Hook::Late { .. } => {}
             }
         }
     }
@@ -312,8 +315,12 @@ mod tests {
         let mut participants =
             ParticipantThreads::start(vec![(registration, slow)], &schema, &answer_sender).unwrap();
         let tree = Tree::empty(Seed(1));
-        let start =
-            |call| Hook::Start { id: CallId(call), revision: Revision(0), tree: tree.clone() };
+        let start = |call| Hook::Start {
+            id: CallId(call),
+            revision: Revision(0),
+            tree: tree.clone(),
+            stale: false,
+        };
         participants.call(HookCall { participant: id, call: start(1) });
         assert_eq!(calls.recv().unwrap(), ("start", 0));
         for call in starts {
@@ -326,8 +333,9 @@ mod tests {
                 after: tree.clone(),
                 user: String::new(),
                 session: None,
+                origin: "".into(),
             };
-            let call = Hook::Commit { revision: Revision(revision), change };
+            let call = Hook::Commit { revision: Revision(revision), change, bytes: 0 };
             participants.call(HookCall { participant: id, call });
         }
         go.send(()).unwrap();

@@ -129,6 +129,7 @@ pub(crate) fn start(
         session_lease_ms: settings.cluster.session_lease_s.saturating_mul(1000),
         initial,
         participants: registrations,
+        required: Vec::new(),
         steps_at_once: EVALUATION_STEPS_AT_ONCE,
     };
     let start = AgentStart {

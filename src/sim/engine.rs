@@ -229,6 +229,7 @@ impl World {
             session_lease_ms: crate::base::limits::SESSION_LEASE_S * 1000,
             initial: None,
             participants: participants.iter().map(Scripted::registration).collect(),
+            required: Vec::new(),
             steps_at_once: self.habits.steps_at_once,
         }
     }

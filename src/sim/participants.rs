@@ -116,7 +116,12 @@ impl World {
             Hook::Validate { change, .. } => (1, change),
             Hook::Prepare { change, .. } => (2, change),
             Hook::Rewrite { .. } => return self.chance.below(100) < self.habits.refusals,
-            Hook::Start { .. } | Hook::Commit { .. } | Hook::Abort => return false,
+            Hook::Start { .. }
+            | Hook::Commit { .. }
+            | Hook::Abort { .. }
+            | Hook::Decided { .. }
+            | Hook::Voting
+            | Hook::Late { .. } => return false,
         };
         let Some(life) = &self.nodes[n].life else { return false };
         let seen = life.agent.inspect();
@@ -154,6 +159,9 @@ impl World {
 
     /// Handles a call to a participant.
     pub(super) fn call(&mut self, n: usize, call: HookCall) -> Result<(), Violation> {
+        if call.participant == ParticipantId::APPLICATIONS {
+            return Ok(());
+        }
         let draw = self.chance.below(100);
         let refuses = self.refuses(n, &call);
         self.say(format_args!("{n} calls p{}: {}", call.participant.0, brief(&call.call)));
@@ -163,17 +171,18 @@ impl World {
         let is_start = matches!(call.call, Hook::Start { .. });
         let late_us = if is_start { SLOW_START_US } else { 2 * DEADLINE_MS * MS };
         let (id, answer) = match call.call {
-            Hook::Start { id, revision, tree } => {
+            Hook::Start { id, revision, tree, .. } => {
                 life.participants[number].started(revision, tree);
                 (id, HookAnswer::Yes)
             }
-            Hook::Commit { revision, change } => {
+            Hook::Commit { revision, change, .. } => {
                 return life.participants[number].committed(revision, &change);
             }
-            Hook::Abort => {
+            Hook::Abort { .. } => {
                 life.participants[number].prepared = None;
                 return Ok(());
             }
+            Hook::Decided { .. } | Hook::Voting | Hook::Late { .. } => return Ok(()),
             Hook::Rewrite { id, .. } if draw >= 85 => {
                 let stamp = self.next_value(n);
                 let edit = self.model.set(super::model::Spot::Stamp, &stamp);
@@ -210,7 +219,10 @@ fn brief(call: &Hook) -> String {
         Hook::Validate { id, .. } => format!("validate, call {}", id.0),
         Hook::Prepare { id, .. } => format!("prepare, call {}", id.0),
         Hook::Commit { revision, .. } => format!("commit {revision}"),
-        Hook::Abort => "abort".to_owned(),
+        Hook::Abort { .. } => "abort".to_owned(),
+        Hook::Decided { .. } => "decided".to_owned(),
+        Hook::Voting => "voting".to_owned(),
+        Hook::Late { .. } => "late".to_owned(),
     }
 }
 

@@ -269,6 +269,7 @@ impl Agent {
             after: self.state.view(self.parameters.incarnation).clone(),
             user,
             session,
+            origin: if let Body::Decision(it) = body { it.origin.clone() } else { "".into() },
         };
         self.tell_participants(revision, change);
     }

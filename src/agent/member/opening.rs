@@ -76,7 +76,8 @@ impl Agent {
     pub(super) fn start_participants(&mut self, now: Now) {
         self.abort_prepared();
         self.member.participants.forget_questions();
-        let pending = self.state.confirmed.as_ref().filter(|_| self.goes_on_without_leader(now));
+        let stale = self.goes_on_without_leader(now);
+        let pending = self.state.confirmed.as_ref().filter(|_| stale);
         let without = pending.map(|pending| pending.generation);
         let (revision, tree) = match pending {
             Some(pending) => (pending.base_revision, pending.base.clone()),
@@ -86,9 +87,12 @@ impl Agent {
         for participant in self.member.participants.ids() {
             let id = self.member.participants.next_call();
             starting.insert(id, participant);
-            let call = Hook::Start { id, revision, tree: tree.clone() };
+            let call = Hook::Start { id, revision, tree: tree.clone(), stale };
             self.effects.hooks.push(HookCall { participant, call });
         }
+        // Nothing waits for applications, so this call needs no id of its own.
+        let call = Hook::Start { id: CallId(0), revision, tree: tree.clone(), stale };
+        self.effects.hooks.push(HookCall { participant: ParticipantId::APPLICATIONS, call });
         let (at, is_known) = (now.monotonic, false);
         self.member.participants.delivered =
             Some(Delivered { at, tree, without, starting, is_known });

@@ -132,6 +132,16 @@ impl Participants {
 }
 
 impl Agent {
+    /// Handles an event of the connection of an application.
+    pub(in crate::agent) fn voter_event(
+        &mut self,
+        _: Now,
+        id: ParticipantId,
+        event: crate::api::hook::VoterEvent,
+    ) {
+        tracing::debug!(connection = id.0, ?event, "an application came or went");
+    }
+
     /// Returns the registrations of the participants in the form for the log.
     pub(in crate::agent) fn registered_participants(&self) -> Vec<RegisteredParticipant> {
         let schema = &self.schema;
@@ -280,6 +290,7 @@ impl Agent {
             after: question.after.clone(),
             user: question.user.clone(),
             session: question.session,
+            origin: "".into(),
         };
         let call = match phase {
             CallKind::Rewrite => Hook::Rewrite { id, change },
@@ -315,7 +326,9 @@ impl Agent {
         };
         match answer {
             HookAnswer::Yes => self.ask_next(now),
-            HookAnswer::No(reason) => self.refuse(now, participant, reason),
+            HookAnswer::No(reason) | HookAnswer::Refuses { reason, .. } => {
+                self.refuse(now, participant, reason)
+            }
             HookAnswer::Amend(edit) => {
                 if let Some(answering) = self.member.participants.answering.take() {
                     self.send_verdict(
@@ -396,7 +409,7 @@ impl Agent {
     pub(super) fn abort_prepared(&mut self) {
         let Some(answering) = self.member.participants.answering.take() else { return };
         for participant in answering.prepared {
-            self.effects.hooks.push(HookCall { participant, call: Hook::Abort });
+            self.effects.hooks.push(HookCall { participant, call: Hook::Abort { of: CallId(0) } });
         }
     }
 
@@ -411,8 +424,10 @@ impl Agent {
         if self.member.participants.answering.take_if(is_it).is_none() {
             self.abort_prepared();
         }
-        for participant in self.member.participants.concerned(&change.before, &change.after) {
-            let call = Hook::Commit { revision, change: change.clone() };
+        let bytes = self.state.kept.back().map_or(0, |kept| kept.cost);
+        let concerned = self.member.participants.concerned(&change.before, &change.after);
+        for participant in concerned.into_iter().chain([ParticipantId::APPLICATIONS]) {
+            let call = Hook::Commit { revision, change: change.clone(), bytes };
             self.effects.hooks.push(HookCall { participant, call });
         }
     }

@@ -490,7 +490,7 @@ fn participants_of_every_node_vote() {
                 assert!(message.contains("node-3") && message.contains("p3"), "{message}");
                 cluster.check_running("");
                 let aborted = |node: &Node| {
-                    matches!(node.hooks.last(), Some(HookCall { call: Hook::Abort, .. }))
+                    matches!(node.hooks.last(), Some(HookCall { call: Hook::Abort { .. }, .. }))
                 };
                 assert!(cluster.nodes.values().all(aborted));
             }
@@ -539,7 +539,12 @@ impl Cluster {
             Hook::Rewrite { id, .. } | Hook::Validate { id, .. } | Hook::Prepare { id, .. } => {
                 Some(*id)
             }
-            Hook::Start { .. } | Hook::Commit { .. } | Hook::Abort => None,
+            Hook::Start { .. }
+            | Hook::Commit { .. }
+            | Hook::Abort { .. }
+            | Hook::Decided { .. }
+            | Hook::Voting
+            | Hook::Late { .. } => None,
         });
         let now = Now { monotonic: Timestamp(self.clock_ms), wall: WallTime(self.clock_ms) };
         node.agent.hook_answered(now, asked.expect("a call"), answer);

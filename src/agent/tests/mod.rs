@@ -144,6 +144,9 @@ impl World {
             assert!(self.answers.insert(reply, answer).is_none(), "a request was answered twice");
         }
         for hook in effects.hooks {
+            if hook.participant == ParticipantId::APPLICATIONS {
+                continue;
+            }
             match &hook.call {
                 Hook::Rewrite { id, .. } | Hook::Validate { id, .. } | Hook::Prepare { id, .. } => {
                     self.question = Some(*id);
@@ -153,7 +156,12 @@ impl World {
                     self.agent.hook_answered(now, *id, HookAnswer::Yes);
                     started = true;
                 }
-                Hook::Start { .. } | Hook::Commit { .. } | Hook::Abort => {}
+                Hook::Start { .. }
+                | Hook::Commit { .. }
+                | Hook::Abort { .. }
+                | Hook::Decided { .. }
+                | Hook::Voting
+                | Hook::Late { .. } => {}
             }
             self.hooks.push(hook);
         }
@@ -291,7 +299,10 @@ impl World {
             Hook::Validate { .. } => "validate".to_owned(),
             Hook::Prepare { .. } => "prepare".to_owned(),
             Hook::Commit { revision, .. } => format!("commit {revision}"),
-            Hook::Abort => "abort".to_owned(),
+            Hook::Abort { .. } => "abort".to_owned(),
+            Hook::Decided { .. } => "decided".to_owned(),
+            Hook::Voting => "voting".to_owned(),
+            Hook::Late { .. } => "late".to_owned(),
         };
         self.hooks.iter().map(|hook| (hook.participant.0, name(&hook.call))).collect()
     }

@@ -43,7 +43,7 @@ impl Cluster {
         let hooks = std::mem::take(&mut self.nodes.get_mut(&1).unwrap().hooks);
         let describe = |hook: HookCall| match hook.call {
             Hook::Start { revision, tree, .. } => Some(("start", revision, text(&schema, &tree))),
-            Hook::Commit { revision, change } => {
+            Hook::Commit { revision, change, .. } => {
                 let change = format!(
                     "{} -> {}",
                     text(&schema, &change.before),
@@ -51,9 +51,13 @@ impl Cluster {
                 );
                 Some(("commit", revision, change))
             }
-            Hook::Rewrite { .. } | Hook::Validate { .. } | Hook::Prepare { .. } | Hook::Abort => {
-                None
-            }
+            Hook::Rewrite { .. }
+            | Hook::Validate { .. }
+            | Hook::Prepare { .. }
+            | Hook::Abort { .. }
+            | Hook::Decided { .. }
+            | Hook::Voting
+            | Hook::Late { .. } => None,
         };
         hooks.into_iter().filter_map(describe).collect()
     }

@@ -36,7 +36,10 @@ fn a_prepared_change_is_released_if_no_decision_arrives() {
     }
     cluster.nodes.retain(|id, _| *id == follower);
     let is_released = |cluster: &Cluster| {
-        matches!(cluster.nodes[&follower].hooks.last(), Some(HookCall { call: Hook::Abort, .. }))
+        matches!(
+            cluster.nodes[&follower].hooks.last(),
+            Some(HookCall { call: Hook::Abort { .. }, .. })
+        )
     };
     cluster.clock_ms += PREPARE_LEASE_MS - 100;
     cluster.wait(50);

@@ -26,7 +26,10 @@ impl Cluster {
             Hook::Validate { .. } => "validate",
             Hook::Prepare { .. } => "prepare",
             Hook::Commit { .. } => "commit",
-            Hook::Abort => "abort",
+            Hook::Abort { .. } => "abort",
+            Hook::Decided { .. } => "decided",
+            Hook::Voting => "voting",
+            Hook::Late { .. } => "late",
         };
         self.nodes.get_mut(&2).unwrap().hooks.drain(..).map(name).collect()
     }

@@ -1,6 +1,7 @@
 //! YANG: the compiled schema, typed data, and the encodings of data.
 
 pub(crate) mod error;
+pub(crate) mod json;
 pub(crate) mod libyang;
 mod lookup;
 pub(crate) mod path;

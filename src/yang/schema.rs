@@ -337,11 +337,13 @@ pub(crate) enum Type {
     Empty,
     /// The types int8 to int64.
     Int {
+        bits: u32,
         ranges: Vec<(i64, i64)>,
         error: Restriction,
     },
     /// The types uint8 to uint64.
     Uint {
+        bits: u32,
         ranges: Vec<(u64, u64)>,
         error: Restriction,
     },

@@ -239,12 +239,16 @@ fn signed(bits: u32, range: Option<RangeView<'_>>) -> Type {
         let max = i64::MAX >> (64_u32.saturating_sub(bits));
         vec![(-max - 1, max)]
     };
-    Type::Int { ranges: range.map_or_else(all, RangeView::signed), error: restriction(range) }
+    Type::Int { bits, ranges: range.map_or_else(all, RangeView::signed), error: restriction(range) }
 }
 
 fn unsigned(bits: u32, range: Option<RangeView<'_>>) -> Type {
     let all = || vec![(0, u64::MAX >> (64_u32.saturating_sub(bits)))];
-    Type::Uint { ranges: range.map_or_else(all, RangeView::unsigned), error: restriction(range) }
+    Type::Uint {
+        bits,
+        ranges: range.map_or_else(all, RangeView::unsigned),
+        error: restriction(range),
+    }
 }
 
 fn restriction(range: Option<RangeView<'_>>) -> Restriction {

@@ -28,11 +28,11 @@ impl LateDefaults {
         self.lists.insert(list.address());
     }
 
-    pub(super) fn are_for(&self, list: &ListEntries) -> bool {
+    pub(in crate::yang) fn are_for(&self, list: &ListEntries) -> bool {
         self.lists.contains(&list.address())
     }
 
-    pub(super) fn of(&self, node: NodeId) -> Option<&Container> {
+    pub(in crate::yang) fn of(&self, node: NodeId) -> Option<&Container> {
         self.content.get(&node)
     }
 }

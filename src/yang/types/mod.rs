@@ -176,8 +176,8 @@ impl Schema {
             },
             Type::Empty if text.is_empty() => Ok(Text::default()),
             Type::Empty => Err(ValueError::new("a leaf of type empty cannot have a value")),
-            Type::Int { ranges, error } => number::signed(text, ranges, error),
-            Type::Uint { ranges, error } => number::unsigned(text, ranges, error),
+            Type::Int { ranges, error, .. } => number::signed(text, ranges, error),
+            Type::Uint { ranges, error, .. } => number::unsigned(text, ranges, error),
             Type::Decimal64 { fraction_digits, ranges, error } => {
                 number::decimal64(text, *fraction_digits, ranges, error)
             }

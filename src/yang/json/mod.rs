@@ -1,0 +1,3 @@
+//! Data in JSON (RFC 7951).
+
+pub(crate) mod print;

@@ -3,6 +3,7 @@
 pub(crate) mod admission;
 pub(crate) mod agent;
 pub(crate) mod api;
+pub(crate) mod application;
 pub(crate) mod base;
 pub mod cli;
 pub(crate) mod daemon;

@@ -11,6 +11,7 @@ pub(crate) mod scenario;
 pub(crate) mod session;
 pub(crate) mod slow_link;
 pub(crate) mod small_disk;
+pub(crate) mod socket;
 pub(crate) mod ssh;
 pub(crate) mod wire;
 pub(crate) mod xml;

@@ -1,6 +1,7 @@
 //! The configuration and its changes, in the form in which applications receive them.
 
 use crate::base::ids::{Revision, SessionId};
+use crate::base::steps::Stopped;
 use crate::yang::path::{InstancePath, Selector};
 use crate::yang::schema::{NodeId, Schema};
 use crate::yang::tree::{
@@ -122,30 +123,68 @@ impl Change {
     #[must_use]
     pub fn items(&self) -> Vec<Item> {
         let difference = diff(&self.before.tree, &self.after.tree);
-        let mut collector = ItemCollector { schema: &self.after.schema, items: Vec::new() };
-        let (before, after) = (&self.before.tree.root, &self.after.tree.root);
-        collector.diff(&InstancePath::default(), &difference, Some(before), Some(after));
-        collector.items
+        let (schema, mut items) = (&*self.after.schema, Vec::new());
+        let sides = [&self.before.tree, &self.after.tree];
+        let visited = each_item(schema, sides, &difference, &[], &mut |item| {
+            items.push(Item {
+                path: crate::yang::path_text::print(schema, item.path),
+                kind: item.kind,
+                old: item.old.map(str::to_owned),
+                new: item.new.map(str::to_owned),
+            });
+            Ok(())
+        });
+        visited.map(|()| items).unwrap_or_default()
     }
 }
 
-/// Collects the items of a difference.
-struct ItemCollector<'a> {
+/// An item that refers to the trees.
+pub(crate) struct NodeItem<'a> {
+    pub(crate) path: &'a InstancePath,
+    pub(crate) kind: ItemKind,
+    pub(crate) old: Option<&'a str>,
+    pub(crate) new: Option<&'a str>,
+}
+
+/// The result of visiting items.
+type Visited = Result<(), Stopped>;
+
+/// Visits the items of the difference between two trees that are at or below the schema path
+/// `within`, and the deletions above it.
+///
+/// # Errors
+/// `visit` has failed.
+pub(crate) fn each_item(
+    schema: &Schema,
+    [before, after]: [&Tree; 2],
+    difference: &Diff,
+    within: &[NodeId],
+    visit: &mut dyn FnMut(NodeItem<'_>) -> Visited,
+) -> Visited {
+    let mut visitor = ItemVisitor { schema, within, visit };
+    visitor.diff(&InstancePath::default(), difference, Some(&before.root), Some(&after.root))
+}
+
+/// Visits the items of a difference.
+struct ItemVisitor<'a> {
     schema: &'a Schema,
-    items: Vec<Item>,
+    within: &'a [NodeId],
+    visit: &'a mut dyn FnMut(NodeItem<'_>) -> Visited,
 }
 
 /// A container before and after the change.
 type Sides<'a> = (Option<&'a Container>, Option<&'a Container>);
 
-impl ItemCollector<'_> {
-    fn push(&mut self, path: &InstancePath, kind: ItemKind, old: Option<&str>, new: Option<&str>) {
-        self.items.push(Item {
-            path: crate::yang::path_text::print(self.schema, path),
-            kind,
-            old: old.map(str::to_owned),
-            new: new.map(str::to_owned),
-        });
+impl ItemVisitor<'_> {
+    fn push(&mut self, path: &InstancePath, kind: ItemKind, old: Option<&str>, new: Option<&str>) -> Visited {
+        if path.0.len() < self.within.len() && kind != ItemKind::Deleted {
+            return Ok(());
+        }
+        (self.visit)(NodeItem { path, kind, old, new })
+    }
+
+    fn is_within(&self, parent: &InstancePath, node: NodeId) -> bool {
+        self.within.get(parent.0.len()).is_none_or(|wanted| *wanted == node)
     }
 
     fn diff(
@@ -154,61 +193,66 @@ impl ItemCollector<'_> {
         difference: &Diff,
         old: Option<&Container>,
         new: Option<&Container>,
-    ) {
+    ) -> Visited {
         for (node, change) in &difference.changes {
+            if !self.is_within(path, *node) { continue; }
             let here = path.child(*node, Selector::None);
             match change {
                 NodeChange::Leaf { .. } | NodeChange::Any { .. } => {
                     let (old, new) = (value_of(old, *node), value_of(new, *node));
                     let kind = kind_of(old.is_some(), new.is_some());
-                    self.push(&here, kind, old.as_deref(), new.as_deref());
+                    self.push(&here, kind, old.as_deref(), new.as_deref())?;
                 }
                 NodeChange::Container { inner, .. } => {
                     let (old, new) = (container_of(old, *node), container_of(new, *node));
-                    self.existence(&here, old, new);
+                    self.existence(&here, old, new)?;
                     if old.is_some() && new.is_some() {
-                        self.diff(&here, inner, old, new);
+                        self.diff(&here, inner, old, new)?;
                     }
                 }
-                NodeChange::List(change) => self.list(path, *node, change, (old, new)),
-                NodeChange::LeafList(change) => self.leaf_list(path, *node, change, (old, new)),
+                NodeChange::List(change) => self.list(path, *node, change, (old, new))?,
+                NodeChange::LeafList(change) => self.leaf_list(path, *node, change, (old, new))?,
             }
         }
+        Ok(())
     }
 
-    fn existence(&mut self, path: &InstancePath, old: Option<&Container>, new: Option<&Container>) {
+    fn existence(&mut self, path: &InstancePath, old: Option<&Container>, new: Option<&Container>) -> Visited {
         match (old, new) {
             (None, Some(new)) => {
-                self.push(path, ItemKind::Created, None, None);
-                self.created(path, new);
+                self.push(path, ItemKind::Created, None, None)?;
+                self.created(path, new)?;
             }
-            (Some(_), None) => self.push(path, ItemKind::Deleted, None, None),
+            (Some(_), None) => self.push(path, ItemKind::Deleted, None, None)?,
             (Some(_), Some(_)) | (None, None) => {}
         }
+        Ok(())
     }
 
     /// Adds items for everything below a created node.
-    fn created(&mut self, path: &InstancePath, container: &Container) {
+    fn created(&mut self, path: &InstancePath, container: &Container) -> Visited {
         for (node, child) in container.iter() {
+            if !self.is_within(path, node) { continue; }
             let here = path.child(node, Selector::None);
             match child {
-                ChildRef::Leaf(text) => self.push(&here, ItemKind::Created, None, Some(text)),
-                ChildRef::Any(xml) => self.push(&here, ItemKind::Created, None, Some(xml)),
-                ChildRef::Container(inner) => self.existence(&here, None, Some(inner)),
+                ChildRef::Leaf(text) => self.push(&here, ItemKind::Created, None, Some(text))?,
+                ChildRef::Any(xml) => self.push(&here, ItemKind::Created, None, Some(xml))?,
+                ChildRef::Container(inner) => self.existence(&here, None, Some(inner))?,
                 ChildRef::List(list) => {
                     for (_, entry) in list.iter() {
                         let here = path.child(node, self.keys(node, entry));
-                        self.existence(&here, None, Some(entry));
+                        self.existence(&here, None, Some(entry))?;
                     }
                 }
                 ChildRef::LeafList(list) => {
                     for (_, value) in list.iter() {
                         let here = path.child(node, Selector::Value(value.clone()));
-                        self.push(&here, ItemKind::Created, None, Some(value));
+                        self.push(&here, ItemKind::Created, None, Some(value))?;
                     }
                 }
             }
         }
+        Ok(())
     }
 
     fn keys(&self, list: NodeId, entry: &Container) -> Selector {
@@ -222,17 +266,17 @@ impl ItemCollector<'_> {
         node: NodeId,
         change: &EntriesChange<Container, Diff>,
         (old, new): Sides<'_>,
-    ) {
+    ) -> Visited {
         let (old, new) = (list_of(old, node), list_of(new, node));
         match change {
             EntriesChange::Created(entries) => {
                 for (_, entry) in entries.iter() {
-                    self.existence(&path.child(node, self.keys(node, entry)), None, Some(entry));
+                    self.existence(&path.child(node, self.keys(node, entry)), None, Some(entry))?;
                 }
             }
             EntriesChange::Removed(_) => {
                 for (_, entry) in old.iter().flat_map(|list| list.iter()) {
-                    self.existence(&path.child(node, self.keys(node, entry)), Some(entry), None);
+                    self.existence(&path.child(node, self.keys(node, entry)), Some(entry), None)?;
                 }
             }
             EntriesChange::Changed { entries, placed } => {
@@ -241,9 +285,9 @@ impl ItemCollector<'_> {
                         (old.and_then(|list| list.get(key)), new.and_then(|list| list.get(key)));
                     let Some(either) = new.or(old) else { continue };
                     let here = path.child(node, self.keys(node, either));
-                    self.existence(&here, old, new);
+                    self.existence(&here, old, new)?;
                     if let EntryChange::Changed(inner) = entry {
-                        self.diff(&here, inner, old, new);
+                        self.diff(&here, inner, old, new)?;
                     }
                 }
                 for key in placed.iter().map(|placed| &placed.key) {
@@ -251,11 +295,12 @@ impl ItemCollector<'_> {
                         (old.and_then(|list| list.get(key)), new.and_then(|list| list.get(key)));
                     if let (Some(_), Some(entry)) = both {
                         let here = path.child(node, self.keys(node, entry));
-                        self.push(&here, ItemKind::Moved, None, None);
+                        self.push(&here, ItemKind::Moved, None, None)?;
                     }
                 }
             }
         }
+        Ok(())
     }
 
     fn leaf_list(
@@ -264,7 +309,7 @@ impl ItemCollector<'_> {
         node: NodeId,
         change: &EntriesChange<Text, Text>,
         (old, new): Sides<'_>,
-    ) {
+    ) -> Visited {
         let (old, new) = (leaf_list_of(old, node), leaf_list_of(new, node));
         let value = |list: Option<&LeafListEntries>, key: &Key| {
             list.and_then(|list| list.get(key)).cloned()
@@ -290,8 +335,9 @@ impl ItemCollector<'_> {
                 (None, _) => ItemKind::Created,
                 (Some(_), None) => ItemKind::Deleted,
             };
-            self.push(&here, kind, old.as_deref(), new.as_deref());
+            self.push(&here, kind, old.as_deref(), new.as_deref())?;
         }
+        Ok(())
     }
 }
 

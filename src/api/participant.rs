@@ -105,6 +105,9 @@ pub struct Registration {
     pub deadline: Duration,
     /// True if the agent calls `rewrite`.
     pub rewrites: bool,
+    /// True if the ok of a client of this node waits until `commit` has returned, up to `deadline`.
+    /// If `commit` fails or is late, the reply is still ok, with the attribute `applied="false"`.
+    pub is_awaited: bool,
 }
 
 impl Registration {
@@ -118,6 +121,7 @@ impl Registration {
             priority: 0,
             deadline: Duration::from_millis(crate::base::limits::PARTICIPANT_DEADLINE_MS),
             rewrites: false,
+            is_awaited: false,
         }
     }
 
@@ -140,6 +144,13 @@ impl Registration {
     #[must_use]
     pub fn deadline(mut self, deadline: Duration) -> Self {
         self.deadline = deadline;
+        self
+    }
+
+    /// Lets the ok of clients wait for `commit`.
+    #[must_use]
+    pub fn awaited(mut self) -> Self {
+        self.is_awaited = true;
         self
     }
 

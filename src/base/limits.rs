@@ -194,6 +194,40 @@ pub(crate) const PARTICIPANT_STOP_TIMEOUT_S: u64 = 30;
 /// Calls that wait for one participant. A participant that is further behind gets the newest
 /// configuration as a whole instead.
 pub(crate) const PARTICIPANT_CALLS_MAX: usize = 4096;
+/// Connections of the accounts that may take part as applications.
+pub(crate) const APPLICATION_CONNECTIONS_MAX: usize = 256;
+/// Connections of all other accounts to the socket for applications.
+pub(crate) const APPLICATION_USER_CONNECTIONS_MAX: usize = 32;
+/// Applications that a node lists, including the absent ones.
+pub(crate) const APPLICATION_RECORDS_MAX: usize = 512;
+/// Seconds from the start of a connection of an application to its `attach`.
+pub(crate) const APPLICATION_ATTACH_TIMEOUT_S: u64 = 10;
+/// Bytes of the name of an application.
+pub(crate) const APPLICATION_NAME_BYTES_MAX: usize = 64;
+/// Subscriptions, providers, operations and paths of pushed state of one application.
+pub(crate) const APPLICATION_PATHS_MAX: usize = 256;
+/// Milliseconds that an application can ask for to answer a vote.
+pub(crate) const APPLICATION_DEADLINE_MS_MAX: u64 = 60_000;
+/// Bytes of a line from an application.
+pub(crate) const APPLICATION_LINE_BYTES_MAX: usize = 4 << 20;
+/// Bytes of the id of a request of an application.
+pub(crate) const APPLICATION_ID_BYTES_MAX: usize = 256;
+/// Characters that are kept of an error text of an application.
+pub(crate) const APPLICATION_TEXT_CHARS_MAX: usize = 1024;
+/// Requests of one application without a response. Then the agent stops reading from it.
+pub(crate) const APPLICATION_REQUESTS_MAX: usize = 16;
+/// Bytes from which a message to an application is divided.
+pub(crate) const APPLICATION_PART_BYTES: usize = 128 << 10;
+/// Revisions that wait for one application. If it is further behind, it gets the whole configuration.
+pub(crate) const APPLICATION_BACKLOG_REVISIONS_MAX: usize = 1000;
+/// Bytes that these revisions have in the log.
+pub(crate) const APPLICATION_BACKLOG_BYTES_MAX: u64 = 64 << 20;
+/// Seconds for which an application may read nothing of a message. Then its connection is closed.
+pub(crate) const APPLICATION_WRITE_STALL_S: u64 = 60;
+/// Milliseconds that an application has for its last revisions when the node stops.
+pub(crate) const APPLICATION_STOP_MS: u64 = 1000;
+/// Milliseconds that a change of an application waits for the application's answer to an open vote.
+pub(crate) const OWN_QUESTION_WAIT_MS: u64 = 250;
 /// Participants of one node.
 pub(crate) const PARTICIPANTS_MAX: usize = 1024;
 /// Bytes of a `persist-id`.

@@ -28,6 +28,7 @@ Exit status:
 Examples:
   quorate run --config /etc/quorate/quorate.toml
   quorate cluster status
+  quorate applications
   quorate health
   quorate verify --config /etc/quorate/quorate.toml /var/lib/quorate
   quorate netconf --socket /run/quorate/netconf.sock
@@ -50,6 +51,7 @@ struct Arguments {
 enum Command {
     Run(Box<run::RunArguments>),
     Cluster(cluster::ClusterArguments),
+    Applications(cluster::applications::ApplicationsArguments),
     Health(health::HealthArguments),
     Netconf(netconf::NetconfArguments),
     Verify(verify::VerifyArguments),
@@ -72,6 +74,7 @@ pub fn main() -> ExitCode {
     let done = match arguments.command {
         Command::Run(arguments) => arguments.run(),
         Command::Cluster(arguments) => arguments.run(),
+        Command::Applications(arguments) => arguments.run(),
         Command::Health(arguments) => arguments.run(),
         Command::Netconf(arguments) => arguments.run(),
         Command::Verify(arguments) => arguments.run(),

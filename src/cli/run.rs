@@ -128,6 +128,13 @@ pub(super) struct RunArguments {
     #[arg(long, value_name = "PATH", env = "QUORATE_UNIX", hide_env_values = true)]
     unix: Option<UnixListen>,
 
+    /// The path of the socket for applications, or off.
+    ///
+    /// The default is applications.sock beside netconf.sock, and NAME-applications.sock beside any
+    /// other local socket NAME.sock.
+    #[arg(long, value_name = "PATH", env = "QUORATE_APPLICATIONS", hide_env_values = true)]
+    applications: Option<UnixListen>,
+
     /// The name of this node in its cluster.
     ///
     /// The default is the host name.
@@ -259,6 +266,7 @@ impl RunArguments {
             record: self.record,
             ssh: self.ssh,
             unix: self.unix,
+            applications: self.applications,
             node_name: self.node_name,
             peer: self.peer,
             advertise: self.advertise,

@@ -35,7 +35,7 @@ use crate::agent::input::Input;
 use crate::agent::input::SnapshotContent;
 use crate::agent::leader::evaluations::EvaluationId;
 use crate::agent::member::overload::Measured;
-use crate::api::hook::{CallId, HookAnswer, HookCall};
+use crate::api::hook::HookCall;
 use crate::base::ids::Incarnation;
 use crate::base::limits::{
     AGENT_BATCH_MAX, AGENT_QUEUE_MAX, AGENT_STACK_BYTES, PEER_BULK_EVENTS_MAX,
@@ -97,8 +97,8 @@ pub(crate) struct Parts {
     pub(crate) log: Log,
     pub(crate) schema: Arc<Schema>,
     pub(crate) participants: ParticipantThreads,
-    /// Answers of participants.
-    pub(crate) hook_answers: mpsc::Receiver<(CallId, HookAnswer)>,
+    /// Answers and events of participants and applications.
+    pub(crate) hook_answers: mpsc::Receiver<Input>,
     pub(crate) peers: PeerHandle,
     pub(crate) peer_events: PeerEvents,
     pub(crate) view: Arc<View>,
@@ -154,7 +154,7 @@ struct Engine {
 #[derive(Default)]
 struct Batch {
     requests: Vec<AgentRequest>,
-    hooks: Vec<(CallId, HookAnswer)>,
+    hooks: Vec<Input>,
     evaluated: Vec<Ended>,
     /// Events of members that must be processed quickly.
     prompt: Vec<PeerEvent>,
@@ -229,7 +229,7 @@ pub(crate) fn start(parts: Parts) -> std::io::Result<RunningEngine> {
 
 struct Inbox {
     requests: mpsc::Receiver<AgentRequest>,
-    hook_answers: mpsc::Receiver<(CallId, HookAnswer)>,
+    hook_answers: mpsc::Receiver<Input>,
     peer_events: PeerEvents,
     stopped: oneshot::Receiver<()>,
 }
@@ -271,8 +271,8 @@ impl Engine {
                 self.waiting.insert(reply, reply_sender);
                 self.agent.take_in(now, Input::Session(reply, request));
             }
-            for (call, answer) in batch.hooks {
-                self.agent.take_in(now, Input::Participant(call, answer));
+            for answer in batch.hooks {
+                self.agent.take_in(now, answer);
             }
             for (id, outcome) in batch.evaluated {
                 self.agent.evaluated(now, id, outcome);

@@ -1,5 +1,6 @@
 //! Opens the transports for clients: SSH and the local socket.
 
+use crate::io::applications::ApplicationService;
 use super::configuration::value::{ListenChoice, UnixListen};
 use super::configuration::{SessionSettings, Settings};
 use super::users;
@@ -118,6 +119,32 @@ pub(crate) async fn open_unix(
     let sessions = LimitedService::new(sessions, admission.clone());
     let unix = UnixServer::open(path, settings.unix.mode.0, sessions, admission).await?;
     Ok(Some((unix, path.clone())))
+}
+
+/// Opens the socket for applications, if it is configured.
+///
+/// # Errors
+/// If another process listens on the socket, or if it cannot be created for its group.
+pub(crate) async fn open_applications(
+    settings: &Settings,
+    sessions: SessionService,
+    admission: AdmissionControl,
+    shutdown: Shutdown,
+) -> anyhow::Result<Option<UnixServer<ApplicationService>>> {
+    let UnixListen::At(path) = &settings.applications.path else { return Ok(None) };
+    let (rules, node) = (settings.applications.rules(), settings.cluster.name_or_default());
+    let service = ApplicationService::new(sessions, rules, &node, admission.clone(), shutdown);
+    let server = UnixServer::open(path, 0o600, service, admission).await?;
+    if let Some(group) = &settings.applications.group {
+        server.share_with(group).with_context(|| {
+            format!(
+                "cannot give the socket {} to the group {group} of [applications], of which the \
+                 agent must be a member",
+                path.display()
+            )
+        })?;
+    }
+    Ok(Some(server))
 }
 
 /// Opens the port for health checks and metrics, if it is configured. Clients wait until it is

@@ -25,7 +25,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::runtime::Runtime;
 use tokio::sync::{mpsc, oneshot};
-use tokio::task::JoinHandle;
+use tokio::task::{JoinError, JoinHandle};
 use tokio::time::timeout;
 
 /// The number of startup stages that a node can report.
@@ -52,11 +52,42 @@ pub(crate) struct RunningNode {
     accounts: Option<Arc<Accounts>>,
     shutdown: ShutdownSender,
     serving: Vec<JoinHandle<()>>,
+    applications: ApplicationSocket,
     stop: oneshot::Sender<()>,
     ended: oneshot::Receiver<Result<(), EngineError>>,
     /// Closes the connections to other members. They stay open until the agent has stopped.
     close_peers: ShutdownSender,
     peers: JoinHandle<()>,
+}
+
+/// The socket for applications. It stays open until all sessions have ended, because their last
+/// changes need the applications.
+struct ApplicationSocket {
+    shutdown: ShutdownSender,
+    serving: Option<JoinHandle<()>>,
+}
+
+impl ApplicationSocket {
+    fn open(
+        settings: &Settings,
+        sessions: &SessionService,
+        admission: &AdmissionControl,
+        runtime: &Runtime,
+    ) -> anyhow::Result<Self> {
+        let (shutdown, signal) = shutdown::channel();
+        let opened =
+            listeners::open_applications(settings, sessions.clone(), admission.clone(), signal.clone());
+        let serving = runtime.block_on(opened)?.map(|server| runtime.spawn(server.serve(signal)));
+        Ok(Self { shutdown, serving })
+    }
+
+    async fn close(self) -> Result<(), JoinError> {
+        self.shutdown.request();
+        match self.serving {
+            Some(task) => task.await,
+            None => Ok(()),
+        }
+    }
 }
 
 /// A stage that a node reaches while it starts.
@@ -181,7 +212,7 @@ impl RunningNode {
             monitor.clone().serve(listeners::reserve_monitor(settings)?, shutdown_signal.clone());
         let mut serving = vec![runtime.spawn(pages)];
         let accounts = reserved.as_ref().map(|(_, accounts)| Arc::clone(accounts));
-        let Started { running, peers, joining } =
+        let Started { running, peers, joining, applications } =
             start::start(settings, &schema, participants, &runtime)?;
         let engine::RunningEngine { handle, unfounded, ready, stop, ended } = running;
         let (close_peers, peers_shutdown) = shutdown::channel();
@@ -193,7 +224,7 @@ impl RunningNode {
         let threads = computations.handle().clone();
         let sessions =
             listeners::sessions(settings, handle, server, threads, shutdown_signal.clone())
-                .limited_by(admission.clone());
+                .limited_by(admission.clone()).with_applications(applications);
         monitor.show(sessions.clone(), &settings.data_dir);
         serving.push(runtime.spawn(sessions.clone().clean_up_access()));
         serving
@@ -210,6 +241,7 @@ impl RunningNode {
                 server.serve(shutdown_signal).await;
             }));
         }
+        let applications = ApplicationSocket::open(settings, &sessions, &admission, &runtime)?;
         let (sender, stages) = mpsc::channel(STAGES);
         let ssh = Arc::new(OnceLock::new());
         let ssh_opener = SshOpener {
@@ -235,6 +267,7 @@ impl RunningNode {
             accounts,
             shutdown,
             serving,
+            applications,
             stop,
             ended,
             close_peers,
@@ -373,6 +406,7 @@ impl RunningNode {
             computations,
             shutdown,
             serving,
+            applications,
             stop,
             ended,
             close_peers,
@@ -383,6 +417,7 @@ impl RunningNode {
         for task in serving {
             runtime.block_on(task)?;
         }
+        runtime.block_on(applications.close())?;
         // If the agent has ended already, sending fails, and `ended` has the reason.
         stop.send(()).ok();
         runtime.block_on(ended).context("the agent's thread has panicked")??;

@@ -1,12 +1,15 @@
 //! Runs the participants of this process, each on a thread of its own. So a slow participant delays
 //! only its own answers.
 
+use crate::agent::input::Input;
 use super::start::Registered;
 use crate::api::change::{Change, Configuration};
 use crate::api::hook::{CallId, Hook, HookAnswer, HookCall, ParticipantId, Proposed};
-use crate::api::participant::{Participant, Refusal};
+use crate::api::participant::{Alarm, Participant, Refusal};
 use crate::base::ids::Revision;
 use crate::base::limits::{PARTICIPANT_CALLS_MAX, PARTICIPANT_STOP_TIMEOUT_S};
+use crate::io::applications::record::{CommitOutcome, Record};
+use crate::io::applications::registry::Registry;
 use crate::io::clock;
 use crate::netconf::document::read_fragment;
 use crate::yang::schema::Schema;
@@ -21,8 +24,8 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 
 /// The threads of all participants of this process.
-#[derive(Default)]
 pub(crate) struct ParticipantThreads {
+    applications: Registry,
     threads: BTreeMap<ParticipantId, Thread>,
 }
 
@@ -55,17 +58,18 @@ struct Worker {
     name: String,
     participant: Box<dyn Participant>,
     schema: Arc<Schema>,
-    answers: mpsc::Sender<(CallId, HookAnswer)>,
+    answers: mpsc::Sender<Input>,
+    record: Arc<Record>,
     /// Dropped when the thread ends, which closes `Thread::end`.
     _end: Sender<Infallible>,
 }
 
 impl ParticipantThreads {
-    /// Starts a thread for each participant, which sends its answers to `answers`.
+    /// Starts a thread for each participant, and lists it among the applications.
     pub(crate) fn start(
         participants: Vec<Registered>,
         schema: &Arc<Schema>,
-        answers: &mpsc::Sender<(CallId, HookAnswer)>,
+        applications: &Registry,
     ) -> std::io::Result<Self> {
         let mut threads = BTreeMap::new();
         for ((registration, participant), number) in participants.into_iter().zip(0..) {
@@ -74,17 +78,19 @@ impl ParticipantThreads {
             let queue = Arc::clone(&calls);
             let (sender, end) = channel();
             let thread = std::thread::Builder::new().name(format!("participant-{}", id.0));
-            let (schema, answers) = (Arc::clone(schema), answers.clone());
-            let mut worker = Worker { name, participant, schema, answers, _end: sender };
+            let (schema, answers) = (Arc::clone(schema), applications.inputs.clone());
+            let deadline = registration.is_awaited.then_some(registration.deadline);
+            let record = applications.link(id, &name, deadline);
+            let mut worker = Worker { name, participant, schema, answers, record, _end: sender };
             let handle = thread.spawn(move || worker.run(&queue))?;
             threads.insert(id, Thread { calls, handle, end });
         }
-        Ok(Self { threads })
+        Ok(Self { applications: applications.clone(), threads })
     }
 
-    /// Queues a call.
+    /// Queues a call for a participant or for applications.
     pub(crate) fn call(&self, call: HookCall) {
-        if let Some(thread) = self.threads.get(&call.participant) {
+        if let Some(call) = self.applications.deliver(call) && let Some(thread) = self.threads.get(&call.participant) {
             thread.calls.push(call.call);
         }
     }
@@ -164,7 +170,8 @@ impl Worker {
             match call {
                 Hook::Start { id, revision, tree, .. } => {
                     let configuration = self.configuration(tree, revision);
-                    self.guarded("start", |participant| participant.start(&configuration));
+                    let done = self.guarded("start", |participant| participant.start(&configuration));
+                    self.finished(revision, done.map(Ok));
                     self.answer(id, HookAnswer::Yes);
                 }
                 Hook::Rewrite { id, change } => {
@@ -189,17 +196,7 @@ impl Worker {
                 Hook::Commit { revision, change, .. } => {
                     let change = self.change(change, revision);
                     let done = self.guarded("commit", |participant| participant.commit(&change));
-                    if let Some(Err(error)) = done {
-                        let participant = &self.name;
-                        let revision = revision.0;
-                        tracing::error!(
-                            participant,
-                            revision,
-                            %error,
-                            "the participant could not apply a committed change, which stays in \
-                             the configuration"
-                        );
-                    }
+                    self.finished(revision, done);
                 }
                 Hook::Abort { .. } => {
                     self.guarded("abort", |participant| participant.abort());
@@ -208,6 +205,25 @@ impl Worker {
                 Hook::Decided { .. } | Hook::Voting | Hook::Late { .. } => {}
             }
         }
+    }
+
+    /// Notes the outcome of a revision. `None` stands for a panic.
+    fn finished(&self, revision: Revision, done: Option<Result<(), Alarm>>) {
+        let outcome = match &done {
+            Some(Ok(())) => CommitOutcome::Applied,
+            None => CommitOutcome::Failed(PANICKED),
+            Some(Err(Alarm(error))) => {
+                tracing::error!(
+                    participant = self.name,
+                    revision = revision.0,
+                    %error,
+                    "the participant could not apply a committed change, which stays in the \
+                     configuration"
+                );
+                CommitOutcome::Failed(error)
+            }
+        };
+        self.record.finished(revision, &outcome);
     }
 
     /// Calls the participant. Returns `None` if the participant panics.
@@ -241,8 +257,11 @@ impl Worker {
     }
 
     fn answer(&self, id: CallId, answer: HookAnswer) {
+        if let HookAnswer::No(reason) = &answer {
+            self.record.note_refusal(reason);
+        }
         // If the agent's thread has stopped, the process is stopping, too.
-        drop(self.answers.blocking_send((id, answer)));
+        drop(self.answers.blocking_send(Input::Participant(id, answer)));
     }
 
     fn configuration(&self, tree: Tree, revision: Revision) -> Configuration {
@@ -272,7 +291,7 @@ fn yes_or_no(verdict: Option<Result<(), Refusal>>) -> HookAnswer {
 
 #[cfg(test)]
 mod tests {
-    use super::ParticipantThreads;
+    use super::{Input, ParticipantThreads, Registry};
     use crate::api::change::{Change, Configuration};
     use crate::api::hook::{CallId, Hook, HookAnswer, HookCall, ParticipantId, Proposed};
     use crate::api::participant::{Alarm, Participant};
@@ -313,7 +332,7 @@ mod tests {
         let id = ParticipantId(0);
         let registration = crate::api::participant::Registration::new("slow");
         let mut participants =
-            ParticipantThreads::start(vec![(registration, slow)], &schema, &answer_sender).unwrap();
+            ParticipantThreads::start(vec![(registration, slow)], &schema, &Registry::new(answer_sender, [])).unwrap();
         let tree = Tree::empty(Seed(1));
         let start = |call| Hook::Start {
             id: CallId(call),
@@ -346,8 +365,8 @@ mod tests {
         let rest = (missed + 1..=last).map(|revision| ("commit", revision));
         assert_eq!(calls, [("start", missed)].into_iter().chain(rest).collect::<Vec<_>>());
         let answered: Vec<u64> = std::iter::from_fn(|| answered.try_recv().ok())
-            .map(|(call, answer)| {
-                assert!(matches!(answer, HookAnswer::Yes));
+            .map(|input| {
+                let Input::Participant(call, HookAnswer::Yes) = input else { panic!("{input:?}") };
                 call.0
             })
             .collect();

@@ -15,7 +15,7 @@ use crate::agent::Parameters;
 use crate::agent::effects::MemberList;
 use crate::agent::input::AgentStart;
 use crate::agent::member::participants::LocalParticipant;
-use crate::api::hook::{CallId, HookAnswer, ParticipantId};
+use crate::api::hook::ParticipantId;
 use crate::api::participant::{Participant, Registration};
 use crate::base::advice::{LISTEN_LINE, MEMBER_FILE_MISSING};
 use crate::base::ids::{Incarnation, LogIndex};
@@ -25,6 +25,7 @@ use crate::base::rules::Rules;
 use crate::base::timing::Timing;
 use crate::datastore::edit::Edit;
 use crate::datastore::store::{Datastores, Presence, RunningAccess};
+use crate::io::applications::registry::Registry;
 use crate::io::disk::RealDisk;
 use crate::io::password::PasswordHash;
 use crate::io::peer::authority::{Credentials, MemberKey, Proof};
@@ -59,6 +60,7 @@ pub(crate) struct Started {
     pub(crate) peers: PeerServer,
     /// True for a new member that has not received the replicated state yet.
     pub(crate) joining: bool,
+    pub(crate) applications: Registry,
 }
 
 /// Opens the data directory, joins a cluster if the settings say so, and starts the agent's thread.
@@ -74,6 +76,7 @@ pub(crate) fn start(
 ) -> anyhow::Result<Started> {
     let initial = read_initial(settings, schema);
     let registrations = register(schema, &participants)?;
+    let required = settings.applications.required_in(schema)?;
     let disk = RealDisk::open(&settings.data_dir)?;
     let total_bytes = disk.total_bytes();
     let disk: Arc<dyn Disk> = Arc::new(disk);
@@ -129,7 +132,7 @@ pub(crate) fn start(
         session_lease_ms: settings.cluster.session_lease_s.saturating_mul(1000),
         initial,
         participants: registrations,
-        required: Vec::new(),
+        required,
         steps_at_once: EVALUATION_STEPS_AT_ONCE,
     };
     let start = AgentStart {
@@ -155,7 +158,9 @@ pub(crate) fn start(
         disk: Arc::clone(&disk),
         schema: Arc::clone(schema),
     });
-    let (participants, hook_answers) = start_participants(participants, schema)?;
+    let (answers, hook_answers) = mpsc::channel(PARTICIPANTS_MAX);
+    let applications = Registry::new(answers, settings.applications.required.iter().map(|it| &*it.name));
+    let participants = ParticipantThreads::start(participants, schema, &applications)?;
     let running = engine::start(Parts {
         agent,
         disk,
@@ -171,7 +176,7 @@ pub(crate) fn start(
         space,
         usage,
     })?;
-    Ok(Started { running, peers, joining })
+    Ok(Started { running, peers, joining, applications })
 }
 
 /// Returns the proof of identity for other members.
@@ -260,16 +265,6 @@ pub(super) fn without_credentials(directory: &Path, identity: &MemberIdentity) -
         directory.display(),
         identity.incarnation
     )
-}
-
-type HookAnswers = mpsc::Receiver<(CallId, HookAnswer)>;
-
-fn start_participants(
-    participants: Vec<Registered>,
-    schema: &Arc<Schema>,
-) -> anyhow::Result<(ParticipantThreads, HookAnswers)> {
-    let (answers, hook_answers) = mpsc::channel(PARTICIPANTS_MAX);
-    Ok((ParticipantThreads::start(participants, schema, &answers)?, hook_answers))
 }
 
 /// Returns the datastores that are configured. There is no startup datastore.

@@ -72,12 +72,15 @@ pub(crate) fn threads() -> io::Result<Runtime> {
     Builder::new_current_thread()
         .thread_name("computation")
         .max_blocking_threads(MESSAGES_PARSED_MAX + 3 * filter_threads() + SPARE_THREADS)
-        .on_thread_start(|| {
-            if let Err(error) = rustix::process::nice(NICENESS) {
-                tracing::debug!(%error, "could not lower the priority of a computation");
-            }
-        })
+        .on_thread_start(lower_priority)
         .build()
+}
+
+/// Gives the calling thread the priority of a computation.
+pub(super) fn lower_priority() {
+    if let Err(error) = rustix::process::nice(NICENESS) {
+        tracing::debug!(%error, "could not lower the priority of a computation");
+    }
 }
 
 fn filter_threads() -> usize {

@@ -91,6 +91,17 @@ fn is_admin(uid: u32) -> bool {
     uid == 0 || uid == rustix::process::geteuid().as_raw()
 }
 
+/// Returns the number of a group that is given by its name or by its number.
+pub(super) fn group_id(group: &str) -> io::Result<u32> {
+    let number_in = |text: String| {
+        let line = text.lines().find(|line| line.split(':').next() == Some(group))?;
+        line.split(':').nth(2)?.parse().ok()
+    };
+    let asked = || number_in(output_of("getent", &["group", "--", group], PATIENCE).ok()?);
+    let found = group.parse().ok().or_else(|| number_in(text_of(GROUP))).or_else(asked);
+    found.ok_or_else(|| io::Error::other("there is no such group"))
+}
+
 fn ask_name_service(uid: u32, gid: u32) -> io::Result<Identity> {
     let name = name_in(&output_of("getent", &["passwd", &uid.to_string()], PATIENCE)?, uid);
     // Ask for numbers, because the names of groups can contain spaces.

@@ -30,6 +30,8 @@ impl AuthenticatedClient {
 /// The connection of an authenticated client.
 pub(crate) struct Connection {
     pub(crate) peer: AuthenticatedClient,
+    /// The id of the process of a local client.
+    pub(crate) process: Option<u32>,
     pub(crate) reader: Box<dyn AsyncRead + Unpin + Send>,
     pub(crate) writer: Box<dyn AsyncWrite + Unpin + Send>,
     pub(crate) gone: Pin<Box<dyn Future<Output = ()> + Send>>,
@@ -51,7 +53,7 @@ impl Connection {
     ) -> Self {
         let (reader, writer) = (Box::new(reader), Box::new(writer));
         let stopped_reading = Box::pin(std::future::pending());
-        Self { peer, reader, writer, gone: Box::pin(gone), stopped_reading }
+        Self { peer, process: None, reader, writer, gone: Box::pin(gone), stopped_reading }
     }
 }
 

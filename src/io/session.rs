@@ -2,26 +2,27 @@
 //! sends the requests to the agent.
 
 mod access;
+mod as_user;
 mod before;
 
+use super::applications::registry::Registry;
 use super::computations::{Computations, FilterError};
 use super::doors::{AdmissionControl, MemoryAccount};
 use super::handle::AgentHandle;
 use super::service::{Connection, Service, SessionRefusal};
 use super::shutdown::Shutdown;
 use super::{clock, random};
-use crate::agent::event::{Answer, Client, EndCause, Fresh, SessionEvent};
+use crate::agent::event::{Answer, EndCause, Fresh, SessionEvent};
 use crate::base::ids::SessionKey;
 use crate::base::limits::{
     DRAIN_TIMEOUT_S, REPLY_CHUNK_BYTES, SESSION_END_TIMEOUT_S, WRITE_STALL_TIMEOUT_S,
 };
 use crate::base::time::Timestamp;
-use crate::management::access::concealed;
 use crate::management::error::{ErrorTag, ErrorType, RequestError};
 use crate::management::operational::cluster;
 use crate::management::passwords::PasswordLeafs;
-use crate::management::read::{Consistency, Read, Reading};
-use crate::management::request::{ClientName, ClusterRequest, Datastore, Request};
+use crate::management::read::{Consistency, Read};
+use crate::management::request::{ClientName, ClusterRequest, Request};
 use crate::management::server::Server;
 use crate::management::view::Counters;
 use crate::nacm::rights::Rights;
@@ -29,6 +30,7 @@ use crate::netconf::reply::{DataReply, Fill};
 use crate::netconf::session::{Closing, Session, SessionStep};
 use crate::replication::state::Authority;
 use access::{SessionAccess, SharedAccess};
+use as_user::ClientAnswer;
 use std::future::{Future, poll_fn};
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -37,6 +39,7 @@ use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio::sync::mpsc;
 use tokio::task::yield_now;
 use tokio::time::{Instant, timeout, timeout_at};
 
@@ -97,6 +100,7 @@ pub(crate) struct SessionService {
     admission: AdmissionControl,
     passwords: Arc<PasswordLeafs>,
     access: Arc<SharedAccess>,
+    applications: Registry,
 }
 
 impl SessionService {
@@ -112,6 +116,7 @@ impl SessionService {
         Self {
             passwords: Arc::new(PasswordLeafs::of(&server.schema)),
             access: Arc::default(),
+            applications: Registry::new(mpsc::channel(1).0, []),
             agent,
             server,
             limits,
@@ -127,6 +132,13 @@ impl SessionService {
         Self { admission, ..self }
     }
 
+    /// Returns the service with the applications of this node.
+    pub(crate) fn with_applications(self, applications: Registry) -> Self {
+        let shown = applications.clone();
+        self.server.applications.get_or_init(|| Box::new(move || shown.shown()));
+        Self { applications, ..self }
+    }
+
     /// Completes when the node stops and the time to answer open requests is over.
     async fn drained(&self) {
         self.shutdown.clone().requested().await;
@@ -135,7 +147,7 @@ impl SessionService {
 
     /// Reports the end of a session to the agent. Waits until the locks of the session are released
     /// and its unconfirmed commit is rolled back.
-    async fn end(&self, session: SessionKey, cause: EndCause) {
+    pub(crate) async fn end(&self, session: SessionKey, cause: EndCause) {
         let ended = self.agent.ask(SessionEvent::Ended(session));
         match timeout(Duration::from_secs(SESSION_END_TIMEOUT_S), ended).await {
             Ok(Some(_)) => tracing::debug!(session = session.id.0, ?cause, "session ended"),
@@ -150,29 +162,11 @@ impl SessionService {
 
 impl Service for SessionService {
     async fn serve(&self, connection: Connection) -> Result<EndCause, SessionRefusal> {
-        let Connection { peer, reader, writer, gone, stopped_reading } = connection;
+        let Connection { peer, reader, writer, gone, stopped_reading, .. } = connection;
         let counters = Arc::new(Counters::default());
-        let client = Client {
-            identity: peer.identity.clone(),
-            transport: peer.transport,
-            source_host: peer.source_host.clone(),
-            login_time: clock::wall(),
-            admin: peer.admin,
-            counters: Arc::clone(&counters),
-        };
         // Subscribe before the session is open, so that no event about it is missed.
         let mut ends = self.agent.ends();
-        let key = match self.agent.ask(SessionEvent::Open(client)).await {
-            Some(Answer::Opened(key)) => key,
-            Some(Answer::Refused(reason)) => {
-                tracing::warn!(user = peer.identity.user.as_str(), reason, "session refused");
-                return Err(SessionRefusal(reason));
-            }
-            Some(Answer::Ok | Answer::Errors(_) | Answer::Output(_) | Answer::Admitted(_))
-            | None => {
-                return Err(SessionRefusal("the node is shutting down".to_owned()));
-            }
-        };
+        let key = self.open(&peer, Arc::clone(&counters)).await.map_err(SessionRefusal)?;
         let (session, user) = (key.id.0, peer.identity.user.as_str());
         tracing::debug!(session, user, source = peer.source_host, "session opened");
         let conversation = Conversation {
@@ -411,19 +405,18 @@ impl Conversation<'_> {
         rights: Option<Arc<Rights>>,
     ) -> Result<(), Ending> {
         let memory = Some(self.memory.reservation());
-        let reply = match self.sessions.agent.ask_counted(event, memory).await {
+        let ClientAnswer { answer, unapplied } =
+            self.sessions.ask(&self.access, event, rights, memory).await;
+        if let Some(applications) = unapplied {
+            self.machine.not_applied_by(&applications);
+        }
+        let reply = match answer {
             Some(Answer::Ok) => self.machine.answered(Ok(())),
             Some(Answer::Output(elements)) => self.machine.output(&elements),
-            Some(Answer::Errors(mut errors)) => {
-                self.access.name_operation(&mut errors);
-                self.access.note(&errors);
-                self.machine.answered(Err(match rights {
-                    Some(rights) => concealed(errors, &rights),
-                    None => errors,
-                }))
+            Some(Answer::Errors(errors)) => self.machine.answered(Err(errors)),
+            Some(Answer::Refused(_) | Answer::Opened(_) | Answer::Admitted(_)) | None => {
+                return Err(Ending::AgentGone);
             }
-            Some(Answer::Refused(why)) => self.machine.answered(Err(vec![not_ready(why)])),
-            Some(Answer::Opened(_) | Answer::Admitted(_)) | None => return Err(Ending::AgentGone),
         };
         // If the client did not wait for the reply, its next request has already arrived, at least
         // in part.
@@ -431,25 +424,9 @@ impl Conversation<'_> {
         self.write(&reply).await
     }
 
-    /// Returns a read with the data that answer it: the newest ones, as far as the user may read them.
-    async fn reading(&mut self, read: Read) -> Result<Reading, RequestError> {
-        let default = self.sessions.limits.reads.consistency;
-        let mut consistency = self.machine.consistency(&read, default);
-        if read.datastore() == Some(Datastore::Candidate) && !self.access.is_recovery() {
-            // The candidate belongs to this node, but the rules for it do not.
-            consistency.get_or_insert(Consistency::Leased);
-        }
-        let mut view = self.sessions.newest(consistency).await?;
-        let (module, operation) = read.name();
-        let rights = self.access.begin(&view, module, operation).await?;
-        if let Some((rights, datastore)) = rights.clone().zip(read.datastore()) {
-            view = self.access.readable(&view, rights, datastore).await?;
-        }
-        Ok(self.machine.reading(read, view, rights))
-    }
-
     async fn read(&mut self, read: Read) -> Result<(), Ending> {
-        let reading = match self.reading(read).await {
+        let consistency = self.machine.consistency();
+        let reading = match self.sessions.reading(&mut self.access, read, consistency).await {
             Ok(reading) => reading,
             Err(error) => return self.refuse(error).await,
         };

@@ -1,7 +1,7 @@
-//! NETCONF over a local socket. The operating system tells which user the client runs as.
+//! A local socket. The operating system tells which user the client runs as.
 
 use super::doors::AdmissionControl;
-use super::local_accounts::LocalAccounts;
+use super::local_accounts::{LocalAccounts, group_id};
 use super::service::{AuthenticatedClient, Connection, Service};
 use super::shutdown::Shutdown;
 use super::tasks;
@@ -77,6 +77,15 @@ impl<S: Service> UnixServer<S> {
         Ok(Self { listener, path: path.to_owned(), identity, service, admission })
     }
 
+    /// Lets the members of a group connect, besides the account of the agent.
+    ///
+    /// # Errors
+    /// If the group does not exist, or if the agent is neither root nor a member of it.
+    pub(crate) fn share_with(&self, group: &str) -> io::Result<()> {
+        std::os::unix::fs::lchown(&self.path, None, Some(group_id(group)?))?;
+        fs::set_permissions(&self.path, Permissions::from_mode(0o660))
+    }
+
     /// Serves clients until the shutdown signal. Then waits until all sessions have ended, and
     /// removes the socket.
     pub(crate) async fn serve(self, mut shutdown: Shutdown) {
@@ -128,10 +137,11 @@ async fn serve_one<S: Service>(service: S, accounts: Arc<LocalAccounts>, stream:
             return;
         }
     };
+    let process = stream.peer_cred().ok().and_then(|it| u32::try_from(it.pid()?).ok());
     let (reader, writer) = stream.into_split();
     let connection = Connection::new(peer, reader, writer, std::future::pending());
     let served = service
-        .serve(Connection { stopped_reading: Box::pin(closed(watched)), ..connection })
+        .serve(Connection { process, stopped_reading: Box::pin(closed(watched)), ..connection })
         .await;
     tracing::debug!(?served, "local connection closed");
 }

@@ -71,6 +71,17 @@ impl Read {
         matches!(self, Self::Get { .. } | Self::GetData { source: DataSource::Operational(_), .. })
     }
 
+    /// Returns whether the read needs data on which the members of the cluster must agree. A node can
+    /// always return its candidate, its operational state and its schemas.
+    pub(crate) fn reads_running(&self, schema: &Schema) -> bool {
+        match self.filter().filter(|_| self.has_state()) {
+            Some(filter) => {
+                schema.top.iter().any(|node| schema.node(*node).config && filter.can_select(*node))
+            }
+            None => self.datastore().is_some_and(|source| source != Datastore::Candidate),
+        }
+    }
+
     pub(crate) fn filter(&self) -> Option<&Filter> {
         match self {
             Self::Get { filter, .. }
@@ -264,7 +275,8 @@ pub(crate) fn operational(server: &Server, view: &View, filter: Option<&Filter>)
     if view.has_access_control && nacm_node(&server.schema).is_some_and(wanted) {
         nacm::add_current(server, &mut tree.root);
     }
-    cluster::add_current(&server.schema, &view.cluster, wanted, &mut tree.root);
+    let applications = || server.applications.get().map(|list| list()).unwrap_or_default();
+    cluster::add_current(&server.schema, &view.cluster, applications, wanted, &mut tree.root);
     tree
 }
 

@@ -2,11 +2,11 @@
 
 use super::operational::{library, monitoring};
 use super::request::Datastore;
-use super::view::Statistics;
+use super::view::{ApplicationState, Statistics};
 use crate::base::time::WallTime;
 use crate::yang::schema::Schema;
 use crate::yang::tree::Container;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 /// The data that all sessions share. Except for the statistics, it changes only with the schema.
 pub(crate) struct Server {
@@ -18,6 +18,8 @@ pub(crate) struct Server {
     /// Operational state that never changes: the YANG library, and the part of `netconf-state` that
     /// follows from the schema.
     pub(super) fixed_state: Container,
+    /// Returns the applications of this node. It is set when the agent has started.
+    pub(crate) applications: OnceLock<Box<dyn Fn() -> Vec<ApplicationState> + Send + Sync>>,
 }
 
 impl Server {
@@ -33,7 +35,8 @@ impl Server {
         library::build(&schema, features, &mut fixed_state);
         monitoring::build_static(&schema, &capabilities, &mut fixed_state);
         let statistics = Statistics::new(start_time);
-        Arc::new(Self { schema, features, capabilities, statistics, fixed_state })
+        let applications = OnceLock::new();
+        Arc::new(Self { schema, features, capabilities, statistics, fixed_state, applications })
     }
 }
 

@@ -196,6 +196,40 @@ pub(crate) struct MemberProgress {
     pub(crate) state: &'static str,
 }
 
+/// An application or a linked participant of this node.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub(crate) struct ApplicationState {
+    pub(crate) name: String,
+    pub(crate) is_required: bool,
+    pub(crate) presence: ApplicationPresence,
+    /// The time of the last change of `presence`.
+    pub(crate) since: WallTime,
+    /// The process and the account of the last connection.
+    pub(crate) process: Option<u32>,
+    pub(crate) account: Option<String>,
+    /// The revisions that concern the application, and that it has not answered.
+    pub(crate) revisions_behind: u64,
+    pub(crate) refusals: u64,
+    pub(crate) missed_deadlines: u64,
+    /// The failure of the last revision that the application has answered, if it has failed.
+    pub(crate) alarm: Option<String>,
+    pub(crate) last_error: Option<(WallTime, String)>,
+}
+
+/// The part that an application takes at the moment.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub(crate) enum ApplicationPresence {
+    #[default]
+    Absent,
+    /// It has not processed the whole configuration yet, or does not vote yet.
+    Starting,
+    Present,
+    /// It has missed the deadline of a vote, and is not asked until it answers.
+    Late,
+    /// It is code in the process of the agent.
+    Linked,
+}
+
 /// An entry of the commit history.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct HistoryLine {

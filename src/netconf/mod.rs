@@ -7,6 +7,7 @@ pub(crate) mod error;
 mod filter;
 pub(crate) mod framing;
 pub(crate) mod hello;
+pub(crate) mod json_call;
 mod nmda;
 mod parameters;
 pub(crate) mod payload;

@@ -1,5 +1,6 @@
 //! Parses `<rpc>` messages (RFC 6241, 4.1) into typed operations.
 
+use super::error::QUORATE_NAMESPACE;
 use super::arrival::Arrival;
 use super::payload::PayloadError;
 use super::request_digest::request_digest;
@@ -103,6 +104,25 @@ impl RpcAttributes {
         let age_s = self.age.as_deref().and_then(|age| age.parse().ok());
         let came = arrival.age_counts_from(age_s.is_some());
         Some(ClientName { name, age_s, came, request: self.request })
+    }
+
+    /// Adds an attribute in the namespace of `quorate-netconf` for the reply. It replaces one of the
+    /// client with the same name, which would make the reply malformed.
+    pub(super) fn add_own(&mut self, name: &str, value: &str) {
+        let is_own = |(_, namespace): &&(String, String)| namespace == QUORATE_NAMESPACE;
+        let mut prefixes: Vec<String> =
+            self.declarations.iter().filter(is_own).map(|(prefix, _)| prefix.clone()).collect();
+        if prefixes.is_empty() {
+            let mut prefix = "qnc".to_owned();
+            while self.declarations.iter().any(|(other, _)| *other == prefix) {
+                prefix.push('_');
+            }
+            self.declarations.push((prefix.clone(), QUORATE_NAMESPACE.to_owned()));
+            prefixes.push(prefix);
+        }
+        let mut names: Vec<String> = prefixes.iter().map(|it| format!("{it}:{name}")).collect();
+        self.attributes.retain(|(other, _)| !names.contains(other));
+        self.attributes.extend(names.pop().map(|name| (name, value.to_owned())));
     }
 
     /// Checks the attributes that this server uses.

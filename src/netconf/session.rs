@@ -19,12 +19,10 @@ use crate::base::limits::{
 use crate::base::time::Timestamp;
 use crate::management::error::{ErrorTag, ErrorType, RequestError};
 use crate::management::operational::cluster;
-use crate::management::read::{Consistency, Read, ReadResult, Reading};
-use crate::management::request::{ClientName, ClusterRequest, Datastore, Request};
+use crate::management::read::{Consistency, Read, ReadResult};
+use crate::management::request::{ClientName, ClusterRequest, Request};
 use crate::management::server::Server;
-use crate::management::view::{Counters, View, count};
-use crate::nacm::rights::Rights;
-use crate::yang::schema::NodeId;
+use crate::management::view::{Counters, count};
 use std::collections::VecDeque;
 use std::sync::Arc;
 
@@ -70,7 +68,7 @@ pub(crate) enum SessionStep {
     AskCluster { message_id: String, request: ClusterRequest, transaction: Option<ClientName> },
     /// Parse this long message on another thread, then call `parsed`.
     Parse(LongMessage),
-    /// Compute the answer with `reading`, pass it to `data`, then write the complete reply.
+    /// Compute the answer of the read, pass it to `data`, then write the complete reply.
     Read(Read),
     /// Send these bytes.
     Send(Vec<u8>),
@@ -268,29 +266,16 @@ impl Session {
         }
     }
 
-    /// Returns the consistency that `read` needs: the one that the client requests, or `default`.
-    /// Returns `None` for the candidate, the operational state and the schemas of this node,
-    /// because a node can always return them.
-    pub(crate) fn consistency(&self, read: &Read, default: Consistency) -> Option<Consistency> {
-        let stated = self.asked.as_ref().and_then(|asked| asked.attributes.consistency());
-        self.reads_running(read).then(|| stated.unwrap_or(default))
+    /// Returns the consistency that the client requests for the open read.
+    pub(crate) fn consistency(&self) -> Option<Consistency> {
+        self.asked.as_ref().and_then(|asked| asked.attributes.consistency())
     }
 
-    /// Returns whether `read` reads data on which the members of the cluster must agree.
-    fn reads_running(&self, read: &Read) -> bool {
-        let schema = &self.server.schema;
-        let is_configuration = |id: &NodeId| {
-            usize::try_from(id.0)
-                .ok()
-                .and_then(|at| schema.nodes.get(at))
-                .is_some_and(|node| node.config)
-        };
-        match read.filter().filter(|_| read.has_state()) {
-            Some(filter) => {
-                let top = schema.top.iter().filter(|node| is_configuration(node));
-                top.into_iter().any(|node| filter.can_select(*node))
-            }
-            None => read.datastore().is_some_and(|source| source != Datastore::Candidate),
+    /// Lets the reply to the open request say that these applications have not applied its change.
+    pub(crate) fn not_applied_by(&mut self, applications: &str) {
+        if let Some(OpenRpc { attributes, .. }) = &mut self.asked {
+            attributes.add_own("applied", "false");
+            attributes.add_own("application", applications);
         }
     }
 
@@ -306,17 +291,7 @@ impl Session {
         self.parsed = Some(parsed);
     }
 
-    /// Returns the computation that answers `read` from `view`. It can take long.
-    pub(crate) fn reading(
-        &self,
-        read: Read,
-        view: Arc<View>,
-        rights: Option<Arc<Rights>>,
-    ) -> Reading {
-        Reading { read, server: Arc::clone(&self.server), view, rights }
-    }
-
-    /// Returns the reply with the result of a `reading`.
+    /// Returns the reply with the result of a read.
     pub(crate) fn data(&mut self, result: ReadResult) -> DataReply {
         let attributes = self.asked.take().map(|asked| asked.attributes).unwrap_or_default();
         match result {

@@ -38,12 +38,12 @@ pub(super) struct Line {
 }
 
 impl Line {
-    fn new(severity: Severity, text: impl Into<String>) -> Self {
+    pub(super) fn new(severity: Severity, text: impl Into<String>) -> Self {
         Self { severity, text: text.into(), remedy: None }
     }
 
     /// Adds what to do.
-    fn remedy(self, remedy: impl Into<String>) -> Self {
+    pub(super) fn remedy(self, remedy: impl Into<String>) -> Self {
         Self { remedy: Some(remedy.into()), ..self }
     }
 }
@@ -67,6 +67,7 @@ const CHECKS: &[fn(&ClusterStatus) -> Vec<Line>] = &[
     full_disks,
     locks,
     confirmed_commit,
+    super::applications::advice,
     refused_members,
     broken_links,
     lost_members,

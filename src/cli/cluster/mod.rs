@@ -2,6 +2,7 @@
 //! `yang/quorate-cluster.yang`.
 
 mod advice;
+pub(super) mod applications;
 mod history;
 mod state;
 mod status;

@@ -1,5 +1,6 @@
 //! The container `cluster-state`, as the agent reports it.
 
+use super::applications::ApplicationStatus;
 use crate::cli::client::{NetconfClient, XmlElement};
 use crate::management::operational::cluster::NAMESPACE;
 use serde::Serialize;
@@ -43,6 +44,8 @@ pub(super) struct ClusterStatus {
     pub(super) outgoing_voters: Vec<String>,
     #[serde(rename = "member")]
     pub(super) members: Vec<MemberStatus>,
+    #[serde(rename = "application")]
+    pub(super) applications: Vec<ApplicationStatus>,
 }
 
 #[derive(Debug, Clone, Default, Serialize)]
@@ -209,6 +212,7 @@ impl ClusterStatus {
                 .map(|name| name.text().to_owned())
                 .collect(),
             members: state.all("member").map(MemberStatus::of).collect(),
+            applications: state.all("application").map(ApplicationStatus::of).collect(),
         }
     }
 }

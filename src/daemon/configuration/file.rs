@@ -29,6 +29,8 @@ pub(super) struct ConfigurationFile {
     #[serde(default)]
     pub(super) unix: UnixTable,
     #[serde(default)]
+    pub(super) applications: ApplicationsTable,
+    #[serde(default)]
     pub(super) users: Vec<UserTable>,
     #[serde(default)]
     pub(super) datastores: DatastoresTable,
@@ -61,6 +63,27 @@ pub(super) struct SshTable {
 pub(super) struct UnixTable {
     pub(super) path: Option<UnixListen>,
     pub(super) mode: Option<Mode>,
+}
+
+/// The table `[applications]`.
+#[derive(Debug, Default, Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "kebab-case")]
+pub(super) struct ApplicationsTable {
+    pub(super) path: Option<UnixListen>,
+    pub(super) group: Option<String>,
+    #[serde(default)]
+    pub(super) accounts: Vec<String>,
+    #[serde(default)]
+    pub(super) required: Vec<RequiredTable>,
+}
+
+/// An entry of `[[applications.required]]`.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "kebab-case")]
+pub(crate) struct RequiredTable {
+    pub(crate) name: String,
+    pub(super) paths: Vec<String>,
+    pub(super) user: Option<String>,
 }
 
 /// An entry of `[[users]]`.
@@ -150,8 +173,10 @@ pub(super) fn parse(path: &Path, text: &str) -> Result<ConfigurationFile, String
     file.initial_config.iter_mut().for_each(rebase);
     file.data_converter.iter_mut().for_each(rebase);
     file.ssh.host_keys.iter_mut().flatten().for_each(rebase);
-    if let Some(UnixListen::At(path)) = &mut file.unix.path {
-        rebase(path);
+    for socket in [&mut file.unix.path, &mut file.applications.path] {
+        if let Some(UnixListen::At(path)) = socket {
+            rebase(path);
+        }
     }
     file.users.iter_mut().filter_map(|user| user.authorized_keys_file.as_mut()).for_each(rebase);
     Ok(file)

@@ -1,11 +1,13 @@
 //! The settings of the agent. A flag has priority over an environment variable, the variable over
 //! the configuration file, and the file over the default.
 
+mod applications;
 mod file;
 #[cfg(test)]
 mod tests;
 pub(crate) mod value;
 
+use self::applications::ApplicationSettings;
 use self::value::{
     FeatureChoice, HostPort, ListenChoice, LogFormat, LogLevel, Mode, ModuleChoice, NodeName,
     PeerListen, RunningAccessChoice, UnixListen,
@@ -54,6 +56,7 @@ pub(crate) struct Settings {
     pub(crate) data_converter_timeout_s: u64,
     pub(crate) ssh: SshTransportSettings,
     pub(crate) unix: LocalSocketSettings,
+    pub(crate) applications: ApplicationSettings,
     pub(crate) users: Vec<User>,
     pub(crate) datastores: DatastoreSettings,
     pub(crate) sessions: SessionSettings,
@@ -193,6 +196,7 @@ pub(crate) struct Overrides {
     pub(crate) record: Option<PathBuf>,
     pub(crate) ssh: Option<ListenChoice>,
     pub(crate) unix: Option<UnixListen>,
+    pub(crate) applications: Option<UnixListen>,
     pub(crate) node_name: Option<NodeName>,
     pub(crate) peer: Option<PeerListen>,
     pub(crate) advertise: Option<HostPort>,
@@ -245,6 +249,7 @@ impl Settings {
         let cluster = ClusterSettings::merge(&flags, file.cluster)?;
         let data_dir =
             flags.data_dir.or(file.data_dir).unwrap_or_else(|| PathBuf::from(DEFAULT_DATA_DIR));
+        let unix = LocalSocketSettings::merge(flags.unix, &file.unix);
         Ok(Self {
             yang_dirs: list(flags.yang_dirs, file.yang_dirs),
             modules: list(flags.modules, file.modules),
@@ -256,7 +261,8 @@ impl Settings {
                 .data_converter_timeout_s
                 .map_or(DATA_CONVERTER_TIMEOUT_S, |s| s.get()),
             ssh: SshTransportSettings::merge(flags.ssh, file.ssh, &data_dir)?,
-            unix: LocalSocketSettings::merge(flags.unix, &file.unix),
+            applications: ApplicationSettings::merge(flags.applications, file.applications, &unix.path)?,
+            unix,
             users: users(file.users)?,
             datastores: DatastoreSettings::merge(&file.datastores)?,
             sessions: SessionSettings::merge(&file.sessions),

@@ -4,10 +4,11 @@
 //! A leaf without a value is left out: an empty text, or a zero where the first real value is 1, as
 //! in incarnations and terms.
 
+use super::applications::application;
 use super::grow::Grow;
 use crate::datastore::store::Datastore;
 use crate::management::view::{
-    AckDegraded, Blocker, ClusterState, HistoryLine, MemberState, NodePhase, PendingCommit,
+    AckDegraded, ApplicationState, Blocker, ClusterState, HistoryLine, MemberState, NodePhase, PendingCommit,
 };
 use crate::yang::schema::{Lookup, NodeId, Schema};
 use crate::yang::tree::Container;
@@ -28,6 +29,7 @@ const LEADER: &str = "leader";
 pub(crate) fn add_current(
     schema: &Schema,
     cluster: &ClusterState,
+    applications: impl FnOnce() -> Vec<ApplicationState>,
     wanted: impl Fn(NodeId) -> bool,
     root: &mut Container,
 ) {
@@ -37,6 +39,7 @@ pub(crate) fn add_current(
     };
     if let Some(mut top) = grow(STATE) {
         state(&mut top, cluster);
+        top.list("application", &applications(), application);
         top.finish(root);
     }
     if let Some(mut top) = grow(HISTORY) {

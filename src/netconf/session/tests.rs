@@ -1,3 +1,4 @@
+use crate::management::read::Reading;
 use super::*;
 use crate::base::limits::{DEPTH_MAX, HELLO_BYTES_MAX};
 use crate::base::steps::Steps;
@@ -56,7 +57,7 @@ fn run(session: &mut Session, done: &mut Done) {
             SessionStep::Parse(message) => session.parsed(message.parse()),
             SessionStep::Read(read) => {
                 let answer =
-                    session.reading(read, Arc::new(view()), None).answer(&Steps::only(u64::MAX));
+                    Reading { read, server: Arc::clone(&session.server), view: Arc::new(view()), rights: None }.answer(&Steps::only(u64::MAX));
                 let mut reply = session.data(answer.unwrap());
                 while reply.fill(&mut sent) == Fill::More {}
             }

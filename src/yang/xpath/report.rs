@@ -178,7 +178,7 @@ impl<'a> ReportedTree<'a> {
 
     /// Returns everything in the root, a container or a list entry. The recursion is at most as deep
     /// as the schema.
-    fn content(&mut self, node: XpathNode) -> Result<Container, EvaluationError> {
+    pub(crate) fn content(&mut self, node: XpathNode) -> Result<Container, EvaluationError> {
         let (owner, data) = (self.evaluator.arena.get(node).schema, self.stored(node));
         if self.is_as_stored(owner) {
             return Ok(data.clone());

@@ -10,7 +10,7 @@ use crate::yang::tree::{Seed, Tree};
 /// Returns both containers as XML.
 fn xml(cluster: &ClusterState) -> String {
     let (schema, mut tree) = (schema(), Tree::empty(Seed::default()));
-    add_current(&schema, cluster, |_| true, &mut tree.root);
+    add_current(&schema, cluster, Vec::new, |_| true, &mut tree.root);
     String::from_utf8(print_all(&schema, &tree)).unwrap()
 }
 
@@ -250,6 +250,6 @@ fn only_wanted_containers_are_added() {
         panic!("not implemented");
     };
     let mut tree = Tree::empty(Seed::default());
-    add_current(&schema, &leader(), |node| node == history, &mut tree.root);
+    add_current(&schema, &leader(), Vec::new, |node| node == history, &mut tree.root);
     assert_eq!(tree.root.iter().map(|(node, _)| node).collect::<Vec<_>>(), [history]);
 }

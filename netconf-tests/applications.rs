@@ -1,0 +1,3 @@
+//! The socket for applications.
+
+mod following;

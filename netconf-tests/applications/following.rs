@@ -1,0 +1,1 @@
+//! Applications that follow the configuration.

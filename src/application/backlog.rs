@@ -1,0 +1,175 @@
+//! The messages about changes that wait for one application, in their order.
+
+use super::attach::ChangePhase;
+use crate::api::hook::{CallId, Proposed};
+use crate::base::ids::Revision;
+use crate::base::limits::{APPLICATION_BACKLOG_BYTES_MAX, APPLICATION_BACKLOG_REVISIONS_MAX};
+use crate::yang::tree::Tree;
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+/// The tasks of one application.
+///
+/// Invariant: the revisions in it have no gap that concerns the application, except before a
+/// `First`. `revisions` and `bytes` are the number and the size of its `Commit` tasks.
+#[derive(Default)]
+pub(crate) struct Backlog {
+    tasks: VecDeque<ChangeTask>,
+    revisions: usize,
+    bytes: u64,
+}
+
+/// A message for an application.
+#[derive(Debug)]
+pub(crate) enum ChangeTask {
+    First(WholeContent),
+    Commit(NewRevision),
+    Vote { phase: ChangePhase, call: CallId, change: Box<Proposed> },
+    /// A vote whose result the agent no longer needs. It still expects an answer.
+    NeedlessVote(CallId),
+    /// The change that was prepared in this call is aborted.
+    Abort(CallId),
+    /// The change that was prepared in this call is committed, but no `Commit` says so.
+    Committed(CallId),
+    Voting,
+}
+
+/// The whole configuration at a revision.
+#[derive(Debug, Clone)]
+pub(crate) struct WholeContent {
+    pub(crate) revision: Revision,
+    pub(crate) tree: Tree,
+    /// True if the node has no leader.
+    pub(crate) is_stale: bool,
+}
+
+/// A committed change.
+#[derive(Debug)]
+pub(crate) struct NewRevision {
+    pub(crate) revision: Revision,
+    pub(crate) change: Arc<Proposed>,
+    /// The size of the change in the log.
+    pub(crate) bytes: u64,
+    /// The call in which the application was asked to prepare the change.
+    pub(crate) prepared: Option<CallId>,
+    /// True if the application has requested the change.
+    pub(crate) is_own: bool,
+}
+
+impl Backlog {
+    /// Adds a task. Returns false if the application is too far behind, so that it gets the whole
+    /// configuration in place of its revisions.
+    pub(crate) fn push(&mut self, task: ChangeTask) -> bool {
+        let mut keeps_up = true;
+        if let ChangeTask::Commit(NewRevision { bytes, .. }) = &task {
+            self.revisions += 1;
+            self.bytes = self.bytes.saturating_add(*bytes);
+            keeps_up = self.revisions <= APPLICATION_BACKLOG_REVISIONS_MAX
+                && (self.bytes <= APPLICATION_BACKLOG_BYTES_MAX || self.revisions == 1);
+        }
+        let first = match &task {
+            ChangeTask::Commit(NewRevision { revision, change, .. }) if !keeps_up => {
+                let (revision, tree) = (*revision, change.after.clone());
+                Some(WholeContent { revision, tree, is_stale: false })
+            }
+            ChangeTask::First(content) => Some(content.clone()),
+            ChangeTask::Commit(_)
+            | ChangeTask::Vote { .. }
+            | ChangeTask::NeedlessVote(_)
+            | ChangeTask::Abort(_)
+            | ChangeTask::Committed(_)
+            | ChangeTask::Voting => None,
+        };
+        self.tasks.push_back(task);
+        if let Some(first) = first {
+            self.start_again(first);
+        }
+        keeps_up
+    }
+
+    /// Replaces all revisions by the whole configuration. Votes that wait are about changes of the
+    /// left-out revisions, or of this one, so they come after it.
+    fn start_again(&mut self, first: WholeContent) {
+        let (mut ends, mut rest) = (VecDeque::new(), Vec::new());
+        for task in std::mem::take(self).tasks {
+            match task {
+                ChangeTask::First(_) => {}
+                ChangeTask::Commit(it) => ends.extend(it.prepared.map(ChangeTask::Committed)),
+                ChangeTask::Committed(_) => ends.push_back(task),
+                ChangeTask::Vote { .. }
+                | ChangeTask::NeedlessVote(_)
+                | ChangeTask::Abort(_)
+                | ChangeTask::Voting => rest.push(task),
+            }
+        }
+        ends.push_back(ChangeTask::First(first));
+        ends.extend(rest);
+        self.tasks = ends;
+    }
+
+    /// Takes the next task.
+    pub(crate) fn pop(&mut self) -> Option<ChangeTask> {
+        let task = self.tasks.pop_front()?;
+        if let ChangeTask::Commit(NewRevision { bytes, .. }) = &task {
+            self.revisions -= 1;
+            self.bytes = self.bytes.saturating_sub(*bytes);
+        }
+        Some(task)
+    }
+
+    /// Spares the application a vote that it has not been asked for yet. Returns whether there was
+    /// one.
+    pub(crate) fn withdraw(&mut self, of: CallId) -> bool {
+        let is_it = |it: &&mut ChangeTask| matches!(it, ChangeTask::Vote { call, .. } if *call == of);
+        self.tasks.iter_mut().find(is_it).map(|it| *it = ChangeTask::NeedlessVote(of)).is_some()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![expect(clippy::wildcard_enum_match_arm, reason = "other tasks are compared as text")]
+
+    use super::{Backlog, ChangeTask, NewRevision};
+    use crate::api::hook::{CallId, Proposed};
+    use crate::base::ids::Revision;
+    use crate::base::limits::{APPLICATION_BACKLOG_BYTES_MAX, APPLICATION_BACKLOG_REVISIONS_MAX};
+    use crate::yang::tree::Tree;
+    use std::sync::Arc;
+
+    /// Adds revisions of these sizes, of which the first was prepared, and compares the last tasks.
+    #[track_caller]
+    fn check(sizes: &[u64], expected: &[&str]) {
+        let mut backlog = Backlog::default();
+        for (bytes, revision) in sizes.iter().copied().zip(1..) {
+            let (before, after, user, origin) =
+                (Tree::default(), Tree::default(), String::new(), "".into());
+            let change = Arc::new(Proposed { before, after, user, session: None, origin });
+            let (prepared, revision) = ((revision == 1).then_some(CallId(7)), Revision(revision));
+            let commit = NewRevision { revision, change, bytes, prepared, is_own: false };
+            backlog.push(ChangeTask::Commit(commit));
+        }
+        let text = |task| match task {
+            ChangeTask::First(it) => format!("first {}", it.revision.0),
+            ChangeTask::Commit(it) => format!("commit {}", it.revision.0),
+            other => format!("{other:?}"),
+        };
+        let tasks: Vec<String> = std::iter::from_fn(|| backlog.pop()).map(text).collect();
+        assert_eq!(tasks[tasks.len().saturating_sub(3)..], *expected);
+        assert_eq!((backlog.revisions, backlog.bytes), (0, 0));
+    }
+
+    #[test]
+    fn too_many_revisions_are_replaced_by_the_whole_content() {
+        let most = APPLICATION_BACKLOG_REVISIONS_MAX;
+        check(&vec![1; most], &["commit 998", "commit 999", "commit 1000"]);
+        check(&vec![1; most + 2], &["Committed(CallId(7))", "first 1001", "commit 1002"]);
+    }
+
+    #[test]
+    fn too_large_revisions_are_replaced_but_a_single_one_is_not() {
+        let most = APPLICATION_BACKLOG_BYTES_MAX;
+        check(&[most + 1], &["commit 1"]);
+        check(&[most - 1, 1], &["commit 1", "commit 2"]);
+        check(&[most, 1], &["Committed(CallId(7))", "first 2"]);
+    }
+}

@@ -1,0 +1,302 @@
+//! A change of running as the requests `validate`, `prepare` and `commit` contain it.
+
+use super::attach::{ChangeForm, Subscription};
+use crate::api::change::{ItemKind, NodeItem, each_item};
+use crate::base::limits::APPLICATION_PART_BYTES;
+use crate::base::steps::{Steps, Stopped};
+use crate::yang::json::print::{JsonPrinter, push_string, push_value};
+use crate::yang::path::{InstancePath, InstanceStep, Selector};
+use crate::yang::path_text;
+use crate::yang::schema::{NodeId, Schema};
+use crate::yang::tree::{
+    Container, Diff, EntriesChange, EntryChange, Key, ListEntries, NodeChange, Text, Tree,
+    diff_within,
+};
+use crate::yang::xpath::{EvaluationError, ReportedTree, RetrievalMode, XpathNode};
+use std::collections::BTreeMap;
+
+/// A request with a change.
+pub(crate) struct ChangeRequest<'a> {
+    pub(crate) schema: &'a Schema,
+    pub(crate) subscriptions: &'a [Subscription],
+    pub(crate) id: u64,
+    pub(crate) method: &'a str,
+    /// The other parameters: members of an object, each followed by a comma.
+    pub(crate) members: &'a str,
+    pub(crate) before: &'a Tree,
+    pub(crate) after: &'a Tree,
+}
+
+/// Receives a piece of a long text. An error ends the work.
+pub(crate) type PieceSink<'a> = &'a mut dyn FnMut(Vec<u8>) -> Result<(), Stopped>;
+
+/// The last line of a request.
+pub(crate) struct LastLine {
+    pub(crate) text: Vec<u8>,
+    /// True if the change touches no subscription.
+    pub(crate) is_empty: bool,
+}
+
+/// Collects the elements of `changes`, and divides them into parts.
+struct PartWriter<'a> {
+    request: &'a ChangeRequest<'a>,
+    sink: PieceSink<'a>,
+    /// The elements of `changes` that no part contains.
+    text: Vec<u8>,
+    /// The subscription whose element is open in `text`.
+    open: Option<usize>,
+    is_empty: bool,
+}
+
+/// Writes the entries of one subscription.
+struct EntryWriter<'a, 'p, 'w> {
+    parts: &'p mut PartWriter<'w>,
+    subscription: usize,
+    /// The configuration before and after the change, with its defaults.
+    sides: [ReportedTree<'a>; 2],
+    path: InstancePath,
+}
+
+/// A container or list entry before and after the change.
+type Both = [Option<XpathNode>; 2];
+
+impl ChangeRequest<'_> {
+    /// Gives the lines of the parts to `sink`, and returns the line of the request itself.
+    ///
+    /// # Errors
+    /// The steps are used up, or `sink` has failed.
+    pub(crate) fn write(&self, steps: &Steps<'_>, sink: PieceSink<'_>) -> Result<LastLine, Stopped> {
+        let Self { schema, id, method, members, before, after, .. } = *self;
+        let difference = diff_within(before, after, steps)?;
+        let mut parts =
+            PartWriter { request: self, sink, text: Vec::new(), open: None, is_empty: true };
+        for (at, Subscription { path, form, .. }) in self.subscriptions.iter().enumerate() {
+            let reported = |it| ReportedTree::new(schema, it, RetrievalMode::ReportAll, None, steps);
+            if *form == ChangeForm::Items {
+                each_item(schema, [before, after], &difference, path, &mut |item| {
+                    steps.take(1)?;
+                    let default = match item.kind {
+                        ItemKind::Deleted => default_at(&mut reported(after), item.path)?,
+                        ItemKind::Created | ItemKind::Modified | ItemKind::Moved => None,
+                    };
+                    parts.item(at, &item, default)
+                })?;
+            } else {
+                let sides = [before, after].map(reported);
+                let roots = sides.each_ref().map(|side| Some(side.root()));
+                let (parts, start) = (&mut parts, InstancePath::default());
+                let mut entries = EntryWriter { parts, subscription: at, sides, path: start };
+                entries.descend(path, roots, Some(&difference))?;
+            }
+        }
+        let head = format!("\"id\":{id},\"method\":\"{method}\",\"params\":{{{members}");
+        Ok(LastLine { text: parts.line(&head), is_empty: parts.is_empty })
+    }
+}
+
+impl PartWriter<'_> {
+    /// Begins the next entry or item of a subscription, up to the value of its `path`.
+    fn begin(&mut self, subscription: usize, path: &InstancePath) -> Result<(), Stopped> {
+        if self.text.len() >= APPLICATION_PART_BYTES {
+            let ChangeRequest { id, method, .. } = self.request;
+            let head =
+                format!("\"method\":\"part\",\"params\":{{\"request\":{id},\"method\":\"{method}\",");
+            let line = self.line(&head);
+            (self.sink)(line)?;
+        }
+        match (self.open.replace(subscription), self.request.subscriptions.get(subscription)) {
+            (open, Some(Subscription { text, form, .. })) if open != Some(subscription) => {
+                let end = if open.is_some() { "]}," } else { "" };
+                let name = if *form == ChangeForm::Items { "items" } else { "entries" };
+                // A path that the schema has needs no escaping.
+                let head =
+                    format!("{end}{{\"subscription\":{subscription},\"path\":\"{text}\",\"{name}\":[");
+                self.text.extend_from_slice(head.as_bytes());
+            }
+            _ => self.text.push(b','),
+        }
+        self.is_empty = false;
+        self.text.extend_from_slice(b"{\"path\":");
+        push_string(&mut self.text, &path_text::print(self.request.schema, path));
+        Ok(())
+    }
+
+    /// Returns a message with the collected changes, and forgets them.
+    fn line(&mut self, head: &str) -> Vec<u8> {
+        let end: &[u8] = if self.open.take().is_some() { b"]}]}}\n" } else { b"]}}\n" };
+        let line: [&[u8]; 5] =
+            [b"{\"jsonrpc\":\"2.0\",", head.as_bytes(), b"\"changes\":[", &self.text, end];
+        let line = line.concat();
+        self.text.clear();
+        line
+    }
+
+    fn item(&mut self, at: usize, item: &NodeItem<'_>, default: Option<&str>) -> Result<(), Stopped> {
+        self.begin(at, item.path)?;
+        self.text.extend_from_slice(match item.kind {
+            ItemKind::Created => b",\"op\":\"created\"",
+            ItemKind::Deleted => b",\"op\":\"deleted\"",
+            ItemKind::Modified => b",\"op\":\"modified\"",
+            ItemKind::Moved => b",\"op\":\"moved\"",
+        });
+        for (name, value) in [(",\"old\":", item.old), (",\"new\":", item.new), (",\"default\":", default)] {
+            if let Some((value, step)) = value.zip(item.path.0.last()) {
+                self.text.extend_from_slice(name.as_bytes());
+                push_value(&mut self.text, self.request.schema, step.node, value);
+            }
+        }
+        self.text.push(b'}');
+        Ok(())
+    }
+}
+
+impl<'a> EntryWriter<'a, '_, '_> {
+    /// Follows the rest of the path. Without a difference, one side is missing.
+    fn descend(&mut self, rest: &[NodeId], at: Both, diff: Option<&Diff>) -> Result<(), Stopped> {
+        let Some((node, rest)) = rest.split_first() else { return self.entry(at, false) };
+        let change = diff.map(|diff| diff.changes.iter().find(|(other, _)| other == node));
+        let change = match change {
+            Some(None) => return Ok(()),
+            Some(Some((_, change))) => Some(change),
+            None => None,
+        };
+        if self.parts.request.schema.node(*node).list().is_some() {
+            return self.list(*node, rest, at, change);
+        }
+        let mut inner: Both = [None; 2];
+        for ((side, parent), inner) in self.sides.iter_mut().zip(at).zip(&mut inner) {
+            if let Some(parent) = parent.filter(|it| side.stored(*it).container(*node).is_some()) {
+                *inner = side.enter_container(parent, *node).map_err(stopped)?;
+            }
+        }
+        let diff = match (change, inner) {
+            (Some(NodeChange::Container { inner, .. }), [Some(_), Some(_)]) => Some(inner),
+            _ => None,
+        };
+        self.path.0.push(InstanceStep { node: *node, selector: Selector::None });
+        self.descend(rest, inner, diff)?;
+        self.leave(inner);
+        Ok(())
+    }
+
+    /// Visits the entries that differ. In a list that the user orders, those that have a new place
+    /// come last, in their new order.
+    fn list(
+        &mut self,
+        node: NodeId,
+        rest: &[NodeId],
+        at: Both,
+        change: Option<&NodeChange>,
+    ) -> Result<(), Stopped> {
+        let mut lists: [Option<&'a ListEntries>; 2] = [None; 2];
+        for ((side, parent), list) in self.sides.iter().zip(at).zip(&mut lists) {
+            *list = parent.and_then(|parent| side.stored(parent).list(node));
+        }
+        let Some(NodeChange::List(EntriesChange::Changed { entries, placed })) = change else {
+            for (key, entry) in lists.into_iter().flatten().flat_map(ListEntries::iter) {
+                let inner = self.enter(node, at, lists.map(|list| list.map(|_| (key, entry))));
+                self.descend(rest, inner, None)?;
+                self.leave(inner);
+            }
+            return Ok(());
+        };
+        self.sides[0].steps.take_count(entries.len() + placed.len())?;
+        let mut changed: BTreeMap<&Key, _> = entries.iter().map(|(key, it)| (key, it)).collect();
+        let placed: Vec<_> = placed.iter().map(|it| (&it.key, changed.remove(&it.key))).collect();
+        let in_place = changed.into_iter().map(|(key, change)| (key, Some(change), false));
+        for (key, change, is_placed) in in_place.chain(placed.into_iter().map(|it| (it.0, it.1, true))) {
+            let found = lists.map(|list| list?.locate(key).map(|(_, key, entry)| (key, entry)));
+            let inner = self.enter(node, at, found);
+            match change {
+                _ if rest.is_empty() => self.entry(inner, is_placed && !inner.contains(&None))?,
+                Some(EntryChange::Changed(diff)) => self.descend(rest, inner, Some(diff))?,
+                Some(EntryChange::Created(_) | EntryChange::Removed(_)) => {
+                    self.descend(rest, inner, None)?;
+                }
+                None => {}
+            }
+            self.leave(inner);
+        }
+        Ok(())
+    }
+
+    fn enter(&mut self, node: NodeId, at: Both, found: [Option<(&'a Key, &'a Container)>; 2]) -> Both {
+        let entry = found.into_iter().flatten().next().map(|(_, entry)| entry);
+        let value = |key: &NodeId| Text::new(entry.and_then(|it| it.leaf(*key)).unwrap_or_default());
+        let keys = self.parts.request.schema.keys(node).iter().map(value).collect();
+        self.path.0.push(InstanceStep { node, selector: Selector::Keys(keys) });
+        let mut sides = self.sides.iter_mut().zip(at);
+        found.map(|found| {
+            let ((side, parent), (key, entry)) = sides.next().zip(found)?;
+            Some(side.enter_entry(parent?, node, key, entry))
+        })
+    }
+
+    fn leave(&mut self, entered: Both) {
+        self.path.0.pop();
+        let sides = self.sides.iter_mut().zip(entered).filter(|(_, node)| node.is_some());
+        sides.for_each(|(side, _)| side.leave());
+    }
+
+    fn entry(&mut self, entry: Both, is_moved: bool) -> Result<(), Stopped> {
+        self.parts.begin(self.subscription, &self.path)?;
+        let (schema, out) = (self.parts.request.schema, &mut self.parts.text);
+        let Some((own, enclosing)) = self.path.0.split_last() else { return Ok(()) };
+        push_keys(out, schema, enclosing);
+        let names: [&[u8]; 2] = [b",\"before\":", b",\"after\":"];
+        for ((side, entry), name) in self.sides.iter_mut().zip(entry).zip(names) {
+            let Some(entry) = entry else { continue };
+            let (content, steps) = (side.content(entry).map_err(stopped)?, side.steps);
+            out.extend_from_slice(name);
+            JsonPrinter { schema, late: &side.late, out, progress: &mut |_| steps.take(1) }
+                .object(Some(own.node), &content)?;
+        }
+        out.extend_from_slice(if is_moved { b",\"moved\":true}" } else { b"}" });
+        Ok(())
+    }
+}
+
+/// Appends the member `keys`, if the path contains list entries. Of keys with the same name, the
+/// innermost one comes last.
+fn push_keys(out: &mut Vec<u8>, schema: &Schema, path: &[InstanceStep]) {
+    let mut separator: &[u8] = b",\"keys\":{";
+    for InstanceStep { node, selector } in path {
+        let Selector::Keys(values) = selector else { continue };
+        for (key, value) in schema.keys(*node).iter().zip(values) {
+            out.extend_from_slice(std::mem::replace(&mut separator, b","));
+            push_string(out, &schema.node(*key).name);
+            out.push(b':');
+            push_value(out, schema, *key, value);
+        }
+    }
+    out.extend((separator == b",").then_some(b'}'));
+}
+
+/// Returns the default value that is in use at the path of a leaf that is not set.
+fn default_at<'a>(
+    tree: &mut ReportedTree<'a>,
+    path: &InstancePath,
+) -> Result<Option<&'a str>, Stopped> {
+    let is_leaf = |(last, _): &(&InstanceStep, _)| {
+        last.selector == Selector::None && !tree.schema.node(last.node).defaults().is_empty()
+    };
+    let Some((last, above)) = path.0.split_last().filter(is_leaf) else { return Ok(None) };
+    let mut at = tree.root();
+    for InstanceStep { node, selector } in above {
+        let inner = if let Selector::Keys(values) = selector {
+            let key = tree.schema.list_key(*node, values);
+            let found = tree.stored(at).list(*node).and_then(|list| list.locate(&key));
+            found.map(|(_, key, entry)| tree.enter_entry(at, *node, key, entry))
+        } else {
+            tree.enter_container(at, *node).map_err(stopped)?
+        };
+        let Some(inner) = inner else { return Ok(None) };
+        at = inner;
+    }
+    tree.leaf(at, last.node).map_err(stopped)
+}
+
+/// Running is valid, so its `when` expressions are within their limits. Only the steps can end.
+fn stopped(_: EvaluationError) -> Stopped {
+    Stopped
+}

@@ -1,0 +1,283 @@
+//! The messages of JSON-RPC 2.0, one in each line.
+
+use crate::base::limits::{APPLICATION_ID_BYTES_MAX, APPLICATION_TEXT_CHARS_MAX};
+use crate::management::error::{ErrorInfo, ErrorTag, ErrorType, RequestError};
+use crate::yang::path_text;
+use crate::yang::schema::Schema;
+use serde::{Deserialize, Deserializer};
+use serde_json::value::RawValue;
+use serde_json::{Value, json};
+
+/// The error code with which the agent refuses a request.
+const REFUSED: i64 = 3;
+/// The error code for a line that is no message (JSON-RPC 2.0, 5.1).
+const INVALID_REQUEST: i64 = -32600;
+/// The error code for an unknown method.
+const UNKNOWN_METHOD: i64 = -32601;
+
+/// A message of an application.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Incoming {
+    Request(ApplicationRequest),
+    /// A part of the response to the agent's request with this id, or its end.
+    Response(u64, Piece),
+    /// A notification that the agent does not know, or a response to no request of the agent.
+    Ignored,
+}
+
+/// A request of an application.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct ApplicationRequest {
+    /// The id as JSON.
+    pub(crate) id: String,
+    pub(crate) method: String,
+    /// The parameters as a JSON object.
+    pub(crate) params: String,
+}
+
+/// A piece of the response to a request of the agent. All but `Part` end the response.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Piece {
+    /// The parameters of a `part`, as a JSON object.
+    Part(String),
+    /// The result, as JSON.
+    Done(String),
+    Failed(Failure),
+    /// The connection has ended.
+    Gone,
+}
+
+/// An error that an application has sent. Its texts are short, and fit into XML and into the log.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Failure {
+    pub(crate) code: i64,
+    /// Never empty.
+    pub(crate) message: String,
+    pub(crate) tag: Option<String>,
+    pub(crate) app_tag: Option<String>,
+    pub(crate) path: Option<String>,
+}
+
+#[derive(Deserialize)]
+struct Envelope<'a> {
+    jsonrpc: String,
+    #[serde(borrow)]
+    id: Option<&'a RawValue>,
+    method: Option<String>,
+    #[serde(borrow)]
+    params: Option<&'a RawValue>,
+    #[serde(borrow, default, deserialize_with = "even_if_null")]
+    result: Option<&'a RawValue>,
+    error: Option<ErrorObject>,
+}
+
+#[derive(Deserialize)]
+struct ErrorObject {
+    code: i64,
+    message: Option<String>,
+    data: Option<ErrorData>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+struct ErrorData {
+    tag: Option<String>,
+    app_tag: Option<String>,
+    path: Option<String>,
+}
+
+#[derive(Deserialize)]
+struct PartOf {
+    response: Option<u64>,
+}
+
+fn even_if_null<'a, D: Deserializer<'a>>(from: D) -> Result<Option<&'a RawValue>, D::Error> {
+    <&RawValue>::deserialize(from).map(Some)
+}
+
+/// Parses a line.
+///
+/// # Errors
+/// The line is not a message. The text says why.
+pub(crate) fn parse(line: &[u8]) -> Result<Incoming, String> {
+    if !line.trim_ascii_start().starts_with(b"{") {
+        return Err("a line must contain one JSON object".to_owned());
+    }
+    let Envelope { jsonrpc, id, method, params, result, error } =
+        serde_json::from_slice(line).map_err(|error| printable(&error.to_string()))?;
+    if jsonrpc != "2.0" {
+        return Err("jsonrpc must be \"2.0\"".to_owned());
+    }
+    let (id, params) = (id.map(RawValue::get), params.map_or("{}", RawValue::get));
+    if id.is_some_and(|id| id.len() > APPLICATION_ID_BYTES_MAX || id.starts_with(['{', '['])) {
+        return Err(format!(
+            "id must be a number, or a string of at most {APPLICATION_ID_BYTES_MAX} bytes"
+        ));
+    }
+    let piece = match (method, result, error) {
+        (Some(method), None, None) => return with_method(id, method, params),
+        (None, Some(result), None) => Piece::Done(result.get().to_owned()),
+        (None, None, Some(error)) => Piece::Failed(error.into()),
+        _ => return Err("a message must have one of method, result and error".to_owned()),
+    };
+    let id = id.and_then(|id| id.parse().ok());
+    Ok(id.map_or(Incoming::Ignored, |id| Incoming::Response(id, piece)))
+}
+
+fn with_method(id: Option<&str>, method: String, params: &str) -> Result<Incoming, String> {
+    if !params.starts_with('{') {
+        return Err("params must be an object".to_owned());
+    }
+    let params = params.to_owned();
+    match id {
+        Some(id) => Ok(Incoming::Request(ApplicationRequest { id: id.to_owned(), method, params })),
+        None if method == "part" => match serde_json::from_str(&params) {
+            Ok(PartOf { response: Some(id) }) => Ok(Incoming::Response(id, Piece::Part(params))),
+            Ok(_) | Err(_) => Err("only a response can be sent in parts".to_owned()),
+        },
+        None => Ok(Incoming::Ignored),
+    }
+}
+
+impl From<ErrorObject> for Failure {
+    fn from(ErrorObject { code, message, data }: ErrorObject) -> Self {
+        let ErrorData { tag, app_tag, path } = data.unwrap_or_default();
+        let clean = |text: Option<String>| {
+            text.map(|text| printable(&text)).filter(|text| !text.trim().is_empty())
+        };
+        let message = clean(message).unwrap_or_else(|| "it gave no reason".to_owned());
+        Self { code, message, tag: clean(tag), app_tag: clean(app_tag), path: clean(path) }
+    }
+}
+
+/// Returns the beginning of a text of an application, in one line and with characters of XML only.
+pub(crate) fn printable(text: &str) -> String {
+    let is_forbidden = |it: char| it.is_control() || matches!(it, '\u{fffe}' | '\u{ffff}');
+    let characters = text.chars().take(APPLICATION_TEXT_CHARS_MAX);
+    characters.map(|it| if is_forbidden(it) { ' ' } else { it }).collect()
+}
+
+/// Parses the parameters of a request.
+///
+/// # Errors
+/// A parameter is missing or has the wrong type.
+pub(crate) fn parameters<'a, T: Deserialize<'a>>(params: &'a str) -> Result<T, RequestError> {
+    serde_json::from_str(params).map_err(|error| invalid(printable(&error.to_string())))
+}
+
+/// Returns the error for a wrong parameter.
+pub(crate) fn invalid(message: impl Into<String>) -> RequestError {
+    RequestError::new(ErrorType::Protocol, ErrorTag::InvalidValue, message)
+}
+
+/// Returns the line of a request. `params` is a JSON object.
+pub(crate) fn request(id: u64, method: &str, params: &str) -> Vec<u8> {
+    format!("{{\"jsonrpc\":\"2.0\",\"id\":{id},\"method\":\"{method}\",\"params\":{params}}}\n")
+        .into_bytes()
+}
+
+/// Returns the line of a notification. `params` is a JSON object.
+pub(crate) fn notification(method: &str, params: &str) -> Vec<u8> {
+    format!("{{\"jsonrpc\":\"2.0\",\"method\":\"{method}\",\"params\":{params}}}\n").into_bytes()
+}
+
+/// Returns the line of a notification about a request of the agent.
+pub(crate) fn about_question(method: &str, id: u64) -> Vec<u8> {
+    notification(method, &format!("{{\"question\":{id}}}"))
+}
+
+/// Returns the text of a response before its result. `END` follows the result.
+pub(crate) fn before_result(id: &str) -> String {
+    format!("{{\"jsonrpc\":\"2.0\",\"id\":{id},\"result\":")
+}
+
+/// The end of a message.
+pub(crate) const END: &str = "}\n";
+
+/// Returns the line of a response. `result` is JSON.
+pub(crate) fn response(id: &str, result: &str) -> Vec<u8> {
+    [&before_result(id), result, END].concat().into_bytes()
+}
+
+/// Returns the line with which the agent refuses a request.
+pub(crate) fn refusal(id: &str, error: &RequestError, schema: &Schema) -> Vec<u8> {
+    let info = error.info.iter().map(|info| {
+        let (name, value) = match info {
+            ErrorInfo::BadAttribute(name) => ("bad-attribute", json!(name)),
+            ErrorInfo::BadElement(name) => ("bad-element", json!(name)),
+            ErrorInfo::BadNamespace(name) => ("bad-namespace", json!(name)),
+            ErrorInfo::SessionId(id) => ("session-id", json!(id)),
+            ErrorInfo::NonUnique(path) => ("non-unique", json!(path_text::print(schema, path))),
+            ErrorInfo::MissingChoice(name) => ("missing-choice", json!(name)),
+            ErrorInfo::Quorate { element, text } => (&**element, json!(text)),
+        };
+        (name.to_owned(), value)
+    });
+    let members = [
+        ("tag", Some(json!(error.tag.as_str()))),
+        ("app-tag", error.app_tag.as_ref().map(|tag| json!(tag))),
+        ("path", error.path.as_ref().map(|path| json!(path_text::print(schema, path)))),
+        ("info", (!error.info.is_empty()).then(|| info.collect())),
+    ];
+    let data: Value = members.into_iter().filter_map(|(name, it)| Some((name, it?))).collect();
+    error_line(id, &json!({ "code": REFUSED, "message": error.message, "data": data }))
+}
+
+/// Returns the response to a request with an unknown method.
+pub(crate) fn unknown_method(id: &str) -> Vec<u8> {
+    error_line(id, &json!({ "code": UNKNOWN_METHOD, "message": "the method is unknown" }))
+}
+
+/// Returns the last line before the agent closes a connection because of a fault of the application.
+pub(crate) fn farewell(reason: &str) -> Vec<u8> {
+    error_line("null", &json!({ "code": INVALID_REQUEST, "message": reason }))
+}
+
+fn error_line(id: &str, error: &Value) -> Vec<u8> {
+    format!("{{\"jsonrpc\":\"2.0\",\"id\":{id},\"error\":{error}}}\n").into_bytes()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{ApplicationRequest, Failure, Incoming, Piece, parse};
+    use crate::base::limits::{APPLICATION_ID_BYTES_MAX, APPLICATION_TEXT_CHARS_MAX};
+
+    #[track_caller]
+    fn check(members: &str, expected: Option<Incoming>) {
+        assert_eq!(parse(format!("{{\"jsonrpc\":\"2.0\",{members}}}").as_bytes()).ok(), expected);
+    }
+
+    #[test]
+    fn requests_responses_and_parts_are_told_apart() {
+        let (id, method, params) = ("\"a\"".to_owned(), "get".to_owned(), "{}".to_owned());
+        let request = Incoming::Request(ApplicationRequest { id, method, params });
+        check(r#""id":"a","method":"get","new":1"#, Some(request));
+        check(r#""id":7,"result":null"#, Some(Incoming::Response(7, Piece::Done("null".into()))));
+        let part = Piece::Part(r#"{"response":7}"#.into());
+        check(r#""method":"part","params":{"response":7}"#, Some(Incoming::Response(7, part)));
+        check(r#""method":"new""#, Some(Incoming::Ignored));
+        check(r#""id":"7","result":{}"#, Some(Incoming::Ignored));
+    }
+
+    #[test]
+    fn other_lines_are_no_messages() {
+        check(r#""id":1"#, None);
+        check(r#""id":1,"result":{},"error":{"code":1}"#, None);
+        check(r#""id":1,"method":"get","params":[]"#, None);
+        check(r#""id":[1],"method":"get""#, None);
+        check(r#""method":"part","params":{"request":7}"#, None);
+        let id = "x".repeat(APPLICATION_ID_BYTES_MAX);
+        check(&format!(r#""id":"{id}","method":"get""#), None);
+        assert!(parse(br#"["2.0",1,"get",{}]"#).is_err());
+        assert!(parse(br#"{"jsonrpc":"1.0","id":1,"method":"get"}"#).is_err());
+    }
+
+    #[test]
+    fn the_text_of_an_error_is_short_and_printable() {
+        let long = "x".repeat(APPLICATION_TEXT_CHARS_MAX);
+        let message = format!("a  {}", "x".repeat(APPLICATION_TEXT_CHARS_MAX - 3));
+        let failure = Failure { code: 1, message, tag: None, app_tag: None, path: None };
+        let error = format!(r#""id":1,"error":{{"code":1,"message":"a\u0000\n{long}"}}"#);
+        check(&error, Some(Incoming::Response(1, Piece::Failed(failure))));
+    }
+}

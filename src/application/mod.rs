@@ -1,0 +1,9 @@
+//! The messages of applications, and the decisions about them.
+
+pub(crate) mod accounts;
+pub(crate) mod attach;
+pub(crate) mod backlog;
+pub(crate) mod changes;
+pub(crate) mod edits;
+pub(crate) mod message;
+pub(crate) mod requests;

@@ -1,0 +1,161 @@
+//! The requests with which an application reads and edits as a user.
+
+use super::message::{invalid, parameters, printable};
+use crate::base::ids::RequestDigest;
+use crate::base::limits::TRANSACTION_ID_CHARS_MAX;
+use crate::base::time::Timestamp;
+use crate::management::error::RequestError;
+use crate::management::filter::Filter;
+use crate::management::filter::xpath::Xpath;
+use crate::management::passwords::CLEAR;
+use crate::management::read::{Consistency, DataSource, Read};
+use crate::management::request::{ClientName, Datastore, Request, TestOption};
+use crate::management::server::Server;
+use crate::yang::schema::{ModuleId, PrefixMap, Schema};
+use crate::yang::xpath::{
+    CompiledExpression, ExpressionPrefixes, NameResolution, Narrowing, Origins, RetrievalMode,
+    Unprefixed,
+};
+use serde::Deserialize;
+use serde_json::value::RawValue;
+use sha2::{Digest as _, Sha256};
+
+/// The request `get`.
+#[derive(Debug)]
+pub(crate) struct Get {
+    pub(crate) read: Read,
+    pub(crate) consistency: Option<Consistency>,
+    /// Set if the data are those of a change that the application is asked about.
+    pub(crate) question: Option<(u64, ChangeSide)>,
+}
+
+/// The configuration without or with a change.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum ChangeSide {
+    Before,
+    After,
+}
+
+/// The request `call`.
+#[derive(Deserialize)]
+pub(crate) struct CallParameters<'a> {
+    pub(crate) path: String,
+    #[serde(borrow)]
+    pub(crate) input: Option<&'a RawValue>,
+}
+
+#[derive(Clone, Copy, Default, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+enum DatastoreName {
+    #[default]
+    Running,
+    Candidate,
+    Operational,
+}
+
+#[derive(Deserialize)]
+struct GetParameters {
+    #[serde(default)]
+    datastore: DatastoreName,
+    path: Option<String>,
+    xpath: Option<String>,
+    consistency: Option<Consistency>,
+    question: Option<u64>,
+    side: Option<ChangeSide>,
+}
+
+#[derive(Deserialize)]
+struct EditParameters<'a> {
+    #[serde(default)]
+    datastore: DatastoreName,
+    #[serde(borrow)]
+    edits: &'a RawValue,
+    transaction: Option<String>,
+    #[serde(rename = "transaction-age")]
+    age_s: Option<u32>,
+}
+
+impl Get {
+    /// Parses the parameters. For access control, the request is a `<get-config>`, or a `<get-data>`
+    /// if it reads the operational datastore.
+    ///
+    /// # Errors
+    /// A parameter is wrong.
+    pub(crate) fn parse(schema: &Schema, params: &str) -> Result<Self, RequestError> {
+        let GetParameters { datastore, path, xpath, consistency, question, side } =
+            parameters(params)?;
+        let filter = match (path, xpath) {
+            (Some(_), Some(_)) => return Err(invalid("path and xpath exclude each other")),
+            (Some(path), None) if path == "/" => None,
+            (Some(text), None) | (None, Some(text)) => Some(filter(schema, &text)?),
+            (None, None) => None,
+        };
+        if question.is_some() != side.is_some() {
+            return Err(invalid("question and side must be used together"));
+        }
+        let mode = RetrievalMode::Explicit;
+        let read = match datastore {
+            DatastoreName::Running => Read::GetConfig { source: Datastore::Running, filter, mode },
+            _ if question.is_some() => return Err(invalid("a question is always about running")),
+            DatastoreName::Candidate => Read::GetConfig { source: Datastore::Candidate, filter, mode },
+            DatastoreName::Operational => {
+                let source = DataSource::Operational(Origins::Hidden);
+                Read::GetData { source, filter, mode, narrowing: Narrowing::default() }
+            }
+        };
+        Ok(Self { read, consistency, question: question.zip(side) })
+    }
+}
+
+/// Returns the filter of an expression whose prefixes are the names of modules.
+fn filter(schema: &Schema, text: &str) -> Result<Filter, RequestError> {
+    let modules = schema.modules.iter().zip(0..).filter(|(module, _)| module.implemented);
+    let prefixes: PrefixMap = modules.map(|(it, id)| (it.name.clone(), ModuleId(id))).collect();
+    let prefixes = ExpressionPrefixes::Modules(&prefixes);
+    let names = NameResolution { prefixes, unprefixed: Unprefixed::OfAny };
+    let xpath = CompiledExpression::parse(schema, text, names).and_then(|it| Xpath::new(it, schema));
+    xpath.map(Filter::Xpath).map_err(|error| invalid(printable(&error.to_string())))
+}
+
+/// Parses the parameters of an `edit` that arrived at the time `came`. Returns the request, and the
+/// name that the application gave it.
+///
+/// # Errors
+/// A parameter is wrong, or the datastore cannot be edited.
+pub(crate) fn edit(
+    server: &Server,
+    params: &str,
+    came: Timestamp,
+) -> Result<(Request, Option<ClientName>), RequestError> {
+    let EditParameters { datastore, edits, transaction, age_s } = parameters(params)?;
+    let target = match datastore {
+        DatastoreName::Running if server.features.writable_running => Datastore::Running,
+        DatastoreName::Candidate if server.features.candidate => Datastore::Candidate,
+        DatastoreName::Running | DatastoreName::Candidate | DatastoreName::Operational => {
+            return Err(RequestError::not_supported("this datastore cannot be edited"));
+        }
+    };
+    let is_name = |name: &String| {
+        (1..=TRANSACTION_ID_CHARS_MAX).contains(&name.chars().count()) && printable(name) == *name
+    };
+    if !transaction.as_ref().is_none_or(is_name) {
+        let limit = TRANSACTION_ID_CHARS_MAX;
+        return Err(invalid(format!("transaction must have 1 to {limit} printable characters")));
+    }
+    let edit = super::edits::edit_of(&server.schema, edits.get())?;
+    let name = |name| ClientName { name, age_s, came, request: digest(edits.get()) };
+    let request = Request::EditConfig { target, test_option: TestOption::Unstated, edit };
+    Ok((request, transaction.map(name)))
+}
+
+/// Returns the digest by which a repeated edit is recognized. It leaves out passwords in clear text,
+/// because guesses could be tested fast with it.
+fn digest(edits: &str) -> RequestDigest {
+    let mut hash = Sha256::new();
+    for (at, piece) in edits.split(CLEAR).enumerate() {
+        let behind_password = piece.split_once('"').map_or("", |(_, behind)| behind);
+        hash.update(if at == 0 { piece } else { behind_password });
+    }
+    RequestDigest(hash.finalize().first_chunk().copied().unwrap_or_default())
+}

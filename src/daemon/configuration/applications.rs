@@ -1,0 +1,84 @@
+//! The settings for applications.
+
+use super::file::{ApplicationsTable, RequiredTable};
+use super::value::UnixListen;
+use crate::api::hook::RequiredApplication;
+use crate::application::accounts::AccountRules;
+use crate::application::attach::{check_name, configuration_path};
+use crate::base::limits::APPLICATION_CONNECTIONS_MAX;
+use crate::yang::schema::Schema;
+use std::collections::BTreeSet;
+
+/// The settings for applications.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct ApplicationSettings {
+    pub(crate) path: UnixListen,
+    /// The group whose members may connect.
+    pub(crate) group: Option<String>,
+    /// The accounts that may take part, besides root and the account of the agent.
+    pub(crate) accounts: Vec<String>,
+    /// Invariant: the names differ.
+    pub(crate) required: Vec<RequiredTable>,
+}
+
+impl ApplicationSettings {
+    /// Merges the flag with the file. By default, the socket lies beside that of NETCONF.
+    pub(super) fn merge(
+        flag: Option<UnixListen>,
+        file: ApplicationsTable,
+        netconf: &UnixListen,
+    ) -> Result<Self, String> {
+        let ApplicationsTable { path, group, accounts, required } = file;
+        let path = flag.or(path).unwrap_or_else(|| beside(netconf));
+        let mut names = BTreeSet::new();
+        for RequiredTable { name, paths, .. } in &required {
+            let fault = if let Err(fault) = check_name(name) {
+                fault
+            } else if !names.insert(name) {
+                format!("`{name}` is required twice")
+            } else if names.len() > APPLICATION_CONNECTIONS_MAX {
+                format!("at most {APPLICATION_CONNECTIONS_MAX} applications can be required")
+            } else if paths.is_empty() {
+                format!("`{name}` needs paths; \"/\" stands for everything")
+            } else if path == UnixListen::Off {
+                format!("`{name}` could never attach, because the socket for applications is off")
+            } else {
+                continue;
+            };
+            return Err(format!("applications.required: {fault}"));
+        }
+        Ok(Self { path, group, accounts, required })
+    }
+
+    /// Returns the required applications with their schema nodes.
+    ///
+    /// # Errors
+    /// A path does not name configuration.
+    pub(crate) fn required_in(&self, schema: &Schema) -> anyhow::Result<Vec<RequiredApplication>> {
+        let resolve = |RequiredTable { name, paths, .. }: &RequiredTable| {
+            let paths: Result<Vec<_>, _> =
+                paths.iter().map(|path| configuration_path(schema, path)).collect();
+            let paths = paths.map_err(|why| anyhow::anyhow!("required application {name}: {why}"))?;
+            let paths = if paths.iter().any(Vec::is_empty) { Vec::new() } else { paths };
+            Ok(RequiredApplication { name: name.clone(), paths })
+        };
+        self.required.iter().map(resolve).collect()
+    }
+
+    /// Returns which account may do what.
+    pub(crate) fn rules(&self) -> AccountRules {
+        let required = self.required.iter().map(|it| (it.name.clone(), it.user.clone())).collect();
+        AccountRules { accounts: self.accounts.clone(), required }
+    }
+}
+
+/// Returns `applications.sock` for `netconf.sock`, and `NAME-applications.sock` for any other socket,
+/// so that several agents can share a directory.
+fn beside(netconf: &UnixListen) -> UnixListen {
+    let UnixListen::At(netconf) = netconf else { return UnixListen::Off };
+    let name = netconf.file_name().unwrap_or_default().to_string_lossy();
+    UnixListen::At(netconf.with_file_name(match name.strip_suffix(".sock").unwrap_or(&name) {
+        "netconf" => "applications.sock".to_owned(),
+        stem => format!("{stem}-applications.sock"),
+    }))
+}

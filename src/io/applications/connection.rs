@@ -1,0 +1,263 @@
+//! The connection of one application, from `attach` to its end.
+
+use super::follower::Follower;
+use super::input::MessageReader;
+use super::link::Link;
+use super::output::Outgoing;
+use super::record::Record;
+use super::registry::Enrolment;
+use super::requests::{ApplicationUser, LazySession, is_for_agent};
+use super::ApplicationService;
+use crate::agent::event::EndCause;
+use crate::application::attach::{Attach, welcome};
+use crate::application::message::{self, ApplicationRequest, Incoming, invalid};
+use crate::base::limits::{
+    APPLICATION_ATTACH_TIMEOUT_S, APPLICATION_LINE_BYTES_MAX, APPLICATION_REQUESTS_MAX,
+    APPLICATION_STOP_MS,
+};
+use crate::io::service::AuthenticatedClient;
+use crate::management::error::RequestError;
+use std::collections::BTreeMap;
+use std::future::pending;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
+
+/// A connection before and after its `attach`.
+pub(super) struct ApplicationConnection<'a> {
+    pub(super) service: &'a ApplicationService,
+    pub(super) client: &'a AuthenticatedClient,
+    pub(super) process: Option<u32>,
+    pub(super) outbox: mpsc::Sender<Outgoing>,
+}
+
+/// An attached application. Dropping it ends everything that the application takes part in.
+struct AttachedApplication {
+    user: Arc<ApplicationUser>,
+    /// `None` unless the application takes part.
+    enrolment: Option<Enrolment>,
+}
+
+/// The reason why a connection ends.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum Parting {
+    #[error("it has closed the connection")]
+    Closed,
+    /// The application has broken the protocol or a limit.
+    #[error("{0}")]
+    Fault(String),
+    #[error("its session has ended")]
+    SessionEnded,
+    #[error("the node is shutting down")]
+    Shutdown,
+}
+
+/// A request, and its share of the limit of unanswered requests.
+type Admitted = (ApplicationRequest, OwnedSemaphorePermit);
+
+impl ApplicationConnection<'_> {
+    /// Serves the application until the connection must end. `gone` completes when the application
+    /// can no longer be written to.
+    pub(super) async fn serve(
+        &self,
+        reader: &mut MessageReader,
+        gone: impl Future<Output = Parting>,
+    ) -> Parting {
+        let mut shutdown = self.service.shutdown.clone();
+        let mut gone = std::pin::pin!(gone);
+        let attach = timeout(Duration::from_secs(APPLICATION_ATTACH_TIMEOUT_S), self.attach(reader));
+        let attached = tokio::select! {
+            parting = &mut gone => return parting,
+            () = shutdown.requested() => return Parting::Shutdown,
+            attached = attach => match attached {
+                Ok(Ok(attached)) => attached,
+                Ok(Err(parting)) => return parting,
+                Err(_) => {
+                    return Parting::Fault(format!("no attach within {APPLICATION_ATTACH_TIMEOUT_S} s"));
+                }
+            },
+        };
+        let user = Arc::clone(&attached.user);
+        // The application gets the revisions that wait for it, if it is fast enough.
+        let stopping = async {
+            shutdown.requested().await;
+            if let Some(mailbox) = &user.mailbox {
+                mailbox.close();
+                sleep(Duration::from_millis(APPLICATION_STOP_MS)).await;
+            }
+        };
+        let (for_agent, mut requests) = mpsc::channel(APPLICATION_REQUESTS_MAX);
+        let mut others = JoinSet::new();
+        let taking_part = async {
+            let parting = tokio::select! {
+                biased;
+                parting = self.read(reader, &attached, for_agent, &mut others) => parting,
+                parting = self.follow(&attached) => parting,
+            };
+            attached.note_end(&parting);
+            drop(attached);
+            parting
+        };
+        // An application that has only stopped sending still gets its responses.
+        let answering = async {
+            let in_order = async {
+                while let Some(request) = requests.recv().await {
+                    answer(&user, &self.outbox, request).await;
+                }
+            };
+            tokio::join!(taking_part, in_order).0
+        };
+        let parting = tokio::select! {
+            biased;
+            parting = answering => parting,
+            parting = &mut gone => parting,
+            () = stopping => Parting::Shutdown,
+            () = self.session_ended(user.session.subscribe()) => Parting::SessionEnded,
+        };
+        if let Parting::Closed = parting {
+            tokio::select! { _ = others.join_all() => {}, () = shutdown.requested() => {} }
+        }
+        if let Some(session) = user.settled_session().await.key() {
+            user.sessions.end(session, EndCause::Closed).await;
+        }
+        parting
+    }
+
+    /// Answers requests until one of them is a successful `attach`.
+    async fn attach(&self, reader: &mut MessageReader) -> Result<AttachedApplication, Parting> {
+        let sessions = &self.service.sessions;
+        let schema = &sessions.server().schema;
+        loop {
+            let message = reader.next().await.map_err(Parting::Fault)?.ok_or(Parting::Closed)?;
+            let Incoming::Request(ApplicationRequest { id, method, params }) = message else {
+                continue;
+            };
+            let attached = if method == "attach" {
+                self.admit(&params)
+            } else {
+                Err(invalid("the first request must be attach"))
+            };
+            let line = match &attached {
+                Ok(_) => {
+                    message::response(&id, &welcome(schema, &self.service.node_name))
+                }
+                Err(error) => {
+                    let (account, reason) = (self.client.identity.user.as_str(), &error.message);
+                    tracing::warn!(account, process = self.process, reason, "refused an application");
+                    message::refusal(&id, error, schema)
+                }
+            };
+            self.outbox.send(Outgoing::Line(line)).await.map_err(|_closed| Parting::Closed)?;
+            if let Ok(attached) = attached {
+                return Ok(attached);
+            }
+        }
+    }
+
+    fn admit(&self, params: &str) -> Result<AttachedApplication, RequestError> {
+        let ApplicationService { sessions, rules, .. } = self.service;
+        let attach = Attach::parse(&sessions.server().schema, params)?;
+        let (name, account) = (attach.name.clone(), &self.client.identity.user);
+        let mut enrolment = None;
+        if rules.admit(&attach, &self.client.identity)? {
+            enrolment = Some(sessions.applications().enrol(attach)?);
+        }
+        let record = match &enrolment {
+            Some(enrolment) => Arc::clone(&enrolment.record),
+            None => Arc::new(Record::new(&name, false)),
+        };
+        record.update(|it| (it.process, it.account) = (self.process, Some(account.to_string())));
+        let user = ApplicationUser {
+            sessions: sessions.clone(),
+            client: self.client.clone(),
+            link: Link::new(&name, record, self.outbox.clone()),
+            mailbox: enrolment.as_ref().map(|enrolment| Arc::clone(&enrolment.mailbox)),
+            session: watch::Sender::new(LazySession::Unneeded),
+        };
+        if enrolment.is_some() {
+            let (account, process) = (account.as_str(), self.process);
+            tracing::info!(application = name, account, process, "application attached");
+        }
+        Ok(AttachedApplication { user: Arc::new(user), enrolment })
+    }
+
+    /// Reads messages, and hands them on. It stops reading while too many requests have no response.
+    async fn read(
+        &self,
+        reader: &mut MessageReader,
+        AttachedApplication { user, .. }: &AttachedApplication,
+        for_agent: mpsc::Sender<Admitted>,
+        others: &mut JoinSet<()>,
+    ) -> Parting {
+        // Each request takes an equal share of the bytes, or its length if that is more.
+        let unanswered = Arc::new(Semaphore::new(APPLICATION_LINE_BYTES_MAX * 2));
+        let share = APPLICATION_LINE_BYTES_MAX * 2 / APPLICATION_REQUESTS_MAX;
+        loop {
+            let request = match reader.next().await {
+                Ok(Some(Incoming::Request(request))) => request,
+                Ok(Some(Incoming::Response(id, piece))) => {
+                    user.link.received(id, piece).await;
+                    continue;
+                }
+                Ok(Some(Incoming::Ignored)) => continue,
+                Ok(None) => return Parting::Closed,
+                Err(fault) => return Parting::Fault(fault),
+            };
+            let bytes = u32::try_from(request.params.len().max(share)).unwrap_or(u32::MAX);
+            let Ok(permit) = Arc::clone(&unanswered).acquire_many_owned(bytes).await else {
+                return Parting::Closed;
+            };
+            if is_for_agent(&request) {
+                // The receiver lives as long as this loop.
+                for_agent.send((request, permit)).await.unwrap_or_default();
+            } else {
+                while others.try_join_next().is_some() {}
+                let (user, outbox) = (Arc::clone(user), self.outbox.clone());
+                others.spawn(async move { answer(&user, &outbox, (request, permit)).await });
+            }
+        }
+    }
+
+    async fn follow(&self, AttachedApplication { user, enrolment }: &AttachedApplication) -> Parting {
+        let Some(enrolment) = enrolment else { return pending().await };
+        let sessions = &self.service.sessions;
+        let (schema, inputs) = (&sessions.server().schema, &sessions.applications().inputs);
+        let follower = Follower { enrolment, link: &user.link, schema, inputs, prepared: BTreeMap::new() };
+        follower.run().await.map_or(Parting::Closed, |()| Parting::Shutdown)
+    }
+
+    /// Waits until the agent ends the session of the application, for example for `<kill-session>`.
+    async fn session_ended(&self, mut session: watch::Receiver<LazySession>) {
+        let opened = session.wait_for(|it| it.key().is_some()).await.ok().and_then(|it| it.key());
+        match opened {
+            Some(session) => drop(self.service.sessions.agent().ends().wait_for(session.id).await),
+            None => pending().await,
+        }
+    }
+}
+
+async fn answer(user: &ApplicationUser, outbox: &mpsc::Sender<Outgoing>, admitted: Admitted) {
+    let (request, _until_answered) = admitted;
+    let response = user.answer(request).await;
+    // If the connection is closed, nobody needs the response.
+    outbox.send(response).await.unwrap_or_default();
+}
+
+impl AttachedApplication {
+    fn note_end(&self, parting: &Parting) {
+        if let Parting::Fault(_) = parting {
+            self.user.link.note_error(&format!("lost its connection: {parting}"));
+        }
+    }
+}
+
+impl Drop for AttachedApplication {
+    fn drop(&mut self) {
+        self.user.link.close();
+        if self.enrolment.is_some() {
+            tracing::info!(application = self.user.link.name(), "application disconnected");
+        }
+    }
+}

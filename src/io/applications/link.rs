@@ -1,0 +1,158 @@
+//! The way to one connected application: sends it requests, and hands out their responses.
+
+use super::follower::Disconnected;
+use super::lock;
+use super::output::Outgoing;
+use super::record::Record;
+use crate::application::message::{self, Piece};
+use crate::yang::tree::Tree;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+use tokio::sync::{mpsc, watch};
+
+/// The pieces of one response that wait for their receiver. Then the connection is not read.
+const PIECES_WAITING: usize = 2;
+
+/// The way to one connected application.
+#[derive(Clone)]
+pub(crate) struct Link(Arc<LinkState>);
+
+struct LinkState {
+    name: String,
+    record: Arc<Record>,
+    outbox: mpsc::Sender<Outgoing>,
+    responses: Mutex<Responses>,
+    question: watch::Sender<Option<OpenQuestion>>,
+}
+
+#[derive(Default)]
+struct Responses {
+    last_id: u64,
+    /// The receivers of the responses, by the id of their request.
+    expected: BTreeMap<u64, mpsc::Sender<Piece>>,
+    is_closed: bool,
+}
+
+/// A `validate` or `prepare` that the application has not answered.
+#[derive(Clone)]
+pub(super) struct OpenQuestion {
+    pub(super) id: u64,
+    /// The configuration before and after the change.
+    pub(super) sides: [Tree; 2],
+}
+
+/// A request to an application, whose response has not ended. Dropping it sends `cancel`.
+pub(crate) struct Asking {
+    link: Link,
+    id: u64,
+    /// The line of the request, until it is sent.
+    unsent: Option<Vec<u8>>,
+    is_cancellable: bool,
+    pieces: mpsc::Receiver<Piece>,
+}
+
+impl Link {
+    pub(super) fn new(name: &str, record: Arc<Record>, outbox: mpsc::Sender<Outgoing>) -> Self {
+        let (name, responses, question) = (name.to_owned(), Mutex::default(), watch::Sender::new(None));
+        Self(Arc::new(LinkState { name, record, outbox, responses, question }))
+    }
+
+    /// Returns the name of the application.
+    pub(crate) fn name(&self) -> &str {
+        &self.0.name
+    }
+
+    /// Returns a request, which is sent at the first call of `Asking::next`. `params` is a JSON
+    /// object.
+    pub(crate) fn ask(&self, method: &'static str, params: String) -> Asking {
+        let mut asking = self.expect_response();
+        asking.unsent = Some(message::request(asking.id, method, &params));
+        asking
+    }
+
+    /// Counts a missed deadline, for operators.
+    pub(crate) fn note_missed_deadline(&self) {
+        self.0.record.note_missed_deadline();
+    }
+
+    /// Notes the last error, for operators.
+    pub(crate) fn note_error(&self, text: &str) {
+        self.0.record.note_error(text);
+    }
+
+    /// Returns the id and the response of a request that the caller sends itself.
+    pub(super) fn expect_response(&self) -> Asking {
+        let (sender, pieces) = mpsc::channel(PIECES_WAITING);
+        let mut responses = lock(&self.0.responses);
+        responses.last_id += 1;
+        let id = responses.last_id;
+        if !responses.is_closed {
+            responses.expected.insert(id, sender);
+        }
+        Asking { link: self.clone(), id, unsent: None, is_cancellable: false, pieces }
+    }
+
+    /// Sends a line, after those that wait.
+    pub(super) async fn send(&self, line: Vec<u8>) -> Result<(), Disconnected> {
+        self.0.outbox.send(Outgoing::Line(line)).await.map_err(|_closed| Disconnected)
+    }
+
+    /// Hands a piece of a response to its receiver. Without a receiver, it came too late.
+    pub(super) async fn received(&self, id: u64, piece: Piece) {
+        let receiver = {
+            let expected = &mut lock(&self.0.responses).expected;
+            if let Piece::Part(_) = piece { expected.get(&id).cloned() } else { expected.remove(&id) }
+        };
+        if let Some(receiver) = receiver {
+            receiver.send(piece).await.unwrap_or_default();
+        }
+    }
+
+    /// Ends all open and all later requests.
+    pub(super) fn close(&self) {
+        let mut responses = lock(&self.0.responses);
+        responses.is_closed = true;
+        responses.expected.clear();
+    }
+
+    pub(super) fn set_question(&self, question: Option<OpenQuestion>) {
+        self.0.question.send_replace(question);
+    }
+
+    /// Returns the vote that the application has not answered, and its successors.
+    pub(super) fn questions(&self) -> watch::Receiver<Option<OpenQuestion>> {
+        self.0.question.subscribe()
+    }
+}
+
+impl Asking {
+    pub(super) fn id(&self) -> u64 {
+        self.id
+    }
+
+    /// Returns whether the application may have got the request.
+    pub(crate) fn is_sent(&self) -> bool {
+        self.unsent.is_none()
+    }
+
+    /// Waits for the next piece of the response. Nothing is lost if the wait is cancelled.
+    pub(crate) async fn next(&mut self) -> Piece {
+        if self.unsent.is_some() {
+            let Ok(place) = self.link.0.outbox.reserve().await else { return Piece::Gone };
+            place.send(Outgoing::Line(self.unsent.take().unwrap_or_default()));
+            self.is_cancellable = true;
+        }
+        self.pieces.recv().await.unwrap_or(Piece::Gone)
+    }
+}
+
+impl Drop for Asking {
+    fn drop(&mut self) {
+        let was_open = lock(&self.link.0.responses).expected.remove(&self.id).is_some();
+        if was_open && self.is_cancellable {
+            // If the application does not read, it will not miss this hint.
+            let cancel = Outgoing::Line(message::about_question("cancel", self.id));
+            drop(self.link.0.outbox.try_send(cancel));
+        }
+    }
+}

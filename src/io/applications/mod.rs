@@ -1,0 +1,122 @@
+//! The socket for applications: JSON-RPC 2.0, one message in each line.
+
+mod connection;
+mod follower;
+mod input;
+pub(crate) mod link;
+mod output;
+pub(crate) mod record;
+pub(crate) mod registry;
+mod requests;
+
+use self::connection::{ApplicationConnection, Parting};
+use self::input::MessageReader;
+use self::output::{Outgoing, write_messages};
+use super::doors::AdmissionControl;
+use super::service::{Connection, Service, SessionRefusal};
+use super::session::SessionService;
+use super::shutdown::Shutdown;
+use crate::agent::event::EndCause;
+use crate::application::accounts::AccountRules;
+use crate::application::message;
+use crate::base::limits::{
+    APPLICATION_CONNECTIONS_MAX, APPLICATION_REQUESTS_MAX, APPLICATION_STOP_MS,
+    APPLICATION_USER_CONNECTIONS_MAX,
+};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+use tokio::io::AsyncWriteExt;
+use tokio::sync::{Semaphore, mpsc, oneshot};
+use tokio::time::timeout;
+
+/// Serves the connections of applications.
+#[derive(Clone)]
+pub(crate) struct ApplicationService {
+    sessions: SessionService,
+    rules: Arc<AccountRules>,
+    node_name: Arc<str>,
+    admission: AdmissionControl,
+    shutdown: Shutdown,
+    /// The connections of accounts that may take part. Those of other accounts have a limit of their
+    /// own, so that they cannot keep the software of the device out.
+    trusted: Arc<Semaphore>,
+    others: Arc<Semaphore>,
+}
+
+impl ApplicationService {
+    /// Creates the service. The shutdown signal must come after the end of all NETCONF sessions,
+    /// because their last changes need the applications.
+    pub(crate) fn new(
+        sessions: SessionService,
+        rules: AccountRules,
+        node_name: &str,
+        admission: AdmissionControl,
+        shutdown: Shutdown,
+    ) -> Self {
+        Self {
+            sessions,
+            rules: Arc::new(rules),
+            node_name: node_name.into(),
+            admission,
+            shutdown,
+            trusted: Arc::new(Semaphore::new(APPLICATION_CONNECTIONS_MAX)),
+            others: Arc::new(Semaphore::new(APPLICATION_USER_CONNECTIONS_MAX)),
+        }
+    }
+}
+
+impl Service for ApplicationService {
+    async fn serve(&self, connection: Connection) -> Result<EndCause, SessionRefusal> {
+        let Connection { peer, process, reader, mut writer, stopped_reading, .. } = connection;
+        let (account, last_words) = (&*peer.identity.user, Duration::from_millis(APPLICATION_STOP_MS));
+        let places = if self.rules.trusts(&peer.identity) { &self.trusted } else { &self.others };
+        let Ok(_place) = places.try_acquire() else {
+            let reason = "too many applications are connected";
+            tracing::warn!(account, process, "refused an application: {reason}");
+            // The connection is closed in any case.
+            drop(timeout(last_words, writer.write_all(&message::farewell(reason))).await);
+            return Err(SessionRefusal(reason.to_owned()));
+        };
+        let (outbox, mut outgoing) = mpsc::channel(APPLICATION_REQUESTS_MAX);
+        let (failed, failure) = oneshot::channel();
+        let writing = async {
+            if let Err(error) = write_messages(&mut outgoing, &mut *writer).await {
+                failed.send(error).unwrap_or_default();
+            }
+            outgoing.close();
+        };
+        let gone = async {
+            tokio::select! {
+                () = stopped_reading => Parting::Closed,
+                error = failure => match error {
+                    Ok(error) if error.raw_os_error().is_none() => Parting::Fault(error.to_string()),
+                    Ok(_) | Err(_) => Parting::Closed,
+                },
+            }
+        };
+        let serving = async {
+            let mut reader = MessageReader::new(reader, self.admission.account(peer.owner()));
+            let connection = ApplicationConnection { service: self, client: &peer, process, outbox };
+            if let Parting::Fault(reason) = connection.serve(&mut reader, gone).await {
+                tracing::warn!(account, process, reason, "closing the connection of an application");
+                drop(connection.outbox.try_send(Outgoing::Line(message::farewell(&reason))));
+            }
+            // If the application does not read, the writer ends after its time limit.
+            connection.outbox.send(Outgoing::End).await.unwrap_or_default();
+        };
+        let stopped = async {
+            self.shutdown.clone().requested().await;
+            tokio::time::sleep(last_words * 2).await;
+        };
+        tokio::select! {
+            ((), ()) = async { tokio::join!(serving, writing) } => {}
+            () = stopped => {}
+        }
+        Ok(EndCause::Closed)
+    }
+}
+
+/// Locks a value. No code that holds such a lock leaves the value half changed.
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

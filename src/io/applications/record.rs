@@ -1,0 +1,112 @@
+//! What the node knows of one application or linked participant, for operators and for the clients
+//! whose ok waits for it.
+
+use super::lock;
+use crate::application::message::printable;
+use crate::base::ids::Revision;
+use crate::io::clock;
+use crate::management::view::{ApplicationPresence, ApplicationState};
+use std::collections::VecDeque;
+use std::sync::Mutex;
+use tokio::sync::oneshot;
+
+/// The record of one application. It outlasts the connections of the application.
+pub(crate) struct Record(Mutex<RecordState>);
+
+struct RecordState {
+    shown: ApplicationState,
+    /// The newest revision that concerns the application.
+    told: Revision,
+    /// The clients that wait until a revision is applied. Dropping a sender says that it was not.
+    waiting: VecDeque<(Revision, oneshot::Sender<()>)>,
+}
+
+/// The outcome of a revision in an application.
+pub(crate) enum CommitOutcome<'a> {
+    Applied,
+    /// The revision has changed nothing that the application follows.
+    Skipped,
+    Failed(&'a str),
+}
+
+impl Record {
+    /// Returns the record of an application that has not been connected yet.
+    pub(super) fn new(name: &str, is_required: bool) -> Self {
+        let (name, since) = (name.to_owned(), clock::wall());
+        let shown = ApplicationState { name, is_required, since, ..ApplicationState::default() };
+        Self(Mutex::new(RecordState { shown, told: Revision(0), waiting: VecDeque::new() }))
+    }
+
+    /// Returns the state for operators.
+    pub(super) fn shown(&self) -> ApplicationState {
+        lock(&self.0).shown.clone()
+    }
+
+    /// Changes the state for operators.
+    pub(super) fn update(&self, change: impl FnOnce(&mut ApplicationState)) {
+        change(&mut lock(&self.0).shown);
+    }
+
+    /// Notes a new presence, and its time. The clients of an absent application wait no longer.
+    pub(super) fn becomes(&self, presence: ApplicationPresence) {
+        let mut state = lock(&self.0);
+        if std::mem::replace(&mut state.shown.presence, presence) != presence {
+            state.shown.since = clock::wall();
+        }
+        if presence == ApplicationPresence::Absent {
+            state.waiting.clear();
+        }
+    }
+
+    /// Notes an error. The text may come from the application.
+    pub(crate) fn note_error(&self, text: &str) {
+        self.update(|shown| shown.last_error = Some((clock::wall(), printable(text))));
+    }
+
+    /// Notes that the application has refused a change.
+    pub(crate) fn note_refusal(&self, reason: &str) {
+        self.update(|shown| shown.refusals += 1);
+        self.note_error(&format!("refused a change: {reason}"));
+    }
+
+    /// Counts a missed deadline.
+    pub(crate) fn note_missed_deadline(&self) {
+        self.update(|shown| shown.missed_deadlines += 1);
+    }
+
+    /// Notes that a revision concerns the application. `client` gets a message when it is applied.
+    pub(super) fn told(&self, revision: Revision, client: Option<oneshot::Sender<()>>) {
+        let mut state = lock(&self.0);
+        state.told = revision;
+        state.shown.revisions_behind += 1;
+        if let Some(client) = client.filter(|_| state.shown.presence != ApplicationPresence::Absent) {
+            // A session waits for one revision at a time, so the sessions limit this queue.
+            state.waiting.retain(|(_, other)| !other.is_closed());
+            state.waiting.push_back((revision, client));
+        }
+    }
+
+    /// Notes the outcome of a revision, or of the whole configuration at this revision.
+    pub(crate) fn finished(&self, revision: Revision, outcome: &CommitOutcome<'_>) {
+        let mut state = lock(&self.0);
+        let RecordState { shown, told, waiting } = &mut *state;
+        let behind = told.0.saturating_sub(revision.0);
+        shown.revisions_behind = shown.revisions_behind.saturating_sub(1).min(behind);
+        match outcome {
+            CommitOutcome::Applied => shown.alarm = None,
+            CommitOutcome::Skipped => {}
+            CommitOutcome::Failed(reason) => {
+                let text = printable(&format!("could not apply revision {}: {reason}", revision.0));
+                shown.last_error = Some((clock::wall(), text.clone()));
+                shown.alarm = Some(text);
+            }
+        }
+        let ended = waiting.iter().take_while(|(awaited, _)| *awaited <= revision).count();
+        for (_, client) in waiting.drain(..ended) {
+            if !matches!(outcome, CommitOutcome::Failed(_)) {
+                // The client may have stopped waiting.
+                client.send(()).unwrap_or_default();
+            }
+        }
+    }
+}

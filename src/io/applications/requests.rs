@@ -1,0 +1,205 @@
+//! Answers the requests with which an application reads, edits and calls as a user.
+
+use super::follower::Mailbox;
+use super::link::Link;
+use super::output::Outgoing;
+use crate::application::changes::PieceSink;
+use crate::application::message::{self, ApplicationRequest, invalid, parameters};
+use crate::application::requests::{self, CallParameters, ChangeSide, Get};
+use crate::base::ids::SessionKey;
+use crate::base::limits::{APPLICATION_PART_BYTES, OWN_QUESTION_WAIT_MS, SHORT_MESSAGE_BYTES};
+use crate::base::steps::Steps;
+use crate::io::clock;
+use crate::io::service::AuthenticatedClient;
+use crate::io::session::SessionService;
+use crate::management::error::{ErrorTag, ErrorType, RequestError};
+use crate::management::read::ReadOutput;
+use crate::management::request::{ClientName, Datastore, Request};
+use crate::netconf::json_call;
+use crate::yang::json::print::JsonPrinter;
+use serde_json::json;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::watch;
+use tokio::time::timeout;
+
+/// The beginning of the paths of NETCONF's own operations.
+const NETCONF: &str = "/ietf-netconf:";
+
+/// An application as a user.
+pub(super) struct ApplicationUser {
+    pub(super) sessions: SessionService,
+    pub(super) client: AuthenticatedClient,
+    pub(super) link: Link,
+    /// `None` unless the application takes part.
+    pub(super) mailbox: Option<Arc<Mailbox>>,
+    pub(super) session: watch::Sender<LazySession>,
+}
+
+/// The NETCONF session of an application. It opens with the first request that needs one, so that
+/// applications can attach before NETCONF opens.
+#[derive(Clone)]
+pub(super) enum LazySession {
+    Unneeded,
+    Opening,
+    Open(SessionKey),
+    Refused(RequestError),
+}
+
+impl LazySession {
+    /// Returns the session, if it is open.
+    pub(super) fn key(&self) -> Option<SessionKey> {
+        if let Self::Open(key) = self { Some(*key) } else { None }
+    }
+}
+
+/// Returns whether a request goes to the agent. Those are carried out one after the other.
+pub(super) fn is_for_agent(request: &ApplicationRequest) -> bool {
+    let is_of_netconf = |call: CallParameters<'_>| call.path.starts_with(NETCONF);
+    request.method == "edit"
+        || request.method == "call" && parameters(&request.params).is_ok_and(is_of_netconf)
+}
+
+impl ApplicationUser {
+    /// Carries out a request, and returns its response.
+    pub(super) async fn answer(&self, request: ApplicationRequest) -> Outgoing {
+        let ApplicationRequest { id, method, params } = request;
+        let response = |result: String| Outgoing::Line(message::response(&id, &result));
+        let answer = match &*method {
+            "get" => self.get(&id, params).await,
+            "edit" => self.edit(params).await.map(response),
+            "call" => self.call(&params).await.map(response),
+            "attach" => Err(invalid("this connection is already attached")),
+            "notify" => Err(RequestError::not_supported("this agent sends no notifications")),
+            _ => Ok(Outgoing::Line(message::unknown_method(&id))),
+        };
+        let schema = &self.sessions.server().schema;
+        answer.unwrap_or_else(|error| Outgoing::Line(message::refusal(&id, &error, schema)))
+    }
+
+    /// Parses parameters, on another thread if they are long.
+    async fn parse<T: Send + 'static>(
+        &self,
+        params: String,
+        parse: impl FnOnce(&SessionService, &str) -> T + Send + 'static,
+    ) -> T {
+        if params.len() <= SHORT_MESSAGE_BYTES {
+            return parse(&self.sessions, &params);
+        }
+        let sessions = self.sessions.clone();
+        self.sessions.work(&self.client, move || parse(&sessions, &params)).await
+    }
+
+    async fn get(&self, id: &str, params: String) -> Result<Outgoing, RequestError> {
+        let get = self.parse(params, |it, params| Get::parse(&it.server().schema, params));
+        let Get { read, consistency, question } = get.await?;
+        let (output, revision) = match question {
+            None => self.sessions.read_as(&self.client, read, consistency).await?,
+            Some((asked, side)) => {
+                let open = self.link.questions().borrow().clone().filter(|open| open.id == asked);
+                let [before, after] = open.ok_or_else(|| invalid("this question is not open"))?.sides;
+                let tree = if side == ChangeSide::Before { before } else { after };
+                self.sessions.read_from(&self.client, read, tree).await?
+            }
+        };
+        let (ReadOutput::Tree(tree, late) | ReadOutput::Data(tree, late, _)) = output else {
+            return Err(invalid("the result is not data"));
+        };
+        let schema = Arc::clone(&self.sessions.server().schema);
+        let head = format!("{}{{\"revision\":{revision},\"data\":", message::before_result(id));
+        Ok(Outgoing::Unprinted(Box::new(move |steps: &Steps<'_>, sink: PieceSink<'_>| {
+            let mut out = head.clone().into_bytes();
+            let progress = &mut |out: &mut Vec<u8>| {
+                steps.take(1)?;
+                if out.len() < APPLICATION_PART_BYTES { Ok(()) } else { sink(std::mem::take(out)) }
+            };
+            JsonPrinter { schema: &schema, late: &late, out: &mut out, progress }
+                .object(None, &tree.root)?;
+            out.push(b'}');
+            out.extend_from_slice(message::END.as_bytes());
+            Ok(out)
+        })))
+    }
+
+    async fn edit(&self, params: String) -> Result<String, RequestError> {
+        let came = clock::now();
+        let edit = self.parse(params, move |it, params| requests::edit(it.server(), params, came));
+        let (request, name) = edit.await?;
+        self.ask_agent(request, name).await
+    }
+
+    async fn call(&self, params: &str) -> Result<String, RequestError> {
+        let CallParameters { path, input } = parameters(params)?;
+        let input = input.map_or("{}", |input| input.get());
+        match path.strip_prefix(NETCONF) {
+            Some(name) => {
+                let request = json_call::request(self.sessions.server(), name, input)?;
+                self.ask_agent(request, None).await
+            }
+            None => Err(RequestError::not_supported("no application answers this operation")),
+        }
+    }
+
+    /// Opens the session, unless it is open. A task of its own does it, so that a session is never
+    /// forgotten because its connection ends meanwhile.
+    async fn open_session(&self) -> Result<SessionKey, RequestError> {
+        if self.session.borrow().key().is_none() {
+            self.session.send_replace(LazySession::Opening);
+            let (sessions, client, session) =
+                (self.sessions.clone(), self.client.clone(), self.session.clone());
+            // The end of the connection waits for the result.
+            drop(tokio::spawn(async move {
+                let opened = sessions.open_as(&client).await;
+                session.send_replace(opened.map_or_else(LazySession::Refused, LazySession::Open));
+            }));
+        }
+        match self.settled_session().await {
+            LazySession::Open(key) => Ok(key),
+            LazySession::Refused(error) => Err(error),
+            LazySession::Unneeded | LazySession::Opening => unreachable!("the task has a result"),
+        }
+    }
+
+    /// Waits until the session is no longer being opened.
+    pub(super) async fn settled_session(&self) -> LazySession {
+        let mut session = self.session.subscribe();
+        let settled = session.wait_for(|it| !matches!(it, LazySession::Opening)).await;
+        settled.map_or(LazySession::Unneeded, |it| it.clone())
+    }
+
+    async fn ask_agent(
+        &self,
+        request: Request,
+        name: Option<ClientName>,
+    ) -> Result<String, RequestError> {
+        let edits_running = matches!(request, Request::EditConfig { target: Datastore::Running, .. });
+        if edits_running || matches!(request, Request::Commit(_) | Request::Validate { .. }) {
+            self.wait_for_own_vote().await?;
+        }
+        let session = self.open_session().await?;
+        // A commit is not the application's own change, because others can edit the candidate.
+        let mailbox = self.mailbox.as_ref().filter(|_| edits_running);
+        mailbox.inspect(|mailbox| mailbox.set_editing(Some(session.id)));
+        let outcome = self.sessions.request_as(&self.client, session, request, name).await;
+        mailbox.inspect(|mailbox| mailbox.set_editing(None));
+        Ok(match outcome? {
+            Some(names) => json!({ "applied": false, "application": names }).to_string(),
+            None => "{}".to_owned(),
+        })
+    }
+
+    /// Waits a moment until the application has answered its open vote. The question and the request
+    /// may have crossed. If it does not answer, it is probably waiting for this request, which in turn
+    /// would wait for the vote.
+    async fn wait_for_own_vote(&self) -> Result<(), RequestError> {
+        let mut questions = self.link.questions();
+        let Some(id) = questions.borrow().as_ref().map(|open| open.id) else { return Ok(()) };
+        let answered = questions.wait_for(|it| it.as_ref().is_none_or(|open| open.id != id));
+        if timeout(Duration::from_millis(OWN_QUESTION_WAIT_MS), answered).await.is_ok() {
+            return Ok(());
+        }
+        let message = format!("answer request {id} before you change running");
+        Err(RequestError::new(ErrorType::Protocol, ErrorTag::InUse, message)
+            .tagged("quorate:question-open"))
+    }
+}

@@ -86,7 +86,11 @@ impl Socket {
             self.early.push_back(message);
         }
         let mut response = self.early.remove(self.early.iter().position(is_it).unwrap()).unwrap();
-        if response["error"].is_null() { Ok(response["result"].take()) } else { Err(response["error"].take()) }
+        if response["error"].is_null() {
+            Ok(response["result"].take())
+        } else {
+            Err(response["error"].take())
+        }
     }
 
     /// Returns the next message, or `None` at the end of the connection.
@@ -151,7 +155,8 @@ pub(crate) fn command(agent: &Agent, words: &[&str]) -> (i32, String) {
 #[track_caller]
 pub(crate) fn await_listed(agent: &Agent, name: &str, member: &str, value: Value) -> Value {
     eventually(&format!("{name} has the {member} {value}"), || {
-        let all: Vec<Value> = serde_json::from_str(&command(agent, &["applications", "--json"]).1).ok()?;
+        let all: Vec<Value> =
+            serde_json::from_str(&command(agent, &["applications", "--json"]).1).ok()?;
         all.into_iter().find(|it| it["name"] == name && it[member] == value)
     })
 }

@@ -176,7 +176,13 @@ struct ItemVisitor<'a> {
 type Sides<'a> = (Option<&'a Container>, Option<&'a Container>);
 
 impl ItemVisitor<'_> {
-    fn push(&mut self, path: &InstancePath, kind: ItemKind, old: Option<&str>, new: Option<&str>) -> Visited {
+    fn push(
+        &mut self,
+        path: &InstancePath,
+        kind: ItemKind,
+        old: Option<&str>,
+        new: Option<&str>,
+    ) -> Visited {
         if path.0.len() < self.within.len() && kind != ItemKind::Deleted {
             return Ok(());
         }
@@ -195,7 +201,9 @@ impl ItemVisitor<'_> {
         new: Option<&Container>,
     ) -> Visited {
         for (node, change) in &difference.changes {
-            if !self.is_within(path, *node) { continue; }
+            if !self.is_within(path, *node) {
+                continue;
+            }
             let here = path.child(*node, Selector::None);
             match change {
                 NodeChange::Leaf { .. } | NodeChange::Any { .. } => {
@@ -217,7 +225,12 @@ impl ItemVisitor<'_> {
         Ok(())
     }
 
-    fn existence(&mut self, path: &InstancePath, old: Option<&Container>, new: Option<&Container>) -> Visited {
+    fn existence(
+        &mut self,
+        path: &InstancePath,
+        old: Option<&Container>,
+        new: Option<&Container>,
+    ) -> Visited {
         match (old, new) {
             (None, Some(new)) => {
                 self.push(path, ItemKind::Created, None, None)?;
@@ -232,7 +245,9 @@ impl ItemVisitor<'_> {
     /// Adds items for everything below a created node.
     fn created(&mut self, path: &InstancePath, container: &Container) -> Visited {
         for (node, child) in container.iter() {
-            if !self.is_within(path, node) { continue; }
+            if !self.is_within(path, node) {
+                continue;
+            }
             let here = path.child(node, Selector::None);
             match child {
                 ChildRef::Leaf(text) => self.push(&here, ItemKind::Created, None, Some(text))?,

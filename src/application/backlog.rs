@@ -24,7 +24,11 @@ pub(crate) struct Backlog {
 pub(crate) enum ChangeTask {
     First(WholeContent),
     Commit(NewRevision),
-    Vote { phase: ChangePhase, call: CallId, change: Box<Proposed> },
+    Vote {
+        phase: ChangePhase,
+        call: CallId,
+        change: Box<Proposed>,
+    },
     /// A vote whose result the agent no longer needs. It still expects an answer.
     NeedlessVote(CallId),
     /// The change that was prepared in this call is aborted.
@@ -120,7 +124,8 @@ impl Backlog {
     /// Spares the application a vote that it has not been asked for yet. Returns whether there was
     /// one.
     pub(crate) fn withdraw(&mut self, of: CallId) -> bool {
-        let is_it = |it: &&mut ChangeTask| matches!(it, ChangeTask::Vote { call, .. } if *call == of);
+        let is_it =
+            |it: &&mut ChangeTask| matches!(it, ChangeTask::Vote { call, .. } if *call == of);
         self.tasks.iter_mut().find(is_it).map(|it| *it = ChangeTask::NeedlessVote(of)).is_some()
     }
 }

@@ -65,13 +65,18 @@ impl ChangeRequest<'_> {
     ///
     /// # Errors
     /// The steps are used up, or `sink` has failed.
-    pub(crate) fn write(&self, steps: &Steps<'_>, sink: PieceSink<'_>) -> Result<LastLine, Stopped> {
+    pub(crate) fn write(
+        &self,
+        steps: &Steps<'_>,
+        sink: PieceSink<'_>,
+    ) -> Result<LastLine, Stopped> {
         let Self { schema, id, method, members, before, after, .. } = *self;
         let difference = diff_within(before, after, steps)?;
         let mut parts =
             PartWriter { request: self, sink, text: Vec::new(), open: None, is_empty: true };
         for (at, Subscription { path, form, .. }) in self.subscriptions.iter().enumerate() {
-            let reported = |it| ReportedTree::new(schema, it, RetrievalMode::ReportAll, None, steps);
+            let reported =
+                |it| ReportedTree::new(schema, it, RetrievalMode::ReportAll, None, steps);
             if *form == ChangeForm::Items {
                 each_item(schema, [before, after], &difference, path, &mut |item| {
                     steps.take(1)?;
@@ -99,8 +104,9 @@ impl PartWriter<'_> {
     fn begin(&mut self, subscription: usize, path: &InstancePath) -> Result<(), Stopped> {
         if self.text.len() >= APPLICATION_PART_BYTES {
             let ChangeRequest { id, method, .. } = self.request;
-            let head =
-                format!("\"method\":\"part\",\"params\":{{\"request\":{id},\"method\":\"{method}\",");
+            let head = format!(
+                "\"method\":\"part\",\"params\":{{\"request\":{id},\"method\":\"{method}\","
+            );
             let line = self.line(&head);
             (self.sink)(line)?;
         }
@@ -109,8 +115,9 @@ impl PartWriter<'_> {
                 let end = if open.is_some() { "]}," } else { "" };
                 let name = if *form == ChangeForm::Items { "items" } else { "entries" };
                 // A path that the schema has needs no escaping.
-                let head =
-                    format!("{end}{{\"subscription\":{subscription},\"path\":\"{text}\",\"{name}\":[");
+                let head = format!(
+                    "{end}{{\"subscription\":{subscription},\"path\":\"{text}\",\"{name}\":["
+                );
                 self.text.extend_from_slice(head.as_bytes());
             }
             _ => self.text.push(b','),
@@ -131,7 +138,12 @@ impl PartWriter<'_> {
         line
     }
 
-    fn item(&mut self, at: usize, item: &NodeItem<'_>, default: Option<&str>) -> Result<(), Stopped> {
+    fn item(
+        &mut self,
+        at: usize,
+        item: &NodeItem<'_>,
+        default: Option<&str>,
+    ) -> Result<(), Stopped> {
         self.begin(at, item.path)?;
         self.text.extend_from_slice(match item.kind {
             ItemKind::Created => b",\"op\":\"created\"",
@@ -139,7 +151,9 @@ impl PartWriter<'_> {
             ItemKind::Modified => b",\"op\":\"modified\"",
             ItemKind::Moved => b",\"op\":\"moved\"",
         });
-        for (name, value) in [(",\"old\":", item.old), (",\"new\":", item.new), (",\"default\":", default)] {
+        for (name, value) in
+            [(",\"old\":", item.old), (",\"new\":", item.new), (",\"default\":", default)]
+        {
             if let Some((value, step)) = value.zip(item.path.0.last()) {
                 self.text.extend_from_slice(name.as_bytes());
                 push_value(&mut self.text, self.request.schema, step.node, value);
@@ -204,7 +218,9 @@ impl<'a> EntryWriter<'a, '_, '_> {
         let mut changed: BTreeMap<&Key, _> = entries.iter().map(|(key, it)| (key, it)).collect();
         let placed: Vec<_> = placed.iter().map(|it| (&it.key, changed.remove(&it.key))).collect();
         let in_place = changed.into_iter().map(|(key, change)| (key, Some(change), false));
-        for (key, change, is_placed) in in_place.chain(placed.into_iter().map(|it| (it.0, it.1, true))) {
+        for (key, change, is_placed) in
+            in_place.chain(placed.into_iter().map(|it| (it.0, it.1, true)))
+        {
             let found = lists.map(|list| list?.locate(key).map(|(_, key, entry)| (key, entry)));
             let inner = self.enter(node, at, found);
             match change {
@@ -220,9 +236,15 @@ impl<'a> EntryWriter<'a, '_, '_> {
         Ok(())
     }
 
-    fn enter(&mut self, node: NodeId, at: Both, found: [Option<(&'a Key, &'a Container)>; 2]) -> Both {
+    fn enter(
+        &mut self,
+        node: NodeId,
+        at: Both,
+        found: [Option<(&'a Key, &'a Container)>; 2],
+    ) -> Both {
         let entry = found.into_iter().flatten().next().map(|(_, entry)| entry);
-        let value = |key: &NodeId| Text::new(entry.and_then(|it| it.leaf(*key)).unwrap_or_default());
+        let value =
+            |key: &NodeId| Text::new(entry.and_then(|it| it.leaf(*key)).unwrap_or_default());
         let keys = self.parts.request.schema.keys(node).iter().map(value).collect();
         self.path.0.push(InstanceStep { node, selector: Selector::Keys(keys) });
         let mut sides = self.sides.iter_mut().zip(at);

@@ -98,7 +98,9 @@ impl Get {
         let read = match datastore {
             DatastoreName::Running => Read::GetConfig { source: Datastore::Running, filter, mode },
             _ if question.is_some() => return Err(invalid("a question is always about running")),
-            DatastoreName::Candidate => Read::GetConfig { source: Datastore::Candidate, filter, mode },
+            DatastoreName::Candidate => {
+                Read::GetConfig { source: Datastore::Candidate, filter, mode }
+            }
             DatastoreName::Operational => {
                 let source = DataSource::Operational(Origins::Hidden);
                 Read::GetData { source, filter, mode, narrowing: Narrowing::default() }
@@ -114,7 +116,8 @@ fn filter(schema: &Schema, text: &str) -> Result<Filter, RequestError> {
     let prefixes: PrefixMap = modules.map(|(it, id)| (it.name.clone(), ModuleId(id))).collect();
     let prefixes = ExpressionPrefixes::Modules(&prefixes);
     let names = NameResolution { prefixes, unprefixed: Unprefixed::OfAny };
-    let xpath = CompiledExpression::parse(schema, text, names).and_then(|it| Xpath::new(it, schema));
+    let xpath =
+        CompiledExpression::parse(schema, text, names).and_then(|it| Xpath::new(it, schema));
     xpath.map(Filter::Xpath).map_err(|error| invalid(printable(&error.to_string())))
 }
 

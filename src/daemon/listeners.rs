@@ -1,11 +1,11 @@
 //! Opens the transports for clients: SSH and the local socket.
 
-use crate::io::applications::ApplicationService;
 use super::configuration::value::{ListenChoice, UnixListen};
 use super::configuration::{SessionSettings, Settings};
 use super::users;
 use crate::admission::Limits;
 use crate::admission::connections::ConnectionLimits;
+use crate::io::applications::ApplicationService;
 use crate::io::computations::Computations;
 use crate::io::descriptors;
 use crate::io::doors::{AdmissionControl, LimitedService};

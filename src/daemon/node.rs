@@ -75,8 +75,12 @@ impl ApplicationSocket {
         runtime: &Runtime,
     ) -> anyhow::Result<Self> {
         let (shutdown, signal) = shutdown::channel();
-        let opened =
-            listeners::open_applications(settings, sessions.clone(), admission.clone(), signal.clone());
+        let opened = listeners::open_applications(
+            settings,
+            sessions.clone(),
+            admission.clone(),
+            signal.clone(),
+        );
         let serving = runtime.block_on(opened)?.map(|server| runtime.spawn(server.serve(signal)));
         Ok(Self { shutdown, serving })
     }
@@ -224,7 +228,8 @@ impl RunningNode {
         let threads = computations.handle().clone();
         let sessions =
             listeners::sessions(settings, handle, server, threads, shutdown_signal.clone())
-                .limited_by(admission.clone()).with_applications(applications);
+                .limited_by(admission.clone())
+                .with_applications(applications);
         monitor.show(sessions.clone(), &settings.data_dir);
         serving.push(runtime.spawn(sessions.clone().clean_up_access()));
         serving

@@ -1,8 +1,8 @@
 //! Runs the participants of this process, each on a thread of its own. So a slow participant delays
 //! only its own answers.
 
-use crate::agent::input::Input;
 use super::start::Registered;
+use crate::agent::input::Input;
 use crate::api::change::{Change, Configuration};
 use crate::api::hook::{CallId, Hook, HookAnswer, HookCall, ParticipantId, Proposed};
 use crate::api::participant::{Alarm, Participant, Refusal};
@@ -90,7 +90,9 @@ impl ParticipantThreads {
 
     /// Queues a call for a participant or for applications.
     pub(crate) fn call(&self, call: HookCall) {
-        if let Some(call) = self.applications.deliver(call) && let Some(thread) = self.threads.get(&call.participant) {
+        if let Some(call) = self.applications.deliver(call)
+            && let Some(thread) = self.threads.get(&call.participant)
+        {
             thread.calls.push(call.call);
         }
     }
@@ -170,7 +172,8 @@ impl Worker {
             match call {
                 Hook::Start { id, revision, tree, .. } => {
                     let configuration = self.configuration(tree, revision);
-                    let done = self.guarded("start", |participant| participant.start(&configuration));
+                    let done =
+                        self.guarded("start", |participant| participant.start(&configuration));
                     self.finished(revision, done.map(Ok));
                     self.answer(id, HookAnswer::Yes);
                 }
@@ -331,8 +334,12 @@ mod tests {
         let slow = Box::new(Slow { go: continued, calls: sender });
         let id = ParticipantId(0);
         let registration = crate::api::participant::Registration::new("slow");
-        let mut participants =
-            ParticipantThreads::start(vec![(registration, slow)], &schema, &Registry::new(answer_sender, [])).unwrap();
+        let mut participants = ParticipantThreads::start(
+            vec![(registration, slow)],
+            &schema,
+            &Registry::new(answer_sender, []),
+        )
+        .unwrap();
         let tree = Tree::empty(Seed(1));
         let start = |call| Hook::Start {
             id: CallId(call),

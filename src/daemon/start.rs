@@ -159,7 +159,8 @@ pub(crate) fn start(
         schema: Arc::clone(schema),
     });
     let (answers, hook_answers) = mpsc::channel(PARTICIPANTS_MAX);
-    let applications = Registry::new(answers, settings.applications.required.iter().map(|it| &*it.name));
+    let applications =
+        Registry::new(answers, settings.applications.required.iter().map(|it| &*it.name));
     let participants = ParticipantThreads::start(participants, schema, &applications)?;
     let running = engine::start(Parts {
         agent,

@@ -1,7 +1,7 @@
 //! Parses `<rpc>` messages (RFC 6241, 4.1) into typed operations.
 
-use super::error::QUORATE_NAMESPACE;
 use super::arrival::Arrival;
+use super::error::QUORATE_NAMESPACE;
 use super::payload::PayloadError;
 use super::request_digest::request_digest;
 use super::{BASE_NAMESPACE, is_base_element, nmda, parameters, stated_namespace};

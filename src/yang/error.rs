@@ -62,6 +62,12 @@ impl DataError {
         self
     }
 
+    /// Returns the same error with `above` in front of its path.
+    pub(crate) fn below(mut self, above: &InstancePath) -> Self {
+        self.path.get_or_insert_default().0.splice(..0, above.0.iter().cloned());
+        self
+    }
+
     /// Returns the same error with an app-tag.
     pub(crate) fn tagged(mut self, app_tag: impl Into<String>) -> Self {
         self.app_tag = Some(app_tag.into());

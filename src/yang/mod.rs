@@ -1,5 +1,6 @@
 //! YANG: the compiled schema, typed data, and the encodings of data.
 
+pub(crate) mod build;
 pub(crate) mod error;
 pub(crate) mod json;
 pub(crate) mod libyang;

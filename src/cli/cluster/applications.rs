@@ -88,7 +88,15 @@ fn table(applications: &[ApplicationStatus]) -> String {
         return "No application has attached since this node started.\n".to_owned();
     }
     let mut table = Table::new(&[
-        "NAME", "STATE", "SINCE", "PROCESS", "ACCOUNT", "BEHIND", "REFUSALS", "MISSED", "LAST ERROR",
+        "NAME",
+        "STATE",
+        "SINCE",
+        "PROCESS",
+        "ACCOUNT",
+        "BEHIND",
+        "REFUSALS",
+        "MISSED",
+        "LAST ERROR",
     ]);
     for it in applications {
         let error = it.last_error_time.as_ref().zip(it.last_error.as_ref());

@@ -58,7 +58,8 @@ impl ApplicationSettings {
         let resolve = |RequiredTable { name, paths, .. }: &RequiredTable| {
             let paths: Result<Vec<_>, _> =
                 paths.iter().map(|path| configuration_path(schema, path)).collect();
-            let paths = paths.map_err(|why| anyhow::anyhow!("required application {name}: {why}"))?;
+            let paths =
+                paths.map_err(|why| anyhow::anyhow!("required application {name}: {why}"))?;
             let paths = if paths.iter().any(Vec::is_empty) { Vec::new() } else { paths };
             Ok(RequiredApplication { name: name.clone(), paths })
         };

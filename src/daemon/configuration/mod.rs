@@ -261,7 +261,11 @@ impl Settings {
                 .data_converter_timeout_s
                 .map_or(DATA_CONVERTER_TIMEOUT_S, |s| s.get()),
             ssh: SshTransportSettings::merge(flags.ssh, file.ssh, &data_dir)?,
-            applications: ApplicationSettings::merge(flags.applications, file.applications, &unix.path)?,
+            applications: ApplicationSettings::merge(
+                flags.applications,
+                file.applications,
+                &unix.path,
+            )?,
             unix,
             users: users(file.users)?,
             datastores: DatastoreSettings::merge(&file.datastores)?,

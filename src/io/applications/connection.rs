@@ -1,5 +1,6 @@
 //! The connection of one application, from `attach` to its end.
 
+use super::ApplicationService;
 use super::follower::Follower;
 use super::input::MessageReader;
 use super::link::Link;
@@ -7,7 +8,6 @@ use super::output::Outgoing;
 use super::record::Record;
 use super::registry::Enrolment;
 use super::requests::{ApplicationUser, LazySession, is_for_agent};
-use super::ApplicationService;
 use crate::agent::event::EndCause;
 use crate::application::attach::{Attach, welcome};
 use crate::application::message::{self, ApplicationRequest, Incoming, invalid};
@@ -67,7 +67,8 @@ impl ApplicationConnection<'_> {
     ) -> Parting {
         let mut shutdown = self.service.shutdown.clone();
         let mut gone = std::pin::pin!(gone);
-        let attach = timeout(Duration::from_secs(APPLICATION_ATTACH_TIMEOUT_S), self.attach(reader));
+        let attach =
+            timeout(Duration::from_secs(APPLICATION_ATTACH_TIMEOUT_S), self.attach(reader));
         let attached = tokio::select! {
             parting = &mut gone => return parting,
             () = shutdown.requested() => return Parting::Shutdown,
@@ -140,12 +141,15 @@ impl ApplicationConnection<'_> {
                 Err(invalid("the first request must be attach"))
             };
             let line = match &attached {
-                Ok(_) => {
-                    message::response(&id, &welcome(schema, &self.service.node_name))
-                }
+                Ok(_) => message::response(&id, &welcome(schema, &self.service.node_name)),
                 Err(error) => {
                     let (account, reason) = (self.client.identity.user.as_str(), &error.message);
-                    tracing::warn!(account, process = self.process, reason, "refused an application");
+                    tracing::warn!(
+                        account,
+                        process = self.process,
+                        reason,
+                        "refused an application"
+                    );
                     message::refusal(&id, error, schema)
                 }
             };
@@ -220,11 +224,15 @@ impl ApplicationConnection<'_> {
         }
     }
 
-    async fn follow(&self, AttachedApplication { user, enrolment }: &AttachedApplication) -> Parting {
+    async fn follow(
+        &self,
+        AttachedApplication { user, enrolment }: &AttachedApplication,
+    ) -> Parting {
         let Some(enrolment) = enrolment else { return pending().await };
         let sessions = &self.service.sessions;
         let (schema, inputs) = (&sessions.server().schema, &sessions.applications().inputs);
-        let follower = Follower { enrolment, link: &user.link, schema, inputs, prepared: BTreeMap::new() };
+        let follower =
+            Follower { enrolment, link: &user.link, schema, inputs, prepared: BTreeMap::new() };
         follower.run().await.map_or(Parting::Closed, |()| Parting::Shutdown)
     }
 

@@ -291,7 +291,8 @@ impl Follower<'_> {
         let mut printing = Printing::start(move |steps: &Steps<'_>, sink: PieceSink<'_>| {
             let (schema, subscriptions, method) = (&*schema, &attach.subscriptions, phase.name());
             let (members, before, after) = (&members, &before, &after);
-            let request = ChangeRequest { schema, subscriptions, id, method, members, before, after };
+            let request =
+                ChangeRequest { schema, subscriptions, id, method, members, before, after };
             let last = request.write(steps, sink)?;
             Ok(if last.is_empty && if_empty == IfEmpty::Skip { Vec::new() } else { last.text })
         });
@@ -324,7 +325,8 @@ impl Follower<'_> {
 
 /// Returns the members of a request that say who has requested a change.
 fn author(Proposed { user, session, origin, .. }: &Proposed) -> String {
-    let text = |name, text: &str| (!text.is_empty()).then(|| format!("\"{name}\":{},", json!(text)));
+    let text =
+        |name, text: &str| (!text.is_empty()).then(|| format!("\"{name}\":{},", json!(text)));
     let session = session.map(|session| format!("\"session\":{},", session.0));
     [text("user", user), session, text("node", origin)].into_iter().flatten().collect()
 }

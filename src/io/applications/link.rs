@@ -53,7 +53,8 @@ pub(crate) struct Asking {
 
 impl Link {
     pub(super) fn new(name: &str, record: Arc<Record>, outbox: mpsc::Sender<Outgoing>) -> Self {
-        let (name, responses, question) = (name.to_owned(), Mutex::default(), watch::Sender::new(None));
+        let (name, responses, question) =
+            (name.to_owned(), Mutex::default(), watch::Sender::new(None));
         Self(Arc::new(LinkState { name, record, outbox, responses, question }))
     }
 
@@ -101,7 +102,11 @@ impl Link {
     pub(super) async fn received(&self, id: u64, piece: Piece) {
         let receiver = {
             let expected = &mut lock(&self.0.responses).expected;
-            if let Piece::Part(_) = piece { expected.get(&id).cloned() } else { expected.remove(&id) }
+            if let Piece::Part(_) = piece {
+                expected.get(&id).cloned()
+            } else {
+                expected.remove(&id)
+            }
         };
         if let Some(receiver) = receiver {
             receiver.send(piece).await.unwrap_or_default();

@@ -68,7 +68,8 @@ impl ApplicationService {
 impl Service for ApplicationService {
     async fn serve(&self, connection: Connection) -> Result<EndCause, SessionRefusal> {
         let Connection { peer, process, reader, mut writer, stopped_reading, .. } = connection;
-        let (account, last_words) = (&*peer.identity.user, Duration::from_millis(APPLICATION_STOP_MS));
+        let (account, last_words) =
+            (&*peer.identity.user, Duration::from_millis(APPLICATION_STOP_MS));
         let places = if self.rules.trusts(&peer.identity) { &self.trusted } else { &self.others };
         let Ok(_place) = places.try_acquire() else {
             let reason = "too many applications are connected";
@@ -96,9 +97,15 @@ impl Service for ApplicationService {
         };
         let serving = async {
             let mut reader = MessageReader::new(reader, self.admission.account(peer.owner()));
-            let connection = ApplicationConnection { service: self, client: &peer, process, outbox };
+            let connection =
+                ApplicationConnection { service: self, client: &peer, process, outbox };
             if let Parting::Fault(reason) = connection.serve(&mut reader, gone).await {
-                tracing::warn!(account, process, reason, "closing the connection of an application");
+                tracing::warn!(
+                    account,
+                    process,
+                    reason,
+                    "closing the connection of an application"
+                );
                 drop(connection.outbox.try_send(Outgoing::Line(message::farewell(&reason))));
             }
             // If the application does not read, the writer ends after its time limit.

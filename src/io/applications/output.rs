@@ -113,7 +113,8 @@ pub(super) async fn write_messages(
 async fn write(writer: &mut (dyn AsyncWrite + Unpin + Send), mut rest: &[u8]) -> io::Result<()> {
     while !rest.is_empty() {
         let write = timeout(Duration::from_secs(APPLICATION_WRITE_STALL_S), writer.write(rest));
-        let stalled = |_| io::Error::other(format!("it read nothing for {APPLICATION_WRITE_STALL_S} s"));
+        let stalled =
+            |_| io::Error::other(format!("it read nothing for {APPLICATION_WRITE_STALL_S} s"));
         let written = write.await.map_err(stalled)??;
         rest = rest.get(written..).filter(|_| written > 0).ok_or(io::ErrorKind::WriteZero)?;
     }

@@ -79,7 +79,8 @@ impl Record {
         let mut state = lock(&self.0);
         state.told = revision;
         state.shown.revisions_behind += 1;
-        if let Some(client) = client.filter(|_| state.shown.presence != ApplicationPresence::Absent) {
+        if let Some(client) = client.filter(|_| state.shown.presence != ApplicationPresence::Absent)
+        {
             // A session waits for one revision at a time, so the sessions limit this queue.
             state.waiting.retain(|(_, other)| !other.is_closed());
             state.waiting.push_back((revision, client));

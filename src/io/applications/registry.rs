@@ -106,11 +106,14 @@ impl Registry {
     pub(super) fn enrol(&self, attach: Attach) -> Result<Enrolment, RequestError> {
         let (attach, mut state) = (Arc::new(attach), lock(&self.state));
         let name = &attach.name;
-        if let Some(other) = state.records().map(Record::shown).find(|it| {
-            it.name == *name && it.presence != ApplicationPresence::Absent
-        }) {
+        if let Some(other) = state
+            .records()
+            .map(Record::shown)
+            .find(|it| it.name == *name && it.presence != ApplicationPresence::Absent)
+        {
             let process = other.process.unwrap_or_else(std::process::id);
-            let message = format!("the application {name} is already attached, as process {process}");
+            let message =
+                format!("the application {name} is already attached, as process {process}");
             return Err(RequestError::new(ErrorType::Protocol, ErrorTag::InUse, message));
         }
         state.make_room();
@@ -198,7 +201,8 @@ impl RegistryState {
     fn next_id(&mut self) -> ParticipantId {
         loop {
             self.connections_so_far = self.connections_so_far.wrapping_add(1);
-            let id = ParticipantId::FIRST_CONNECTION.0 + (self.connections_so_far & (u32::MAX >> 1));
+            let id =
+                ParticipantId::FIRST_CONNECTION.0 + (self.connections_so_far & (u32::MAX >> 1));
             if !self.connected.contains_key(&ParticipantId(id)) {
                 return ParticipantId(id);
             }
@@ -260,7 +264,8 @@ impl RegistryState {
 
     fn late(&self, id: ParticipantId, call: CallId) {
         let Some(mailbox) = self.connected.get(&id) else { return };
-        let has = |it: &&KnownApplication| it.mailbox.as_ref().is_some_and(|it| Arc::ptr_eq(it, mailbox));
+        let has =
+            |it: &&KnownApplication| it.mailbox.as_ref().is_some_and(|it| Arc::ptr_eq(it, mailbox));
         let Some(KnownApplication { record, .. }) = self.known.values().find(has) else { return };
         record.note_missed_deadline();
         record.note_error(if mailbox.withdraw(call) {

@@ -97,7 +97,8 @@ impl ApplicationUser {
             None => self.sessions.read_as(&self.client, read, consistency).await?,
             Some((asked, side)) => {
                 let open = self.link.questions().borrow().clone().filter(|open| open.id == asked);
-                let [before, after] = open.ok_or_else(|| invalid("this question is not open"))?.sides;
+                let [before, after] =
+                    open.ok_or_else(|| invalid("this question is not open"))?.sides;
                 let tree = if side == ChangeSide::Before { before } else { after };
                 self.sessions.read_from(&self.client, read, tree).await?
             }
@@ -172,7 +173,8 @@ impl ApplicationUser {
         request: Request,
         name: Option<ClientName>,
     ) -> Result<String, RequestError> {
-        let edits_running = matches!(request, Request::EditConfig { target: Datastore::Running, .. });
+        let edits_running =
+            matches!(request, Request::EditConfig { target: Datastore::Running, .. });
         if edits_running || matches!(request, Request::Commit(_) | Request::Validate { .. }) {
             self.wait_for_own_vote().await?;
         }

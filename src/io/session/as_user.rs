@@ -68,7 +68,10 @@ impl SessionService {
     }
 
     /// Does the same, with the error for a request that needs the session.
-    pub(crate) async fn open_as(&self, peer: &AuthenticatedClient) -> Result<SessionKey, RequestError> {
+    pub(crate) async fn open_as(
+        &self,
+        peer: &AuthenticatedClient,
+    ) -> Result<SessionKey, RequestError> {
         self.open(peer, Arc::default()).await.map_err(not_ready)
     }
 

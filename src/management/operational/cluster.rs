@@ -8,7 +8,8 @@ use super::applications::application;
 use super::grow::Grow;
 use crate::datastore::store::Datastore;
 use crate::management::view::{
-    AckDegraded, ApplicationState, Blocker, ClusterState, HistoryLine, MemberState, NodePhase, PendingCommit,
+    AckDegraded, ApplicationState, Blocker, ClusterState, HistoryLine, MemberState, NodePhase,
+    PendingCommit,
 };
 use crate::yang::schema::{Lookup, NodeId, Schema};
 use crate::yang::tree::Container;

@@ -1,3 +1,6 @@
 //! Data in JSON (RFC 7951).
 
+mod any;
+pub(crate) mod parse;
 pub(crate) mod print;
+mod scalar;

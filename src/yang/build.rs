@@ -1,0 +1,191 @@
+//! Builds nodes of a data tree from parsed data, and checks what no encoding can guarantee: names,
+//! keys, duplicates and the cases of choices (RFC 7950, 8.3.1).
+
+use super::error::{DataError, DataErrorKind};
+use super::path::{InstancePath, Selector};
+use super::schema::{CaseOf, ModuleId, NodeId, NodeKind, OrderedBy, Schema};
+use super::tree::container::ContainerBuilder;
+use super::tree::key::KeyBuilder;
+use super::tree::{Child, Container, Entries, Key, Seed, Text};
+
+/// The nodes that parsed data may contain.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Content {
+    /// Nodes with `config true`.
+    Configuration,
+    /// Nodes with `config false`, with the containers, lists and keys above them.
+    State,
+    /// The input of an operation.
+    Input,
+    /// The output of an operation.
+    Output,
+}
+
+/// The children of one node while they are parsed.
+#[derive(Debug, Default)]
+pub(crate) struct Siblings {
+    children: ContainerBuilder,
+    cases: Vec<CaseOf>,
+}
+
+impl Siblings {
+    /// Adds a child, unless it exists already or a sibling belongs to another case of a choice.
+    pub(crate) fn put(
+        &mut self,
+        schema: &Schema,
+        id: NodeId,
+        child: Child,
+    ) -> Result<(), DataError> {
+        let node = schema.node(id);
+        let excludes = |a: &CaseOf| self.cases.iter().any(|b| a.choice == b.choice && a != b);
+        let reason = if node.cases.iter().any(excludes) {
+            "and one of its siblings belong to different cases of a choice"
+        } else if self.children.put(id, child) {
+            self.cases.extend(&node.cases);
+            return Ok(());
+        } else {
+            "is given more than once"
+        };
+        let kind = DataErrorKind::BadElement { element: node.name.to_string() };
+        Err(DataError::new(kind, format!("{} {reason}", node.name)).at(step(id, Selector::None)))
+    }
+
+    /// Returns the children.
+    pub(crate) fn finish(self) -> Container {
+        self.children.finish()
+    }
+}
+
+/// Returns the child of `parent` with this name and module, if `content` may contain it.
+pub(crate) fn find_child(
+    schema: &Schema,
+    content: Content,
+    parent: Option<NodeId>,
+    module: Option<ModuleId>,
+    name: &str,
+) -> Result<NodeId, DataError> {
+    let candidates = match parent.map(|parent| &schema.node(parent).kind) {
+        Some(NodeKind::Rpc { output } | NodeKind::Action { output })
+            if content == Content::Output =>
+        {
+            output
+        }
+        Some(_) | None => schema.children_named(parent, name),
+    };
+    let is_it = |id: &&NodeId| {
+        let node = schema.node(**id);
+        Some(node.module) == module && *node.name == *name
+    };
+    match candidates.iter().find(is_it) {
+        Some(id) => check_content(schema, content, *id).map(|()| *id),
+        None => Err(unknown(name, format!("there is no node {name} of this module here"))),
+    }
+}
+
+/// Checks that `content` may contain the node.
+pub(crate) fn check_content(
+    schema: &Schema,
+    content: Content,
+    id: NodeId,
+) -> Result<(), DataError> {
+    let node = schema.node(id);
+    let reason = match content {
+        Content::Configuration if !node.config => "is state data, which cannot be configured",
+        Content::State if node.config && node.children.is_empty() && !node.is_key() => {
+            "is configuration, not state"
+        }
+        Content::Configuration | Content::State | Content::Input | Content::Output => return Ok(()),
+    };
+    Err(unknown(&node.name, format!("{} {reason}", node.name)))
+}
+
+/// Adds an entry to the entries of `list`. The key of an entry without keys is its position.
+pub(crate) fn add_entry(
+    schema: &Schema,
+    seed: Seed,
+    list: NodeId,
+    entries: &mut Option<Child>,
+    entry: Container,
+) -> Result<(), DataError> {
+    let new = || Child::List(Entries::new(order(schema, list), seed));
+    let Child::List(entries) = entries.get_or_insert_with(new) else {
+        unreachable!("the data of a list are entries");
+    };
+    let key = match key_values(schema, list, &entry)? {
+        values if values.is_empty() => position_key(entries.len()),
+        values => schema.list_key(list, &values),
+    };
+    if entries.get(&key).is_some() {
+        return Err(repeated(schema, list, schema.selector_of(list, &entry)));
+    }
+    entries.insert(key, entry);
+    Ok(())
+}
+
+/// Adds a value to a leaf-list. Only configuration must not repeat values (RFC 7950, 7.7).
+pub(crate) fn add_value(
+    schema: &Schema,
+    seed: Seed,
+    node: NodeId,
+    values: &mut Option<Child>,
+    value: Text,
+) -> Result<(), DataError> {
+    let new = || Child::LeafList(Entries::new(order(schema, node), seed));
+    let Child::LeafList(values) = values.get_or_insert_with(new) else {
+        unreachable!("the data of a leaf-list are values");
+    };
+    let mut key = schema.leaf_list_key(node, &value);
+    if values.get(&key).is_some() {
+        if schema.node(node).config {
+            return Err(repeated(schema, node, Selector::Value(value)));
+        }
+        key = Key::from([key.as_bytes(), position_key(values.len()).as_bytes()].concat());
+    }
+    values.insert(key, value);
+    Ok(())
+}
+
+impl Schema {
+    /// Returns the selector of an instance of `node`: its keys, if it has all of them.
+    pub(crate) fn selector_of(&self, node: NodeId, content: &Container) -> Selector {
+        let values = key_values(self, node, content).ok().filter(|values| !values.is_empty());
+        values.map_or(Selector::None, Selector::Keys)
+    }
+}
+
+/// Returns the order in which the entries of a list or leaf-list are stored.
+pub(crate) fn order(schema: &Schema, node: NodeId) -> OrderedBy {
+    schema.node(node).elements().map_or(OrderedBy::System, |elements| elements.order)
+}
+
+fn key_values(schema: &Schema, list: NodeId, entry: &Container) -> Result<Vec<Text>, DataError> {
+    let value = |key: &NodeId| {
+        entry.leaf(*key).map(Text::new).ok_or_else(|| {
+            let name = &schema.node(*key).name;
+            let kind = DataErrorKind::MissingKey { key: name.to_string() };
+            DataError::new(kind, format!("the key {name} is missing"))
+                .at(step(list, Selector::None))
+        })
+    };
+    schema.keys(list).iter().map(value).collect()
+}
+
+fn position_key(position: usize) -> Key {
+    let mut key = KeyBuilder::default();
+    key.push_uint(u64::try_from(position).unwrap_or(u64::MAX));
+    key.finish()
+}
+
+fn repeated(schema: &Schema, node: NodeId, selector: Selector) -> DataError {
+    let message = format!("the same entry of {} is given more than once", schema.node(node).name);
+    let kind = DataErrorKind::NotUnique { non_unique: Vec::new() };
+    DataError::new(kind, message).tagged("data-not-unique").at(step(node, selector))
+}
+
+fn unknown(name: &str, message: String) -> DataError {
+    DataError::new(DataErrorKind::UnknownElement { element: name.to_owned() }, message)
+}
+
+fn step(node: NodeId, selector: Selector) -> InstancePath {
+    InstancePath::default().child(node, selector)
+}

@@ -1,0 +1,65 @@
+//! Converts the content of anydata and anyxml nodes from JSON to XML, in which trees store it.
+
+use crate::xml::{Reader, Writer, is_ncname};
+use crate::yang::error::{DataError, DataErrorKind};
+use crate::yang::schema::{ModuleId, NodeId, Schema};
+use serde_json::Value;
+
+/// Returns the content of `node` as XML. A string is XML already, as the printer writes it. In an
+/// object, a member becomes an element, and an array repeats it.
+///
+/// # Errors
+/// A name is not valid, its module is unknown, or XML cannot express the content.
+pub(super) fn xml_of(schema: &Schema, node: NodeId, value: &Value) -> Result<String, DataError> {
+    let mut document = Vec::new();
+    let mut writer = Writer::new(&mut document);
+    writer.start("any");
+    match value.as_str() {
+        Some(xml) => writer.content().extend_from_slice(xml.as_bytes()),
+        None => content(schema, schema.node(node).module, value, &mut writer)?,
+    }
+    writer.end("any");
+    // The reader checks the characters and the limits, as it does for the content from a client.
+    let copy = Reader::new(&document).and_then(|mut reader| {
+        reader.next()?;
+        let copy = reader.copy_content()?;
+        reader.next().map(|_end_of_document| copy)
+    });
+    copy.map_err(|error| invalid(format!("XML cannot express this content: {error}")))
+}
+
+/// The recursion is as deep as the value, which serde_json limits.
+fn content(
+    schema: &Schema,
+    module: ModuleId,
+    value: &Value,
+    writer: &mut Writer<'_>,
+) -> Result<(), DataError> {
+    match value {
+        Value::Null => {}
+        Value::String(text) => _ = writer.text(text),
+        Value::Bool(_) | Value::Number(_) => _ = writer.text(&value.to_string()),
+        Value::Array(_) => return Err(invalid("an array must be the value of a member".into())),
+        Value::Object(members) => {
+            for (member, value) in members {
+                let (module, name) = match member.split_once(':') {
+                    Some((module, name)) => (schema.module_by_name(module), name),
+                    None => (Some(module), member.as_str()),
+                };
+                let module = module.filter(|_| is_ncname(name)).ok_or_else(|| {
+                    invalid(format!("{member} is not a name in a module of this agent"))
+                })?;
+                for value in value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice) {
+                    writer.start(name).default_namespace(&schema.module(module).namespace);
+                    content(schema, module, value, writer)?;
+                    writer.end(name);
+                }
+            }
+        }
+    }
+    Ok(())
+}
+
+fn invalid(message: String) -> DataError {
+    DataError::new(DataErrorKind::InvalidValue, message)
+}

@@ -1,0 +1,289 @@
+//! Parses data in the JSON encoding (RFC 7951) into nodes of a data tree, without a document tree
+//! in between.
+//!
+//! The parser checks names, types, keys and the cases of choices. It accepts more than the RFC in
+//! three ways, because programs produce these forms easily: any value may be a string, any number
+//! may be a JSON number, and a member with the value `null` is absent.
+//!
+//! The recursion is as deep as the schema, and serde_json ends it at 128 levels.
+
+use super::any::xml_of;
+use super::scalar::Scalar;
+use crate::yang::build::{Content, Siblings, add_entry, add_value, find_child};
+use crate::yang::error::{DataError, DataErrorKind};
+use crate::yang::path::{InstancePath, Selector};
+use crate::yang::path_text;
+use crate::yang::schema::{NodeId, NodeKind, Schema};
+use crate::yang::tree::{Child, Container, Seed, Text};
+use crate::yang::types::ModuleNames;
+use serde::Deserialize;
+use serde::de::{self, DeserializeSeed, Deserializer, MapAccess, SeqAccess, Visitor};
+use std::cell::Cell;
+use std::fmt;
+
+/// A parser for one kind of content. The paths of its errors begin at the node that it parses.
+pub(crate) struct JsonParser<'s> {
+    schema: &'s Schema,
+    seed: Seed,
+    content: Content,
+    /// The error in the data, while serde returns from the nested calls.
+    fault: Cell<Option<DataError>>,
+}
+
+impl<'s> JsonParser<'s> {
+    /// Creates a parser for trees with this seed.
+    pub(crate) fn new(schema: &'s Schema, seed: Seed, content: Content) -> Self {
+        Self { schema, seed, content, fault: Cell::new(None) }
+    }
+
+    /// Parses an object with the children of `parent`, or with top-level nodes.
+    pub(crate) fn object(
+        &self,
+        parent: Option<NodeId>,
+        text: &str,
+    ) -> Result<Container, DataError> {
+        self.run(text, Object { parser: self, node: parent, keys: &[] })
+    }
+
+    /// Parses an entry of `list` with these canonical keys. The object may leave them out.
+    pub(crate) fn entry(
+        &self,
+        list: NodeId,
+        keys: &[Text],
+        text: &str,
+    ) -> Result<Container, DataError> {
+        self.run(text, Object { parser: self, node: Some(list), keys })
+    }
+
+    /// Parses the value of `node`. The entries of a list or leaf-list are added to those of
+    /// `earlier`. Returns `None` if there are no data.
+    pub(crate) fn value(
+        &self,
+        node: NodeId,
+        earlier: Option<Child>,
+        text: &str,
+    ) -> Result<Option<Child>, DataError> {
+        self.run(text, Value { parser: self, node, earlier })
+    }
+
+    /// Parses a single value of the leaf or leaf-list `node`, and returns its canonical form.
+    pub(crate) fn scalar(&self, node: NodeId, text: &str) -> Result<Text, DataError> {
+        let scalar = self.run(text, std::marker::PhantomData::<Scalar<'_>>)?;
+        canonical(self.schema, node, &scalar.0)
+    }
+
+    fn run<'de, S: DeserializeSeed<'de>>(
+        &self,
+        text: &'de str,
+        seed: S,
+    ) -> Result<S::Value, DataError> {
+        let mut json = serde_json::Deserializer::from_str(text);
+        let parsed = seed.deserialize(&mut json).and_then(|value| json.end().map(|()| value));
+        parsed.map_err(|error| self.take_fault(&error))
+    }
+
+    /// Returns the recorded error, or else the one that serde has found.
+    fn take_fault(&self, error: &dyn fmt::Display) -> DataError {
+        let of_serde = || DataError::new(DataErrorKind::InvalidValue, error.to_string());
+        self.fault.take().unwrap_or_else(of_serde)
+    }
+
+    fn fail<E: de::Error>(&self, fault: DataError) -> E {
+        self.fault.set(Some(fault));
+        E::custom("invalid data")
+    }
+
+    /// Puts a step in front of the path of an error.
+    fn inside<E: de::Error>(&self, node: NodeId, selector: Selector, error: &E) -> E {
+        self.fail(self.take_fault(error).below(&InstancePath::default().child(node, selector)))
+    }
+}
+
+/// Returns the canonical form of a value in which names have module names as prefixes.
+pub(crate) fn canonical(schema: &Schema, node: NodeId, text: &str) -> Result<Text, DataError> {
+    let names = ModuleNames { schema, default: schema.node(node).module };
+    schema.canonical(node, text, &names).map_err(|error| DataError {
+        app_tag: error.app_tag,
+        ..DataError::new(DataErrorKind::InvalidValue, error.message)
+    })
+}
+
+/// Parses the path of a data node. Only its last step may lack the keys of a list.
+pub(crate) fn parse_path(schema: &Schema, text: &str) -> Result<InstancePath, DataError> {
+    let invalid = |message| DataError::new(DataErrorKind::InvalidValue, message);
+    let mut path = path_text::parse(schema, text)
+        .ok_or_else(|| invalid(format!("{text} is not the path of a data node")))?;
+    let len = path.0.len();
+    for (at, step) in path.0.iter_mut().enumerate() {
+        let node = schema.node(step.node);
+        match &mut step.selector {
+            Selector::Keys(values) if !values.is_empty() => {
+                for (key, value) in schema.keys(step.node).iter().zip(values) {
+                    *value = canonical(schema, *key, value)?;
+                }
+            }
+            Selector::Value(value) => *value = canonical(schema, step.node, value)?,
+            Selector::None if node.list().is_none() || at + 1 == len => {}
+            Selector::None | Selector::Keys(_) | Selector::Position(_) => {
+                return Err(invalid(format!("{text} does not name an entry of {}", node.name)));
+            }
+        }
+    }
+    Ok(path)
+}
+
+/// The members of a container, a list entry or an operation, or the top-level nodes.
+struct Object<'p, 's> {
+    parser: &'p JsonParser<'s>,
+    node: Option<NodeId>,
+    /// The keys that are known from a path.
+    keys: &'p [Text],
+}
+
+impl Object<'_, '_> {
+    fn members<'de, A: MapAccess<'de>>(
+        &self,
+        mut map: A,
+        siblings: &mut Siblings,
+    ) -> Result<(), A::Error> {
+        let parser = self.parser;
+        while let Some(Scalar(name)) = map.next_key()? {
+            let node = self.look_up(&name).map_err(|fault| parser.fail(fault))?;
+            if let Some(child) = map.next_value_seed(Value { parser, node, earlier: None })? {
+                siblings.put(parser.schema, node, child).map_err(|fault| parser.fail(fault))?;
+            }
+        }
+        Ok(())
+    }
+
+    fn look_up(&self, member: &str) -> Result<NodeId, DataError> {
+        let JsonParser { schema, content, .. } = *self.parser;
+        let (module, name) = match member.split_once(':') {
+            Some((module, name)) => (schema.module_by_name(module), name),
+            None => (self.node.map(|node| schema.node(node).module), member),
+        };
+        find_child(schema, content, self.node, module, name)
+    }
+
+    /// Adds the keys of the path to an entry.
+    fn with_keys(&self, mut entry: Container) -> Result<Container, DataError> {
+        let schema = self.parser.schema;
+        let keys = self.node.map_or(&[][..], |node| schema.keys(node));
+        for (key, value) in keys.iter().zip(self.keys) {
+            if entry.leaf(*key).is_some_and(|stated| stated != value) {
+                let message = format!("the key {} differs from the path", schema.node(*key).name);
+                return Err(DataError::new(DataErrorKind::InvalidValue, message));
+            }
+            entry.set(*key, Child::Leaf(value.clone()));
+        }
+        Ok(entry)
+    }
+}
+
+impl<'de> DeserializeSeed<'de> for Object<'_, '_> {
+    type Value = Container;
+
+    fn deserialize<D: Deserializer<'de>>(self, json: D) -> Result<Container, D::Error> {
+        json.deserialize_map(self)
+    }
+}
+
+impl<'de> Visitor<'de> for Object<'_, '_> {
+    type Value = Container;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("an object")
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<Container, A::Error> {
+        let parser = self.parser;
+        let mut siblings = Siblings::default();
+        let read = self.members(map, &mut siblings);
+        let content = siblings.finish();
+        let whole = read.and_then(|()| self.with_keys(content.clone()).map_err(|f| parser.fail(f)));
+        whole.map_err(|error| match self.node {
+            Some(node) if self.keys.is_empty() => {
+                parser.inside(node, parser.schema.selector_of(node, &content), &error)
+            }
+            Some(node) => parser.inside(node, Selector::Keys(self.keys.to_vec()), &error),
+            None => error,
+        })
+    }
+}
+
+/// The value of a member.
+struct Value<'p, 's> {
+    parser: &'p JsonParser<'s>,
+    node: NodeId,
+    earlier: Option<Child>,
+}
+
+impl<'de> DeserializeSeed<'de> for Value<'_, '_> {
+    type Value = Option<Child>;
+
+    fn deserialize<D: Deserializer<'de>>(self, json: D) -> Result<Option<Child>, D::Error> {
+        let (parser, node) = (self.parser, self.node);
+        json.deserialize_option(self).map_err(|error| {
+            let fault = parser.take_fault(&error);
+            // An object has already added its own step.
+            let first = fault.path.as_ref().and_then(|path| path.0.first());
+            let has_step = first.is_some_and(|step| step.node == node);
+            let step = InstancePath::default().child(node, Selector::None);
+            parser.fail(if has_step { fault } else { fault.below(&step) })
+        })
+    }
+}
+
+impl<'de> Visitor<'de> for Value<'_, '_> {
+    type Value = Option<Child>;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("an array")
+    }
+
+    fn visit_none<E>(self) -> Result<Option<Child>, E> {
+        Ok(self.earlier)
+    }
+
+    fn visit_some<D: Deserializer<'de>>(self, json: D) -> Result<Option<Child>, D::Error> {
+        let (parser, node) = (self.parser, self.node);
+        match parser.schema.node(node).kind {
+            NodeKind::Leaf(_) => {
+                let value = canonical(parser.schema, node, &Scalar::deserialize(json)?.0);
+                value.map(|value| Some(Child::Leaf(value))).map_err(|fault| parser.fail(fault))
+            }
+            NodeKind::List(_) | NodeKind::LeafList(_) => json.deserialize_seq(self),
+            NodeKind::Anydata { .. } | NodeKind::Anyxml { .. } => {
+                let xml = xml_of(parser.schema, node, &serde_json::Value::deserialize(json)?);
+                xml.map(|xml| Some(Child::Any(xml.into()))).map_err(|fault| parser.fail(fault))
+            }
+            NodeKind::Container { .. }
+            | NodeKind::Rpc { .. }
+            | NodeKind::Action { .. }
+            | NodeKind::Notification => {
+                let content = Object { parser, node: Some(node), keys: &[] }.deserialize(json)?;
+                let is_implied = parser.schema.node(node).is_non_presence_container();
+                Ok((!content.is_empty() || !is_implied).then_some(Child::Container(content)))
+            }
+        }
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, mut array: A) -> Result<Option<Child>, A::Error> {
+        let Self { parser, node, earlier: mut entries } = self;
+        let JsonParser { schema, seed, .. } = *parser;
+        if schema.node(node).list().is_some() {
+            while let Some(entry) =
+                array.next_element_seed(Object { parser, node: Some(node), keys: &[] })?
+            {
+                add_entry(schema, seed, node, &mut entries, entry).map_err(|f| parser.fail(f))?;
+            }
+        } else {
+            while let Some(Scalar(text)) = array.next_element()? {
+                canonical(schema, node, &text)
+                    .and_then(|value| add_value(schema, seed, node, &mut entries, value))
+                    .map_err(|fault| parser.fail(fault))?;
+            }
+        }
+        Ok(entries)
+    }
+}

@@ -170,7 +170,9 @@ fn a_repeated_warning_does_not_flood_the_log() {
         let _refused = client.netconf();
     }
     assert!(!connect(&agent).password("ann", PASSWORD));
-    let log = agent.log();
+    let has_last_line = |log: &String| log.contains("authentication failed");
+    let log =
+        crate::support::eventually("the last line", || Some(agent.log()).filter(has_last_line));
     assert_eq!(log.matches("the user was removed").count(), REPEATED_LINES_MAX);
     assert_eq!(log.matches("Z  WARN too many lines like the next one").count(), 1);
     assert_eq!(log.matches("authentication failed").count(), 1);

@@ -19,18 +19,23 @@ fn connect(agent: &Agent) -> Wire {
 /// The number of an account that no machine has, and of its primary group.
 pub(crate) const ACCOUNT: &str = "54321";
 
-/// Starts an agent whose name service knows `ACCOUNT` as `remote`, in the groups `staff` and
-/// `no admin`. Only root can use another account. `QUORATE_ACCOUNTS=skip` omits these tests; then the
-/// result is `None`.
-pub(crate) fn agent_with_name_service(mut settings: Settings) -> Option<Agent> {
+/// Returns false if `QUORATE_ACCOUNTS=skip` omits the tests with other accounts. Only root can use one.
+pub(crate) fn may_use_accounts() -> bool {
     if std::env::var("QUORATE_ACCOUNTS").is_ok_and(|value| value == "skip") {
         eprintln!("QUORATE_ACCOUNTS=skip: tests with other accounts are OMITTED");
-        return None;
+        return false;
     }
     assert!(
         rustix::process::geteuid().is_root(),
         "only root can use another account: run as root, or set QUORATE_ACCOUNTS=skip"
     );
+    true
+}
+
+/// Starts an agent whose name service knows `ACCOUNT` as `remote`, in the groups `staff` and
+/// `no admin`. The result is `None` if such tests are omitted.
+pub(crate) fn agent_with_name_service(mut settings: Settings) -> Option<Agent> {
+    may_use_accounts().then_some(())?;
     settings.file += "[unix]\nmode = \"0666\"\n";
     let agent = Agent::stopped(settings);
     let open = |name| std::fs::set_permissions(agent.path(name), PermissionsExt::from_mode(0o755));

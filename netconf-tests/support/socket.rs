@@ -160,3 +160,9 @@ pub(crate) fn await_listed(agent: &Agent, name: &str, member: &str, value: Value
         all.into_iter().find(|it| it["name"] == name && it[member] == value)
     })
 }
+
+/// Returns the name of the account that runs the tests.
+pub(crate) fn account() -> String {
+    let output = Command::new("id").arg("-un").output().unwrap();
+    String::from_utf8(output.stdout).unwrap().trim().to_owned()
+}

@@ -1,0 +1,54 @@
+//! The parts that the tests of following and voting share.
+
+use crate::support::agent::{Agent, Settings};
+use crate::support::routes::routes;
+use crate::support::session::{Session, edit_config};
+use crate::support::socket::Socket;
+use serde_json::{Value, json};
+
+pub(super) const ROUTE: &str = "/bench-routes:routes/route";
+/// A change of other data than routes.
+pub(super) const NAME: &str = "<top xmlns=\"urn:quorate:test\"><name>other</name></top>";
+/// The settings that require the application `routes`.
+pub(super) const REQUIRED: &str =
+    "[[applications.required]]\nname = 'routes'\npaths = ['/bench-routes:routes']\n";
+
+pub(super) fn agent_with(file: &str) -> Agent {
+    Agent::start_with(Settings { file: file.to_owned(), ..Settings::default() })
+}
+
+/// Attaches the application `routes` for all routes, and accepts the first content.
+#[track_caller]
+pub(super) fn follower(agent: &Agent, mut params: Value) -> Socket {
+    params["subscriptions"] = json!([{ "path": ROUTE }]);
+    let mut socket = Socket::attach(agent, "routes", params);
+    assert_eq!(socket.accept("commit")["params"]["first"], true);
+    socket
+}
+
+/// Does the same with the phases `prepare` and `commit`, and waits until the application votes.
+#[track_caller]
+pub(super) fn voter(agent: &Agent, deadline_ms: u64) -> Socket {
+    let params = json!({ "phases": ["prepare", "commit"], "deadline-ms": deadline_ms });
+    let mut socket = follower(agent, params);
+    socket.expect("voting");
+    socket
+}
+
+/// Sends an edit that adds a route, without waiting for the reply.
+pub(super) fn add_route(session: &mut Session, id: u32) {
+    session.send(&edit_config("running", "", &routes([id])));
+}
+
+/// Returns the numbers of the routes that exist after a request with a change.
+pub(super) fn added(request: &Value) -> Vec<u32> {
+    let changes = request["params"]["changes"].as_array().unwrap().iter();
+    let entries = changes.flat_map(|change| change["entries"].as_array().unwrap());
+    entries.filter_map(|entry| entry["after"]["id"].as_str()?.parse().ok()).collect()
+}
+
+/// Returns the parameters of an `edit` that adds a route.
+pub(super) fn route_edit(id: u32) -> Value {
+    let path = format!("{ROUTE}[id='{id:07}']");
+    json!({ "edits": [{ "path": path, "value": { "next-hop": "192.0.2.1" } }] })
+}

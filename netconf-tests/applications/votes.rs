@@ -1,0 +1,231 @@
+//! Applications that can refuse changes, and the failures of either side.
+
+use super::support::{
+    NAME, REQUIRED, ROUTE, add_route, added, agent_with, follower, route_edit, voter,
+};
+use crate::support::agent::Agent;
+use crate::support::cluster::Cluster;
+use crate::support::eventually;
+use crate::support::routes::{read_ids, routes};
+use crate::support::session::{Session, edit_config};
+use crate::support::socket::{Socket, await_listed, command};
+use serde_json::json;
+
+/// A deadline that no test reaches.
+const PATIENT: u64 = 60_000;
+
+/// Checks that the next reply is a refusal with this text.
+#[track_caller]
+fn check(session: &mut Session, text: &str) {
+    let error = session.reply().fails_with("operation-failed");
+    assert!(error.message.contains("routes") && error.message.contains(text), "{error:?}");
+}
+
+#[test]
+fn a_change_is_validated_prepared_and_committed_in_the_order_of_priorities() {
+    let agent = Agent::start();
+    let mut last = voter(&agent, PATIENT);
+    let params = json!({
+        "phases": ["validate", "prepare"], "priority": -1, "subscriptions": [{ "path": "/" }],
+    });
+    let (mut early, mut session) = (Socket::attach(&agent, "early", params), agent.session());
+    early.expect("voting");
+    add_route(&mut session, 1);
+    early.accept("validate");
+    let (prepared, asked) = (early.accept("prepare"), last.expect("prepare"));
+    let error = json!({ "app-tag": "no-room", "path": format!("{ROUTE}[id='0000001']") });
+    last.fail(&asked, json!({ "code": 1, "message": "the table is full", "data": error }));
+    let error = session.reply().fails_with("operation-failed");
+    assert!(error.message.ends_with("the table is full"), "{error:?}");
+    assert_eq!(error.app_tag.as_deref(), Some("no-room"));
+    assert!(error.path.unwrap().ends_with("id='0000001']"));
+    assert_eq!(early.expect("abort")["params"]["question"], prepared["id"]);
+    await_listed(&agent, "routes", "refusals", json!(1));
+
+    add_route(&mut session, 2);
+    early.accept("validate");
+    let (prepared, asked) = (early.accept("prepare"), last.accept("prepare"));
+    session.reply().ok();
+    let commit = last.accept("commit");
+    assert_eq!((added(&commit), &commit["params"]["question"]), (vec![2], &asked["id"]));
+    assert_eq!(early.expect("committed")["params"]["question"], prepared["id"]);
+}
+
+#[test]
+fn a_voter_that_thinks_can_read_both_sides_and_delays_no_other_path() {
+    let agent = Agent::start();
+    let (mut socket, mut session) = (voter(&agent, PATIENT), agent.session());
+    add_route(&mut session, 1);
+    let question = socket.expect("prepare");
+    agent.session().edit("running", NAME).ok();
+    let mut side = |side| {
+        let params = json!({ "question": question["id"], "side": side, "path": ROUTE });
+        socket.request("get", params).unwrap()["data"]["bench-routes:routes"]["route"][0]["id"]
+            .clone()
+    };
+    assert_eq!([side("before"), side("after")], [json!(null), json!("0000001")]);
+    let error = socket.request("edit", route_edit(2)).unwrap_err();
+    assert_eq!(error["data"]["app-tag"], "quorate:question-open");
+    socket.answer(&question, json!({}));
+    session.reply().ok();
+}
+
+#[test]
+fn an_application_is_asked_about_its_commit_but_not_about_its_own_edit() {
+    let agent = Agent::start();
+    let mut socket = voter(&agent, PATIENT);
+    socket.request("edit", route_edit(1)).unwrap();
+    assert_eq!(socket.accept("commit")["params"]["own"], true);
+    agent.session().edit("candidate", &routes([2])).ok();
+    let id = socket.send_request("call", json!({ "path": "/ietf-netconf:commit" }));
+    assert_eq!(added(&socket.accept("prepare")), [2]);
+    socket.response(id).unwrap();
+}
+
+#[test]
+fn an_application_that_dies_has_refused_unless_it_has_accepted() {
+    let agent = Agent::start();
+    let (mut socket, mut session) = (voter(&agent, PATIENT), agent.session());
+    add_route(&mut session, 1);
+    socket.expect("prepare");
+    drop(socket);
+    check(&mut session, "it disconnected before it answered");
+    session.edit("running", &routes([2])).ok();
+
+    let mut socket = voter(&agent, PATIENT);
+    add_route(&mut session, 3);
+    socket.accept("prepare");
+    socket.expect("commit");
+    drop(socket);
+    session.reply().ok();
+    let params = json!({ "subscriptions": [{ "path": ROUTE }] });
+    assert_eq!(added(&Socket::attach(&agent, "routes", params).expect("commit")), [2, 3]);
+}
+
+#[test]
+fn a_silent_application_refuses_once_and_its_late_yes_is_aborted() {
+    let agent = Agent::start();
+    let (mut socket, mut session) = (voter(&agent, 50), agent.session());
+    add_route(&mut session, 1);
+    check(&mut session, "it did not answer within 50 ms");
+    session.edit("running", &routes([2])).ok();
+    assert_eq!(await_listed(&agent, "routes", "presence", json!("late"))["missed-deadlines"], 1);
+    assert!(command(&agent, &["cluster", "status"]).1.contains("committed without its vote"));
+    let late = socket.accept("prepare");
+    assert_eq!(socket.expect("abort")["params"]["question"], late["id"]);
+    assert_eq!(added(&socket.accept("commit")), [2]);
+    socket.expect("voting");
+    await_listed(&agent, "routes", "presence", json!("present"));
+}
+
+#[test]
+fn an_application_that_stops_reading_refuses_at_its_deadline() {
+    let agent = Agent::start();
+    let (_deaf, mut session) = (voter(&agent, 50), agent.session());
+    session.send(&edit_config("running", "", &routes(0..5000)));
+    check(&mut session, "it did not answer within 50 ms");
+    session.edit("running", &routes([1])).ok();
+}
+
+#[test]
+fn a_required_application_that_is_away_blocks_only_its_own_paths() {
+    let agent = agent_with(REQUIRED);
+    let mut session = agent.session();
+    let mut check_blocked = || {
+        add_route(&mut session, 1);
+        assert!(session.reply().error().message.contains("routes"));
+        session.edit("running", NAME).ok();
+        let (status, text) = command(&agent, &["cluster", "status"]);
+        assert!(
+            status == 4
+                && text.contains("! The required application routes has not been connected"),
+            "{text}"
+        );
+    };
+    check_blocked();
+    let mut socket = follower(&agent, json!({}));
+    socket.expect("voting");
+    agent.session().edit("running", &routes([2])).ok();
+    drop(socket);
+    await_listed(&agent, "routes", "presence", json!("absent"));
+    check_blocked();
+}
+
+#[test]
+fn an_agent_that_dies_after_prepare_tells_afterwards_what_was_decided() {
+    let mut agent = Agent::start();
+    let (mut socket, mut session) = (voter(&agent, PATIENT), agent.session());
+    add_route(&mut session, 1);
+    socket.accept("prepare");
+    session.reply().ok();
+    socket.accept("commit");
+    add_route(&mut session, 2);
+    socket.expect("prepare");
+    agent.crash();
+    assert_eq!(socket.next(), None);
+    let params = json!({ "subscriptions": [{ "path": ROUTE }] });
+    assert_eq!(added(&Socket::attach(&agent, "routes", params).expect("commit")), [1]);
+}
+
+#[test]
+fn the_applications_of_all_members_vote_and_survive_the_leader() {
+    let mut cluster = Cluster::start_with(3, REQUIRED);
+    let mut sockets: Vec<Socket> =
+        cluster.nodes.iter().map(|it| voter(&it.agent, PATIENT)).collect();
+    let (leader, origin) = (cluster.leader(), cluster.follower());
+    let mut session = cluster.session(origin);
+    add_route(&mut session, 1);
+    let asked: Vec<_> = sockets.iter_mut().map(|socket| socket.expect("prepare")).collect();
+    assert!(asked.iter().all(|it| it["params"]["node"] == *cluster.nodes[origin].name));
+    // The leader dies before its own application has answered.
+    let others: Vec<usize> = (0..3).filter(|node| *node != leader).collect();
+    others.iter().for_each(|node| sockets[*node].answer(&asked[*node], json!({})));
+    cluster.nodes[leader].agent.kill();
+    for node in &others {
+        assert_eq!(sockets[*node].expect("abort")["params"]["question"], asked[*node]["id"]);
+        assert_eq!(added(&sockets[*node].accept("prepare")), [1]);
+    }
+    session.reply().ok();
+    others.iter().for_each(|node| assert_eq!(added(&sockets[*node].accept("commit")), [1]));
+
+    // The required application of one member is missed on all of them.
+    let other = others.iter().copied().find(|node| *node != origin).unwrap();
+    add_route(&mut session, 2);
+    sockets.remove(other).expect("prepare");
+    check(&mut session, &cluster.nodes[other].name);
+    add_route(&mut session, 3);
+    assert!(session.reply().error().message.contains(&cluster.nodes[other].name));
+    assert_eq!(read_ids(&mut session), [1].into());
+}
+
+#[test]
+fn a_member_that_is_paused_blocks_nobody_and_its_application_misses_nothing() {
+    let cluster = Cluster::start_with(3, REQUIRED);
+    let mut sockets: Vec<Socket> =
+        cluster.nodes.iter().map(|it| follower(&it.agent, json!({}))).collect();
+    sockets.iter_mut().for_each(|socket| drop(socket.expect("voting")));
+    let (paused, mut session) = (cluster.follower(), cluster.session(cluster.leader()));
+    cluster.nodes[paused].pause();
+    for id in 1..=3 {
+        eventually("the others go on", || {
+            session.edit("running", &routes([id])).is_ok().then_some(())
+        });
+    }
+    cluster.nodes[paused].resume();
+    (1..=3).for_each(|id| assert_eq!(added(&sockets[paused].accept("commit")), [id]));
+}
+
+#[test]
+fn a_member_that_starts_alone_gives_its_application_what_it_has() {
+    if !crate::support::may_take(std::time::Duration::from_secs(10)) {
+        return;
+    }
+    let mut cluster = Cluster::start(3);
+    cluster.session(0).edit("running", &routes([1])).ok();
+    cluster.await_same_data();
+    cluster.nodes.iter_mut().for_each(|node| drop(node.agent.terminate()));
+    cluster.nodes[0].agent.spawn();
+    let params = json!({ "subscriptions": [{ "path": ROUTE }] });
+    let first = Socket::attach(&cluster.nodes[0].agent, "routes", params).expect("commit");
+    assert_eq!((added(&first), &first["params"]["stale"]), (vec![1], &json!(true)));
+}

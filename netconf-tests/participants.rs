@@ -117,6 +117,7 @@ impl Embedded {
             Registration::new(name)
                 .path("/ietf-interfaces:interfaces/interface")
                 .deadline(Duration::from_millis(2_000))
+                .awaited()
         };
         let agent = Agent::from_file(path("quorate.toml"))
             .unwrap()

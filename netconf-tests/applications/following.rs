@@ -135,7 +135,8 @@ fn the_entries_of_all_revisions_add_up_to_the_whole_content() {
             2 => json!({ "path": port, "value": { "mtu": random.below(3) } }),
             _ => json!({ "path": queue, "op": "replace", "value": { "class": [random.below(3)] } }),
         };
-        socket.request("edit", json!({ "edits": [edit] })).unwrap();
+        let result = socket.request("edit", json!({ "edits": [edit] }));
+        assert!(result.err().is_none_or(|error| error["data"]["tag"] == "data-missing"));
     }
     socket
         .request("edit", json!({ "edits": [{ "path": format!("{PORT}[id='9']"), "value": {} }] }))

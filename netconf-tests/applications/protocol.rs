@@ -89,7 +89,7 @@ fn the_agent_stops_reading_while_too_many_requests_have_no_response() {
     let agent = Agent::start();
     let (mut voter, mut socket) =
         (voter(&agent, 60_000), Socket::attach(&agent, "tool", json!({})));
-    (0..16).for_each(|id| drop(socket.send_request("edit", route_edit(id))));
+    (0..16).for_each(|id| _ = socket.send_request("edit", route_edit(id)));
     socket.send_request("unknown", json!({}));
     voter.accept("prepare");
     assert_eq!(socket.next().unwrap()["result"], json!({}), "an edit must be answered first");

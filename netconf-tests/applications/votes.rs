@@ -223,7 +223,7 @@ fn a_member_that_starts_alone_gives_its_application_what_it_has() {
     let mut cluster = Cluster::start(3);
     cluster.session(0).edit("running", &routes([1])).ok();
     cluster.await_same_data();
-    cluster.nodes.iter_mut().for_each(|node| drop(node.agent.terminate()));
+    cluster.nodes.iter_mut().for_each(|node| assert!(node.agent.terminate().success()));
     cluster.nodes[0].agent.spawn();
     let params = json!({ "subscriptions": [{ "path": ROUTE }] });
     let first = Socket::attach(&cluster.nodes[0].agent, "routes", params).expect("commit");

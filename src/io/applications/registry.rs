@@ -233,6 +233,9 @@ impl RegistryState {
             let mut paths = attach.subscriptions.iter().map(|it| &it.path);
             let is_concerned = attach.has(ChangePhase::Commit)
                 && paths.any(|path| may_touch(path, &change.before, &change.after));
+            if !is_concerned && !attach.has(ChangePhase::Prepare) {
+                continue;
+            }
             let (prepared, is_own) =
                 mailbox.as_ref().map_or((None, false), |it| it.begin_commit(&change));
             let task = if is_concerned {

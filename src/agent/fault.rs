@@ -67,6 +67,10 @@ pub(super) fn resource_denied(app_tag: &str, message: impl Into<String>) -> Requ
     protocol(ErrorTag::ResourceDenied, message).tagged(app_tag)
 }
 
+pub(super) fn queue_full() -> RequestError {
+    resource_denied("quorate:queue-full", "too many changes wait")
+}
+
 pub(super) fn storage_full() -> RequestError {
     let message = "not enough free disk space on this member, on the leader or on a majority of \
                    the voters: delete something or free some space, then try again";

@@ -53,8 +53,9 @@ use leader::decisions::{Ack, Conclusion};
 use member::MemberRole;
 use member::divergence::Claim;
 use member::long_entries::RaftFrame;
-use member::participants::LocalParticipant;
+use member::participants::{LocalParticipant, Participants};
 use peers::Peers;
+use question::{ArrivedQuestion, QuestionId};
 use serde::{Deserialize, Serialize};
 use session::SessionRole;
 use session::requests::Sender;
@@ -157,11 +158,13 @@ impl Agent {
         let mut node = RaftNode::new(&raft, log)?;
         let (models, seed) = (Arc::clone(&schema), state.shared.seed);
         node.check_entries_with(Box::new(move |bytes| Entry::read(bytes, &models, seed).map(drop)));
+        let participants =
+            Participants::new(parameters.participants.clone(), parameters.required.clone());
         let running = (state.revision, state.view(parameters.incarnation));
         Ok(Self {
             session: SessionRole::new(parameters.datastores.may_commit().then_some(running)),
             leader: LeaderRole::new(seed),
-            member: MemberRole::new(parameters.participants.clone(), conversion),
+            member: MemberRole::new(participants, conversion),
             schema,
             parameters,
             misfits,
@@ -259,11 +262,12 @@ impl Agent {
                     self.wait_for_members(now, Ack { txid, index, until });
                 }
             }
-            PeerMessage::Prepare(prepare) => self.prepare(now, from, *prepare),
+            PeerMessage::Prepare(it) => self.prepare(now, ArrivedQuestion::new(from, it, None)),
+            PeerMessage::ScopedPrepare(it, scope) => {
+                self.prepare(now, ArrivedQuestion::new(from, it, Some(*scope)))
+            }
             PeerMessage::Vote { term, slot, ask, verdict } => {
-                if self.leading_term() == Some(term) {
-                    self.handle_vote(now, from, question::QuestionId { term, slot, ask }, verdict);
-                }
+                self.handle_vote(now, from, QuestionId { term, slot, ask }, verdict)
             }
             PeerMessage::SlotAbort { term, slot } => self.slot_aborted(now, term, slot),
             PeerMessage::Removed => self.was_removed(),
@@ -372,8 +376,7 @@ impl Agent {
 
     /// Returns the effects of all events since the last call.
     pub(crate) fn take_effects(&mut self, now: Now) -> Effects {
-        self.go_on_with_candidate(now);
-        self.ask_read_index(now);
+        self.go_on_after_events(now);
         while self.takes_part()
             && !self.writes_long()
             && let Some(ready) = self.node.ready()
@@ -383,8 +386,7 @@ impl Agent {
             self.lead_alone();
             self.duties(now);
             self.ready_when_started(now);
-            self.go_on_with_candidate(now);
-            self.ask_read_index(now);
+            self.go_on_after_events(now);
         }
         if self.node.take_snapshot_wanted() {
             self.effects.snapshot_wanted = true;
@@ -396,6 +398,16 @@ impl Agent {
         self.keep_up_peers(now);
         self.say_quarantined(now);
         self.take_finished_effects()
+    }
+
+    /// Does the work that waits for the end of an event. A vote can free the candidate, and a commit
+    /// of the candidate can begin a vote.
+    fn go_on_after_events(&mut self, now: Now) {
+        self.go_on_with_candidate(now);
+        while self.count_own_votes(now) {
+            self.go_on_with_candidate(now);
+        }
+        self.ask_read_index(now);
     }
 
     /// Elects this node if it is the only member. An entry that was just applied may have removed

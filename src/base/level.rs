@@ -24,8 +24,11 @@ pub(crate) const HOLDERS: FeatureLevel = FeatureLevel(6);
 pub(crate) const LINKS: FeatureLevel = FeatureLevel(7);
 /// From this level on, the configuration contains `/nacm`, and its rules are enforced.
 pub(crate) const ACCESS_RULES: FeatureLevel = FeatureLevel(8);
+/// From this level on, several votes can be open at once, and a refusal can name an app-tag and a
+/// path.
+pub(crate) const SEPARATE_VOTES: FeatureLevel = FeatureLevel(9);
 /// The newest level that this program supports.
-pub(crate) const NEWEST: FeatureLevel = ACCESS_RULES;
+pub(crate) const NEWEST: FeatureLevel = SEPARATE_VOTES;
 
 impl FeatureLevel {
     pub(crate) const fn next(self) -> Self {

@@ -184,6 +184,16 @@ pub(crate) const FITTING_STEPS_MAX: u64 = 4 * VALIDATION_STEPS_MAX;
 pub(crate) const FOOTPRINT_ROOTS_MAX: usize = 10_000;
 /// Changes that wait for an open vote or an evaluation.
 pub(crate) const TX_QUEUE_MAX: usize = 4096;
+/// Changes with the same voters that are voted on at the same time. More have to wait.
+pub(crate) const VOTES_STACKED_MAX: usize = 64;
+/// The number of times that other changes can make the vote on a change void. During its next vote,
+/// all other changes wait.
+pub(crate) const VOTES_OVERTAKEN_MAX: u32 = 2;
+/// Milliseconds for which the log keeps the registration of an application that has disconnected.
+pub(crate) const VOTER_AWAY_MS: u64 = 60_000;
+/// Milliseconds within which an application must have given its last answer to be asked about a
+/// change before the earlier ones are accepted.
+pub(crate) const VOTER_QUICK_MS: u64 = 50;
 /// Milliseconds that a participant has to answer, unless it registered another deadline.
 pub(crate) const PARTICIPANT_DEADLINE_MS: u64 = 5_000;
 /// Seconds that participants have to process the configuration after a start. Then NETCONF opens

@@ -77,6 +77,16 @@ pub(crate) enum Rule {
     /// Participants that register while a vote is open are asked too, before the change is decided
     /// (L6, F13).
     RegistrationsCompared,
+    /// An application does not join a vote that has begun without it, nor those on top of it (M7).
+    NewcomersWait,
+    /// An application that disconnects while it is asked has refused the change (M7).
+    DeadIsNo,
+    /// A member refuses changes that need a required application while it is away (M7).
+    RequiredBlocks,
+    /// Changes that have a voter in common are voted on one on top of the other (L13).
+    VotesInOrder,
+    /// A change that is merged with the head after its vote must look the same to its voters (L13).
+    VotedIsCommitted,
     /// A member that hears no leader after its start starts its participants nevertheless (U0).
     StartsAlone,
     /// A new leader checks the age of a confirmed commit before it evaluates a request that could
@@ -163,6 +173,11 @@ impl Rule {
         (Rule::CatchUpFirst, "catch-up-first"),
         (Rule::PreparedEnds, "prepared-ends"),
         (Rule::RegistrationsCompared, "registrations-compared"),
+        (Rule::NewcomersWait, "newcomers-wait"),
+        (Rule::DeadIsNo, "dead-is-no"),
+        (Rule::RequiredBlocks, "required-blocks"),
+        (Rule::VotesInOrder, "votes-in-order"),
+        (Rule::VotedIsCommitted, "voted-is-committed"),
         (Rule::StartsAlone, "starts-alone"),
         (Rule::AgeBeforeRequests, "age-before-requests"),
         (Rule::CommitIndexWritten, "commit-index-written"),

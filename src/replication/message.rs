@@ -13,6 +13,7 @@ use crate::raft::{EntryPayload, LogPosition};
 use crate::replication::confirmed::CommitParameters;
 use crate::replication::entry::RequestHead;
 use crate::replication::state::{ClusterIdentity, LockTarget, RegisteredParticipant, Token};
+use crate::yang::path::InstancePath;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
@@ -87,6 +88,8 @@ pub(crate) enum PeerMessage {
     Quarantined { token: Digest },
     /// To all members: the members that the sender reaches, including itself (PROTOCOL L12).
     Reaches(BTreeSet<Incarnation>),
+    /// Replaces `Prepare` from the feature level `SEPARATE_VOTES` on (PROTOCOL L13).
+    ScopedPrepare(Box<Prepare>, Box<Scope>),
 }
 
 /// The connection for a message. Bulk data have a connection of their own, so that they never delay
@@ -363,6 +366,18 @@ pub(crate) struct Prepare {
     pub(crate) ask: PrepareAsk,
 }
 
+/// The place of a vote among the other open votes.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Scope {
+    /// Identifies the log entry of the change, whose result can contain other changes too.
+    pub(crate) txid: TxId,
+    /// The numbers of the receiver's participants that must be asked.
+    pub(crate) voters: Vec<u32>,
+    /// The open slot on whose result the change is made. `Prepare::base` is then the revision that
+    /// this slot is expected to become.
+    pub(crate) below: Option<u64>,
+}
+
 /// The question to the participants.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum PrepareAsk {
@@ -387,6 +402,24 @@ pub(crate) enum Verdict {
         participant: String,
         reason: String,
     },
+    /// A refusal with details for the client. Only from the feature level `SEPARATE_VOTES` on.
+    Refuses(Box<DetailedRefusal>),
+}
+
+/// The refusal of a participant, with the `error-app-tag` and the `error-path` for the client.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub(crate) struct DetailedRefusal {
+    pub(crate) participant: String,
+    pub(crate) reason: String,
+    pub(crate) app_tag: Option<String>,
+    pub(crate) path: Option<InstancePath>,
+}
+
+impl From<&str> for DetailedRefusal {
+    /// Returns a refusal in the name of a member as a whole.
+    fn from(reason: &str) -> Self {
+        Self { participant: String::new(), reason: reason.to_owned(), app_tag: None, path: None }
+    }
 }
 
 /// The reason why bytes are not a valid message.
@@ -451,6 +484,7 @@ impl PeerMessage {
             | Self::AwaitAck { .. }
             | Self::Removed
             | Self::Prepare(_)
+            | Self::ScopedPrepare(..)
             | Self::Vote { .. }
             | Self::SlotAbort { .. }
             | Self::SessionQuery { .. }

@@ -93,6 +93,9 @@ pub(crate) struct Member {
     pub(crate) participants: Arc<[RegisteredParticipant]>,
 }
 
+/// The lowest number of an application in the log. Linked participants have lower numbers.
+pub(crate) const FIRST_APPLICATION: u32 = 1 << 16;
+
 /// A participant as all members know it (PROTOCOL F13).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct RegisteredParticipant {

@@ -4,7 +4,7 @@ use crate::agent::Agent;
 use crate::agent::question::concerns;
 use crate::base::ids::Incarnation;
 use crate::base::rules::Rule;
-use crate::replication::state::{Member, RegisteredParticipant, State};
+use crate::replication::state::{FIRST_APPLICATION, Member, RegisteredParticipant, State};
 use crate::yang::path_text::parse_schema_path;
 use crate::yang::schema::{NodeId, Schema};
 use crate::yang::tree::KeyPath;
@@ -14,9 +14,21 @@ use std::collections::BTreeSet;
 /// restart of its member, it counts as another voter.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Voter {
-    pub(in crate::agent) member: Incarnation,
+    priority: i32,
+    pub(super) member: Incarnation,
     boot: u64,
-    pub(in crate::agent) participant: u32,
+    pub(super) participant: u32,
+    pub(super) rewrites: bool,
+}
+
+/// The voters on a change, by priority.
+pub(super) type Voters = BTreeSet<Voter>;
+
+impl Voter {
+    /// Returns whether it is an application, which can have prepared several changes at once.
+    pub(super) fn is_application(&self) -> bool {
+        self.participant >= FIRST_APPLICATION
+    }
 }
 
 /// A participant that a change concerns, with its member.
@@ -33,7 +45,9 @@ fn concerned<'a>(
     in_reach: &dyn Fn(Incarnation) -> bool,
 ) -> Vec<Concern<'a>> {
     let mut found = Vec::new();
-    for member in head.members.iter().filter(|member| member.up && in_reach(member.incarnation)) {
+    let has_any = |member: &&Member| member.up && !member.participants.is_empty();
+    for member in head.members.iter().filter(has_any).filter(|member| in_reach(member.incarnation))
+    {
         for participant in member.participants.iter() {
             let paths: Vec<Vec<NodeId>> = participant
                 .paths
@@ -55,10 +69,12 @@ fn concerned<'a>(
 }
 
 impl Concern<'_> {
-    fn voter(&self) -> Voter {
-        let Member { incarnation, boot, .. } = self.member;
-        let participant = self.participant.number;
-        Voter { member: *incarnation, boot: boot.counter, participant }
+    /// Returns the participant as a voter, if it has started.
+    pub(super) fn voter(&self) -> Option<Voter> {
+        let (member, boot) = (self.member.incarnation, self.member.boot.counter);
+        let RegisteredParticipant { number, priority, rewrites, has_started, .. } =
+            *self.participant;
+        has_started.then_some(Voter { priority, member, boot, participant: number, rewrites })
     }
 }
 
@@ -71,14 +87,9 @@ impl Agent {
         concerned(&self.schema, head, changed, &in_reach)
     }
 
-    /// Returns the concerned participants that have started, by priority. With `rewrites`, only
-    /// those that may amend a change.
-    pub(super) fn voters(&self, changed: &[KeyPath], rewrites: bool) -> Vec<Voter> {
-        let concerned = self.concerned(changed).into_iter();
-        let counts = |concern: &Concern<'_>| {
-            concern.participant.has_started && (concern.participant.rewrites || !rewrites)
-        };
-        concerned.filter(counts).map(|concern| concern.voter()).collect()
+    /// Returns the concerned participants that have started.
+    pub(super) fn voters(&self, changed: &[KeyPath]) -> Voters {
+        self.concerned(changed).iter().filter_map(Concern::voter).collect()
     }
 
     /// Returns whether the participants have changed since the vote began: one has started that was
@@ -87,10 +98,10 @@ impl Agent {
     pub(super) fn has_other_voters(
         &self,
         changed: &[KeyPath],
-        voters: &BTreeSet<Voter>,
+        voters: &Voters,
         missing: &BTreeSet<Incarnation>,
     ) -> bool {
-        let current = self.voters(changed, false);
+        let current = self.voters(changed);
         let is_gone = |voter: &Voter| missing.contains(&voter.member) && !current.contains(voter);
         self.rules.hold(Rule::RegistrationsCompared)
             && (current.iter().any(|voter| !voters.contains(voter)) || voters.iter().any(is_gone))

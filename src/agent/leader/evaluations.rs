@@ -31,14 +31,36 @@ pub(crate) struct EvaluationId(pub(crate) u64);
 pub(in crate::agent) struct Attempt {
     pub(in crate::agent) asked: LeaderRequest,
     /// The number of times that it was evaluated on a thread of its own.
-    times: u32,
+    pub(super) times: u32,
     /// The result of the last attempt.
     pub(in crate::agent) earlier: Option<Arc<Evaluated>>,
+    /// The number of its votes that other changes have made void.
+    pub(super) overtaken: u32,
+    /// False if it must not be evaluated on the result of an open vote.
+    pub(super) may_stack: bool,
+    /// True if it has waited for its voters, so that it comes before the requests that wait now.
+    pub(super) has_waited: bool,
 }
 
 impl Attempt {
     pub(in crate::agent) fn first(asked: LeaderRequest) -> Self {
-        Self { asked, times: 0, earlier: None }
+        Self { asked, times: 0, earlier: None, overtaken: 0, may_stack: true, has_waited: false }
+    }
+
+    /// Returns whether the change needed a thread of its own.
+    pub(super) fn is_costly(&self) -> bool {
+        self.times > 0
+    }
+
+    /// Returns the attempt for the time of a vote. Its evaluations are counted anew.
+    pub(super) fn for_slot(self) -> Self {
+        Self { times: 0, earlier: None, ..self }
+    }
+
+    /// Counts a merge on a thread of its own. Returns whether it is the last one.
+    pub(super) fn count_merge(&mut self) -> bool {
+        self.times = self.times.saturating_add(1);
+        self.times >= EVALUATIONS_BESIDE_MAX
     }
 }
 
@@ -50,6 +72,12 @@ pub(in crate::agent) enum EvaluationPurpose {
     Amendment {
         slot: u64,
         member: Incarnation,
+    },
+    /// The change in the vote `slot`, on the head as it is after the vote. Other changes wait for the
+    /// last attempt.
+    Merge {
+        slot: u64,
+        is_last: bool,
     },
     /// An edit of the candidate. The result is discarded if the edit is only a test.
     Candidate {
@@ -69,6 +97,17 @@ pub(in crate::agent) enum EvaluationPurpose {
     Arrival {
         from: Incarnation,
     },
+}
+
+impl EvaluationPurpose {
+    /// Returns the number of the slot that waits for the result.
+    pub(super) fn slot(&self) -> Option<u64> {
+        if let Self::Amendment { slot, .. } | Self::Merge { slot, .. } = self {
+            Some(*slot)
+        } else {
+            None
+        }
+    }
 }
 
 /// The evaluations on threads of their own.
@@ -105,7 +144,7 @@ impl Agent {
         }
         let id = EvaluationId(self.leader.evaluations.last.saturating_add(1));
         self.leader.evaluations.last = id.0;
-        let mut is_last = false;
+        let mut is_last = matches!(purpose, EvaluationPurpose::Merge { is_last: true, .. });
         if let EvaluationPurpose::Change(attempt) = &purpose {
             is_last = attempt.times.saturating_add(1) >= EVALUATIONS_BESIDE_MAX;
             let txid = attempt.asked.txid();
@@ -185,13 +224,14 @@ impl Agent {
     }
 
     fn refuse_evaluation(&mut self, now: Now, purpose: EvaluationPurpose) {
-        let error = fault::resource_denied("quorate:queue-full", "too many changes wait");
+        let error = fault::queue_full();
         match purpose {
             EvaluationPurpose::Change(attempt) => {
                 self.abort(now, attempt.asked.txid(), vec![error])
             }
             EvaluationPurpose::Candidate { .. }
             | EvaluationPurpose::Amendment { .. }
+            | EvaluationPurpose::Merge { .. }
             | EvaluationPurpose::ToLeader { .. }
             | EvaluationPurpose::FromMember(_)
             | EvaluationPurpose::Arrival { .. } => {
@@ -249,7 +289,11 @@ impl Agent {
             self.take_outcome(now, *attempt, outcome);
             return self.next_work(now);
         }
+        let is_for_slot = purpose.slot().is_some();
         self.use_outcome(now, purpose, outcome);
+        if is_for_slot {
+            self.next_work(now);
+        }
     }
 
     fn use_outcome(&mut self, now: Now, purpose: EvaluationPurpose, outcome: Outcome) {
@@ -258,6 +302,7 @@ impl Agent {
             EvaluationPurpose::Amendment { slot, member } => {
                 self.amended(now, slot, member, outcome)
             }
+            EvaluationPurpose::Merge { slot, .. } => self.merged(now, slot, outcome),
             EvaluationPurpose::Candidate { reply, session, is_kept } => {
                 self.candidate_edited(reply, session, outcome, is_kept);
             }
@@ -280,7 +325,7 @@ impl Agent {
                 self.rights.keep(&attempt.asked.identity, evaluated.rights.as_ref());
                 let times = attempt.times.saturating_add(1);
                 let earlier = Some(evaluated);
-                self.evaluate(now, Attempt { asked: attempt.asked, times, earlier });
+                self.evaluate(now, Attempt { times, earlier, ..attempt });
             }
             Outcome::Candidate(..)
             | Outcome::ForLeader(_)
@@ -309,6 +354,7 @@ impl Agent {
         let txid = |purpose: &EvaluationPurpose| match purpose {
             EvaluationPurpose::Change(attempt) => Some(attempt.asked.txid()),
             EvaluationPurpose::Amendment { .. }
+            | EvaluationPurpose::Merge { .. }
             | EvaluationPurpose::Candidate { .. }
             | EvaluationPurpose::ToLeader { .. }
             | EvaluationPurpose::FromMember(_)

@@ -2,7 +2,7 @@
 //! evaluates every decision on the head (PROTOCOL F8).
 
 use crate::agent::Agent;
-use crate::base::ids::{LogIndex, Term};
+use crate::base::ids::{Incarnation, LogIndex, Term};
 use crate::base::limits::LOG_ENTRY_BYTES_MAX;
 use crate::base::rules::Rule;
 use crate::base::time::LogTime;
@@ -38,6 +38,14 @@ impl Head {
     /// Returns the state on which changes are evaluated, if this node is the leader and may decide.
     pub(in crate::agent) fn state(&self) -> Option<&State> {
         self.state.as_ref()
+    }
+
+    /// Returns the milliseconds that all participants of a member together may take for one vote.
+    pub(super) fn voting_ms(&self, member: Incarnation) -> u64 {
+        let member = self.state().and_then(|head| head.member(member));
+        let participants = member.map(|member| &*member.participants).unwrap_or_default();
+        let deadlines = participants.iter().map(|participant| participant.deadline_ms);
+        deadlines.fold(0_u64, |sum, ms| sum.saturating_add(ms.saturating_mul(2)))
     }
 
     /// Returns the log time at which this leader began to count.

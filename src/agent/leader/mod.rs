@@ -8,7 +8,9 @@ pub(in crate::agent) mod head;
 mod learners;
 mod membership;
 mod named;
+mod placement;
 mod slot;
+mod slot_end;
 mod slot_queue;
 mod transactions;
 

@@ -1,227 +1,200 @@
-//! The open slot: a change that waits for the votes of participants, on this member and on others
-//! (PROTOCOL L5, L6, F13 to F17).
+//! The vote of participants on a change, on this member and on others (PROTOCOL L5, L6, F13 to
+//! F17). `placement.rs` opens the slot for it, and `slot_end.rs` closes it.
 //!
 //! The leader first asks the participants that may amend the change, one after the other in
 //! ascending priority. Then it asks all members with participants on the changed paths at the same
-//! time. One slot is open at a time, and later changes wait for its end (F9). Participants that are
-//! not registered for the changed paths are not asked. A change that concerns no participant never
-//! waits.
+//! time.
 
-use crate::agent::asked::{LeaderRequest, RequestContent, RequestedChange};
 use crate::agent::effects::ToPeer;
 use crate::agent::evaluation::{Evaluated, Outcome, Subject};
 use crate::agent::leader::LeaderRole;
-use crate::agent::leader::concerned::{Concern, Voter};
+use crate::agent::leader::concerned::{Voter, Voters};
 use crate::agent::leader::decisions::Decisions;
 use crate::agent::leader::evaluations::{Attempt, EvaluationPurpose};
-use crate::agent::leader::slot_queue::{Slot, SlotQueue, VoteStage, WaitingRequest};
-use crate::agent::leader::transactions::Decided;
-use crate::agent::question::Question;
-use crate::agent::question::QuestionId;
+use crate::agent::leader::slot_queue::{Slot, SlotQueue, VoteStage};
+use crate::agent::question::{ArrivedQuestion, QuestionId};
 use crate::agent::{Agent, fault};
-use crate::base::ids::{Incarnation, Revision, SessionKey};
-use crate::base::limits::{PREPARE_TIMEOUT_MS, TX_QUEUE_MAX};
+use crate::base::ids::Incarnation;
+use crate::base::level::SEPARATE_VOTES;
+use crate::base::limits::{PREPARE_TIMEOUT_MS, VOTES_OVERTAKEN_MAX};
 use crate::base::policy::Policy;
 use crate::base::steps::{Steps, Stopped};
 use crate::base::time::Now;
 use crate::datastore::edit::Edit;
 use crate::management::error::RequestError;
-use crate::replication::confirmed::ConfirmedStep;
-use crate::replication::message::{PeerMessage, Prepare, PrepareAsk, Verdict};
+use crate::replication::message::{
+    DetailedRefusal, PeerMessage, Prepare, PrepareAsk, Scope, Verdict,
+};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+impl Slot {
+    pub(super) fn new(
+        attempt: Attempt,
+        evaluated: Arc<Evaluated>,
+        voters: Arc<Voters>,
+        below: Option<u64>,
+    ) -> Self {
+        Self {
+            attempt: attempt.for_slot(),
+            evaluated,
+            voters,
+            below,
+            stage: VoteStage::Rewrite { asked: Voters::new(), waits_for: None },
+            amendments: Vec::new(),
+            is_busy: false,
+            asked: BTreeSet::new(),
+        }
+    }
+}
+
 impl Agent {
-    /// Evaluates a request now, or queues it behind the open slot.
-    pub(super) fn submit(&mut self, now: Now, asked: LeaderRequest) {
+    /// Begins the vote on a change.
+    pub(super) fn open_slot(&mut self, now: Now, slot: Slot) {
         let slots = &mut self.leader.decisions.slots;
-        if !slots.is_closed() && slots.waiting.is_empty() {
-            return self.begin(now, asked);
+        let number = slots.next_number;
+        slots.next_number = number.saturating_add(1);
+        if self.state.level < SEPARATE_VOTES || slot.attempt.overtaken >= VOTES_OVERTAKEN_MAX {
+            slots.exclusive = Some(number);
         }
-        if self.leader.decisions.queue_length() >= TX_QUEUE_MAX {
-            let error = fault::resource_denied("quorate:queue-full", "too many changes wait");
-            return self.abort(now, asked.txid(), vec![error]);
-        }
-        self.leader.decisions.slots.waiting.push_back(WaitingRequest::New(asked));
+        let may_rewrite = slot.voters.iter().any(|voter| voter.rewrites);
+        slots.open.insert(number, slot);
+        if may_rewrite { self.ask_next_rewriter(now, number) } else { self.begin_vote(now, number) }
     }
 
-    fn begin(&mut self, now: Now, asked: LeaderRequest) {
-        match &asked.content {
-            RequestContent::Lock(target) => self.evaluate_lock(now, &asked, *target),
-            RequestContent::Unlock(target) => self.evaluate_unlock(now, &asked, *target),
-            RequestContent::Change(_) => self.evaluate(now, Attempt::first(asked)),
-            // These requests never wait for a slot.
-            RequestContent::SessionEnd(_) | RequestContent::Control(_) | RequestContent::Logged => {
+    /// Moves the first slot of each stack on, as far as possible.
+    pub(super) fn advance_slots(&mut self, now: Now) {
+        loop {
+            let slots = &self.leader.decisions.slots;
+            let count = slots.open.len();
+            for number in slots.numbers(|slot| slot.below.is_none()) {
+                self.advance_slot(now, number);
+            }
+            if self.leader.decisions.slots.open.len() >= count {
+                return;
             }
         }
     }
 
-    /// Checks the condition of the policy `fully-synchronous`: every member is connected and has
-    /// not diverged.
-    pub(super) fn all_members_are_connected(&self) -> Result<(), RequestError> {
-        let Some(head) = self.leader.head.state() else { return Ok(()) };
-        if head.policy != Policy::FullySynchronous {
-            return Ok(());
-        }
-        let own = self.parameters.incarnation;
-        let away = head.members.iter().find(|member| {
-            member.incarnation != own
-                && (!self.peers.contact_is_fresh(member.incarnation)
-                    || self.member.has_diverged(member.incarnation))
-        });
-        away.map_or(Ok(()), |member| Err(fault::member_unreachable(&member.name)))
-    }
-
-    /// Asks the participants that an evaluated change concerns, or decides the change if there are
-    /// none.
-    pub(super) fn open_slot(
-        &mut self,
-        now: Now,
-        asked: LeaderRequest,
-        evaluated: Arc<Evaluated>,
-        step: Option<ConfirmedStep>,
-    ) {
-        if !self.has_space_for(&asked, &evaluated, step.as_ref()) {
-            // A new snapshot can free space, because it does not contain what was deleted since the
-            // last one.
-            let is_newer = self.facts.snapshot_index < self.applied;
-            self.effects.snapshot_wanted |= is_newer && !self.room.is_full();
-            return self.abort(now, asked.txid(), vec![fault::storage_full()]);
-        }
-        let Some(head) = self.leader.head.state() else { return };
-        let undoes = asked.content.change().is_some_and(RequestedChange::undoes);
-        if undoes || head.members.iter().all(|member| member.participants.is_empty()) {
-            self.decide_slot(now, asked, evaluated, step);
-            return;
-        }
-        let concerned = self.concerned(&evaluated.difference.paths);
-        let starting = concerned.iter().find(|concern| !concern.participant.has_started);
-        if let Some(Concern { member, participant }) = starting
-            && head.policy == Policy::FullySynchronous
-        {
-            let reason = "it is starting, and the policy requires every participant";
-            let error = fault::refused(&member.name, &participant.name, reason);
-            return self.abort(now, asked.txid(), vec![error]);
-        }
-        if concerned.iter().all(|concern| !concern.participant.has_started) {
-            self.decide_slot(now, asked, evaluated, step);
-            return;
-        }
-        let number = self.leader.decisions.slots.next_number;
-        self.leader.decisions.slots.next_number = number.saturating_add(1);
-        let stage = VoteStage::Rewrite { asked: BTreeSet::new(), waits_for: None };
-        let (amendments, is_amended, prepared) = (Vec::new(), false, BTreeSet::new());
-        let slot = Slot { number, asked, evaluated, step, stage, amendments, is_amended, prepared };
-        self.leader.decisions.slots.open = Some(slot);
-        self.advance_slot(now);
-    }
-
-    /// Asks the next participants, or decides the change. Participants are not asked before the
-    /// base revision of the change is applied, so that each of them gets the revisions in order
-    /// (PROTOCOL M1).
-    fn advance_slot(&mut self, now: Now) {
-        let open = self.leader.decisions.slots.open.as_ref();
-        let Some(slot) = open.filter(|slot| !slot.is_amended) else { return };
+    /// Asks the next participants, or ends the vote.
+    pub(super) fn advance_slot(&mut self, now: Now, number: u64) {
+        let slots = &self.leader.decisions.slots;
+        let Some(slot) = slots.open.get(&number).filter(|slot| !slot.is_busy) else { return };
         let changed = &slot.evaluated.difference.paths;
-        let is_applied = self.state.revision == slot.evaluated.base;
         match &slot.stage {
             VoteStage::Rewrite { waits_for: Some((asked, _)), .. } => {
                 // If the participant is starting again, its member does not answer. Then begin the
                 // vote again (PROTOCOL F13).
-                if !self.voters(changed, true).contains(asked) {
-                    self.restart_vote(now);
+                if !self.voters(changed).contains(asked) {
+                    self.restart_vote(now, number);
                 }
             }
-            VoteStage::Rewrite { asked, .. } => {
-                let mut rewriters = self.voters(changed, true).into_iter();
-                let next = rewriters.find(|voter| !asked.contains(voter));
-                let voters = self.voters(changed, false);
-                match next {
-                    _ if voters.is_empty() => self.close_slot(now),
-                    _ if !is_applied => {}
-                    Some(next) => self.ask_to_rewrite(now, next),
-                    None => self.begin_vote(now, voters.into_iter().collect()),
+            VoteStage::Rewrite { .. } => self.ask_next_rewriter(now, number),
+            VoteStage::Vote { missing, .. } => {
+                if self.has_other_voters(changed, &slot.voters, missing) {
+                    self.restart_vote(now, number);
+                } else if missing.is_empty() && slots.may_decide(number) {
+                    self.close_slot(now, number);
                 }
             }
-            VoteStage::Vote { voters, missing, .. } => {
-                if self.has_other_voters(changed, voters, missing) {
-                    self.restart_vote(now);
-                } else if missing.is_empty() {
-                    self.close_slot(now);
-                }
+            VoteStage::Refused(error) => {
+                let error = (**error).clone();
+                self.fail_slot(now, number, error);
             }
         }
     }
 
-    fn ask_to_rewrite(&mut self, now: Now, voter: Voter) {
-        let until = now.monotonic.plus_ms(self.leader.answer_timeout_ms(voter.member));
-        let Some(slot) = &mut self.leader.decisions.slots.open else { return };
-        if let VoteStage::Rewrite { asked, waits_for } = &mut slot.stage {
-            asked.insert(voter);
-            *waits_for = Some((voter, until));
+    /// Asks the next participant that may amend the change. If none is left, begins the vote.
+    fn ask_next_rewriter(&mut self, now: Now, number: u64) {
+        let slots = &self.leader.decisions.slots;
+        let Some(slot) = slots.open.get(&number) else { return };
+        // An amendment can concern further voters. Their open votes must give way.
+        let voters = Arc::new(self.voters(&slot.evaluated.difference.paths));
+        let rivals = slots.numbers(|other| !other.voters.is_disjoint(&voters));
+        for rival in rivals.into_iter().rev().filter(|rival| *rival != number) {
+            self.restart_vote(now, rival);
         }
-        let ask = PrepareAsk::Rewrite { participant: voter.participant };
-        if let Some(question) = self.question(ask) {
-            self.ask_member(now, voter.member, question);
-        }
-    }
-
-    fn begin_vote(&mut self, now: Now, voters: BTreeSet<Voter>) {
-        let members: BTreeSet<Incarnation> = voters.iter().map(|voter| voter.member).collect();
-        let timeout_ms = members.iter().map(|member| self.leader.answer_timeout_ms(*member)).max();
-        let until = now.monotonic.plus_ms(timeout_ms.unwrap_or(0));
-        let Some(slot) = &mut self.leader.decisions.slots.open else { return };
-        slot.stage = VoteStage::Vote { voters, missing: members.clone(), until };
-        let ask = if slot.asked.test_only {
-            PrepareAsk::Validate
-        } else {
-            slot.prepared = members.clone();
-            PrepareAsk::Prepare
+        let Some(slot) = self.leader.decisions.slots.open.get_mut(&number) else { return };
+        slot.voters = voters;
+        let VoteStage::Rewrite { asked, waits_for } = &mut slot.stage else { return };
+        let Some(&next) = slot.voters.iter().find(|it| it.rewrites && !asked.contains(it)) else {
+            self.begin_vote(now, number);
+            return self.advance_if_unopposed(now, number);
         };
-        let Some(question) = self.question(ask) else { return };
+        let timeout_ms = self.leader.head.voting_ms(next.member).saturating_add(PREPARE_TIMEOUT_MS);
+        asked.insert(next);
+        *waits_for = Some((next, now.monotonic.plus_ms(timeout_ms)));
+        let ask = PrepareAsk::Rewrite { participant: next.participant };
+        self.ask_member(now, number, next.member, ask);
+    }
+
+    /// Ends the vote if the amendments have left no voter.
+    fn advance_if_unopposed(&mut self, now: Now, number: u64) {
+        let slot = self.leader.decisions.slots.open.get(&number);
+        if slot.is_some_and(|slot| slot.voters.is_empty()) {
+            self.advance_slot(now, number);
+        }
+    }
+
+    fn begin_vote(&mut self, now: Now, number: u64) {
+        let slots = &mut self.leader.decisions.slots;
+        let height = slots.open.get(&number).map_or(1, |slot| slots.height(slot));
+        let Some(slot) = slots.open.get_mut(&number) else { return };
+        let members: BTreeSet<Incarnation> = slot.voters.iter().map(|voter| voter.member).collect();
+        let voting_ms = members.iter().map(|member| self.leader.head.voting_ms(*member)).max();
+        // The voters answer for the changes below this one first.
+        let all_ms = voting_ms.unwrap_or(0).saturating_mul(u64::try_from(height).unwrap_or(1));
+        let until = now.monotonic.plus_ms(all_ms.saturating_add(PREPARE_TIMEOUT_MS));
+        slot.stage = VoteStage::Vote { missing: members.clone(), until };
+        let is_test = slot.attempt.asked.test_only;
+        let ask = if is_test { PrepareAsk::Validate } else { PrepareAsk::Prepare };
         for member in members {
-            self.ask_member(now, member, question.clone());
+            self.ask_member(now, number, member, ask);
         }
     }
 
-    /// Returns the question to participants about the open slot.
-    fn question(&self, ask: PrepareAsk) -> Option<Question> {
-        let slot = self.leader.decisions.slots.open.as_ref()?;
-        Some(Question {
+    /// Sends a question to one member, which may be this one.
+    fn ask_member(&mut self, now: Now, number: u64, to: Incarnation, ask: PrepareAsk) {
+        let Some(slot) = self.leader.decisions.slots.open.get_mut(&number) else { return };
+        slot.asked.insert(to);
+        let (asked, evaluated) = (&slot.attempt.asked, &slot.evaluated);
+        let is_own = to == self.parameters.incarnation;
+        let prepare = Box::new(Prepare {
             term: self.node.term(),
-            slot: slot.number,
-            base: slot.evaluated.base,
-            before: slot.evaluated.before.clone(),
-            after: slot.evaluated.after.clone(),
-            user: slot.asked.head.user.to_string(),
-            session: slot.asked.session().map(|session| session.id),
+            slot: number,
+            base: evaluated.base,
+            base_digest: evaluated.difference.base_digest,
+            result_digest: evaluated.difference.result_digest,
+            diff: if is_own { Vec::new() } else { evaluated.difference.bytes.clone() },
+            user: asked.head.user.to_string(),
+            session: asked.session().map(|session| session.id),
             ask,
-        })
+        });
+        let voters = slot.voters.iter().filter(|voter| voter.member == to);
+        let scope = (self.state.level >= SEPARATE_VOTES).then(|| Scope {
+            txid: asked.txid(),
+            voters: voters.map(|voter| voter.participant).collect(),
+            below: slot.below,
+        });
+        if is_own {
+            let after = Some(evaluated.after.clone());
+            return self.prepare(now, ArrivedQuestion { leader: to, prepare, scope, after });
+        }
+        let message = match scope {
+            Some(scope) => PeerMessage::ScopedPrepare(prepare, Box::new(scope)),
+            None => PeerMessage::Prepare(prepare),
+        };
+        self.effects.sends.push(ToPeer { to, message });
     }
 
-    /// Sends the question to one member, which may be this one.
-    fn ask_member(&mut self, now: Now, to: Incarnation, question: Question) {
-        if to == self.parameters.incarnation {
-            return self.member_asked(now, to, question);
+    /// Counts the answers of this member. They wait until now, so that the end of one vote never
+    /// runs in the middle of the beginning of another. Returns whether there were any.
+    pub(in crate::agent) fn count_own_votes(&mut self, now: Now) -> bool {
+        let has_votes = !self.leader.decisions.slots.own_votes.is_empty();
+        while let Some((question, verdict)) = self.leader.decisions.slots.own_votes.pop_front() {
+            self.handle_vote(now, self.parameters.incarnation, question, verdict);
         }
-        let Question { term, slot, base, user, session, ask, .. } = question;
-        // The vote may be over already, because this member has refused.
-        let open = self.leader.decisions.slots.open.as_ref().filter(|open| open.number == slot);
-        let Some(open) = open else { return };
-        let difference = &open.evaluated.difference;
-        let prepare = Prepare {
-            term,
-            slot,
-            base,
-            base_digest: difference.base_digest,
-            result_digest: difference.result_digest,
-            diff: difference.bytes.clone(),
-            user,
-            session,
-            ask,
-        };
-        let message = PeerMessage::Prepare(Box::new(prepare));
-        self.effects.sends.push(ToPeer { to, message });
+        has_votes
     }
 
     /// Handles the answer of the participants of a member.
@@ -229,50 +202,54 @@ impl Agent {
         &mut self,
         now: Now,
         member: Incarnation,
-        QuestionId { slot: number, ask, .. }: QuestionId,
+        QuestionId { term, slot: number, ask }: QuestionId,
         verdict: Verdict,
     ) {
-        let Some(slot) =
-            self.leader.decisions.slots.open.as_mut().filter(|slot| slot.number == number)
-        else {
-            return;
-        };
+        let leads = self.leading_term() == Some(term);
+        let slot = self.leader.decisions.slots.open.get_mut(&number);
+        let Some(slot) = slot.filter(|_| leads) else { return };
         let expected = match (&mut slot.stage, ask) {
             (VoteStage::Rewrite { waits_for, .. }, PrepareAsk::Rewrite { participant }) => {
                 let is_it = |of: &Voter| (of.member, of.participant) == (member, participant);
                 waits_for.take_if(|(of, _)| is_it(of)).is_some()
             }
+            // A member can withdraw its agreement.
             (VoteStage::Vote { missing, .. }, PrepareAsk::Validate | PrepareAsk::Prepare) => {
-                missing.contains(&member)
+                missing.remove(&member) || verdict == Verdict::Stale
             }
-            (VoteStage::Rewrite { .. } | VoteStage::Vote { .. }, _) => false,
+            (VoteStage::Rewrite { .. } | VoteStage::Vote { .. } | VoteStage::Refused(_), _) => {
+                false
+            }
         };
-        if !expected {
-            return;
-        }
         match verdict {
-            Verdict::Yes => {
-                if let VoteStage::Vote { missing, .. } = &mut slot.stage {
-                    missing.remove(&member);
-                }
-                self.advance_slot(now);
+            _ if !expected => return,
+            Verdict::Yes if slot.deadline().is_some() || slot.below.is_some() => return,
+            Verdict::Yes => {}
+            Verdict::Amend(edit) if matches!(ask, PrepareAsk::Rewrite { .. }) => {
+                self.amend(now, number, member, edit);
             }
-            Verdict::Amend(edit) => self.amend(now, member, edit),
-            Verdict::Stale => self.restart_vote(now),
+            Verdict::Amend(_) => self.refuse_slot(now, number, member, "it amended a vote".into()),
+            Verdict::Stale => {
+                slot.attempt.may_stack = false;
+                self.restart_vote(now, number);
+            }
             Verdict::No { participant, reason } => {
-                self.refuse_slot(now, member, &participant, &reason);
+                let refusal = DetailedRefusal { participant, reason, app_tag: None, path: None };
+                self.refuse_slot(now, number, member, refusal);
             }
+            Verdict::Refuses(refusal) => self.refuse_slot(now, number, member, *refusal),
         }
+        self.next_work(now);
     }
 
-    fn amend(&mut self, now: Now, member: Incarnation, edit: Edit) {
-        let Some(slot) = &mut self.leader.decisions.slots.open else { return };
-        slot.is_amended = true;
+    fn amend(&mut self, now: Now, number: u64, member: Incarnation, edit: Edit) {
+        let Some(slot) = self.leader.decisions.slots.open.get_mut(&number) else { return };
+        slot.is_busy = true;
         slot.amendments.push(Arc::new(edit));
-        let (number, evaluated) = (slot.number, Arc::clone(&slot.evaluated));
+        let evaluated = Arc::clone(&slot.evaluated);
         let subject = Subject::Amendment {
             after: evaluated.after.clone(),
-            change: slot.asked.content.clone(),
+            change: slot.attempt.asked.content.clone(),
             amendments: slot.amendments.clone(),
         };
         let evaluation = self.evaluation_on(evaluated.base, &evaluated.before, subject);
@@ -287,17 +264,13 @@ impl Agent {
 
     /// Handles the result of evaluating an amendment to the change in a slot.
     pub(super) fn amended(&mut self, now: Now, number: u64, member: Incarnation, outcome: Outcome) {
-        let open = self.leader.decisions.slots.open.as_mut();
-        let Some(slot) = open.filter(|slot| slot.number == number) else { return };
-        slot.is_amended = false;
+        let Some(slot) = self.leader.decisions.slots.open.get_mut(&number) else { return };
+        slot.is_busy = false;
         match outcome {
-            Outcome::Change(evaluated) => {
-                slot.evaluated = evaluated;
-                self.advance_slot(now);
-            }
+            Outcome::Change(evaluated) => slot.evaluated = evaluated,
             Outcome::Errors(errors) => {
                 let reason = format!("its amendment cannot be made: {}", messages(&errors));
-                self.refuse_slot(now, member, "", &reason);
+                self.refuse_slot(now, number, member, reason.as_str().into());
             }
             Outcome::Candidate(..)
             | Outcome::ForLeader(_)
@@ -306,141 +279,43 @@ impl Agent {
         }
     }
 
-    /// Ends the vote and decides the change, because no answer is missing.
-    fn close_slot(&mut self, now: Now) {
-        let Some(slot) = self.leader.decisions.slots.open.take() else { return };
-        let Slot { asked, evaluated, step, prepared, number, .. } = slot;
-        if !self.decide_slot(now, asked, evaluated, step) {
-            self.release(now, number, &prepared);
-        }
-        self.next_work(now);
-    }
-
-    /// Proposes a log entry for an evaluated change, or refuses the change. Returns whether it was
-    /// proposed.
-    fn decide_slot(
-        &mut self,
-        now: Now,
-        asked: LeaderRequest,
-        evaluated: Arc<Evaluated>,
-        step: Option<ConfirmedStep>,
-    ) -> bool {
-        let txid = asked.txid();
-        if asked.test_only {
-            self.unchanged(now, txid);
-            return false;
-        }
-        if matches!(step, Some(ConfirmedStep::Confirm { .. } | ConfirmedStep::Extend { .. })) {
-            // The vote took time, so the timeout of the confirmed commit may be over.
-            self.judge_confirmed(now);
-        }
-        match self.decide(now, &asked, evaluated, step) {
-            Decided::Proposed => {
-                self.logged(txid);
-                return true;
-            }
-            Decided::Unchanged => self.unchanged(now, txid),
-            Decided::Refused(error) => self.abort(now, txid, vec![error]),
-            Decided::HeadMoved => self.begin(now, asked),
-            Decided::Lost => self.leader.decisions.forget(txid),
-        }
-        false
-    }
-
-    /// Tells the members to release a change that they have prepared, because the vote has ended
-    /// without a decision.
-    fn release(&mut self, now: Now, slot: u64, prepared: &BTreeSet<Incarnation>) {
-        self.stop_evaluations(
-            |purpose| matches!(purpose, EvaluationPurpose::Amendment { slot: of, .. } if *of == slot),
-        );
-        let term = self.node.term();
-        for member in prepared {
-            if *member == self.parameters.incarnation {
-                self.slot_aborted(now, term, slot);
-            } else {
-                let message = PeerMessage::SlotAbort { term, slot };
-                self.effects.sends.push(ToPeer { to: *member, message });
-            }
-        }
-    }
-
-    /// Evaluates the change again and begins a new vote, because the conditions of this vote have
-    /// changed.
-    fn restart_vote(&mut self, now: Now) {
-        let Some(slot) = self.leader.decisions.slots.open.take() else { return };
-        self.release(now, slot.number, &slot.prepared);
-        self.begin(now, slot.asked);
-        self.next_work(now);
-    }
-
-    /// Begins the vote again if it waits for this member. The connection to the member is new or
+    /// Begins the votes again that wait for this member. The connection to the member is new or
     /// lost, so the question or the answer may be lost too.
     pub(in crate::agent) fn ask_again_without(&mut self, now: Now, member: Incarnation) {
-        let concerns =
-            self.leader.decisions.slots.open.as_ref().is_some_and(|slot| match &slot.stage {
-                VoteStage::Rewrite { waits_for, .. } => {
-                    waits_for.is_some_and(|(of, _)| of.member == member)
-                }
-                VoteStage::Vote { missing, .. } => missing.contains(&member),
-            });
-        if concerns {
-            self.restart_vote(now);
-        }
-    }
-
-    /// Closes the open slot if its base is older than `revision`, which is applied now. Returns its
-    /// request, which must be evaluated again. Participants that have prepared the change release
-    /// it before they get the new revision (PROTOCOL N1).
-    pub(in crate::agent) fn overtake_slot(
-        &mut self,
-        now: Now,
-        revision: Revision,
-    ) -> Option<LeaderRequest> {
-        let slot =
-            self.leader.decisions.slots.open.take_if(|slot| slot.evaluated.base < revision)?;
-        self.release(now, slot.number, &slot.prepared);
-        Some(slot.asked)
-    }
-
-    /// Continues after an entry is applied, with the change that waited for it. `overtaken` is the
-    /// request from `overtake_slot`, which begins again.
-    pub(in crate::agent) fn resume_slot(&mut self, now: Now, overtaken: Option<LeaderRequest>) {
-        if let Some(asked) = overtaken {
-            self.leader.decisions.slots.put_first(WaitingRequest::New(asked));
-        }
-        self.advance_slot(now);
+        let waiting = self.leader.decisions.slots.numbers(|slot| match &slot.stage {
+            VoteStage::Rewrite { waits_for, .. } => {
+                waits_for.is_some_and(|(of, _)| of.member == member)
+            }
+            VoteStage::Vote { missing, .. } => missing.contains(&member),
+            VoteStage::Refused(_) => false,
+        });
+        waiting.into_iter().rev().for_each(|number| self.restart_vote(now, number));
         self.next_work(now);
     }
 
-    /// Handles the waiting requests, until one of them closes the queue again.
-    pub(super) fn next_work(&mut self, now: Now) {
-        while !self.leader.decisions.slots.is_closed() {
-            match self.leader.decisions.slots.waiting.pop_front() {
-                Some(WaitingRequest::New(asked)) => self.begin(now, asked),
-                Some(WaitingRequest::Evaluated(attempt, outcome)) => {
-                    self.take_outcome(now, attempt, outcome);
-                }
-                None => return,
-            }
+    /// Handles members that do not answer in time.
+    pub(in crate::agent) fn slot_deadline(&mut self, now: Now) {
+        let is_due = |slot: &Slot| {
+            slot.below.is_none() && slot.deadline().is_some_and(|until| now.monotonic >= until)
+        };
+        while let Some(&number) = self.leader.decisions.slots.numbers(is_due).first() {
+            self.time_out(now, number);
+            self.next_work(now);
         }
     }
 
-    /// Handles members that do not answer in time. With `fully-synchronous`, this counts as a
-    /// refusal. Otherwise the change goes on if a majority of the voters has agreed or was not
-    /// asked (PROTOCOL F17).
-    pub(in crate::agent) fn slot_deadline(&mut self, now: Now) {
-        if self.leader.decisions.slots.deadline().is_none_or(|until| now.monotonic < until) {
-            return;
-        }
-        let Some(slot) = &mut self.leader.decisions.slots.open else { return };
+    /// With `fully-synchronous`, a missing answer counts as a refusal. Otherwise the change goes on
+    /// if a majority of the voters has agreed or was not asked (PROTOCOL F17).
+    fn time_out(&mut self, now: Now, number: u64) {
+        let Some(slot) = self.leader.decisions.slots.open.get_mut(&number) else { return };
         match &mut slot.stage {
             VoteStage::Rewrite { waits_for, .. } => {
                 if let Some((voter, _)) = waits_for.take() {
-                    self.refuse_slot(now, voter.member, "", "it did not answer in time");
+                    self.refuse_slot(now, number, voter.member, "it did not answer in time".into());
                 }
             }
             VoteStage::Vote { missing, .. } => {
-                let silent = missing.clone();
+                let silent = std::mem::take(missing);
                 let conf = self.node.conf_state();
                 let strict = self.state.policy == Policy::FullySynchronous;
                 let own = silent.contains(&self.parameters.incarnation);
@@ -450,46 +325,26 @@ impl Agent {
                         "some members did not answer in time whether their applications accept a \
                          change; it is committed, because a majority has accepted it"
                     );
-                    missing.clear();
-                    return self.advance_slot(now);
-                }
-                if let Some(member) = silent.first() {
-                    self.refuse_slot(now, *member, "", "it did not vote in time");
+                } else if let Some(member) = silent.first() {
+                    self.refuse_slot(now, number, *member, "it did not vote in time".into());
                 }
             }
+            VoteStage::Refused(_) => {}
         }
     }
 
-    fn refuse_slot(&mut self, now: Now, member: Incarnation, participant: &str, reason: &str) {
-        let Some(slot) = self.leader.decisions.slots.open.take() else { return };
-        self.release(now, slot.number, &slot.prepared);
+    /// Records a refusal. The changes on top of the slot are voted on again.
+    fn refuse_slot(&mut self, now: Now, number: u64, member: Incarnation, why: DetailedRefusal) {
         let member = self.leader.head.state().and_then(|head| head.member(member));
-        let member = member.map_or_else(String::new, |member| member.name.to_string());
-        let error = fault::refused(&member, participant, reason);
-        self.abort(now, slot.asked.txid(), vec![error]);
-        self.next_work(now);
-    }
-
-    /// Drops the undecided changes of a session that has ended.
-    pub(in crate::agent) fn drop_undecided(&mut self, now: Now, session: SessionKey) {
-        let is_its = |asked: &LeaderRequest| asked.session() == Some(session);
-        let mut dropped = self.stop_changes_of(session);
-        let mut goes = |asked: &LeaderRequest| {
-            let goes = is_its(asked);
-            dropped.extend(goes.then(|| asked.txid()));
-            goes
-        };
-        self.leader.decisions.slots.waiting.retain(|waiting| !goes(waiting.asked()));
-        self.leader.decisions.confirmations.retain(|asked| !goes(asked));
-        let over = || vec![fault::operation_failed("the session is over")];
-        for txid in dropped {
-            self.abort(now, txid, over());
-        }
-        if let Some(slot) = self.leader.decisions.slots.open.take_if(|slot| is_its(&slot.asked)) {
-            self.release(now, slot.number, &slot.prepared);
-            self.abort(now, slot.asked.txid(), over());
-        }
-        self.next_work(now);
+        let member = member.map_or("", |member| &member.name);
+        let mut error = fault::refused(member, &why.participant, &why.reason);
+        error.app_tag = why.app_tag.or(error.app_tag);
+        error.path = why.path;
+        self.restart_above(now, number);
+        let Some(slot) = self.leader.decisions.slots.open.get_mut(&number) else { return };
+        slot.stage = VoteStage::Refused(Box::new(error));
+        let asked = std::mem::take(&mut slot.asked);
+        self.release(now, number, &asked);
     }
 }
 
@@ -499,14 +354,9 @@ fn messages(errors: &[RequestError]) -> String {
 }
 
 impl LeaderRole {
-    /// Returns the milliseconds that a member has to answer. They include the deadlines of all its
-    /// participants.
-    fn answer_timeout_ms(&self, member: Incarnation) -> u64 {
-        let member = self.head.state().and_then(|head| head.member(member));
-        let participants = member.map(|member| &*member.participants).unwrap_or_default();
-        let deadlines = participants.iter().map(|participant| participant.deadline_ms);
-        let all = deadlines.fold(0_u64, |sum, ms| sum.saturating_add(ms.saturating_mul(2)));
-        all.saturating_add(PREPARE_TIMEOUT_MS)
+    /// Keeps an answer of this member for `count_own_votes`.
+    pub(in crate::agent) fn add_own_vote(&mut self, question: QuestionId, verdict: Verdict) {
+        self.decisions.slots.own_votes.push_back((question, verdict));
     }
 
     /// Discards the decisions of this term, because this node has lost leadership and the next

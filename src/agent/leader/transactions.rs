@@ -61,11 +61,11 @@ impl Agent {
         };
         if change.undoes() {
             let Some(undone) = self.undone() else { return };
-            return self.open_slot(now, attempt.asked, undone, step);
+            return self.place_change(now, attempt, undone, step);
         }
         let test_only = attempt.asked.test_only;
         if let Some(earlier) = attempt.earlier.take_if(|known| self.stands(test_only, known)) {
-            return self.open_slot(now, attempt.asked, earlier, step);
+            return self.place_change(now, attempt, earlier, step);
         }
         let subject = match self.subject(&change, attempt.earlier.clone()) {
             Ok(subject) => subject,
@@ -75,7 +75,7 @@ impl Agent {
         match evaluation.run(&Steps::only(self.parameters.steps_at_once)) {
             Ok(Outcome::Change(evaluated)) => {
                 self.rights.keep(&attempt.asked.identity, evaluated.rights.as_ref());
-                self.open_slot(now, attempt.asked, evaluated, step);
+                self.place_change(now, attempt, evaluated, step);
             }
             Ok(Outcome::Errors(errors)) => self.abort(now, txid, errors),
             Ok(
@@ -152,6 +152,17 @@ impl Agent {
             restored = Some(kept.ok_or_else(|| fault::invalid_value(message()))?);
         }
         Ok(Subject::Change { change: Arc::clone(change), restored, earlier })
+    }
+
+    /// Returns the input for evaluating a change on the head once more, or `None` if that is not
+    /// possible any more.
+    pub(super) fn evaluation_of(
+        &self,
+        asked: &LeaderRequest,
+        earlier: Option<Arc<Evaluated>>,
+    ) -> Option<Evaluation> {
+        let RequestContent::Change(change) = &asked.content else { return None };
+        self.evaluation_on_head(asked, self.subject(change, earlier).ok()?)
     }
 
     /// Returns the input for evaluating a change on the head, or `None` if this node does not lead.
@@ -354,7 +365,7 @@ impl Agent {
 
 /// Checks the conditions for every change of running: the session, the locks, and the rules for a
 /// pending confirmed commit (L3). Returns the effect of the change on a confirmed commit.
-fn admit(
+pub(super) fn admit(
     head: &State,
     asked: &LeaderRequest,
     change: &RequestedChange,

@@ -10,6 +10,7 @@ use crate::base::ids::{LogIndex, Revision, TxId};
 use crate::base::time::Now;
 use crate::raft::{CommittedEntry, EntryToApply, SnapshotMeta};
 use crate::replication::apply::{Applied, Effect, Knowledge, Position, apply, data_digest};
+use crate::replication::confirmed::ConfirmedStep;
 use crate::replication::entry::{Body, Entry, Seat};
 use crate::replication::message::Control;
 use crate::yang::tree::Tree;
@@ -49,7 +50,7 @@ impl Agent {
             self.look_around(now);
             self.begin_to_lead(now);
         }
-        self.end_prepared_before(committed.term);
+        self.end_prepared_before(now, committed.term);
         self.finish_unchanged(now);
         self.finish_reads();
         self.release_barriers(now);
@@ -67,7 +68,7 @@ impl Agent {
         self.member.received = meta.position.index;
         self.applied_term = meta.position.term;
         self.node.advance_applied(meta.position.index);
-        self.end_prepared_before(meta.position.term);
+        self.end_prepared_before(now, meta.position.term);
         self.facts.snapshot_index = meta.position.index;
         self.facts.join_progress = None;
         for member in &previous.members {
@@ -94,6 +95,7 @@ impl Agent {
         let has_other_data = is_rebuilt || previous.revision != self.state.revision;
         self.participants_follow_snapshot(now, has_other_data);
         self.look_after_own_record(now);
+        self.prepare_early(now);
         self.finish_unchanged(now);
         self.finish_reads();
         self.view_is_stale = true;
@@ -223,11 +225,13 @@ impl Agent {
             // The first access rules make no revision.
             self.candidate_follows(false);
         }
-        let mut overtaken = None;
+
         if let Some((revision, before)) = effect.revision {
-            overtaken = self.overtake_slot(now, revision);
+            if undoes(&entry.body) {
+                self.overtake_slots(now, revision);
+            }
             self.audit(position.index, revision, &before, &entry.body);
-            self.has_new_revision(committed_candidate, revision, before, &entry.body);
+            self.has_new_revision(now, committed_candidate, before, &entry.body);
             tracing::debug!(revision = revision.0, index = position.index.0, "revision committed");
         }
         if let Some(why) = self.state.level.too_new_for(self.parameters.newest_level) {
@@ -244,18 +248,12 @@ impl Agent {
         }
         self.look_after_sessions(now, &entry.body);
         self.look_after_seats(now, &entry.body);
-        self.resume_slot(now, overtaken);
         self.prepare_early(now);
+        self.next_work(now);
         self.progress(now, &entry.body);
     }
 
-    fn has_new_revision(
-        &mut self,
-        committed_candidate: bool,
-        revision: Revision,
-        before: Tree,
-        body: &Body,
-    ) {
+    fn has_new_revision(&mut self, now: Now, committed_candidate: bool, before: Tree, body: &Body) {
         self.candidate_follows(committed_candidate);
         self.facts.committed = self.facts.committed.saturating_add(1);
         // Followers keep the validation index current, so that a new leader can validate at once.
@@ -271,7 +269,7 @@ impl Agent {
             session,
             origin: if let Body::Decision(it) = body { it.origin.clone() } else { "".into() },
         };
-        self.tell_participants(revision, change);
+        self.tell_participants(now, body.request().map(|request| request.txid), change);
     }
 
     /// Handles ended sessions of this node, and starts and losses of members.
@@ -366,6 +364,15 @@ impl Agent {
             self.member.confirmed_since = generation.map(|generation| (generation, now.monotonic));
         }
     }
+}
+
+/// Returns whether an entry that makes a revision does so without a vote.
+fn undoes(body: &Body) -> bool {
+    let Body::Decision(decision) = body else { return true };
+    matches!(
+        decision.confirmed,
+        Some(ConfirmedStep::Cancel { .. } | ConfirmedStep::Rollback { .. })
+    )
 }
 
 fn author(body: &Body) -> (String, Option<crate::base::ids::SessionId>) {

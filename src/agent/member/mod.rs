@@ -1,7 +1,9 @@
 //! The work of every member: it applies the log, asks its participants, and keeps contact with the
 //! others.
 
+mod applications;
 mod applied;
+mod calls;
 mod commit_index;
 mod departure;
 pub(in crate::agent) mod divergence;
@@ -11,6 +13,7 @@ pub(in crate::agent) mod opening;
 pub(crate) mod overload;
 pub(crate) mod participants;
 mod quarantine;
+mod questions;
 mod refusal;
 mod shortage;
 pub(crate) mod start;
@@ -25,7 +28,7 @@ use divergence::{Claim, Divergence, Heard};
 use long_entries::LongEntries;
 use long_write::LongWrite;
 use overload::Overload;
-use participants::{LocalParticipant, Participants};
+use participants::Participants;
 use start::Conversion;
 use std::collections::{BTreeMap, VecDeque};
 
@@ -77,9 +80,9 @@ pub(super) struct MemberRole {
 }
 
 impl MemberRole {
-    pub(super) fn new(participants: Vec<LocalParticipant>, conversion: Option<Conversion>) -> Self {
+    pub(super) fn new(participants: Participants, conversion: Option<Conversion>) -> Self {
         Self {
-            participants: Participants::new(participants),
+            participants,
             founder: None,
             confirmed_since: None,
             divergence: None,
@@ -148,6 +151,13 @@ impl MemberRole {
         self.participants.deadline()
     }
 
+    /// Returns the term of the newest question that the participants of this member answer, or for
+    /// which they have prepared a change.
+    #[cfg(any(test, feature = "sim"))]
+    pub(super) fn asked_in(&self) -> Option<crate::base::ids::Term> {
+        self.participants.answering.keys().next_back().map(|(term, _)| *term)
+    }
+
     /// Returns whether the log states which participants have started.
     pub(super) fn participants_are_known(&self) -> bool {
         self.participants.delivered.as_ref().is_none_or(|delivered| delivered.is_known)
@@ -162,7 +172,7 @@ mod tests {
 
     #[test]
     fn a_commit_index_in_memory_is_due_since_the_first_write_without_sync() {
-        let mut member = MemberRole::new(Vec::new(), None);
+        let mut member = MemberRole::new(Participants::new(Vec::new(), Vec::new()), None);
         let write = LogWrite { hard_state: Some(HardState::default()), ..LogWrite::default() };
         let mut note = |ms, sync| {
             let now = Now { monotonic: Timestamp(ms), wall: WallTime(0) };
@@ -176,7 +186,7 @@ mod tests {
 
     #[test]
     fn a_member_serves_again_only_once() {
-        let mut member = MemberRole::new(Vec::new(), None);
+        let mut member = MemberRole::new(Participants::new(Vec::new(), Vec::new()), None);
         let other = Incarnation(2);
         assert!(!member.serves_again(other));
         let claim = Claim { index: LogIndex(7), found: Digest::default() };

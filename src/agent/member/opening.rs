@@ -19,6 +19,7 @@ use crate::base::ids::LogIndex;
 use crate::base::limits::{PARTICIPANT_START_TIMEOUT_S, START_WAIT_MS};
 use crate::base::rules::Rule;
 use crate::base::time::{Now, Timestamp};
+use crate::replication::state::{FIRST_APPLICATION, RegisteredParticipant};
 use crate::yang::tree::Tree;
 use std::collections::BTreeMap;
 
@@ -74,8 +75,7 @@ impl Agent {
     /// replaced the state. Without a leader, this is the configuration from before a pending
     /// confirmed commit, as after the restart of a single node (RFC 6241, 8.4.1).
     pub(super) fn start_participants(&mut self, now: Now) {
-        self.abort_prepared();
-        self.member.participants.forget_questions();
+        self.withdraw_all(|_| true);
         let stale = self.goes_on_without_leader(now);
         let pending = self.state.confirmed.as_ref().filter(|_| stale);
         let without = pending.map(|pending| pending.generation);
@@ -111,24 +111,26 @@ impl Agent {
         }
     }
 
-    /// Handles the answer of a participant that has started. Returns false if `call` did not start
-    /// a participant.
-    pub(super) fn participant_started(&mut self, now: Now, call: CallId) -> bool {
+    /// Handles the answer to a call, if that call has started a participant.
+    pub(super) fn participant_started(&mut self, now: Now, call: CallId) {
         let delivered = self.member.participants.delivered.as_mut();
-        let started = delivered.and_then(|delivered| delivered.starting.remove(&call));
-        if started.is_some() {
+        if delivered.and_then(|delivered| delivered.starting.remove(&call)).is_some() {
             self.register_participants(now);
         }
-        started.is_some()
     }
 
-    /// Requests a log entry that states which participants have started, unless the log states it
-    /// already or such a request is pending.
+    /// Requests a log entry that lists the participants and states which have started, unless the
+    /// log states it already or such a request is pending.
     pub(super) fn register_participants(&mut self, now: Now) {
         let is_up = matches!(self.phase, Phase::Starting | Phase::Ready);
         let is_announced = self.session.has_pending(RequestContent::announces_boot);
-        let is_known = self.is_registered();
-        if is_up && !is_announced && !is_known {
+        let own = self.registered_participants();
+        let logged = self.state.member(self.parameters.incarnation).map(|it| &*it.participants);
+        // Requests do not wait for applications, which vote only when the log lists them.
+        let is_linked = |it: &&RegisteredParticipant| it.number < FIRST_APPLICATION;
+        let is_known =
+            logged.is_some_and(|it| it.iter().filter(is_linked).eq(own.iter().filter(is_linked)));
+        if is_up && !is_announced && logged != Some(&own) {
             self.announce(now);
         }
         let delivered = self.member.participants.delivered.as_mut();
@@ -137,12 +139,6 @@ impl Agent {
         {
             self.give_all(now);
         }
-    }
-
-    /// Returns whether the log states correctly which participants have started.
-    fn is_registered(&self) -> bool {
-        let record = self.state.member(self.parameters.incarnation);
-        record.is_some_and(|record| *record.participants == *self.registered_participants())
     }
 
     /// Returns running as readers see it. Until this boot has a leader, this is the configuration
@@ -186,7 +182,7 @@ impl Agent {
             return;
         }
         for participant in delivered.starting.values() {
-            let name = self.member.participants.name_of(*participant);
+            let name = self.member.participants.name_of(participant.0);
             tracing::error!(
                 participant = name,
                 "participant did not start in time: NETCONF opens nevertheless, and the \

@@ -224,6 +224,10 @@ impl Cluster {
             node.answers.extend(effects.answers);
             let mut started = false;
             for hook in effects.hooks {
+                if hook.participant == ParticipantId::APPLICATIONS {
+                    continue;
+                }
+
                 if let Hook::Start { id, .. } = &hook.call
                     && !node.slow_start
                 {

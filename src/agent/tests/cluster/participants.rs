@@ -84,7 +84,7 @@ fn a_member_repeats_its_vote_only_for_the_same_question() {
     let question = Question {
         term: cluster.nodes[&follower].agent.node.term(),
         slot: 99,
-        base: cluster.nodes[&follower].agent.state.revision,
+        scope: None,
         before: change.before,
         after: change.after,
         user: String::new(),

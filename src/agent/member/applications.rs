@@ -1,0 +1,225 @@
+//! The applications of this member that vote or are required (PROTOCOL M7).
+//!
+//! The log contains their registrations. Only this member knows which of them are present, and it
+//! answers for those that are away. So an application that restarts in a loop writes no log entry.
+
+use crate::agent::Agent;
+use crate::api::hook::{
+    Attached, CallId, Hook, HookCall, ParticipantId, RequiredApplication, VoterEvent,
+};
+use crate::base::limits::{PARTICIPANTS_MAX, VOTER_AWAY_MS, VOTER_QUICK_MS};
+use crate::base::rules::Rule;
+use crate::base::time::{Now, Timestamp};
+use crate::replication::state::FIRST_APPLICATION;
+use crate::yang::schema::NodeId;
+use std::collections::{BTreeMap, VecDeque};
+
+/// The applications of this member, by their numbers in the log.
+///
+/// Invariant: a number is used for only one registration in a boot, and a name occurs only once in
+/// `attached`.
+pub(super) struct Applications {
+    /// The log lists these as participants too, so that the leader asks this member about changes
+    /// of their paths.
+    pub(super) required: BTreeMap<u32, RequiredApplication>,
+    pub(super) attached: BTreeMap<u32, Application>,
+    next_number: u32,
+}
+
+/// An application that is connected, or was connected a short time ago.
+pub(super) struct Application {
+    pub(super) registration: Attached,
+    /// Its latest connection.
+    pub(super) connection: ParticipantId,
+    pub(super) presence: Presence,
+    /// The unanswered calls, oldest first. The application works on one at a time.
+    calls: VecDeque<CallId>,
+    /// The time at which the turn of the oldest call came, or at which the connection was closed.
+    since: Timestamp,
+    /// True if its last answer came so soon that calls for several changes may queue up for it.
+    pub(super) is_quick: bool,
+}
+
+/// Whether an application takes part in votes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Presence {
+    /// It waits for its registration in the log, and for the end of votes that began without it.
+    Waiting,
+    Voting,
+    /// It has missed the deadline of its oldest call.
+    Late,
+    Gone,
+}
+
+impl Application {
+    /// Returns whether it can refuse changes. Otherwise it is known only because it is required.
+    pub(super) fn votes(&self) -> bool {
+        self.registration.validates || self.registration.prepares
+    }
+
+    /// Records a call that it must answer.
+    pub(super) fn called(&mut self, now: Now, call: CallId) {
+        if self.calls.is_empty() {
+            self.since = now.monotonic;
+        }
+        self.calls.push_back(call);
+    }
+
+    /// Returns when its oldest call times out, or when its registration ends.
+    fn deadline(&self) -> Option<Timestamp> {
+        match self.presence {
+            Presence::Gone => Some(self.since.plus_ms(VOTER_AWAY_MS)),
+            Presence::Late => None,
+            Presence::Waiting | Presence::Voting => {
+                self.calls.front().map(|_| self.since.plus_ms(self.registration.deadline_ms))
+            }
+        }
+    }
+}
+
+impl Applications {
+    pub(super) fn new(required: Vec<RequiredApplication>) -> Self {
+        let required: BTreeMap<u32, _> = (FIRST_APPLICATION..).zip(required).collect();
+        let last = required.keys().next_back();
+        let next_number = last.map_or(FIRST_APPLICATION, |last| last.saturating_add(1));
+        Self { required, attached: BTreeMap::new(), next_number }
+    }
+
+    /// Returns the earliest deadline of an application.
+    pub(super) fn deadline(&self) -> Option<Timestamp> {
+        self.attached.values().filter_map(Application::deadline).min()
+    }
+
+    /// Returns the numbers and paths of everything that the log must list.
+    pub(super) fn paths(&self) -> impl Iterator<Item = (u32, &[Vec<NodeId>])> {
+        let voters = self.attached.iter().filter(|(_, it)| it.votes());
+        let voters = voters.map(|(number, it)| (*number, &*it.registration.paths));
+        self.required.iter().map(|(number, it)| (*number, &*it.paths)).chain(voters)
+    }
+
+    /// Returns the required applications that do not take part.
+    pub(super) fn missing(&self) -> impl Iterator<Item = &RequiredApplication> {
+        self.required.values().filter(|required| {
+            let mut voting = self.attached.values().filter(|it| it.presence == Presence::Voting);
+            !voting.any(|it| it.registration.name == required.name)
+        })
+    }
+
+    /// Records the answer to a call, if it was a call to an application.
+    pub(super) fn answered(&mut self, now: Now, call: CallId) {
+        let Some(it) = self.attached.values_mut().find(|it| it.calls.contains(&call)) else {
+            return;
+        };
+        it.calls.retain(|open| *open > call);
+        it.is_quick = now.monotonic.ms_since(it.since) <= VOTER_QUICK_MS;
+        it.since = now.monotonic;
+        if it.presence == Presence::Late {
+            it.presence = Presence::Waiting;
+        }
+    }
+
+    /// Adds an application. It keeps its number if it comes back with the same registration.
+    fn attach(&mut self, now: Now, connection: ParticipantId, registration: Attached) {
+        let known = self.attached.iter().find(|(_, it)| it.registration == registration);
+        let number = known.map_or(self.next_number, |(number, _)| *number);
+        self.next_number = self.next_number.max(number.saturating_add(1));
+        self.attached.retain(|_, it| it.registration.name != registration.name);
+        if self.attached.len() >= PARTICIPANTS_MAX {
+            self.attached.retain(|_, it| it.presence != Presence::Gone);
+        }
+        let (presence, calls, since) = (Presence::Waiting, VecDeque::new(), now.monotonic);
+        let application =
+            Application { registration, connection, presence, calls, since, is_quick: false };
+        self.attached.insert(number, application);
+    }
+}
+
+impl Agent {
+    /// Handles an event of the connection of an application.
+    pub(in crate::agent) fn voter_event(
+        &mut self,
+        now: Now,
+        connection: ParticipantId,
+        event: VoterEvent,
+    ) {
+        match event {
+            VoterEvent::Present(registration) => {
+                self.disconnect(now, |it| it.registration.name == registration.name);
+                self.member.participants.applications.attach(now, connection, registration);
+                self.register_participants(now);
+            }
+            VoterEvent::Gone => self.disconnect(now, |it| it.connection == connection),
+        }
+        self.go_on_asking(now);
+    }
+
+    fn disconnect(&mut self, now: Now, is_it: impl Fn(&Application) -> bool) {
+        let mut all = self.member.participants.applications.attached.iter_mut();
+        let Some((&number, it)) = all.find(|(_, it)| it.presence != Presence::Gone && is_it(it))
+        else {
+            return;
+        };
+        (it.presence, it.since) = (Presence::Gone, now.monotonic);
+        it.calls.clear();
+        if self.rules.hold(Rule::DeadIsNo) {
+            self.refuse_for(number, "it disconnected before it answered");
+        } else {
+            self.member.participants.forget_calls_to(number);
+        }
+    }
+
+    /// Lets the applications vote whose registration is applied, unless a vote that concerns them
+    /// has begun without them (PROTOCOL M7).
+    pub(super) fn admit_newcomers(&mut self) {
+        let participants = &self.member.participants;
+        let waits = |number: u32| {
+            !self.is_in_log(number)
+                || participants.has_begun_with(number) && self.rules.hold(Rule::NewcomersWait)
+        };
+        let all = participants.applications.attached.iter();
+        let admitted: Vec<u32> = all
+            .filter(|(number, it)| {
+                it.presence == Presence::Waiting && !(it.votes() && waits(**number))
+            })
+            .map(|(number, _)| *number)
+            .collect();
+        for number in admitted {
+            let attached = &mut self.member.participants.applications.attached;
+            let Some(it) = attached.get_mut(&number) else { continue };
+            it.presence = Presence::Voting;
+            if it.votes() {
+                let call = HookCall { participant: it.connection, call: Hook::Voting };
+                self.effects.hooks.push(call);
+            }
+        }
+    }
+
+    /// Returns whether the applied log lists this number for this boot.
+    pub(super) fn is_in_log(&self, number: u32) -> bool {
+        self.state.member(self.parameters.incarnation).is_some_and(|record| {
+            record.boot == self.parameters.boot
+                && record.participants.iter().any(|participant| participant.number == number)
+        })
+    }
+
+    /// Handles applications that have missed a deadline, or have been gone for long.
+    pub(super) fn application_deadlines(&mut self, now: Now) {
+        let is_due = |it: &Application| it.deadline().is_some_and(|due| now.monotonic >= due);
+        loop {
+            let attached = &mut self.member.participants.applications.attached;
+            let Some((&number, it)) = attached.iter_mut().find(|(_, it)| is_due(it)) else {
+                return;
+            };
+            if let Some(&of) = it.calls.front() {
+                it.presence = Presence::Late;
+                let reason = format!("it did not answer within {} ms", it.registration.deadline_ms);
+                let call = HookCall { participant: it.connection, call: Hook::Late { of } };
+                self.effects.hooks.push(call);
+                self.refuse_for(number, &reason);
+            } else {
+                attached.remove(&number);
+                self.register_participants(now);
+            }
+        }
+    }
+}

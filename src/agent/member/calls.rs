@@ -1,0 +1,262 @@
+//! Puts the questions of the leader to the participants of this member, in their order (PROTOCOL
+//! M1, M7).
+//!
+//! A stacked change follows the one below it call by call. It does not wait for the answers to that
+//! one, because an answer takes a round through the agent's thread, which also waits for the disk.
+
+use crate::agent::Agent;
+use crate::agent::member::applications::Presence;
+use crate::agent::member::participants::{
+    Answering, CallKind, OpenCall, Participants, Progress, SlotId,
+};
+use crate::agent::question::{changed_paths, concerns};
+use crate::api::hook::{CallId, Hook, HookAnswer, HookCall, Proposed};
+use crate::base::limits::PREPARE_LEASE_MS;
+use crate::base::rules::Rule;
+use crate::base::time::Now;
+use crate::replication::message::{DetailedRefusal, PrepareAsk, Verdict};
+use std::collections::VecDeque;
+
+/// The reason for a refusal in the name of a required application.
+const AWAY: &str = "this application is required for these data, but it is not running or does \
+                    not answer";
+
+impl Participants {
+    /// Returns the calls for a question, in their order.
+    fn calls_for(&self, answering: &Answering) -> VecDeque<(CallKind, u32)> {
+        let ask = answering.question.ask;
+        let mut calls = Vec::new();
+        for &voter in &answering.voters {
+            let application = self.applications.attached.get(&voter).map(|it| &it.registration);
+            let application = application.map(|it| (it.priority, it.validates, it.prepares));
+            let linked = || self.linked(voter).map(|it| (it.priority, true, true));
+            let Some((priority, validates, prepares)) = application.or_else(linked) else {
+                continue;
+            };
+            let is_rewrite = matches!(ask, PrepareAsk::Rewrite { .. });
+            let kinds = [
+                (CallKind::Rewrite, ask == PrepareAsk::Rewrite { participant: voter }),
+                (CallKind::Validate, validates && !is_rewrite),
+                (CallKind::Prepare, prepares && ask == PrepareAsk::Prepare),
+            ];
+            let wanted = kinds.into_iter().filter(|(_, is_wanted)| *is_wanted);
+            calls.extend(wanted.map(|(kind, _)| (kind, priority, voter)));
+        }
+        calls.sort_unstable();
+        calls.into_iter().map(|(kind, _, voter)| (kind, voter)).collect()
+    }
+
+    /// Returns whether the next call for a question, or its answer if no call is left, must wait
+    /// for the question below it.
+    fn waits_for_below(&self, answering: &Answering) -> bool {
+        let below = self.below(answering).filter(|below| below.progress != Progress::Agreed);
+        let Some(below) = below else { return false };
+        answering.to_ask.front().is_none_or(|call| {
+            // Calls for later changes must not delay the first change beyond the leader's timeout.
+            let application = self.applications.attached.get(&call.1);
+            let is_slow = |presence, is_quick: bool| presence == Presence::Voting && !is_quick;
+            below.to_ask.contains(call)
+                || application.is_some_and(|it| is_slow(it.presence, it.is_quick))
+        })
+    }
+}
+
+impl Agent {
+    /// Makes all calls that are due, and answers the questions for which none is left.
+    pub(super) fn go_on_asking(&mut self, now: Now) {
+        self.admit_newcomers();
+        let all = self.member.participants.answering.iter();
+        let idle = all.filter(|(_, it)| it.progress != Progress::Agreed && it.asked.is_none());
+        let idle: Vec<SlotId> = idle.map(|(slot, _)| *slot).collect();
+        let count = self.member.participants.answering.len();
+        for slot in idle {
+            while self.take_step(now, slot) {}
+        }
+        if self.member.participants.answering.len() < count {
+            // A voter may have waited for the end of these questions.
+            self.go_on_asking(now);
+        }
+    }
+
+    /// Takes the next step for a question. Returns whether another one may follow at once.
+    fn take_step(&mut self, now: Now, slot: SlotId) -> bool {
+        let participants = &self.member.participants;
+        let Some(answering) = participants.answering.get(&slot) else { return false };
+        if answering.progress == Progress::NotBegun {
+            return self.may_begin(answering) && self.begin_asking(slot);
+        }
+        if participants.waits_for_below(answering) {
+            return false;
+        }
+        let Some(answering) = self.member.participants.answering.get_mut(&slot) else {
+            return false;
+        };
+        if let Some((kind, voter)) = answering.to_ask.pop_front() {
+            return !self.call_voter(now, slot, kind, voter) && !self.refuse_for_missing(slot);
+        }
+        answering.progress = Progress::Agreed;
+        answering.until = now.monotonic.plus_ms(PREPARE_LEASE_MS);
+        let (leader, question) = (answering.leader, answering.question.id());
+        if question.ask != PrepareAsk::Prepare {
+            self.member.participants.answering.remove(&slot);
+        }
+        self.send_verdict(leader, question, Verdict::Yes);
+        false
+    }
+
+    /// Returns false if a voter is about to take part. A linked one starts, or the log says soon
+    /// that it is starting. An application waits for the end of earlier votes.
+    fn may_begin(&self, answering: &Answering) -> bool {
+        let participants = &self.member.participants;
+        let comes = |voter: &u32| match participants.applications.attached.get(voter) {
+            Some(it) => it.presence == Presence::Waiting && self.is_in_log(*voter),
+            None => participants.linked(*voter).is_some_and(|it| !participants.has_started(it.id)),
+        };
+        participants.below(answering).is_none_or(|below| below.progress != Progress::NotBegun)
+            && !answering.voters.iter().any(comes)
+    }
+
+    /// Returns false if the change is refused at once.
+    fn begin_asking(&mut self, slot: SlotId) -> bool {
+        let participants = &mut self.member.participants;
+        let calls = participants.answering.get(&slot).map(|it| participants.calls_for(it));
+        if let Some((answering, calls)) = participants.answering.get_mut(&slot).zip(calls) {
+            (answering.progress, answering.to_ask) = (Progress::Asking, calls);
+        }
+        !self.refuse_for_missing(slot)
+    }
+
+    /// Refuses a change if it needs a required application that is away, and returns true then. The
+    /// initial configuration, which has no session, needs none.
+    fn refuse_for_missing(&mut self, slot: SlotId) -> bool {
+        let participants = &self.member.participants;
+        let Some(Answering { question, .. }) = participants.answering.get(&slot) else {
+            return false;
+        };
+        if question.session.is_none()
+            || participants.applications.missing().next().is_none()
+            || !self.rules.hold(Rule::RequiredBlocks)
+        {
+            return false;
+        }
+        let changed = changed_paths(&question.before, &question.after);
+        let missing = participants.applications.missing().find(|it| concerns(&it.paths, &changed));
+        let Some(participant) = missing.map(|it| it.name.clone()) else { return false };
+        self.end_question(slot, Verdict::No { participant, reason: AWAY.to_owned() });
+        true
+    }
+
+    /// Calls a participant. Returns false if it is away.
+    fn call_voter(&mut self, now: Now, slot: SlotId, kind: CallKind, voter: u32) -> bool {
+        let participants = &mut self.member.participants;
+        let id = participants.next_call();
+        let linked = participants.linked(voter).map(|it| (it.id, it.deadline_ms));
+        let (participant, until) = match participants.applications.attached.get_mut(&voter) {
+            Some(application) if application.presence == Presence::Voting => {
+                application.called(now, id);
+                (application.connection, None)
+            }
+            Some(_) | None => match linked {
+                Some((participant, ms)) => (participant, Some(now.monotonic.plus_ms(ms))),
+                None => return false,
+            },
+        };
+        let Some(answering) = participants.answering.get_mut(&slot) else { return false };
+        let question = &answering.question;
+        let origin = question.scope.as_ref().and_then(|it| self.state.member(it.txid.incarnation));
+        let change = Proposed {
+            before: question.before.clone(),
+            after: question.after.clone(),
+            user: question.user.clone(),
+            session: question.session,
+            origin: origin.map(|member| member.name.clone()).unwrap_or_default(),
+        };
+        let call = match kind {
+            CallKind::Rewrite => Hook::Rewrite { id, change },
+            CallKind::Validate => Hook::Validate { id, change },
+            CallKind::Prepare => {
+                answering.prepared.push((participant, id));
+                Hook::Prepare { id, change }
+            }
+        };
+        answering.asked = Some(OpenCall { id, voter, until });
+        self.effects.hooks.push(HookCall { participant, call });
+        true
+    }
+
+    /// Handles the answer of a participant.
+    pub(in crate::agent) fn participant_answered(
+        &mut self,
+        now: Now,
+        call: CallId,
+        answer: HookAnswer,
+    ) {
+        self.participant_started(now, call);
+        let participants = &mut self.member.participants;
+        participants.applications.answered(now, call);
+        let asked = participants.answering.iter_mut().find_map(|(slot, answering)| {
+            let open = answering.asked.take_if(|open| open.id == call)?;
+            answering.until = now.monotonic.plus_ms(PREPARE_LEASE_MS);
+            Some((*slot, open.voter))
+        });
+        if let Some((slot, voter)) = asked {
+            let name = || participants.name_of(voter).to_owned();
+            let verdict = match answer {
+                HookAnswer::Yes => None,
+                HookAnswer::Amend(edit) => Some(Verdict::Amend(edit)),
+                HookAnswer::No(reason) => Some(Verdict::No { participant: name(), reason }),
+                HookAnswer::Refuses { reason, app_tag, path } => {
+                    let refusal = DetailedRefusal { participant: name(), reason, app_tag, path };
+                    Some(Verdict::Refuses(Box::new(refusal)))
+                }
+            };
+            verdict.into_iter().for_each(|verdict| self.end_question(slot, verdict));
+        }
+        self.go_on_asking(now);
+    }
+
+    /// Handles timeouts. A participant that does not answer in time has refused. If no decision
+    /// arrives in time, the prepared change is released.
+    pub(in crate::agent) fn participant_deadline(&mut self, now: Now) {
+        let is_due = |deadline: Option<_>| deadline.is_some_and(|due| now.monotonic >= due);
+        if !is_due(self.member.participants.deadline()) {
+            return;
+        }
+        self.application_deadlines(now);
+        loop {
+            let participants = &self.member.participants;
+            let mut all = participants.answering.iter();
+            let Some((&slot, due)) = all.find(|(_, it)| is_due(participants.deadline_of(it)))
+            else {
+                return self.go_on_asking(now);
+            };
+            match due.asked {
+                Some(OpenCall { voter, .. }) => {
+                    let waited = participants.linked(voter).map_or(0, |it| it.deadline_ms);
+                    self.refuse_for(voter, &format!("it did not answer within {waited} ms"));
+                }
+                None => self.withdraw(slot),
+            }
+        }
+    }
+
+    /// Refuses the changes that wait for an answer of this voter, in its name.
+    pub(super) fn refuse_for(&mut self, voter: u32, reason: &str) {
+        let waits = |it: &Answering| it.asked.is_some_and(|call| call.voter == voter);
+        while let Some((&slot, _)) =
+            self.member.participants.answering.iter().find(|(_, it)| waits(it))
+        {
+            let participant = self.member.participants.name_of(voter).to_owned();
+            self.end_question(slot, Verdict::No { participant, reason: reason.to_owned() });
+        }
+    }
+
+    /// Releases a question and answers it. The leader must ask again about the changes on top of it.
+    fn end_question(&mut self, slot: SlotId, verdict: Verdict) {
+        let mut verdict = Some(verdict);
+        for it in self.release_question(slot).iter().rev() {
+            let verdict = verdict.take().unwrap_or(Verdict::Stale);
+            self.send_verdict(it.leader, it.question.id(), verdict);
+        }
+    }
+}

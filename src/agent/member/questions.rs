@@ -1,0 +1,200 @@
+//! Accepts the questions of the leader to the participants of this member, and sends the answers
+//! (PROTOCOL M1). The leader asks its own participants in the same way.
+
+use crate::agent::Agent;
+use crate::agent::effects::ToPeer;
+use crate::agent::member::participants::{Answering, Progress};
+use crate::agent::question::{ArrivedQuestion, Question, QuestionId, changed_paths};
+use crate::base::ids::Incarnation;
+use crate::base::level::SEPARATE_VOTES;
+use crate::base::limits::{PREPARE_LEASE_MS, TX_QUEUE_MAX};
+use crate::base::policy::Policy;
+use crate::base::time::Now;
+use crate::replication::apply::data_digest;
+use crate::replication::message::{PeerMessage, Prepare, PrepareAsk, Verdict};
+use crate::yang::tree::{Tree, decode_diff};
+use std::collections::VecDeque;
+
+impl Agent {
+    /// Handles a question of the leader to the participants of this member.
+    pub(in crate::agent) fn prepare(&mut self, now: Now, arrived: ArrivedQuestion) {
+        if self.is_early(&arrived) {
+            let early = &mut self.member.participants.early;
+            if early.len() >= TX_QUEUE_MAX {
+                early.pop_front();
+            }
+            return early.push_back(arrived);
+        }
+        let (leader, id) = (arrived.leader, arrived.id());
+        match self.read_question(arrived) {
+            Ok(question) => self.member_asked(now, leader, question),
+            Err(verdict) => self.send_verdict(leader, id, verdict),
+        }
+    }
+
+    /// Handles the questions that wait for their base revision, and the voters that wait for their
+    /// registration. To be called after an entry or a snapshot is applied.
+    pub(super) fn prepare_early(&mut self, now: Now) {
+        for arrived in std::mem::take(&mut self.member.participants.early) {
+            self.prepare(now, arrived);
+        }
+        self.go_on_asking(now);
+    }
+
+    /// Returns whether the data on which the change is made will be known here later.
+    fn is_early(&self, arrived: &ArrivedQuestion) -> bool {
+        let early = &self.member.participants.early;
+        let comes = |below| early.iter().rev().any(|it| it.slot() == below);
+        arrived.prepare.term >= self.node.term()
+            && self.state.revision < arrived.prepare.base
+            && arrived.below().is_none_or(comes)
+    }
+
+    /// Returns the question with the data before and after the change, or the answer if the
+    /// participants cannot be asked.
+    fn read_question(&self, arrived: ArrivedQuestion) -> Result<Question, Verdict> {
+        let mut before = self.base_of(&arrived).ok_or(Verdict::Stale)?.clone();
+        let is_stacked = arrived.below().is_some();
+        let ArrivedQuestion { prepare, scope, after, .. } = arrived;
+        let Prepare { term, slot, base, base_digest, diff, user, session, ask, .. } = *prepare;
+        if data_digest(&before, &self.schema) != base_digest {
+            return Err(if is_stacked { Verdict::Stale } else { self.on_other_data(ask) });
+        }
+        let after = match after {
+            Some(after) => after,
+            None => decode_diff(&diff, &*self.schema, before.seed)
+                .map_err(|error| error.to_string())
+                .and_then(|diff| diff.apply(&before).map_err(|error| error.to_string()))
+                .map_err(|reason| Verdict::No { participant: String::new(), reason })?,
+        };
+        if let Some(delivered) = &self.member.participants.delivered
+            && base == self.state.revision
+            && !is_stacked
+        {
+            before = delivered.tree.clone();
+        }
+        Ok(Question { term, slot, before, after, user, session, ask, scope })
+    }
+
+    /// Returns the data on which a change is made, unless they are unknown or out of date for its
+    /// voters.
+    fn base_of(&self, arrived: &ArrivedQuestion) -> Option<&Tree> {
+        let participants = &self.member.participants;
+        let Prepare { term, base, .. } = *arrived.prepare;
+        if term < self.node.term() {
+            return None;
+        }
+        if let Some(below) = arrived.below().and_then(|below| participants.answering.get(&below)) {
+            return Some(&below.question.after);
+        }
+        let running = self.state.view(self.parameters.incarnation);
+        if base == self.state.revision {
+            return Some(running);
+        }
+        let voters = &arrived.scope.as_ref()?.voters;
+        self.state.tree_at(base).filter(|kept| participants.look_alike(voters, kept, running))
+    }
+
+    /// Returns the answer of a member that has other data than the leader.
+    ///
+    /// The participants cannot vote on data that they do not have. When the change is in the log,
+    /// all members can see whether this member or the leader has the wrong data (PROTOCOL F36). So
+    /// this member agrees, to get the change into the log. It refuses if the policy requires the
+    /// agreement of every member, or if the change is only validated and never gets into the log.
+    fn on_other_data(&self, ask: PrepareAsk) -> Verdict {
+        let reason = "this member has other data than the leader";
+        tracing::error!(
+            revision = self.state.revision.0,
+            reason,
+            "this member could not ask its participants about a change; the policy of the cluster \
+             determines whether it is committed without them"
+        );
+        if self.state.policy == Policy::FullySynchronous || ask == PrepareAsk::Validate {
+            Verdict::No { participant: String::new(), reason: reason.to_owned() }
+        } else {
+            Verdict::Yes
+        }
+    }
+
+    /// Begins to ask the participants of this member. They release what they have prepared before,
+    /// unless the change is stacked on it.
+    pub(in crate::agent) fn member_asked(
+        &mut self,
+        now: Now,
+        leader: Incarnation,
+        question: Question,
+    ) {
+        let (id, slot) = (question.id(), (question.term, question.slot));
+        let answering = &self.member.participants.answering;
+        if let Some(known) = answering.get(&slot).filter(|known| known.question.id() == id) {
+            if known.progress == Progress::Agreed {
+                self.send_verdict(leader, id, Verdict::Yes);
+            }
+            return;
+        }
+        let voters = self.voters_of(&question);
+        let is_rival = |it: &Answering| {
+            let other = (it.question.term, it.question.slot);
+            let is_below = question.below().is_some_and(|it| other.0 == it.0 && other <= it);
+            let is_alone = question.scope.is_none() || it.question.scope.is_none();
+            other == slot
+                || !is_below && (is_alone || it.voters.iter().any(|voter| voters.contains(voter)))
+        };
+        if answering.iter().any(|(other, it)| *other > slot && is_rival(it)) {
+            return;
+        }
+        self.withdraw_all(is_rival);
+        let answering = Answering {
+            leader,
+            question,
+            voters,
+            progress: Progress::NotBegun,
+            to_ask: VecDeque::new(),
+            asked: None,
+            prepared: Vec::new(),
+            until: now.monotonic.plus_ms(PREPARE_LEASE_MS),
+        };
+        self.member.participants.answering.insert(slot, answering);
+        self.go_on_asking(now);
+    }
+
+    /// Returns the numbers of the participants that a question is for. Below the feature level
+    /// `SEPARATE_VOTES`, the leader does not name them.
+    fn voters_of(&self, question: &Question) -> Vec<u32> {
+        if let Some(scope) = &question.scope {
+            return scope.voters.clone();
+        }
+        let participants = &self.member.participants;
+        let record = self.state.member(self.parameters.incarnation);
+        let has_started_in_log = |number: u32| {
+            let mut known = record.into_iter().flat_map(|member| member.participants.iter());
+            known.any(|participant| participant.number == number && participant.has_started)
+        };
+        let mut voters = participants.concerned(&changed_paths(&question.before, &question.after));
+        voters.retain(|number| {
+            participants.linked(*number).is_none_or(|it| participants.has_started(it.id))
+                || has_started_in_log(*number)
+        });
+        voters
+    }
+
+    /// Sends the answer of this member to the leader, which may be this member.
+    pub(super) fn send_verdict(&mut self, to: Incarnation, question: QuestionId, verdict: Verdict) {
+        if to == self.parameters.incarnation {
+            return self.leader.add_own_vote(question, verdict);
+        }
+        let verdict = match verdict {
+            Verdict::Refuses(refusal) if self.state.level < SEPARATE_VOTES => {
+                Verdict::No { participant: refusal.participant, reason: refusal.reason }
+            }
+            Verdict::Yes
+            | Verdict::Amend(_)
+            | Verdict::Stale
+            | Verdict::No { .. }
+            | Verdict::Refuses(_) => verdict,
+        };
+        let QuestionId { term, slot, ask } = question;
+        let message = PeerMessage::Vote { term, slot, ask, verdict };
+        self.effects.sends.push(ToPeer { to, message });
+    }
+}

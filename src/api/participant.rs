@@ -29,6 +29,9 @@ pub struct Alarm(pub String);
 /// `commit` or `abort`. `validate` is also called alone, when a client sends `<validate>`. A
 /// `commit` without a `prepare` before it is a change that cannot be refused, such as a rollback.
 ///
+/// Changes that do not concern the participant can be committed between `prepare` and `commit`. So
+/// both hooks get the same data below its paths, but other data can differ.
+///
 /// A panic counts as a refusal, or as an alarm in `commit`.
 pub trait Participant: Send + 'static {
     /// Receives the whole configuration, before NETCONF opens. Every later revision that concerns

@@ -2,6 +2,7 @@
 //! its inputs, and the effects are carried out. Between any two kinds of effects, the thread can
 //! pause and the node can crash.
 
+use super::applications::Applications;
 use super::effects::Host;
 use super::node::{Boundary, Death, Life, Node, NodeInput};
 use super::oracle::{Counts, Violation, ensure};
@@ -109,6 +110,7 @@ impl World {
             snapshot: None,
             doom: None,
             participants,
+            applications: Applications::default(),
             evaluations: BTreeSet::new(),
             restless: 0,
             compared: base.index,
@@ -229,7 +231,7 @@ impl World {
             session_lease_ms: crate::base::limits::SESSION_LEASE_S * 1000,
             initial: None,
             participants: participants.iter().map(Scripted::registration).collect(),
-            required: Vec::new(),
+            required: self.required(n),
             steps_at_once: self.habits.steps_at_once,
         }
     }

@@ -1,6 +1,7 @@
 //! The committed log of the whole cluster. Each entry is applied to a reference state, and checked
 //! by rules that are implemented here a second time.
 
+use super::applications::Votes;
 use super::confirmed::ConfirmedCommits;
 use super::confirmed::Transition;
 use super::electorate::Electorate;
@@ -66,6 +67,7 @@ pub(super) struct History {
     pub(super) asked: BTreeSet<(Term, Digest, Incarnation)>,
     /// The members to which a leader was connected when it created an entry.
     pub(super) reach: BTreeMap<LogPosition, BTreeSet<Incarnation>>,
+    pub(super) votes: Votes,
     /// Every incarnation that was ever a member.
     incarnations: BTreeSet<Incarnation>,
     /// The numbers of members that were declared lost, joined and were removed, and of joint
@@ -90,6 +92,7 @@ impl History {
             vetoes: BTreeSet::new(),
             asked: BTreeSet::new(),
             reach: BTreeMap::new(),
+            votes: Votes::default(),
             model,
             initial,
             entries: Vec::new(),

@@ -14,6 +14,7 @@
 )]
 
 mod alone;
+mod applications;
 mod clients;
 mod confirmed;
 mod effects;
@@ -160,6 +161,7 @@ impl World {
         self.break_link_of_leader()?;
         self.probe_all()?;
         self.converge()?;
+        self.wait_for_applications()?;
         self.oracle.conclude()
     }
 

@@ -79,6 +79,16 @@ impl Model {
         }
     }
 
+    /// Returns the schema path of a place.
+    pub(super) fn path(&self, spot: Spot) -> Vec<NodeId> {
+        let node = match spot {
+            Spot::Leaf(number) => self.leafs[number],
+            Spot::Entry(_) => self.list,
+            Spot::Stamp => self.stamp,
+        };
+        vec![self.top, node]
+    }
+
     /// Returns an edit that writes `value`.
     pub(super) fn set(&self, spot: Spot, value: &str) -> Edit {
         let merge = EditOperation::Merge;

@@ -155,6 +155,7 @@ impl World {
         if let PeerMessage::Prepare(prepare) | PeerMessage::ScopedPrepare(prepare, _) = message {
             let asked = (prepare.term, prepare.result_digest, self.nodes[to].incarnation);
             self.oracle.history.asked.insert(asked);
+            self.oracle.history.votes.first_asked.entry((asked.0, asked.2)).or_insert(self.time);
         }
         let bytes = message.encode().expect("a message can be encoded");
         // Raft messages have their own checks, and the first messages of a connection belong to it.

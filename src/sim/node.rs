@@ -1,6 +1,7 @@
 //! A simulated node. Its disk and its clock stay, while its processes crash and start again.
 
 use super::alone::Unconfirmed;
+use super::applications::Applications;
 use super::journal::Journal;
 use super::participants::Scripted;
 use crate::agent::Agent;
@@ -9,7 +10,7 @@ use crate::agent::evaluation::Outcome;
 use crate::agent::event::{ReplyTo, SessionEvent};
 use crate::agent::input::SnapshotContent;
 use crate::agent::leader::evaluations::EvaluationId;
-use crate::api::hook::{CallId, HookAnswer};
+use crate::api::hook::{CallId, HookAnswer, ParticipantId, VoterEvent};
 use crate::base::ids::{Incarnation, LogIndex, Revision};
 use crate::base::steps::Stopped;
 use crate::base::time::{Now, Timestamp, WallTime};
@@ -83,6 +84,7 @@ pub(super) enum NodeInput {
     Connected(Incarnation),
     Lost(Incarnation),
     Hook(CallId, HookAnswer),
+    Voter(ParticipantId, VoterEvent),
     Evaluated(EvaluationId, Result<Outcome, Stopped>),
     SnapshotArrived {
         from: Incarnation,
@@ -164,6 +166,7 @@ pub(super) struct Life {
     pub(super) snapshot: Option<(SnapshotMeta, Box<State>)>,
     pub(super) doom: Option<Doom>,
     pub(super) participants: Vec<Scripted>,
+    pub(super) applications: Applications,
     /// The running evaluations that have not been stopped.
     pub(super) evaluations: BTreeSet<EvaluationId>,
     /// The number of times in a row that the thread wanted to wake up at once.
@@ -188,6 +191,7 @@ impl Life {
             }
             NodeInput::Lost(peer) => agent.peer_lost(now, peer),
             NodeInput::Hook(call, answer) => agent.hook_answered(now, call, answer),
+            NodeInput::Voter(connection, event) => agent.voter_event(now, connection, event),
             NodeInput::Evaluated(id, outcome) => agent.evaluated(now, id, outcome),
             NodeInput::SnapshotArrived { from, meta, state, frame } => {
                 agent.snapshot_arrived(now, from, SnapshotContent { meta, state: *state }, &frame);

@@ -120,6 +120,8 @@ pub struct Counts {
     pub evaluations: u64,
     /// Long writes to the log, outside the agent's thread.
     pub long_writes: u64,
+    /// Changes that an application prepared on top of an undecided one.
+    pub stacked: u64,
 }
 
 impl std::ops::AddAssign for Counts {
@@ -142,6 +144,7 @@ impl std::ops::AddAssign for Counts {
         self.snapshots_sent += other.snapshots_sent;
         self.evaluations += other.evaluations;
         self.long_writes += other.long_writes;
+        self.stacked += other.stacked;
     }
 }
 
@@ -152,7 +155,8 @@ impl fmt::Display for Counts {
             "{} ok, {} refused, {} unknown, {} repeated, {} reads, {} of them with a read index, \
              {} crashes, {} leaders, {} lost, {} joined, {} removed, {} joint changes, \
              {} transfers, {} policies, {} upgrades, {} snapshots sent, {} background evaluations, \
-             {} long writes",
+             {} long writes, \
+             {} stacked votes",
             self.acknowledged,
             self.refused,
             self.unknown,
@@ -170,7 +174,8 @@ impl fmt::Display for Counts {
             self.upgrades,
             self.snapshots_sent,
             self.evaluations,
-            self.long_writes
+            self.long_writes,
+            self.stacked
         )
     }
 }

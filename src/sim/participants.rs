@@ -1,6 +1,7 @@
 //! Simulated participants. They accept, reject, amend or answer late, and check what they are told
 //! (S15).
 
+use super::applications::Cast;
 use super::history::History;
 use super::node::Life;
 use super::oracle::{Violation, ensure};
@@ -11,7 +12,7 @@ use crate::api::hook::{Hook, HookAnswer, HookCall, ParticipantId, Proposed};
 use crate::base::ids::{Digest, Incarnation, Revision, Term};
 use crate::raft::{LogPosition, SplitMix64};
 use crate::replication::apply::{Position, data_digest};
-use crate::replication::state::{Member, State};
+use crate::replication::state::{FIRST_APPLICATION, Member, State};
 use crate::yang::tree::Tree;
 use std::collections::BTreeSet;
 
@@ -88,15 +89,19 @@ impl History {
     /// Checks that the participants were asked before a change was committed (S2). This applies to
     /// all participants that had started, if the leader could reach their member.
     pub(super) fn was_asked_about(
-        &self,
+        &mut self,
         position: Position,
         result: Digest,
         before: &State,
     ) -> Result<(), Violation> {
         let Position { index, term } = position;
         let Some(reach) = self.reach.get(&LogPosition { index, term }) else { return Ok(()) };
+        let is_up = |it: &Incarnation| before.member(*it).is_some_and(|member| member.up);
+        let asked = reach.iter().copied().filter(is_up).collect();
+        self.votes.revisions.insert(Revision(before.revision.0 + 1), (term, asked));
         let votes = |member: &&Member| {
-            member.up && member.participants.iter().any(|participant| participant.has_started)
+            let mut all = member.participants.iter();
+            member.up && all.any(|it| it.has_started && it.number < FIRST_APPLICATION)
         };
         let mut voters = before.members.iter().filter(votes).map(|member| member.incarnation);
         let skipped =
@@ -145,7 +150,7 @@ impl World {
         let Some(life) = &mut self.nodes[n].life else { return };
         let new = std::mem::take(&mut life.new_peers);
         let seen = life.agent.inspect();
-        if self.participants == 0 {
+        if self.participants == 0 && self.habits.cast == Cast::Nobody {
             return;
         }
         let reach: BTreeSet<Incarnation> =
@@ -159,8 +164,12 @@ impl World {
 
     /// Handles a call to a participant.
     pub(super) fn call(&mut self, n: usize, call: HookCall) -> Result<(), Violation> {
-        if call.participant == ParticipantId::APPLICATIONS {
-            return Ok(());
+        if call.participant >= ParticipantId::FIRST_CONNECTION {
+            if self.habits.cast == Cast::Nobody {
+                return Ok(());
+            }
+            self.say(format_args!("{n} calls p{}: {}", call.participant.0, brief(&call.call)));
+            return self.call_application(n, call);
         }
         let draw = self.chance.below(100);
         let refuses = self.refuses(n, &call);

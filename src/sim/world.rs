@@ -1,5 +1,6 @@
 //! The state of a run: virtual time, scheduled events, nodes, network and clients.
 
+use super::applications::{ApplicationEvent, Cast};
 use super::clients::SimClient;
 use super::faults::Faults;
 use super::members::{JoiningNode, first_state};
@@ -77,6 +78,11 @@ pub(super) enum WorldEvent {
         call: CallId,
         answer: HookAnswer,
     },
+    Application {
+        node: usize,
+        life: u64,
+        event: ApplicationEvent,
+    },
     /// An evaluation outside the agent's thread ends.
     Evaluated {
         node: usize,
@@ -146,6 +152,7 @@ pub(super) struct Habits {
     pub(super) is_wired: bool,
     /// The newest feature level of the first programs.
     pub(super) first_level: FeatureLevel,
+    pub(super) cast: Cast,
 }
 
 /// A named edit that may be repeated.
@@ -241,10 +248,11 @@ impl World {
             repeats: SplitMix64::new(!seed).below(16) / 4 == 1,
             is_wired: false,
             first_level: first_level(seed),
+            cast: Cast::of(seed),
         };
         let may_be_wired = size > 1 && !outage && !habits.is_growing;
         let (habits, faults) = wire(seed, may_be_wired, habits, faults);
-        let participants = participants.max(u32::from(habits.is_wired));
+        let (habits, participants) = with_applications(seed, habits, participants);
         Self {
             time: 0,
             sequence: 0,
@@ -348,6 +356,7 @@ impl World {
             | WorldEvent::SnapshotTaken { node, life }
             | WorldEvent::Committed { node, life, .. }
             | WorldEvent::Hook { node, life, .. }
+            | WorldEvent::Application { node, life, .. }
             | WorldEvent::Evaluated { node, life, .. }
             | WorldEvent::GoOn { node, life } => Some((*node, *life)),
             _ => None,
@@ -405,6 +414,10 @@ impl World {
             }
             WorldEvent::Evaluated { node, started, .. } => {
                 self.evaluated(node, &started);
+                Ok(())
+            }
+            WorldEvent::Application { node, event, .. } => {
+                self.application_acts(node, event);
                 Ok(())
             }
             WorldEvent::Doom { node, life } => self.doom_is_due(node, life),
@@ -470,6 +483,17 @@ fn wire(seed: u64, may_be_wired: bool, habits: Habits, faults: Faults) -> (Habit
     (Habits { is_wired: true, is_simple: false, ..habits }, faults)
 }
 
+/// Returns the habits and the number of linked participants. Most runs with applications have none,
+/// because they vote on every change, one at a time.
+fn with_applications(seed: u64, habits: Habits, participants: u32) -> (Habits, u32) {
+    let least = u32::from(habits.is_wired);
+    if habits.cast == Cast::Nobody {
+        return (habits, participants.max(least));
+    }
+    let participants = if seed.is_multiple_of(3) { participants } else { 0 };
+    (Habits { spots: SPOTS, ..habits }, participants.max(least))
+}
+
 pub(super) fn new_node(incarnation: Incarnation, name: String, chance: &mut SplitMix64) -> Node {
     let clock = Clock {
         offset_us: chance.below(1_000_000_000_000),
@@ -507,5 +531,6 @@ fn steps_at_once(seed: u64) -> u64 {
 
 /// Returns the feature level at the beginning. Most clusters can be upgraded during the run.
 fn first_level(seed: u64) -> FeatureLevel {
-    if seed % 17 == 9 { level::NEWEST } else { level::OLDEST }
+    let has_applications = Cast::of(seed) != Cast::Nobody && !seed.is_multiple_of(7);
+    if seed % 17 == 9 || has_applications { level::NEWEST } else { level::OLDEST }
 }

@@ -136,12 +136,7 @@ impl Applications {
 
 impl Agent {
     /// Handles an event of the connection of an application.
-    pub(in crate::agent) fn voter_event(
-        &mut self,
-        now: Now,
-        connection: ParticipantId,
-        event: VoterEvent,
-    ) {
+    pub(crate) fn voter_event(&mut self, now: Now, connection: ParticipantId, event: VoterEvent) {
         match event {
             VoterEvent::Present(registration) => {
                 self.disconnect(now, |it| it.registration.name == registration.name);
@@ -187,10 +182,7 @@ impl Agent {
             let attached = &mut self.member.participants.applications.attached;
             let Some(it) = attached.get_mut(&number) else { continue };
             it.presence = Presence::Voting;
-            if it.votes() {
-                let call = HookCall { participant: it.connection, call: Hook::Voting };
-                self.effects.hooks.push(call);
-            }
+            self.effects.hooks.push(HookCall { participant: it.connection, call: Hook::Voting });
         }
     }
 

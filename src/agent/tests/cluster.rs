@@ -6,6 +6,7 @@
 
 mod alone;
 mod answers;
+mod applications;
 mod confirmed;
 mod divergence;
 mod evaluations;
@@ -17,6 +18,7 @@ mod outcomes;
 mod participants;
 mod quarantine;
 mod reads;
+mod separate_votes;
 mod shortage;
 mod starting;
 mod transfers;
@@ -47,6 +49,8 @@ struct Node {
     lease: Lease,
     ends: Vec<(SessionId, EndCause)>,
     hooks: Vec<HookCall>,
+    /// The calls that applications have not answered, oldest first.
+    open_calls: Vec<(ParticipantId, CallId)>,
     snapshots: BTreeMap<LogIndex, SnapshotContent>,
     ready: bool,
     /// The participants of the node do not report that they have started.
@@ -154,6 +158,7 @@ impl Cluster {
             lease: Lease::Until(Timestamp(0)),
             ends: Vec::new(),
             hooks: Vec::new(),
+            open_calls: Vec::new(),
             snapshots: BTreeMap::new(),
             ready: false,
             slow_start: false,

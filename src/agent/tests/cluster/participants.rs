@@ -3,7 +3,7 @@
 use super::*;
 use crate::agent::question::Question;
 use crate::base::limits::{PREPARE_LEASE_MS, PREPARE_TIMEOUT_MS};
-use crate::replication::message::PrepareAsk;
+use crate::replication::message::{PrepareAsk, Verdict};
 
 #[test]
 fn participants_of_several_members_amend_a_change_in_the_order_of_their_priority() {
@@ -95,7 +95,9 @@ fn a_member_repeats_its_vote_only_for_the_same_question() {
         let (now, node) = (cluster.now(), cluster.nodes.get_mut(&follower).unwrap());
         node.agent.member_asked(now, Incarnation(leader), question.clone());
         cluster.carry_out(follower);
-        cluster.network.drain(..).any(|(_, sent)| matches!(sent.message, PeerMessage::Vote { .. }))
+        let is_yes =
+            |sent: ToPeer| matches!(sent.message, PeerMessage::Vote { verdict: Verdict::Yes, .. });
+        cluster.network.drain(..).any(|(_, sent)| is_yes(sent))
     };
     for _ in ["validate", "prepare"] {
         assert!(!gets_vote(&mut cluster), "the participant has not answered yet");

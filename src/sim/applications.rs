@@ -1,0 +1,323 @@
+//! Simulated applications. They come, go, hang and die between any two messages, and check that they
+//! have accepted what is committed (S22).
+
+use super::model::Spot;
+use super::node::NodeInput;
+use super::oracle::{Violation, ensure};
+use super::world::{MS, World, WorldEvent, WorldPhase};
+use crate::api::hook::{
+    Attached, CallId, Hook, HookAnswer, HookCall, ParticipantId, Proposed, RequiredApplication,
+    VoterEvent,
+};
+use crate::base::ids::{Incarnation, Revision, Term};
+use crate::base::limits::{PREPARE_LEASE_MS, PREPARE_TIMEOUT_MS};
+use crate::yang::tree::Tree;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The time that an application has to answer, in milliseconds.
+const DEADLINE_MS: u64 = 200;
+/// The data of each application. Two of them overlap, and one leaf has no voter.
+const SUBSCRIPTIONS: [&[Spot]; 3] = [
+    &[Spot::Entry(0), Spot::Entry(1), Spot::Entry(2), Spot::Entry(3)],
+    &[Spot::Leaf(0), Spot::Leaf(1)],
+    &[Spot::Leaf(1), Spot::Leaf(2)],
+];
+/// The application that is required on the first node, in some runs.
+const REQUIRED: usize = 0;
+
+/// The values that an application sees.
+type Part = Vec<Option<String>>;
+
+/// The applications that the nodes of a run have.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Cast {
+    Nobody,
+    Optional,
+    Required,
+}
+
+/// The applications beside one process of a node.
+#[derive(Default)]
+pub(super) struct Applications {
+    /// The latest configuration that they have received.
+    knows: Option<(Revision, Tree)>,
+    /// The last time at which they have received the whole configuration once more.
+    restarted: Option<u64>,
+    connections: BTreeMap<ParticipantId, Connection>,
+    count: u32,
+    /// The calls to which the agent has received a yes.
+    agreed: BTreeSet<CallId>,
+}
+
+/// The connection of an application.
+#[derive(Default)]
+struct Connection {
+    application: usize,
+    is_voting: bool,
+    /// The time at which it has answered all calls.
+    busy_until: u64,
+    /// The calls of `Prepare` that have not ended, oldest first.
+    prepared: Vec<(CallId, Part, Part)>,
+    /// The prepared change that must be the next revision.
+    decided: Option<(Part, Part)>,
+}
+
+/// Something that an application does.
+pub(super) enum ApplicationEvent {
+    Comes(usize),
+    Dies(ParticipantId),
+    Answers(ParticipantId, CallId, HookAnswer),
+}
+
+/// The votes of the applications of all nodes.
+#[derive(Default)]
+pub(super) struct Votes {
+    /// The changes that each application of each member has accepted.
+    accepted: BTreeSet<(Incarnation, usize, Part, Part)>,
+    /// The time of the first question of each term to each member.
+    pub(super) first_asked: BTreeMap<(Term, Incarnation), u64>,
+    /// For each revision that needed a vote: its term, and the members that the leader could ask.
+    pub(super) revisions: BTreeMap<Revision, (Term, BTreeSet<Incarnation>)>,
+}
+
+impl Cast {
+    /// Returns the applications for a seed.
+    pub(super) fn of(seed: u64) -> Self {
+        match seed % 20 {
+            8 => Self::Optional,
+            18 => Self::Required,
+            _ => Self::Nobody,
+        }
+    }
+}
+
+impl World {
+    /// Returns the required applications of a node.
+    pub(super) fn required(&self, n: usize) -> Vec<RequiredApplication> {
+        let Attached { name, paths, .. } = self.registration(REQUIRED, 0);
+        Vec::from_iter(self.is_required(n, REQUIRED).then_some(RequiredApplication { name, paths }))
+    }
+
+    fn is_required(&self, n: usize, application: usize) -> bool {
+        self.habits.cast == Cast::Required && n == 0 && application == REQUIRED
+    }
+
+    fn registration(&self, application: usize, priority: i32) -> Attached {
+        let mut paths: Vec<_> =
+            SUBSCRIPTIONS[application].iter().map(|spot| self.model.path(*spot)).collect();
+        paths.dedup();
+        let (name, validates) = (format!("a{application}"), application != 2);
+        Attached { name, paths, priority, deadline_ms: DEADLINE_MS, validates, prepares: true }
+    }
+
+    fn part(&self, application: usize, tree: &Tree) -> Part {
+        let mut values = self.model.values(tree);
+        SUBSCRIPTIONS[application].iter().map(|spot| values.remove(spot)).collect()
+    }
+
+    fn applications(&mut self, n: usize) -> &mut Applications {
+        &mut self.nodes[n].life.as_mut().expect("the node runs").applications
+    }
+
+    fn schedule(&mut self, n: usize, wait: u64, event: ApplicationEvent) {
+        self.for_life(n, wait, |node, life| WorldEvent::Application { node, life, event });
+    }
+
+    /// Lets an application act.
+    pub(super) fn application_acts(&mut self, n: usize, event: ApplicationEvent) {
+        match event {
+            ApplicationEvent::Comes(application) => {
+                let all = self.applications(n);
+                let id = ParticipantId(ParticipantId::FIRST_CONNECTION.0 + all.count);
+                all.count += 1;
+                all.connections.insert(id, Connection { application, ..Connection::default() });
+                let priority = i32::from(self.chance.below(8) == 0);
+                let present = VoterEvent::Present(self.registration(application, priority));
+                self.say(format_args!("{n}: a{application} comes as p{}", id.0));
+                self.give(n, NodeInput::Voter(id, present));
+                let lives = self.chance.below(4_000 * MS);
+                self.schedule(n, lives, ApplicationEvent::Dies(id));
+            }
+            ApplicationEvent::Dies(id) if self.phase == WorldPhase::Faults => {
+                let Some(dead) = self.applications(n).connections.remove(&id) else { return };
+                self.say(format_args!("{n}: p{} dies", id.0));
+                self.give(n, NodeInput::Voter(id, VoterEvent::Gone));
+                let longest = [5, 50, 500][self.chance.place(3)];
+                let away = self.chance.below(longest * MS);
+                self.schedule(n, away, ApplicationEvent::Comes(dead.application));
+            }
+            ApplicationEvent::Dies(_) => {}
+            ApplicationEvent::Answers(id, call, answer) => {
+                let member = self.nodes[n].incarnation;
+                let all = self.applications(n);
+                let Some(it) = all.connections.get(&id) else { return };
+                if matches!(answer, HookAnswer::Yes) {
+                    all.agreed.insert(call);
+                    let prepared = it.prepared.iter().find(|(of, ..)| *of == call).cloned();
+                    let vote = prepared.map(|(_, old, new)| (member, it.application, old, new));
+                    self.oracle.history.votes.accepted.extend(vote);
+                }
+                self.give(n, NodeInput::Hook(call, answer));
+            }
+        }
+    }
+
+    /// Handles a call to one application or to all.
+    pub(super) fn call_application(&mut self, n: usize, call: HookCall) -> Result<(), Violation> {
+        let HookCall { participant, call } = call;
+        let all = self.applications(n);
+        if let Hook::Decided { of } = call {
+            ensure("S22", all.agreed.contains(&of), || {
+                format!("{n}: call {} was decided, but not accepted", of.0)
+            })?;
+        }
+        match (call, all.connections.get_mut(&participant)) {
+            (Hook::Start { revision, tree, .. }, _) => self.applications_start(n, revision, tree),
+            (Hook::Commit { revision, change, .. }, _) => {
+                return self.applications_commit(n, revision, &change);
+            }
+            (_, None) => {}
+            (Hook::Voting, Some(it)) => it.is_voting = true,
+            (Hook::Late { .. }, Some(it)) => it.is_voting = false,
+            (Hook::Abort { of }, Some(it)) => {
+                let newest = it.prepared.pop().map(|(call, ..)| call);
+                ensure("S22", newest == Some(of), || {
+                    format!("{n}: {of:?} ends before {newest:?}")
+                })?;
+            }
+            (Hook::Decided { of }, Some(it)) => {
+                let is_oldest = it.prepared.first().is_some_and(|(call, ..)| *call == of);
+                ensure("S22", is_oldest, || format!("{n}: {of:?} is decided out of order"))?;
+                let (_, before, after) = it.prepared.remove(0);
+                it.decided = Some((before, after));
+            }
+            (Hook::Prepare { id, change }, Some(it)) => {
+                let application = it.application;
+                self.application_prepares(n, (participant, application), id, &change)?;
+                self.answer_later(n, participant, id);
+            }
+            (Hook::Validate { id, .. } | Hook::Rewrite { id, .. }, Some(_)) => {
+                self.answer_later(n, participant, id);
+            }
+        }
+        Ok(())
+    }
+
+    fn applications_start(&mut self, n: usize, revision: Revision, tree: Tree) {
+        let time = self.time;
+        let all = self.applications(n);
+        if all.knows.replace((revision, tree)).is_some() {
+            all.restarted = Some(time);
+            return;
+        }
+        // Only some nodes have the last application, so that the voters on a leaf differ.
+        for application in 0..SUBSCRIPTIONS.len() - n % 2 {
+            let wait = self.chance.below(300 * MS);
+            self.schedule(n, wait, ApplicationEvent::Comes(application));
+        }
+    }
+
+    /// Checks that a change is made on the last prepared one, or else on the committed data.
+    fn application_prepares(
+        &mut self,
+        n: usize,
+        (connection, application): (ParticipantId, usize),
+        call: CallId,
+        change: &Proposed,
+    ) -> Result<(), Violation> {
+        let (_, tree) = self.applications(n).knows.clone().expect("a configuration");
+        let [known, before, after] =
+            [&tree, &change.before, &change.after].map(|tree| self.part(application, tree));
+        let it = self.applications(n).connections.get_mut(&connection).expect("a connection");
+        let expected = it.prepared.last().map_or(&known, |(.., after)| after);
+        ensure("S22", it.is_voting && before == *expected, || {
+            format!("{n}: a{application} has {expected:?}, but is asked on {before:?}")
+        })?;
+        let is_stacked = !it.prepared.is_empty();
+        it.prepared.push((call, before, after));
+        self.oracle.counts.stacked += u64::from(is_stacked);
+        Ok(())
+    }
+
+    /// Lets an application answer after its earlier calls. It may hang, or die first.
+    fn answer_later(&mut self, n: usize, connection: ParticipantId, call: CallId) {
+        let has_faults = self.phase == WorldPhase::Faults;
+        let mut takes = self.chance.below(10 * MS);
+        let mut answer = HookAnswer::Yes;
+        match self.chance.below(200) {
+            0 if has_faults => takes = 2 * DEADLINE_MS * MS,
+            1 | 2 => self.schedule(n, takes / 2, ApplicationEvent::Dies(connection)),
+            3..8 => {
+                let (reason, app_tag) = ("rejected".to_owned(), Some("simulated".to_owned()));
+                answer = HookAnswer::Refuses { reason, app_tag, path: None };
+            }
+            8..16 => takes *= 10,
+            _ => {}
+        }
+        let time = self.time;
+        let it = self.applications(n).connections.get_mut(&connection).expect("a connection");
+        it.busy_until = it.busy_until.max(time) + takes;
+        let wait = it.busy_until - time;
+        self.schedule(n, wait, ApplicationEvent::Answers(connection, call, answer));
+    }
+
+    fn applications_commit(
+        &mut self,
+        n: usize,
+        revision: Revision,
+        change: &Proposed,
+    ) -> Result<(), Violation> {
+        let known = self.applications(n).knows.replace((revision, change.after.clone()));
+        let follows = known.is_some_and(|(last, tree)| last < revision && tree == change.before);
+        ensure("S15", follows, || format!("{n}: revision {revision} follows other data"))?;
+        let (member, was_asked) = (self.nodes[n].incarnation, self.had_to_vote(n, revision));
+        for application in 0..SUBSCRIPTIONS.len() {
+            let seen =
+                (self.part(application, &change.before), self.part(application, &change.after));
+            let mut must_agree = self.is_required(n, application);
+            let mut connections = self.applications(n).connections.values_mut();
+            if let Some(it) = connections.find(|it| it.application == application) {
+                let is_untouched = seen.0 == seen.1 || it.prepared.is_empty();
+                let fits = it.decided.take().map_or(is_untouched, |decided| decided == seen);
+                ensure("S22", fits, || {
+                    format!("{n}: a{application} has prepared another change than {revision}")
+                })?;
+                must_agree |= it.is_voting;
+            }
+            let needs_vote = must_agree && was_asked && seen.0 != seen.1;
+            let vote = (member, application, seen.0, seen.1);
+            ensure(
+                "S22",
+                !needs_vote || self.oracle.history.votes.accepted.contains(&vote),
+                || format!("{n}: a{application} has not accepted revision {revision}: {vote:?}"),
+            )?;
+        }
+        Ok(())
+    }
+
+    /// Returns whether a revision could not be decided without this node. The leader may go on
+    /// without a silent member, and a snapshot ends the votes of a member.
+    fn had_to_vote(&self, n: usize, revision: Revision) -> bool {
+        let (node, votes) = (&self.nodes[n], &self.oracle.history.votes);
+        let Some((term, members)) = votes.revisions.get(&revision) else { return false };
+        let is_recent = |time: u64| self.time - time < PREPARE_TIMEOUT_MS * MS;
+        let restarted = node.life.as_ref().and_then(|life| life.applications.restarted);
+        members.contains(&node.incarnation)
+            && votes.first_asked.get(&(*term, node.incarnation)).is_none_or(|at| is_recent(*at))
+            && !restarted.is_some_and(is_recent)
+    }
+
+    /// Checks that every prepared change ends (S5).
+    pub(super) fn wait_for_applications(&mut self) -> Result<(), Violation> {
+        let end = self.time + (PREPARE_LEASE_MS + PREPARE_TIMEOUT_MS) * MS;
+        loop {
+            let lives = self.nodes.iter().filter_map(|node| node.life.as_ref());
+            let mut connections = lives.flat_map(|life| life.applications.connections.values());
+            if connections.all(|it| it.prepared.is_empty()) {
+                return Ok(());
+            }
+            ensure("S5", self.time < end, || "a prepared change has not ended".to_owned())?;
+            self.run_until(self.time + 100 * MS)?;
+        }
+    }
+}

@@ -232,7 +232,9 @@ fn a_timeout_or_panic_refuses_only_one_change() {
 fn a_failed_commit_callback_does_not_undo_the_change() {
     let embedded = Embedded::start();
     let mut session = embedded.session();
-    session.edit("running", &interface("alarm")).ok();
+    let reply = session.edit("running", &interface("alarm"));
+    assert!(reply.is_ok() && reply.raw.contains("qnc:applied=\"false\""), "{}", reply.raw);
+    assert!(session.request("<get/>").raw.contains("<alarm>could not apply revision 1"));
     assert!(session.read("running").contains("alarm"));
     drop(embedded.stop_and_take_calls());
 }

@@ -7,3 +7,6 @@ pub(crate) mod changes;
 pub(crate) mod edits;
 pub(crate) mod message;
 pub(crate) mod requests;
+
+#[cfg(test)]
+mod tests;

@@ -1,5 +1,6 @@
 //! A node that runs in this process, from start to shutdown.
 
+use crate::yang::schema::Schema;
 use super::configuration::{Settings, User};
 use super::engine::{self, EngineError};
 use super::listeners::{self, Addresses};
@@ -184,12 +185,14 @@ fn peer_runtime() -> std::io::Result<Runtime> {
     builder.worker_threads(1).thread_name("members").enable_all().build()
 }
 
-fn features(datastores: Datastores) -> Features {
-    Features {
+fn server(schema: &Arc<Schema>, datastores: Datastores) -> Arc<Server> {
+    let features = Features {
         candidate: datastores.may_commit(),
         startup: false,
         writable_running: datastores.writable_running(),
-    }
+    };
+    let capabilities = crate::netconf::hello::capabilities(schema, features);
+    Server::new(Arc::clone(schema), features, capabilities, clock::wall())
 }
 
 impl RunningNode {
@@ -203,9 +206,7 @@ impl RunningNode {
     ) -> anyhow::Result<Self> {
         let datastores = start::datastores(settings)?;
         let schema = models::load(settings, datastores)?;
-        let features = features(datastores);
-        let capabilities = crate::netconf::hello::capabilities(&schema, features);
-        let server = Server::new(Arc::clone(&schema), features, capabilities, clock::wall());
+        let server = server(&schema, datastores);
         let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
         // Reserve the address before joining. A node that joins can become a voter before it is
         // ready. If it ended then because SSH cannot open, the others might have no majority.
@@ -224,6 +225,7 @@ impl RunningNode {
         let admission = listeners::admission(settings);
         let peers = transport.spawn(peers.serve(handle.clone(), admission.clone(), peers_shutdown));
         let (local_open, mut is_open) = shutdown::channel();
+        let hangs = report_hangs(handle.clone(), shutdown_signal.clone());
         let computations = computations::threads()?;
         let threads = computations.handle().clone();
         let sessions =
@@ -232,12 +234,10 @@ impl RunningNode {
                 .with_applications(applications);
         monitor.show(sessions.clone(), &settings.data_dir);
         serving.push(runtime.spawn(sessions.clone().clean_up_access()));
-        serving
-            .push(runtime.spawn(report_hangs(sessions.agent().clone(), shutdown_signal.clone())));
-        let mut unix = None;
+        serving.push(runtime.spawn(hangs));
         let opened = listeners::open_unix(settings, sessions.clone(), admission.clone());
-        if let Some((server, path)) = runtime.block_on(opened)? {
-            unix = Some(path);
+        let (local_socket, unix) = runtime.block_on(opened)?.unzip();
+        if let Some(server) = local_socket {
             let shutdown_signal = shutdown_signal.clone();
             serving.push(runtime.spawn(async move {
                 // Early clients wait a moment for the agent. After the timeout they are served

@@ -30,10 +30,10 @@ fn all_keys() -> BTreeSet<String> {
         data_converter: _,
         data_converter_timeout_s: _,
         ssh,
-        unix,
-        applications: file::ApplicationsTable { path: _, group: _, accounts: _, required: _ },
+        unix: file::UnixTable { path: _, mode: _ },
+        applications,
         users: _,
-        datastores,
+        datastores: file::DatastoresTable { running_access: _, candidate: _ },
         sessions,
         cluster,
         storage: file::StorageTable { snapshot_log_mib: _, log_segment_kib: _, reserve_mib: _ },
@@ -47,8 +47,6 @@ fn all_keys() -> BTreeSet<String> {
         auth_timeout_s: _,
         unauthenticated_max: _,
     } = ssh;
-    let file::UnixTable { path: _, mode: _ } = unix;
-    let file::DatastoresTable { running_access: _, candidate: _ } = datastores;
     let file::UserTable {
         name: _,
         password_hash: _,
@@ -72,12 +70,6 @@ fn all_keys() -> BTreeSet<String> {
         "ssh.unauthenticated-max",
         "unix.path",
         "unix.mode",
-        "applications.path",
-        "applications.group",
-        "applications.accounts",
-        "applications.required.name",
-        "applications.required.paths",
-        "applications.required.user",
         "users.name",
         "users.password-hash",
         "users.authorized-keys",
@@ -94,6 +86,7 @@ fn all_keys() -> BTreeSet<String> {
         "log.format",
     ]
     .into_iter()
+    .chain(application_keys(&applications))
     .chain(session_keys(&sessions))
     .chain(cluster_keys(&cluster))
     .map(str::to_owned)
@@ -115,6 +108,11 @@ fn session_keys(sessions: &file::SessionsTable) -> [&'static str; 5] {
         "sessions.idle-timeout-s",
         "sessions.filter-budget-ms",
     ]
+}
+
+fn application_keys(applications: &file::ApplicationsTable) -> [&'static str; 6] {
+    let file::ApplicationsTable { path: _, group: _, accounts: _, required: _ } = applications;
+    ["applications.path","applications.group","applications.accounts","applications.required.name","applications.required.paths","applications.required.user",]
 }
 
 fn cluster_keys(cluster: &file::ClusterTable) -> [&'static str; 9] {

@@ -1,6 +1,7 @@
 //! The applications of this node. The thread of the agent hands them their tasks here, and never
 //! waits for one of them.
 
+use tokio::sync::mpsc::error::TrySendError;
 use super::follower::Mailbox;
 use super::lock;
 use super::record::Record;
@@ -319,10 +320,8 @@ impl Drop for AwaitedRequest<'_> {
 impl Drop for Enrolment {
     fn drop(&mut self) {
         // The agent must learn of the end before another connection can take the name.
-        let gone = self.is_known_to_agent.then_some(Input::Voter(self.id, VoterEvent::Gone));
-        if let Some(Err(mpsc::error::TrySendError::Full(gone))) =
-            gone.map(|gone| self.registry.inputs.try_send(gone))
-        {
+        let gone = Input::Voter(self.id, VoterEvent::Gone);
+        if self.is_known_to_agent && let Err(TrySendError::Full(gone)) = self.registry.inputs.try_send(gone) {
             let inputs = self.registry.inputs.clone();
             // The task needs no owner: it ends when the agent takes the event, or has stopped.
             drop(tokio::spawn(async move { inputs.send(gone).await.is_ok() }));

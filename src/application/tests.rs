@@ -1,0 +1,67 @@
+//! Tests of the requests that a change gives for a subscription.
+
+use super::attach::{Attach, may_touch};
+use super::changes::ChangeRequest;
+use crate::base::steps::Steps;
+use crate::yang::build::Content;
+use crate::yang::json::parse::JsonParser;
+use crate::yang::libyang::compile_for_test;
+use crate::yang::tree::{Seed, Tree};
+use serde_json::{Value, json};
+
+const MODULE: &str = "module m { namespace m; prefix m; container c { leaf name { type string; } \
+    leaf-list tag { type string; } list l { key k; leaf k { type uint8; } \
+    container p { presence p; list i { key j; leaf j { type uint8; } \
+    leaf d { type uint8; default 7; } } } } } }";
+
+/// Compares the entries or items between two contents of the container. `null` means that the agent's
+/// thread can already see that there are none.
+#[track_caller]
+fn check(path: &str, before: Value, after: Value, expected: Value) {
+    let schema = &*compile_for_test(&[("m", MODULE)]);
+    let [before, after] = &[before, after].map(|content| {
+        let (mut tree, top) = (Tree::empty(Seed(1)), schema.top[0]);
+        let parser = JsonParser::new(schema, tree.seed, Content::Configuration);
+        let child = parser.value(top, None, &content.to_string()).unwrap();
+        child.into_iter().for_each(|child| tree.root.set(top, child));
+        tree
+    });
+    let params = json!({ "protocol": 1, "application": "a", "subscriptions": [{ "path": path }] });
+    let subscriptions = &Attach::parse(schema, &params.to_string()).unwrap().subscriptions;
+    let request =
+        ChangeRequest { schema, subscriptions, id: 1, method: "commit", members: "", before, after };
+    let last = request.write(&Steps::only(1000), &mut |_| panic!("a part")).unwrap();
+    let change = &serde_json::from_slice::<Value>(&last.text).unwrap()["params"]["changes"][0];
+    assert_eq!(*change.get("entries").unwrap_or(&change["items"]), expected);
+    assert_eq!(last.is_empty, expected.is_null());
+    assert_eq!(may_touch(&subscriptions[0].path, before, after), !expected.is_null());
+    assert!(!may_touch(&subscriptions[0].path, after, &after.clone()));
+}
+
+#[test]
+fn a_change_beside_the_path_gives_nothing() {
+    let (one, other) = (json!({ "name": "a", "tag": ["x"] }), json!({ "name": "a", "tag": ["y"] }));
+    check("/m:c/name", one.clone(), other.clone(), Value::Null);
+    check("/m:c/l", one, other, Value::Null);
+}
+
+#[test]
+fn entries_are_found_below_nodes_that_come_and_go() {
+    let with = |p: Value| json!({ "l": [{ "k": 1, "p": p }] });
+    let entry = |side: &str| {
+        json!([{ "path": "/m:c/l[k='1']/p/i[j='2']", "keys": { "k": 1 }, side: { "j": 2, "d": 7 } }])
+    };
+    let full = with(json!({ "i": [{ "j": 2 }] }));
+    for empty in [json!({}), json!({ "l": [{ "k": 1 }] }), with(json!({}))] {
+        check("/m:c/l/p/i", empty.clone(), full.clone(), entry("after"));
+        check("/m:c/l/p/i", full.clone(), empty, entry("before"));
+    }
+}
+
+#[test]
+fn items_above_the_path_are_given_only_if_they_are_deleted() {
+    let full = json!({ "name": "a", "tag": ["x"] });
+    let created = json!([{ "path": "/m:c/tag[.='x']", "op": "created", "new": "x" }]);
+    check("/m:c/tag", json!({}), full.clone(), created);
+    check("/m:c/tag", full, json!({}), json!([{ "path": "/m:c", "op": "deleted" }]));
+}

@@ -3,6 +3,10 @@
 pub(crate) mod accounts;
 pub(crate) mod attach;
 pub(crate) mod backlog;
+pub(crate) mod calls;
+pub(crate) mod offers;
+pub(crate) mod state;
+pub(crate) mod state_tree;
 pub(crate) mod changes;
 pub(crate) mod edits;
 pub(crate) mod message;

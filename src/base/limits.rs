@@ -238,6 +238,24 @@ pub(crate) const APPLICATION_WRITE_STALL_S: u64 = 60;
 pub(crate) const APPLICATION_STOP_MS: u64 = 1000;
 /// Milliseconds that a change of an application waits for the application's answer to an open vote.
 pub(crate) const OWN_QUESTION_WAIT_MS: u64 = 250;
+/// Milliseconds that a provider has for an answer, unless it asks for another time.
+pub(crate) const PROVIDER_DEADLINE_MS: u64 = 5000;
+/// Open reads that a provider can ask for.
+pub(crate) const PROVIDER_PARALLEL_MAX: u64 = 1024;
+/// Bytes of all parts of the answer of a provider. With more, the provider has failed.
+pub(crate) const PROVIDER_ANSWER_BYTES_MAX: usize = 64 << 20;
+/// Failures of one provider that are logged in a minute.
+pub(crate) const PROVIDER_FAILURES_LOGGED: u32 = 3;
+/// Bytes of memory for the pushed state of all applications, roughly.
+pub(crate) const PUSHED_STATE_BYTES_MAX: usize = 64 << 20;
+/// Milliseconds that an application can ask for as `cache-ms` and `linger-ms`.
+pub(crate) const STATE_AGE_MS_MAX: u64 = 86_400_000;
+/// Milliseconds that an application has for an rpc or action, unless it asks for another time.
+pub(crate) const OPERATION_DEADLINE_MS: u64 = 30_000;
+/// Milliseconds that an application can ask for to execute an rpc or action.
+pub(crate) const OPERATION_DEADLINE_MS_MAX: u64 = 3_600_000;
+/// Bytes of a NETCONF request for an rpc or action of the device.
+pub(crate) const OPERATION_INPUT_BYTES_MAX: usize = 4 << 20;
 /// Participants of one node.
 pub(crate) const PARTICIPANTS_MAX: usize = 1024;
 /// Bytes of a `persist-id`.

@@ -5,6 +5,7 @@ pub(crate) mod applications;
 pub(crate) mod clock;
 pub(crate) mod computations;
 pub(crate) mod descriptors;
+pub(crate) mod device;
 pub(crate) mod disk;
 pub(crate) mod doors;
 mod fair_queue;

@@ -4,9 +4,11 @@
 mod access;
 mod as_user;
 mod before;
+pub(crate) mod device;
 
 use super::applications::registry::Registry;
 use super::computations::{Computations, FilterError};
+use super::device::Device;
 use super::doors::{AdmissionControl, MemoryAccount};
 use super::handle::AgentHandle;
 use super::service::{Connection, Service, SessionRefusal};
@@ -101,6 +103,7 @@ pub(crate) struct SessionService {
     passwords: Arc<PasswordLeafs>,
     access: Arc<SharedAccess>,
     applications: Registry,
+    device: Device,
 }
 
 impl SessionService {
@@ -116,6 +119,7 @@ impl SessionService {
         Self {
             passwords: Arc::new(PasswordLeafs::of(&server.schema)),
             access: Arc::default(),
+            device: Device::new(Arc::clone(&server.schema), computations.clone()),
             applications: Registry::new(mpsc::channel(1).0, []),
             agent,
             server,
@@ -314,6 +318,7 @@ impl Conversation<'_> {
                     self.machine.parsed(parsed);
                 }
                 SessionStep::Read(read) => self.read(read).await?,
+                SessionStep::Call(call) => self.call(call).await?,
                 SessionStep::Send(bytes) => self.write(&bytes).await?,
                 SessionStep::Close(closing) => return Ok(Ending::Machine(closing)),
                 SessionStep::Wait => {
@@ -432,15 +437,16 @@ impl Conversation<'_> {
         };
         let answer = tokio::select! {
             biased;
-            answer = self.sessions.computations.answer(&self.user, reading) => answer,
+            answer = self.sessions.answer(&self.user, reading) => answer,
             () = &mut self.stopped_reading => return Err(Ending::StoppedReading),
         };
         match answer {
             Ok(answer) => {
-                let reply = self.machine.data(answer);
+                self.machine.lacks(&answer.incomplete);
+                let reply = self.machine.data(Ok(answer.output));
                 self.stream(reply).await
             }
-            Err(why) => self.refuse(filter_failed(why)).await,
+            Err(error) => self.refuse(error).await,
         }
     }
 

@@ -3,6 +3,7 @@
 use super::access::{BASE_MODULE, NMDA_MODULE, WithoutNacm};
 use super::error::{ErrorTag, ErrorType, RequestError};
 use super::filter::Filter;
+use super::filter::demand::Demand;
 use super::operational::{cluster, monitoring, nacm};
 use super::request::Datastore;
 use super::server::Server;
@@ -14,7 +15,7 @@ use crate::nacm::readable::Readable;
 use crate::nacm::rights::Rights;
 use crate::yang::print::LateDefaults;
 use crate::yang::schema::Schema;
-use crate::yang::tree::{Child, ChildRef, Tree};
+use crate::yang::tree::{Child, ChildRef, Container, Tree};
 use crate::yang::visibility::Visibility;
 use crate::yang::xpath::{EvaluationError, Narrowing, Origins, ReportedTree, RetrievalMode};
 use std::sync::Arc;
@@ -119,6 +120,8 @@ pub(crate) struct Reading {
     pub(crate) view: Arc<View>,
     /// `None` if the user may read everything.
     pub(crate) rights: Option<Arc<Rights>>,
+    /// The state from applications as trees from the root, including what `rights` hide.
+    pub(crate) device: Vec<Container>,
 }
 
 /// The data that a read returns.
@@ -143,6 +146,11 @@ impl Reading {
             Some(Filter::Subtree(filter)) => filter.count() <= SHORT_FILTER_ELEMENTS,
             Some(Filter::Xpath(_)) | None => true,
         }
+    }
+
+    /// Returns the nodes that the read can need.
+    pub(crate) fn demand(&self) -> Demand {
+        self.read.filter().map_or_else(Demand::everything, |it| it.demand(&self.server.schema))
     }
 
     /// Computes the answer. Any thread may call this. If the steps are too few, the caller can try
@@ -172,7 +180,7 @@ impl From<RequestError> for Failure {
 }
 
 fn answer(reading: &Reading, steps: &Steps<'_>) -> Result<ReadOutput, Failure> {
-    let Reading { read, server, view, rights } = reading;
+    let Reading { read, server, view, rights, device } = reading;
     let mode = match read {
         Read::Get { mode, .. } | Read::GetConfig { mode, .. } | Read::GetData { mode, .. } => *mode,
         Read::GetSchema { identifier, version, format } => {
@@ -198,11 +206,29 @@ fn answer(reading: &Reading, steps: &Steps<'_>) -> Result<ReadOutput, Failure> {
     if let Some(rights) = rights {
         state = Readable::new(rights, &state, None, steps).map_err(Failure::Stopped)?.tree;
     }
-    tree(reading, mode, &with_state(datastore, &state), steps)
+    let mut all = with_state(datastore, &state);
+    if !device.is_empty() {
+        let mut state = joined(Tree::empty(all.seed), device, steps).map_err(Failure::Stopped)?;
+        if let Some(rights) = rights {
+            state = Readable::new(rights, &state, None, steps).map_err(Failure::Stopped)?.tree;
+        }
+        all = joined(all, &[state.root], steps).map_err(Failure::Stopped)?;
+    }
+    tree(reading, mode, &all, steps)
+}
+
+/// Returns `tree` together with `others`, which are merged into its containers and list entries. Of
+/// two values of a leaf, the earlier one counts.
+///
+/// # Errors
+/// `steps` are used up.
+pub(crate) fn joined(tree: Tree, others: &[Container], steps: &Steps<'_>) -> Result<Tree, Stopped> {
+    let join = |root, other: &Container| Container::union(root, Some(other.clone()), steps);
+    Ok(Tree { root: others.iter().try_fold(Some(tree.root), join)?.unwrap_or_default(), ..tree })
 }
 
 fn tree(
-    Reading { read, server, view, rights }: &Reading,
+    Reading { read, server, view, rights, .. }: &Reading,
     mode: RetrievalMode,
     tree: &Tree,
     steps: &Steps<'_>,

@@ -4,6 +4,7 @@
 //! the class may read (`readable`), so no other code has to check read access. Changes are checked
 //! before they are validated (`write`).
 
+mod actions;
 pub(crate) mod classes;
 pub(crate) mod configuration;
 #[cfg(test)]

@@ -1,5 +1,6 @@
 //! The rules for one class of users, compiled so that a check does not depend on their number.
 
+use super::actions::ActionRules;
 use super::configuration::{Nacm, STEPS_PER_NAME};
 use super::rule::{Access, AccessRule, Permission, Ruling};
 use crate::base::identity::Identity;
@@ -27,7 +28,8 @@ pub(crate) struct Rights {
     pub(super) entry_rules: BTreeMap<NodeId, EntryRules>,
     /// The rules for protocol operations, by module and name.
     operations: BTreeMap<(Option<ModuleId>, Text), Ruling>,
-    exec_default: bool,
+    pub(super) actions: ActionRules,
+    pub(super) exec_default: bool,
     /// True if neither a rule nor `write-default` permits any change.
     is_read_only: bool,
     /// The memory of these rights, roughly.
@@ -108,6 +110,7 @@ impl Rights {
             nodes: Default::default(),
             entry_rules: BTreeMap::new(),
             operations: BTreeMap::new(),
+            actions: ActionRules::new(schema),
             exec_default: nacm.leaf("exec-default") != Some("deny"),
             is_read_only: nacm.leaf("write-default") != Some("permit"),
             bytes: 0,
@@ -143,6 +146,9 @@ impl Rights {
     fn add(&mut self, mut rule: AccessRule, first: &mut FirstRules) {
         let writes = Access::WRITES.iter().any(|access| *access.among(&rule.accesses));
         self.is_read_only &= !(writes && rule.ruling.permits());
+        if self.actions.add(&rule) {
+            self.bytes += BYTES_PER_RULE;
+        }
         if let Some(name) = rule.operation.take() {
             self.operations.entry((rule.module, name)).or_insert(rule.ruling);
         }

@@ -74,6 +74,8 @@ pub(super) struct AccessRule {
     pub(super) module: Option<ModuleId>,
     /// The operations on data that it matches, in the order of `Access::ALL`.
     pub(super) accesses: [bool; 4],
+    /// True if it matches the invocation of actions.
+    pub(super) covers_actions: bool,
     pub(super) path: RulePath,
     /// The name of the protocol operations that it matches, or `*`.
     pub(super) operation: Option<Text>,
@@ -95,6 +97,7 @@ impl AccessRule {
             ruling: Ruling { rank, permission },
             module,
             accesses: Access::ALL.map(|access| rpc.is_none() && covers(rule, access.name())),
+            covers_actions: rpc.is_none() && covers(rule, "exec"),
             path: match path {
                 Some(path) => rule.schema.rule_path(rule.child("path")?, path, user)?,
                 None => RulePath::default(),

@@ -9,8 +9,8 @@ use crate::yang::print::instance_identifier;
 use crate::yang::schema::{NodeKind, Schema};
 use crate::yang::types::PrefixSink;
 
-/// The namespace of the elements in `error-info` that RFC 7950 defines.
-const YANG_NAMESPACE: &str = "urn:ietf:params:xml:ns:yang:1";
+/// The namespace of `<action>`, and of the elements in `error-info` that RFC 7950 defines.
+pub(super) const YANG_NAMESPACE: &str = "urn:ietf:params:xml:ns:yang:1";
 /// The namespace of the elements in `error-info` that Quorate defines.
 pub(crate) const QUORATE_NAMESPACE: &str = "urn:quorate:netconf";
 

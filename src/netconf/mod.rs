@@ -1,6 +1,7 @@
 //! NETCONF (RFC 6241, 6242 and 6022): framing, sessions, operations, errors and filters.
 
 mod arrival;
+mod call;
 mod cluster_request;
 pub(crate) mod document;
 pub(crate) mod error;

@@ -43,6 +43,16 @@ pub(super) fn output(
     out
 }
 
+/// Returns a reply with these elements, without framing.
+pub(super) fn with_content(attributes: &RpcAttributes, xml: &[u8]) -> Vec<u8> {
+    let mut out = Vec::with_capacity(SHORT_REPLY_BYTES + xml.len());
+    let mut writer = Writer::new(&mut out);
+    start(&mut writer, attributes);
+    writer.content().extend_from_slice(xml);
+    writer.end(ELEMENT);
+    out
+}
+
 /// Returns a reply with `errors` in this order, without framing.
 pub(super) fn errors(
     attributes: &RpcAttributes,

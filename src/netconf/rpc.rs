@@ -1,13 +1,14 @@
 //! Parses `<rpc>` messages (RFC 6241, 4.1) into typed operations.
 
 use super::arrival::Arrival;
-use super::error::QUORATE_NAMESPACE;
+use super::error::{QUORATE_NAMESPACE, YANG_NAMESPACE};
 use super::payload::PayloadError;
 use super::request_digest::request_digest;
 use super::{BASE_NAMESPACE, is_base_element, nmda, parameters, stated_namespace};
 use crate::base::ids::RequestDigest;
 use crate::base::limits::TRANSACTION_ID_CHARS_MAX;
 use crate::datastore::edit::DefaultOperation;
+use crate::management::call::Call;
 use crate::management::error::{ErrorInfo, ErrorTag, ErrorType, RequestError};
 use crate::management::operational::{cluster, monitoring};
 use crate::management::read::{Consistency, Read};
@@ -15,6 +16,7 @@ use crate::management::request::{ClientName, ClusterRequest, Request};
 use crate::management::server::Features;
 use crate::xml::{Event, Reader, XmlError, is_white_space};
 use crate::yang::schema::Schema;
+use crate::yang::path::InstancePath;
 
 /// A parsed `<rpc>`.
 #[derive(Debug, Clone, PartialEq)]
@@ -34,6 +36,8 @@ pub(crate) enum Operation {
     Cluster(ClusterRequest),
     /// A read, which is answered from a view.
     Read(Read),
+    /// An rpc or action that an application executes.
+    Call(Call),
 }
 
 /// A message that is not an `<rpc>`: it is not well-formed, has a DTD, or has another root element.
@@ -340,7 +344,11 @@ impl RpcInput<'_, '_> {
             (Some(nmda::NAMESPACE), "edit-data") if self.has_nmda() => {
                 Some(Operation::Request(self.edit_data()?))
             }
-            (Some(_), _) => None,
+            (Some(YANG_NAMESPACE), "action") => Some(Operation::Call(self.action()?)),
+            (Some(namespace), _) => match self.schema.rpc(Some(namespace), name).found() {
+                Some(rpc) => Some(Operation::Call(self.call(InstancePath::default(), rpc)?)),
+                None => None,
+            },
         };
         let message = || format!("the operation {name} is not supported");
         operation.ok_or_else(|| RequestError::not_supported(message()).into())

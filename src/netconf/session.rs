@@ -17,6 +17,7 @@ use crate::base::limits::{
     SHORT_MESSAGE_BYTES,
 };
 use crate::base::time::Timestamp;
+use crate::management::call::Call;
 use crate::management::error::{ErrorTag, ErrorType, RequestError};
 use crate::management::operational::cluster;
 use crate::management::read::{Consistency, Read, ReadResult};
@@ -70,6 +71,8 @@ pub(crate) enum SessionStep {
     Parse(LongMessage),
     /// Compute the answer of the read, pass it to `data`, then write the complete reply.
     Read(Read),
+    /// Let an application execute the operation, then call `answered` or `called`.
+    Call(Call),
     /// Send these bytes.
     Send(Vec<u8>),
     /// Close the transport. All earlier replies have been sent.
@@ -286,6 +289,19 @@ impl Session {
         self.encoder.message(&reply::output(&asked.attributes, cluster::NAMESPACE, elements))
     }
 
+    /// Processes the output for `SessionStep::Call`. Returns the reply, which must be sent.
+    pub(crate) fn called(&mut self, xml: &[u8]) -> Vec<u8> {
+        let Some(asked) = self.asked.take() else { return Vec::new() };
+        self.encoder.message(&reply::with_content(&asked.attributes, xml))
+    }
+
+    /// Lets the reply to the open read say that the state at these paths is missing.
+    pub(crate) fn lacks(&mut self, paths: &[String]) {
+        if let Some(asked) = self.asked.as_mut().filter(|_| !paths.is_empty()) {
+            asked.attributes.add_own("incomplete", &paths.join(" "));
+        }
+    }
+
     /// Passes the result of `SessionStep::Parse` to the session. The next step processes it.
     pub(crate) fn parsed(&mut self, parsed: Parsed) {
         self.parsed = Some(parsed);
@@ -370,6 +386,10 @@ impl Session {
             Ok(Operation::Read(read)) => {
                 self.asked = Some(OpenRpc { attributes, closes: false });
                 SessionStep::Read(read)
+            }
+            Ok(Operation::Call(call)) => {
+                self.asked = Some(OpenRpc { attributes, closes: false });
+                SessionStep::Call(call)
             }
             Err(error) => SessionStep::Send(self.errors(&attributes, &[error])),
         }

@@ -2,6 +2,7 @@
 //! `rpc-error`.
 
 use super::path::InstancePath;
+use super::types::ValueError;
 
 /// One error in data. Nothing was changed.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -48,6 +49,12 @@ pub(crate) enum DataErrorKind {
     OperationFailed,
     /// `data-missing` with `missing-choice` (15.6), with the name of the choice.
     MissingChoice { choice: String },
+}
+
+impl From<ValueError> for DataError {
+    fn from(ValueError { message, app_tag }: ValueError) -> Self {
+        Self { app_tag, ..Self::new(DataErrorKind::InvalidValue, message) }
+    }
 }
 
 impl DataError {

@@ -1,7 +1,7 @@
 //! Finds parts of a schema: nodes by name, modules by namespace, and the keys of entries.
 
 use super::schema::{
-    Choice, ChoiceId, IdentityId, Lookup, Module, ModuleId, NodeId, Schema, SchemaIdentity,
+    Choice, ChoiceId, IdentityId, Lookup, Module, ModuleId, NodeId, NodeKind, Schema, SchemaIdentity,
     SchemaNode, Type, TypeId,
 };
 use super::tree::key::KeyBuilder;
@@ -43,6 +43,21 @@ impl Schema {
     /// Returns the children of a node, or the top-level nodes, in ascending order.
     pub(crate) fn children(&self, parent: Option<NodeId>) -> &[NodeId] {
         parent.map_or(&self.top, |parent| &self.node(parent).children)
+    }
+
+    /// Returns the nodes of the output of an rpc or action, in ascending order.
+    pub(crate) fn output(&self, operation: NodeId) -> &[NodeId] {
+        let (NodeKind::Rpc { output } | NodeKind::Action { output }) = &self.node(operation).kind else {
+            return &[];
+        };
+        output
+    }
+
+    /// Returns whether the node or one of its descendants is state. The recursion is as deep as the
+    /// schema.
+    pub(crate) fn has_state(&self, id: NodeId) -> bool {
+        let node = self.node(id);
+        !node.config || node.children.iter().any(|child| self.has_state(*child))
     }
 
     /// Returns the choice with this number, which must be of this schema.

@@ -10,7 +10,7 @@ mod late_defaults;
 mod long_values;
 
 use super::prefixes::Declarations;
-use super::schema::{NodeId, Schema, SchemaNode, Type, TypeId};
+use super::schema::{NodeId, NodeKind, Schema, SchemaNode, Type, TypeId};
 use super::tree::{ChildRef, Container, Key, LeafListEntries, ListEntries, Tree};
 use crate::xml::Writer;
 use crate::xml::writer::push_text;
@@ -273,7 +273,11 @@ fn tag(schema: &Schema, node: &SchemaNode, has_origin: bool) -> Tag {
     let mut start = Vec::new();
     let mut writer = Writer::new(&mut start);
     writer.start(&node.name);
-    if node.parent.is_none_or(|parent| schema.node(parent).module != node.module) {
+    // The output of an operation stands directly in the reply (RFC 7950, 7.14.4).
+    let inherits = |parent: &SchemaNode| {
+        parent.module == node.module && !matches!(parent.kind, NodeKind::Rpc { .. } | NodeKind::Action { .. })
+    };
+    if !node.parent.is_some_and(|parent| inherits(schema.node(parent))) {
         writer.default_namespace(&schema.module(node.module).namespace);
     }
     let value = match node.type_id() {

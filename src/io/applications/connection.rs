@@ -15,6 +15,8 @@ use crate::base::limits::{
     APPLICATION_ATTACH_TIMEOUT_S, APPLICATION_LINE_BYTES_MAX, APPLICATION_REQUESTS_MAX,
     APPLICATION_STOP_MS,
 };
+use crate::application::offers::Offers;
+use crate::io::device::Offered;
 use crate::io::service::AuthenticatedClient;
 use crate::management::error::RequestError;
 use std::collections::BTreeMap;
@@ -36,6 +38,8 @@ pub(super) struct ApplicationConnection<'a> {
 /// An attached application. Dropping it ends everything that the application takes part in.
 struct AttachedApplication {
     user: Arc<ApplicationUser>,
+    /// `None` unless the application takes part. It is dropped before the name becomes free.
+    offered: Option<Offered>,
     /// `None` unless the application takes part.
     enrolment: Option<Enrolment>,
 }
@@ -164,8 +168,9 @@ impl ApplicationConnection<'_> {
         let ApplicationService { sessions, rules, .. } = self.service;
         let attach = Attach::parse(&sessions.server().schema, params)?;
         let (name, account) = (attach.name.clone(), &self.client.identity.user);
-        let mut enrolment = None;
+        let (mut enrolment, mut offers) = (None, None);
         if rules.admit(&attach, &self.client.identity)? {
+            offers = Some(Offers::parse(&sessions.server().schema, params)?);
             enrolment = Some(sessions.applications().enrol(attach)?);
         }
         let record = match &enrolment {
@@ -180,18 +185,19 @@ impl ApplicationConnection<'_> {
             mailbox: enrolment.as_ref().map(|enrolment| Arc::clone(&enrolment.mailbox)),
             session: watch::Sender::new(LazySession::Unneeded),
         };
+        let offered = offers.map(|it| sessions.device().attach(&user.link, it)).transpose()?;
         if enrolment.is_some() {
             let (account, process) = (account.as_str(), self.process);
             tracing::info!(application = name, account, process, "application attached");
         }
-        Ok(AttachedApplication { user: Arc::new(user), enrolment })
+        Ok(AttachedApplication { user: Arc::new(user), offered, enrolment })
     }
 
     /// Reads messages, and hands them on. It stops reading while too many requests have no response.
     async fn read(
         &self,
         reader: &mut MessageReader,
-        AttachedApplication { user, .. }: &AttachedApplication,
+        AttachedApplication { user, offered, .. }: &AttachedApplication,
         for_agent: mpsc::Sender<Admitted>,
         others: &mut JoinSet<()>,
     ) -> Parting {
@@ -213,7 +219,16 @@ impl ApplicationConnection<'_> {
             let Ok(permit) = Arc::clone(&unanswered).acquire_many_owned(bytes).await else {
                 return Parting::Closed;
             };
-            if is_for_agent(&request) {
+            if let Some(offered) = offered.as_ref().filter(|_| request.method == "state") {
+                // Pushed state is applied in order, and never waits behind an edit.
+                let line = match offered.push(request.params).await {
+                    Ok(()) => message::response(&request.id, "{}"),
+                    Err(error) => message::refusal(&request.id, &error, &user.sessions.server().schema),
+                };
+                if self.outbox.send(Outgoing::Line(line)).await.is_err() {
+                    return Parting::Closed;
+                }
+            } else if is_for_agent(&request) {
                 // The receiver lives as long as this loop.
                 for_agent.send((request, permit)).await.unwrap_or_default();
             } else {
@@ -226,7 +241,7 @@ impl ApplicationConnection<'_> {
 
     async fn follow(
         &self,
-        AttachedApplication { user, enrolment }: &AttachedApplication,
+        AttachedApplication { user, enrolment, .. }: &AttachedApplication,
     ) -> Parting {
         let Some(enrolment) = enrolment else { return pending().await };
         let sessions = &self.service.sessions;

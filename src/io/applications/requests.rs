@@ -12,11 +12,13 @@ use crate::base::steps::Steps;
 use crate::io::clock;
 use crate::io::service::AuthenticatedClient;
 use crate::io::session::SessionService;
+use crate::io::session::device::Answered;
+use crate::application::calls::call_of;
 use crate::management::error::{ErrorTag, ErrorType, RequestError};
 use crate::management::read::ReadOutput;
 use crate::management::request::{ClientName, Datastore, Request};
 use crate::netconf::json_call;
-use crate::yang::json::print::JsonPrinter;
+use crate::yang::json::print::{JsonPrinter, object_text};
 use serde_json::json;
 use std::sync::Arc;
 use std::time::Duration;
@@ -69,6 +71,7 @@ impl ApplicationUser {
             "get" => self.get(&id, params).await,
             "edit" => self.edit(params).await.map(response),
             "call" => self.call(&params).await.map(response),
+            "state" => Err(invalid("this application has attached without states")),
             "attach" => Err(invalid("this connection is already attached")),
             "notify" => Err(RequestError::not_supported("this agent sends no notifications")),
             _ => Ok(Outgoing::Line(message::unknown_method(&id))),
@@ -93,7 +96,7 @@ impl ApplicationUser {
     async fn get(&self, id: &str, params: String) -> Result<Outgoing, RequestError> {
         let get = self.parse(params, |it, params| Get::parse(&it.server().schema, params));
         let Get { read, consistency, question } = get.await?;
-        let (output, revision) = match question {
+        let Answered { output, revision, incomplete } = match question {
             None => self.sessions.read_as(&self.client, read, consistency).await?,
             Some((asked, side)) => {
                 let open = self.link.questions().borrow().clone().filter(|open| open.id == asked);
@@ -107,7 +110,11 @@ impl ApplicationUser {
             return Err(invalid("the result is not data"));
         };
         let schema = Arc::clone(&self.sessions.server().schema);
-        let head = format!("{}{{\"revision\":{revision},\"data\":", message::before_result(id));
+        let mut missing = String::new();
+        if !incomplete.is_empty() {
+            missing = format!("\"incomplete\":{},", json!(incomplete));
+        }
+        let head = format!("{}{{\"revision\":{revision},{missing}\"data\":", message::before_result(id));
         Ok(Outgoing::Unprinted(Box::new(move |steps: &Steps<'_>, sink: PieceSink<'_>| {
             let mut out = head.clone().into_bytes();
             let progress = &mut |out: &mut Vec<u8>| {
@@ -137,8 +144,19 @@ impl ApplicationUser {
                 let request = json_call::request(self.sessions.server(), name, input)?;
                 self.ask_agent(request, None).await
             }
-            None => Err(RequestError::not_supported("no application answers this operation")),
+            None => self.call_device(path, input.to_owned()).await,
         }
+    }
+
+    async fn call_device(&self, path: String, input: String) -> Result<String, RequestError> {
+        let seed = self.sessions.agent().view().running.seed;
+        let call = self.parse(input, move |it, input| call_of(&it.server().schema, seed, &path, input));
+        let call = call.await?;
+        let (operation, session) = (call.operation, self.session.borrow().key().map(|it| it.id.0));
+        let output = Box::pin(self.sessions.call_as(&self.client, session, call)).await?;
+        let schema = Arc::clone(&self.sessions.server().schema);
+        let print = move || format!("{{\"output\":{}}}", object_text(&schema, Some(operation), &output));
+        Ok(self.sessions.work(&self.client, print).await)
     }
 
     /// Opens the session, unless it is open. A task of its own does it, so that a session is never

@@ -23,7 +23,7 @@ fn reading(select: &str) -> Reading {
         format!("<rpc message-id='1'><get><filter type='xpath' select='{select}'/></get></rpc>");
     let rpc = parse(message.as_bytes(), &server.schema, server.features).unwrap();
     let Ok(Operation::Read(read)) = rpc.operation else { panic!("{message}") };
-    Reading { read, server, view: Arc::new(view()), rights: None }
+    Reading { read, server, view: Arc::new(view()), rights: None, device: Vec::new() }
 }
 
 #[tokio::test]

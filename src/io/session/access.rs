@@ -12,6 +12,7 @@ use crate::io::service::AuthenticatedClient;
 use crate::management::access::{
     BASE_MODULE, NMDA_MODULE, check_operation, operation_denied, operation_node,
 };
+use crate::management::call::Call;
 use crate::management::error::{ErrorTag, ErrorType, RequestError};
 use crate::management::request::{ConfigSource, Datastore, Request};
 use crate::management::view::{View, count};
@@ -99,6 +100,25 @@ impl<'a> SessionAccess<'a> {
             check_operation(&self.sessions.server.schema, rights, BASE_MODULE, name)?;
         }
         Ok(rights)
+    }
+
+    /// Does the same for an rpc or action of the device.
+    pub(super) async fn begin_call(&mut self, view: &View, call: &Call) -> Result<Option<Arc<Rights>>, RequestError> {
+        let is_rpc = call.instance.0.is_empty();
+        (self.module, self.operation) = ("", if is_rpc { "rpc" } else { "action" });
+        let rights = self.rights(view).await.filter(|rights| !rights.are_unlimited());
+        let permits = |rights: &Rights| {
+            if is_rpc { rights.may_execute(call.operation) } else { rights.may_invoke(&call.instance, call.operation) }
+        };
+        if rights.as_deref().is_none_or(permits) {
+            return Ok(rights);
+        }
+        let message = "the access rules do not permit this user to use this operation";
+        Err(operation_denied(None, message).at(call.path()))
+    }
+
+    pub(super) fn client(&self) -> &'a AuthenticatedClient {
+        self.client
     }
 
     pub(super) fn is_recovery(&self) -> bool {
@@ -201,7 +221,8 @@ impl<'a> SessionAccess<'a> {
             .admit(clock::now());
         let Some(suppressed) = admitted else { return };
         log_suppressed(user, suppressed);
-        let node = error.path.as_ref().and_then(|path| path.0.last()).filter(|_| is_write);
+        let has_node = is_write || self.module.is_empty();
+        let node = error.path.as_ref().and_then(|path| path.0.last()).filter(|_| has_node);
         tracing::info!(
             user = user.as_str(),
             source = self.client.source_host.as_deref().unwrap_or("local"),
@@ -280,6 +301,7 @@ impl SessionService {
             let removed = lock(&self.access.classes).remove_unused(clock::now());
             self.free(removed);
             self.end_periods_of_denials(clock::now());
+            self.device.remove_expired();
         }
         self.end_periods_of_denials(Timestamp(u64::MAX));
     }

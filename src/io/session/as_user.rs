@@ -1,7 +1,8 @@
 //! Reads and requests of a client, whatever protocol it speaks.
 
 use super::access::SessionAccess;
-use super::{SessionService, filter_failed, not_ready};
+use super::device::Answered;
+use super::{SessionService, not_ready};
 use crate::agent::event::{Answer, Client, SessionEvent};
 use crate::base::ids::SessionKey;
 use crate::io::applications::registry::Registry;
@@ -10,7 +11,7 @@ use crate::io::doors::MemoryReservation;
 use crate::io::service::AuthenticatedClient;
 use crate::management::access::concealed;
 use crate::management::error::{ErrorTag, ErrorType, RequestError};
-use crate::management::read::{Consistency, Read, ReadOutput, Reading};
+use crate::management::read::{Consistency, Read, Reading};
 use crate::management::request::{ClientName, Datastore, Request};
 use crate::management::view::{Counters, View};
 use crate::nacm::rights::Rights;
@@ -94,10 +95,10 @@ impl SessionService {
         if let Some((rights, datastore)) = rights.clone().zip(read.datastore()) {
             view = access.readable(&view, rights, datastore).await?;
         }
-        Ok(Reading { read, server: Arc::clone(&self.server), view, rights })
+        Ok(Reading { read, server: Arc::clone(&self.server), view, rights, device: Vec::new() })
     }
 
-    /// Answers a read under access control. Returns the data, and the revision of running.
+    /// Answers a read under access control.
     ///
     /// # Errors
     /// The error that a NETCONF client would get.
@@ -106,11 +107,11 @@ impl SessionService {
         client: &AuthenticatedClient,
         read: Read,
         consistency: Option<Consistency>,
-    ) -> Result<(ReadOutput, u64), RequestError> {
+    ) -> Result<Answered, RequestError> {
         let mut access = SessionAccess::new(self, client);
         let reading = self.reading(&mut access, read, consistency).await;
         let reading = reading.inspect_err(|error| access.note(std::slice::from_ref(error)))?;
-        self.answer_reading(client, reading).await
+        self.answer(&Arc::from(&*client.identity.user), reading).await
     }
 
     /// Does the same from `running` in place of the datastore, and without access control.
@@ -119,20 +120,10 @@ impl SessionService {
         client: &AuthenticatedClient,
         read: Read,
         running: Tree,
-    ) -> Result<(ReadOutput, u64), RequestError> {
+    ) -> Result<Answered, RequestError> {
         let view = Arc::new(View { running, ..View::clone(&self.agent.view()) });
-        let reading = Reading { read, server: Arc::clone(&self.server), view, rights: None };
-        self.answer_reading(client, reading).await
-    }
-
-    async fn answer_reading(
-        &self,
-        client: &AuthenticatedClient,
-        reading: Reading,
-    ) -> Result<(ReadOutput, u64), RequestError> {
-        let (user, revision) = (Arc::from(&*client.identity.user), reading.view.cluster.revision);
-        let output = self.computations.answer(&user, reading).await.map_err(filter_failed)??;
-        Ok((output, revision))
+        let reading = Reading { read, server: Arc::clone(&self.server), view, rights: None, device: Vec::new() };
+        self.answer(&Arc::from(&*client.identity.user), reading).await
     }
 
     /// Carries out a request under access control. Returns the applications that have not applied it.

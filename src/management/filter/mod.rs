@@ -1,9 +1,10 @@
 //! Filters of reads (RFC 6241, 6 and 8.9).
 
+pub(crate) mod demand;
 pub(crate) mod subtree;
 pub(crate) mod xpath;
 
-use crate::yang::schema::NodeId;
+use crate::yang::schema::{NodeId, Schema};
 use crate::yang::tree::Tree;
 use crate::yang::xpath::{EvaluationError, ReportedTree};
 
@@ -21,6 +22,14 @@ impl Filter {
         match self {
             Self::Subtree(filter) => filter.can_select(node),
             Self::Xpath(filter) => filter.can_select(node),
+        }
+    }
+
+    /// Returns the nodes that the filter can select or read.
+    pub(crate) fn demand(&self, schema: &Schema) -> demand::Demand {
+        match self {
+            Self::Subtree(filter) => filter.demand(schema),
+            Self::Xpath(filter) => filter.demand(schema),
         }
     }
 

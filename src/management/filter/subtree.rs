@@ -9,6 +9,7 @@
 //! - The content of anydata and anyxml is selected as a whole or not at all.
 //! - A list entry of which something is selected contains its keys.
 
+use super::demand::{Demand, KeyValues};
 use crate::base::steps::Stopped;
 use crate::yang::schema::{NodeId, NodeKind, OrderedBy, Schema};
 use crate::yang::tree::container::ContainerBuilder;
@@ -75,6 +76,31 @@ impl Subtree {
     /// contains.
     pub(crate) fn can_select(&self, node: NodeId) -> bool {
         self.top.whole || self.named.contains(&node)
+    }
+
+    /// Returns the nodes that the filter can select or read.
+    pub(super) fn demand(&self, schema: &Schema) -> Demand {
+        let mut demand = Demand::default();
+        let mut pending = vec![(None, &self.top)];
+        while let Some((parent, siblings)) = pending.pop() {
+            demand.selected.extend(siblings.whole.then_some(parent));
+            // An element can name nodes of several modules, each with children of its own.
+            let is_child = |id: &NodeId| schema.node(*id).parent == parent;
+            for id in siblings.selected.iter().copied().filter(is_child) {
+                demand.selected.insert(Some(id));
+                demand.visit(id, KeyValues::new());
+            }
+            let matched = siblings.matches.iter().flat_map(|part| &part.0).map(|(id, _)| *id);
+            demand.read.extend(matched.filter(is_child).map(Some));
+            for Containment { nodes, inside } in &siblings.contained {
+                for id in nodes.iter().map(|(id, _)| *id).filter(is_child) {
+                    let keys = schema.keys(id).iter();
+                    demand.visit(id, keys.filter_map(|key| Some((*key, inside.wanted(*key)?))).collect());
+                    pending.push((Some(id), inside));
+                }
+            }
+        }
+        demand
     }
 
     /// Returns the number of elements of the filter.

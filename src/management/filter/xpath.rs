@@ -3,6 +3,7 @@
 //! Default values that are not reported are also invisible to a filter. So a filter selects what
 //! the client would find with the same expression in an unfiltered reply.
 
+use super::demand::Demand;
 use crate::yang::schema::{NodeId, Schema};
 use crate::yang::tree::Tree;
 use crate::yang::xpath::{
@@ -41,6 +42,22 @@ impl Xpath {
     /// Returns false if the filter reads nothing in the top-level node `node`.
     pub(crate) fn can_select(&self, node: NodeId) -> bool {
         self.tops.as_ref().is_none_or(|tops| tops.contains(&node))
+    }
+
+    /// Returns the nodes that the filter can select or read.
+    pub(super) fn demand(&self, schema: &Schema) -> Demand {
+        let reads = self.expression.reads_as_filter(schema).filter(|reads| !reads.is_root);
+        let Some(reads) = reads else { return Demand::everything() };
+        let mut demand = Demand::reading(reads.nodes.into_keys().map(Some).collect());
+        demand.selected.extend(reads.results.into_iter().map(Some));
+        let keys = self.expression.named_keys(schema).unwrap_or_default();
+        let list_of = |(key, _): &(NodeId, _)| schema.node(*key).parent;
+        for of_list in keys.chunk_by(|a, b| list_of(a) == list_of(b)) {
+            if let Some(list) = of_list.first().and_then(list_of) {
+                demand.visit(list, of_list.iter().cloned().collect());
+            }
+        }
+        demand
     }
 
     /// Returns the selected nodes of `tree`, with their ancestors and the keys of list entries

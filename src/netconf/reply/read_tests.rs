@@ -21,7 +21,7 @@ fn data(server: &Arc<Server>, view: &View, inner: &str) -> Result<String, Reques
     let Rpc { operation, .. } = parse(message.as_bytes(), &server.schema, server.features).unwrap();
     let Ok(Operation::Read(read)) = operation else { panic!("{inner}: {operation:?}") };
     let reading =
-        Reading { read, server: Arc::clone(server), view: Arc::new(view.clone()), rights: None };
+        Reading { read, server: Arc::clone(server), view: Arc::new(view.clone()), rights: None, device: Vec::new() };
     let output = reading.answer(&Steps::only(u64::MAX)).unwrap()?;
     let encoder = Encoder::new(Framing::EndOfMessage);
     let mut reply = DataReply::new(encoder, &RpcAttributes::default(), output, &server.schema);

@@ -60,8 +60,7 @@ fn run(session: &mut Session, done: &mut Done) {
                     read,
                     server: Arc::clone(&session.server),
                     view: Arc::new(view()),
-                    rights: None,
-                }
+                    rights: None, device: Vec::new() }
                 .answer(&Steps::only(u64::MAX));
                 let mut reply = session.data(answer.unwrap());
                 while reply.fill(&mut sent) == Fill::More {}

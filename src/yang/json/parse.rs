@@ -102,10 +102,7 @@ impl<'s> JsonParser<'s> {
 /// Returns the canonical form of a value in which names have module names as prefixes.
 pub(crate) fn canonical(schema: &Schema, node: NodeId, text: &str) -> Result<Text, DataError> {
     let names = ModuleNames { schema, default: schema.node(node).module };
-    schema.canonical(node, text, &names).map_err(|error| DataError {
-        app_tag: error.app_tag,
-        ..DataError::new(DataErrorKind::InvalidValue, error.message)
-    })
+    schema.canonical(node, text, &names).map_err(DataError::from)
 }
 
 /// Parses the path of a data node. Only its last step may lack the keys of a list.

@@ -10,7 +10,7 @@ use crate::base::limits::{VALIDATION_STEPS_MAX, XPATH_STEPS_MAX};
 use crate::yang::error::{DataError, DataErrorKind};
 use crate::yang::path::{InstancePath, Selector};
 use crate::yang::path_text;
-use crate::yang::schema::{CaseOf, ChoiceId, NodeId, Type, TypeId};
+use crate::yang::schema::{CaseOf, ChoiceId, Must, NodeId, Type, TypeId};
 use crate::yang::tree::{ChildRef, Container, Key, Text};
 use crate::yang::xpath::{EvaluationError, Evaluator, XpathNode};
 use std::collections::{BTreeMap, BTreeSet};
@@ -79,12 +79,7 @@ impl<'a> Checker<'_, 'a> {
         if evaluator.holds_at(compiled, node)? {
             return Ok(());
         }
-        let message = match &must.error_message {
-            Some(message) => message.to_string(),
-            None => format!("Must condition \"{}\" not satisfied.", must.expression),
-        };
-        let app_tag = must.error_app_tag.as_deref().unwrap_or("must-violation");
-        let error = DataError::new(DataErrorKind::OperationFailed, message).tagged(app_tag);
+        let error = must_error(must);
         self.report(error.at(evaluator.path_of(node)));
         Ok(())
     }
@@ -415,4 +410,14 @@ impl<'a> Checker<'_, 'a> {
 /// Sets the path of the error. The root has no path, so errors at the top level have none.
 fn at_inner(error: DataError, path: InstancePath) -> DataError {
     if path.0.is_empty() { error } else { error.at(path) }
+}
+
+/// Returns the error for a `must` that is false (15.4).
+pub(super) fn must_error(must: &Must) -> DataError {
+        let message = match &must.error_message {
+            Some(message) => message.to_string(),
+            None => format!("Must condition \"{}\" not satisfied.", must.expression),
+        };
+        let app_tag = must.error_app_tag.as_deref().unwrap_or("must-violation");
+        DataError::new(DataErrorKind::OperationFailed, message).tagged(app_tag)
 }

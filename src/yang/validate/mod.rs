@@ -4,6 +4,7 @@
 mod check;
 mod constraints;
 mod index;
+pub(crate) mod operation;
 #[cfg(test)]
 #[allow(
     clippy::wildcard_enum_match_arm,

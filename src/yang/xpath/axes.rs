@@ -159,6 +159,12 @@ impl<'a> Evaluator<'a> {
         }
     }
 
+    /// Returns the schema nodes that the children of a node can have.
+    fn schema_children(&self, parent: Option<NodeId>) -> &'a [NodeId] {
+        let output = parent.filter(|_| parent == self.output_of);
+        output.map_or_else(|| self.schema.children(parent), |id| self.schema.output(id))
+    }
+
     fn passes(&self, node: XpathNode, test: &NodeTest) -> bool {
         let facts = self.arena.get(node);
         match (facts.schema, facts.data) {
@@ -262,10 +268,7 @@ impl<'a> Evaluator<'a> {
             return Ok(found.clone());
         }
         let schema = self.schema;
-        let children = match parent {
-            Some(parent) => &schema.node(parent).children,
-            None => &schema.top,
-        };
+        let children = self.schema_children(parent);
         self.charge(children.len() / NAMES_PER_STEP)?;
         let mut named = children.iter().filter(|id| step.test.names(schema, **id));
         let found = match (named.next(), named.next()) {
@@ -443,7 +446,7 @@ impl<'a> Evaluator<'a> {
             return CONTINUE;
         }
         let schema = self.schema;
-        let children = facts.schema.map_or(&schema.top, |id| &schema.node(id).children);
+        let children = self.schema_children(facts.schema);
         for id in children {
             if wanted.takes(schema, *id)
                 && !self.instances(frame, ChildPlace { parent: node, data, id: *id }, visit)?

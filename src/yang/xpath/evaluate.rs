@@ -57,6 +57,8 @@ pub(crate) struct Evaluator<'a> {
     pub(super) defaults: Defaults,
     /// Restricts the nodes that exist by default.
     pub(super) visibility: Option<&'a dyn Visibility>,
+    /// The operation whose children are those of its output, and not of its input.
+    pub(crate) output_of: Option<NodeId>,
     pub(super) arena: Arena<'a>,
     pub(super) patterns: BTreeMap<String, regex::Regex>,
     pub(super) steps_left: u64,
@@ -117,6 +119,7 @@ impl<'a> Evaluator<'a> {
             schema,
             defaults,
             visibility: None,
+            output_of: None,
             arena: Arena::new(root),
             patterns: BTreeMap::new(),
             steps_left: XPATH_STEPS_MAX,
@@ -430,6 +433,15 @@ impl Evaluator<'_> {
     pub(crate) fn root(&self) -> XpathNode {
         ROOT
     }
+
+    /// Returns the stored node at a path.
+    pub(crate) fn node_at(&mut self, path: &crate::yang::tree::KeyPath) -> Option<XpathNode> {
+        let mut node = ROOT;
+        for (schema, key) in &path.0 {
+            node = self.stored_child(node, *schema, key.as_ref())?;
+        }
+        Some(node)
+    }
 }
 
 #[cfg(test)]
@@ -451,15 +463,6 @@ impl<'a> Evaluator<'a> {
             &compiled.root,
             EvaluationContext { node: context, position: 1, size: 1 },
         )
-    }
-
-    /// Returns the stored node at a path.
-    pub(crate) fn node_at(&mut self, path: &crate::yang::tree::KeyPath) -> Option<XpathNode> {
-        let mut node = ROOT;
-        for (schema, key) in &path.0 {
-            node = self.stored_child(node, *schema, key.as_ref())?;
-        }
-        Some(node)
     }
 }
 

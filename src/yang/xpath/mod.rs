@@ -28,6 +28,7 @@ mod lexer;
 mod nodes;
 mod numbers;
 mod parser;
+mod plain;
 mod report;
 mod select;
 pub(crate) mod stored;
@@ -124,6 +125,5 @@ pub(crate) enum Defaults {
     /// Non-presence containers and defaults in use, but only in configuration.
     OfConfiguration,
     /// Non-presence containers and defaults in use, also in state data.
-    #[cfg_attr(not(test), expect(dead_code, reason = "state data are not evaluated yet"))]
     All,
 }

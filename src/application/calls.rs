@@ -1,0 +1,149 @@
+//! The request `call` for the operations of the device, in both directions (APPLICATIONS P17).
+
+use super::message::{Failure, printable};
+use super::offers::operation_at;
+use super::state::{describe, from_json, key_path, keys_text};
+use super::state_tree::rooted;
+use crate::base::steps::Steps;
+use crate::management::call::Call;
+use crate::management::error::{ErrorTag, ErrorType, RequestError};
+use crate::management::filter::demand::Demand;
+use crate::yang::build::Content;
+use crate::yang::error::{DataError, DataErrorKind};
+use crate::yang::json::parse::{JsonParser, parse_path};
+use crate::yang::json::print::object_text;
+use crate::yang::path::{InstancePath, Selector};
+use crate::yang::path_text;
+use crate::yang::schema::Schema;
+use crate::yang::tree::{Child, Container, Seed, Tree};
+use crate::yang::validate::operation::check_parameters;
+use serde::Deserialize;
+use serde_json::json;
+use serde_json::value::RawValue;
+
+/// The tags that an application can give to its error. The others belong to the protocol.
+const TAGS: [ErrorTag; 11] = [
+    ErrorTag::InUse,
+    ErrorTag::InvalidValue,
+    ErrorTag::TooBig,
+    ErrorTag::MissingElement,
+    ErrorTag::BadElement,
+    ErrorTag::UnknownElement,
+    ErrorTag::AccessDenied,
+    ErrorTag::ResourceDenied,
+    ErrorTag::DataExists,
+    ErrorTag::DataMissing,
+    ErrorTag::OperationNotSupported,
+];
+
+/// The user who calls an operation.
+#[derive(Debug, Clone)]
+pub(crate) struct Caller {
+    pub(crate) user: String,
+    /// `None` for an application that has no session.
+    pub(crate) session: Option<u32>,
+}
+
+/// Returns the call that an application requests. `input` is a JSON object.
+///
+/// # Errors
+/// The path does not name an operation of the device.
+pub(crate) fn call_of(schema: &Schema, seed: Seed, path: &str, input: &str) -> Result<Call, RequestError> {
+    let mut instance = InstancePath::default();
+    let parent = |text: &str| {
+        instance = parse_path(schema, text).ok()?;
+        let last = instance.0.last()?;
+        (last.selector != Selector::None || schema.node(last.node).list().is_none()).then_some(last.node)
+    };
+    let operation = operation_at(schema, path, parent).ok_or_else(|| {
+        let path = printable(path);
+        RequestError::not_supported(format!("{path} is not an rpc, or an action with all its keys"))
+    })?;
+    let input = JsonParser::new(schema, seed, Content::Input).object(Some(operation), input);
+    let input = input.map_err(|error| Box::new(error.below(&instance).into()));
+    Ok(Call { instance, operation, input })
+}
+
+/// Returns the part of the path of an action that must be stored if its instance exists. Containers
+/// without `presence` exist whenever their parent does.
+pub(crate) fn stored_part(schema: &Schema, call: &Call) -> InstancePath {
+    let mut path = call.instance.clone();
+    while path.0.pop_if(|step| schema.node(step.node).is_non_presence_container()).is_some() {}
+    path
+}
+
+/// Returns whether the node at `path` is stored in `tree`.
+pub(crate) fn is_stored(schema: &Schema, tree: &Tree, path: &InstancePath) -> bool {
+    tree.has(&key_path(schema, path))
+}
+
+/// Returns the error for an action whose instance does not exist.
+pub(crate) fn missing_instance(path: InstancePath) -> RequestError {
+    let message = "the node on which the action is invoked does not exist";
+    DataError::new(DataErrorKind::DataMissing, message).at(path).into()
+}
+
+/// Checks the input against the data in `tree`, and returns the parameters of the request to the
+/// application.
+///
+/// # Errors
+/// The input violates a constraint.
+pub(crate) fn call_parameters(
+    schema: &Schema,
+    tree: &Tree,
+    call: &Call,
+    Caller { user, session }: &Caller,
+    deadline_ms: u64,
+) -> Result<String, RequestError> {
+    let input = checked(schema, tree, call, call.input.clone().map_err(|it| *it)?, Content::Input)?;
+    let input = object_text(schema, Some(call.operation), &input);
+    let path = json!(path_text::print(schema, &call.path()));
+    let (operation, user) = (json!(schema.path_names(call.operation)), json!(user));
+    let keys = Demand::of_instance(schema, &call.instance).keys_at(schema, call.operation);
+    let (keys, session) = (keys_text(schema, call.operation, &keys), session.unwrap_or(0));
+    Ok(format!(
+        "{{\"path\":{path},\"operation\":{operation},\"keys\":{keys},\"input\":{input},\
+         \"user\":{user},\"session\":{session},\"deadline-ms\":{deadline_ms}}}"
+    ))
+}
+
+/// Returns the checked output in the result of a `call`.
+///
+/// # Errors
+/// The text says where the output does not fit the schema.
+pub(crate) fn output_of(schema: &Schema, tree: &Tree, call: &Call, result: &str) -> Result<Container, String> {
+    #[derive(Deserialize)]
+    struct CallResult<'a> {
+        #[serde(borrow)]
+        output: Option<&'a RawValue>,
+    }
+    let parse = || {
+        let result: Option<CallResult<'_>> = from_json(result)?;
+        let text = result.and_then(|result| result.output).map_or("{}", RawValue::get);
+        let parser = JsonParser::new(schema, tree.seed, Content::Output);
+        let output = parser.object(Some(call.operation), text)?;
+        checked(schema, tree, call, output.clone(), Content::Output).map(|_| output)
+    };
+    parse().map_err(|error| describe(schema, &error))
+}
+
+fn checked(
+    schema: &Schema,
+    tree: &Tree,
+    call: &Call,
+    data: Container,
+    content: Content,
+) -> Result<Container, DataError> {
+    let own = rooted(schema, tree.seed, &call.instance.0, (call.operation, Child::Container(data)));
+    let root = Container::union(Some(tree.root.clone()), Some(own), &Steps::only(u64::MAX));
+    let tree = Tree { root: root.ok().flatten().unwrap_or_default(), seed: tree.seed };
+    check_parameters(schema, &tree, &key_path(schema, &call.path()), content)
+}
+
+/// Returns the error with which an application has answered a call.
+pub(crate) fn refusal(schema: &Schema, failure: Failure) -> RequestError {
+    let Failure { message, tag, app_tag, path, .. } = failure;
+    let tag = TAGS.into_iter().find(|known| Some(known.as_str()) == tag.as_deref());
+    let error = RequestError::new(ErrorType::Application, tag.unwrap_or(ErrorTag::OperationFailed), message);
+    RequestError { app_tag, path: path.and_then(|path| parse_path(schema, &path).ok()), ..error }
+}

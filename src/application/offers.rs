@@ -1,0 +1,137 @@
+//! The state and the operations that an application offers in `attach`.
+
+use super::message::{invalid, parameters, printable};
+use crate::base::limits::{
+    APPLICATION_DEADLINE_MS_MAX, OPERATION_DEADLINE_MS, OPERATION_DEADLINE_MS_MAX,
+    PROVIDER_DEADLINE_MS, PROVIDER_PARALLEL_MAX, STATE_AGE_MS_MAX,
+};
+use crate::management::access::{BASE_MODULE, NMDA_MODULE};
+use crate::management::error::RequestError;
+use crate::management::operational::{cluster, monitoring};
+use crate::yang::path_text::parse_schema_path;
+use crate::yang::schema::{ACCESS_CONTROL, NodeId, Schema};
+use serde::Deserialize;
+use std::ops::RangeInclusive;
+
+/// The modules whose state and operations belong to the agent.
+const OWN_MODULES: [&str; 6] =
+    [BASE_MODULE, NMDA_MODULE, ACCESS_CONTROL, monitoring::MODULE, cluster::MODULE, "ietf-yang-library"];
+
+/// The offers of one application.
+#[derive(Debug, Default)]
+pub(crate) struct Offers {
+    pub(crate) providers: Vec<ProviderOffer>,
+    /// The operations with their deadlines in milliseconds.
+    pub(crate) operations: Vec<(NodeId, u64)>,
+    /// The nodes at and below which the application pushes state.
+    pub(crate) states: Vec<NodeId>,
+    pub(crate) linger_ms: u64,
+}
+
+/// A node whose state the application returns when it is asked (APPLICATIONS P13 and P14).
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct ProviderOffer {
+    pub(crate) node: NodeId,
+    pub(crate) deadline_ms: u64,
+    pub(crate) parallel: u64,
+    pub(crate) cache_ms: u64,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "kebab-case")]
+struct OfferParameters {
+    providers: Vec<PathParameters>,
+    operations: Vec<PathParameters>,
+    states: Vec<String>,
+    linger_ms: Option<u64>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "kebab-case")]
+struct PathParameters {
+    path: String,
+    deadline_ms: Option<u64>,
+    parallel: Option<u64>,
+    cache_ms: Option<u64>,
+}
+
+impl Offers {
+    /// Parses the parameters of `attach`.
+    ///
+    /// # Errors
+    /// A path does not name state or an operation of the device, or a number is out of range.
+    pub(crate) fn parse(schema: &Schema, params: &str) -> Result<Self, RequestError> {
+        let given: OfferParameters = parameters(params)?;
+        let linger_ms = within("linger-ms", given.linger_ms, 0, 0..=STATE_AGE_MS_MAX)?;
+        let mut offers = Self { linger_ms, ..Self::default() };
+        for PathParameters { path, deadline_ms, parallel, cache_ms } in given.providers {
+            let deadlines = 1..=APPLICATION_DEADLINE_MS_MAX;
+            offers.providers.push(ProviderOffer {
+                node: state_node(schema, &path)?,
+                deadline_ms: within("deadline-ms", deadline_ms, PROVIDER_DEADLINE_MS, deadlines)?,
+                parallel: within("parallel", parallel, 1, 1..=PROVIDER_PARALLEL_MAX)?,
+                cache_ms: within("cache-ms", cache_ms, 0, 0..=STATE_AGE_MS_MAX)?,
+            });
+        }
+        for PathParameters { path, deadline_ms, .. } in given.operations {
+            let parent = |text: &str| parse_schema_path(schema, text)?.pop();
+            let node = operation_at(schema, &path, parent).ok_or_else(|| {
+                invalid(format!("{} is not an rpc or action of the device", printable(&path)))
+            })?;
+            let deadlines = 1..=OPERATION_DEADLINE_MS_MAX;
+            let deadline_ms = within("deadline-ms", deadline_ms, OPERATION_DEADLINE_MS, deadlines)?;
+            offers.operations.push((node, deadline_ms));
+        }
+        for path in given.states {
+            offers.states.push(state_node(schema, &path)?);
+        }
+        Ok(offers)
+    }
+}
+
+/// Returns the rpc or action of the device with this path. `parent` resolves the path above an action.
+pub(super) fn operation_at(
+    schema: &Schema,
+    path: &str,
+    parent: impl FnOnce(&str) -> Option<NodeId>,
+) -> Option<NodeId> {
+    let (above, last) = path.rsplit_once('/')?;
+    let parent = if above.is_empty() { None } else { Some(parent(above)?) };
+    let (module, name) = match last.split_once(':') {
+        Some((module, name)) => (schema.module(schema.module_by_name(module)?), name),
+        None => (schema.module_of(parent?), last),
+    };
+    let found = match parent {
+        Some(parent) => schema.action(parent, Some(&module.namespace), name),
+        None => schema.rpc(Some(&module.namespace), name),
+    };
+    found.found().filter(|node| !is_own(schema, *node))
+}
+
+fn state_node(schema: &Schema, path: &str) -> Result<NodeId, RequestError> {
+    let is_keyless = |id: NodeId| schema.node(id).list().is_some_and(|list| list.keys.is_empty());
+    let fault = match parse_schema_path(schema, path).and_then(|mut nodes| nodes.pop()) {
+        None => "is not the path of a data node without keys",
+        Some(node) if !schema.has_state(node) => "contains no state",
+        Some(node) if is_own(schema, node) => "is state of the agent",
+        Some(node) if schema.node(node).is_key() => "is a key",
+        Some(node) if schema.ancestors(node).any(is_keyless) => "is inside a list without keys",
+        Some(node) => return Ok(node),
+    };
+    Err(invalid(format!("{} {fault}", printable(path))))
+}
+
+fn is_own(schema: &Schema, node: NodeId) -> bool {
+    OWN_MODULES.contains(&&*schema.module_of(node).name)
+}
+
+fn within(
+    name: &str,
+    given: Option<u64>,
+    default: u64,
+    range: RangeInclusive<u64>,
+) -> Result<u64, RequestError> {
+    Some(given.unwrap_or(default)).filter(|value| range.contains(value)).ok_or_else(|| {
+        invalid(format!("{name} must be from {} to {}", range.start(), range.end()))
+    })
+}

@@ -1,0 +1,251 @@
+//! The messages about state: `read` with its answer, and `state` (APPLICATIONS P13 to P16).
+
+use super::edits::{PathEdit, key_of, parse_edits, removes};
+use super::message::{invalid, parameters, printable};
+use super::state_tree::{StateTree, rooted};
+use crate::datastore::edit::EditOperation;
+use crate::management::error::{ErrorInfo, ErrorTag, ErrorType, RequestError};
+use crate::management::filter::demand::{KeyValues, is_inside};
+use crate::yang::build::Content;
+use crate::yang::error::{DataError, DataErrorKind};
+use crate::yang::json::parse::JsonParser;
+use crate::yang::json::print::{push_string, push_value};
+use crate::yang::path::{InstancePath, Selector};
+use crate::yang::path_text;
+use crate::yang::schema::{NodeId, Schema};
+use crate::yang::tree::{Child, Container, KeyPath, Seed, Tree};
+use serde::Deserialize;
+use serde_json::json;
+use serde_json::value::RawValue;
+use std::collections::BTreeMap;
+
+/// The answer of a provider while its parts arrive.
+#[derive(Debug)]
+pub(crate) struct ProviderAnswer {
+    node: NodeId,
+    seed: Seed,
+    /// The data of `node`, by the instance of its parent.
+    instances: Vec<(InstancePath, Option<Child>)>,
+    /// The positions in `instances`, which keeps the order of the provider.
+    positions: BTreeMap<InstancePath, usize>,
+}
+
+/// A provider whose state is missing from a reply.
+#[derive(Debug, Clone)]
+pub(crate) struct FailedProvider {
+    pub(crate) node: NodeId,
+    pub(crate) application: String,
+    pub(crate) reason: String,
+}
+
+#[derive(Deserialize)]
+struct AnswerPiece<'a> {
+    #[serde(borrow)]
+    data: Option<&'a RawValue>,
+}
+
+/// The state in one instance of the lists above a provider.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct KeyedValue<'a> {
+    #[serde(borrow)]
+    keys: BTreeMap<String, &'a RawValue>,
+    value: Option<&'a RawValue>,
+}
+
+impl ProviderAnswer {
+    /// Returns an answer without data for the provider of `node`.
+    pub(crate) fn new(node: NodeId, seed: Seed) -> Self {
+        Self { node, seed, instances: Vec::new(), positions: BTreeMap::new() }
+    }
+
+    /// Adds the parameters of a `part`, or the result.
+    ///
+    /// # Errors
+    /// The text says where the data do not fit the schema.
+    pub(crate) fn add(&mut self, schema: &Schema, piece: &str) -> Result<(), String> {
+        self.parse(schema, piece).map_err(|error| format!("it sent invalid data: {}", describe(schema, &error)))
+    }
+
+    fn parse(&mut self, schema: &Schema, piece: &str) -> Result<(), DataError> {
+        let piece: Option<AnswerPiece<'_>> = from_json(piece)?;
+        let Some(data) = piece.and_then(|piece| piece.data) else { return Ok(()) };
+        let parser = JsonParser::new(schema, self.seed, Content::State);
+        let mut values = vec![KeyedValue { keys: BTreeMap::new(), value: Some(data) }];
+        if schema.ancestors(self.node).any(|above| schema.node(above).list().is_some()) {
+            values = from_json(data.get())?;
+        }
+        for KeyedValue { keys, value } in values {
+            let parent = self.parent(schema, &parser, &keys)?;
+            let at = *self.positions.entry(parent.clone()).or_insert(self.instances.len());
+            if at == self.instances.len() {
+                self.instances.push((parent, None));
+            }
+            let (Some((parent, child)), Some(value)) = (self.instances.get_mut(at), value) else {
+                continue;
+            };
+            if child.is_some() && schema.node(self.node).elements().is_none() {
+                return Err(wrong("only arrays can be sent in parts".into()).at(parent.clone()));
+            }
+            *child = parser.value(self.node, child.take(), value.get()).map_err(|it| it.below(parent))?;
+        }
+        Ok(())
+    }
+
+    fn parent(
+        &self,
+        schema: &Schema,
+        parser: &JsonParser<'_>,
+        given: &BTreeMap<String, &RawValue>,
+    ) -> Result<InstancePath, DataError> {
+        let value = |key: &NodeId| {
+            let name = key_name(schema, *key, self.node);
+            let text = given.get(&name).ok_or_else(|| wrong(format!("keys lacks {name}")))?;
+            parser.scalar(*key, text.get())
+        };
+        let mut parent = schema_path(schema, self.node);
+        parent.0.pop();
+        for step in parent.0.iter_mut().filter(|step| !schema.keys(step.node).is_empty()) {
+            let values = schema.keys(step.node).iter().map(value);
+            step.selector = Selector::Keys(values.collect::<Result<_, _>>()?);
+        }
+        Ok(parent)
+    }
+
+    /// Returns the number of instances of the parent. The time of `finish` is proportional to it.
+    pub(crate) fn instances(&self) -> usize {
+        self.instances.len()
+    }
+
+    /// Returns the state as a tree from the root.
+    pub(crate) fn finish(self, schema: &Schema) -> Container {
+        let roots = self.instances.into_iter().filter_map(|(parent, child)| {
+            Some(rooted(schema, self.seed, &parent.0, (self.node, child?)))
+        });
+        if self.positions.len() == 1 {
+            return roots.last().unwrap_or_default();
+        }
+        let mut tree = StateTree::default();
+        roots.for_each(|root| tree.merge(schema, &root));
+        tree.root
+    }
+}
+
+impl FailedProvider {
+    /// Returns the error for a request that cannot do without this provider.
+    pub(crate) fn error(&self, schema: &Schema) -> RequestError {
+        let Self { node, application, reason } = self;
+        let path = schema.path_names(*node);
+        let message = format!("the application {application} has not provided {path}: {reason}");
+        let info = |element: &'static str, text: &String| ErrorInfo::Quorate {
+            element: element.into(),
+            text: text.clone(),
+        };
+        RequestError::new(ErrorType::Application, ErrorTag::OperationFailed, message)
+            .tagged("quorate:provider-failed")
+            .at(schema_path(schema, *node))
+            .with(info("application", application))
+            .with(info("reason", reason))
+    }
+}
+
+/// Returns the parameters of a `read` of `node`.
+pub(crate) fn read_parameters(schema: &Schema, node: NodeId, keys: &KeyValues, deadline_ms: u128) -> String {
+    let path = json!(schema.path_names(node));
+    let mut text = format!("{{\"path\":{path},\"deadline-ms\":{deadline_ms}");
+    if !keys.is_empty() {
+        text += &format!(",\"keys\":{}", keys_text(schema, node, keys));
+    }
+    text + "}"
+}
+
+/// Returns the keys of `node` and of the lists above it as a JSON object.
+pub(super) fn keys_text(schema: &Schema, node: NodeId, keys: &KeyValues) -> String {
+    let mut out = vec![b'{'];
+    for (at, (key, value)) in keys.iter().enumerate() {
+        out.extend((at > 0).then_some(b','));
+        push_string(&mut out, &key_name(schema, *key, node));
+        out.push(b':');
+        push_value(&mut out, schema, *key, value);
+    }
+    out.push(b'}');
+    String::from_utf8_lossy(&out).into_owned()
+}
+
+/// Returns the name of a key in `keys`. It is `list/key` if a list that is nearer to `node` has a key
+/// with the same name.
+fn key_name(schema: &Schema, key: NodeId, node: NodeId) -> String {
+    let (name, list) = (&schema.node(key).name, schema.node(key).parent);
+    let nearer = schema.ancestors(node).take_while(|id| Some(*id) != list && Some(node) != list);
+    let mut others = nearer.chain([node]).flat_map(|list| schema.keys(list));
+    match list.filter(|_| others.any(|other| *other != key && schema.node(*other).name == *name)) {
+        Some(list) => format!("{}/{name}", schema.node(list).name),
+        None => name.to_string(),
+    }
+}
+
+/// Returns `tree` after the request `state` of an application that has offered the nodes `states`.
+///
+/// # Errors
+/// An edit is not valid or not possible. Then none of them has an effect.
+pub(crate) fn pushed(
+    schema: &Schema,
+    seed: Seed,
+    states: &[NodeId],
+    mut tree: StateTree,
+    params: &str,
+) -> Result<StateTree, RequestError> {
+    #[derive(Deserialize)]
+    struct StateParameters<'a> {
+        #[serde(borrow)]
+        edits: &'a RawValue,
+    }
+    let StateParameters { edits } = parameters(params)?;
+    for edit in parse_edits(schema, seed, Content::State, edits.get())? {
+        let PathEdit { parent, target, operation, value, .. } = edit;
+        let path = parent.child(target.node, target.selector);
+        if !states.iter().any(|state| is_inside(schema, target.node, *state)) {
+            return Err(invalid("the path is not below the states of this application").at(path));
+        }
+        let exists = || Tree { root: tree.root.clone(), seed }.has(&key_path(schema, &path));
+        if operation == EditOperation::Create && exists() {
+            return Err(DataError::new(DataErrorKind::DataExists, "the node exists").at(path).into());
+        }
+        if operation == EditOperation::Delete && !exists() {
+            let error = DataError::new(DataErrorKind::DataMissing, "the node does not exist");
+            return Err(error.at(path).into());
+        }
+        if removes(operation) || operation == EditOperation::Replace {
+            tree.remove(schema, &path.0);
+        }
+        if let Some(value) = value {
+            tree.merge(schema, &rooted(schema, seed, &parent.0, (target.node, value)));
+        }
+    }
+    Ok(tree)
+}
+
+/// Returns a path in the form for trees.
+pub(super) fn key_path(schema: &Schema, path: &InstancePath) -> KeyPath {
+    KeyPath(path.0.iter().map(|step| (step.node, key_of(schema, step))).collect())
+}
+
+/// Returns an error with its path as a short text.
+pub(super) fn describe(schema: &Schema, error: &DataError) -> String {
+    let path = error.path.as_ref().filter(|path| !path.0.is_empty());
+    let path = path.map(|path| path_text::print(schema, path) + ": ").unwrap_or_default();
+    printable(&(path + &error.message))
+}
+
+fn schema_path(schema: &Schema, node: NodeId) -> InstancePath {
+    let way: Vec<NodeId> = [node].into_iter().chain(schema.ancestors(node)).collect();
+    way.iter().rev().fold(InstancePath::default(), |path, node| path.child(*node, Selector::None))
+}
+
+pub(super) fn from_json<'a, T: Deserialize<'a>>(text: &'a str) -> Result<T, DataError> {
+    serde_json::from_str(text).map_err(|error| wrong(error.to_string()))
+}
+
+fn wrong(message: String) -> DataError {
+    DataError::new(DataErrorKind::InvalidValue, message)
+}

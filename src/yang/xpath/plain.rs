@@ -1,0 +1,57 @@
+//! Recognizes paths that select list entries only by the values of their keys.
+
+use super::ast::{Axis, ComparisonOperator, CompiledExpression, Expr, NodeTest, Start};
+use crate::yang::schema::{NodeId, Schema};
+use crate::yang::tree::Text;
+
+impl CompiledExpression {
+    /// Returns the key leafs that a path like `/a/b[key='value']/c` names, with their values. Returns
+    /// `None` for any other expression, because it may also look at other entries.
+    pub(crate) fn named_keys(&self, schema: &Schema) -> Option<Vec<(NodeId, Text)>> {
+        let Expr::Path(path) = &self.root else { return None };
+        if let Start::Expr(..) = path.start {
+            return None;
+        }
+        let (mut node, mut keys) = (None, Vec::new());
+        for step in &path.steps {
+            let child = only_child(schema, node, &step.test).filter(|_| step.axis == Axis::Child)?;
+            for predicate in &step.predicates {
+                add_keys(schema, child, &predicate.expr, &mut keys)?;
+            }
+            node = Some(child);
+        }
+        Some(keys)
+    }
+}
+
+fn only_child(schema: &Schema, parent: Option<NodeId>, test: &NodeTest) -> Option<NodeId> {
+    let (NodeTest::Name(_, name) | NodeTest::NameOfAny(name)) = test else { return None };
+    let mut named = schema.children_named(parent, name).iter().filter(|id| test.names(schema, **id));
+    named.next().copied().filter(|_| named.next().is_none())
+}
+
+fn add_keys(
+    schema: &Schema,
+    list: NodeId,
+    predicate: &Expr,
+    keys: &mut Vec<(NodeId, Text)>,
+) -> Option<()> {
+    if let Expr::And(parts) = predicate {
+        return parts.iter().try_for_each(|part| add_keys(schema, list, part, keys));
+    }
+    let Expr::Compare(ComparisonOperator::Equal, sides) = predicate else { return None };
+    let (Expr::Path(path), Expr::Literal(literal)) = (&sides.left, &sides.right) else {
+        return None;
+    };
+    let ([step], Start::Context) = (path.steps.as_slice(), &path.start) else { return None };
+    let key = only_child(schema, Some(list), &step.test)?;
+    let type_id = schema.type_of(key).filter(|_| schema.node(key).is_key())?;
+    if step.axis != Axis::Child || !step.predicates.is_empty() {
+        return None;
+    }
+    // A name can be written in several ways.
+    if !schema.needs_prefixes(type_id) && schema.is_value(key, type_id, &literal.text) {
+        keys.push((key, Text::new(&literal.text)));
+    }
+    Some(())
+}

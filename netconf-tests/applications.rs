@@ -1,7 +1,10 @@
 //! The socket for applications.
 
+mod device;
 mod following;
+mod operations;
 mod protocol;
+mod state;
 mod support;
 mod users;
 mod votes;

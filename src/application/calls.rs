@@ -48,12 +48,18 @@ pub(crate) struct Caller {
 ///
 /// # Errors
 /// The path does not name an operation of the device.
-pub(crate) fn call_of(schema: &Schema, seed: Seed, path: &str, input: &str) -> Result<Call, RequestError> {
+pub(crate) fn call_of(
+    schema: &Schema,
+    seed: Seed,
+    path: &str,
+    input: &str,
+) -> Result<Call, RequestError> {
     let mut instance = InstancePath::default();
     let parent = |text: &str| {
         instance = parse_path(schema, text).ok()?;
         let last = instance.0.last()?;
-        (last.selector != Selector::None || schema.node(last.node).list().is_none()).then_some(last.node)
+        (last.selector != Selector::None || schema.node(last.node).list().is_none())
+            .then_some(last.node)
     };
     let operation = operation_at(schema, path, parent).ok_or_else(|| {
         let path = printable(path);
@@ -111,7 +117,12 @@ pub(crate) fn call_parameters(
 ///
 /// # Errors
 /// The text says where the output does not fit the schema.
-pub(crate) fn output_of(schema: &Schema, tree: &Tree, call: &Call, result: &str) -> Result<Container, String> {
+pub(crate) fn output_of(
+    schema: &Schema,
+    tree: &Tree,
+    call: &Call,
+    result: &str,
+) -> Result<Container, String> {
     #[derive(Deserialize)]
     struct CallResult<'a> {
         #[serde(borrow)]
@@ -144,6 +155,10 @@ fn checked(
 pub(crate) fn refusal(schema: &Schema, failure: Failure) -> RequestError {
     let Failure { message, tag, app_tag, path, .. } = failure;
     let tag = TAGS.into_iter().find(|known| Some(known.as_str()) == tag.as_deref());
-    let error = RequestError::new(ErrorType::Application, tag.unwrap_or(ErrorTag::OperationFailed), message);
+    let error = RequestError::new(
+        ErrorType::Application,
+        tag.unwrap_or(ErrorTag::OperationFailed),
+        message,
+    );
     RequestError { app_tag, path: path.and_then(|path| parse_path(schema, &path).ok()), ..error }
 }

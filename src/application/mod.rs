@@ -4,13 +4,15 @@ pub(crate) mod accounts;
 pub(crate) mod attach;
 pub(crate) mod backlog;
 pub(crate) mod calls;
-pub(crate) mod offers;
-pub(crate) mod state;
-pub(crate) mod state_tree;
 pub(crate) mod changes;
 pub(crate) mod edits;
+#[cfg(test)]
+mod edits_tests;
 pub(crate) mod message;
+pub(crate) mod offers;
 pub(crate) mod requests;
 
 #[cfg(test)]
 mod tests;
+pub(crate) mod state;
+pub(crate) mod state_tree;

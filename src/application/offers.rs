@@ -14,8 +14,14 @@ use serde::Deserialize;
 use std::ops::RangeInclusive;
 
 /// The modules whose state and operations belong to the agent.
-const OWN_MODULES: [&str; 6] =
-    [BASE_MODULE, NMDA_MODULE, ACCESS_CONTROL, monitoring::MODULE, cluster::MODULE, "ietf-yang-library"];
+const OWN_MODULES: [&str; 6] = [
+    BASE_MODULE,
+    NMDA_MODULE,
+    ACCESS_CONTROL,
+    monitoring::MODULE,
+    cluster::MODULE,
+    "ietf-yang-library",
+];
 
 /// The offers of one application.
 #[derive(Debug, Default)]
@@ -131,7 +137,7 @@ fn within(
     default: u64,
     range: RangeInclusive<u64>,
 ) -> Result<u64, RequestError> {
-    Some(given.unwrap_or(default)).filter(|value| range.contains(value)).ok_or_else(|| {
-        invalid(format!("{name} must be from {} to {}", range.start(), range.end()))
-    })
+    Some(given.unwrap_or(default))
+        .filter(|value| range.contains(value))
+        .ok_or_else(|| invalid(format!("{name} must be from {} to {}", range.start(), range.end())))
 }

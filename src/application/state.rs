@@ -64,7 +64,8 @@ impl ProviderAnswer {
     /// # Errors
     /// The text says where the data do not fit the schema.
     pub(crate) fn add(&mut self, schema: &Schema, piece: &str) -> Result<(), String> {
-        self.parse(schema, piece).map_err(|error| format!("it sent invalid data: {}", describe(schema, &error)))
+        self.parse(schema, piece)
+            .map_err(|error| format!("it sent invalid data: {}", describe(schema, &error)))
     }
 
     fn parse(&mut self, schema: &Schema, piece: &str) -> Result<(), DataError> {
@@ -87,7 +88,9 @@ impl ProviderAnswer {
             if child.is_some() && schema.node(self.node).elements().is_none() {
                 return Err(wrong("only arrays can be sent in parts".into()).at(parent.clone()));
             }
-            *child = parser.value(self.node, child.take(), value.get()).map_err(|it| it.below(parent))?;
+            *child = parser
+                .value(self.node, child.take(), value.get())
+                .map_err(|it| it.below(parent))?;
         }
         Ok(())
     }
@@ -150,7 +153,12 @@ impl FailedProvider {
 }
 
 /// Returns the parameters of a `read` of `node`.
-pub(crate) fn read_parameters(schema: &Schema, node: NodeId, keys: &KeyValues, deadline_ms: u128) -> String {
+pub(crate) fn read_parameters(
+    schema: &Schema,
+    node: NodeId,
+    keys: &KeyValues,
+    deadline_ms: u128,
+) -> String {
     let path = json!(schema.path_names(node));
     let mut text = format!("{{\"path\":{path},\"deadline-ms\":{deadline_ms}");
     if !keys.is_empty() {
@@ -209,7 +217,9 @@ pub(crate) fn pushed(
         }
         let exists = || Tree { root: tree.root.clone(), seed }.has(&key_path(schema, &path));
         if operation == EditOperation::Create && exists() {
-            return Err(DataError::new(DataErrorKind::DataExists, "the node exists").at(path).into());
+            return Err(DataError::new(DataErrorKind::DataExists, "the node exists")
+                .at(path)
+                .into());
         }
         if operation == EditOperation::Delete && !exists() {
             let error = DataError::new(DataErrorKind::DataMissing, "the node does not exist");

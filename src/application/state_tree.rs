@@ -118,7 +118,9 @@ fn remove(schema: &Schema, own: &mut Container, path: &[InstanceStep], bytes: &m
         !goes
     };
     let kept = match (own.remove(step.node), key_of(schema, step)) {
-        (Some(Child::Container(mut inner)), _) => descend(&mut inner).then_some(Child::Container(inner)),
+        (Some(Child::Container(mut inner)), _) => {
+            descend(&mut inner).then_some(Child::Container(inner))
+        }
         (Some(Child::List(mut list)), Some(key)) => {
             if let Some(mut entry) = list.get(&key).cloned() {
                 if descend(&mut entry) { list.insert(key, entry) } else { drop(list.remove(&key)) }
@@ -128,7 +130,9 @@ fn remove(schema: &Schema, own: &mut Container, path: &[InstanceStep], bytes: &m
         (Some(Child::LeafList(mut values)), Some(key)) => {
             // The keys of repeated values begin with that of the first one.
             let keys = values.iter().map(|(it, _)| it.clone());
-            for it in keys.filter(|it| it.as_bytes().starts_with(key.as_bytes())).collect::<Vec<_>>() {
+            for it in
+                keys.filter(|it| it.as_bytes().starts_with(key.as_bytes())).collect::<Vec<_>>()
+            {
                 *bytes -= values.remove(&it).map_or(0, |value| BYTES_PER_NODE + value.len());
             }
             (!values.is_empty()).then_some(Child::LeafList(values))
@@ -146,8 +150,14 @@ pub(super) fn size(child: ChildRef<'_>) -> usize {
     match child {
         ChildRef::Leaf(value) => BYTES_PER_LEAF + value.len(),
         ChildRef::Any(xml) => BYTES_PER_NODE + xml.len(),
-        ChildRef::Container(data) => BYTES_PER_NODE + data.iter().map(|(_, it)| size(it)).sum::<usize>(),
-        ChildRef::List(list) => list.iter().map(|(_, entry)| size(ChildRef::Container(entry))).sum(),
-        ChildRef::LeafList(list) => list.iter().map(|(_, value)| BYTES_PER_NODE + value.len()).sum(),
+        ChildRef::Container(data) => {
+            BYTES_PER_NODE + data.iter().map(|(_, it)| size(it)).sum::<usize>()
+        }
+        ChildRef::List(list) => {
+            list.iter().map(|(_, entry)| size(ChildRef::Container(entry))).sum()
+        }
+        ChildRef::LeafList(list) => {
+            list.iter().map(|(_, value)| BYTES_PER_NODE + value.len()).sum()
+        }
     }
 }

@@ -8,6 +8,7 @@
 
 mod edit;
 mod framing;
+mod json;
 mod xpath;
 mod yang;
 

@@ -75,6 +75,10 @@ impl Rights {
         if above().any(|list| place.has_entry_rules(list)) {
             return None;
         }
-        if above().any(|node| place.hides(node)) { Some(false) } else { place.whole(Access::Read, node) }
+        if above().any(|node| place.hides(node)) {
+            Some(false)
+        } else {
+            place.whole(Access::Read, node)
+        }
     }
 }

@@ -21,9 +21,14 @@ impl From<DataError> for RpcFault {
 
 impl RpcInput<'_, '_> {
     /// Parses the operation at the reader up to its end.
-    pub(super) fn call(&mut self, instance: InstancePath, operation: NodeId) -> Result<Call, RpcFault> {
+    pub(super) fn call(
+        &mut self,
+        instance: InstancePath,
+        operation: NodeId,
+    ) -> Result<Call, RpcFault> {
         let depth = self.reader.depth();
-        let input = match self.parameters_of(operation, &instance.child(operation, Selector::None)) {
+        let input = match self.parameters_of(operation, &instance.child(operation, Selector::None))
+        {
             Ok(input) => Ok(input),
             Err(RpcFault::Rpc(error)) => {
                 while self.reader.depth() >= depth {
@@ -43,7 +48,8 @@ impl RpcInput<'_, '_> {
         while has_child {
             let parent = instance.0.last().map(|step| step.node);
             let (namespace, name) = (self.reader.namespace(), self.reader.name());
-            let action = parent.and_then(|it| schema.action(it, namespace.or(Some("")), name).found());
+            let action =
+                parent.and_then(|it| schema.action(it, namespace.or(Some("")), name).found());
             if let Some(action) = action {
                 let call = self.call(instance, action)?;
                 for _ in 0..=call.instance.0.len() {
@@ -59,7 +65,8 @@ impl RpcInput<'_, '_> {
                 return Err(unknown_element(name).into());
             }
             let path = instance.child(id, Selector::None);
-            let values: Vec<_> = keys.iter().map(|key| self.key(*key, &path)).collect::<Result<_, _>>()?;
+            let values: Vec<_> =
+                keys.iter().map(|key| self.key(*key, &path)).collect::<Result<_, _>>()?;
             let selector = if values.is_empty() { Selector::None } else { Selector::Keys(values) };
             instance = instance.child(id, selector);
             has_child = self.next_child(name)?;
@@ -74,21 +81,33 @@ impl RpcInput<'_, '_> {
             return self.value_of(key, path);
         }
         let kind = DataErrorKind::MissingKey { key: node.name.to_string() };
-        Err(DataError::new(kind, format!("the key {} is missing", node.name)).at(path.clone()).into())
+        Err(DataError::new(kind, format!("the key {} is missing", node.name))
+            .at(path.clone())
+            .into())
     }
 
     /// Parses the children of `parent`, whose path is `path`. The recursion is as deep as the schema.
-    fn parameters_of(&mut self, parent: NodeId, path: &InstancePath) -> Result<Container, RpcFault> {
+    fn parameters_of(
+        &mut self,
+        parent: NodeId,
+        path: &InstancePath,
+    ) -> Result<Container, RpcFault> {
         let (schema, seed) = (self.schema, Seed::default());
         let (mut siblings, mut lists) = (Siblings::default(), BTreeMap::new());
         while self.next_child(&schema.node(parent).name)? {
             let id = self.data_node(Some(parent), path)?;
             let node = schema.node(id);
             let added = match node.kind {
-                NodeKind::Leaf(_) => siblings.put(schema, id, Child::Leaf(self.value_of(id, path)?)),
-                NodeKind::LeafList(_) => {
-                    add_value(schema, seed, id, lists.entry(id).or_default(), self.value_of(id, path)?)
+                NodeKind::Leaf(_) => {
+                    siblings.put(schema, id, Child::Leaf(self.value_of(id, path)?))
                 }
+                NodeKind::LeafList(_) => add_value(
+                    schema,
+                    seed,
+                    id,
+                    lists.entry(id).or_default(),
+                    self.value_of(id, path)?,
+                ),
                 NodeKind::Anydata { .. } | NodeKind::Anyxml { .. } => {
                     siblings.put(schema, id, Child::Any(self.reader.copy_content()?.into()))
                 }
@@ -110,7 +129,9 @@ impl RpcInput<'_, '_> {
             added.map_err(|error| error.below(path))?;
             if self.reader.position() > OPERATION_INPUT_BYTES_MAX {
                 let message = format!("the input has more than {OPERATION_INPUT_BYTES_MAX} bytes");
-                return Err(RequestError::new(ErrorType::Protocol, ErrorTag::TooBig, message).into());
+                return Err(
+                    RequestError::new(ErrorType::Protocol, ErrorTag::TooBig, message).into()
+                );
             }
         }
         for (id, entries) in lists.into_iter().filter_map(|(id, entries)| Some((id, entries?))) {

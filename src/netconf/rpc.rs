@@ -15,8 +15,8 @@ use crate::management::read::{Consistency, Read};
 use crate::management::request::{ClientName, ClusterRequest, Request};
 use crate::management::server::Features;
 use crate::xml::{Event, Reader, XmlError, is_white_space};
-use crate::yang::schema::Schema;
 use crate::yang::path::InstancePath;
+use crate::yang::schema::Schema;
 
 /// A parsed `<rpc>`.
 #[derive(Debug, Clone, PartialEq)]

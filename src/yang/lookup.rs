@@ -1,8 +1,8 @@
 //! Finds parts of a schema: nodes by name, modules by namespace, and the keys of entries.
 
 use super::schema::{
-    Choice, ChoiceId, IdentityId, Lookup, Module, ModuleId, NodeId, NodeKind, Schema, SchemaIdentity,
-    SchemaNode, Type, TypeId,
+    Choice, ChoiceId, IdentityId, Lookup, Module, ModuleId, NodeId, NodeKind, Schema,
+    SchemaIdentity, SchemaNode, Type, TypeId,
 };
 use super::tree::key::KeyBuilder;
 use super::tree::{Key, Text};
@@ -47,7 +47,8 @@ impl Schema {
 
     /// Returns the nodes of the output of an rpc or action, in ascending order.
     pub(crate) fn output(&self, operation: NodeId) -> &[NodeId] {
-        let (NodeKind::Rpc { output } | NodeKind::Action { output }) = &self.node(operation).kind else {
+        let (NodeKind::Rpc { output } | NodeKind::Action { output }) = &self.node(operation).kind
+        else {
             return &[];
         };
         output

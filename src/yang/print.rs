@@ -275,7 +275,8 @@ fn tag(schema: &Schema, node: &SchemaNode, has_origin: bool) -> Tag {
     writer.start(&node.name);
     // The output of an operation stands directly in the reply (RFC 7950, 7.14.4).
     let inherits = |parent: &SchemaNode| {
-        parent.module == node.module && !matches!(parent.kind, NodeKind::Rpc { .. } | NodeKind::Action { .. })
+        parent.module == node.module
+            && !matches!(parent.kind, NodeKind::Rpc { .. } | NodeKind::Action { .. })
     };
     if !node.parent.is_some_and(|parent| inherits(schema.node(parent))) {
         writer.default_namespace(&schema.module(node.module).namespace);

@@ -11,11 +11,11 @@ use super::requests::{ApplicationUser, LazySession, is_for_agent};
 use crate::agent::event::EndCause;
 use crate::application::attach::{Attach, welcome};
 use crate::application::message::{self, ApplicationRequest, Incoming, invalid};
+use crate::application::offers::Offers;
 use crate::base::limits::{
     APPLICATION_ATTACH_TIMEOUT_S, APPLICATION_LINE_BYTES_MAX, APPLICATION_REQUESTS_MAX,
     APPLICATION_STOP_MS,
 };
-use crate::application::offers::Offers;
 use crate::io::device::Offered;
 use crate::io::service::AuthenticatedClient;
 use crate::management::error::RequestError;
@@ -223,7 +223,9 @@ impl ApplicationConnection<'_> {
                 // Pushed state is applied in order, and never waits behind an edit.
                 let line = match offered.push(request.params).await {
                     Ok(()) => message::response(&request.id, "{}"),
-                    Err(error) => message::refusal(&request.id, &error, &user.sessions.server().schema),
+                    Err(error) => {
+                        message::refusal(&request.id, &error, &user.sessions.server().schema)
+                    }
                 };
                 if self.outbox.send(Outgoing::Line(line)).await.is_err() {
                     return Parting::Closed;

@@ -3,6 +3,7 @@
 use super::follower::Mailbox;
 use super::link::Link;
 use super::output::Outgoing;
+use crate::application::calls::call_of;
 use crate::application::changes::PieceSink;
 use crate::application::message::{self, ApplicationRequest, invalid, parameters};
 use crate::application::requests::{self, CallParameters, ChangeSide, Get};
@@ -13,7 +14,6 @@ use crate::io::clock;
 use crate::io::service::AuthenticatedClient;
 use crate::io::session::SessionService;
 use crate::io::session::device::Answered;
-use crate::application::calls::call_of;
 use crate::management::error::{ErrorTag, ErrorType, RequestError};
 use crate::management::read::ReadOutput;
 use crate::management::request::{ClientName, Datastore, Request};
@@ -114,7 +114,8 @@ impl ApplicationUser {
         if !incomplete.is_empty() {
             missing = format!("\"incomplete\":{},", json!(incomplete));
         }
-        let head = format!("{}{{\"revision\":{revision},{missing}\"data\":", message::before_result(id));
+        let head =
+            format!("{}{{\"revision\":{revision},{missing}\"data\":", message::before_result(id));
         Ok(Outgoing::Unprinted(Box::new(move |steps: &Steps<'_>, sink: PieceSink<'_>| {
             let mut out = head.clone().into_bytes();
             let progress = &mut |out: &mut Vec<u8>| {
@@ -150,12 +151,14 @@ impl ApplicationUser {
 
     async fn call_device(&self, path: String, input: String) -> Result<String, RequestError> {
         let seed = self.sessions.agent().view().running.seed;
-        let call = self.parse(input, move |it, input| call_of(&it.server().schema, seed, &path, input));
+        let call =
+            self.parse(input, move |it, input| call_of(&it.server().schema, seed, &path, input));
         let call = call.await?;
         let (operation, session) = (call.operation, self.session.borrow().key().map(|it| it.id.0));
         let output = Box::pin(self.sessions.call_as(&self.client, session, call)).await?;
         let schema = Arc::clone(&self.sessions.server().schema);
-        let print = move || format!("{{\"output\":{}}}", object_text(&schema, Some(operation), &output));
+        let print =
+            move || format!("{{\"output\":{}}}", object_text(&schema, Some(operation), &output));
         Ok(self.sessions.work(&self.client, print).await)
     }
 

@@ -20,7 +20,11 @@ impl Handler {
     ///
     /// # Errors
     /// The error of the application, or one that says whether the operation may have been executed.
-    pub(crate) async fn call(&self, schema: &Schema, params: String) -> Result<String, RequestError> {
+    pub(crate) async fn call(
+        &self,
+        schema: &Schema,
+        params: String,
+    ) -> Result<String, RequestError> {
         let mut asking = self.link.ask("call", params);
         let piece = timeout(Duration::from_millis(self.deadline_ms), asking.next()).await;
         let (app_tag, what) = match piece {
@@ -31,7 +35,10 @@ impl Handler {
             Ok(Piece::Gone) => ("quorate:outcome-unknown", "has disconnected".to_owned()),
             Err(_) => {
                 self.link.note_missed_deadline();
-                ("quorate:handler-timeout", format!("has not answered within {} ms", self.deadline_ms))
+                (
+                    "quorate:handler-timeout",
+                    format!("has not answered within {} ms", self.deadline_ms),
+                )
             }
         };
         let outcome = if asking.is_sent() { "may have been" } else { "was not" };
@@ -51,7 +58,10 @@ impl Handler {
         let message = format!("the application {application} {what}");
         RequestError::new(ErrorType::Application, ErrorTag::OperationFailed, message)
             .tagged(app_tag)
-            .with(ErrorInfo::Quorate { element: "application".into(), text: application.to_owned() })
+            .with(ErrorInfo::Quorate {
+                element: "application".into(),
+                text: application.to_owned(),
+            })
     }
 }
 

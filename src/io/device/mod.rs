@@ -107,7 +107,8 @@ impl Device {
             Some((offer.node, known.link.name()))
         });
         let handlers = offers.operations.iter().map(|(node, _)| node);
-        let handlers = handlers.filter_map(|node| Some((*node, table.handlers.get(node)?.link.name())));
+        let handlers =
+            handlers.filter_map(|node| Some((*node, table.handlers.get(node)?.link.name())));
         if let Some((node, owner)) = providers.chain(handlers).next() {
             let path = self.worker.schema.path_names(node);
             let message = format!("{path} belongs to the application {owner}");
@@ -149,7 +150,11 @@ impl Device {
 
     /// Returns the state that `demand` needs, from the sources whose node `is_wanted`. All providers
     /// are asked at once.
-    pub(crate) async fn gather(&self, demand: &Demand, is_wanted: impl Fn(NodeId) -> bool) -> GatheredState {
+    pub(crate) async fn gather(
+        &self,
+        demand: &Demand,
+        is_wanted: impl Fn(NodeId) -> bool,
+    ) -> GatheredState {
         let Worker { schema, seed, .. } = &self.worker;
         let needs = |node: &NodeId| demand.needs(schema, *node) && is_wanted(*node);
         let (mut state, mut reads) = (GatheredState::default(), JoinSet::new());
@@ -157,7 +162,8 @@ impl Device {
         {
             let table = lock(&self.table);
             for (node, provider) in table.providers.iter().filter(|(node, _)| needs(node)) {
-                let (node, keys, provider) = (*node, demand.keys_at(schema, *node), Arc::clone(provider));
+                let (node, keys, provider) =
+                    (*node, demand.keys_at(schema, *node), Arc::clone(provider));
                 reads.spawn(async move { (node, provider.read(keys).await) });
                 state.sources.push(node);
             }
@@ -202,10 +208,15 @@ impl Offered {
         let tree = worker.run(&self.name, bytes, apply).await?;
         let mut table = lock(table);
         let others = table.pushed.iter().filter(|(name, _)| **name != *self.name);
-        if others.map(|(_, it)| it.tree.bytes).sum::<usize>() + tree.bytes > PUSHED_STATE_BYTES_MAX {
+        if others.map(|(_, it)| it.tree.bytes).sum::<usize>() + tree.bytes > PUSHED_STATE_BYTES_MAX
+        {
             let limit = PUSHED_STATE_BYTES_MAX >> 20;
             let message = format!("all pushed state together would take more than {limit} MiB");
-            return Err(RequestError::new(ErrorType::Application, ErrorTag::ResourceDenied, message));
+            return Err(RequestError::new(
+                ErrorType::Application,
+                ErrorTag::ResourceDenied,
+                message,
+            ));
         }
         let state = PushedState { tree, nodes: self.offers.states.clone(), expires: None };
         let old = table.pushed.insert(self.name.to_string(), state);
@@ -227,7 +238,9 @@ impl Drop for Offered {
         let own = table.providers.values().filter(|it| *it.link.name() == *self.name);
         own.for_each(|provider| provider.disconnect());
         if let Some(state) = table.pushed.get_mut(&*self.name) {
-            state.expires.get_or_insert(Instant::now() + Duration::from_millis(self.offers.linger_ms));
+            state
+                .expires
+                .get_or_insert(Instant::now() + Duration::from_millis(self.offers.linger_ms));
         }
         drop(table);
         self.device.remove_expired();

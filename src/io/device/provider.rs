@@ -58,14 +58,15 @@ impl Provider {
         let ProviderOffer { node, deadline_ms, .. } = self.offer;
         let deadline = Instant::now() + Duration::from_millis(deadline_ms);
         let shared = self.shared_answer(&keys);
-        let reason = match timeout_at(deadline, shared.get_or_init(|| self.fetch(&keys, deadline))).await {
-            Ok(Ok(tree)) => return Ok(tree.clone()),
-            Ok(Err(reason)) => reason.clone(),
-            Err(_) => {
-                self.link.note_missed_deadline();
-                format!("it has not answered within {deadline_ms} ms")
-            }
-        };
+        let reason =
+            match timeout_at(deadline, shared.get_or_init(|| self.fetch(&keys, deadline))).await {
+                Ok(Ok(tree)) => return Ok(tree.clone()),
+                Ok(Err(reason)) => reason.clone(),
+                Err(_) => {
+                    self.link.note_missed_deadline();
+                    format!("it has not answered within {deadline_ms} ms")
+                }
+            };
         let (application, path) = (self.link.name(), self.worker.schema.path_names(node));
         if self.is_connected() {
             self.link.note_error(&format!("could not provide {path}: {reason}"));
@@ -115,7 +116,8 @@ impl Provider {
     async fn ask(&self, keys: &KeyValues, deadline: Instant) -> Result<Container, String> {
         let (worker, name, node) = (&self.worker, self.link.name(), self.offer.node);
         let left_ms = deadline.saturating_duration_since(Instant::now()).as_millis().max(1);
-        let mut asking = self.link.ask("read", read_parameters(&worker.schema, node, keys, left_ms));
+        let mut asking =
+            self.link.ask("read", read_parameters(&worker.schema, node, keys, left_ms));
         let (mut answer, mut bytes) = (ProviderAnswer::new(node, worker.seed), 0);
         loop {
             let (text, is_last) = match asking.next().await {
@@ -126,10 +128,14 @@ impl Provider {
             };
             bytes += text.len();
             if bytes > PROVIDER_ANSWER_BYTES_MAX {
-                return Err(format!("its answer has more than {} MiB", PROVIDER_ANSWER_BYTES_MAX >> 20));
+                return Err(format!(
+                    "its answer has more than {} MiB",
+                    PROVIDER_ANSWER_BYTES_MAX >> 20
+                ));
             }
             let len = text.len();
-            answer = worker.run(name, len, move |it| answer.add(it, &text).map(|()| answer)).await?;
+            answer =
+                worker.run(name, len, move |it| answer.add(it, &text).map(|()| answer)).await?;
             if is_last {
                 let bytes = answer.instances() * BYTES_PER_INSTANCE;
                 return Ok(worker.run(name, bytes, |schema| answer.finish(schema)).await);

@@ -103,12 +103,20 @@ impl<'a> SessionAccess<'a> {
     }
 
     /// Does the same for an rpc or action of the device.
-    pub(super) async fn begin_call(&mut self, view: &View, call: &Call) -> Result<Option<Arc<Rights>>, RequestError> {
+    pub(super) async fn begin_call(
+        &mut self,
+        view: &View,
+        call: &Call,
+    ) -> Result<Option<Arc<Rights>>, RequestError> {
         let is_rpc = call.instance.0.is_empty();
         (self.module, self.operation) = ("", if is_rpc { "rpc" } else { "action" });
         let rights = self.rights(view).await.filter(|rights| !rights.are_unlimited());
         let permits = |rights: &Rights| {
-            if is_rpc { rights.may_execute(call.operation) } else { rights.may_invoke(&call.instance, call.operation) }
+            if is_rpc {
+                rights.may_execute(call.operation)
+            } else {
+                rights.may_invoke(&call.instance, call.operation)
+            }
         };
         if rights.as_deref().is_none_or(permits) {
             return Ok(rights);

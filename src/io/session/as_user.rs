@@ -122,7 +122,13 @@ impl SessionService {
         running: Tree,
     ) -> Result<Answered, RequestError> {
         let view = Arc::new(View { running, ..View::clone(&self.agent.view()) });
-        let reading = Reading { read, server: Arc::clone(&self.server), view, rights: None, device: Vec::new() };
+        let reading = Reading {
+            read,
+            server: Arc::clone(&self.server),
+            view,
+            rights: None,
+            device: Vec::new(),
+        };
         self.answer(&Arc::from(&*client.identity.user), reading).await
     }
 

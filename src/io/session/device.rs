@@ -36,7 +36,11 @@ impl SessionService {
     }
 
     /// Answers a read, with the state of the device that it needs.
-    pub(super) async fn answer(&self, user: &Arc<str>, mut reading: Reading) -> Result<Answered, RequestError> {
+    pub(super) async fn answer(
+        &self,
+        user: &Arc<str>,
+        mut reading: Reading,
+    ) -> Result<Answered, RequestError> {
         let (revision, mut incomplete) = (reading.view.cluster.revision, Vec::new());
         if reading.read.has_state() && self.device.has_state() {
             // Other reads do not pay for the size of this future.
@@ -56,8 +60,7 @@ impl SessionService {
         let (demand, mut reading) =
             if is_short { analyse() } else { self.computations.work(user, analyse).await };
         let rights = reading.rights.as_deref();
-        let omits_state =
-            matches!(reading.read, Read::GetData { narrowing, .. } if narrowing.config == Some(true));
+        let omits_state = matches!(reading.read, Read::GetData { narrowing, .. } if narrowing.config == Some(true));
         let is_wanted = |node| {
             rights.is_none_or(|rights| rights.may_read_all_of(node) != Some(false))
                 && (schema.node(node).config || !omits_state)
@@ -72,7 +75,11 @@ impl SessionService {
     }
 
     /// Returns the error of the first failed provider. Its reason can contain data.
-    fn check_providers(&self, failed: &[FailedProvider], rights: Option<&Rights>) -> Result<(), RequestError> {
+    fn check_providers(
+        &self,
+        failed: &[FailedProvider],
+        rights: Option<&Rights>,
+    ) -> Result<(), RequestError> {
         let Some(mut failed) = failed.first().cloned() else { return Ok(()) };
         if rights.is_some_and(|rights| rights.may_read_all_of(failed.node) != Some(true)) {
             "`quorate applications` shows the reason".clone_into(&mut failed.reason);
@@ -100,7 +107,8 @@ impl SessionService {
         self.check_instance(&view, &call, rights.as_deref()).await?;
         let tree = self.accessible_tree(client, view, &call, rights.as_deref()).await?;
         let caller = Caller { user: client.identity.user.to_string(), session };
-        let (context, deadline_ms) = (Arc::new((Arc::clone(&self.server.schema), tree, call)), handler.deadline_ms);
+        let (context, deadline_ms) =
+            (Arc::new((Arc::clone(&self.server.schema), tree, call)), handler.deadline_ms);
         let shared = Arc::clone(&context);
         let params = self.work(client, move || {
             let (schema, tree, call) = &*shared;
@@ -116,7 +124,12 @@ impl SessionService {
 
     /// Checks that the instance of an action exists. If it is state that no application offers, only
     /// the handler can know that.
-    async fn check_instance(&self, view: &View, call: &Call, rights: Option<&Rights>) -> Result<(), RequestError> {
+    async fn check_instance(
+        &self,
+        view: &View,
+        call: &Call,
+        rights: Option<&Rights>,
+    ) -> Result<(), RequestError> {
         let schema = &*self.server.schema;
         let path = stored_part(schema, call);
         let Some(last) = path.0.last().map(|step| step.node) else { return Ok(()) };
@@ -153,7 +166,10 @@ impl SessionService {
             state.trees.push(operational(&server, &view, None).root);
             joined(view.running.clone(), &state.trees, &Steps::only(u64::MAX))
         };
-        Ok(self.work(client, join).await.unwrap_or_else(|_| unreachable!("no tree takes that many steps")))
+        Ok(self
+            .work(client, join)
+            .await
+            .unwrap_or_else(|_| unreachable!("no tree takes that many steps")))
     }
 }
 

@@ -91,7 +91,8 @@ impl Demand {
                 ChildRef::Container(_) | ChildRef::List(_) if !self.needs(schema, node) => None,
                 ChildRef::Container(inner) => {
                     let inner = self.narrow(schema, seed, inner);
-                    let exists = !inner.is_empty() || !schema.node(node).is_non_presence_container();
+                    let exists =
+                        !inner.is_empty() || !schema.node(node).is_non_presence_container();
                     exists.then_some(Child::Container(inner))
                 }
                 ChildRef::List(list) => {

@@ -95,7 +95,10 @@ impl Subtree {
             for Containment { nodes, inside } in &siblings.contained {
                 for id in nodes.iter().map(|(id, _)| *id).filter(is_child) {
                     let keys = schema.keys(id).iter();
-                    demand.visit(id, keys.filter_map(|key| Some((*key, inside.wanted(*key)?))).collect());
+                    demand.visit(
+                        id,
+                        keys.filter_map(|key| Some((*key, inside.wanted(*key)?))).collect(),
+                    );
                     pending.push((Some(id), inside));
                 }
             }

@@ -20,8 +20,13 @@ fn data(server: &Arc<Server>, view: &View, inner: &str) -> Result<String, Reques
     let message = format!("<rpc message-id='1'>{inner}</rpc>");
     let Rpc { operation, .. } = parse(message.as_bytes(), &server.schema, server.features).unwrap();
     let Ok(Operation::Read(read)) = operation else { panic!("{inner}: {operation:?}") };
-    let reading =
-        Reading { read, server: Arc::clone(server), view: Arc::new(view.clone()), rights: None, device: Vec::new() };
+    let reading = Reading {
+        read,
+        server: Arc::clone(server),
+        view: Arc::new(view.clone()),
+        rights: None,
+        device: Vec::new(),
+    };
     let output = reading.answer(&Steps::only(u64::MAX)).unwrap()?;
     let encoder = Encoder::new(Framing::EndOfMessage);
     let mut reply = DataReply::new(encoder, &RpcAttributes::default(), output, &server.schema);

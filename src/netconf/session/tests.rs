@@ -46,6 +46,7 @@ fn run(session: &mut Session, done: &mut Done) {
     let mut sent = Vec::new();
     loop {
         match session.next_step() {
+            SessionStep::Call(call) => panic!("the test models have no operations: {call:?}"),
             SessionStep::Ask { request, .. } => {
                 done.asked.push(request);
                 sent.extend(session.answered(Ok(())));
@@ -60,7 +61,9 @@ fn run(session: &mut Session, done: &mut Done) {
                     read,
                     server: Arc::clone(&session.server),
                     view: Arc::new(view()),
-                    rights: None, device: Vec::new() }
+                    rights: None,
+                    device: Vec::new(),
+                }
                 .answer(&Steps::only(u64::MAX));
                 let mut reply = session.data(answer.unwrap());
                 while reply.fill(&mut sent) == Fill::More {}

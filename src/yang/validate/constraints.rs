@@ -414,10 +414,10 @@ fn at_inner(error: DataError, path: InstancePath) -> DataError {
 
 /// Returns the error for a `must` that is false (15.4).
 pub(super) fn must_error(must: &Must) -> DataError {
-        let message = match &must.error_message {
-            Some(message) => message.to_string(),
-            None => format!("Must condition \"{}\" not satisfied.", must.expression),
-        };
-        let app_tag = must.error_app_tag.as_deref().unwrap_or("must-violation");
-        DataError::new(DataErrorKind::OperationFailed, message).tagged(app_tag)
+    let message = match &must.error_message {
+        Some(message) => message.to_string(),
+        None => format!("Must condition \"{}\" not satisfied.", must.expression),
+    };
+    let app_tag = must.error_app_tag.as_deref().unwrap_or("must-violation");
+    DataError::new(DataErrorKind::OperationFailed, message).tagged(app_tag)
 }

@@ -78,7 +78,10 @@ struct ParameterChecker<'a> {
 
 impl From<EvaluationError> for DataError {
     fn from(error: EvaluationError) -> Self {
-        Self::new(DataErrorKind::OperationFailed, format!("a constraint cannot be checked: {error}"))
+        Self::new(
+            DataErrorKind::OperationFailed,
+            format!("a constraint cannot be checked: {error}"),
+        )
     }
 }
 
@@ -144,7 +147,12 @@ impl<'a> ParameterChecker<'a> {
         Ok(())
     }
 
-    fn musts(&self, evaluator: &mut Evaluator<'a>, node: XpathNode, id: NodeId) -> Result<(), DataError> {
+    fn musts(
+        &self,
+        evaluator: &mut Evaluator<'a>,
+        node: XpathNode,
+        id: NodeId,
+    ) -> Result<(), DataError> {
         let compiled = self.schema.expressions().musts(id);
         for (must, compiled) in self.schema.node(id).musts.iter().zip(compiled) {
             if !evaluator.holds_at(compiled, node)? {
@@ -175,7 +183,8 @@ impl<'a> ParameterChecker<'a> {
                 facts.kind,
                 NodeKind::Anydata { mandatory: true } | NodeKind::Anyxml { mandatory: true }
             );
-        let (min, max) = facts.elements().map_or((is_mandatory.into(), None), |it| (it.min, it.max));
+        let (min, max) =
+            facts.elements().map_or((is_mandatory.into(), None), |it| (it.min, it.max));
         let failed = |what: &str, app_tag: &str| {
             let message = format!("{} has {what}", facts.name);
             DataError::new(DataErrorKind::OperationFailed, message).tagged(app_tag)
@@ -237,6 +246,8 @@ impl<'a> ParameterChecker<'a> {
     }
 
     fn is_in_use(&self, content: &Container, case: Option<&CaseOf>) -> bool {
-        case.is_none_or(|case| content.iter().any(|(id, _)| self.schema.node(id).cases.contains(case)))
+        case.is_none_or(|case| {
+            content.iter().any(|(id, _)| self.schema.node(id).cases.contains(case))
+        })
     }
 }

@@ -14,7 +14,8 @@ impl CompiledExpression {
         }
         let (mut node, mut keys) = (None, Vec::new());
         for step in &path.steps {
-            let child = only_child(schema, node, &step.test).filter(|_| step.axis == Axis::Child)?;
+            let child =
+                only_child(schema, node, &step.test).filter(|_| step.axis == Axis::Child)?;
             for predicate in &step.predicates {
                 add_keys(schema, child, &predicate.expr, &mut keys)?;
             }
@@ -26,7 +27,8 @@ impl CompiledExpression {
 
 fn only_child(schema: &Schema, parent: Option<NodeId>, test: &NodeTest) -> Option<NodeId> {
     let (NodeTest::Name(_, name) | NodeTest::NameOfAny(name)) = test else { return None };
-    let mut named = schema.children_named(parent, name).iter().filter(|id| test.names(schema, **id));
+    let mut named =
+        schema.children_named(parent, name).iter().filter(|id| test.names(schema, **id));
     named.next().copied().filter(|_| named.next().is_none())
 }
 

@@ -4,8 +4,8 @@
 use crate::base::ids::{Incarnation, SessionId, Term};
 use crate::base::limits::FOOTPRINT_ROOTS_MAX;
 use crate::replication::message::{Prepare, PrepareAsk, Scope};
-use crate::yang::schema::NodeId;
-use crate::yang::tree::{KeyPath, Tree, diff};
+use crate::yang::schema::{NodeId, Schema};
+use crate::yang::tree::{ChildRef, KeyPath, Tree, diff};
 
 /// The question of a leader to a member about a change.
 #[derive(Debug, Clone)]
@@ -85,4 +85,29 @@ pub(super) fn concerns(paths: &[Vec<NodeId>], changed: &[KeyPath]) -> bool {
         changed.iter().any(|root| root.0.iter().zip(path).all(|((a, _), b)| a == b))
     };
     !changed.is_empty() && (paths.is_empty() || paths.iter().any(touches))
+}
+
+/// Returns whether a change concerns these paths, and may change data there. Unlike `concerns`, this
+/// leaves out a container above them that only appears or disappears with other data.
+pub(super) fn alters(schema: &Schema, paths: &[Vec<NodeId>], question: &Question) -> bool {
+    let Question { before, after, .. } = question;
+    let is_used = |path: &&Vec<NodeId>| !lacks(schema, before, path) || !lacks(schema, after, path);
+    let used: Vec<Vec<NodeId>> = paths.iter().filter(is_used).cloned().collect();
+    (paths.is_empty() || !used.is_empty()) && concerns(&used, &changed_paths(before, after))
+}
+
+/// Returns true if a tree has nothing at a path, and neither a list nor a container with `presence`
+/// on the way there. These would bring default values with them.
+fn lacks(schema: &Schema, tree: &Tree, path: &[NodeId]) -> bool {
+    let mut parent = &tree.root;
+    for &node in path {
+        match parent.get(node) {
+            None => return true,
+            Some(ChildRef::Container(child)) if schema.node(node).is_non_presence_container() => {
+                parent = child;
+            }
+            Some(_) => return false,
+        }
+    }
+    false
 }

@@ -9,7 +9,7 @@ use crate::agent::member::applications::Presence;
 use crate::agent::member::participants::{
     Answering, CallKind, OpenCall, Participants, Progress, SlotId,
 };
-use crate::agent::question::{changed_paths, concerns};
+use crate::agent::question::alters;
 use crate::api::hook::{CallId, Hook, HookAnswer, HookCall, Proposed};
 use crate::base::limits::PREPARE_LEASE_MS;
 use crate::base::rules::Rule;
@@ -133,14 +133,13 @@ impl Agent {
         let Some(Answering { question, .. }) = participants.answering.get(&slot) else {
             return false;
         };
-        if question.session.is_none()
-            || participants.applications.missing().next().is_none()
-            || !self.rules.hold(Rule::RequiredBlocks)
-        {
+        if question.session.is_none() || !self.rules.hold(Rule::RequiredBlocks) {
             return false;
         }
-        let changed = changed_paths(&question.before, &question.after);
-        let missing = participants.applications.missing().find(|it| concerns(&it.paths, &changed));
+        let missing = participants
+            .applications
+            .missing()
+            .find(|it| alters(&self.schema, &it.paths, question));
         let Some(participant) = missing.map(|it| it.name.clone()) else { return false };
         self.end_question(slot, Verdict::No { participant, reason: AWAY.to_owned() });
         true

@@ -15,7 +15,7 @@ use std::process::{Command, Output, Stdio};
 const USER: &str = "admin";
 
 /// Returns a program of the virtual environment, or `None` if these tests are to be omitted.
-fn program(name: &str) -> Option<PathBuf> {
+pub(crate) fn program(name: &str) -> Option<PathBuf> {
     if std::env::var("QUORATE_INTEROP").is_ok_and(|value| value == "skip") {
         eprintln!("QUORATE_INTEROP=skip: the tests with {name} are OMITTED");
         return None;

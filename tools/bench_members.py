@@ -69,7 +69,8 @@ class Agent(Process):
         # The path of a socket is limited to about 100 bytes, so the socket is not in the data
         # directory.
         self.sockets = tempfile.TemporaryDirectory(prefix="quorate-bench-")
-        self.socket = pathlib.Path(self.sockets.name) / "s"
+        self.socket = pathlib.Path(self.sockets.name) / "netconf.sock"
+        self.applications = self.socket.with_name("applications.sock")
         self.target = ["--unix", str(self.socket)]
 
     def write_configuration(self, key):
@@ -85,7 +86,7 @@ class Agent(Process):
         self.spawn([self.program, "run", *(["--config", configuration] if configuration.exists() else []),
                     "--data-dir", self.directory / "data", "--yang-dir", ROOT / "netconf-tests/yang",
                     "--yang-dir", ROOT / "yang/standard", "--module", "bench-routes", "--module", "bench-rules",
-                    "--ssh", ssh, "--unix", self.socket])
+                    "--module", "bench-device", "--ssh", ssh, "--unix", self.socket])
 
     def wait(self):
         """Waits until the agent listens."""
@@ -115,13 +116,15 @@ class Node(Process):
         # The path of a socket is limited to about 100 bytes, so the socket is not in the data
         # directory.
         self.sockets = tempfile.TemporaryDirectory(prefix="quorate-bench-")
-        self.socket = pathlib.Path(self.sockets.name) / "s"
+        self.socket = pathlib.Path(self.sockets.name) / "netconf.sock"
+        self.applications = self.socket.with_name("applications.sock")
         self.target = ["--unix", str(self.socket)]
 
     def start(self, *join):
         self.spawn([*self.runner, "--data-dir", self.directory / "data", "--yang-dir",
                     ROOT / "netconf-tests/yang", "--yang-dir", ROOT / "yang/standard", "--module", "bench-routes",
-                    "--ssh", "off", "--unix", self.socket, "--node-name", self.name, "--peer", self.address, *join])
+                    "--module", "bench-device", "--ssh", "off", "--unix", self.socket, "--node-name", self.name,
+                    "--peer", self.address, *join])
 
     def command(self, *words):
         """Runs `quorate cluster` at this member."""

@@ -1,0 +1,149 @@
+//! Tests of the libraries and examples in `tools/clients`, and of the device in `tools/device`.
+//!
+//! Programs in C run under AddressSanitizer and UndefinedBehaviorSanitizer.
+
+mod examples;
+mod program;
+mod scripted;
+
+use crate::support::agent::{Agent, Settings};
+use crate::support::eventually;
+use crate::support::routes::routes;
+use crate::support::session::Session;
+use program::{Language, Program};
+
+const PORTS: &str = r#"<get><filter><ports xmlns="urn:bench:device"/></filter></get>"#;
+const HEALTH: &str = r#"<get><filter><health xmlns="urn:bench:device"/></filter></get>"#;
+
+/// Starts an agent that rejects changes of routes until the probe votes.
+fn agent() -> Agent {
+    Agent::start_with(Settings {
+        file: "[[applications.required]]\nname = 'probe'\npaths = ['/bench-routes:routes']\n"
+            .to_owned(),
+        modules: Some(["bench-routes", "bench-device"].map(str::to_owned).to_vec()),
+        ..Settings::default()
+    })
+}
+
+fn route(description: &str) -> String {
+    routes([1]).replace("</route>", &format!("<description>{description}</description></route>"))
+}
+
+/// Makes the first change that a required application accepts.
+#[track_caller]
+fn edit_when_voting(session: &mut Session, config: &str) {
+    eventually("a voter", || session.edit("running", config).is_ok().then_some(()));
+}
+
+fn check_features(language: Language) {
+    let mut agent = agent();
+    let probe = Program::start(language.probe(), &agent.path("applications.sock"));
+    let mut session = agent.session();
+    edit_when_voting(&mut session, &route("é\"\\😀"));
+    probe.prints(&["whole", "prepare 0000001 - é\"\\😀", "commit 0000001 - é\"\\😀"]);
+    assert!(session.edit("running", &route("invalid")).error().message.ends_with("invalid"));
+    let refusal = session.edit("running", &route("refuse")).error();
+    assert!(refusal.message.ends_with("no \"room\""), "{refusal:?}");
+    assert_eq!(refusal.app_tag.as_deref(), Some("full"));
+    assert!(refusal.path.is_some_and(|path| path.contains("0000001")));
+
+    let hostname = r#"<system xmlns="urn:bench:device"><hostname>new</hostname></system>"#;
+    session.edit("running", &(route("look") + hostname)).ok();
+    probe.prints(&["sees new", "prepare 0000001 é\"\\😀 look", "commit 0000001 é\"\\😀 look"]);
+    probe.prints(&["hostname new"]);
+    let failed = session.edit("running", &route("fail"));
+    assert!(failed.raw.contains(r#"applied="false""#), "{}", failed.raw);
+    probe.prints(&["prepare 0000001 look fail"]);
+
+    // The operation edits, and reads from the provider of its own application.
+    let rename = r#"<rename xmlns="urn:bench:device"><hostname>own</hostname></rename>"#;
+    let output = session.request(rename).raw;
+    assert!(output.contains(">own<") && output.contains(">port0<"), "{output}");
+    probe.prints(&["hostname own"]);
+    let refusal = session.request(r#"<rename xmlns="urn:bench:device"/>"#).error();
+    assert_eq!(refusal.tag, "invalid-value");
+    assert_eq!(session.request(PORTS).raw.matches(">18446744073709551615<").count(), 2);
+
+    agent.crash();
+    probe.prints(&["commit 0000001 look fail", "hostname own", "whole"]);
+    let mut session = agent.session();
+    eventually("pushed state", || session.request(HEALTH).raw.contains(">good<").then_some(()));
+}
+
+#[test]
+fn the_python_library_votes_applies_provides_and_calls() {
+    check_features(Language::Python);
+}
+
+#[test]
+fn the_c_library_votes_applies_provides_and_calls() {
+    check_features(Language::C);
+}
+
+#[test]
+fn an_application_that_the_agent_refuses_ends_with_the_reason() {
+    let agent = Agent::start();
+    for command in [Language::Python.probe(), Language::C.probe(), Language::C.example()] {
+        let reason = Program::start(command, &agent.path("applications.sock")).failure();
+        assert!(reason.contains("the agent refused") && reason.lines().count() == 1, "{reason}");
+    }
+}
+
+/// Sends damaged sessions to the library. Undamaged lines in them must reach the callbacks.
+fn check_damaged_input(sessions: u32) {
+    let directory = tempfile::tempdir().unwrap();
+    let mut command = Language::C.probe();
+    command.arg(sessions.to_string()).env("QUORATE_SOCKET", directory.path().join("socket"));
+    let output = command.output().unwrap();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    let printed = String::from_utf8_lossy(&output.stdout);
+    assert!(printed.contains("commit 2 - 😀") && printed.contains("abort 3 - é"));
+}
+
+#[test]
+fn the_c_library_survives_damaged_input() {
+    check_damaged_input(1000);
+}
+
+#[test]
+#[ignore = "it takes a minute: `tools/check --long` runs it"]
+fn the_c_library_survives_much_damaged_input() {
+    check_damaged_input(300_000);
+}
+
+#[test]
+#[ignore = "it takes half a minute: `tools/check --long` runs it"]
+fn large_lists_need_little_memory() {
+    const ENTRIES: u32 = 100_000;
+    // The whole answer of the provider has 7 MB, and the whole content has 13 MB.
+    const PROVIDER_KIB_MAX: u64 = 3 * 1024;
+    const REMEMBERED_ENTRY_BYTES_MAX: u64 = 500;
+    for language in [Language::Python, Language::C] {
+        let mut agent = agent();
+        let mut command = language.probe();
+        // Otherwise the sanitizer keeps freed memory.
+        command.env("ASAN_OPTIONS", "quarantine_size_mb=0:thread_local_quarantine_size_kb=0");
+        command.env("ROWS", ENTRIES.to_string());
+        let probe = Program::start(command, &agent.path("applications.sock"));
+        probe.prints(&["whole"]);
+        let (mut session, idle_kib) = (agent.session(), probe.peak_kib());
+        assert_eq!(session.request(PORTS).raw.matches("<port>").count(), ENTRIES as usize);
+        let grown_kib = probe.peak_kib() - idle_kib;
+        assert!(grown_kib < PROVIDER_KIB_MAX, "{language:?} provides with {grown_kib} KiB");
+        drop(probe);
+
+        agent.settings().file.clear();
+        agent.crash();
+        agent.session().edit("running", &routes(0..ENTRIES)).ok();
+        let mut command = language.probe();
+        command.env("ASAN_OPTIONS", "quarantine_size_mb=0:thread_local_quarantine_size_kb=0");
+        let probe = Program::start(command, &agent.path("applications.sock"));
+        (0..ENTRIES).for_each(|id| probe.prints(&[&format!("commit {id:07} - ")]));
+        probe.prints(&["whole"]);
+        agent.crash();
+        probe.prints(&["whole"]);
+        let bytes = (probe.peak_kib() - idle_kib) * 1024 / u64::from(ENTRIES);
+        eprintln!("{language:?}: {grown_kib} KiB to provide, {bytes} bytes for each entry");
+        assert!(bytes < REMEMBERED_ENTRY_BYTES_MAX, "{language:?} needs {bytes} bytes an entry");
+    }
+}

@@ -1,0 +1,130 @@
+//! Builds and runs the applications of these tests.
+
+use crate::support::agent::root;
+use crate::support::eventually;
+use crate::support::wire::PATIENCE;
+use std::io::{BufRead, BufReader};
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+use std::sync::OnceLock;
+use std::sync::mpsc::{Receiver, channel};
+use tempfile::NamedTempFile;
+
+/// The directory with the programs that only these tests use.
+const SOURCES: &str = "netconf-tests/applications/clients";
+
+/// A language that has a library.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Language {
+    Python,
+    C,
+}
+
+impl Language {
+    /// Returns the command for the program that uses every feature of the library.
+    pub(super) fn probe(self) -> Command {
+        match self {
+            Self::Python => python(&format!("{SOURCES}/probe.py")),
+            Self::C => Command::new(compiled().join("probe")),
+        }
+    }
+
+    /// Returns the command for the example that README shows.
+    pub(super) fn example(self) -> Command {
+        match self {
+            Self::Python => {
+                let mut command = python(&format!("{SOURCES}/with_ports.py"));
+                command.arg(root().join("tools/clients/python/example.py"));
+                command
+            }
+            Self::C => Command::new(compiled().join("example")),
+        }
+    }
+}
+
+/// Returns the command for a script that can import the library, but no installed package.
+pub(super) fn python(script: &str) -> Command {
+    let mut command = Command::new("python3");
+    command.args(["-B", "-S", "-Xutf8", "-Werror"]).arg(root().join(script));
+    command.env("PYTHONPATH", root().join("tools/clients/python"));
+    command
+}
+
+/// Compiles the programs in C once, and returns their directory.
+fn compiled() -> &'static Path {
+    // The rename leaves a program alone that another run of the tests is using.
+    const SCRIPT: &str = r#"
+        cc="cc -std=c99 -pedantic -g -Wall -Wextra -Werror -fsanitize=address,undefined
+            -fno-sanitize-recover=all -I tools/clients/c -I $1"
+        $cc -c tools/clients/c/quorate.c -o "$2/$$.o"
+        $cc "$2/$$.o" "$1/probe.c" "$1/damaged.c" -o "$2/$$"
+        mv "$2/$$" "$2/probe"
+        $cc -Wno-unused-parameter "$2/$$.o" tools/clients/c/example.c -o "$2/$$"
+        mv "$2/$$" "$2/example"
+        rm "$2/$$.o""#;
+    static DIRECTORY: OnceLock<PathBuf> = OnceLock::new();
+    DIRECTORY.get_or_init(|| {
+        let directory = PathBuf::from(env!("CARGO_TARGET_TMPDIR"));
+        let mut command = Command::new("sh");
+        command.args(["-ec", SCRIPT, "sh", SOURCES]).arg(&directory);
+        let output = command.current_dir(root()).output().unwrap();
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        directory
+    })
+}
+
+/// A running application. It is killed when this value is dropped.
+pub(super) struct Program {
+    child: Child,
+    lines: Receiver<String>,
+    errors: NamedTempFile,
+}
+
+impl Program {
+    pub(super) fn start(mut command: Command, socket: &Path) -> Self {
+        let errors = NamedTempFile::new().unwrap();
+        command.env("QUORATE_SOCKET", socket).stdin(Stdio::null()).stdout(Stdio::piped());
+        let mut child = command.stderr(errors.reopen().unwrap()).spawn().expect("a program");
+        let (output, (sender, lines)) = (BufReader::new(child.stdout.take().unwrap()), channel());
+        std::thread::spawn(move || {
+            output.lines().map_while(Result::ok).try_for_each(|line| sender.send(line))
+        });
+        Self { child, lines, errors }
+    }
+
+    /// Checks the next lines of the standard output.
+    #[track_caller]
+    pub(super) fn prints(&self, expected: &[&str]) {
+        for expected in expected {
+            let line = self.lines.recv_timeout(PATIENCE);
+            assert_eq!(line.as_deref(), Ok(*expected), "{}", self.errors());
+        }
+    }
+
+    pub(super) fn errors(&self) -> String {
+        std::fs::read_to_string(self.errors.path()).unwrap()
+    }
+
+    /// Waits until the program ends with the status 1, and returns its standard error.
+    #[track_caller]
+    pub(super) fn failure(mut self) -> String {
+        let status = eventually("the end of the program", || self.child.try_wait().unwrap());
+        assert_eq!(status.code(), Some(1), "{}", self.errors());
+        self.errors()
+    }
+
+    /// Returns the highest resident memory so far.
+    pub(super) fn peak_kib(&self) -> u64 {
+        let status = std::fs::read_to_string(format!("/proc/{}/status", self.child.id())).unwrap();
+        let (_, rest) = status.split_once("VmHWM:").unwrap();
+        rest.split_whitespace().next().unwrap().parse().unwrap()
+    }
+}
+
+impl Drop for Program {
+    fn drop(&mut self) {
+        // The program may have ended already.
+        drop(self.child.kill());
+        drop(self.child.wait());
+    }
+}

@@ -1,0 +1,1397 @@
+/* The client library of Quorate. quorate.h explains how to use it. */
+#ifndef _POSIX_C_SOURCE
+#define _POSIX_C_SOURCE 200809L
+#endif
+#include "quorate.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <poll.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <sys/un.h>
+#include <time.h>
+#include <unistd.h>
+
+enum {
+    DEPTH_MAX = 256,  /* Arrays and objects inside each other. */
+    NESTING_MAX = 16, /* Callbacks that wait for a response inside each other. */
+    READ_BYTES = 16 * 1024,
+    PART_BYTES = 64 * 1024,
+    ERROR_BYTES = 1024,
+    RETRY_MIN_MS = 20,
+    RETRY_MAX_MS = 1000
+};
+enum { REFUSED = 1, FAILED = 2, UNKNOWN_METHOD = -32601 };
+enum { ATTACH_ID = 1, NO_ID = -1 };
+
+/* ---- Writing JSON ---- */
+
+/* A growing text. After a failure it ignores all additions, so only its last user checks. */
+typedef struct {
+    char *bytes;
+    size_t length, capacity;
+    int failed;
+} buffer;
+
+static int reserve(buffer *out, size_t more)
+{
+    if (!out->failed && out->capacity - out->length <= more) {
+        size_t capacity = 2 * out->capacity + more + 128;
+        char *bytes = capacity > out->capacity + more ? realloc(out->bytes, capacity) : NULL;
+        if (bytes) {
+            out->bytes = bytes;
+            out->capacity = capacity;
+        }
+        out->failed = !bytes;
+    }
+    return !out->failed;
+}
+
+static void add_bytes(buffer *out, const char *bytes, size_t length)
+{
+    if (!length || !reserve(out, length))
+        return;
+    memcpy(out->bytes + out->length, bytes, length);
+    out->length += length;
+    out->bytes[out->length] = 0;
+}
+
+static void add(buffer *out, const char *text) { add_bytes(out, text, strlen(text)); }
+
+static void add_number(buffer *out, long long number)
+{
+    char digits[24];
+    add_bytes(out, digits, (size_t)sprintf(digits, "%lld", number));
+}
+
+/* Returns the length of the character of several bytes at `at`, or 0 if it is not UTF-8. */
+static size_t utf8_length(const unsigned char *at)
+{
+    size_t length = at[0] < 0xc2 || at[0] > 0xf4 ? 0 : at[0] < 0xe0 ? 2 : at[0] < 0xf0 ? 3 : 4;
+    unsigned low = at[0] == 0xe0 ? 0xa0 : at[0] == 0xf0 ? 0x90 : 0x80;
+    unsigned high = at[0] == 0xed ? 0x9f : at[0] == 0xf4 ? 0x8f : 0xbf;
+    for (size_t i = 1; i < length; i++, low = 0x80, high = 0xbf)
+        if (at[i] < low || at[i] > high)
+            return 0;
+    return length;
+}
+
+/* Bytes that are not UTF-8 become U+FFFD, because the agent would close the connection. */
+static void add_string(buffer *out, const char *text)
+{
+    const char *plain = text;
+    add(out, "\"");
+    while (*text) {
+        unsigned char byte = (unsigned char)*text;
+        size_t length = byte >= 0x80 ? utf8_length((const unsigned char *)text)
+                                     : byte >= ' ' && byte != '"' && byte != '\\';
+        if (!length) {
+            char escape[8];
+            add_bytes(out, plain, (size_t)(text - plain));
+            add_bytes(out, escape, (size_t)sprintf(escape, "\\u%04x", byte < 0x80 ? byte : 0xfffd));
+            plain = ++text;
+        }
+        text += length;
+    }
+    add_bytes(out, plain, (size_t)(text - plain));
+    add(out, "\"");
+}
+
+/* Begins a member, or an element if `name` is NULL. */
+static void add_name(buffer *out, const char *name)
+{
+    char last = out->length ? out->bytes[out->length - 1] : '{';
+    if (last != '{' && last != '[' && last != ':')
+        add(out, ",");
+    if (name) {
+        add_string(out, name);
+        add(out, ":");
+    }
+}
+
+static void add_text_if_set(buffer *out, const char *name, const char *text)
+{
+    if (text) {
+        add_name(out, name);
+        add_string(out, text);
+    }
+}
+
+static void add_number_if_set(buffer *out, const char *name, long long number)
+{
+    if (number) {
+        add_name(out, name);
+        add_number(out, number);
+    }
+}
+
+/* Adds JSON of the application. A line break in it would end the message. */
+static void add_json_if_set(buffer *out, const char *name, const char *json)
+{
+    if (!json)
+        return;
+    add_name(out, name);
+    size_t start = out->length;
+    add(out, json);
+    for (size_t i = start; i < out->length; i++)
+        if (out->bytes[i] == '\n')
+            out->bytes[i] = ' ';
+}
+
+/* ---- Reading JSON ---- */
+
+/* The values of a document are one array. Each is followed by the values inside it. */
+struct quorate_value {
+    const char *name, *text, *source;
+    size_t source_length;
+    size_t size; /* The number of values in this one, including itself. */
+    int is_last;
+};
+
+typedef struct document {
+    struct document *next;
+    quorate_value *values;
+    char bytes[]; /* The source, and after it the decoded texts. */
+} document;
+
+typedef struct {
+    const char *at; /* The source ends with a zero byte, which no rule accepts. */
+    char *texts;    /* A decoded text is never longer than its source and one delimiter. */
+    buffer values;
+} parser;
+
+static int accept_byte(parser *in, char byte)
+{
+    while (*in->at == ' ' || *in->at == '\t' || *in->at == '\r' || *in->at == '\n')
+        in->at++;
+    if (*in->at != byte)
+        return 0;
+    in->at += byte != 0;
+    return 1;
+}
+
+/* Returns the number in four hexadecimal digits, or 0. */
+static unsigned long parse_hex(parser *in)
+{
+    char digits[5] = {0};
+    for (int i = 0; i < 4; i++) {
+        if (!*in->at || !strchr("0123456789abcdefABCDEF", *in->at))
+            return 0;
+        digits[i] = *in->at++;
+    }
+    return strtoul(digits, NULL, 16);
+}
+
+/* Decodes what follows \u. It rejects U+0000, which YANG does not allow (RFC 7950, 9.4). */
+static int parse_unicode(parser *in)
+{
+    static const unsigned char leads[] = {0, 0xc0, 0xe0, 0xf0};
+    unsigned long code = parse_hex(in);
+    if (code >> 10 == 0xd800 >> 10 && !strncmp(in->at, "\\u", 2)) {
+        in->at += 2;
+        unsigned long low = parse_hex(in);
+        if (low >> 10 != 0xdc00 >> 10)
+            return 0;
+        code = 0x10000 + ((code & 0x3ff) << 10) + (low & 0x3ff);
+    }
+    if (!code || (code >= 0xd800 && code <= 0xdfff))
+        return 0;
+    int more = (code >= 0x80) + (code >= 0x800) + (code >= 0x10000);
+    *in->texts++ = (char)(leads[more] | code >> 6 * more);
+    while (more--)
+        *in->texts++ = (char)(0x80 | (code >> 6 * more & 0x3f));
+    return 1;
+}
+
+/* Decodes a string after its opening quote. Returns NULL if it is damaged. */
+static const char *parse_string(parser *in)
+{
+    static const char escapes[] = "\"\\/bfnrt", meanings[] = "\"\\/\b\f\n\r\t";
+    const char *text = in->texts, *escape;
+    for (char byte; (byte = *in->at++) != '"';) {
+        if ((unsigned char)byte < ' ')
+            return NULL;
+        if (byte != '\\')
+            *in->texts++ = byte;
+        else if ((byte = *in->at++) && (escape = strchr(escapes, byte)))
+            *in->texts++ = meanings[escape - escapes];
+        else if (byte != 'u' || !parse_unicode(in))
+            return NULL;
+    }
+    *in->texts++ = 0;
+    return text;
+}
+
+/* Copies a number, true, false or null. */
+static const char *parse_word(parser *in)
+{
+    char *text = in->texts;
+    size_t length = strspn(in->at, "+-.0123456789Eaeflnrstu");
+    memcpy(text, in->at, length);
+    text[length] = 0;
+    in->at += length;
+    in->texts += length + 1;
+    if (!strcmp(text, "null"))
+        return "";
+    int is_number = length && strspn(text, "+-.0123456789Ee") == length;
+    return is_number || !strcmp(text, "true") || !strcmp(text, "false") ? text : NULL;
+}
+
+static int parse_value(parser *in, const char *name, int depth);
+
+static int parse_children(parser *in, char end, int depth)
+{
+    size_t last;
+    if (accept_byte(in, end))
+        return 1;
+    do {
+        const char *name = NULL;
+        if (end == '}' && !(accept_byte(in, '"') && (name = parse_string(in)) && accept_byte(in, ':')))
+            return 0;
+        last = in->values.length / sizeof(quorate_value);
+        if (!parse_value(in, name, depth + 1))
+            return 0;
+    } while (accept_byte(in, ','));
+    ((quorate_value *)(void *)in->values.bytes)[last].is_last = 1;
+    return accept_byte(in, end);
+}
+
+static int parse_value(parser *in, const char *name, int depth)
+{
+    quorate_value value = {.name = name, .text = "", .is_last = !depth};
+    size_t start = in->values.length;
+    if (depth > DEPTH_MAX || accept_byte(in, 0) || !reserve(&in->values, sizeof value))
+        return 0;
+    in->values.length += sizeof value;
+    value.source = in->at;
+    if (accept_byte(in, '{') || accept_byte(in, '[')) {
+        if (!parse_children(in, *value.source == '{' ? '}' : ']', depth))
+            return 0;
+    } else if (!(value.text = accept_byte(in, '"') ? parse_string(in) : parse_word(in))) {
+        return 0;
+    }
+    value.source_length = (size_t)(in->at - value.source);
+    value.size = (in->values.length - start) / sizeof value;
+    memcpy(in->values.bytes + start, &value, sizeof value);
+    return 1;
+}
+
+static void free_document(document *parsed)
+{
+    if (parsed)
+        free(parsed->values);
+    free(parsed);
+}
+
+/* Returns NULL if the source is not JSON, or if memory runs out. */
+static document *parse(const char *source, size_t length)
+{
+    document *parsed = length < (size_t)-1 / 4 ? malloc(sizeof *parsed + 2 * (length + 1)) : NULL;
+    if (!parsed)
+        return NULL;
+    memcpy(parsed->bytes, source, length);
+    parsed->bytes[length] = 0;
+    parser in = {.at = parsed->bytes, .texts = parsed->bytes + length + 1};
+    int is_valid = parse_value(&in, NULL, 0) && accept_byte(&in, 0) && in.at == parsed->bytes + length;
+    parsed->next = NULL;
+    parsed->values = (quorate_value *)(void *)in.values.bytes;
+    if (is_valid)
+        return parsed;
+    free_document(parsed);
+    return NULL;
+}
+
+const quorate_value *quorate_first(const quorate_value *value)
+{
+    return value && value->size > 1 ? value + 1 : NULL;
+}
+
+const quorate_value *quorate_next(const quorate_value *value)
+{
+    return value && !value->is_last ? value + value->size : NULL;
+}
+
+#define EACH(child, parent) \
+    for (const quorate_value *child = quorate_first(parent); child; child = quorate_next(child))
+
+const char *quorate_name(const quorate_value *member)
+{
+    return member && member->name ? member->name : "";
+}
+
+const quorate_value *quorate_member(const quorate_value *value, const char *name)
+{
+    if (!name)
+        return value;
+    EACH(member, value)
+        if (member->name && !strcmp(member->name, name))
+            return member;
+    return NULL;
+}
+
+const char *quorate_text(const quorate_value *value, const char *name)
+{
+    value = quorate_member(value, name);
+    return value ? value->text : "";
+}
+
+long long quorate_number(const quorate_value *value, const char *name)
+{
+    return strtoll(quorate_text(value, name), NULL, 10);
+}
+
+static int has_text(const quorate_value *value, const char *name, const char *text)
+{
+    return !strcmp(quorate_text(value, name), text);
+}
+
+int quorate_true(const quorate_value *value, const char *name)
+{
+    return has_text(value, name, "true");
+}
+
+static void add_value_if_set(buffer *out, const char *name, const quorate_value *value)
+{
+    if (value) {
+        add_name(out, name);
+        add_bytes(out, value->source, value->source_length);
+    }
+}
+
+/* ---- The state of an application ---- */
+
+/* An entry that the commit callback has applied. */
+typedef struct applied {
+    struct applied *next;
+    unsigned long long seen_in; /* The last request that contained this entry. */
+    int has_failed;             /* The callback failed for a later version. */
+    char *deletion;             /* The entry that would delete it, as JSON, after the path. */
+    char path[];
+} applied;
+
+typedef enum { SUBSCRIPTION, PROVIDER, OPERATION, STATE } kind;
+
+typedef struct registration {
+    struct registration *next;
+    kind kind;
+    int has_items;
+    quorate_change *prepare, *commit;
+    quorate_callback *answer;
+    quorate_options options;
+    applied **buckets; /* A hash table by path. */
+    size_t bucket_count, applied_count;
+    char path[];
+} registration;
+
+/* An entry that the prepare callback has accepted. */
+typedef struct prepared {
+    struct prepared *next;
+    long long question;
+    registration *subscription;
+    document *entry;
+} prepared;
+
+/* A request of the application that waits for its response. */
+typedef struct waiter {
+    struct waiter *outer;
+    long long id;
+    document *response;
+} waiter;
+
+struct quorate_call {
+    quorate *agent;
+    long long id;
+    void *data;
+    const quorate_value *parameters, *entry;
+    int code; /* The code of the first error, or 0. */
+    char message[ERROR_BYTES];
+    buffer details, out;
+    enum { NOTHING, VALUE, MEMBERS, ROWS } shape;
+    buffer closers; /* The closing brackets of the open objects and arrays. */
+};
+
+struct quorate {
+    struct sockaddr_un address;
+    quorate_settings settings;
+    registration *registrations;
+    int fd, is_broken, was_attached, is_stopped, has_failed;
+    int pause_ms, nesting, is_in_change;
+    long long retry_at_ms, last_id;
+    buffer in;
+    size_t consumed, scanned; /* Invariant: there is no line break between these offsets of `in`. */
+    document *queue, **queue_end; /* Messages about changes that wait for their turn. */
+    document *response;
+    waiter *waiters;
+    prepared *prepared; /* The newest is the first. */
+    quorate_call change; /* The request about a change that has begun to arrive. */
+    unsigned long long change_count;
+    char error[ERROR_BYTES];
+    char name[];
+};
+
+QUORATE_PRINTF static void set_error(quorate *agent, const char *format, ...)
+{
+    va_list arguments;
+    va_start(arguments, format);
+    if (!agent->has_failed)
+        vsnprintf(agent->error, sizeof agent->error, format, arguments);
+    va_end(arguments);
+}
+
+/* Gives up the connection. It is closed when no callback runs any more. */
+static void break_connection(quorate *agent, const char *reason)
+{
+    if (!agent->is_broken)
+        set_error(agent, "%s", reason);
+    agent->is_broken = 1;
+}
+
+static void fail_for_good(quorate *agent, const char *reason)
+{
+    set_error(agent, "%s", reason);
+    agent->has_failed = agent->is_broken = 1;
+}
+
+static long long now_ms(void)
+{
+    struct timespec now;
+    clock_gettime(CLOCK_MONOTONIC, &now);
+    return now.tv_sec * 1000LL + now.tv_nsec / 1000000;
+}
+
+/* ---- The socket ---- */
+
+/* Appends the bytes that have arrived to the input, without waiting. */
+static void receive(quorate *agent)
+{
+    buffer *in = &agent->in;
+    if (agent->consumed) {
+        memmove(in->bytes, in->bytes + agent->consumed, in->length - agent->consumed);
+        in->length -= agent->consumed;
+        agent->scanned -= agent->consumed;
+        agent->consumed = 0;
+    }
+    if (!reserve(in, READ_BYTES)) {
+        break_connection(agent, "out of memory");
+        return;
+    }
+    ssize_t count = read(agent->fd, in->bytes + in->length, in->capacity - in->length);
+    if (count > 0)
+        in->length += (size_t)count;
+    else if (!count || (errno != EAGAIN && errno != EINTR))
+        break_connection(agent, "the agent closed the connection");
+}
+
+/* Waits for input, or for one of the other `events`. */
+static void await(quorate *agent, short events)
+{
+    struct pollfd wanted = {.fd = agent->fd, .events = (short)(events | POLLIN)};
+    if (poll(&wanted, 1, -1) > 0 && (wanted.revents & ~POLLOUT))
+        receive(agent);
+}
+
+/* Sends and frees a message. It receives meanwhile, so that the two sides cannot block each other. */
+static void send_line(quorate *agent, buffer *line)
+{
+    add(line, "}\n");
+    if (line->failed)
+        break_connection(agent, "out of memory");
+    for (size_t sent = 0; sent < line->length && !agent->is_broken;) {
+        ssize_t count = send(agent->fd, line->bytes + sent, line->length - sent, MSG_NOSIGNAL);
+        if (count >= 0)
+            sent += (size_t)count;
+        else if (errno == EAGAIN || errno == EINTR)
+            await(agent, POLLOUT);
+        else
+            break_connection(agent, "the agent closed the connection");
+    }
+    free(line->bytes);
+}
+
+/* Returns the next complete message of the input, or NULL. */
+static document *next_message(quorate *agent)
+{
+    buffer *in = &agent->in;
+    if (agent->is_broken || agent->scanned == in->length)
+        return NULL;
+    char *start = in->bytes + agent->consumed;
+    char *end = memchr(in->bytes + agent->scanned, '\n', in->length - agent->scanned);
+    agent->scanned = end ? (size_t)(end + 1 - in->bytes) : in->length;
+    if (!end)
+        return NULL;
+    agent->consumed = agent->scanned;
+    document *message = parse(start, (size_t)(end - start));
+    if (!message)
+        break_connection(agent, "a message of the agent is damaged, or too large for the memory");
+    return message;
+}
+
+static buffer begin_message(long long id, const char *method)
+{
+    buffer line = {0};
+    add(&line, "{\"jsonrpc\":\"2.0\"");
+    if (id != NO_ID) {
+        add_name(&line, "id");
+        add_number(&line, id);
+    }
+    add_text_if_set(&line, "method", method);
+    return line;
+}
+
+/* ---- Answers ---- */
+
+quorate *quorate_agent(const quorate_call *call) { return call->agent; }
+void *quorate_data(const quorate_call *call) { return call->data; }
+const quorate_value *quorate_parameters(const quorate_call *call) { return call->parameters; }
+const quorate_value *quorate_entry(const quorate_call *call) { return call->entry; }
+
+int quorate_refuse(quorate_call *call, const char *format, ...)
+{
+    va_list arguments;
+    va_start(arguments, format);
+    if (!call->code) {
+        call->code = REFUSED;
+        vsnprintf(call->message, sizeof call->message, format, arguments);
+    }
+    va_end(arguments);
+    return REFUSED;
+}
+
+void quorate_detail(quorate_call *call, const char *name, const char *text)
+{
+    add_text_if_set(&call->details, name, text);
+}
+
+static void fail_call(quorate_call *call, int code, const char *reason)
+{
+    if (!call->code) {
+        quorate_refuse(call, "%s", reason);
+        call->code = code;
+    }
+}
+
+/* Records the result of a callback. Returns whether it succeeded. */
+static int succeeded(quorate_call *call, int result)
+{
+    if (result && !call->code) {
+        quorate_refuse(call, "a callback of the application returned %d", result);
+        call->code = FAILED;
+    }
+    return !result;
+}
+
+static void reset_call(quorate_call *call)
+{
+    free(call->details.bytes);
+    free(call->out.bytes);
+    free(call->closers.bytes);
+    *call = (quorate_call){.agent = call->agent, .id = NO_ID};
+}
+
+void quorate_end(quorate_call *call)
+{
+    if (call->closers.length)
+        add_bytes(&call->out, call->closers.bytes + --call->closers.length, 1);
+}
+
+static void end_all(quorate_call *call)
+{
+    while (call->closers.length)
+        quorate_end(call);
+    if (call->out.failed || call->closers.failed || call->details.failed)
+        fail_call(call, FAILED, "the application is out of memory");
+}
+
+/* Moves the written data into a message. */
+static void add_written(buffer *line, const char *name, quorate_call *call)
+{
+    if (call->shape == NOTHING)
+        return;
+    add_name(line, name);
+    add(line, call->shape == ROWS ? "[" : call->shape == MEMBERS ? "{" : "");
+    add_bytes(line, call->out.bytes, call->out.length);
+    add(line, call->shape == ROWS ? "]" : call->shape == MEMBERS ? "}" : "");
+    call->out.length = 0;
+}
+
+/* Sends the error of a call, or its written data as the member `name` of the result. */
+static void respond(quorate_call *call, const char *name)
+{
+    buffer line = begin_message(call->id, NULL);
+    end_all(call);
+    if (call->code) {
+        add(&line, ",\"error\":{");
+        add_number_if_set(&line, "code", call->code);
+        add_text_if_set(&line, "message", call->message);
+        add(&line, ",\"data\":{");
+        add_bytes(&line, call->details.bytes, call->details.failed ? 0 : call->details.length);
+        add(&line, "}");
+    } else {
+        add(&line, ",\"result\":{");
+        if (name)
+            add_written(&line, name, call);
+    }
+    add(&line, "}");
+    send_line(call->agent, &line);
+    reset_call(call);
+}
+
+static void begin_value(quorate_call *call, const char *name)
+{
+    if (call->shape == NOTHING)
+        call->shape = name ? MEMBERS : VALUE;
+    add_name(&call->out, name);
+}
+
+void quorate_object(quorate_call *call, const char *name)
+{
+    begin_value(call, name);
+    add(&call->out, "{");
+    add(&call->closers, "}");
+}
+
+void quorate_array(quorate_call *call, const char *name)
+{
+    begin_value(call, name);
+    add(&call->out, "[");
+    add(&call->closers, "]");
+}
+
+void quorate_row(quorate_call *call)
+{
+    end_all(call);
+    call->shape = ROWS;
+    if (call->out.length >= PART_BYTES && !call->code) {
+        buffer line = begin_message(NO_ID, "part");
+        add(&line, ",\"params\":{\"response\":");
+        add_number(&line, call->id);
+        add_written(&line, "data", call);
+        add(&line, "}");
+        send_line(call->agent, &line);
+    }
+    quorate_object(call, NULL);
+}
+
+void quorate_put_text(quorate_call *call, const char *name, const char *text)
+{
+    if (text) {
+        begin_value(call, name);
+        add_string(&call->out, text);
+    }
+}
+
+void quorate_put_number(quorate_call *call, const char *name, long long number)
+{
+    begin_value(call, name);
+    add_number(&call->out, number);
+}
+
+void quorate_put_uint64(quorate_call *call, const char *name, unsigned long long number)
+{
+    char digits[24];
+    sprintf(digits, "%llu", number);
+    quorate_put_text(call, name, digits);
+}
+
+void quorate_put_bool(quorate_call *call, const char *name, int value)
+{
+    quorate_put_json(call, name, value ? "true" : "false");
+}
+
+void quorate_put_json(quorate_call *call, const char *name, const char *json)
+{
+    if (json && call->shape == NOTHING)
+        call->shape = name ? MEMBERS : VALUE;
+    add_json_if_set(&call->out, name, json);
+}
+
+/* Answers a read or a call. */
+static void answer(quorate *agent, const quorate_value *message, kind wanted)
+{
+    quorate_call call = {.agent = agent, .id = quorate_number(message, "id")};
+    call.parameters = quorate_member(message, "params");
+    const char *path = quorate_text(call.parameters, wanted == PROVIDER ? "path" : "operation");
+    registration *found = agent->registrations;
+    while (found && (found->kind != wanted || strcmp(found->path, path)))
+        found = found->next;
+    if (!found) {
+        fail_call(&call, FAILED, "the application has not registered this path");
+    } else if (agent->nesting > NESTING_MAX) {
+        fail_call(&call, FAILED, "too many callbacks of the application wait for the agent");
+    } else {
+        call.data = found->options.data;
+        succeeded(&call, found->answer(&call));
+    }
+    respond(&call, wanted == PROVIDER ? "data" : "output");
+}
+
+/* ---- Applied entries ---- */
+
+static applied **bucket_of(applied **buckets, size_t count, const char *path)
+{
+    size_t hash = 2166136261u; /* FNV-1a */
+    while (*path)
+        hash = (hash ^ (unsigned char)*path++) * 16777619u;
+    return &buckets[hash % count];
+}
+
+/* Returns the link that points to the entry at `path`, or to NULL. */
+static applied **find_applied(registration *list, const char *path)
+{
+    applied **link = bucket_of(list->buckets, list->bucket_count, path);
+    while (*link && strcmp((*link)->path, path))
+        link = &(*link)->next;
+    return link;
+}
+
+/* Makes room for one more entry. Returns 0 if memory runs out. */
+static int grow_applied(registration *list)
+{
+    if (list->applied_count < list->bucket_count)
+        return 1;
+    size_t count = 2 * list->bucket_count + 15;
+    applied **buckets = calloc(count, sizeof *buckets);
+    if (!buckets)
+        return 0;
+    for (size_t i = 0; i < list->bucket_count; i++)
+        for (applied *entry; (entry = list->buckets[i]);) {
+            applied **link = bucket_of(buckets, count, entry->path);
+            list->buckets[i] = entry->next;
+            entry->next = *link;
+            *link = entry;
+        }
+    free(list->buckets);
+    list->buckets = buckets;
+    list->bucket_count = count;
+    return 1;
+}
+
+static void forget_applied(registration *list, applied **link)
+{
+    applied *entry = *link;
+    *link = entry->next;
+    list->applied_count--;
+    free(entry);
+}
+
+/* Returns the record of an entry that has an "after", or NULL if memory runs out. */
+static applied *new_applied(const quorate_value *entry)
+{
+    const char *path = quorate_text(entry, "path");
+    size_t path_size = strlen(path) + 1;
+    buffer json = {0};
+    add(&json, "{");
+    add_text_if_set(&json, "path", path);
+    add_value_if_set(&json, "keys", quorate_member(entry, "keys"));
+    add_value_if_set(&json, "before", quorate_member(entry, "after"));
+    add(&json, "}");
+    applied *record = json.failed ? NULL : calloc(1, sizeof *record + path_size + json.length + 1);
+    if (record) {
+        memcpy(record->path, path, path_size);
+        record->deletion = memcpy(record->path + path_size, json.bytes, json.length);
+    }
+    free(json.bytes);
+    return record;
+}
+
+/* ---- Changes ---- */
+
+/* Runs a callback for an entry or an item. Returns whether it succeeded. */
+static int deliver(quorate_call *call, registration *to, quorate_change *callback,
+                   const quorate_value *entry)
+{
+    call->data = to->options.data;
+    call->entry = entry;
+    return succeeded(call, callback(call, quorate_member(entry, to->has_items ? "old" : "before"),
+                                    quorate_member(entry, to->has_items ? "new" : "after")));
+}
+
+/* Runs the commit callback for an entry, with the applied version as the one before. */
+static int deliver_again(quorate_call *call, registration *list, const applied *known,
+                         const quorate_value *entry)
+{
+    document *deletion = parse(known->deletion, strlen(known->deletion));
+    if (!deletion) {
+        fail_call(call, FAILED, "the application is out of memory");
+        return 0;
+    }
+    call->data = list->options.data;
+    call->entry = entry ? entry : deletion->values;
+    int result = list->commit(call, quorate_member(deletion->values, "before"),
+                              quorate_member(entry, "after"));
+    free_document(deletion);
+    return succeeded(call, result);
+}
+
+/* Runs the commit callback, unless it has applied the same entry before. */
+static void commit_entry(quorate_call *call, registration *list, const quorate_value *entry)
+{
+    const quorate_value *after = quorate_member(entry, "after");
+    applied *record = NULL;
+    if (!grow_applied(list) || (after && !(record = new_applied(entry)))) {
+        fail_for_good(call->agent, "out of memory");
+        return;
+    }
+    applied **link = find_applied(list, quorate_text(entry, "path")), *known = *link;
+    int is_applied;
+    if (known && record && !quorate_member(entry, "before"))
+        is_applied = (!known->has_failed && !strcmp(known->deletion, record->deletion)) ||
+                     deliver_again(call, list, known, entry);
+    else
+        is_applied = (after || quorate_member(entry, "before")) &&
+                     deliver(call, list, list->commit, entry);
+    if (known && is_applied) {
+        forget_applied(list, link);
+    } else if (known) {
+        known->has_failed = 1;
+        known->seen_in = call->agent->change_count;
+    }
+    if (record && is_applied) {
+        record->seen_in = call->agent->change_count;
+        record->next = *link;
+        *link = record;
+        list->applied_count++;
+    } else {
+        free(record);
+    }
+}
+
+/* Deletes the entries that the whole content did not contain, in the later subscriptions first. */
+static void delete_unseen(quorate_call *call, registration *list)
+{
+    if (!list)
+        return;
+    delete_unseen(call, list->next);
+    for (size_t i = 0; i < list->bucket_count; i++)
+        for (applied **link = &list->buckets[i]; *link;) {
+            int is_seen = (*link)->seen_in == call->agent->change_count;
+            if (!is_seen && deliver_again(call, list, *link, NULL)) {
+                forget_applied(list, link);
+                continue;
+            }
+            (*link)->has_failed |= !is_seen;
+            link = &(*link)->next;
+        }
+}
+
+static void prepare_entry(quorate_call *call, registration *to, const quorate_value *entry)
+{
+    if (!to->options.abort) {
+        deliver(call, to, to->prepare, entry);
+        return;
+    }
+    prepared *record = malloc(sizeof *record);
+    document *copy = parse(entry->source, entry->source_length);
+    if (!record || !copy) {
+        fail_call(call, FAILED, "the application is out of memory");
+    } else if (deliver(call, to, to->prepare, entry)) {
+        *record = (prepared){call->agent->prepared, call->id, to, copy};
+        call->agent->prepared = record;
+        return;
+    }
+    free(record);
+    free_document(copy);
+}
+
+typedef enum { COMMITTED, ABORTED } outcome;
+
+static void end_prepared(quorate *agent, long long question, outcome how)
+{
+    for (prepared **link = &agent->prepared, *record; (record = *link);) {
+        if (record->question != question) {
+            link = &record->next;
+            continue;
+        }
+        *link = record->next;
+        if (how == ABORTED) {
+            quorate_call call = {.agent = agent, .id = NO_ID};
+            registration *to = record->subscription;
+            deliver(&call, to, to->options.abort, record->entry->values);
+            reset_call(&call);
+        }
+        free_document(record->entry);
+        free(record);
+    }
+}
+
+static registration *subscription_at(quorate *agent, long long index)
+{
+    registration *found = agent->registrations;
+    for (long long at = 0; found; found = found->next)
+        if (found->kind == SUBSCRIPTION && at++ == index)
+            break;
+    return found;
+}
+
+/* Processes the changes in a part, or in the request itself. */
+static void handle_part(quorate *agent, long long id, const char *phase,
+                        const quorate_value *parameters)
+{
+    quorate_call *call = &agent->change;
+    int is_commit = !strcmp(phase, "commit"), is_prepare = !strcmp(phase, "prepare");
+    if (id != call->id) {
+        end_prepared(agent, call->id, ABORTED);
+        reset_call(call);
+        call->id = id;
+        agent->change_count++;
+    }
+    call->parameters = parameters;
+    if (is_commit && quorate_member(parameters, "question"))
+        end_prepared(agent, quorate_number(parameters, "question"), COMMITTED);
+    EACH(change, quorate_member(parameters, "changes")) {
+        registration *to = subscription_at(agent, quorate_number(change, "subscription"));
+        if (!to)
+            continue;
+        EACH(entry, quorate_member(change, to->has_items ? "items" : "entries")) {
+            if (is_commit && to->commit && to->has_items)
+                deliver(call, to, to->commit, entry);
+            else if (is_commit && to->commit)
+                commit_entry(call, to, entry);
+            else if (is_prepare && to->prepare && !call->code)
+                prepare_entry(call, to, entry);
+            else if (!strcmp(phase, "validate") && to->options.validate && !call->code)
+                deliver(call, to, to->options.validate, entry);
+        }
+    }
+}
+
+static void finish_change(quorate *agent, const char *phase)
+{
+    quorate_call *call = &agent->change;
+    if (!strcmp(phase, "commit")) {
+        if (quorate_true(call->parameters, "first") && !agent->has_failed)
+            delete_unseen(call, agent->registrations);
+        call->data = agent->settings.data;
+        call->entry = NULL;
+        if (agent->settings.applied)
+            succeeded(call, agent->settings.applied(call));
+    }
+    if (call->code)
+        end_prepared(agent, call->id, ABORTED);
+    respond(call, NULL);
+}
+
+static void handle_change(quorate *agent, const quorate_value *message)
+{
+    const quorate_value *parameters = quorate_member(message, "params");
+    const char *method = quorate_text(message, "method");
+    long long question = quorate_number(parameters, "question");
+    if (!strcmp(method, "part")) {
+        handle_part(agent, quorate_number(parameters, "request"), quorate_text(parameters, "method"),
+                    parameters);
+    } else if (!strcmp(method, "validate") || !strcmp(method, "prepare") || !strcmp(method, "commit")) {
+        handle_part(agent, quorate_number(message, "id"), method, parameters);
+        finish_change(agent, method);
+    } else if (!strcmp(method, "abort") || (!strcmp(method, "cancel") && question == agent->change.id)) {
+        end_prepared(agent, question, ABORTED);
+    } else if (!strcmp(method, "committed")) {
+        end_prepared(agent, question, COMMITTED);
+    } else if (quorate_member(message, "id")) {
+        quorate_call call = {.agent = agent, .id = quorate_number(message, "id")};
+        fail_call(&call, UNKNOWN_METHOD, "unknown method");
+        respond(&call, NULL);
+    }
+}
+
+/* ---- Connecting ---- */
+
+static void add_registrations(buffer *line, const quorate *agent, const char *name, kind wanted)
+{
+    add_json_if_set(line, name, "[");
+    for (const registration *one = agent->registrations; one; one = one->next) {
+        if (one->kind != wanted)
+            continue;
+        if (wanted == STATE) {
+            add_text_if_set(line, NULL, one->path);
+            continue;
+        }
+        add_json_if_set(line, NULL, "{");
+        add_text_if_set(line, "path", one->path);
+        if (wanted == SUBSCRIPTION)
+            add_text_if_set(line, "form", one->has_items ? "items" : "entries");
+        add_number_if_set(line, "deadline-ms", one->options.deadline_ms);
+        add_number_if_set(line, "cache-ms", one->options.cache_ms);
+        add(line, "}");
+    }
+    add(line, "]");
+}
+
+static void send_attach(quorate *agent)
+{
+    const char *validate = NULL, *prepare = NULL, *commit = NULL;
+    for (const registration *one = agent->registrations; one; one = one->next) {
+        validate = one->options.validate ? "validate" : validate;
+        prepare = one->prepare ? "prepare" : prepare;
+        commit = one->commit ? "commit" : commit;
+    }
+    buffer line = begin_message(agent->last_id = ATTACH_ID, "attach");
+    add(&line, ",\"params\":{\"protocol\":1");
+    add_text_if_set(&line, "application", agent->name);
+    add_number_if_set(&line, "priority", agent->settings.priority);
+    add_number_if_set(&line, "deadline-ms", agent->settings.deadline_ms);
+    add_number_if_set(&line, "linger-ms", agent->settings.linger_ms);
+    add_json_if_set(&line, "wait", agent->settings.wait ? "true" : NULL);
+    add(&line, ",\"phases\":[");
+    add_text_if_set(&line, NULL, validate);
+    add_text_if_set(&line, NULL, prepare);
+    add_text_if_set(&line, NULL, commit);
+    add(&line, "]");
+    add_registrations(&line, agent, "subscriptions", SUBSCRIPTION);
+    add_registrations(&line, agent, "providers", PROVIDER);
+    add_registrations(&line, agent, "operations", OPERATION);
+    add_registrations(&line, agent, "states", STATE);
+    add(&line, "}");
+    send_line(agent, &line);
+}
+
+static void handle_attached(quorate *agent, const quorate_value *response)
+{
+    const quorate_value *error = quorate_member(response, "error");
+    const quorate_value *data = quorate_member(error, "data");
+    if (error) {
+        set_error(agent, "the agent refused %s: %s", agent->name, quorate_text(error, "message"));
+        agent->is_broken = 1;
+        /* The agent may not have noticed yet that the previous connection with this name is closed. */
+        int may_be_closed = agent->was_attached || agent->pause_ms < RETRY_MAX_MS;
+        agent->has_failed |= !has_text(data, "tag", "resource-denied") &&
+                             !(has_text(data, "tag", "in-use") && may_be_closed);
+        return;
+    }
+    agent->was_attached = 1;
+    agent->pause_ms = RETRY_MIN_MS;
+    if (agent->settings.connected && agent->nesting <= NESTING_MAX) {
+        quorate_call call = {.agent = agent, .id = NO_ID, .data = agent->settings.data};
+        call.parameters = quorate_member(response, "result");
+        agent->settings.connected(&call);
+        reset_call(&call);
+    }
+}
+
+/* Closes the connection, which aborts the prepared changes. Only call it outside of callbacks. */
+static void disconnect(quorate *agent)
+{
+    if (agent->fd >= 0)
+        close(agent->fd);
+    agent->fd = -1;
+    agent->is_broken = 1;
+    agent->nesting++;
+    while (agent->prepared)
+        end_prepared(agent, agent->prepared->question, ABORTED);
+    agent->nesting--;
+    for (document *message; (message = agent->queue); free_document(message))
+        agent->queue = message->next;
+    reset_call(&agent->change);
+    free(agent->in.bytes);
+    agent->in = (buffer){0};
+    agent->consumed = agent->scanned = 0;
+    agent->retry_at_ms = now_ms() + agent->pause_ms;
+    agent->pause_ms = 2 * agent->pause_ms < RETRY_MAX_MS ? 2 * agent->pause_ms : RETRY_MAX_MS;
+}
+
+static void try_connect(quorate *agent)
+{
+    disconnect(agent);
+    if (agent->has_failed)
+        return;
+    agent->is_broken = 0;
+    agent->fd = socket(AF_UNIX, SOCK_STREAM, 0);
+    if (agent->fd >= 0 && fcntl(agent->fd, F_SETFD, FD_CLOEXEC) >= 0 &&
+        fcntl(agent->fd, F_SETFL, O_NONBLOCK) >= 0 &&
+        !connect(agent->fd, (struct sockaddr *)&agent->address, sizeof agent->address)) {
+        send_attach(agent);
+        return;
+    }
+    break_connection(agent, strerror(errno));
+    if (agent->fd >= 0)
+        close(agent->fd);
+    agent->fd = -1;
+}
+
+/* ---- Dispatching ---- */
+
+/* Takes a message: answers it, or keeps it for a waiter or in the queue. */
+static void sort_message(quorate *agent, document *message)
+{
+    const quorate_value *root = message->values;
+    if (has_text(root, "method", "read")) {
+        answer(agent, root, PROVIDER);
+    } else if (has_text(root, "method", "call")) {
+        answer(agent, root, OPERATION);
+    } else if (quorate_member(root, "method")) {
+        *(agent->queue ? agent->queue_end : &agent->queue) = message;
+        agent->queue_end = &message->next;
+        return;
+    } else if (quorate_number(root, "id") == ATTACH_ID) {
+        handle_attached(agent, root);
+    } else {
+        for (waiter *one = agent->waiters; one; one = one->outer)
+            if (one->id == quorate_number(root, "id") && !one->response) {
+                one->response = message;
+                return;
+            }
+    }
+    free_document(message);
+}
+
+/* Handles one message. Returns 0 if there is none. Callbacks for changes never run inside each
+ * other, so that the application sees the changes in their order. */
+static int step(quorate *agent)
+{
+    document *message;
+    agent->nesting++;
+    if (!agent->is_broken && !agent->is_in_change && (message = agent->queue)) {
+        agent->queue = message->next;
+        agent->is_in_change = 1;
+        handle_change(agent, message->values);
+        agent->is_in_change = 0;
+        free_document(message);
+    } else if ((message = next_message(agent))) {
+        sort_message(agent, message);
+    }
+    agent->nesting--;
+    return message != NULL;
+}
+
+int quorate_fd(const quorate *agent) { return agent ? agent->fd : -1; }
+
+int quorate_timeout_ms(const quorate *agent)
+{
+    if (!agent || agent->has_failed)
+        return 0;
+    if (agent->fd >= 0)
+        return agent->is_broken || agent->queue || agent->scanned < agent->in.length ? 0 : -1;
+    long long left_ms = agent->retry_at_ms - now_ms();
+    return left_ms > 0 ? (int)left_ms : 0;
+}
+
+int quorate_dispatch(quorate *agent)
+{
+    if (!agent || agent->nesting)
+        return -1;
+    if (agent->fd < 0 && now_ms() >= agent->retry_at_ms)
+        try_connect(agent);
+    if (!agent->is_broken && agent->scanned == agent->in.length)
+        receive(agent);
+    while (step(agent))
+        ;
+    if (agent->is_broken && agent->fd >= 0)
+        disconnect(agent);
+    return agent->has_failed ? -1 : 0;
+}
+
+const char *quorate_error(const quorate *agent) { return agent ? agent->error : "out of memory"; }
+
+void quorate_stop(quorate *agent) { agent->is_stopped = 1; }
+
+int quorate_run(quorate *agent)
+{
+    int is_reported = 0, has_failed;
+    while (!(has_failed = quorate_dispatch(agent) < 0) && !agent->is_stopped) {
+        struct pollfd wanted = {.fd = agent->fd, .events = POLLIN};
+        if (agent->fd < 0 && !is_reported)
+            fprintf(stderr, "quorate: waiting for the agent at %s: %s\n", agent->address.sun_path,
+                    agent->error);
+        is_reported = agent->fd < 0;
+        poll(&wanted, 1, quorate_timeout_ms(agent));
+    }
+    if (has_failed)
+        fprintf(stderr, "quorate: %s\n", quorate_error(agent));
+    quorate_close(agent);
+    return has_failed;
+}
+
+/* ---- Requests ---- */
+
+/* Sends a request, and frees its parameters. */
+static const quorate_value *request(quorate *agent, const char *method, buffer *parameters)
+{
+    if (agent && agent->is_broken && !agent->nesting)
+        try_connect(agent);
+    if (!agent || agent->is_broken) {
+        free(parameters->bytes);
+        return NULL;
+    }
+    waiter self = {agent->waiters, ++agent->last_id, NULL};
+    buffer line = begin_message(self.id, method);
+    add(&line, ",\"params\":");
+    add_bytes(&line, parameters->bytes, parameters->length);
+    line.failed |= parameters->failed;
+    free(parameters->bytes);
+    send_line(agent, &line);
+    agent->waiters = &self;
+    while (!self.response && !agent->is_broken)
+        if (!step(agent) && !agent->is_broken)
+            await(agent, 0);
+    agent->waiters = self.outer;
+    free_document(agent->response);
+    agent->response = self.response;
+    if (!self.response)
+        return NULL;
+    const quorate_value *result = quorate_member(self.response->values, "result");
+    if (!result)
+        set_error(agent, "%s", quorate_text(quorate_member(self.response->values, "error"), "message"));
+    return result;
+}
+
+const quorate_value *quorate_request(quorate *agent, const char *method, const char *json)
+{
+    buffer parameters = {0};
+    add_json_if_set(&parameters, NULL, json ? json : "{}");
+    return request(agent, method, &parameters);
+}
+
+const quorate_value *quorate_get(quorate *agent, const char *datastore, const char *path)
+{
+    buffer parameters = {0};
+    add(&parameters, "{");
+    add_text_if_set(&parameters, "datastore", datastore);
+    add_text_if_set(&parameters, "path", path);
+    add(&parameters, "}");
+    return quorate_member(request(agent, "get", &parameters), "data");
+}
+
+const quorate_value *quorate_get_side(quorate_call *call, const char *side, const char *path)
+{
+    buffer parameters = {0};
+    add(&parameters, "{\"question\":");
+    add_number(&parameters, call->id);
+    add_text_if_set(&parameters, "side", side);
+    add_text_if_set(&parameters, "path", path);
+    add(&parameters, "}");
+    return quorate_member(request(call->agent, "get", &parameters), "data");
+}
+
+static int send_edit(quorate *agent, const char *method, const char *path, const char *op,
+                     const char *json)
+{
+    buffer parameters = {0};
+    add(&parameters, "{\"edits\":[{");
+    add_text_if_set(&parameters, "path", path);
+    add_text_if_set(&parameters, "op", op);
+    add_json_if_set(&parameters, "value", json);
+    add(&parameters, "}]}");
+    return request(agent, method, &parameters) ? 0 : -1;
+}
+
+int quorate_edit(quorate *agent, const char *path, const char *op, const char *json)
+{
+    return send_edit(agent, "edit", path, op, json);
+}
+
+int quorate_push(quorate *agent, const char *path, const char *json)
+{
+    return send_edit(agent, "state", path, json ? "replace" : "remove", json);
+}
+
+const quorate_value *quorate_invoke(quorate *agent, const char *path, const char *json_input)
+{
+    buffer parameters = {0};
+    add(&parameters, "{");
+    add_text_if_set(&parameters, "path", path);
+    add_json_if_set(&parameters, "input", json_input);
+    add(&parameters, "}");
+    return request(agent, "call", &parameters);
+}
+
+/* ---- Registration ---- */
+
+quorate *quorate_open(const char *socket, const char *name)
+{
+    quorate *agent = calloc(1, sizeof *agent + strlen(name) + 1);
+    if (!agent)
+        return NULL;
+    strcpy(agent->name, name);
+    agent->fd = -1;
+    agent->is_broken = 1;
+    agent->pause_ms = RETRY_MIN_MS;
+    agent->change = (quorate_call){.agent = agent, .id = NO_ID};
+    agent->address.sun_family = AF_UNIX;
+    if (!socket)
+        socket = getenv("QUORATE_SOCKET");
+    if (!socket || !*socket)
+        socket = "/run/quorate/applications.sock";
+    if (strlen(socket) < sizeof agent->address.sun_path)
+        strcpy(agent->address.sun_path, socket);
+    else
+        fail_for_good(agent, "the path of the socket is too long");
+    return agent;
+}
+
+void quorate_configure(quorate *agent, const quorate_settings *settings)
+{
+    if (agent)
+        agent->settings = *settings;
+}
+
+void quorate_close(quorate *agent)
+{
+    if (!agent)
+        return;
+    disconnect(agent);
+    for (registration *one; (one = agent->registrations); free(one)) {
+        agent->registrations = one->next;
+        for (size_t i = 0; i < one->bucket_count; i++)
+            while (one->buckets[i])
+                forget_applied(one, &one->buckets[i]);
+        free(one->buckets);
+    }
+    free_document(agent->response);
+    free(agent);
+}
+
+/* Appends a registration. The position of a subscription is its index in the protocol. */
+static void enrol(quorate *agent, const char *path, const registration *model,
+                  const quorate_options *options)
+{
+    if (!agent)
+        return;
+    registration *added = agent->last_id ? NULL : malloc(sizeof *added + strlen(path) + 1);
+    if (!added) {
+        fail_for_good(agent, agent->last_id ? "a callback was registered after the first connect"
+                                            : "out of memory");
+        return;
+    }
+    *added = *model;
+    strcpy(added->path, path);
+    if (options)
+        added->options = *options;
+    registration **link = &agent->registrations;
+    while (*link)
+        link = &(*link)->next;
+    *link = added;
+}
+
+void quorate_entries(quorate *agent, const char *path, quorate_change *prepare,
+                     quorate_change *commit, const quorate_options *options)
+{
+    registration model = {.kind = SUBSCRIPTION, .prepare = prepare, .commit = commit};
+    enrol(agent, path, &model, options);
+}
+
+void quorate_items(quorate *agent, const char *path, quorate_change *prepare,
+                   quorate_change *commit, const quorate_options *options)
+{
+    registration model = {.kind = SUBSCRIPTION, .has_items = 1, .prepare = prepare, .commit = commit};
+    enrol(agent, path, &model, options);
+}
+
+void quorate_provide(quorate *agent, const char *path, quorate_callback *read,
+                     const quorate_options *options)
+{
+    enrol(agent, path, &(registration){.kind = PROVIDER, .answer = read}, options);
+}
+
+void quorate_operation(quorate *agent, const char *path, quorate_callback *run,
+                       const quorate_options *options)
+{
+    enrol(agent, path, &(registration){.kind = OPERATION, .answer = run}, options);
+}
+
+void quorate_state(quorate *agent, const char *path)
+{
+    enrol(agent, path, &(registration){.kind = STATE}, NULL);
+}

@@ -1,0 +1,171 @@
+/* Connects device software to a Quorate agent. Compile quorate.c with your program; it needs only
+ * C99 and POSIX.
+ *
+ * Call quorate_open, register callbacks, and call quorate_run. The library starts no thread, and
+ * only one thread at a time may use an agent. Callbacks run one after the other, so a slow provider
+ * delays votes: give it a quorate_open and a thread of its own.
+ *
+ * Data follow RFC 7951, so numbers of 64 bits and decimals are texts. */
+#ifndef QUORATE_H
+#define QUORATE_H
+
+#include <stddef.h>
+
+#ifdef __cplusplus
+extern "C" {
+#endif
+
+#ifdef __GNUC__
+#define QUORATE_PRINTF __attribute__((format(printf, 2, 3)))
+#else
+#define QUORATE_PRINTF
+#endif
+
+typedef struct quorate quorate;             /* The connection to the agent. */
+typedef struct quorate_call quorate_call;   /* A request of the agent, during its callback. */
+typedef struct quorate_value quorate_value; /* A JSON value. */
+
+/* Callbacks return 0, or the result of quorate_refuse. Any other number reports a failure. Their
+ * arguments are valid until they return. */
+typedef int quorate_callback(quorate_call *call);
+/* `before` is NULL for something new, and `after` is NULL for something deleted. */
+typedef int quorate_change(quorate_call *call, const quorate_value *before,
+                           const quorate_value *after);
+
+/* ---- Registration. Complete it before the first request, quorate_run or quorate_dispatch. ----
+ *
+ * The library copies all arguments. If memory runs out, quorate_run and quorate_dispatch fail, so
+ * there is nothing to check here. Members that are 0 or NULL select the default. */
+
+typedef struct {
+    int priority;    /* Participants with a lower number are asked first. */
+    int deadline_ms; /* The time for an answer about a change. */
+    int wait;        /* If not 0, the ok of a client waits for the commit callbacks. */
+    int linger_ms;   /* The time by which pushed state outlives the connection. */
+    /* Runs after each connect. Push the whole state here, because the agent has lost it. */
+    quorate_callback *connected;
+    /* Runs after the last entry or item of each commit. The member "first" of quorate_parameters
+     * is true if the agent has sent the whole content. */
+    quorate_callback *applied;
+    void *data; /* The result of quorate_data in these two callbacks. */
+} quorate_settings;
+
+typedef struct {
+    quorate_change *validate; /* Checks a change, and reserves nothing. */
+    quorate_change *abort;    /* Undoes one successful call of `prepare`. */
+    int deadline_ms;          /* The time for the answer of a provider or an operation. */
+    int cache_ms;             /* The time for which the agent reuses the answer of a provider. */
+    void *data;               /* The result of quorate_data. */
+} quorate_options;
+
+/* Creates the application `name`, and does not connect yet. The default `socket` is
+ * $QUORATE_SOCKET, or else /run/quorate/applications.sock. */
+quorate *quorate_open(const char *socket, const char *name);
+void quorate_configure(quorate *agent, const quorate_settings *settings);
+/* Aborts the prepared changes and frees everything. Do not call it from a callback. */
+void quorate_close(quorate *agent);
+
+/* Subscribes to the list at `path`. The callbacks run once for each entry that differs.
+ *
+ * `prepare` checks a change and reserves what `commit` needs. Several changes can be prepared at
+ * once, and each ends with `commit` or `abort`. `commit` applies a durable change; its failure
+ * raises an alarm. At first, it gets the whole content. After a reconnect, it gets the entries that
+ * differ from those that it has applied, and those for which it failed. */
+void quorate_entries(quorate *agent, const char *path, quorate_change *prepare,
+                     quorate_change *commit, const quorate_options *options);
+/* Subscribes to each node below `path`. The callbacks get its old and new value, and quorate_entry
+ * has its "path" and "op". Items are not remembered: after a reconnect, all of them come again. */
+void quorate_items(quorate *agent, const char *path, quorate_change *prepare,
+                   quorate_change *commit, const quorate_options *options);
+/* Provides the state at `path`. If it is inside lists, each row has "keys" and "value". */
+void quorate_provide(quorate *agent, const char *path, quorate_callback *read,
+                     const quorate_options *options);
+/* Answers an RPC or action. quorate_parameters has its "input", and the "keys" of an action. */
+void quorate_operation(quorate *agent, const char *path, quorate_callback *run,
+                       const quorate_options *options);
+/* Announces that quorate_push will be used below `path`. */
+void quorate_state(quorate *agent, const char *path);
+
+/* ---- Running ---- */
+
+/* Serves the agent, and connects again whenever that is necessary. Returns 0 after quorate_stop.
+ * If the agent does not accept this application, prints the reason and returns 1. Calls
+ * quorate_close in both cases. */
+int quorate_run(quorate *agent);
+/* Ends quorate_run. Call it from a callback. */
+void quorate_stop(quorate *agent);
+
+/* For an event loop of your own: wait until quorate_fd is readable or quorate_timeout_ms has
+ * passed, and call quorate_dispatch. Ask for both before each wait; -1 means "none", as for poll.
+ * quorate_dispatch returns -1 if the application cannot continue; see quorate_error. */
+int quorate_fd(const quorate *agent);
+int quorate_timeout_ms(const quorate *agent);
+int quorate_dispatch(quorate *agent);
+/* Returns the reason of the last failure. */
+const char *quorate_error(const quorate *agent);
+
+/* ---- Inside a callback ---- */
+
+quorate *quorate_agent(const quorate_call *call);
+void *quorate_data(const quorate_call *call);
+/* Returns the parameters of the agent's request, such as "user". */
+const quorate_value *quorate_parameters(const quorate_call *call);
+/* Returns the changed entry with "path", "keys" and "moved", or the item with "path" and "op". */
+const quorate_value *quorate_entry(const quorate_call *call);
+/* Sets the message for the client. Return the result from the callback. */
+int quorate_refuse(quorate_call *call, const char *format, ...) QUORATE_PRINTF;
+/* Adds "app-tag" or "path" to the refusal, or "tag" for an operation. */
+void quorate_detail(quorate_call *call, const char *name, const char *text);
+
+/* These functions write the state of a provider, or the output of an operation.
+ *
+ * For a list, begin each entry with quorate_row; the library sends the entries as they come. For a
+ * container or an output, just put the members. `name` is NULL for the elements of an array, and
+ * for the value of a provider of a leaf. quorate_end closes an object or an array. */
+void quorate_row(quorate_call *call);
+void quorate_put_text(quorate_call *call, const char *name, const char *text);
+void quorate_put_number(quorate_call *call, const char *name, long long number); /* to 32 bits */
+void quorate_put_uint64(quorate_call *call, const char *name, unsigned long long number);
+void quorate_put_bool(quorate_call *call, const char *name, int value);
+void quorate_put_json(quorate_call *call, const char *name, const char *json);
+void quorate_object(quorate_call *call, const char *name);
+void quorate_array(quorate_call *call, const char *name);
+void quorate_end(quorate_call *call);
+
+/* ---- Values ----
+ *
+ * These functions accept NULL as a value. They read the member `name` of an object, or the value
+ * itself if `name` is NULL. If it is missing, they return NULL, "" or 0. */
+
+const quorate_value *quorate_member(const quorate_value *value, const char *name);
+const char *quorate_text(const quorate_value *value, const char *name);
+long long quorate_number(const quorate_value *value, const char *name);
+int quorate_true(const quorate_value *value, const char *name);
+/* Iterate over the elements of an array, or the members of an object. */
+const quorate_value *quorate_first(const quorate_value *value);
+const quorate_value *quorate_next(const quorate_value *value);
+const char *quorate_name(const quorate_value *member);
+
+/* ---- Requests ----
+ *
+ * They wait for the response, also inside a callback, and other callbacks may run meanwhile. A
+ * result is valid until the next request or dispatch. A failure returns NULL or -1; see
+ * quorate_error. An edit may have taken place although the connection was lost. */
+
+/* Returns the data at `path` as an object from the root. The default datastore is running. */
+const quorate_value *quorate_get(quorate *agent, const char *datastore, const char *path);
+/* Reads the configuration "before" or "after" the change that `call` votes on. */
+const quorate_value *quorate_get_side(quorate_call *call, const char *side, const char *path);
+/* Edits running. The default `op` is merge. The agent rejects this during a vote. */
+int quorate_edit(quorate *agent, const char *path, const char *op, const char *json);
+/* Replaces the state at `path`. NULL removes it. */
+int quorate_push(quorate *agent, const char *path, const char *json);
+/* Calls an RPC or action. The result has the member "output", if there is any. */
+const quorate_value *quorate_invoke(quorate *agent, const char *path, const char *json_input);
+/* Sends any request, and returns its result. */
+const quorate_value *quorate_request(quorate *agent, const char *method, const char *json);
+
+#ifdef __cplusplus
+}
+#endif
+#endif

@@ -1,0 +1,511 @@
+"""Connects device software to a Quorate agent. This file needs only the standard library.
+
+Create an `Application`, register functions with its decorators, and call `run`. Data follow
+RFC 7951, so numbers of 64 bits and decimals are strings.
+
+The functions for changes run one after the other in the thread that called `run`. Each request to
+a provider or an operation has a thread of its own, so it never delays a vote. A function rejects
+a request by raising `Refused`. Any other exception is logged, and reported as a failure.
+"""
+import collections
+import collections.abc
+import itertools
+import json
+import logging
+import marshal
+import os
+import socket
+import threading
+import time
+
+__all__ = ["Application", "Refused", "AgentError"]
+
+_SOCKET = "/run/quorate/applications.sock"
+_RETRY_MIN_S, _RETRY_MAX_S = 0.02, 1.0
+_PART_ROWS, _PART_BYTES = 512, 256 * 1024
+_REFUSED, _FAILED, _UNKNOWN_METHOD = 1, 2, -32601
+
+_log = logging.getLogger("quorate")
+_encode = json.JSONEncoder(separators=(",", ":"), allow_nan=False).encode
+_decode = json.JSONDecoder().decode
+
+
+class Refused(Exception):
+    """Rejects a change or an operation. The client reads the message and the other arguments in
+    its rpc-error. `tag` applies only to operations.
+    """
+
+    def __init__(self, message, *, app_tag=None, path=None, tag=None):
+        super().__init__(message)
+        self.data = _members(app_tag=app_tag, path=path, tag=tag)
+
+
+class AgentError(Exception):
+    """The agent rejected a request. `data` contains `tag`, `app-tag` and `path`, if they apply."""
+
+    def __init__(self, error):
+        super().__init__(error.get("message"))
+        self.data = error.get("data") or {}
+
+
+class Application:
+    """One participant, provider and user of the agent.
+
+    Participants with a lower `priority` are asked first, and must answer within `deadline_ms`.
+    With `wait`, the ok of a client waits for the `commit` functions. `states` are the paths for
+    `push`; pushed state outlives the connection by `linger_ms`. The default `socket` is
+    $QUORATE_SOCKET, or else /run/quorate/applications.sock.
+
+    Inside a registered function, `current.request` has the parameters of the agent's request.
+    `current.entry` has the `path`, `keys` and `moved` of the changed entry.
+    """
+
+    def __init__(self, name, *, socket=None, priority=None, deadline_ms=None, wait=None,
+                 states=None, linger_ms=None):
+        self.current = threading.local()
+        self._socket = socket or os.environ.get("QUORATE_SOCKET") or _SOCKET
+        self._settings = _members(protocol=1, application=name, priority=priority, wait=wait,
+                                  deadline_ms=deadline_ms, states=states, linger_ms=linger_ms)
+        self._subscriptions, self._providers, self._operations, self._hooks = [], {}, {}, {}
+        self._connection, self._connecting = None, threading.Lock()
+
+    def validate(self, path, form=None):
+        """Registers a function that checks a change below `path`, and reserves nothing.
+
+        For a list, it is called as `function(before, after)` for each entry that differs. For
+        other nodes, or with `form="items"`, it is called as `function(item)` for each node that
+        differs; an item has `path`, `op`, `old` and `new`. The same holds for the other phases.
+        """
+        return self._subscribe("validate", path, form)
+
+    def prepare(self, path, form=None):
+        """Registers a function that checks a change, and reserves what `commit` needs.
+
+        Several changes can be prepared at once. Each of them ends with `commit` or `abort`.
+        """
+        return self._subscribe("prepare", path, form)
+
+    def abort(self, path, form=None):
+        """Registers a function that undoes one successful call of the `prepare` function."""
+        return self._subscribe("abort", path, form)
+
+    def commit(self, path, form=None):
+        """Registers a function that applies a durable change. An exception raises an alarm.
+
+        At first, it gets the whole content. After a reconnect, it gets the entries that differ
+        from those that it has applied, and those for which it failed. Items are not remembered:
+        all of them come again, and `applied` tells when that was the case.
+        """
+        return self._subscribe("commit", path, form)
+
+    def applied(self, function):
+        """Registers `function(first)`, which runs after the last entry or item of each commit.
+
+        `first` is true if the agent has sent the whole content.
+        """
+        return self._register(self._hooks, "applied")(function)
+
+    def connected(self, function):
+        """Registers `function()`, which runs in a new thread after each connect.
+
+        Push the whole state here, because the agent loses it with the connection.
+        """
+        return self._register(self._hooks, "connected")(function)
+
+    def provide(self, path, *, deadline_ms=None, parallel=None, cache_ms=None):
+        """Registers `function()`, which returns the state at `path`, or None.
+
+        For a list, it returns or yields the entries; a generator needs little memory. If `path`
+        is inside lists, it returns or yields `{"keys": {...}, "value": ...}` for each instance.
+        """
+        settings = _members(path=path, deadline_ms=deadline_ms, parallel=parallel, cache_ms=cache_ms)
+        return self._register(self._providers, path, lambda function: (function, settings))
+
+    def operation(self, path, *, deadline_ms=None):
+        """Registers `function(keys, input)`, which returns the output of an RPC or action, or None.
+
+        `keys` contains the keys of the list entries around an action.
+        """
+        settings = _members(path=path, deadline_ms=deadline_ms)
+        return self._register(self._operations, path, lambda function: (function, settings))
+
+    def get(self, path=None, *, xpath=None, datastore=None, side=None):
+        """Returns the selected data as an object from the root. The default datastore is running.
+
+        During a vote, `side` ("before" or "after") reads the configuration around that change.
+        """
+        question = self.current.id if side else None
+        return self.request("get", path=path, xpath=xpath, datastore=datastore, side=side,
+                            question=question).get("data", {})
+
+    def edit(self, *edits, datastore=None):
+        """Applies edits `{"path": ..., "op": ..., "value": ...}` as one durable transaction.
+
+        The agent rejects this while the application owes it a vote.
+        """
+        self.request("edit", edits=edits, datastore=datastore)
+
+    def call(self, path, input=None):
+        """Calls an RPC or action, and returns its output."""
+        return self.request("call", path=path, input=input).get("output", {})
+
+    def push(self, path, value):
+        """Replaces the state at `path`, which is below one of `states`. None removes it."""
+        op = "remove" if value is None else "replace"
+        self.request("state", edits=[_members(path=path, op=op, value=value)])
+
+    def request(self, method, **parameters):
+        """Sends any request from any thread, also without `run`, and returns the result.
+
+        Raises `AgentError` if the agent rejects it, and `OSError` if the agent is not there. An
+        edit may have taken place although the connection was lost.
+        """
+        connection = getattr(self.current, "connection", None) or self._connect()
+        return connection.request(method, _members(**parameters))
+
+    def run(self):
+        """Serves the agent forever, and connects again whenever that is necessary.
+
+        Raises `SystemExit` with the reason if the agent does not accept this application.
+        """
+        pause_s, reported = _RETRY_MIN_S, None
+        while True:
+            try:
+                connection = self._connect()
+                pause_s, reported = _RETRY_MIN_S, None
+                self._serve(connection)
+            except (OSError, AgentError) as error:
+                if isinstance(error, AgentError) and not self._is_temporary(error, pause_s):
+                    name = self._settings["application"]
+                    raise SystemExit(f"quorate: the agent refused {name}: {error}") from None
+                if str(error) != reported:
+                    reported = str(error)
+                    _log.warning("quorate: waiting for the agent at %s: %s", self._socket, error)
+            time.sleep(pause_s)
+            pause_s = min(2 * pause_s, _RETRY_MAX_S)
+
+    def _is_temporary(self, error, pause_s):
+        # The agent may not have noticed yet that the previous connection with this name is closed.
+        may_be_closed = self._connection is not None or pause_s < _RETRY_MAX_S
+        tag = error.data.get("tag")
+        return tag == "resource-denied" or (tag == "in-use" and may_be_closed)
+
+    def _register(self, table, key, wrap=lambda function: function):
+        def decorator(function):
+            if self._connection:
+                raise RuntimeError("register all functions before the application connects")
+            if key in table:
+                raise ValueError(f"a function for {key} is already registered")
+            table[key] = wrap(function)
+            return function
+        return decorator
+
+    def _subscribe(self, phase, path, form):
+        settings = _members(path=path, form=form)
+        subscription = next((one for one in self._subscriptions if one.settings == settings), None)
+        if not subscription:
+            subscription = _Subscription(settings, self.current)
+            self._subscriptions.append(subscription)
+        return self._register(subscription.functions, phase)
+
+    def _connect(self):
+        with self._connecting:
+            if self._connection and self._connection.is_open:
+                return self._connection
+            connection = _Connection(self._socket, self._start)
+            phases = {phase for one in self._subscriptions for phase in one.functions} - {"abort"}
+            try:
+                connection.request("attach", {
+                    **self._settings,
+                    "phases": sorted(phases),
+                    "subscriptions": [one.settings for one in self._subscriptions],
+                    "providers": [settings for _, settings in self._providers.values()],
+                    "operations": [settings for _, settings in self._operations.values()]})
+            except BaseException:
+                connection.close()
+                raise
+            self._connection = connection
+            return connection
+
+    def _serve(self, connection):
+        """Handles the messages about changes until the connection is closed."""
+        if "connected" in self._hooks:
+            threading.Thread(target=self._greet, args=(connection,), daemon=True).start()
+        changes = _Changes(self._subscriptions, self._hooks.get("applied"), self.current)
+        self.current.connection = connection
+        try:
+            while True:
+                answer = changes.handle(connection.next_change())
+                if answer:
+                    connection.send(answer)
+        finally:
+            connection.close()
+            changes.abort_all()
+            self.current.connection = None
+
+    def _greet(self, connection):
+        self.current.connection = connection
+        try:
+            self._hooks["connected"]()
+        except ConnectionError:
+            # The function runs again on the next connection.
+            if connection.is_open:
+                raise
+
+    def _start(self, connection, message):
+        threading.Thread(target=self._answer, args=(connection, message), daemon=True).start()
+
+    def _answer(self, connection, message):
+        """Answers a `read` or a `call`."""
+        id, request = message["id"], message["params"]
+        self.current.connection, self.current.request = connection, request
+        try:
+            if message["method"] == "read":
+                data = self._providers[request["path"]][0]()
+                if isinstance(data, collections.abc.Iterable) and not isinstance(data, (dict, str)):
+                    data = connection.stream(id, iter(data))
+                result = _members(data=data)
+            else:
+                function = self._operations[request["operation"]][0]
+                result = _members(output=function(request.get("keys", {}), request.get("input", {})))
+            connection.send({"id": id, "result": result})
+        except Exception as error:
+            connection.send({"id": id, "error": _error(error)})
+        finally:
+            connection.wanted.discard(id)
+
+
+class _Subscription:
+    """The functions for one path, and the entries that they have applied."""
+
+    def __init__(self, settings, current):
+        self.settings, self.functions, self._current = settings, {}, current
+        # Entries are stored as bytes: these are small, and the application cannot modify them.
+        self._applied, self._failed = {}, set()
+
+    def call(self, phase, entry):
+        self._current.entry = entry
+        if "op" in entry:
+            self.functions[phase](entry)
+        else:
+            self.functions[phase](entry.get("before"), entry.get("after"))
+
+    def commit(self, entry):
+        """Calls the `commit` function, unless it has applied the same entry before."""
+        if "op" in entry:
+            return self.call("commit", entry)
+        path, after = entry["path"], entry.get("after")
+        if "before" not in entry and path in self._applied:
+            entry["before"] = marshal.loads(self._applied[path])[1]
+            if entry["before"] == after and path not in self._failed:
+                return
+        stored = marshal.dumps((entry.get("keys"), after))
+        self._failed.add(path)
+        self.call("commit", entry)
+        self._failed.discard(path)
+        if after is None:
+            self._applied.pop(path, None)
+        else:
+            self._applied[path] = stored
+
+    def deletions(self, seen):
+        """Yields a deletion for each applied entry whose path is not in `seen`."""
+        for path in [path for path in self._applied if path not in seen]:
+            keys, before = marshal.loads(self._applied[path])
+            yield _members(path=path, keys=keys, before=before)
+
+
+class _Changes:
+    """The votes and commits of one connection. Parts are processed as they arrive."""
+
+    def __init__(self, subscriptions, applied, current):
+        self._subscriptions, self._applied, self._current = subscriptions, applied, current
+        self._prepared = {}
+        # The request that has begun to arrive, its first error, and the paths of its entries.
+        self._id, self._error, self._seen = None, None, collections.defaultdict(set)
+
+    def handle(self, message):
+        """Processes a message, and returns the response if it needs one."""
+        method, request = message["method"], message.get("params", {})
+        question = request.get("question")
+        if method == "part":
+            self._part(request["request"], request["method"], request)
+        elif method in ("validate", "prepare", "commit"):
+            self._part(message["id"], method, request)
+            return self._finish(method, request)
+        elif method == "abort" or (method == "cancel" and question == self._id):
+            self._abort(question)
+        elif method == "committed":
+            self._prepared.pop(question, None)
+        elif "id" in message:
+            error = {"code": _UNKNOWN_METHOD, "message": f"unknown method {method}"}
+            return {"id": message["id"], "error": error}
+
+    def abort_all(self):
+        for question in reversed(list(self._prepared)):
+            self._abort(question)
+
+    def _part(self, id, phase, request):
+        if id != self._id:
+            self._abort(self._id)
+            self._id, self._error = id, None
+            self._seen.clear()
+        self._current.id, self._current.request = id, request
+        if phase == "commit":
+            self._prepared.pop(request.get("question"), None)
+        for change in request.get("changes", ()):
+            subscription = self._subscriptions[change["subscription"]]
+            if phase not in subscription.functions:
+                continue
+            for entry in change.get("entries") or change.get("items", ()):
+                if phase == "commit":
+                    self._seen[subscription].add(entry["path"])
+                    self._attempt(subscription.commit, entry)
+                elif not self._error:
+                    self._attempt(subscription.call, phase, entry)
+                    if phase == "prepare" and not self._error and "abort" in subscription.functions:
+                        self._prepared.setdefault(id, []).append((subscription, entry))
+
+    def _finish(self, phase, request):
+        first = request.get("first", False)
+        if first:
+            for subscription in reversed(self._subscriptions):
+                for entry in subscription.deletions(self._seen[subscription]):
+                    self._attempt(subscription.commit, entry)
+        if phase == "commit" and self._applied:
+            self._attempt(self._applied, first)
+        id, self._id = self._id, None
+        self._seen.clear()
+        if self._error:
+            self._abort(id)
+            return {"id": id, "error": self._error}
+        return {"id": id, "result": {}}
+
+    def _attempt(self, function, *arguments):
+        try:
+            function(*arguments)
+        except Exception as error:
+            reported = _error(error)
+            self._error = self._error or reported
+
+    def _abort(self, question):
+        for subscription, entry in reversed(self._prepared.pop(question, ())):
+            try:
+                subscription.call("abort", entry)
+            except Exception:
+                _log.exception("quorate: an abort function failed")
+
+
+class _Connection:
+    """A socket that several threads share.
+
+    There is no thread only for reading, because a handover would double the time of a vote. One of
+    the threads that wait for a message reads, and sorts the messages for all of them.
+    """
+
+    def __init__(self, path, start):
+        with socket.socket(socket.AF_UNIX) as opened:
+            opened.connect(path)
+            self._socket = opened.dup()
+        self._lines, self._start = self._socket.makefile("rb", 64 * 1024), start
+        self._writing, self._arrival = threading.Lock(), threading.Condition(threading.Lock())
+        self._ids, self._responses, self._changes = itertools.count(1), {}, collections.deque()
+        self._is_reading, self.is_open = False, True
+        # The ids of the reads and calls for which the agent still waits.
+        self.wanted = set()
+
+    def __del__(self):
+        # Only now is it certain that no thread uses the file descriptor.
+        if hasattr(self, "_lines"):
+            self._lines.close()
+            self._socket.close()
+
+    def close(self):
+        self.is_open = False
+        self.wanted.clear()
+        try:
+            self._socket.shutdown(socket.SHUT_RDWR)
+        except OSError:
+            pass
+
+    def send(self, message):
+        self._write(_encode({"jsonrpc": "2.0", **message}))
+
+    def stream(self, id, rows):
+        """Sends rows as parts of the response `id`. Returns the rest, which is always empty."""
+        while batch := list(itertools.islice(rows, _PART_ROWS)):
+            if id not in self.wanted:
+                raise Refused("the request was cancelled")
+            self._send_part(id, batch)
+        return []
+
+    def request(self, method, parameters):
+        id = next(self._ids)
+        self.send({"id": id, "method": method, "params": parameters})
+        self._wait(lambda: id in self._responses)
+        response = self._responses.pop(id)
+        if "error" in response:
+            raise AgentError(response["error"])
+        return response["result"]
+
+    def next_change(self):
+        self._wait(lambda: self._changes)
+        return self._changes.popleft()
+
+    def _send_part(self, id, rows):
+        line = _encode({"jsonrpc": "2.0", "method": "part", "params": {"response": id, "data": rows}})
+        if len(line) <= _PART_BYTES or len(rows) == 1:
+            return self._write(line)
+        self._send_part(id, rows[:len(rows) // 2])
+        self._send_part(id, rows[len(rows) // 2:])
+
+    def _write(self, line):
+        try:
+            with self._writing:
+                self._socket.sendall(f"{line}\n".encode(), socket.MSG_NOSIGNAL)
+        except OSError:
+            # The reader reports the end, after the messages that the agent sent before it.
+            self.wanted.clear()
+
+    def _wait(self, has_arrived):
+        with self._arrival:
+            while not has_arrived():
+                if not self.is_open:
+                    raise ConnectionError("the connection was closed")
+                if self._is_reading:
+                    self._arrival.wait()
+                    continue
+                self._is_reading = True
+                self._arrival.release()
+                try:
+                    self._sort(_decode(self._lines.readline().decode()))
+                except (OSError, ValueError):
+                    self.close()
+                finally:
+                    self._arrival.acquire()
+                    self._is_reading = False
+                    self._arrival.notify_all()
+
+    def _sort(self, message):
+        method = message.get("method")
+        if method is None:
+            self._responses[message.get("id")] = message
+        elif method in ("read", "call"):
+            self.wanted.add(message["id"])
+            self._start(self, message)
+        else:
+            if method == "cancel":
+                self.wanted.discard(message["params"]["question"])
+            self._changes.append(message)
+
+
+def _members(**members):
+    """Returns the arguments that are not None, with the names that they have on the wire."""
+    return {name.replace("_", "-"): value for name, value in members.items() if value is not None}
+
+
+def _error(error):
+    if isinstance(error, Refused):
+        return {"code": _REFUSED, "message": str(error), "data": error.data}
+    _log.error("quorate: a function of the application failed", exc_info=error)
+    return {"code": _FAILED, "message": f"{type(error).__name__}: {error}"}

@@ -1,0 +1,82 @@
+"""The software of a small device with simulated links. `tools/quickstart --device` runs it."""
+import threading
+import time
+
+import quorate
+
+INTERFACE = "/example-device:interfaces/interface"
+MANAGEMENT = "mgmt0"
+
+
+class Link:
+    """Stands for the hardware. A link that is up receives and sends packets at a fixed rate."""
+
+    def __init__(self):
+        self.is_up, self.up_s, self.since = False, 0.0, time.monotonic()
+
+    def counters(self):
+        """Returns the numbers of received and of sent packets."""
+        now = time.monotonic()
+        self.up_s += now - self.since if self.is_up else 0
+        self.since = now
+        return int(self.up_s * 120), int(self.up_s * 80)
+
+    def set(self, is_up):
+        self.counters()
+        self.is_up = is_up
+
+    def reset(self):
+        packets = sum(self.counters())
+        self.up_s = 0.0
+        return packets
+
+
+# Providers and operations run in threads of their own.
+links, lock = {}, threading.Lock()
+# With `wait`, a client reads ok only when the link has its new setting.
+app = quorate.Application("device", wait=True)
+
+
+@app.validate(INTERFACE)
+def keep_the_management_link(before, after):
+    if (after or before)["name"] == MANAGEMENT and not (after and after["enabled"]):
+        raise quorate.Refused(f"{MANAGEMENT} carries the management connection and must stay enabled",
+                              app_tag="management-link", path=app.current.entry["path"])
+
+
+@app.commit(INTERFACE)
+def apply(before, after):
+    name = (after or before)["name"]
+    with lock:
+        if after:
+            links.setdefault(name, Link()).set(after["enabled"])
+        else:
+            del links[name]
+    print(f"device: {name} is", "removed" if not after else "up" if after["enabled"] else "down", flush=True)
+
+
+@app.provide(INTERFACE + "/state")
+def state():
+    with lock:
+        readings = [(name, link.is_up, link.counters()) for name, link in links.items()]
+    for name, is_up, (received, sent) in readings:
+        # Numbers of 64 bits are strings in JSON (RFC 7951, 6.1).
+        yield {"keys": {"name": name},
+               "value": {"oper-status": "up" if is_up else "down",
+                         "in-packets": str(received), "out-packets": str(sent)}}
+
+
+@app.operation(INTERFACE + "/reset")
+def reset(keys, input):
+    name = keys["name"]
+    if name == MANAGEMENT:
+        raise quorate.Refused(f"a reset of {name} would cut the management connection")
+    with lock:
+        if name not in links:
+            raise quorate.Refused(f"there is no interface {name}", tag="data-missing")
+        packets = links[name].reset()
+    print(f"device: {name} was reset", flush=True)
+    return {"packets": str(packets)}
+
+
+app.run()

@@ -1,0 +1,6 @@
+<interfaces xmlns="urn:example:device">
+  <interface>
+    <name>eth1</name>
+    <enabled>false</enabled>
+  </interface>
+</interfaces>

@@ -1,5 +1,6 @@
 //! The socket for applications.
 
+mod clients;
 mod device;
 mod following;
 mod operations;

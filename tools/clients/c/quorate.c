@@ -1127,6 +1127,9 @@ static void sort_message(quorate *agent, document *message)
         return;
     } else if (quorate_number(root, "id") == ATTACH_ID) {
         handle_attached(agent, root);
+    } else if (has_text(root, "id", "")) {
+        /* The agent says why it closes the connection. */
+        break_connection(agent, quorate_text(quorate_member(root, "error"), "message"));
     } else {
         for (waiter *one = agent->waiters; one; one = one->outer)
             if (one->id == quorate_number(root, "id") && !one->response) {

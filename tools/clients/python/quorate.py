@@ -4,8 +4,9 @@ Create an `Application`, register functions with its decorators, and call `run`.
 RFC 7951, so numbers of 64 bits and decimals are strings.
 
 The functions for changes run one after the other in the thread that called `run`. Each request to
-a provider or an operation has a thread of its own, so it never delays a vote. A function rejects
-a request by raising `Refused`. Any other exception is logged, and reported as a failure.
+a provider or an operation has a thread of its own, so it never delays a vote; but it may begin only
+when a running function for a change has returned. A function rejects a request by raising `Refused`.
+Any other exception is logged, and reported as a failure.
 """
 import collections
 import collections.abc
@@ -488,8 +489,10 @@ class _Connection:
 
     def _sort(self, message):
         method = message.get("method")
-        if method is None:
-            self._responses[message.get("id")] = message
+        if method is None and message["id"] is None:
+            _log.error("quorate: the agent closes the connection: %s", message["error"]["message"])
+        elif method is None:
+            self._responses[message["id"]] = message
         elif method in ("read", "call"):
             self.wanted.add(message["id"])
             self._start(self, message)

@@ -166,5 +166,6 @@ mod tests {
     fn the_unit_lets_the_agent_set_priorities() {
         check_unit_contains("SystemCallFilter=~@privileged @resources");
         check_unit_contains("SystemCallFilter=setpriority");
+        check_unit_contains("SystemCallFilter=@chown");
     }
 }

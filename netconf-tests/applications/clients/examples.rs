@@ -122,7 +122,8 @@ fn comparable(text: &str) -> String {
 fn the_device_answers_as_readme_shows() {
     let Some(console) = crate::interop::program("netconf-console2") else { return };
     let device = root().join("tools/device");
-    let user = format!("[[users]]\nname = 'admin'\npassword-hash = {PASSWORD_HASH:?}\nadmin = true");
+    let user =
+        format!("[[users]]\nname = 'admin'\npassword-hash = {PASSWORD_HASH:?}\nadmin = true");
     let (directory, initial) = (device.display(), device.join("initial.xml"));
     let arguments = [
         format!("--yang-dir={directory}"),
@@ -136,7 +137,8 @@ fn the_device_answers_as_readme_shows() {
         ssh: Ssh::On,
         ..Settings::default()
     });
-    let program = Program::start(python("tools/device/device.py"), &agent.path("applications.sock"));
+    let program =
+        Program::start(python("tools/device/device.py"), &agent.path("applications.sock"));
     let mut session = agent.session();
     let enabled = read("tools/device/disable-eth1.xml").replace("false", "true");
     edit_when_voting(&mut session, &enabled);

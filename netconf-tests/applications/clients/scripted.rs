@@ -41,7 +41,10 @@ impl Script {
     fn reconnect(&mut self) {
         let attach = self.accept();
         let parameters = &attach["params"];
-        assert_eq!((&parameters["priority"], &parameters["deadline-ms"]), (&json!(3), &json!(20_000)));
+        assert_eq!(
+            (&parameters["priority"], &parameters["deadline-ms"]),
+            (&json!(3), &json!(20_000))
+        );
         self.send(&json!({"id": attach["id"], "result": {}}));
         let push = self.receive();
         assert_eq!(push["method"], "state");
@@ -154,6 +157,7 @@ fn a_stuck_provider_in_python_does_not_delay_a_vote() {
     let mut command = Language::Python.probe();
     command.env("STUCK", "yes");
     let mut script = Script::start(command);
-    script.send(&json!({"id": 1, "method": "read", "params": {"path": "/bench-device:ports/port"}}));
+    script
+        .send(&json!({"id": 1, "method": "read", "params": {"path": "/bench-device:ports/port"}}));
     assert_eq!(script.ask(2, "prepare", "1=refuse", &json!({})), 1);
 }

@@ -112,9 +112,11 @@ fn readme_shows_the_examples_and_the_others_are_short() {
     }
 }
 
-/// Returns the words of a text. It omits counters, which differ in each run.
+/// Returns the words of a text. It omits counters, which differ in each run, and a declaration
+/// that the client adds and README leaves out.
 fn comparable(text: &str) -> String {
-    let text = regex::Regex::new(">[0-9]+<").unwrap().replace_all(text, "><").into_owned();
+    let text = text.replace(r#" xmlns:nc="urn:ietf:params:xml:ns:netconf:base:1.0""#, "");
+    let text = regex::Regex::new(">[0-9]+<").unwrap().replace_all(&text, "><").into_owned();
     text.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 

@@ -112,11 +112,12 @@ fn readme_shows_the_examples_and_the_others_are_short() {
     }
 }
 
-/// Returns the words of a text. It omits counters, which differ in each run, and a declaration
+/// Returns the words of a text. It omits the numbers that differ in each run, and a declaration
 /// that the client adds and README leaves out.
 fn comparable(text: &str) -> String {
     let text = text.replace(r#" xmlns:nc="urn:ietf:params:xml:ns:netconf:base:1.0""#, "");
-    let text = regex::Regex::new(">[0-9]+<").unwrap().replace_all(&text, "><").into_owned();
+    let varying = regex::Regex::new(">[0-9]+<|urn:uuid:[-0-9a-f]+").unwrap();
+    let text = varying.replace_all(&text, "><");
     text.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 

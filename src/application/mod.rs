@@ -12,7 +12,7 @@ pub(crate) mod message;
 pub(crate) mod offers;
 pub(crate) mod requests;
 
-#[cfg(test)]
-mod tests;
 pub(crate) mod state;
 pub(crate) mod state_tree;
+#[cfg(test)]
+mod tests;

@@ -28,8 +28,15 @@ fn check(path: &str, before: Value, after: Value, expected: Value) {
     });
     let params = json!({ "protocol": 1, "application": "a", "subscriptions": [{ "path": path }] });
     let subscriptions = &Attach::parse(schema, &params.to_string()).unwrap().subscriptions;
-    let request =
-        ChangeRequest { schema, subscriptions, id: 1, method: "commit", members: "", before, after };
+    let request = ChangeRequest {
+        schema,
+        subscriptions,
+        id: 1,
+        method: "commit",
+        members: "",
+        before,
+        after,
+    };
     let last = request.write(&Steps::only(1000), &mut |_| panic!("a part")).unwrap();
     let change = &serde_json::from_slice::<Value>(&last.text).unwrap()["params"]["changes"][0];
     assert_eq!(*change.get("entries").unwrap_or(&change["items"]), expected);
@@ -48,9 +55,7 @@ fn a_change_beside_the_path_gives_nothing() {
 #[test]
 fn entries_are_found_below_nodes_that_come_and_go() {
     let with = |p: Value| json!({ "l": [{ "k": 1, "p": p }] });
-    let entry = |side: &str| {
-        json!([{ "path": "/m:c/l[k='1']/p/i[j='2']", "keys": { "k": 1 }, side: { "j": 2, "d": 7 } }])
-    };
+    let entry = |side: &str| json!([{ "path": "/m:c/l[k='1']/p/i[j='2']", "keys": { "k": 1 }, side: { "j": 2, "d": 7 } }]);
     let full = with(json!({ "i": [{ "j": 2 }] }));
     for empty in [json!({}), json!({ "l": [{ "k": 1 }] }), with(json!({}))] {
         check("/m:c/l/p/i", empty.clone(), full.clone(), entry("after"));

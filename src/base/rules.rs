@@ -85,8 +85,7 @@ pub(crate) enum Rule {
     RequiredBlocks,
     /// Changes that have a voter in common are voted on one on top of the other (L13).
     VotesInOrder,
-    /// A change that is merged with the head after its vote must look the same to its voters (L13).
-    VotedIsCommitted,
+
     /// A member that hears no leader after its start starts its participants nevertheless (U0).
     StartsAlone,
     /// A new leader checks the age of a confirmed commit before it evaluates a request that could
@@ -177,7 +176,6 @@ impl Rule {
         (Rule::DeadIsNo, "dead-is-no"),
         (Rule::RequiredBlocks, "required-blocks"),
         (Rule::VotesInOrder, "votes-in-order"),
-        (Rule::VotedIsCommitted, "voted-is-committed"),
         (Rule::StartsAlone, "starts-alone"),
         (Rule::AgeBeforeRequests, "age-before-requests"),
         (Rule::CommitIndexWritten, "commit-index-written"),

@@ -1,6 +1,5 @@
 //! A node that runs in this process, from start to shutdown.
 
-use crate::yang::schema::Schema;
 use super::configuration::{Settings, User};
 use super::engine::{self, EngineError};
 use super::listeners::{self, Addresses};
@@ -19,6 +18,7 @@ use crate::io::ssh::accounts::Accounts;
 use crate::io::{clock, computations, shutdown};
 use crate::management::server::Features;
 use crate::management::server::Server;
+use crate::yang::schema::Schema;
 use anyhow::Context;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};

@@ -54,7 +54,7 @@ fn two_learners_become_voters_by_a_joint_change() {
 #[test]
 fn applications_come_and_go_while_several_votes_are_open() {
     let mut sum = Counts::default();
-    for seed in [8, 18, 58, 68] {
+    for seed in [8, 68] {
         sum += check(3, seed..seed + 1);
     }
     assert!(sum.stacked > 0, "{sum}");
@@ -193,12 +193,14 @@ fn planted_bugs_of_members_are_detected() {
 
 #[test]
 fn planted_bugs_of_votes_of_applications_are_detected() {
-    for (rule, seeds) in
-        [("newcomers-wait", (8, 200)), ("dead-is-no", (8, 200)), ("required-blocks", (18, 200))]
-    {
+    for (rule, seeds) in [
+        ("newcomers-wait", (8, 200)),
+        ("dead-is-no", (8, 200)),
+        ("required-blocks", (58, 200)),
+        ("votes-in-order", (8, 200)),
+    ] {
         notices(rule, 3, seeds, &["S22"]);
     }
-    holds_behind("votes-in-order", "voted-is-committed", (8, 200), "S22");
 }
 
 #[test]

@@ -9,6 +9,7 @@ use crate::base::ids::Incarnation;
 use crate::base::level::SEPARATE_VOTES;
 use crate::base::limits::{PREPARE_LEASE_MS, TX_QUEUE_MAX};
 use crate::base::policy::Policy;
+use crate::base::rules::Rule;
 use crate::base::time::Now;
 use crate::replication::apply::data_digest;
 use crate::replication::message::{PeerMessage, Prepare, PrepareAsk, Verdict};
@@ -133,12 +134,15 @@ impl Agent {
             return;
         }
         let voters = self.voters_of(&question);
+        let is_ordered = self.rules.hold(Rule::VotesInOrder);
         let is_rival = |it: &Answering| {
             let other = (it.question.term, it.question.slot);
             let is_below = question.below().is_some_and(|it| other.0 == it.0 && other <= it);
             let is_alone = question.scope.is_none() || it.question.scope.is_none();
             other == slot
-                || !is_below && (is_alone || it.voters.iter().any(|voter| voters.contains(voter)))
+                || !is_below
+                    && (is_alone
+                        || is_ordered && it.voters.iter().any(|voter| voters.contains(voter)))
         };
         if answering.iter().any(|(other, it)| *other > slot && is_rival(it)) {
             return;

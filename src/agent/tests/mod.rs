@@ -38,6 +38,7 @@ const MODEL: &str = r#"module m { namespace "urn:m"; prefix m; yang-version 1.1;
         leaf b { type int32 { range "0..100"; } must ". != 13"; }
         leaf twin { type string; }
         leaf needs { type string; must "../a"; }
+        leaf bound { type string; when "../a = '0' or not(../b)"; }
     } }"#;
 
 struct World {

@@ -112,7 +112,14 @@ fn session_keys(sessions: &file::SessionsTable) -> [&'static str; 5] {
 
 fn application_keys(applications: &file::ApplicationsTable) -> [&'static str; 6] {
     let file::ApplicationsTable { path: _, group: _, accounts: _, required: _ } = applications;
-    ["applications.path","applications.group","applications.accounts","applications.required.name","applications.required.paths","applications.required.user",]
+    [
+        "applications.path",
+        "applications.group",
+        "applications.accounts",
+        "applications.required.name",
+        "applications.required.paths",
+        "applications.required.user",
+    ]
 }
 
 fn cluster_keys(cluster: &file::ClusterTable) -> [&'static str; 9] {

@@ -1,7 +1,6 @@
 //! The applications of this node. The thread of the agent hands them their tasks here, and never
 //! waits for one of them.
 
-use tokio::sync::mpsc::error::TrySendError;
 use super::follower::Mailbox;
 use super::lock;
 use super::record::Record;
@@ -16,6 +15,7 @@ use crate::management::view::{ApplicationPresence, ApplicationState};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
+use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, timeout_at};
 
@@ -321,7 +321,9 @@ impl Drop for Enrolment {
     fn drop(&mut self) {
         // The agent must learn of the end before another connection can take the name.
         let gone = Input::Voter(self.id, VoterEvent::Gone);
-        if self.is_known_to_agent && let Err(TrySendError::Full(gone)) = self.registry.inputs.try_send(gone) {
+        if self.is_known_to_agent
+            && let Err(TrySendError::Full(gone)) = self.registry.inputs.try_send(gone)
+        {
             let inputs = self.registry.inputs.clone();
             // The task needs no owner: it ends when the agent takes the event, or has stopped.
             drop(tokio::spawn(async move { inputs.send(gone).await.is_ok() }));

@@ -45,6 +45,21 @@ fn a_change_that_others_have_made_invalid_during_its_vote_fails() {
 }
 
 #[test]
+fn a_change_is_voted_on_again_if_others_have_altered_its_effect() {
+    let mut cluster = Cluster::for_applications(1);
+    assert_eq!(
+        [cluster.write("a", "0"), cluster.write("bound", "y")],
+        [const { Some(Answer::Ok) }; 2]
+    );
+    let voter = cluster.connect_voter(1, cluster.voter("v", &["a", "bound"]));
+    cluster.change("a", "x");
+    assert_eq!(cluster.write("b", "1"), Some(Answer::Ok));
+    cluster.accepts(voter, "voting, prepare a=0 bound=y > a=x bound=y");
+    cluster.accepts(voter, "abort, prepare a=0 b=1 bound=y > a=x b=1");
+    cluster.check_running("a=x b=1 twin=0");
+}
+
+#[test]
 fn changes_with_the_same_voters_are_stacked_and_decided_in_order() {
     let (mut cluster, voters) = with_voters(3);
     let replies = ["1", "2"].map(|value| cluster.change("a", value));

@@ -1,8 +1,8 @@
 //! Applications that follow the configuration.
 
-use super::support::{NAME, ROUTE, add_route, added, follower};
+use super::support::{NAME, RESET, ROUTE, add_route, added, agent_with_actions, follower};
 use crate::support::RandomNumbers;
-use crate::support::agent::{Agent, Settings};
+use crate::support::agent::Agent;
 use crate::support::routes::{no_routes, routes};
 use crate::support::socket::{Socket, await_listed, command};
 use serde_json::{Value, json};
@@ -11,15 +11,10 @@ use std::collections::BTreeMap;
 const PORT: &str = "/quorate-test-defaults:port";
 const BOX: &str = "/quorate-test-access:box";
 
-fn agent() -> Agent {
-    let modules = ["quorate-test-defaults", "quorate-test-access"].map(str::to_owned).to_vec();
-    Agent::start_with(Settings { modules: Some(modules), ..Settings::default() })
-}
-
 /// Follows a path, and compares the entries or items that each of these edits gives.
 #[track_caller]
 fn check(path: &str, steps: &[(Value, Value)]) {
-    let agent = agent();
+    let agent = agent_with_actions();
     let mut socket = Socket::attach(&agent, "a", json!({ "subscriptions": [{ "path": path }] }));
     assert_eq!(socket.accept("commit")["params"]["changes"], json!([]));
     for (edits, expected) in steps {
@@ -122,7 +117,7 @@ fn apply(copy: &mut BTreeMap<String, Value>, request: &Value) {
 
 #[test]
 fn the_entries_of_all_revisions_add_up_to_the_whole_content() {
-    let (agent, mut random) = (agent(), RandomNumbers::new(16));
+    let (agent, mut random) = (agent_with_actions(), RandomNumbers::new(16));
     let paths = [PORT.to_owned(), format!("{PORT}/queue")].map(|path| json!({ "path": path }));
     let mut socket = Socket::attach(&agent, "a", json!({ "subscriptions": paths }));
     let mut last = 0;
@@ -215,6 +210,7 @@ fn the_ok_waits_for_an_application_that_asks_for_it() {
         socket.fail(&commit, json!({ "code": 2, "message": "the port is gone" }));
     };
     check(1, &mut fail, false);
+    check(1, &mut || (), false);
     let (status, text) = command(&agent, &["cluster", "status"]);
     assert!(
         status == 4 && text.contains("! The application routes could not apply revision"),
@@ -225,6 +221,7 @@ fn the_ok_waits_for_an_application_that_asks_for_it() {
     assert_eq!(command(&agent, &["cluster", "status"]).0, 0);
     let mut socket = Some(socket);
     check(3, &mut || drop(socket.take().unwrap().expect("commit")), false);
+    check(4, &mut || (), false);
     check(4, &mut || (), false);
     assert!(!session.edit("running", NAME).raw.contains("applied"));
 }
@@ -240,6 +237,7 @@ fn the_ok_waits_no_longer_than_the_deadline() {
     assert!(reply.is_ok() && reply.raw.contains("x:applied=\"false\""), "{}", reply.raw);
     assert_eq!(reply.raw.matches("applied").count(), 1);
     await_listed(&agent, "routes", "missed-deadlines", json!(1));
+    assert!(session.edit("running", &routes([1])).raw.contains("applied"), "the same again");
 }
 
 #[test]
@@ -258,4 +256,23 @@ fn a_node_that_stops_still_tells_the_rollback_of_a_confirmed_commit() {
     assert_eq!(socket.next(), None);
     agent.await_end();
     assert!(!agent.path("applications.sock").exists());
+}
+
+#[test]
+fn a_path_names_one_entry_whatever_its_key_is() {
+    let (id, path) = ("a'b\"", format!("{BOX}/item[id=concat('a',\"'\",'b\"')]"));
+    let edits = json!([{ "path": BOX, "value": { "item": [{ "id": id }] } }]);
+    let expected = json!([{ "path": path, "after": { "id": id, "colour": "red" } }]);
+    check(&format!("{BOX}/item"), &[(edits, expected)]);
+}
+
+#[test]
+fn no_ok_waits_for_an_application_that_was_refused() {
+    let agent = agent_with_actions();
+    let mut params = json!({ "operations": [{ "path": RESET }] });
+    let mut owner = Socket::attach(&agent, "a", params.clone());
+    (params["subscriptions"], params["wait"]) = (json!([{ "path": BOX }]), json!(true));
+    Socket::connect(&agent).try_attach("b", params).unwrap_err();
+    let edits = json!({ "edits": [{ "path": format!("{BOX}/name"), "value": "x" }] });
+    assert_eq!(owner.request("edit", edits), Ok(json!({})));
 }

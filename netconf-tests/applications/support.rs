@@ -7,6 +7,7 @@ use crate::support::socket::Socket;
 use serde_json::{Value, json};
 
 pub(super) const ROUTE: &str = "/bench-routes:routes/route";
+pub(super) const RESET: &str = "/quorate-test-access:box/item/reset";
 /// A change of other data than routes.
 pub(super) const NAME: &str = "<top xmlns=\"urn:quorate:test\"><name>other</name></top>";
 /// The settings that require the application `routes`.
@@ -15,6 +16,12 @@ pub(super) const REQUIRED: &str =
 
 pub(super) fn agent_with(file: &str) -> Agent {
     Agent::start_with(Settings { file: file.to_owned(), ..Settings::default() })
+}
+
+/// Starts an agent with the modules for defaults and for access control, which has the action `RESET`.
+pub(super) fn agent_with_actions() -> Agent {
+    let modules = ["quorate-test-defaults", "quorate-test-access"].map(str::to_owned).to_vec();
+    Agent::start_with(Settings { modules: Some(modules), ..Settings::default() })
 }
 
 /// Attaches the application `routes` for all routes, and accepts the first content.

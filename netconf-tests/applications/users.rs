@@ -1,6 +1,6 @@
 //! Applications as users, and the accounts that may do more.
 
-use super::support::{REQUIRED, ROUTE, agent_with, route_edit};
+use super::support::{REQUIRED, RESET, ROUTE, agent_with, route_edit};
 use crate::support::access::nacm;
 use crate::support::agent::{Agent, Settings, program};
 use crate::support::routes::{read_ids, routes};
@@ -157,9 +157,31 @@ fn only_listed_accounts_take_part_and_all_others_are_under_access_control() {
     assert!(user.socket.request("state", json!({ "edits": [] })).is_err());
 
     // Users have their own limit of connections.
-    let mut more: Vec<Stranger> = (1..32).map(|_| Stranger::connect(&agent, "nobody")).collect();
+    let mut more: Vec<Stranger> = (1..16).map(|_| Stranger::connect(&agent, "nobody")).collect();
     more.iter_mut().for_each(|it| drop(it.socket.try_attach("a", json!({})).unwrap()));
     let refusal = Stranger::connect(&agent, "nobody").socket.next().unwrap();
     assert_eq!(refusal["error"]["message"], "too many applications are connected");
+    for account in ["70001", "70002", "70003"].repeat(16) {
+        more.push(Stranger::connect(&agent, account));
+        more.last_mut().unwrap().socket.try_attach("a", json!({})).unwrap();
+    }
+    assert!(Stranger::connect(&agent, "70004").socket.next().unwrap()["error"].is_object());
     Stranger::connect(&agent, "bin").socket.try_attach("b", json!({})).unwrap();
+}
+
+#[test]
+fn an_application_that_dies_during_a_call_leaves_no_lock_behind() {
+    let agent = super::support::agent_with_actions();
+    let operations = json!({ "operations": [{ "path": RESET, "deadline-ms": 3_600_000 }] });
+    let (mut handler, mut socket) =
+        (Socket::attach(&agent, "a", operations), Socket::attach(&agent, "b", json!({})));
+    let item = "/quorate-test-access:box/item[id='1']";
+    socket.request("edit", json!({ "edits": [{ "path": item, "value": {} }] })).unwrap();
+    let input = json!({ "target": { "running": [null] } });
+    socket.request("call", json!({ "path": "/ietf-netconf:lock", "input": input })).unwrap();
+    socket.send_request("call", json!({ "path": format!("{item}/reset") }));
+    let call = handler.expect("call");
+    drop(socket);
+    assert_eq!(handler.expect("cancel")["params"]["question"], call["id"]);
+    agent.session().ok("<lock><target><running/></target></lock>");
 }

@@ -66,6 +66,11 @@ fn a_voter_that_thinks_can_read_both_sides_and_delays_no_other_path() {
     assert_eq!([side("before"), side("after")], [json!(null), json!("0000001")]);
     let error = socket.request("edit", route_edit(2)).unwrap_err();
     assert_eq!(error["data"]["app-tag"], "quorate:question-open");
+    let lock =
+        json!({ "path": "/ietf-netconf:lock", "input": { "target": { "running": [null] } } });
+    assert_eq!(socket.request("call", lock).unwrap_err()["data"], error["data"]);
+    // If each of these waited for the answer behind them, the deadline would be over.
+    (0..300).for_each(|_| _ = socket.send_request("edit", json!({ "edits": [] })));
     socket.answer(&question, json!({}));
     session.reply().ok();
 }
@@ -143,6 +148,9 @@ fn a_required_application_that_is_away_blocks_only_its_own_paths() {
         );
     };
     check_blocked();
+    let elsewhere = json!({ "subscriptions": [{ "path": "/quorate-test:top" }] });
+    let error = Socket::connect(&agent).try_attach("routes", elsewhere).unwrap_err();
+    assert!(error["message"].as_str().unwrap().contains("is required for /bench-routes:routes"));
     let mut socket = follower(&agent, json!({}));
     socket.expect("voting");
     agent.session().edit("running", &routes([2])).ok();
@@ -228,4 +236,29 @@ fn a_member_that_starts_alone_gives_its_application_what_it_has() {
     let params = json!({ "subscriptions": [{ "path": ROUTE }] });
     let first = Socket::attach(&cluster.nodes[0].agent, "routes", params).expect("commit");
     assert_eq!((added(&first), &first["params"]["stale"]), (vec![1], &json!(true)));
+    cluster.nodes[1].agent.spawn();
+    cluster.ready(1);
+    eventually("there is a leader", || cluster.nodes[0].status()["leader"].as_str().map(drop));
+    let params = json!({ "subscriptions": [{ "path": ROUTE }] });
+    let later = Socket::attach(&cluster.nodes[0].agent, "later", params).expect("commit");
+    assert_eq!(later["params"].get("stale"), None);
+}
+
+#[test]
+fn an_edit_from_within_a_commit_neither_hangs_nor_lets_another_change_pass() {
+    let agent = Agent::start();
+    let (mut socket, mut session) = (voter(&agent, PATIENT), agent.session());
+    add_route(&mut session, 1);
+    socket.accept("prepare");
+    session.reply().ok();
+    let commit = socket.expect("commit");
+    add_route(&mut session, 2);
+    eventually("the vote is open", || {
+        let state = command(&agent, &["cluster", "status", "--json"]).1;
+        (!state.contains("\"queue-depth\": 0")).then_some(())
+    });
+    socket.request("edit", route_edit(3)).unwrap();
+    check(&mut session, "a change of its own");
+    socket.answer(&commit, json!({}));
+    assert_eq!(added(&socket.accept("commit")), [3]);
 }

@@ -1,8 +1,10 @@
 //! Decides which accounts may do more on the socket for applications than a user does.
 
 use super::attach::Attach;
+use super::message::invalid;
 use crate::base::identity::Identity;
 use crate::management::error::{ErrorTag, ErrorType, RequestError};
+use crate::yang::schema::NodeId;
 use std::collections::BTreeMap;
 
 /// The accounts of the section `[applications]`.
@@ -10,8 +12,18 @@ use std::collections::BTreeMap;
 pub(crate) struct AccountRules {
     /// The accounts that may take part, besides root and the account of the agent.
     pub(crate) accounts: Vec<String>,
-    /// The names of the required applications, each with the only account that may use it.
-    pub(crate) required: BTreeMap<String, Option<String>>,
+    /// The required applications by their names.
+    pub(crate) required: BTreeMap<String, Requirement>,
+}
+
+/// The conditions for the use of the name of a required application.
+#[derive(Debug, Clone)]
+pub(crate) struct Requirement {
+    /// The only account that may use it.
+    pub(crate) account: Option<String>,
+    /// The application needs a subscription at, above or below each of these paths. Each comes with
+    /// its text.
+    pub(crate) paths: Vec<(Vec<NodeId>, String)>,
 }
 
 impl AccountRules {
@@ -34,11 +46,27 @@ impl AccountRules {
                 "the account {account} may only get, edit and call: to let it take part, add it to \
                  accounts in [applications]"
             ),
-            Some(Some(owner)) if owner != account => {
+            Some(Requirement { account: Some(owner), .. }) if owner != account => {
                 format!("only the account {owner} may attach as the application {name}")
             }
-            Some(_) | None => return Ok(true),
+            Some(requirement) => return requirement.check_paths(attach).map(|()| true),
+            None => return Ok(true),
         };
         Err(RequestError::new(ErrorType::Protocol, ErrorTag::AccessDenied, message))
+    }
+}
+
+impl Requirement {
+    /// Refuses an application that would let changes of a required path pass without hearing of them.
+    fn check_paths(&self, Attach { name, subscriptions, .. }: &Attach) -> Result<(), RequestError> {
+        let is_followed = |path: &[NodeId]| {
+            subscriptions.iter().any(|it| it.path.starts_with(path) || path.starts_with(&it.path))
+        };
+        match self.paths.iter().find(|(path, _)| !is_followed(path)) {
+            Some((_, text)) => Err(invalid(format!(
+                "the application {name} is required for {text}, so it must subscribe to data there"
+            ))),
+            None => Ok(()),
+        }
     }
 }

@@ -60,6 +60,17 @@ pub(crate) struct NewRevision {
     pub(crate) is_own: bool,
 }
 
+impl ChangeTask {
+    /// Returns the call, if the agent expects an answer to the task.
+    fn vote(&self) -> Option<CallId> {
+        if let Self::Vote { call, .. } | Self::NeedlessVote(call) = self {
+            Some(*call)
+        } else {
+            None
+        }
+    }
+}
+
 impl Backlog {
     /// Adds a task. Returns false if the application is too far behind, so that it gets the whole
     /// configuration in place of its revisions.
@@ -84,7 +95,10 @@ impl Backlog {
             | ChangeTask::Committed(_)
             | ChangeTask::Voting => None,
         };
-        self.tasks.push_back(task);
+        // A revision comes before the votes that wait, because they are about later changes.
+        let is_commit = matches!(task, ChangeTask::Commit(_));
+        let overtaken = self.tasks.iter().rev().take_while(|it| is_commit && it.vote().is_some());
+        self.tasks.insert(self.tasks.len() - overtaken.count(), task);
         if let Some(first) = first {
             self.start_again(first);
         }
@@ -121,6 +135,13 @@ impl Backlog {
         Some(task)
     }
 
+    /// Removes all votes, and returns their calls. The caller must answer them.
+    pub(crate) fn take_votes(&mut self) -> Vec<CallId> {
+        let calls = self.tasks.iter().filter_map(ChangeTask::vote).collect();
+        self.tasks.retain(|task| task.vote().is_none());
+        calls
+    }
+
     /// Spares the application a vote that it has not been asked for yet. Returns whether there was
     /// one.
     pub(crate) fn withdraw(&mut self, of: CallId) -> bool {
@@ -141,17 +162,21 @@ mod tests {
     use crate::yang::tree::Tree;
     use std::sync::Arc;
 
+    fn commit(revision: u64, bytes: u64) -> ChangeTask {
+        let (before, after, user, origin) =
+            (Tree::default(), Tree::default(), String::new(), "".into());
+        let change = Arc::new(Proposed { before, after, user, session: None, origin });
+        let (prepared, revision) = ((revision == 1).then_some(CallId(7)), Revision(revision));
+        let commit = NewRevision { revision, change, bytes, prepared, is_own: false };
+        ChangeTask::Commit(commit)
+    }
+
     /// Adds revisions of these sizes, of which the first was prepared, and compares the last tasks.
     #[track_caller]
     fn check(sizes: &[u64], expected: &[&str]) {
         let mut backlog = Backlog::default();
         for (bytes, revision) in sizes.iter().copied().zip(1..) {
-            let (before, after, user, origin) =
-                (Tree::default(), Tree::default(), String::new(), "".into());
-            let change = Arc::new(Proposed { before, after, user, session: None, origin });
-            let (prepared, revision) = ((revision == 1).then_some(CallId(7)), Revision(revision));
-            let commit = NewRevision { revision, change, bytes, prepared, is_own: false };
-            backlog.push(ChangeTask::Commit(commit));
+            backlog.push(commit(revision, bytes));
         }
         let text = |task| match task {
             ChangeTask::First(it) => format!("first {}", it.revision.0),
@@ -161,6 +186,17 @@ mod tests {
         let tasks: Vec<String> = std::iter::from_fn(|| backlog.pop()).map(text).collect();
         assert_eq!(tasks[tasks.len().saturating_sub(3)..], *expected);
         assert_eq!((backlog.revisions, backlog.bytes), (0, 0));
+    }
+
+    #[test]
+    fn a_revision_overtakes_waiting_votes_but_no_abort() {
+        let mut backlog = Backlog::default();
+        let vote = |call| ChangeTask::NeedlessVote(CallId(call));
+        for task in [vote(1), ChangeTask::Abort(CallId(1)), vote(2), vote(3), commit(1, 1)] {
+            backlog.push(task);
+        }
+        assert!(matches!(backlog.tasks[2], ChangeTask::Commit(_)));
+        assert_eq!((backlog.take_votes(), backlog.tasks.len()), ([1, 2, 3].map(CallId).into(), 2));
     }
 
     #[test]

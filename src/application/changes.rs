@@ -1,6 +1,7 @@
 //! A change of running as the requests `validate`, `prepare` and `commit` contain it.
 
 use super::attach::{ChangeForm, Subscription};
+use super::state::key_name;
 use crate::api::change::{ItemKind, NodeItem, each_item};
 use crate::base::limits::APPLICATION_PART_BYTES;
 use crate::base::steps::{Steps, Stopped};
@@ -264,7 +265,7 @@ impl<'a> EntryWriter<'a, '_, '_> {
         self.parts.begin(self.subscription, &self.path)?;
         let (schema, out) = (self.parts.request.schema, &mut self.parts.text);
         let Some((own, enclosing)) = self.path.0.split_last() else { return Ok(()) };
-        push_keys(out, schema, enclosing);
+        push_keys(out, schema, enclosing, own.node);
         let names: [&[u8]; 2] = [b",\"before\":", b",\"after\":"];
         for ((side, entry), name) in self.sides.iter_mut().zip(entry).zip(names) {
             let Some(entry) = entry else { continue };
@@ -278,15 +279,14 @@ impl<'a> EntryWriter<'a, '_, '_> {
     }
 }
 
-/// Appends the member `keys`, if the path contains list entries. Of keys with the same name, the
-/// innermost one comes last.
-fn push_keys(out: &mut Vec<u8>, schema: &Schema, path: &[InstanceStep]) {
+/// Appends the member `keys`, if the path above `list` contains list entries.
+fn push_keys(out: &mut Vec<u8>, schema: &Schema, path: &[InstanceStep], list: NodeId) {
     let mut separator: &[u8] = b",\"keys\":{";
     for InstanceStep { node, selector } in path {
         let Selector::Keys(values) = selector else { continue };
         for (key, value) in schema.keys(*node).iter().zip(values) {
             out.extend_from_slice(std::mem::replace(&mut separator, b","));
-            push_string(out, &schema.node(*key).name);
+            push_string(out, &key_name(schema, *key, list));
             out.push(b':');
             push_value(out, schema, *key, value);
         }

@@ -182,7 +182,7 @@ pub(super) fn keys_text(schema: &Schema, node: NodeId, keys: &KeyValues) -> Stri
 
 /// Returns the name of a key in `keys`. It is `list/key` if a list that is nearer to `node` has a key
 /// with the same name.
-fn key_name(schema: &Schema, key: NodeId, node: NodeId) -> String {
+pub(super) fn key_name(schema: &Schema, key: NodeId, node: NodeId) -> String {
     let (name, list) = (&schema.node(key).name, schema.node(key).parent);
     let nearer = schema.ancestors(node).take_while(|id| Some(*id) != list && Some(node) != list);
     let mut others = nearer.chain([node]).flat_map(|list| schema.keys(list));

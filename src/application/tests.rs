@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 const MODULE: &str = "module m { namespace m; prefix m; container c { leaf name { type string; } \
     leaf-list tag { type string; } list l { key k; leaf k { type uint8; } \
-    container p { presence p; list i { key j; leaf j { type uint8; } \
+    container p { presence p; list i { key k; leaf k { type uint8; } \
     leaf d { type uint8; default 7; } } } } } }";
 
 /// Compares the entries or items between two contents of the container. `null` means that the agent's
@@ -55,8 +55,8 @@ fn a_change_beside_the_path_gives_nothing() {
 #[test]
 fn entries_are_found_below_nodes_that_come_and_go() {
     let with = |p: Value| json!({ "l": [{ "k": 1, "p": p }] });
-    let entry = |side: &str| json!([{ "path": "/m:c/l[k='1']/p/i[j='2']", "keys": { "k": 1 }, side: { "j": 2, "d": 7 } }]);
-    let full = with(json!({ "i": [{ "j": 2 }] }));
+    let entry = |side: &str| json!([{ "path": "/m:c/l[k='1']/p/i[k='2']", "keys": { "l/k": 1 }, side: { "k": 2, "d": 7 } }]);
+    let full = with(json!({ "i": [{ "k": 2 }] }));
     for empty in [json!({}), json!({ "l": [{ "k": 1 }] }), with(json!({}))] {
         check("/m:c/l/p/i", empty.clone(), full.clone(), entry("after"));
         check("/m:c/l/p/i", full.clone(), empty, entry("before"));

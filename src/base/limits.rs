@@ -207,7 +207,9 @@ pub(crate) const PARTICIPANT_CALLS_MAX: usize = 4096;
 /// Connections of the accounts that may take part as applications.
 pub(crate) const APPLICATION_CONNECTIONS_MAX: usize = 256;
 /// Connections of all other accounts to the socket for applications.
-pub(crate) const APPLICATION_USER_CONNECTIONS_MAX: usize = 32;
+pub(crate) const APPLICATION_USER_CONNECTIONS_MAX: usize = 64;
+/// Connections of one of these other accounts.
+pub(crate) const APPLICATION_ACCOUNT_CONNECTIONS_MAX: usize = 16;
 /// Applications that a node lists, including the absent ones.
 pub(crate) const APPLICATION_RECORDS_MAX: usize = 512;
 /// Seconds from the start of a connection of an application to its `attach`.

@@ -132,7 +132,10 @@ pub(crate) async fn open_applications(
     shutdown: Shutdown,
 ) -> anyhow::Result<Option<UnixServer<ApplicationService>>> {
     let UnixListen::At(path) = &settings.applications.path else { return Ok(None) };
-    let (rules, node) = (settings.applications.rules(), settings.cluster.name_or_default());
+    let (rules, node) = (
+        settings.applications.rules(&sessions.server().schema),
+        settings.cluster.name_or_default(),
+    );
     let service = ApplicationService::new(sessions, rules, &node, admission.clone(), shutdown);
     let server = UnixServer::open(path, 0o600, service, admission).await?;
     if let Some(group) = &settings.applications.group {

@@ -57,6 +57,17 @@ impl Request {
         }
     }
 
+    /// Returns whether the request asks for another content of running.
+    pub(crate) fn changes_running(&self) -> bool {
+        matches!(
+            self,
+            Self::Commit(_)
+                | Self::EditConfig { target: Datastore::Running, .. }
+                | Self::EditData { target: Datastore::Running, .. }
+                | Self::CopyConfig { target: Datastore::Running, .. }
+        )
+    }
+
     /// Returns the content that the request brings with it.
     pub(crate) fn edit_mut(&mut self) -> Option<&mut Edit> {
         match self {

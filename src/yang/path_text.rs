@@ -36,8 +36,9 @@ pub(crate) fn print(schema: &Schema, path: &InstancePath) -> String {
 }
 
 fn predicate(out: &mut String, name: &str, value: &str) {
-    let quote = if value.contains('\'') { '"' } else { '\'' };
-    out.push_str(&format!("[{name}={quote}{value}{quote}]"));
+    out.extend(["[", name, "="]);
+    super::print::push_quoted(out, value);
+    out.push(']');
 }
 
 /// Returns the schema nodes of a path without predicates, or `None` if the path names no data node.

@@ -20,6 +20,7 @@ use std::sync::{Arc, OnceLock};
 
 pub(super) use annotations::Annotations;
 pub(crate) use identifier::instance_identifier;
+pub(super) use identifier::push_quoted;
 pub(crate) use late_defaults::LateDefaults;
 
 /// The namespace of the attribute `default` (RFC 6243, 6).

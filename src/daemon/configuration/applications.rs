@@ -3,7 +3,7 @@
 use super::file::{ApplicationsTable, RequiredTable};
 use super::value::UnixListen;
 use crate::api::hook::RequiredApplication;
-use crate::application::accounts::AccountRules;
+use crate::application::accounts::{AccountRules, Requirement};
 use crate::application::attach::{check_name, configuration_path};
 use crate::base::limits::APPLICATION_CONNECTIONS_MAX;
 use crate::yang::schema::Schema;
@@ -66,9 +66,15 @@ impl ApplicationSettings {
         self.required.iter().map(resolve).collect()
     }
 
-    /// Returns which account may do what.
-    pub(crate) fn rules(&self) -> AccountRules {
-        let required = self.required.iter().map(|it| (it.name.clone(), it.user.clone())).collect();
+    /// Returns which account may do what. `required_in` has checked the paths.
+    pub(crate) fn rules(&self, schema: &Schema) -> AccountRules {
+        let requirement = |RequiredTable { name, paths, user }: &RequiredTable| {
+            let resolve =
+                |text: &String| Some((configuration_path(schema, text).ok()?, text.clone()));
+            let paths = paths.iter().filter_map(resolve).collect();
+            (name.clone(), Requirement { account: user.clone(), paths })
+        };
+        let required = self.required.iter().map(requirement).collect();
         AccountRules { accounts: self.accounts.clone(), required }
     }
 }

@@ -49,6 +49,9 @@ struct AttachedApplication {
 pub(super) enum Parting {
     #[error("it has closed the connection")]
     Closed,
+    /// The application may still read.
+    #[error("it has stopped sending")]
+    EndOfInput,
     /// The application has broken the protocol or a limit.
     #[error("{0}")]
     Fault(String),
@@ -121,11 +124,11 @@ impl ApplicationConnection<'_> {
             () = stopping => Parting::Shutdown,
             () = self.session_ended(user.session.subscribe()) => Parting::SessionEnded,
         };
-        if let Parting::Closed = parting {
-            tokio::select! { _ = others.join_all() => {}, () = shutdown.requested() => {} }
-        }
         if let Some(session) = user.settled_session().await.key() {
             user.sessions.end(session, EndCause::Closed).await;
+        }
+        if let Parting::EndOfInput = parting {
+            tokio::select! { _ = others.join_all() => {}, _ = gone => {}, () = shutdown.requested() => {} }
         }
         parting
     }
@@ -184,8 +187,13 @@ impl ApplicationConnection<'_> {
             link: Link::new(&name, record, self.outbox.clone()),
             mailbox: enrolment.as_ref().map(|enrolment| Arc::clone(&enrolment.mailbox)),
             session: watch::Sender::new(LazySession::Unneeded),
+            awaited_vote: 0.into(),
         };
-        let offered = offers.map(|it| sessions.device().attach(&user.link, it)).transpose()?;
+        let offered = offers.map(|it| sessions.device().attach(&user.link, it)).transpose();
+        if let (Err(_), Some(enrolment)) = (&offered, &mut enrolment) {
+            enrolment.take_back();
+        }
+        let offered = offered?;
         if enrolment.is_some() {
             let (account, process) = (account.as_str(), self.process);
             tracing::info!(application = name, account, process, "application attached");
@@ -212,7 +220,7 @@ impl ApplicationConnection<'_> {
                     continue;
                 }
                 Ok(Some(Incoming::Ignored)) => continue,
-                Ok(None) => return Parting::Closed,
+                Ok(None) => return Parting::EndOfInput,
                 Err(fault) => return Parting::Fault(fault),
             };
             let bytes = u32::try_from(request.params.len().max(share)).unwrap_or(u32::MAX);
@@ -247,9 +255,8 @@ impl ApplicationConnection<'_> {
     ) -> Parting {
         let Some(enrolment) = enrolment else { return pending().await };
         let sessions = &self.service.sessions;
-        let (schema, inputs) = (&sessions.server().schema, &sessions.applications().inputs);
-        let follower =
-            Follower { enrolment, link: &user.link, schema, inputs, prepared: BTreeMap::new() };
+        let (link, schema) = (&user.link, &sessions.server().schema);
+        let follower = Follower { enrolment, link, schema, sessions, prepared: BTreeMap::new() };
         follower.run().await.map_or(Parting::Closed, |()| Parting::Shutdown)
     }
 

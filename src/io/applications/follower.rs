@@ -14,6 +14,7 @@ use crate::application::changes::{ChangeRequest, PieceSink};
 use crate::application::message::{self, Failure, Piece};
 use crate::base::ids::{Revision, SessionId};
 use crate::base::steps::Steps;
+use crate::io::session::SessionService;
 use crate::management::view::ApplicationPresence;
 use crate::yang::path_text;
 use crate::yang::schema::Schema;
@@ -21,14 +22,14 @@ use crate::yang::tree::Tree;
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
-use tokio::sync::{Notify, mpsc};
+use tokio::sync::Notify;
 
 /// Carries out the tasks of one connected application.
 pub(super) struct Follower<'a> {
     pub(super) enrolment: &'a Enrolment,
     pub(super) link: &'a Link,
     pub(super) schema: &'a Arc<Schema>,
-    pub(super) inputs: &'a mpsc::Sender<Input>,
+    pub(super) sessions: &'a SessionService,
     /// The changes that the application has prepared, with the ids of these requests.
     pub(super) prepared: BTreeMap<CallId, u64>,
 }
@@ -103,6 +104,11 @@ impl Mailbox {
     /// Spares the application a vote that it has not been asked for yet, if there is one.
     pub(super) fn withdraw(&self, of: CallId) -> bool {
         lock(&self.state).backlog.withdraw(of)
+    }
+
+    /// Removes the votes that the application has not been asked for, and returns their calls.
+    pub(super) fn take_votes(&self) -> Vec<CallId> {
+        lock(&self.state).backlog.take_votes()
     }
 
     /// Notes that the next revision is the change that was prepared in this call.
@@ -205,6 +211,7 @@ impl Follower<'_> {
         let WholeContent { revision, tree, is_stale } = content;
         let mut answer = ChangeAnswer::NotAsked;
         if self.enrolment.attach.has(ChangePhase::Commit) {
+            let is_stale = is_stale && self.sessions.agent().view().cluster.leader.is_none();
             let stale = if is_stale { "\"stale\":true," } else { "" };
             let members = format!("\"first\":true,{stale}\"revision\":{},", revision.0);
             let sides = [Tree::empty(tree.seed), tree];
@@ -303,8 +310,8 @@ impl Follower<'_> {
                 Printed::Last(line) => break line,
             }
         };
-        let is_vote = phase != ChangePhase::Commit;
-        self.link.set_question(is_vote.then_some(OpenQuestion { id, sides }));
+        let vote = (phase != ChangePhase::Commit).then_some(sides);
+        self.link.set_question(Some(OpenQuestion { id, vote }));
         self.link.send(last).await?;
         let answer = loop {
             match asking.next().await {
@@ -319,7 +326,7 @@ impl Follower<'_> {
     }
 
     async fn tell_agent(&self, input: Input) -> Result<(), Disconnected> {
-        self.inputs.send(input).await.map_err(|_ended| Disconnected)
+        self.sessions.applications().inputs.send(input).await.map_err(|_ended| Disconnected)
     }
 }
 

@@ -33,12 +33,12 @@ struct Responses {
     is_closed: bool,
 }
 
-/// A `validate` or `prepare` that the application has not answered.
+/// A request with a change that the application has not answered.
 #[derive(Clone)]
 pub(super) struct OpenQuestion {
     pub(super) id: u64,
-    /// The configuration before and after the change.
-    pub(super) sides: [Tree; 2],
+    /// The configuration before and after the change, unless the request is a `commit`.
+    pub(super) vote: Option<[Tree; 2]>,
 }
 
 /// A request to an application, whose response has not ended. Dropping it sends `cancel`.
@@ -124,7 +124,7 @@ impl Link {
         self.0.question.send_replace(question);
     }
 
-    /// Returns the vote that the application has not answered, and its successors.
+    /// Returns the request with a change that the application has not answered, and its successors.
     pub(super) fn questions(&self) -> watch::Receiver<Option<OpenQuestion>> {
         self.0.question.subscribe()
     }

@@ -19,9 +19,10 @@ use super::shutdown::Shutdown;
 use crate::agent::event::EndCause;
 use crate::application::accounts::AccountRules;
 use crate::application::message;
+use crate::base::identity::Identity;
 use crate::base::limits::{
-    APPLICATION_CONNECTIONS_MAX, APPLICATION_REQUESTS_MAX, APPLICATION_STOP_MS,
-    APPLICATION_USER_CONNECTIONS_MAX,
+    APPLICATION_ACCOUNT_CONNECTIONS_MAX, APPLICATION_CONNECTIONS_MAX, APPLICATION_REQUESTS_MAX,
+    APPLICATION_STOP_MS, APPLICATION_USER_CONNECTIONS_MAX,
 };
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -40,7 +41,8 @@ pub(crate) struct ApplicationService {
     /// The connections of accounts that may take part. Those of other accounts have a limit of their
     /// own, so that they cannot keep the software of the device out.
     trusted: Arc<Semaphore>,
-    others: Arc<Semaphore>,
+    /// The account of each other connection. The entry is free again when only this list has it.
+    others: Arc<Mutex<Vec<Arc<str>>>>,
 }
 
 impl ApplicationService {
@@ -60,8 +62,25 @@ impl ApplicationService {
             admission,
             shutdown,
             trusted: Arc::new(Semaphore::new(APPLICATION_CONNECTIONS_MAX)),
-            others: Arc::new(Semaphore::new(APPLICATION_USER_CONNECTIONS_MAX)),
+            others: Arc::default(),
         }
+    }
+
+    /// Returns a value that holds a place for a connection of this account, if one is free.
+    fn place_for(&self, identity: &Identity) -> Option<Box<dyn Send + '_>> {
+        if self.rules.trusts(identity) {
+            return Some(Box::new(self.trusted.try_acquire().ok()?));
+        }
+        let (account, mut others) = (Arc::from(&*identity.user), lock(&self.others));
+        others.retain(|other| Arc::strong_count(other) > 1);
+        let own = others.iter().filter(|other| **other == account).count();
+        if own >= APPLICATION_ACCOUNT_CONNECTIONS_MAX
+            || others.len() >= APPLICATION_USER_CONNECTIONS_MAX
+        {
+            return None;
+        }
+        others.push(Arc::clone(&account));
+        Some(Box::new(account))
     }
 }
 
@@ -70,8 +89,7 @@ impl Service for ApplicationService {
         let Connection { peer, process, reader, mut writer, stopped_reading, .. } = connection;
         let (account, last_words) =
             (&*peer.identity.user, Duration::from_millis(APPLICATION_STOP_MS));
-        let places = if self.rules.trusts(&peer.identity) { &self.trusted } else { &self.others };
-        let Ok(_place) = places.try_acquire() else {
+        let Some(_place) = self.place_for(&peer.identity) else {
             let reason = "too many applications are connected";
             tracing::warn!(account, process, "refused an application: {reason}");
             // The connection is closed in any case.

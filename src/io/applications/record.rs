@@ -17,6 +17,8 @@ struct RecordState {
     shown: ApplicationState,
     /// The newest revision that concerns the application.
     told: Revision,
+    /// The newest revision that concerned the application when it last missed the deadline of an ok.
+    overdue: Option<Revision>,
     /// The clients that wait until a revision is applied. Dropping a sender says that it was not.
     waiting: VecDeque<(Revision, oneshot::Sender<()>)>,
 }
@@ -34,7 +36,12 @@ impl Record {
     pub(super) fn new(name: &str, is_required: bool) -> Self {
         let (name, since) = (name.to_owned(), clock::wall());
         let shown = ApplicationState { name, is_required, since, ..ApplicationState::default() };
-        Self(Mutex::new(RecordState { shown, told: Revision(0), waiting: VecDeque::new() }))
+        Self(Mutex::new(RecordState {
+            shown,
+            told: Revision(0),
+            overdue: None,
+            waiting: VecDeque::new(),
+        }))
     }
 
     /// Returns the state for operators.
@@ -74,6 +81,21 @@ impl Record {
         self.update(|shown| shown.missed_deadlines += 1);
     }
 
+    /// Notes that an ok no longer waits for the application.
+    pub(super) fn note_overdue(&self) {
+        self.note_missed_deadline();
+        self.note_error("did not apply a change within its deadline");
+        let mut state = lock(&self.0);
+        state.overdue = Some(state.told).filter(|_| state.shown.revisions_behind > 0);
+    }
+
+    /// Returns whether the application is known not to use the newest revision that concerns it.
+    pub(super) fn is_out_of_step(&self) -> bool {
+        let RecordState { shown, overdue, .. } = &*lock(&self.0);
+        let is_absent = shown.presence == ApplicationPresence::Absent;
+        shown.alarm.is_some() || overdue.is_some() || is_absent && shown.revisions_behind > 0
+    }
+
     /// Notes that a revision concerns the application. `client` gets a message when it is applied.
     pub(super) fn told(&self, revision: Revision, client: Option<oneshot::Sender<()>>) {
         let mut state = lock(&self.0);
@@ -90,7 +112,8 @@ impl Record {
     /// Notes the outcome of a revision, or of the whole configuration at this revision.
     pub(crate) fn finished(&self, revision: Revision, outcome: &CommitOutcome<'_>) {
         let mut state = lock(&self.0);
-        let RecordState { shown, told, waiting } = &mut *state;
+        let RecordState { shown, told, overdue, waiting } = &mut *state;
+        overdue.take_if(|overdue| *overdue <= revision);
         let behind = told.0.saturating_sub(revision.0);
         shown.revisions_behind = shown.revisions_behind.saturating_sub(1).min(behind);
         match outcome {

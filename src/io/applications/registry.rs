@@ -38,7 +38,8 @@ struct RegistryState {
     linked: BTreeMap<ParticipantId, (Arc<Record>, Option<Duration>)>,
     connections_so_far: u32,
     /// The sessions with an open request. They are listed only if the ok may have to wait.
-    requests: BTreeMap<SessionId, Vec<Receipt>>,
+    /// The receipts exist when the request has made a revision.
+    requests: BTreeMap<SessionId, Option<Vec<Receipt>>>,
     /// True if an application has ever asked that the ok waits for it.
     is_any_awaited: bool,
 }
@@ -72,6 +73,8 @@ pub(super) struct Enrolment {
     pub(super) mailbox: Arc<Mailbox>,
     /// True if the agent must know whether the application is present.
     pub(super) is_known_to_agent: bool,
+    /// The registration before this one.
+    earlier: Option<Arc<Attach>>,
 }
 
 impl Registry {
@@ -123,14 +126,23 @@ impl Registry {
         let (mailbox, newest) = (Arc::new(Mailbox::default()), state.newest.clone());
         let known = state.known.entry(name.clone());
         let known = known.or_insert_with(|| KnownApplication::new(name, false));
-        (known.attach, known.mailbox) = (Some(Arc::clone(&attach)), Some(Arc::clone(&mailbox)));
+        let earlier = known.attach.replace(Arc::clone(&attach));
+        known.mailbox = Some(Arc::clone(&mailbox));
         let record = Arc::clone(&known.record);
         record.becomes(ApplicationPresence::Starting);
         newest.iter().for_each(|content| known.start(content));
         state.connected.insert(id, Arc::clone(&mailbox));
         let votes = attach.has(ChangePhase::Validate) || attach.has(ChangePhase::Prepare);
         let is_known_to_agent = votes || record.shown().is_required;
-        Ok(Enrolment { registry: self.clone(), id, attach, record, mailbox, is_known_to_agent })
+        Ok(Enrolment {
+            registry: self.clone(),
+            id,
+            attach,
+            record,
+            mailbox,
+            is_known_to_agent,
+            earlier,
+        })
     }
 
     /// Returns the state of each application and linked participant.
@@ -173,7 +185,7 @@ impl Registry {
     pub(crate) fn begin_request(&self, session: SessionId) -> Option<AwaitedRequest<'_>> {
         let mut state = lock(&self.state);
         state.is_any_awaited.then(|| {
-            state.requests.insert(session, Vec::new());
+            state.requests.insert(session, None);
             AwaitedRequest { registry: self, session }
         })
     }
@@ -224,11 +236,12 @@ impl RegistryState {
 
     fn commit(&mut self, revision: Revision, change: Proposed, bytes: u64) {
         self.newest = Some(WholeContent { revision, tree: change.after.clone(), is_stale: false });
+        let request = change.session.and_then(|session| self.requests.get_mut(&session));
+        let mut receipts = request.map(Option::get_or_insert_default);
         if self.known.is_empty() {
             return;
         }
         let change = Arc::new(change);
-        let mut receipts = change.session.and_then(|session| self.requests.get_mut(&session));
         for KnownApplication { record, attach, mailbox } in self.known.values() {
             let Some(attach) = attach else { continue };
             let mut paths = attach.subscriptions.iter().map(|it| &it.path);
@@ -257,11 +270,23 @@ impl RegistryState {
         }
     }
 
+    /// Returns the names of the awaited applications that have failed, or are absent and behind.
+    fn out_of_step(&self) -> Vec<String> {
+        let is_awaited =
+            |it: &&KnownApplication| it.attach.as_ref().is_some_and(|it| it.is_awaited);
+        let attached = self.known.values().filter(is_awaited).map(|known| &known.record);
+        let linked = self.linked.values().filter_map(|(record, deadline)| deadline.map(|_| record));
+        attached.chain(linked).filter(|it| it.is_out_of_step()).map(|it| it.shown().name).collect()
+    }
+
     fn note_linked(&mut self, call: &HookCall) {
         let Some((record, deadline)) = self.linked.get(&call.participant) else { return };
         if let Hook::Commit { revision, change, .. } = &call.call {
             let client = change.session.and_then(|session| self.requests.get_mut(&session));
-            let client = client.zip(*deadline).map(|(all, time)| Receipt::add(all, record, time));
+            let client = client
+                .map(Option::get_or_insert_default)
+                .zip(*deadline)
+                .map(|(all, time)| Receipt::add(all, record, time));
             record.told(*revision, client);
         }
     }
@@ -293,16 +318,21 @@ impl AwaitedRequest<'_> {
     /// Waits until the applications have applied what the request has committed, each up to its
     /// deadline. Returns the names of those that have not, separated by spaces. The agent hands out a
     /// revision before it answers the request, so all receipts are there.
-    pub(crate) async fn unapplied(self) -> Option<String> {
-        let receipts = lock(&self.registry.state).requests.remove(&self.session);
+    ///
+    /// If a request that `changes_running` has made no revision, it may repeat an earlier one. Then the
+    /// result names the applications that are known not to have running.
+    pub(crate) async fn unapplied(self, changes_running: bool) -> Option<String> {
+        let receipts = lock(&self.registry.state).requests.remove(&self.session).flatten();
         let (began, mut names) = (Instant::now(), Vec::new());
+        if receipts.is_none() && changes_running {
+            names = lock(&self.registry.state).out_of_step();
+        }
         for Receipt { record, applied, deadline } in receipts.into_iter().flatten() {
             match timeout_at(began + deadline, applied).await {
                 Ok(Ok(())) => continue,
                 Ok(Err(_failed)) => {}
                 Err(_late) => {
-                    record.note_missed_deadline();
-                    record.note_error("did not apply a change within its deadline");
+                    record.note_overdue();
                 }
             }
             names.push(record.shown().name);
@@ -314,6 +344,19 @@ impl AwaitedRequest<'_> {
 impl Drop for AwaitedRequest<'_> {
     fn drop(&mut self) {
         lock(&self.registry.state).requests.remove(&self.session);
+    }
+}
+
+impl Enrolment {
+    /// Restores the earlier registration, because the `attach` is refused after all.
+    pub(super) fn take_back(&mut self) {
+        let known = &mut lock(&self.registry.state).known;
+        match known.get_mut(&self.attach.name) {
+            Some(it) if self.earlier.is_some() || it.record.shown().is_required => {
+                it.attach = self.earlier.take();
+            }
+            Some(_) | None => drop(known.remove(&self.attach.name)),
+        }
     }
 }
 

@@ -3,6 +3,8 @@
 use super::follower::Mailbox;
 use super::link::Link;
 use super::output::Outgoing;
+use crate::agent::input::Input;
+use crate::api::hook::HookAnswer;
 use crate::application::calls::call_of;
 use crate::application::changes::PieceSink;
 use crate::application::message::{self, ApplicationRequest, invalid, parameters};
@@ -20,7 +22,9 @@ use crate::management::request::{ClientName, Datastore, Request};
 use crate::netconf::json_call;
 use crate::yang::json::print::{JsonPrinter, object_text};
 use serde_json::json;
+use std::convert::Infallible;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::timeout;
@@ -36,6 +40,8 @@ pub(super) struct ApplicationUser {
     /// `None` unless the application takes part.
     pub(super) mailbox: Option<Arc<Mailbox>>,
     pub(super) session: watch::Sender<LazySession>,
+    /// The id of the last vote for which a request has waited.
+    pub(super) awaited_vote: AtomicU64,
 }
 
 /// The NETCONF session of an application. It opens with the first request that needs one, so that
@@ -96,12 +102,12 @@ impl ApplicationUser {
     async fn get(&self, id: &str, params: String) -> Result<Outgoing, RequestError> {
         let get = self.parse(params, |it, params| Get::parse(&it.server().schema, params));
         let Get { read, consistency, question } = get.await?;
-        let Answered { output, revision, incomplete } = match question {
+        let (Answered { output, incomplete }, revision) = match question {
             None => self.sessions.read_as(&self.client, read, consistency).await?,
             Some((asked, side)) => {
                 let open = self.link.questions().borrow().clone().filter(|open| open.id == asked);
-                let [before, after] =
-                    open.ok_or_else(|| invalid("this question is not open"))?.sides;
+                let sides = open.and_then(|open| open.vote);
+                let [before, after] = sides.ok_or_else(|| invalid("this question is not open"))?;
                 let tree = if side == ChangeSide::Before { before } else { after };
                 self.sessions.read_from(&self.client, read, tree).await?
             }
@@ -196,14 +202,23 @@ impl ApplicationUser {
     ) -> Result<String, RequestError> {
         let edits_running =
             matches!(request, Request::EditConfig { target: Datastore::Running, .. });
-        if edits_running || matches!(request, Request::Commit(_) | Request::Validate { .. }) {
+        let waits_for_votes = request.changes_running()
+            || matches!(
+                request,
+                Request::Validate { .. } | Request::Lock { target: Datastore::Running }
+            );
+        if waits_for_votes {
             self.wait_for_own_vote().await?;
         }
         let session = self.open_session().await?;
         // A commit is not the application's own change, because others can edit the candidate.
         let mailbox = self.mailbox.as_ref().filter(|_| edits_running);
         mailbox.inspect(|mailbox| mailbox.set_editing(Some(session.id)));
-        let outcome = self.sessions.request_as(&self.client, session, request, name).await;
+        let outcome = tokio::select! {
+            biased;
+            outcome = self.sessions.request_as(&self.client, session, request, name) => outcome,
+            never = self.refuse_stuck_votes(), if waits_for_votes => match never {},
+        };
         mailbox.inspect(|mailbox| mailbox.set_editing(None));
         Ok(match outcome? {
             Some(names) => json!({ "applied": false, "application": names }).to_string(),
@@ -211,14 +226,39 @@ impl ApplicationUser {
         })
     }
 
+    /// Breaks a circle of waits while a request of the application is open. The request may come from
+    /// its `commit`, and wait for a vote that the application gets only after this `commit`. If the
+    /// vote waited for its deadline, the application would be late, and later changes would pass it by.
+    async fn refuse_stuck_votes(&self) -> Infallible {
+        let questions = self.link.questions();
+        let open_commit =
+            || questions.borrow().as_ref().filter(|it| it.vote.is_none()).map(|it| it.id);
+        loop {
+            let before = open_commit();
+            tokio::time::sleep(Duration::from_millis(OWN_QUESTION_WAIT_MS)).await;
+            let stuck =
+                self.mailbox.as_ref().filter(|_| before.is_some() && before == open_commit());
+            let inputs = &self.sessions.applications().inputs;
+            for call in stuck.map(|mailbox| mailbox.take_votes()).unwrap_or_default() {
+                let reason =
+                    "it is making a change of its own while it applies an earlier one: try again";
+                // If the queue of the agent is full, the vote ends at its deadline.
+                drop(inputs.try_send(Input::Participant(call, HookAnswer::No(reason.to_owned()))));
+            }
+        }
+    }
+
     /// Waits a moment until the application has answered its open vote. The question and the request
     /// may have crossed. If it does not answer, it is probably waiting for this request, which in turn
     /// would wait for the vote.
     async fn wait_for_own_vote(&self) -> Result<(), RequestError> {
         let mut questions = self.link.questions();
-        let Some(id) = questions.borrow().as_ref().map(|open| open.id) else { return Ok(()) };
+        let vote = questions.borrow().as_ref().filter(|it| it.vote.is_some()).map(|it| it.id);
+        let Some(id) = vote else { return Ok(()) };
         let answered = questions.wait_for(|it| it.as_ref().is_none_or(|open| open.id != id));
-        if timeout(Duration::from_millis(OWN_QUESTION_WAIT_MS), answered).await.is_ok() {
+        // Wait only once for each vote: its answer may be unread behind many requests.
+        let is_new = self.awaited_vote.swap(id, Ordering::Relaxed) != id;
+        if is_new && timeout(Duration::from_millis(OWN_QUESTION_WAIT_MS), answered).await.is_ok() {
             return Ok(());
         }
         let message = format!("answer request {id} before you change running");

@@ -98,7 +98,7 @@ impl SessionService {
         Ok(Reading { read, server: Arc::clone(&self.server), view, rights, device: Vec::new() })
     }
 
-    /// Answers a read under access control.
+    /// Answers a read under access control. Also returns the revision of running.
     ///
     /// # Errors
     /// The error that a NETCONF client would get.
@@ -107,11 +107,12 @@ impl SessionService {
         client: &AuthenticatedClient,
         read: Read,
         consistency: Option<Consistency>,
-    ) -> Result<Answered, RequestError> {
+    ) -> Result<(Answered, u64), RequestError> {
         let mut access = SessionAccess::new(self, client);
         let reading = self.reading(&mut access, read, consistency).await;
         let reading = reading.inspect_err(|error| access.note(std::slice::from_ref(error)))?;
-        self.answer(&Arc::from(&*client.identity.user), reading).await
+        let revision = reading.view.cluster.revision;
+        Ok((self.answer(&Arc::from(&*client.identity.user), reading).await?, revision))
     }
 
     /// Does the same from `running` in place of the datastore, and without access control.
@@ -120,7 +121,7 @@ impl SessionService {
         client: &AuthenticatedClient,
         read: Read,
         running: Tree,
-    ) -> Result<Answered, RequestError> {
+    ) -> Result<(Answered, u64), RequestError> {
         let view = Arc::new(View { running, ..View::clone(&self.agent.view()) });
         let reading = Reading {
             read,
@@ -129,7 +130,8 @@ impl SessionService {
             rights: None,
             device: Vec::new(),
         };
-        self.answer(&Arc::from(&*client.identity.user), reading).await
+        let revision = reading.view.cluster.revision;
+        Ok((self.answer(&Arc::from(&*client.identity.user), reading).await?, revision))
     }
 
     /// Carries out a request under access control. Returns the applications that have not applied it.
@@ -179,6 +181,8 @@ impl SessionService {
             | SessionEvent::Join(_)
             | SessionEvent::Ended(_) => None,
         };
+        let changes_running =
+            matches!(&event, SessionEvent::Request { request, .. } if request.changes_running());
         let mut unapplied = None;
         let answer = match self.agent.ask_counted(event, memory).await {
             Some(Answer::Errors(mut errors)) => {
@@ -192,7 +196,7 @@ impl SessionService {
             Some(Answer::Refused(why)) => Some(Answer::Errors(vec![not_ready(why)])),
             answer => {
                 if let Some(awaited) = awaited {
-                    unapplied = awaited.unapplied().await;
+                    unapplied = awaited.unapplied(changes_running).await;
                 }
                 answer
             }

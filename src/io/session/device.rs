@@ -24,8 +24,6 @@ use std::sync::Arc;
 /// The answer to a read.
 pub(crate) struct Answered {
     pub(crate) output: ReadOutput,
-    /// The revision of running.
-    pub(crate) revision: u64,
     /// The paths of the providers whose state is missing.
     pub(crate) incomplete: Vec<String>,
 }
@@ -41,13 +39,13 @@ impl SessionService {
         user: &Arc<str>,
         mut reading: Reading,
     ) -> Result<Answered, RequestError> {
-        let (revision, mut incomplete) = (reading.view.cluster.revision, Vec::new());
+        let mut incomplete = Vec::new();
         if reading.read.has_state() && self.device.has_state() {
             // Other reads do not pay for the size of this future.
             (reading, incomplete) = Box::pin(self.with_device_state(user, reading)).await?;
         }
         let output = self.computations.answer(user, reading).await.map_err(filter_failed)??;
-        Ok(Answered { output, revision, incomplete })
+        Ok(Answered { output, incomplete })
     }
 
     async fn with_device_state(

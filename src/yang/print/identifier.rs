@@ -48,7 +48,8 @@ fn push_name(out: &mut String, schema: &Schema, id: NodeId, sink: &mut dyn Prefi
     out.push_str(&node.name);
 }
 
-fn push_quoted(out: &mut String, value: &str) {
+/// Appends a value as a literal of XPath, or as `concat()` if it contains both kinds of quotes.
+pub(in crate::yang) fn push_quoted(out: &mut String, value: &str) {
     let quote = |part: &str| if part.contains('\'') { '"' } else { '\'' };
     if !(value.contains('\'') && value.contains('"')) {
         let quote = quote(value);

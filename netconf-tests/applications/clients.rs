@@ -42,6 +42,8 @@ fn check_features(language: Language) {
     edit_when_voting(&mut session, &route("é\"\\😀"));
     probe.prints(&["whole", "prepare 0000001 - é\"\\😀", "commit 0000001 - é\"\\😀"]);
     assert!(session.edit("running", &route("invalid")).error().message.ends_with("invalid"));
+    // A refusal that repeats a long value must not cost the application its connection.
+    assert!(session.edit("running", &route(&"x".repeat(5 << 20))).error().message.ends_with("xx"));
     let refusal = session.edit("running", &route("refuse")).error();
     assert!(refusal.message.ends_with("no \"room\""), "{refusal:?}");
     assert_eq!(refusal.app_tag.as_deref(), Some("full"));

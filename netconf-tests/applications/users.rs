@@ -145,6 +145,15 @@ fn only_listed_accounts_take_part_and_all_others_are_under_access_control() {
     trusted.socket.try_attach("a", follow).unwrap();
     assert_eq!(await_listed(&agent, "a", "account", json!("bin"))["process"], trusted.process.id());
 
+    let first = trusted.socket.expect("commit");
+    trusted.socket.fail(&first, json!({ "code": 2, "message": "a secret" }));
+    assert!(
+        await_listed(&agent, "a", "revisions-behind", json!(0)).to_string().contains("a secret")
+    );
+    let state = json!({ "datastore": "operational", "path": "/quorate-cluster:cluster-state" });
+    let state = user.socket.request("get", state).unwrap().to_string();
+    assert!(state.contains("could not apply") && !state.contains("a secret"), "{state}");
+
     let name = |value| json!({ "edits": [{ "path": "/quorate-test:top/name", "value": value }] });
     let read = json!({ "path": "/quorate-test:top" });
     Socket::attach(&agent, "tool", json!({})).request("edit", name("secret")).unwrap();

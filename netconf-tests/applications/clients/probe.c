@@ -31,6 +31,11 @@ static const char *hostname(const quorate_value *data)
 
 static int validate(quorate_call *call, const quorate_value *before, const quorate_value *after)
 {
+    const char *text = after ? quorate_text(after, "description") : "";
+    if (strlen(text) > 1000) {
+        quorate_detail(call, "app-tag", text);
+        return quorate_refuse(call, "%s", text);
+    }
     (void)before;
     return says(after, "invalid") ? quorate_refuse(call, "invalid") : 0;
 }

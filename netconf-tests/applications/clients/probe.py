@@ -30,6 +30,8 @@ def says(route, text):
 def validate(before, after):
     if says(after, "invalid"):
         raise quorate.Refused("invalid")
+    if after and len(text := after.get("description", "")) > 1000:
+        raise quorate.Refused(text, app_tag=text)
 
 
 @app.prepare(ROUTES)

@@ -19,7 +19,8 @@ Each member has its own applications. STATE is one of:
   absent    not connected; PROCESS and ACCOUNT are those of its last connection
   linked    Rust code in the process of the agent
 
-BEHIND counts the revisions that concern the application and that it has not answered.";
+BEHIND counts the revisions that concern the application and that it has not answered.
+LAST ERROR can contain data, so the access rules hide it unless they permit it explicitly.";
 
 /// List the applications of this node.
 #[derive(Debug, Args)]
@@ -137,8 +138,7 @@ pub(super) fn advice(state: &ClusterStatus) -> Vec<Line> {
         }));
         lines.extend(alarm.as_ref().map(|alarm| {
             format!(
-                "The application {name} {}. The change is committed, but the device may not use it.",
-                alarm.trim_end_matches('.')
+                "The application {name} {alarm}. The change is committed, but the device may not use it."
             )
         }));
     }

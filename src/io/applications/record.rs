@@ -120,8 +120,9 @@ impl Record {
             CommitOutcome::Applied => shown.alarm = None,
             CommitOutcome::Skipped => {}
             CommitOutcome::Failed(reason) => {
-                let text = printable(&format!("could not apply revision {}: {reason}", revision.0));
-                shown.last_error = Some((clock::wall(), text.clone()));
+                // Every user can read the alarm, so it must not contain the reason.
+                let text = format!("could not apply revision {}", revision.0);
+                shown.last_error = Some((clock::wall(), printable(&format!("{text}: {reason}"))));
                 shown.alarm = Some(text);
             }
         }

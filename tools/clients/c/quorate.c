@@ -22,6 +22,7 @@ enum {
     READ_BYTES = 16 * 1024,
     PART_BYTES = 64 * 1024,
     ERROR_BYTES = 1024,
+    VALUE_BYTES_MAX = 4 * 1024 * 1024 - 4096, /* The agent ends a connection at a longer line. */
     RETRY_MIN_MS = 20,
     RETRY_MAX_MS = 1000
 };
@@ -563,7 +564,8 @@ int quorate_refuse(quorate_call *call, const char *format, ...)
 
 void quorate_detail(quorate_call *call, const char *name, const char *text)
 {
-    add_text_if_set(&call->details, name, text);
+    if (text && strlen(text) <= ERROR_BYTES)
+        add_text_if_set(&call->details, name, text);
 }
 
 static void fail_call(quorate_call *call, int code, const char *reason)
@@ -623,6 +625,8 @@ static void respond(quorate_call *call, const char *name)
 {
     buffer line = begin_message(call->id, NULL);
     end_all(call);
+    if (call->out.length > VALUE_BYTES_MAX)
+        fail_call(call, FAILED, "the result is too long for one message");
     if (call->code) {
         add(&line, ",\"error\":{");
         add_number_if_set(&line, "code", call->code);

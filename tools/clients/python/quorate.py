@@ -24,6 +24,8 @@ __all__ = ["Application", "Refused", "AgentError"]
 _SOCKET = "/run/quorate/applications.sock"
 _RETRY_MIN_S, _RETRY_MAX_S = 0.02, 1.0
 _PART_ROWS, _PART_BYTES = 512, 256 * 1024
+# The agent closes the connection at a longer line, and ignores the rest of a longer error text.
+_LINE_BYTES_MAX, _ERROR_CHARS_MAX = 4 * 1024 * 1024, 1024
 _REFUSED, _FAILED, _UNKNOWN_METHOD = 1, 2, -32601
 
 _log = logging.getLogger("quorate")
@@ -139,12 +141,13 @@ class Application:
         return self.request("get", path=path, xpath=xpath, datastore=datastore, side=side,
                             question=question).get("data", {})
 
-    def edit(self, *edits, datastore=None):
+    def edit(self, *edits, datastore=None, transaction=None):
         """Applies edits `{"path": ..., "op": ..., "value": ...}` as one durable transaction.
 
-        The agent rejects this while the application owes it a vote.
+        The agent rejects this while the application owes it a vote. A change with the same name in
+        `transaction` takes place only once. The result has `applied` if an application failed.
         """
-        self.request("edit", edits=edits, datastore=datastore)
+        return self.request("edit", edits=edits, datastore=datastore, transaction=transaction)
 
     def call(self, path, input=None):
         """Calls an RPC or action, and returns its output."""
@@ -461,6 +464,8 @@ class _Connection:
         self._send_part(id, rows[len(rows) // 2:])
 
     def _write(self, line):
+        if len(line) >= _LINE_BYTES_MAX:
+            raise ValueError(f"the message for the agent is longer than {_LINE_BYTES_MAX} bytes")
         try:
             with self._writing:
                 self._socket.sendall(f"{line}\n".encode(), socket.MSG_NOSIGNAL)
@@ -509,6 +514,7 @@ def _members(**members):
 
 def _error(error):
     if isinstance(error, Refused):
-        return {"code": _REFUSED, "message": str(error), "data": error.data}
+        data = {name: str(text)[:_ERROR_CHARS_MAX] for name, text in error.data.items()}
+        return {"code": _REFUSED, "message": str(error)[:_ERROR_CHARS_MAX], "data": data}
     _log.error("quorate: a function of the application failed", exc_info=error)
-    return {"code": _FAILED, "message": f"{type(error).__name__}: {error}"}
+    return {"code": _FAILED, "message": f"{type(error).__name__}: {error}"[:_ERROR_CHARS_MAX]}

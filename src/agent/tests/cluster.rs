@@ -98,6 +98,23 @@ fn agent(
     Agent::new(AgentStart { log, ..start }).unwrap()
 }
 
+impl Node {
+    /// Records the calls of participants. Returns whether one of them has started.
+    fn take_hooks(&mut self, now: Now, hooks: Vec<HookCall>) -> bool {
+        let mut started = false;
+        for hook in hooks.into_iter().filter(|it| it.participant != ParticipantId::APPLICATIONS) {
+            if let Hook::Start { id, .. } = &hook.call
+                && !self.slow_start
+            {
+                self.agent.hook_answered(now, *id, HookAnswer::Yes);
+                started = true;
+            }
+            self.hooks.push(hook);
+        }
+        started
+    }
+}
+
 impl Cluster {
     fn new(count: u64) -> Self {
         Self::with(count, |_| Vec::new())
@@ -227,20 +244,7 @@ impl Cluster {
             self.network.extend(effects.early.into_iter().map(|message| (id, message)));
             self.network.extend(effects.sends.into_iter().map(|message| (id, message)));
             node.answers.extend(effects.answers);
-            let mut started = false;
-            for hook in effects.hooks {
-                if hook.participant == ParticipantId::APPLICATIONS {
-                    continue;
-                }
-
-                if let Hook::Start { id, .. } = &hook.call
-                    && !node.slow_start
-                {
-                    node.agent.hook_answered(now, *id, HookAnswer::Yes);
-                    started = true;
-                }
-                node.hooks.push(hook);
-            }
+            let mut started = node.take_hooks(now, effects.hooks);
             node.ends.extend(effects.ends.iter().map(|end| (end.session, end.cause)));
             node.ready |= effects.ready;
             node.view = effects.view.or(node.view.take());

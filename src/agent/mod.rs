@@ -262,9 +262,11 @@ impl Agent {
                     self.wait_for_members(now, Ack { txid, index, until });
                 }
             }
-            PeerMessage::Prepare(it) => self.prepare(now, ArrivedQuestion::new(from, it, None)),
+            PeerMessage::Prepare(it) => {
+                self.prepare(now, ArrivedQuestion::new(now, from, it, None))
+            }
             PeerMessage::ScopedPrepare(it, scope) => {
-                self.prepare(now, ArrivedQuestion::new(from, it, Some(*scope)))
+                self.prepare(now, ArrivedQuestion::new(now, from, it, Some(*scope)))
             }
             PeerMessage::Vote { term, slot, ask, verdict } => {
                 self.handle_vote(now, from, QuestionId { term, slot, ask }, verdict)

@@ -3,9 +3,10 @@
 
 use crate::base::ids::{Incarnation, SessionId, Term};
 use crate::base::limits::FOOTPRINT_ROOTS_MAX;
-use crate::replication::message::{Prepare, PrepareAsk, Scope};
+use crate::base::time::{Now, Timestamp};
+use crate::replication::message::{Prepare, PrepareAsk, VoteScope};
 use crate::yang::schema::{NodeId, Schema};
-use crate::yang::tree::{ChildRef, KeyPath, Tree, diff};
+use crate::yang::tree::{ChildRef, Container, Key, KeyPath, Tree, diff};
 
 /// The question of a leader to a member about a change.
 #[derive(Debug, Clone)]
@@ -19,7 +20,9 @@ pub(super) struct Question {
     pub(super) session: Option<SessionId>,
     pub(super) ask: PrepareAsk,
     /// `None` below the feature level `SEPARATE_VOTES`, where no other vote is open.
-    pub(super) scope: Option<Scope>,
+    pub(super) scope: Option<VoteScope>,
+    /// The time by which the member must answer, so that the leader does not go on without it.
+    pub(super) due: Option<Timestamp>,
 }
 
 /// A question as the leader has sent it.
@@ -27,7 +30,8 @@ pub(super) struct Question {
 pub(super) struct ArrivedQuestion {
     pub(super) leader: Incarnation,
     pub(super) prepare: Box<Prepare>,
-    pub(super) scope: Option<Scope>,
+    pub(super) scope: Option<VoteScope>,
+    pub(super) due: Option<Timestamp>,
     /// The result of the change, in place of the diff, if this member is the leader.
     pub(super) after: Option<Tree>,
 }
@@ -52,9 +56,15 @@ impl Question {
 }
 
 impl ArrivedQuestion {
-    /// Returns the question of another member.
-    pub(super) fn new(leader: Incarnation, prepare: Box<Prepare>, scope: Option<Scope>) -> Self {
-        Self { leader, prepare, scope, after: None }
+    /// Returns a question that arrives now.
+    pub(super) fn new(
+        now: Now,
+        leader: Incarnation,
+        prepare: Box<Prepare>,
+        scope: Option<VoteScope>,
+    ) -> Self {
+        let due = scope.as_ref().map(|scope| now.monotonic.plus_ms(scope.within_ms));
+        Self { leader, prepare, scope, due, after: None }
     }
 
     pub(super) fn id(&self) -> QuestionId {
@@ -87,27 +97,47 @@ pub(super) fn concerns(paths: &[Vec<NodeId>], changed: &[KeyPath]) -> bool {
     !changed.is_empty() && (paths.is_empty() || paths.iter().any(touches))
 }
 
-/// Returns whether a change concerns these paths, and may change data there. Unlike `concerns`, this
-/// leaves out a container above them that only appears or disappears with other data.
+/// Returns whether a change may alter data at these paths. Unlike `concerns`, this leaves out nodes
+/// above them that appear or disappear with other data only.
 pub(super) fn alters(schema: &Schema, paths: &[Vec<NodeId>], question: &Question) -> bool {
-    let Question { before, after, .. } = question;
-    let is_used = |path: &&Vec<NodeId>| !lacks(schema, before, path) || !lacks(schema, after, path);
-    let used: Vec<Vec<NodeId>> = paths.iter().filter(is_used).cloned().collect();
-    (paths.is_empty() || !used.is_empty()) && concerns(&used, &changed_paths(before, after))
+    let sides = [&question.before, &question.after];
+    changed_paths(&question.before, &question.after).iter().any(|root| {
+        let is_altered = |path: &Vec<NodeId>| {
+            root.0.iter().zip(path).all(|((a, _), b)| a == b)
+                && sides.iter().any(|tree| may_hold(schema, &tree.root, path, &root.0, false))
+        };
+        paths.is_empty() || paths.iter().any(is_altered)
+    })
 }
 
-/// Returns true if a tree has nothing at a path, and neither a list nor a container with `presence`
-/// on the way there. These would bring default values with them.
-fn lacks(schema: &Schema, tree: &Tree, path: &[NodeId]) -> bool {
-    let mut parent = &tree.root;
-    for &node in path {
-        match parent.get(node) {
-            None => return true,
-            Some(ChildRef::Container(child)) if schema.node(node).is_non_presence_container() => {
-                parent = child;
-            }
-            Some(_) => return false,
-        }
+/// Returns whether `parent` may have data at `path` within the changed node at `root`. Default values
+/// count if they come or go with a list entry or a container with `presence` (`with_defaults`).
+fn may_hold(
+    schema: &Schema,
+    parent: &Container,
+    path: &[NodeId],
+    root: &[(NodeId, Option<Key>)],
+    with_defaults: bool,
+) -> bool {
+    let Some((&node, rest)) = path.split_first() else { return true };
+    let deeper = root.get(1..).unwrap_or_default();
+    let is_implied = |node: NodeId| schema.node(node).is_non_presence_container();
+    let holds = |child: &Container| {
+        may_hold(
+            schema,
+            child,
+            rest,
+            deeper,
+            with_defaults || deeper.is_empty() && !is_implied(node),
+        )
+    };
+    let has_default =
+        |node: &NodeId| is_implied(*node) || !schema.node(*node).defaults().is_empty();
+    match (parent.get(node), root.first().and_then(|(_, key)| key.as_ref())) {
+        (None, _) => with_defaults && path.iter().all(has_default),
+        (Some(ChildRef::Container(child)), _) => holds(child),
+        (Some(ChildRef::List(list)), Some(key)) => list.get(key).is_some_and(holds),
+        (Some(ChildRef::List(list)), None) => list.iter().any(|(_, entry)| holds(entry)),
+        (Some(ChildRef::Leaf(_) | ChildRef::LeafList(_) | ChildRef::Any(_)), _) => true,
     }
-    false
 }

@@ -189,6 +189,9 @@ pub(crate) const VOTES_STACKED_MAX: usize = 64;
 /// The number of times that other changes can make the vote on a change void. During its next vote,
 /// all other changes wait.
 pub(crate) const VOTES_OVERTAKEN_MAX: u32 = 2;
+/// Milliseconds before the leader's timeout at which a member gives up a question that its
+/// participants have not answered.
+pub(crate) const VOTE_MARGIN_MS: u64 = 2_000;
 /// Milliseconds for which the log keeps the registration of an application that has disconnected.
 pub(crate) const VOTER_AWAY_MS: u64 = 60_000;
 /// Milliseconds within which an application must have given its last answer to be asked about a

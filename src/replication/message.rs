@@ -89,7 +89,7 @@ pub(crate) enum PeerMessage {
     /// To all members: the members that the sender reaches, including itself (PROTOCOL L12).
     Reaches(BTreeSet<Incarnation>),
     /// Replaces `Prepare` from the feature level `SEPARATE_VOTES` on (PROTOCOL L13).
-    ScopedPrepare(Box<Prepare>, Box<Scope>),
+    ScopedPrepare(Box<Prepare>, Box<VoteScope>),
 }
 
 /// The connection for a message. Bulk data have a connection of their own, so that they never delay
@@ -368,7 +368,7 @@ pub(crate) struct Prepare {
 
 /// The place of a vote among the other open votes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Scope {
+pub(crate) struct VoteScope {
     /// Identifies the log entry of the change, whose result can contain other changes too.
     pub(crate) txid: TxId,
     /// The numbers of the receiver's participants that must be asked.
@@ -376,6 +376,8 @@ pub(crate) struct Scope {
     /// The open slot on whose result the change is made. `Prepare::base` is then the revision that
     /// this slot is expected to become.
     pub(crate) below: Option<u64>,
+    /// The milliseconds that the participants may take together. The leader waits longer than this.
+    pub(crate) within_ms: u64,
 }
 
 /// The question to the participants.

@@ -26,7 +26,7 @@ const SUBSCRIPTIONS: [&[Spot]; 3] = [
 const REQUIRED: usize = 0;
 
 /// The values that an application sees.
-type Part = Vec<Option<String>>;
+type SeenValues = Vec<Option<String>>;
 
 /// The applications that the nodes of a run have.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -38,12 +38,12 @@ pub(super) enum Cast {
 
 /// The applications beside one process of a node.
 #[derive(Default)]
-pub(super) struct Applications {
+pub(super) struct SimApplications {
     /// The latest configuration that they have received.
     knows: Option<(Revision, Tree)>,
     /// The last time at which they have received the whole configuration once more.
     restarted: Option<u64>,
-    connections: BTreeMap<ParticipantId, Connection>,
+    connections: BTreeMap<ParticipantId, SimConnection>,
     count: u32,
     /// The calls to which the agent has received a yes.
     agreed: BTreeSet<CallId>,
@@ -51,15 +51,16 @@ pub(super) struct Applications {
 
 /// The connection of an application.
 #[derive(Default)]
-struct Connection {
+struct SimConnection {
     application: usize,
     is_voting: bool,
     /// The time at which it has answered all calls.
     busy_until: u64,
     /// The calls of `Prepare` that have not ended, oldest first.
-    prepared: Vec<(CallId, Part, Part)>,
+    prepared: Vec<(CallId, SeenValues, SeenValues)>,
+    validations: BTreeSet<CallId>,
     /// The prepared change that must be the next revision.
-    decided: Option<(Part, Part)>,
+    decided: Option<(SeenValues, SeenValues)>,
 }
 
 /// Something that an application does.
@@ -73,7 +74,7 @@ pub(super) enum ApplicationEvent {
 #[derive(Default)]
 pub(super) struct Votes {
     /// The changes that each application of each member has accepted.
-    accepted: BTreeSet<(Incarnation, usize, Part, Part)>,
+    accepted: BTreeSet<(Incarnation, usize, SeenValues, SeenValues)>,
     /// The time of the first question of each term to each member.
     pub(super) first_asked: BTreeMap<(Term, Incarnation), u64>,
     /// For each revision that needed a vote: its term, and the members that the leader could ask.
@@ -110,12 +111,12 @@ impl World {
         Attached { name, paths, priority, deadline_ms: DEADLINE_MS, validates, prepares: true }
     }
 
-    fn part(&self, application: usize, tree: &Tree) -> Part {
+    fn part(&self, application: usize, tree: &Tree) -> SeenValues {
         let mut values = self.model.values(tree);
         SUBSCRIPTIONS[application].iter().map(|spot| values.remove(spot)).collect()
     }
 
-    fn applications(&mut self, n: usize) -> &mut Applications {
+    fn applications(&mut self, n: usize) -> &mut SimApplications {
         &mut self.nodes[n].life.as_mut().expect("the node runs").applications
     }
 
@@ -130,7 +131,8 @@ impl World {
                 let all = self.applications(n);
                 let id = ParticipantId(ParticipantId::FIRST_CONNECTION.0 + all.count);
                 all.count += 1;
-                all.connections.insert(id, Connection { application, ..Connection::default() });
+                all.connections
+                    .insert(id, SimConnection { application, ..SimConnection::default() });
                 let priority = i32::from(self.chance.below(8) == 0);
                 let present = VoterEvent::Present(self.registration(application, priority));
                 self.say(format_args!("{n}: a{application} comes as p{}", id.0));
@@ -179,6 +181,7 @@ impl World {
             (_, None) => {}
             (Hook::Voting, Some(it)) => it.is_voting = true,
             (Hook::Late { .. }, Some(it)) => it.is_voting = false,
+            (Hook::Abort { of }, Some(it)) if it.validations.contains(&of) => {}
             (Hook::Abort { of }, Some(it)) => {
                 let newest = it.prepared.pop().map(|(call, ..)| call);
                 ensure("S22", newest == Some(of), || {
@@ -191,12 +194,12 @@ impl World {
                 let (_, before, after) = it.prepared.remove(0);
                 it.decided = Some((before, after));
             }
-            (Hook::Prepare { id, change }, Some(it)) => {
-                let application = it.application;
-                self.application_prepares(n, (participant, application), id, &change)?;
+            (Hook::Prepare { id, change }, Some(_)) => {
+                self.application_prepares(n, participant, id, &change)?;
                 self.answer_later(n, participant, id);
             }
-            (Hook::Validate { id, .. } | Hook::Rewrite { id, .. }, Some(_)) => {
+            (Hook::Validate { id, .. } | Hook::Rewrite { id, .. }, Some(it)) => {
+                it.validations.insert(id);
                 self.answer_later(n, participant, id);
             }
         }
@@ -221,10 +224,11 @@ impl World {
     fn application_prepares(
         &mut self,
         n: usize,
-        (connection, application): (ParticipantId, usize),
+        connection: ParticipantId,
         call: CallId,
         change: &Proposed,
     ) -> Result<(), Violation> {
+        let application = self.applications(n).connections[&connection].application;
         let (_, tree) = self.applications(n).knows.clone().expect("a configuration");
         let [known, before, after] =
             [&tree, &change.before, &change.after].map(|tree| self.part(application, tree));
@@ -296,14 +300,17 @@ impl World {
     }
 
     /// Returns whether a revision could not be decided without this node. The leader may go on
-    /// without a silent member, and a snapshot ends the votes of a member.
+    /// without a member that is silent or has a full disk, and a snapshot ends the votes of a member.
     fn had_to_vote(&self, n: usize, revision: Revision) -> bool {
         let (node, votes) = (&self.nodes[n], &self.oracle.history.votes);
         let Some((term, members)) = votes.revisions.get(&revision) else { return false };
         let is_recent = |time: u64| self.time - time < PREPARE_TIMEOUT_MS * MS;
         let restarted = node.life.as_ref().and_then(|life| life.applications.restarted);
         members.contains(&node.incarnation)
-            && votes.first_asked.get(&(*term, node.incarnation)).is_none_or(|at| is_recent(*at))
+            && votes
+                .first_asked
+                .get(&(*term, node.incarnation))
+                .is_none_or(|at| is_recent(*at) && !self.faults.full_disks)
             && !restarted.is_some_and(is_recent)
     }
 

@@ -2,7 +2,7 @@
 //! its inputs, and the effects are carried out. Between any two kinds of effects, the thread can
 //! pause and the node can crash.
 
-use super::applications::Applications;
+use super::applications::SimApplications;
 use super::effects::Host;
 use super::node::{Boundary, Death, Life, Node, NodeInput};
 use super::oracle::{Counts, Violation, ensure};
@@ -110,7 +110,7 @@ impl World {
             snapshot: None,
             doom: None,
             participants,
-            applications: Applications::default(),
+            applications: SimApplications::default(),
             evaluations: BTreeSet::new(),
             restless: 0,
             compared: base.index,

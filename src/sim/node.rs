@@ -1,7 +1,7 @@
 //! A simulated node. Its disk and its clock stay, while its processes crash and start again.
 
 use super::alone::Unconfirmed;
-use super::applications::Applications;
+use super::applications::SimApplications;
 use super::journal::Journal;
 use super::participants::Scripted;
 use crate::agent::Agent;
@@ -166,7 +166,7 @@ pub(super) struct Life {
     pub(super) snapshot: Option<(SnapshotMeta, Box<State>)>,
     pub(super) doom: Option<Doom>,
     pub(super) participants: Vec<Scripted>,
-    pub(super) applications: Applications,
+    pub(super) applications: SimApplications,
     /// The running evaluations that have not been stopped.
     pub(super) evaluations: BTreeSet<EvaluationId>,
     /// The number of times in a row that the thread wanted to wake up at once.

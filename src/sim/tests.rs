@@ -119,7 +119,7 @@ fn planted_bugs_of_the_engine_are_detected() {
         ("durable-before-persisted", (17, 100), &["S20"][..]),
         ("durable-before-sends", (10, 100), &["S20"][..]),
         ("long-write-before-sends", (129, 300), &["S20"][..]),
-        ("view-before-sends", (21, 100), &["S8"][..]),
+        ("view-before-sends", (24, 100), &["S8"][..]),
         ("failed-write-ends", (13, 100), &["S6"][..]),
         ("lease-before-view", (7, 100), &["S8"][..]),
     ] {
@@ -147,7 +147,7 @@ fn planted_bugs_of_apply_are_detected() {
     let stale = "decides-on-head+base-revision";
     for (first, rule, seeds, by) in [
         ("proposals-stay", "own-term", (3, 100), "S9"),
-        ("decides-on-head", "lock-fences", (5, 100), "S10"),
+        ("decides-on-head", "lock-fences", (7, 100), "S10"),
         ("decides-on-head", "base-revision", (2, 100), "S14"),
         (stale, "base-digest", (172, 300), "S7"),
         (stale, "generation-named", (0, 100), "S11"),
@@ -163,7 +163,7 @@ fn planted_bugs_of_leaders_are_detected() {
     for (rules, seeds, by) in [
         ("merged-with-head", (19, 400), &["S13"][..]),
         ("no-op-first", (0, 100), &["S14"][..]),
-        ("head-ends", (1, 100), &["S12", "V2"][..]),
+        ("head-ends", (4, 100), &["S12", "V2"][..]),
         ("requests-known", (12, 100), &["S12"][..]),
         ("members-before-ok", (5, 100), &["S2", "S8"][..]),
         ("old-leases-count", (7, 200), &["S8"][..]),
@@ -181,7 +181,7 @@ fn planted_bugs_of_members_are_detected() {
     for (rule, seeds, by) in [
         ("sessions-stay-ended", (29, 400), &["S12"][..]),
         ("prepared-ends", (0, 100), &["S5"][..]),
-        ("registrations-compared", (5, 150), &["S2"][..]),
+        ("registrations-compared", (9, 150), &["S2"][..]),
         ("starts-alone", (3, 100), &["V1"][..]),
         ("commit-index-written", (3, 150), &["U0"][..]),
         ("level-of-all", (1, 100), &["fatal"][..]),

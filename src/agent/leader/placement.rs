@@ -16,6 +16,7 @@ use crate::base::policy::Policy;
 use crate::base::rules::Rule;
 use crate::base::steps::Steps;
 use crate::base::time::Now;
+use crate::datastore::stated::Stated;
 use crate::management::error::RequestError;
 use crate::replication::confirmed::ConfirmedStep;
 use std::sync::Arc;
@@ -92,8 +93,11 @@ impl Agent {
         }
         let Some(head) = self.leader.head.state() else { return };
         let undoes = asked.content.change().is_some_and(RequestedChange::undoes);
-        let concerned =
-            if undoes { Vec::new() } else { self.concerned(&evaluated.difference.paths) };
+        let concerned = if undoes || is_unchecked(asked, &evaluated) {
+            Vec::new()
+        } else {
+            self.concerned(&evaluated.difference.paths)
+        };
         let starting = concerned.iter().find(|concern| !concern.participant.has_started);
         if let Some(Concern { member, participant }) = starting
             && head.policy == Policy::FullySynchronous
@@ -220,4 +224,12 @@ impl Agent {
         let is_idle = slots.open.is_empty() && slots.blocked.is_empty();
         !slots.is_closed() && voters.as_ref().map_or(is_idle, is_free)
     }
+}
+
+/// Returns whether a user with limited rights validates content of its own. No right is checked for
+/// this, so the answers of voters would reveal how the content differs from hidden data.
+fn is_unchecked(asked: &LeaderRequest, evaluated: &Evaluated) -> bool {
+    let Some(RequestedChange::Validate(content)) = asked.content.change() else { return false };
+    matches!(content.stated(), Stated::Everything)
+        && evaluated.rights.as_ref().is_some_and(|rights| !rights.are_unlimited())
 }

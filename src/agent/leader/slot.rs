@@ -16,14 +16,14 @@ use crate::agent::question::{ArrivedQuestion, QuestionId};
 use crate::agent::{Agent, fault};
 use crate::base::ids::Incarnation;
 use crate::base::level::SEPARATE_VOTES;
-use crate::base::limits::{PREPARE_TIMEOUT_MS, VOTES_OVERTAKEN_MAX};
+use crate::base::limits::{PREPARE_TIMEOUT_MS, VOTE_MARGIN_MS, VOTES_OVERTAKEN_MAX};
 use crate::base::policy::Policy;
 use crate::base::steps::{Steps, Stopped};
 use crate::base::time::Now;
 use crate::datastore::edit::Edit;
 use crate::management::error::RequestError;
 use crate::replication::message::{
-    DetailedRefusal, PeerMessage, Prepare, PrepareAsk, Scope, Verdict,
+    DetailedRefusal, PeerMessage, Prepare, PrepareAsk, Verdict, VoteScope,
 };
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -171,14 +171,17 @@ impl Agent {
             ask,
         });
         let voters = slot.voters.iter().filter(|voter| voter.member == to);
-        let scope = (self.state.level >= SEPARATE_VOTES).then(|| Scope {
+        let wait_ms = slot.deadline().map_or(0, |until| until.ms_since(now.monotonic));
+        let scope = (self.state.level >= SEPARATE_VOTES).then(|| VoteScope {
             txid: asked.txid(),
             voters: voters.map(|voter| voter.participant).collect(),
             below: slot.below,
+            within_ms: wait_ms.saturating_sub(VOTE_MARGIN_MS),
         });
         if is_own {
-            let after = Some(evaluated.after.clone());
-            return self.prepare(now, ArrivedQuestion { leader: to, prepare, scope, after });
+            let (after, arrived) =
+                (Some(evaluated.after.clone()), ArrivedQuestion::new(now, to, prepare, scope));
+            return self.prepare(now, ArrivedQuestion { after, ..arrived });
         }
         let message = match scope {
             Some(scope) => PeerMessage::ScopedPrepare(prepare, Box::new(scope)),

@@ -31,7 +31,7 @@ pub(super) struct Application {
     pub(super) registration: Attached,
     /// Its latest connection.
     pub(super) connection: ParticipantId,
-    pub(super) presence: Presence,
+    pub(super) presence: Attendance,
     /// The unanswered calls, oldest first. The application works on one at a time.
     calls: VecDeque<CallId>,
     /// The time at which the turn of the oldest call came, or at which the connection was closed.
@@ -42,7 +42,7 @@ pub(super) struct Application {
 
 /// Whether an application takes part in votes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Presence {
+pub(super) enum Attendance {
     /// It waits for its registration in the log, and for the end of votes that began without it.
     Waiting,
     Voting,
@@ -68,9 +68,9 @@ impl Application {
     /// Returns when its oldest call times out, or when its registration ends.
     fn deadline(&self) -> Option<Timestamp> {
         match self.presence {
-            Presence::Gone => Some(self.since.plus_ms(VOTER_AWAY_MS)),
-            Presence::Late => None,
-            Presence::Waiting | Presence::Voting => {
+            Attendance::Gone => Some(self.since.plus_ms(VOTER_AWAY_MS)),
+            Attendance::Late => None,
+            Attendance::Waiting | Attendance::Voting => {
                 self.calls.front().map(|_| self.since.plus_ms(self.registration.deadline_ms))
             }
         }
@@ -100,7 +100,7 @@ impl Applications {
     /// Returns the required applications that do not take part.
     pub(super) fn missing(&self) -> impl Iterator<Item = &RequiredApplication> {
         self.required.values().filter(|required| {
-            let mut voting = self.attached.values().filter(|it| it.presence == Presence::Voting);
+            let mut voting = self.attached.values().filter(|it| it.presence == Attendance::Voting);
             !voting.any(|it| it.registration.name == required.name)
         })
     }
@@ -110,11 +110,16 @@ impl Applications {
         let Some(it) = self.attached.values_mut().find(|it| it.calls.contains(&call)) else {
             return;
         };
-        it.calls.retain(|open| *open > call);
+        let is_oldest = it.calls.front() == Some(&call);
+        it.calls.retain(|open| *open != call);
+        if !is_oldest {
+            // The socket answers for an edit of the application itself, before older calls.
+            return;
+        }
         it.is_quick = now.monotonic.ms_since(it.since) <= VOTER_QUICK_MS;
         it.since = now.monotonic;
-        if it.presence == Presence::Late {
-            it.presence = Presence::Waiting;
+        if it.presence == Attendance::Late {
+            it.presence = Attendance::Waiting;
         }
     }
 
@@ -125,9 +130,9 @@ impl Applications {
         self.next_number = self.next_number.max(number.saturating_add(1));
         self.attached.retain(|_, it| it.registration.name != registration.name);
         if self.attached.len() >= PARTICIPANTS_MAX {
-            self.attached.retain(|_, it| it.presence != Presence::Gone);
+            self.attached.retain(|_, it| it.presence != Attendance::Gone);
         }
-        let (presence, calls, since) = (Presence::Waiting, VecDeque::new(), now.monotonic);
+        let (presence, calls, since) = (Attendance::Waiting, VecDeque::new(), now.monotonic);
         let application =
             Application { registration, connection, presence, calls, since, is_quick: false };
         self.attached.insert(number, application);
@@ -150,11 +155,11 @@ impl Agent {
 
     fn disconnect(&mut self, now: Now, is_it: impl Fn(&Application) -> bool) {
         let mut all = self.member.participants.applications.attached.iter_mut();
-        let Some((&number, it)) = all.find(|(_, it)| it.presence != Presence::Gone && is_it(it))
+        let Some((&number, it)) = all.find(|(_, it)| it.presence != Attendance::Gone && is_it(it))
         else {
             return;
         };
-        (it.presence, it.since) = (Presence::Gone, now.monotonic);
+        (it.presence, it.since) = (Attendance::Gone, now.monotonic);
         it.calls.clear();
         if self.rules.hold(Rule::DeadIsNo) {
             self.refuse_for(number, "it disconnected before it answered");
@@ -174,14 +179,14 @@ impl Agent {
         let all = participants.applications.attached.iter();
         let admitted: Vec<u32> = all
             .filter(|(number, it)| {
-                it.presence == Presence::Waiting && !(it.votes() && waits(**number))
+                it.presence == Attendance::Waiting && !(it.votes() && waits(**number))
             })
             .map(|(number, _)| *number)
             .collect();
         for number in admitted {
             let attached = &mut self.member.participants.applications.attached;
             let Some(it) = attached.get_mut(&number) else { continue };
-            it.presence = Presence::Voting;
+            it.presence = Attendance::Voting;
             self.effects.hooks.push(HookCall { participant: it.connection, call: Hook::Voting });
         }
     }
@@ -203,7 +208,7 @@ impl Agent {
                 return;
             };
             if let Some(&of) = it.calls.front() {
-                it.presence = Presence::Late;
+                it.presence = Attendance::Late;
                 let reason = format!("it did not answer within {} ms", it.registration.deadline_ms);
                 let call = HookCall { participant: it.connection, call: Hook::Late { of } };
                 self.effects.hooks.push(call);

@@ -5,9 +5,9 @@
 //! one, because an answer takes a round through the agent's thread, which also waits for the disk.
 
 use crate::agent::Agent;
-use crate::agent::member::applications::Presence;
+use crate::agent::member::applications::Attendance;
 use crate::agent::member::participants::{
-    Answering, CallKind, OpenCall, Participants, Progress, SlotId,
+    Answering, AskingStage, CallKind, OpenCall, Participants, SlotId,
 };
 use crate::agent::question::alters;
 use crate::api::hook::{CallId, Hook, HookAnswer, HookCall, Proposed};
@@ -49,12 +49,12 @@ impl Participants {
     /// Returns whether the next call for a question, or its answer if no call is left, must wait
     /// for the question below it.
     fn waits_for_below(&self, answering: &Answering) -> bool {
-        let below = self.below(answering).filter(|below| below.progress != Progress::Agreed);
+        let below = self.below(answering).filter(|below| below.progress != AskingStage::Agreed);
         let Some(below) = below else { return false };
         answering.to_ask.front().is_none_or(|call| {
             // Calls for later changes must not delay the first change beyond the leader's timeout.
             let application = self.applications.attached.get(&call.1);
-            let is_slow = |presence, is_quick: bool| presence == Presence::Voting && !is_quick;
+            let is_slow = |presence, is_quick: bool| presence == Attendance::Voting && !is_quick;
             below.to_ask.contains(call)
                 || application.is_some_and(|it| is_slow(it.presence, it.is_quick))
         })
@@ -66,7 +66,7 @@ impl Agent {
     pub(super) fn go_on_asking(&mut self, now: Now) {
         self.admit_newcomers();
         let all = self.member.participants.answering.iter();
-        let idle = all.filter(|(_, it)| it.progress != Progress::Agreed && it.asked.is_none());
+        let idle = all.filter(|(_, it)| it.progress != AskingStage::Agreed && it.asked.is_none());
         let idle: Vec<SlotId> = idle.map(|(slot, _)| *slot).collect();
         let count = self.member.participants.answering.len();
         for slot in idle {
@@ -82,7 +82,7 @@ impl Agent {
     fn take_step(&mut self, now: Now, slot: SlotId) -> bool {
         let participants = &self.member.participants;
         let Some(answering) = participants.answering.get(&slot) else { return false };
-        if answering.progress == Progress::NotBegun {
+        if answering.progress == AskingStage::NotBegun {
             return self.may_begin(answering) && self.begin_asking(slot);
         }
         if participants.waits_for_below(answering) {
@@ -94,7 +94,7 @@ impl Agent {
         if let Some((kind, voter)) = answering.to_ask.pop_front() {
             return !self.call_voter(now, slot, kind, voter) && !self.refuse_for_missing(slot);
         }
-        answering.progress = Progress::Agreed;
+        answering.progress = AskingStage::Agreed;
         answering.until = now.monotonic.plus_ms(PREPARE_LEASE_MS);
         let (leader, question) = (answering.leader, answering.question.id());
         if question.ask != PrepareAsk::Prepare {
@@ -109,10 +109,10 @@ impl Agent {
     fn may_begin(&self, answering: &Answering) -> bool {
         let participants = &self.member.participants;
         let comes = |voter: &u32| match participants.applications.attached.get(voter) {
-            Some(it) => it.presence == Presence::Waiting && self.is_in_log(*voter),
+            Some(it) => it.presence == Attendance::Waiting && self.is_in_log(*voter),
             None => participants.linked(*voter).is_some_and(|it| !participants.has_started(it.id)),
         };
-        participants.below(answering).is_none_or(|below| below.progress != Progress::NotBegun)
+        participants.below(answering).is_none_or(|below| below.progress != AskingStage::NotBegun)
             && !answering.voters.iter().any(comes)
     }
 
@@ -121,7 +121,7 @@ impl Agent {
         let participants = &mut self.member.participants;
         let calls = participants.answering.get(&slot).map(|it| participants.calls_for(it));
         if let Some((answering, calls)) = participants.answering.get_mut(&slot).zip(calls) {
-            (answering.progress, answering.to_ask) = (Progress::Asking, calls);
+            (answering.progress, answering.to_ask) = (AskingStage::Asking, calls);
         }
         !self.refuse_for_missing(slot)
     }
@@ -151,7 +151,7 @@ impl Agent {
         let id = participants.next_call();
         let linked = participants.linked(voter).map(|it| (it.id, it.deadline_ms));
         let (participant, until) = match participants.applications.attached.get_mut(&voter) {
-            Some(application) if application.presence == Presence::Voting => {
+            Some(application) if application.presence == Attendance::Voting => {
                 application.called(now, id);
                 (application.connection, None)
             }
@@ -214,8 +214,8 @@ impl Agent {
         self.go_on_asking(now);
     }
 
-    /// Handles timeouts. A participant that does not answer in time has refused. If no decision
-    /// arrives in time, the prepared change is released.
+    /// Handles timeouts. A participant that does not answer in time has refused. If calls for other
+    /// changes have used up the time of a question, or if no decision arrives, the member withdraws.
     pub(in crate::agent) fn participant_deadline(&mut self, now: Now) {
         let is_due = |deadline: Option<_>| deadline.is_some_and(|due| now.monotonic >= due);
         if !is_due(self.member.participants.deadline()) {
@@ -230,11 +230,11 @@ impl Agent {
                 return self.go_on_asking(now);
             };
             match due.asked {
-                Some(OpenCall { voter, .. }) => {
+                Some(OpenCall { voter, until, .. }) if is_due(until) => {
                     let waited = participants.linked(voter).map_or(0, |it| it.deadline_ms);
                     self.refuse_for(voter, &format!("it did not answer within {waited} ms"));
                 }
-                None => self.withdraw(slot),
+                Some(_) | None => self.withdraw(slot),
             }
         }
     }

@@ -8,7 +8,7 @@ use crate::agent::member::opening::Delivered;
 use crate::agent::question::{ArrivedQuestion, Question, changed_paths, concerns};
 use crate::api::hook::{CallId, Hook, HookCall, ParticipantId, Proposed, RequiredApplication};
 use crate::base::ids::{Incarnation, Revision, Term, TxId};
-use crate::base::limits::PREPARE_LEASE_MS;
+use crate::base::limits::{PREPARE_LEASE_MS, PREPARE_TIMEOUT_MS};
 use crate::base::rules::Rule;
 use crate::base::time::{Now, Timestamp};
 use crate::replication::message::{PrepareAsk, Verdict};
@@ -58,7 +58,7 @@ pub(super) struct Answering {
     pub(super) question: Question,
     /// The numbers of the participants that the change concerns.
     pub(super) voters: Vec<u32>,
-    pub(super) progress: Progress,
+    pub(super) progress: AskingStage,
     pub(super) to_ask: VecDeque<(CallKind, u32)>,
     pub(super) asked: Option<OpenCall>,
     /// The calls of `Prepare`, including an unanswered one.
@@ -69,7 +69,7 @@ pub(super) struct Answering {
 
 /// How far the participants have come with a question.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Progress {
+pub(super) enum AskingStage {
     /// A voter is about to take part, and the question waits for it.
     NotBegun,
     Asking,
@@ -112,9 +112,17 @@ impl Participants {
 
     /// Returns when a question times out. A stacked one lasts as long as the one below it.
     pub(super) fn deadline_of(&self, answering: &Answering) -> Option<Timestamp> {
+        let due = answering.question.due;
+        if let Some(due) = due.filter(|_| answering.progress != AskingStage::Agreed) {
+            let of_call = answering.asked.and_then(|call| call.until);
+            return Some(of_call.map_or(due, |until| until.min(due)));
+        }
+        // The lease lasts at least as long as the leader may wait for other members.
+        let lease =
+            due.map_or(answering.until, |due| answering.until.max(due.plus_ms(PREPARE_TIMEOUT_MS)));
         match answering.asked {
             Some(call) => call.until,
-            None => self.below(answering).is_none().then_some(answering.until),
+            None => self.below(answering).is_none().then_some(lease),
         }
     }
 
@@ -155,7 +163,7 @@ impl Participants {
     /// Returns whether an undecided vote that concerns this voter has begun.
     pub(super) fn has_begun_with(&self, voter: u32) -> bool {
         let mut all = self.answering.values();
-        all.any(|it| it.progress != Progress::NotBegun && it.voters.contains(&voter))
+        all.any(|it| it.progress != AskingStage::NotBegun && it.voters.contains(&voter))
     }
 
     /// Lets votes go on without the answers of this voter.
@@ -190,6 +198,15 @@ impl Participants {
             }
         };
         self.answering.iter().find(|(_, it)| is_it(it)).map(|(slot, _)| *slot)
+    }
+
+    /// Returns the unanswered call of `Validate` to an application. If its change is released, the
+    /// application must be spared this call, which would delay the next vote.
+    fn open_validation(&self, answering: &Answering) -> Option<(ParticipantId, CallId)> {
+        let call = answering.asked?;
+        let application = self.applications.attached.get(&call.voter)?;
+        let is_prepare = answering.prepared.iter().any(|(_, id)| *id == call.id);
+        (!is_prepare).then_some((application.connection, call.id))
     }
 
     /// Returns the question that is stacked on this one.
@@ -250,8 +267,11 @@ impl Agent {
             std::iter::successors(Some(slot), |slot| participants.above(*slot)).collect();
         let released: Vec<Answering> =
             stack.iter().rev().filter_map(|slot| participants.answering.remove(slot)).collect();
-        for &(participant, of) in released.iter().flat_map(|it| &it.prepared) {
-            self.effects.hooks.push(HookCall { participant, call: Hook::Abort { of } });
+        for it in &released {
+            let calls =
+                participants.open_validation(it).into_iter().chain(it.prepared.iter().copied());
+            let abort = |(participant, of)| HookCall { participant, call: Hook::Abort { of } };
+            self.effects.hooks.extend(calls.map(abort));
         }
         released
     }
@@ -331,7 +351,7 @@ impl Agent {
         if let Some(next) = above.and_then(|above| participants.answering.get_mut(&above)) {
             next.until = now.monotonic.plus_ms(PREPARE_LEASE_MS);
         }
-        if let Some(above) = above.filter(|_| decided.progress != Progress::Agreed) {
+        if let Some(above) = above.filter(|_| decided.progress != AskingStage::Agreed) {
             self.withdraw(above);
         }
         for (participant, of) in decided.prepared {

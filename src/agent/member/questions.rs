@@ -3,7 +3,7 @@
 
 use crate::agent::Agent;
 use crate::agent::effects::ToPeer;
-use crate::agent::member::participants::{Answering, Progress};
+use crate::agent::member::participants::{Answering, AskingStage};
 use crate::agent::question::{ArrivedQuestion, Question, QuestionId, changed_paths};
 use crate::base::ids::Incarnation;
 use crate::base::level::SEPARATE_VOTES;
@@ -20,6 +20,11 @@ impl Agent {
     /// Handles a question of the leader to the participants of this member.
     pub(in crate::agent) fn prepare(&mut self, now: Now, arrived: ArrivedQuestion) {
         if self.is_early(&arrived) {
+            if self.node.lacks_room() {
+                // The base cannot arrive. The leader would go on after its timeout anyway (PROTOCOL M5).
+                let verdict = self.without_asking(arrived.prepare.ask, "its disk is full");
+                return self.send_verdict(arrived.leader, arrived.id(), verdict);
+            }
             let early = &mut self.member.participants.early;
             if early.len() >= TX_QUEUE_MAX {
                 early.pop_front();
@@ -56,7 +61,7 @@ impl Agent {
     fn read_question(&self, arrived: ArrivedQuestion) -> Result<Question, Verdict> {
         let mut before = self.base_of(&arrived).ok_or(Verdict::Stale)?.clone();
         let is_stacked = arrived.below().is_some();
-        let ArrivedQuestion { prepare, scope, after, .. } = arrived;
+        let ArrivedQuestion { prepare, scope, due, after, .. } = arrived;
         let Prepare { term, slot, base, base_digest, diff, user, session, ask, .. } = *prepare;
         if data_digest(&before, &self.schema) != base_digest {
             return Err(if is_stacked { Verdict::Stale } else { self.on_other_data(ask) });
@@ -74,7 +79,7 @@ impl Agent {
         {
             before = delivered.tree.clone();
         }
-        Ok(Question { term, slot, before, after, user, session, ask, scope })
+        Ok(Question { term, slot, before, after, user, session, ask, scope, due })
     }
 
     /// Returns the data on which a change is made, unless they are unknown or out of date for its
@@ -110,6 +115,11 @@ impl Agent {
             "this member could not ask its participants about a change; the policy of the cluster \
              determines whether it is committed without them"
         );
+        self.without_asking(ask, reason)
+    }
+
+    /// Returns the answer of a member that cannot ask its participants, for this reason.
+    fn without_asking(&self, ask: PrepareAsk, reason: &str) -> Verdict {
         if self.state.policy == Policy::FullySynchronous || ask == PrepareAsk::Validate {
             Verdict::No { participant: String::new(), reason: reason.to_owned() }
         } else {
@@ -128,7 +138,7 @@ impl Agent {
         let (id, slot) = (question.id(), (question.term, question.slot));
         let answering = &self.member.participants.answering;
         if let Some(known) = answering.get(&slot).filter(|known| known.question.id() == id) {
-            if known.progress == Progress::Agreed {
+            if known.progress == AskingStage::Agreed {
                 self.send_verdict(leader, id, Verdict::Yes);
             }
             return;
@@ -152,7 +162,7 @@ impl Agent {
             leader,
             question,
             voters,
-            progress: Progress::NotBegun,
+            progress: AskingStage::NotBegun,
             to_ask: VecDeque::new(),
             asked: None,
             prepared: Vec::new(),

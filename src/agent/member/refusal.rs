@@ -19,6 +19,9 @@ impl Agent {
         let lacked = self.node.lacks_room();
         let result = self.node.step(from, frame, large);
         self.view_is_stale |= self.node.lacks_room() != lacked;
+        if self.node.lacks_room() && !lacked {
+            self.prepare_early(now);
+        }
         match result {
             Ok(()) => {}
             Err(

@@ -243,6 +243,29 @@ fn a_required_application_blocks_neither_the_initial_configuration_nor_a_rollbac
 }
 
 #[test]
+fn a_new_list_entry_needs_a_required_application_only_for_its_own_data() {
+    use crate::agent::question::{Question, alters};
+    let model = r#"module l { namespace "urn:l"; prefix l; list e { key k; leaf k { type string; }
+        leaf d { type string; default "d"; } container p { presence p; } } }"#;
+    let schema = crate::yang::libyang::compile_for_test(&[("l", model)]);
+    let check = |content: &str, path: &str| {
+        let xml = format!("<e xmlns='urn:l'><k>1</k>{content}</e>");
+        let edit = crate::netconf::document::read_fragment(&xml, &schema).unwrap();
+        let before = Tree::empty(crate::yang::tree::Seed(1));
+        let after = crate::datastore::apply::tree_of(&schema, before.seed, &edit).unwrap();
+        let (term, user) = (crate::base::ids::Term(1), String::new());
+        let (ask, scope, due) = (crate::replication::message::PrepareAsk::Prepare, None, None);
+        let question =
+            Question { term, slot: 1, before, after, user, session: None, ask, scope, due };
+        alters(&schema, &[parse_schema_path(&schema, path).unwrap()], &question)
+    };
+    assert_eq!(
+        [check("", "/l:e/p"), check("<p/>", "/l:e/p"), check("", "/l:e/d")],
+        [false, true, true]
+    );
+}
+
+#[test]
 fn an_application_that_attaches_during_a_vote_waits_for_its_end() {
     let mut cluster = Cluster::for_applications(1);
     let (slow, first) =

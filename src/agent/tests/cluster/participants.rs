@@ -85,6 +85,7 @@ fn a_member_repeats_its_vote_only_for_the_same_question() {
         term: cluster.nodes[&follower].agent.node.term(),
         slot: 99,
         scope: None,
+        due: None,
         before: change.before,
         after: change.after,
         user: String::new(),

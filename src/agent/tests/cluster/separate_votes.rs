@@ -2,6 +2,7 @@
 
 use super::applications::Connection;
 use super::*;
+use crate::api::hook::Attached;
 use crate::base::limits::{VOTER_QUICK_MS, VOTES_OVERTAKEN_MAX, VOTES_STACKED_MAX};
 
 /// Returns a cluster with a voter for `a` on each node. They have accepted `a=0` quickly.
@@ -186,4 +187,60 @@ fn before_the_upgrade_one_vote_is_open_at_a_time() {
     cluster.accepts(voter, "prepare - > a=x");
     assert_eq!(cluster.told(voter), "decided");
     cluster.check_running("a=x b=1 twin=0");
+}
+
+#[test]
+fn an_answer_to_a_later_call_does_not_stop_the_deadline_of_an_earlier_one() {
+    let (mut cluster, voters) = with_voters(1);
+    let [reply, _] = ["1", "2"].map(|value| cluster.change("a", value));
+    cluster.told(voters[0]);
+    cluster.nodes.get_mut(&1).unwrap().open_calls.reverse();
+    cluster.says(voters[0], HookAnswer::Yes);
+    cluster.wait(2_000);
+    assert!(cluster.refusal(reply).ends_with("it did not answer within 2000 ms"));
+}
+
+#[test]
+fn a_voter_that_turns_slow_under_a_stack_is_not_passed_over() {
+    let mut cluster = Cluster::for_applications(3);
+    let registration = Attached { validates: true, ..cluster.voter("a", &["a"]) };
+    let voter = cluster.connect_voter(cluster.follower(), registration);
+    cluster.change("a", "0");
+    cluster.accepts(voter, "voting, validate");
+    cluster.accepts(voter, "prepare - > a=0");
+    let replies: Vec<ReplyTo> = (1..=12).map(|it| cluster.change("a", &it.to_string())).collect();
+    let mut told = cluster.told(voter);
+    for _ in 0..10 {
+        cluster.wait(1_500);
+        cluster.says(voter, HookAnswer::Yes);
+        told += &cluster.told(voter);
+    }
+    assert_eq!(cluster.reply(replies[0]), None);
+    assert_eq!(told.matches("abort").count(), 6, "one prepare and five validations end");
+    cluster.check_running("a=0 twin=0");
+}
+
+#[test]
+fn a_prepared_change_is_kept_while_the_leader_waits_for_other_members() {
+    let (mut cluster, voters) = with_voters(3);
+    let slow = Attached { validates: true, deadline_ms: 60_000, ..cluster.voter("slow", &["a"]) };
+    let slow = cluster.connect_voter(1, slow);
+    let reply = cluster.change("a", "x");
+    voters[1..].iter().for_each(|voter| cluster.accepts(*voter, "prepare a=0 > a=x"));
+    cluster.wait(31_000);
+    cluster.accepts(slow, "voting, validate");
+    cluster.accepts(voters[0], "prepare a=0 > a=x");
+    cluster.wait(31_000);
+    assert_eq!((cluster.told(voters[1]), cluster.reply(reply)), (String::new(), None));
+}
+
+#[test]
+fn a_voter_on_a_member_with_a_full_disk_delays_nobody() {
+    let mut cluster = Cluster::for_applications(3);
+    let full = cluster.follower();
+    cluster.attach(full, "a");
+    cluster.nodes.get_mut(&full).unwrap().agent.set_room(Room::NONE);
+    let replies = [cluster.change("b", "1"), cluster.change("a", "x")];
+    cluster.wait(3_000);
+    assert_eq!(replies.map(|reply| cluster.reply(reply)), [const { Some(Answer::Ok) }; 2]);
 }

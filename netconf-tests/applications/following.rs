@@ -53,12 +53,12 @@ fn entries_of_an_inner_list_have_the_keys_around_them() {
         &[
             (
                 json!([{ "path": path, "value": {} }]),
-                json!([{ "path": path, "keys": { "id": 1 }, "after": queue }]),
+                json!([{ "path": path, "keys": { "port/id": 1 }, "after": queue }]),
             ),
             (json!([{ "path": format!("{port}/mtu"), "value": 9 }]), Value::Null),
             (
                 json!([{ "path": port, "op": "delete" }]),
-                json!([{ "path": path, "keys": { "id": 1 }, "before": queue }]),
+                json!([{ "path": path, "keys": { "port/id": 1 }, "before": queue }]),
             ),
         ],
     );

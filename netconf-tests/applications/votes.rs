@@ -100,7 +100,6 @@ fn an_application_that_dies_has_refused_unless_it_has_accepted() {
     let mut socket = voter(&agent, PATIENT);
     add_route(&mut session, 3);
     socket.accept("prepare");
-    socket.expect("commit");
     drop(socket);
     session.reply().ok();
     let params = json!({ "subscriptions": [{ "path": ROUTE }] });
@@ -252,13 +251,34 @@ fn an_edit_from_within_a_commit_neither_hangs_nor_lets_another_change_pass() {
     socket.accept("prepare");
     session.reply().ok();
     let commit = socket.expect("commit");
-    add_route(&mut session, 2);
-    eventually("the vote is open", || {
-        let state = command(&agent, &["cluster", "status", "--json"]).1;
-        (!state.contains("\"queue-depth\": 0")).then_some(())
-    });
+    // Another voter shows when the vote on the next change has begun.
+    let params =
+        json!({ "phases": ["validate"], "subscriptions": [{ "path": "/quorate-test:top" }] });
+    let mut other = Socket::attach(&agent, "other", params);
+    other.expect("voting");
+    session.send(&edit_config("running", "", &(routes([2]) + NAME)));
+    other.accept("validate");
     socket.request("edit", route_edit(3)).unwrap();
     check(&mut session, "a change of its own");
     socket.answer(&commit, json!({}));
     assert_eq!(added(&socket.accept("commit")), [3]);
+}
+
+/// On a follower, only the leader's patience could end a vote that the member forgets.
+#[test]
+fn a_silent_or_deaf_application_of_a_follower_refuses_and_is_then_missed() {
+    let cluster = Cluster::start(3);
+    let (node, mut session) =
+        (&cluster.nodes[cluster.follower()], cluster.session(cluster.leader()));
+    for count in [1, 3000] {
+        let stopped = voter(&node.agent, 50);
+        session.send(&edit_config("running", "", &routes(1..=count)));
+        check(&mut session, "it did not answer within 50 ms");
+        session.edit("running", &routes([5000 + count])).ok();
+        await_listed(&node.agent, "routes", "presence", json!("late"));
+        drop(stopped);
+    }
+    assert_eq!(read_ids(&mut session), [5001, 8000].into());
+    await_listed(&node.agent, "routes", "presence", json!("absent"));
+    assert!(node.status_text().1.contains("- The application routes has not been connected since"));
 }

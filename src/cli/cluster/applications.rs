@@ -143,5 +143,20 @@ pub(super) fn advice(state: &ClusterStatus) -> Vec<Line> {
         }));
     }
     let line = |text| Line::new(Severity::Degraded, text).remedy("See: quorate applications");
-    lines.into_iter().map(line).collect()
+    lines
+        .into_iter()
+        .map(line)
+        .chain(state.applications.iter().filter_map(missed_changes))
+        .collect()
+}
+
+/// Returns a hint if an optional application is gone, and changes have passed it by.
+fn missed_changes(application: &ApplicationStatus) -> Option<Line> {
+    let ApplicationStatus { name, required, presence, since, revisions_behind, .. } = application;
+    let text = format!(
+        "The application {name} has not been connected since {since}, and has not got the newest \
+         changes."
+    );
+    (presence == "absent" && !required && *revisions_behind > 0)
+        .then(|| Line::new(Severity::Hint, text))
 }

@@ -220,7 +220,11 @@ impl ApplicationConnection<'_> {
                     continue;
                 }
                 Ok(Some(Incoming::Ignored)) => continue,
-                Ok(None) => return Parting::EndOfInput,
+                Ok(None) => {
+                    // Let the follower take the last answer, which the agent would otherwise miss.
+                    tokio::task::yield_now().await;
+                    return Parting::EndOfInput;
+                }
                 Err(fault) => return Parting::Fault(fault),
             };
             let bytes = u32::try_from(request.params.len().max(share)).unwrap_or(u32::MAX);

@@ -1,10 +1,15 @@
 //! The parts that the tests of following and voting share.
 
-use crate::support::agent::{Agent, Settings};
+use crate::support::agent::{Agent, Settings, program};
 use crate::support::routes::routes;
 use crate::support::session::{Session, edit_config};
 use crate::support::socket::Socket;
+use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 use serde_json::{Value, json};
+use std::os::fd::OwnedFd;
+use std::os::unix::fs::PermissionsExt;
+use std::os::unix::net::UnixStream;
+use std::process::{Child, Command};
 
 pub(super) const ROUTE: &str = "/bench-routes:routes/route";
 pub(super) const RESET: &str = "/quorate-test-access:box/item/reset";
@@ -13,6 +18,53 @@ pub(super) const NAME: &str = "<top xmlns=\"urn:quorate:test\"><name>other</name
 /// The settings that require the application `routes`.
 pub(super) const REQUIRED: &str =
     "[[applications.required]]\nname = 'routes'\npaths = ['/bench-routes:routes']\n";
+
+/// A connection that belongs to another process: `quorate netconf`, which only copies bytes. Dropping
+/// it kills the process.
+pub(super) struct Relay {
+    pub(super) socket: Socket,
+    pub(super) process: Child,
+}
+
+impl Relay {
+    pub(super) fn new(agent: &Agent) -> Self {
+        Self::start(agent, Command::new(program()))
+    }
+
+    pub(super) fn of_account(agent: &Agent, account: &str) -> Self {
+        std::fs::set_permissions(agent.path(""), PermissionsExt::from_mode(0o755)).unwrap();
+        let mut command = Command::new("setpriv");
+        // The account may have no access to the directories above the program.
+        command.current_dir(program().parent().unwrap());
+        command.args(["--reuid", account, "--regid", "daemon", "--clear-groups", "./quorate"]);
+        Self::start(agent, command)
+    }
+
+    fn start(agent: &Agent, mut command: Command) -> Self {
+        let (ours, theirs) = UnixStream::pair().unwrap();
+        command.args(["netconf", "--socket"]).arg(agent.path("applications.sock"));
+        command.stdin(OwnedFd::from(theirs.try_clone().unwrap())).stdout(OwnedFd::from(theirs));
+        Self { socket: Socket::over(ours), process: command.spawn().unwrap() }
+    }
+
+    /// Stops the process with SIGSTOP.
+    pub(super) fn pause(&self) {
+        let process = Pid::from_child(&self.process);
+        kill_process(process, Signal::STOP).unwrap();
+        waitid(WaitId::Pid(process), WaitIdOptions::STOPPED).unwrap();
+    }
+
+    pub(super) fn resume(&self) {
+        kill_process(Pid::from_child(&self.process), Signal::CONT).unwrap();
+    }
+}
+
+impl Drop for Relay {
+    fn drop(&mut self) {
+        self.process.kill().unwrap();
+        self.process.wait().unwrap();
+    }
+}
 
 pub(super) fn agent_with(file: &str) -> Agent {
     Agent::start_with(Settings { file: file.to_owned(), ..Settings::default() })

@@ -1,42 +1,12 @@
 //! Applications as users, and the accounts that may do more.
 
-use super::support::{REQUIRED, RESET, ROUTE, agent_with, route_edit};
+use super::support::{REQUIRED, RESET, ROUTE, Relay, agent_with, route_edit};
 use crate::support::access::nacm;
-use crate::support::agent::{Agent, Settings, program};
+use crate::support::agent::{Agent, Settings};
 use crate::support::routes::{read_ids, routes};
 use crate::support::socket::{Socket, await_listed};
 use serde_json::{Value, json};
-use std::os::fd::OwnedFd;
-use std::os::unix::fs::{MetadataExt, PermissionsExt};
-use std::os::unix::net::UnixStream;
-use std::process::{Child, Command};
-
-/// A connection of another account. `quorate netconf` only copies bytes.
-struct Stranger {
-    socket: Socket,
-    process: Child,
-}
-
-impl Stranger {
-    fn connect(agent: &Agent, account: &str) -> Self {
-        std::fs::set_permissions(agent.path(""), PermissionsExt::from_mode(0o755)).unwrap();
-        let (ours, theirs) = UnixStream::pair().unwrap();
-        let mut command = Command::new("setpriv");
-        // The account may have no access to the directories above the program.
-        command.current_dir(program().parent().unwrap());
-        command.args(["--reuid", account, "--regid", "daemon", "--clear-groups"]);
-        command.args(["./quorate", "netconf", "--socket"]).arg(agent.path("applications.sock"));
-        command.stdin(OwnedFd::from(theirs.try_clone().unwrap())).stdout(OwnedFd::from(theirs));
-        Self { socket: Socket::over(ours), process: command.spawn().unwrap() }
-    }
-}
-
-impl Drop for Stranger {
-    fn drop(&mut self) {
-        self.process.kill().unwrap();
-        self.process.wait().unwrap();
-    }
-}
+use std::os::unix::fs::MetadataExt;
 
 #[track_caller]
 fn check(result: Result<Value, Value>, tag: &str) {
@@ -128,7 +98,7 @@ fn only_listed_accounts_take_part_and_all_others_are_under_access_control() {
         "[applications]\ngroup = 'daemon'\naccounts = ['bin']\n{REQUIRED}user = 'root'"
     ));
     let (mut user, mut trusted) =
-        (Stranger::connect(&agent, "nobody"), Stranger::connect(&agent, "bin"));
+        (Relay::of_account(&agent, "nobody"), Relay::of_account(&agent, "bin"));
     let follow = json!({ "subscriptions": [{ "path": "/" }] });
     for params in [
         follow.clone(),
@@ -166,16 +136,16 @@ fn only_listed_accounts_take_part_and_all_others_are_under_access_control() {
     assert!(user.socket.request("state", json!({ "edits": [] })).is_err());
 
     // Users have their own limit of connections.
-    let mut more: Vec<Stranger> = (1..16).map(|_| Stranger::connect(&agent, "nobody")).collect();
+    let mut more: Vec<Relay> = (1..16).map(|_| Relay::of_account(&agent, "nobody")).collect();
     more.iter_mut().for_each(|it| drop(it.socket.try_attach("a", json!({})).unwrap()));
-    let refusal = Stranger::connect(&agent, "nobody").socket.next().unwrap();
+    let refusal = Relay::of_account(&agent, "nobody").socket.next().unwrap();
     assert_eq!(refusal["error"]["message"], "too many applications are connected");
     for account in ["70001", "70002", "70003"].repeat(16) {
-        more.push(Stranger::connect(&agent, account));
+        more.push(Relay::of_account(&agent, account));
         more.last_mut().unwrap().socket.try_attach("a", json!({})).unwrap();
     }
-    assert!(Stranger::connect(&agent, "70004").socket.next().unwrap()["error"].is_object());
-    Stranger::connect(&agent, "bin").socket.try_attach("b", json!({})).unwrap();
+    assert!(Relay::of_account(&agent, "70004").socket.next().unwrap()["error"].is_object());
+    Relay::of_account(&agent, "bin").socket.try_attach("b", json!({})).unwrap();
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! Applications that can refuse changes, and the failures of either side.
 
 use super::support::{
-    NAME, REQUIRED, ROUTE, add_route, added, agent_with, follower, route_edit, voter,
+    NAME, REQUIRED, ROUTE, Relay, add_route, added, agent_with, follower, route_edit, voter,
 };
 use crate::support::agent::Agent;
 use crate::support::cluster::Cluster;
@@ -120,15 +120,6 @@ fn a_silent_application_refuses_once_and_its_late_yes_is_aborted() {
     assert_eq!(added(&socket.accept("commit")), [2]);
     socket.expect("voting");
     await_listed(&agent, "routes", "presence", json!("present"));
-}
-
-#[test]
-fn an_application_that_stops_reading_refuses_at_its_deadline() {
-    let agent = Agent::start();
-    let (_deaf, mut session) = (voter(&agent, 50), agent.session());
-    session.send(&edit_config("running", "", &routes(0..5000)));
-    check(&mut session, "it did not answer within 50 ms");
-    session.edit("running", &routes([1])).ok();
 }
 
 #[test]
@@ -264,21 +255,53 @@ fn an_edit_from_within_a_commit_neither_hangs_nor_lets_another_change_pass() {
     assert_eq!(added(&socket.accept("commit")), [3]);
 }
 
-/// On a follower, only the leader's patience could end a vote that the member forgets.
+/// Lets the process of an application of `agent` fail in each way, while `session` makes changes.
+fn check_failing_processes(agent: &Agent, mut session: Session) {
+    let start = |deadline_ms| {
+        let (mut relay, path) = (Relay::new(agent), json!([{ "path": ROUTE }]));
+        let params =
+            json!({ "phases": ["prepare"], "subscriptions": path, "deadline-ms": deadline_ms });
+        eventually("the name is free", || relay.socket.try_attach("routes", params.clone()).ok());
+        relay.socket.expect("voting");
+        relay
+    };
+    let mut killed = start(PATIENT);
+    add_route(&mut session, 1);
+    killed.socket.expect("prepare");
+    drop(killed);
+    check(&mut session, "it disconnected before it answered");
+
+    let mut paused = start(50);
+    paused.pause();
+    add_route(&mut session, 2);
+    check(&mut session, "it did not answer within 50 ms");
+    session.edit("running", &routes([3])).ok();
+    paused.resume();
+    paused.socket.accept("prepare");
+    paused.socket.expect("abort");
+    paused.socket.expect("voting");
+
+    // This change is longer than all buffers, and nobody reads it.
+    session.send(&edit_config("running", "", &routes(10..10_000)));
+    check(&mut session, "it did not answer within 50 ms");
+    session.edit("running", &routes([4])).ok();
+    assert_eq!(read_ids(&mut session), [3, 4].into());
+}
+
 #[test]
-fn a_silent_or_deaf_application_of_a_follower_refuses_and_is_then_missed() {
+fn a_process_that_is_killed_paused_or_deaf_refuses_one_change() {
+    let agent = Agent::start();
+    check_failing_processes(&agent, agent.session());
+    drop(follower(&agent, json!({})));
+    await_listed(&agent, "routes", "presence", json!("absent"));
+    agent.session().edit("running", &routes([5])).ok();
+    let status = command(&agent, &["cluster", "status"]).1;
+    assert!(status.contains("- The application routes has not been connected since"), "{status}");
+}
+
+#[test]
+fn the_same_holds_on_a_follower_of_three_members() {
     let cluster = Cluster::start(3);
-    let (node, mut session) =
-        (&cluster.nodes[cluster.follower()], cluster.session(cluster.leader()));
-    for count in [1, 3000] {
-        let stopped = voter(&node.agent, 50);
-        session.send(&edit_config("running", "", &routes(1..=count)));
-        check(&mut session, "it did not answer within 50 ms");
-        session.edit("running", &routes([5000 + count])).ok();
-        await_listed(&node.agent, "routes", "presence", json!("late"));
-        drop(stopped);
-    }
-    assert_eq!(read_ids(&mut session), [5001, 8000].into());
-    await_listed(&node.agent, "routes", "presence", json!("absent"));
-    assert!(node.status_text().1.contains("- The application routes has not been connected since"));
+    let session = cluster.session(cluster.leader());
+    check_failing_processes(&cluster.nodes[cluster.follower()].agent, session);
 }

@@ -145,7 +145,7 @@ fn checked(
     data: Container,
     content: Content,
 ) -> Result<Container, DataError> {
-    let own = rooted(schema, tree.seed, &call.instance.0, (call.operation, Child::Container(data)));
+    let own = rooted(schema, tree.seed, &call.instance.0, call.operation, Child::Container(data));
     let root = Container::union(Some(tree.root.clone()), Some(own), &Steps::only(u64::MAX));
     let tree = Tree { root: root.ok().flatten().unwrap_or_default(), seed: tree.seed };
     check_parameters(schema, &tree, &key_path(schema, &call.path()), content)

@@ -47,7 +47,7 @@ struct Written<'a> {
 /// # Errors
 /// An element is not valid, or contradicts an earlier one.
 pub(crate) fn edit_of(schema: &Schema, edits: &str) -> Result<Edit, RequestError> {
-    let mut top = Drafts::default();
+    let mut top = EditDrafts::default();
     for edit in parse_edits(schema, Seed::default(), Content::Configuration, edits)? {
         let path = edit.parent.child(edit.target.node, edit.target.selector.clone());
         let operation = edit.operation;
@@ -141,13 +141,13 @@ pub(crate) fn key_of(schema: &Schema, step: &InstanceStep) -> Option<Key> {
 
 /// The edits of the children of one node.
 #[derive(Default)]
-struct Drafts {
-    by_node: BTreeMap<(NodeId, Option<Key>), Draft>,
+struct EditDrafts {
+    by_node: BTreeMap<(NodeId, Option<Key>), EditDraft>,
     added: usize,
 }
 
 /// A node of an edit that later edits can still change.
-struct Draft {
+struct EditDraft {
     /// The position among its siblings.
     position: usize,
     step: InstanceStep,
@@ -155,7 +155,7 @@ struct Draft {
     /// The value of a leaf, anydata or anyxml.
     value: Option<EditValue>,
     insert: Option<Insert>,
-    children: Drafts,
+    children: EditDrafts,
 }
 
 /// The data that a node has apart from its drafts.
@@ -167,9 +167,9 @@ enum Base {
 }
 
 /// Returns the drafts of one edit, from the top level.
-fn drafts_of(schema: &Schema, edit: PathEdit) -> Result<Drafts, DataError> {
+fn drafts_of(schema: &Schema, edit: PathEdit) -> Result<EditDrafts, DataError> {
     let PathEdit { parent, target, operation, value, insert } = edit;
-    let mut drafts = Drafts::default();
+    let mut drafts = EditDrafts::default();
     let node = schema.node(target.node);
     let are_all = node.elements().is_some() && target.selector == Selector::None;
     if are_all && (removes(operation) || operation == EditOperation::Replace) {
@@ -178,9 +178,9 @@ fn drafts_of(schema: &Schema, edit: PathEdit) -> Result<Drafts, DataError> {
             return Err(invalid(message.into()).at(parent.child(target.node, Selector::None)));
         }
         let clears = if removes(operation) { operation } else { EditOperation::Remove };
-        drafts.add(schema, Draft::new(target.clone(), clears));
+        drafts.add(schema, EditDraft::new(target.clone(), clears));
     } else if value.is_none() && !are_all {
-        drafts.add(schema, Draft::new(target.clone(), operation));
+        drafts.add(schema, EditDraft::new(target.clone(), operation));
     }
     if let Some(value) = &value {
         drafts.add_data(schema, target.node, value.as_ref(), operation);
@@ -189,12 +189,12 @@ fn drafts_of(schema: &Schema, edit: PathEdit) -> Result<Drafts, DataError> {
     let above = if removes(operation) { EditOperation::None } else { EditOperation::Merge };
     for step in parent.0.into_iter().rev() {
         let children = std::mem::take(&mut drafts);
-        drafts.add(schema, Draft { children, ..Draft::new(step, above) });
+        drafts.add(schema, EditDraft { children, ..EditDraft::new(step, above) });
     }
     Ok(drafts)
 }
 
-impl Draft {
+impl EditDraft {
     fn new(step: InstanceStep, operation: EditOperation) -> Self {
         Self {
             position: 0,
@@ -202,7 +202,7 @@ impl Draft {
             operation,
             value: None,
             insert: None,
-            children: Drafts::default(),
+            children: EditDrafts::default(),
         }
     }
 
@@ -239,20 +239,20 @@ impl Draft {
     }
 }
 
-impl Drafts {
-    fn add(&mut self, schema: &Schema, draft: Draft) {
-        self.put((draft.step.node, key_of(schema, &draft.step)), draft);
+impl EditDrafts {
+    fn add(&mut self, schema: &Schema, draft: EditDraft) {
+        self.put(draft.step.node, key_of(schema, &draft.step), draft);
     }
 
-    fn put(&mut self, place: (NodeId, Option<Key>), draft: Draft) {
+    fn put(&mut self, node: NodeId, key: Option<Key>, draft: EditDraft) {
         self.added += 1;
-        self.by_node.insert(place, Draft { position: self.added, ..draft });
+        self.by_node.insert((node, key), EditDraft { position: self.added, ..draft });
     }
 
     /// Adds drafts for `data`. The recursion is as deep as the schema.
     fn add_data(&mut self, schema: &Schema, node: NodeId, data: ChildRef<'_>, op: EditOperation) {
-        let draft = |selector| Draft::new(InstanceStep { node, selector }, op);
-        let terminal = |value| Draft { value: Some(value), ..draft(Selector::None) };
+        let draft = |selector| EditDraft::new(InstanceStep { node, selector }, op);
+        let terminal = |value| EditDraft { value: Some(value), ..draft(Selector::None) };
         let inner = |content: &Container| {
             let mut inner = draft(schema.selector_of(node, content));
             for (child, data) in content.iter().filter(|(id, _)| !schema.node(*id).is_key()) {
@@ -298,18 +298,18 @@ impl Drafts {
                         let moved = self.by_node.remove(&place);
                         let kept =
                             moved.filter(|d| base == Base::Datastore || !removes(d.operation));
-                        kept.into_iter().for_each(|draft| self.put(place.clone(), draft));
+                        kept.into_iter().for_each(|draft| self.put(place.0, place.1.clone(), draft));
                     }
                 }
                 None if base == Base::Datastore && !is_cleared => {
                     if had_entries {
                         new.operation = EditOperation::Remove;
                     }
-                    self.put(place, new);
+                    self.put(place.0, place.1, new);
                 }
                 Some(_) | None if states_data => {
                     new.replace();
-                    self.put(place, new);
+                    self.put(place.0, place.1, new);
                 }
                 Some(_) | None if operation == EditOperation::Delete && !had_entries => {
                     let message = "the node does not exist after the earlier edits";
@@ -321,7 +321,7 @@ impl Drafts {
         Ok(())
     }
 
-    fn in_order(self) -> Vec<((NodeId, Option<Key>), Draft)> {
+    fn in_order(self) -> Vec<((NodeId, Option<Key>), EditDraft)> {
         let mut drafts: Vec<_> = self.by_node.into_iter().collect();
         drafts.sort_by_key(|((node, _), draft)| (*node, draft.position));
         drafts
@@ -332,7 +332,7 @@ impl Drafts {
     }
 }
 
-impl Draft {
+impl EditDraft {
     /// Adds a later edit of this node, which exists. Returns whether the node is moved or deleted.
     fn combine(
         &mut self,

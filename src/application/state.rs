@@ -123,7 +123,7 @@ impl ProviderAnswer {
     /// Returns the state as a tree from the root.
     pub(crate) fn finish(self, schema: &Schema) -> Container {
         let roots = self.instances.into_iter().filter_map(|(parent, child)| {
-            Some(rooted(schema, self.seed, &parent.0, (self.node, child?)))
+            Some(rooted(schema, self.seed, &parent.0, self.node, child?))
         });
         if self.positions.len() == 1 {
             return roots.last().unwrap_or_default();
@@ -229,7 +229,7 @@ pub(crate) fn pushed(
             tree.remove(schema, &path.0);
         }
         if let Some(value) = value {
-            tree.merge(schema, &rooted(schema, seed, &parent.0, (target.node, value)));
+            tree.merge(schema, &rooted(schema, seed, &parent.0, target.node, value));
         }
     }
     Ok(tree)

@@ -39,7 +39,7 @@ pub(crate) fn rooted(
     schema: &Schema,
     seed: Seed,
     parent: &[InstanceStep],
-    (node, child): (NodeId, Child),
+    node: NodeId, child: Child,
 ) -> Container {
     let mut content = Container::default();
     content.set(node, child);

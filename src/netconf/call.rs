@@ -6,7 +6,7 @@ use crate::base::limits::OPERATION_INPUT_BYTES_MAX;
 use crate::management::call::Call;
 use crate::management::error::{ErrorTag, ErrorType, RequestError};
 use crate::xml::ElementContent;
-use crate::yang::build::{Content, Siblings, add_entry, add_value, find_child};
+use crate::yang::build::{Content, ParsedSiblings, add_entry, add_value, find_child};
 use crate::yang::error::{DataError, DataErrorKind};
 use crate::yang::path::{InstancePath, Selector};
 use crate::yang::schema::{NodeId, NodeKind};
@@ -93,7 +93,7 @@ impl RpcInput<'_, '_> {
         path: &InstancePath,
     ) -> Result<Container, RpcFault> {
         let (schema, seed) = (self.schema, Seed::default());
-        let (mut siblings, mut lists) = (Siblings::default(), BTreeMap::new());
+        let (mut siblings, mut lists) = (ParsedSiblings::default(), BTreeMap::new());
         while self.next_child(&schema.node(parent).name)? {
             let id = self.data_node(Some(parent), path)?;
             let node = schema.node(id);

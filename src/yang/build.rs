@@ -23,12 +23,12 @@ pub(crate) enum Content {
 
 /// The children of one node while they are parsed.
 #[derive(Debug, Default)]
-pub(crate) struct Siblings {
+pub(crate) struct ParsedSiblings {
     children: ContainerBuilder,
     cases: Vec<CaseOf>,
 }
 
-impl Siblings {
+impl ParsedSiblings {
     /// Adds a child, unless it exists already or a sibling belongs to another case of a choice.
     pub(crate) fn put(
         &mut self,

@@ -9,7 +9,7 @@
 
 use super::any::xml_of;
 use super::scalar::Scalar;
-use crate::yang::build::{Content, Siblings, add_entry, add_value, find_child};
+use crate::yang::build::{Content, ParsedSiblings, add_entry, add_value, find_child};
 use crate::yang::error::{DataError, DataErrorKind};
 use crate::yang::path::{InstancePath, Selector};
 use crate::yang::path_text;
@@ -141,7 +141,7 @@ impl Object<'_, '_> {
     fn members<'de, A: MapAccess<'de>>(
         &self,
         mut map: A,
-        siblings: &mut Siblings,
+        siblings: &mut ParsedSiblings,
     ) -> Result<(), A::Error> {
         let parser = self.parser;
         while let Some(Scalar(name)) = map.next_key()? {
@@ -194,7 +194,7 @@ impl<'de> Visitor<'de> for Object<'_, '_> {
 
     fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<Container, A::Error> {
         let parser = self.parser;
-        let mut siblings = Siblings::default();
+        let mut siblings = ParsedSiblings::default();
         let read = self.members(map, &mut siblings);
         let content = siblings.finish();
         let whole = read.and_then(|()| self.with_keys(content.clone()).map_err(|f| parser.fail(f)));

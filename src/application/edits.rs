@@ -298,7 +298,8 @@ impl EditDrafts {
                         let moved = self.by_node.remove(&place);
                         let kept =
                             moved.filter(|d| base == Base::Datastore || !removes(d.operation));
-                        kept.into_iter().for_each(|draft| self.put(place.0, place.1.clone(), draft));
+                        kept.into_iter()
+                            .for_each(|draft| self.put(place.0, place.1.clone(), draft));
                     }
                 }
                 None if base == Base::Datastore && !is_cleared => {

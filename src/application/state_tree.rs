@@ -39,7 +39,8 @@ pub(crate) fn rooted(
     schema: &Schema,
     seed: Seed,
     parent: &[InstanceStep],
-    node: NodeId, child: Child,
+    node: NodeId,
+    child: Child,
 ) -> Container {
     let mut content = Container::default();
     content.set(node, child);

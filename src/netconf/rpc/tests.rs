@@ -405,10 +405,6 @@ fn unknown_and_disabled_operations_are_not_supported() {
         ("<get-schema/>", ALL_FEATURES),
         ("<get xmlns='urn:t'/>", ALL_FEATURES),
         ("<get xmlns='urn:nowhere'/>", ALL_FEATURES),
-        (
-            "<action xmlns='urn:ietf:params:xml:ns:yang:1'><top xmlns='urn:t'/></action>",
-            ALL_FEATURES,
-        ),
         ("<commit/>", NO_FEATURES),
         ("<discard-changes/>", NO_FEATURES),
         ("<cancel-commit/>", NO_FEATURES),

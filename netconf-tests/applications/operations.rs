@@ -193,6 +193,25 @@ fn operations_need_the_right_to_execute_and_actions_the_right_to_read_their_inst
 }
 
 #[test]
+fn one_user_cannot_keep_a_handler_from_the_others() {
+    let agent = agent();
+    let mut socket = handler(&agent);
+    let mut people = [(); 9].map(|()| People::at(&agent));
+    let (last, others) = people.split_last_mut().unwrap();
+    for people in others {
+        people.session("ann").send(&xml(RESET));
+        socket.expect("call");
+    }
+    check(
+        &last.session("ann").request(&xml(RESET)),
+        "resource-denied",
+        Some("quorate:queue-full"),
+        "8",
+    );
+    execute(last.session("bob"), &mut socket, RESET, Value::Null).1.ok();
+}
+
+#[test]
 fn an_application_calls_an_operation_even_its_own() {
     let agent = agent();
     let mut socket = handler(&agent);

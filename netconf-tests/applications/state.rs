@@ -5,6 +5,7 @@ use crate::support::access::People;
 use crate::support::agent::Agent;
 use crate::support::eventually;
 use crate::support::reply::Reply;
+use crate::support::session::Session;
 use crate::support::socket::{Socket, await_listed};
 use serde_json::{Value, json};
 
@@ -40,6 +41,14 @@ fn check_failed(reply: &Reply, reason: &str) {
     assert_eq!(fault.app_tag.as_deref(), Some("quorate:provider-failed"));
     assert!(fault.path.is_some() && fault.info("application").is_some(), "{fault:?}");
     assert!(fault.info("reason").unwrap().contains(reason), "{fault:?}");
+}
+
+/// Requests a sensor, and waits until the agent works on the request. It also reads the counters of a
+/// port that no other session reads, so that this read is not shared.
+fn request_sensor(session: &mut Session, counters: &mut Socket, id: u32) {
+    let port = format!("ports{{port{{name={} counters}}}}", session.id);
+    send_get(session, &format!("{port} health{{sensor{{id={id}}}}}"));
+    provide(counters, Value::Null);
 }
 
 fn push(socket: &mut Socket, edits: Value) -> Result<Value, String> {
@@ -171,12 +180,10 @@ fn a_provider_that_does_not_answer_delays_only_its_readers() {
 fn reads_take_turns_and_share_answers() {
     let agent = agent();
     let mut sensors = provider(&agent, "sensors", json!({ "path": SENSOR }));
-    let mut load = provider(&agent, "load", json!({ "path": LOAD }));
+    let mut counters = provider(&agent, "counters", json!({ "path": COUNTERS }));
     let mut sessions = [1, 1, 2].map(|id| {
         let mut session = agent.session();
-        send_get(&mut session, &format!("health{{load sensor{{id={id}}}}}"));
-        // This shows that the request has arrived.
-        provide(&mut load, Value::Null);
+        request_sensor(&mut session, &mut counters, id);
         (id, session)
     });
     for id in [1, 2] {
@@ -188,6 +195,22 @@ fn reads_take_turns_and_share_answers() {
     for (id, session) in &mut sessions {
         has(&session.reply(), &format!("health{{sensor{{id={id}}}}}"), None);
     }
+    was_not_asked(&mut sensors);
+}
+
+#[test]
+fn users_take_turns_at_a_provider() {
+    let agent = agent();
+    let mut sensors = provider(&agent, "sensors", json!({ "path": SENSOR }));
+    let mut counters = provider(&agent, "counters", json!({ "path": COUNTERS }));
+    let (mut sessions, mut people) = ([1, 2, 3, 4].map(|_| agent.session()), People::at(&agent));
+    // The last read is identical to one at the end of the queue of the other user.
+    for (session, id) in sessions.iter_mut().chain([people.session("ann")]).zip([1, 2, 3, 4, 4]) {
+        request_sensor(session, &mut counters, id);
+    }
+    let order = [(); 4].map(|()| provide(&mut sensors, Value::Null)["keys"]["id"].take());
+    assert!(order[3] == 3, "{order:?}");
+    has(&sessions[3].reply(), "", None);
     was_not_asked(&mut sensors);
 }
 

@@ -47,6 +47,7 @@ fn an_edit_in_json_does_what_it_does_in_xml() {
         (r#"merge / {"nothing":1}"#, Err("unknown-element /t:c")),
         (r#"merge / {"a1":"a","n0":"n"}"#, Err("bad-element /t:c/n0")),
         (r#"merge /any "</any><any>""#, Err("invalid-value /t:c/any")),
+        (r#"merge /any {"e":"\u0001"}"#, Err("invalid-value /t:c/any")),
         ("merge /ll [1,1]", Err("operation-failed /t:c/ll[.='1']")),
     ] {
         assert_eq!(apply(&before, &[edit]), expected.map(tree).map_err(str::to_owned), "{edit}");

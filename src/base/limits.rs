@@ -259,6 +259,8 @@ pub(crate) const STATE_AGE_MS_MAX: u64 = 86_400_000;
 pub(crate) const OPERATION_DEADLINE_MS: u64 = 30_000;
 /// Milliseconds that an application can ask for to execute an rpc or action.
 pub(crate) const OPERATION_DEADLINE_MS_MAX: u64 = 3_600_000;
+/// Open rpcs and actions of the device for one user, unless the session is a recovery session.
+pub(crate) const OPERATION_CALLS_MAX: usize = 8;
 /// Bytes of a NETCONF request for an rpc or action of the device.
 pub(crate) const OPERATION_INPUT_BYTES_MAX: usize = 4 << 20;
 /// Participants of one node.

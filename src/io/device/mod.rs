@@ -11,7 +11,7 @@ use super::random;
 use crate::application::offers::Offers;
 use crate::application::state::{FailedProvider, pushed};
 use crate::application::state_tree::StateTree;
-use crate::base::limits::{PUSHED_STATE_BYTES_MAX, SHORT_MESSAGE_BYTES};
+use crate::base::limits::{OPERATION_CALLS_MAX, PUSHED_STATE_BYTES_MAX, SHORT_MESSAGE_BYTES};
 use crate::management::error::{ErrorTag, ErrorType, RequestError};
 use crate::management::filter::demand::Demand;
 use crate::yang::schema::{NodeId, Schema};
@@ -20,6 +20,7 @@ use std::collections::BTreeMap;
 use std::panic::resume_unwind;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
@@ -46,6 +47,8 @@ struct DeviceTable {
     handlers: BTreeMap<NodeId, Handler>,
     /// The pushed state by the name of its application.
     pushed: BTreeMap<String, PushedState>,
+    /// The places for the open calls of each user.
+    calls: BTreeMap<String, Arc<Semaphore>>,
 }
 
 struct PushedState {
@@ -136,6 +139,24 @@ impl Device {
         lock(&self.table).handlers.get(&operation).cloned()
     }
 
+    /// Returns a place for a call of a user, so that one user cannot keep a handler from the others.
+    ///
+    /// # Errors
+    /// The user has too many open calls.
+    pub(crate) fn admit_call(&self, user: &str) -> Result<OwnedSemaphorePermit, RequestError> {
+        let calls = &mut lock(&self.table).calls;
+        calls.retain(|_, places| Arc::strong_count(places) > 1);
+        let places = calls
+            .entry(user.to_owned())
+            .or_insert_with(|| Semaphore::new(OPERATION_CALLS_MAX).into());
+        Arc::clone(places).try_acquire_owned().map_err(|_full| {
+            let message =
+                format!("this user has {OPERATION_CALLS_MAX} open operations: try again later");
+            RequestError::new(ErrorType::Application, ErrorTag::ResourceDenied, message)
+                .tagged("quorate:queue-full")
+        })
+    }
+
     /// Frees the pushed state whose `linger-ms` are over.
     pub(crate) fn remove_expired(&self) {
         let (now, mut table) = (Instant::now(), lock(&self.table));
@@ -152,6 +173,7 @@ impl Device {
     /// are asked at once.
     pub(crate) async fn gather(
         &self,
+        user: &str,
         demand: &Demand,
         is_wanted: impl Fn(NodeId) -> bool,
     ) -> GatheredState {
@@ -164,7 +186,8 @@ impl Device {
             for (node, provider) in table.providers.iter().filter(|(node, _)| needs(node)) {
                 let (node, keys, provider) =
                     (*node, demand.keys_at(schema, *node), Arc::clone(provider));
-                reads.spawn(async move { (node, provider.read(keys).await) });
+                let user = Arc::from(user);
+                reads.spawn(async move { (node, provider.read(user, keys).await) });
                 state.sources.push(node);
             }
             for pushed in table.pushed.values().filter(|it| it.nodes.iter().any(needs)) {

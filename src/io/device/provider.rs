@@ -7,29 +7,37 @@ use crate::application::state::{FailedProvider, ProviderAnswer, read_parameters}
 use crate::base::limits::{PROVIDER_ANSWER_BYTES_MAX, PROVIDER_FAILURES_LOGGED};
 use crate::io::applications::link::Link;
 use crate::io::clock;
+use crate::io::fair_queue::FairQueue;
 use crate::io::rare_line::RareLine;
 use crate::management::filter::demand::KeyValues;
 use crate::yang::tree::Container;
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
-use tokio::sync::{OnceCell, Semaphore};
+use tokio::sync::{Semaphore, SetOnce};
 use tokio::time::{Instant, timeout_at};
 
 /// The bytes of JSON that are parsed in the time in which one instance is put into a tree, roughly.
 const BYTES_PER_INSTANCE: usize = 128;
 
-/// The answer for all identical reads. The first of them asks the provider. If that one gives up, the
-/// next one asks again.
-type SharedAnswer = OnceCell<Result<Container, String>>;
+/// The answer for all identical reads. The first of them that gets a turn asks the provider. If that
+/// one gives up, the next one asks again.
+struct SharedAnswer {
+    answer: SetOnce<Result<Container, String>>,
+    /// The read that asks the provider holds this permit.
+    asker: Semaphore,
+    was_asked: AtomicBool,
+}
 
 /// A node whose state an application returns on request.
 pub(super) struct Provider {
     offer: ProviderOffer,
     pub(super) link: Link,
     worker: Worker,
-    /// The reads that the application may have open. It is closed when the application has gone.
-    turns: Semaphore,
+    /// The reads that the application may have open. The users take turns.
+    turns: FairQueue,
+    is_gone: AtomicBool,
     open: Mutex<BTreeMap<KeyValues, Weak<SharedAnswer>>>,
     /// The last answer, with its keys and the end of its use.
     cache: Mutex<Option<(KeyValues, Instant, Container)>>,
@@ -38,35 +46,53 @@ pub(super) struct Provider {
 
 impl Provider {
     pub(super) fn new(offer: ProviderOffer, link: Link, worker: Worker) -> Self {
-        let turns = Semaphore::new(usize::try_from(offer.parallel).unwrap_or(1));
+        let turns = FairQueue::new(usize::try_from(offer.parallel).unwrap_or(1), usize::MAX);
+        let (is_gone, open, cache) = Default::default();
         let log = Mutex::new(RareLine::up_to(PROVIDER_FAILURES_LOGGED));
-        Self { offer, link, worker, turns, open: Mutex::default(), cache: Mutex::default(), log }
+        Self { offer, link, worker, turns, is_gone, open, cache, log }
     }
 
     pub(super) fn is_connected(&self) -> bool {
-        !self.turns.is_closed()
+        !self.is_gone.load(Ordering::Relaxed)
     }
 
     /// Lets all waiting and all later reads fail.
     pub(super) fn disconnect(&self) {
-        self.turns.close();
+        self.is_gone.store(true, Ordering::Relaxed);
         drop(self.worker.computations.with_deferred_drop(lock(&self.cache).take()));
     }
 
     /// Returns a tree from the root that has at least the state of the entries with `keys`.
-    pub(super) async fn read(&self, keys: KeyValues) -> Result<Container, FailedProvider> {
+    pub(super) async fn read(
+        &self,
+        user: Arc<str>,
+        keys: KeyValues,
+    ) -> Result<Container, FailedProvider> {
+        if let Some(tree) = self.cached(&keys) {
+            return Ok(tree);
+        }
         let ProviderOffer { node, deadline_ms, .. } = self.offer;
         let deadline = Instant::now() + Duration::from_millis(deadline_ms);
         let shared = self.shared_answer(&keys);
-        let reason =
-            match timeout_at(deadline, shared.get_or_init(|| self.fetch(&keys, deadline))).await {
-                Ok(Ok(tree)) => return Ok(tree.clone()),
-                Ok(Err(reason)) => reason.clone(),
-                Err(_) => {
-                    self.link.note_missed_deadline();
-                    format!("it has not answered within {deadline_ms} ms")
-                }
-            };
+        let answer = async {
+            tokio::select! {
+                biased;
+                _ = shared.answer.wait() => {}
+                () = self.answer_in_turn(&user, &keys, deadline, &shared) => {}
+            }
+            shared.answer.wait().await
+        };
+        let reason = match timeout_at(deadline, answer).await {
+            Ok(Ok(tree)) => return Ok(tree.clone()),
+            Ok(Err(reason)) => reason.clone(),
+            Err(_) if !shared.was_asked.load(Ordering::Relaxed) => {
+                format!("it was busy with other reads for {deadline_ms} ms")
+            }
+            Err(_) => {
+                self.link.note_missed_deadline();
+                format!("it has not answered within {deadline_ms} ms")
+            }
+        };
         let (application, path) = (self.link.name(), self.worker.schema.path_names(node));
         if self.is_connected() {
             self.link.note_error(&format!("could not provide {path}: {reason}"));
@@ -80,9 +106,11 @@ impl Provider {
     fn shared_answer(&self, keys: &KeyValues) -> Arc<SharedAnswer> {
         let mut open = lock(&self.open);
         open.retain(|_, answer| answer.strong_count() > 0);
-        let unanswered = open.get(keys).and_then(Weak::upgrade).filter(|it| !it.initialized());
+        let unanswered =
+            open.get(keys).and_then(Weak::upgrade).filter(|it| !it.answer.initialized());
         unanswered.unwrap_or_else(|| {
-            let answer = Arc::default();
+            let (answer, was_asked) = Default::default();
+            let answer = Arc::new(SharedAnswer { answer, asker: Semaphore::new(1), was_asked });
             open.insert(keys.clone(), Arc::downgrade(&answer));
             answer
         })
@@ -95,11 +123,33 @@ impl Provider {
         (covers && Instant::now() < *end).then(|| tree.clone())
     }
 
-    async fn fetch(&self, keys: &KeyValues, deadline: Instant) -> Result<Container, String> {
-        if let Some(tree) = self.cached(keys) {
-            return Ok(tree);
+    /// Sets the shared answer, when it is the user's turn and no identical read is asking.
+    async fn answer_in_turn(
+        &self,
+        user: &Arc<str>,
+        keys: &KeyValues,
+        deadline: Instant,
+        shared: &SharedAnswer,
+    ) {
+        loop {
+            let turn = self.turns.enter(user).await;
+            if let Ok(_asker) = shared.asker.try_acquire() {
+                if !shared.answer.initialized() {
+                    shared.was_asked.store(true, Ordering::Relaxed);
+                    // Only the holder of the permit sets the answer.
+                    drop(shared.answer.set(self.fetch(keys, deadline).await));
+                }
+                return;
+            }
+            drop(turn);
+            drop(shared.asker.acquire().await);
         }
-        let _turn = self.turns.acquire().await.map_err(|_closed| "it is not connected")?;
+    }
+
+    async fn fetch(&self, keys: &KeyValues, deadline: Instant) -> Result<Container, String> {
+        if !self.is_connected() {
+            return Err("it is not connected".to_owned());
+        }
         // The read that had the turn before may cover this one.
         if let Some(tree) = self.cached(keys) {
             return Ok(tree);

@@ -63,7 +63,7 @@ impl SessionService {
             rights.is_none_or(|rights| rights.may_read_all_of(node) != Some(false))
                 && (schema.node(node).config || !omits_state)
         };
-        let state = self.device.gather(&demand, is_wanted).await;
+        let state = self.device.gather(user, &demand, is_wanted).await;
         let missing: Vec<_> = state.failed.iter().map(|failed| failed.node).collect();
         if demand.is_confined_to(schema, &missing) {
             self.check_providers(&state.failed, rights)?;
@@ -102,7 +102,9 @@ impl SessionService {
         let rights = rights.inspect_err(|error| access.note(std::slice::from_ref(error)))?;
         let handler = self.device.handler(call.operation).ok_or_else(no_handler)?;
         call.input.as_ref().map_err(|error| RequestError::clone(error))?;
-        self.check_instance(&view, &call, rights.as_deref()).await?;
+        let admit = || self.device.admit_call(&client.identity.user);
+        let _place = (!access.is_recovery()).then(admit).transpose()?;
+        self.check_instance(client, &view, &call, rights.as_deref()).await?;
         let tree = self.accessible_tree(client, view, &call, rights.as_deref()).await?;
         let caller = Caller { user: client.identity.user.to_string(), session };
         let (context, deadline_ms) =
@@ -124,6 +126,7 @@ impl SessionService {
     /// the handler can know that.
     async fn check_instance(
         &self,
+        client: &AuthenticatedClient,
         view: &View,
         call: &Call,
         rights: Option<&Rights>,
@@ -134,7 +137,10 @@ impl SessionService {
         if is_stored(schema, &view.running, &path) {
             return Ok(());
         }
-        let state = self.device.gather(&Demand::of_instance(schema, &path), |_| true).await;
+        let state = self
+            .device
+            .gather(&client.identity.user, &Demand::of_instance(schema, &path), |_| true)
+            .await;
         let has_it = |root| is_stored(schema, &Tree { root, seed: view.running.seed }, &path);
         let is_known =
             schema.node(last).config || state.sources.iter().any(|it| is_inside(schema, last, *it));
@@ -157,7 +163,7 @@ impl SessionService {
         if demand.read.is_empty() {
             return Ok(view.running.clone());
         }
-        let mut state = self.device.gather(&demand, |_| true).await;
+        let mut state = self.device.gather(&client.identity.user, &demand, |_| true).await;
         self.check_providers(&state.failed, rights)?;
         let server = Arc::clone(&self.server);
         let join = move || {

@@ -37,6 +37,9 @@ fn content(
 ) -> Result<(), DataError> {
     match value {
         Value::Null => {}
+        Value::String(text) if text.contains(is_forbidden) => {
+            return Err(invalid("XML cannot express a character of this content".into()));
+        }
         Value::String(text) => _ = writer.text(text),
         Value::Bool(_) | Value::Number(_) => _ = writer.text(&value.to_string()),
         Value::Array(_) => return Err(invalid("an array must be the value of a member".into())),
@@ -58,6 +61,11 @@ fn content(
         }
     }
     Ok(())
+}
+
+/// Returns whether XML lacks the character (XML 1.0, 2.2). The writer would replace it.
+fn is_forbidden(character: char) -> bool {
+    matches!(character, '\0'..='\x08' | '\x0b' | '\x0c' | '\x0e'..='\x1f' | '\u{fffe}' | '\u{ffff}')
 }
 
 fn invalid(message: String) -> DataError {

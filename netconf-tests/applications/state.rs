@@ -43,12 +43,12 @@ fn check_failed(reply: &Reply, reason: &str) {
     assert!(fault.info("reason").unwrap().contains(reason), "{fault:?}");
 }
 
-/// Requests a sensor, and waits until the agent works on the request. It also reads the counters of a
-/// port that no other session reads, so that this read is not shared.
-fn request_sensor(session: &mut Session, counters: &mut Socket, id: u32) {
-    let port = format!("ports{{port{{name={} counters}}}}", session.id);
-    send_get(session, &format!("{port} health{{sensor{{id={id}}}}}"));
-    provide(counters, Value::Null);
+/// Requests the counters of a port, and waits until this read is queued. The request also reads a
+/// sensor that no other session reads. Providers are asked in the order of the schema.
+fn request_counters(session: &mut Session, sensors: &mut Socket, port: &str) {
+    let sensor = format!("health{{sensor{{id={}}}}}", session.id);
+    send_get(session, &format!("ports{{port{{name={port} counters}}}} {sensor}"));
+    provide(sensors, Value::Null);
 }
 
 fn push(socket: &mut Socket, edits: Value) -> Result<Value, String> {
@@ -181,21 +181,21 @@ fn reads_take_turns_and_share_answers() {
     let agent = agent();
     let mut sensors = provider(&agent, "sensors", json!({ "path": SENSOR }));
     let mut counters = provider(&agent, "counters", json!({ "path": COUNTERS }));
-    let mut sessions = [1, 1, 2].map(|id| {
+    let mut sessions = ["a", "a", "b"].map(|port| {
         let mut session = agent.session();
-        request_sensor(&mut session, &mut counters, id);
-        (id, session)
+        request_counters(&mut session, &mut sensors, port);
+        (port, session)
     });
-    for id in [1, 2] {
-        let read = sensors.expect("read");
-        assert_eq!(read["params"]["keys"], json!({ "id": id }));
-        was_not_asked(&mut sensors);
-        sensors.answer(&read, json!({ "data": [{ "id": id }] }));
+    for port in ["a", "b"] {
+        let (read, keys) = (counters.expect("read"), json!({ "name": port }));
+        assert_eq!(read["params"]["keys"], keys);
+        was_not_asked(&mut counters);
+        counters.answer(&read, json!({ "data": [{ "keys": keys, "value": { "in": 1 } }] }));
     }
-    for (id, session) in &mut sessions {
-        has(&session.reply(), &format!("health{{sensor{{id={id}}}}}"), None);
+    for (port, session) in &mut sessions {
+        has(&session.reply(), &format!("ports{{port{{name={port} counters{{in=1}}}}}}"), None);
     }
-    was_not_asked(&mut sensors);
+    was_not_asked(&mut counters);
 }
 
 #[test]
@@ -205,13 +205,14 @@ fn users_take_turns_at_a_provider() {
     let mut counters = provider(&agent, "counters", json!({ "path": COUNTERS }));
     let (mut sessions, mut people) = ([1, 2, 3, 4].map(|_| agent.session()), People::at(&agent));
     // The last read is identical to one at the end of the queue of the other user.
-    for (session, id) in sessions.iter_mut().chain([people.session("ann")]).zip([1, 2, 3, 4, 4]) {
-        request_sensor(session, &mut counters, id);
+    let all = sessions.iter_mut().chain([people.session("ann")]);
+    for (session, port) in all.zip(["a", "b", "c", "d", "d"]) {
+        request_counters(session, &mut sensors, port);
     }
-    let order = [(); 4].map(|()| provide(&mut sensors, Value::Null)["keys"]["id"].take());
-    assert!(order[3] == 3, "{order:?}");
+    let order = [(); 4].map(|()| provide(&mut counters, Value::Null)["keys"]["name"].take());
+    assert_eq!(order, ["a", "b", "d", "c"]);
     has(&sessions[3].reply(), "", None);
-    was_not_asked(&mut sensors);
+    was_not_asked(&mut counters);
 }
 
 #[test]

@@ -17,11 +17,11 @@ use crate::management::filter::demand::Demand;
 use crate::yang::schema::{NodeId, Schema};
 use crate::yang::tree::{Container, Seed};
 use std::collections::BTreeMap;
-use std::panic::resume_unwind;
+use std::future::poll_fn;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::Poll;
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 /// The state and the operations of the device. Clones share them.
@@ -179,7 +179,7 @@ impl Device {
     ) -> GatheredState {
         let Worker { schema, seed, .. } = &self.worker;
         let needs = |node: &NodeId| demand.needs(schema, *node) && is_wanted(*node);
-        let (mut state, mut reads) = (GatheredState::default(), JoinSet::new());
+        let (mut state, mut reads) = (GatheredState::default(), Vec::new());
         self.remove_expired();
         {
             let table = lock(&self.table);
@@ -187,7 +187,7 @@ impl Device {
                 let (node, keys, provider) =
                     (*node, demand.keys_at(schema, *node), Arc::clone(provider));
                 let user = Arc::from(user);
-                reads.spawn(async move { (node, provider.read(user, keys).await) });
+                reads.push(async move { provider.read(user, keys).await });
                 state.sources.push(node);
             }
             for pushed in table.pushed.values().filter(|it| it.nodes.iter().any(needs)) {
@@ -195,16 +195,7 @@ impl Device {
                 state.sources.extend(&pushed.nodes);
             }
         }
-        // The order of the replies must not depend on which provider is faster.
-        let mut answers = BTreeMap::new();
-        while let Some(answer) = reads.join_next().await {
-            match answer.map_err(tokio::task::JoinError::try_into_panic) {
-                Ok((node, answer)) => drop(answers.insert(node, answer)),
-                Err(Ok(panic)) => resume_unwind(panic),
-                Err(Err(_runtime_ends)) => std::future::pending().await,
-            }
-        }
-        for answer in answers.into_values() {
+        for answer in all_of(reads).await {
             answer.map_or_else(|failed| state.failed.push(failed), |tree| state.trees.push(tree));
         }
         state.trees.iter_mut().for_each(|tree| *tree = demand.narrow(schema, *seed, tree));
@@ -268,6 +259,21 @@ impl Drop for Offered {
         drop(table);
         self.device.remove_expired();
     }
+}
+
+/// Runs the futures at the same time in this task, and returns their outputs in their order.
+async fn all_of<F: Future>(futures: Vec<F>) -> Vec<F::Output> {
+    let mut all: Vec<_> = futures.into_iter().map(|future| (Box::pin(future), None)).collect();
+    poll_fn(|context| {
+        for (future, output) in all.iter_mut().filter(|(_, output)| output.is_none()) {
+            if let Poll::Ready(ready) = future.as_mut().poll(context) {
+                *output = Some(ready);
+            }
+        }
+        if all.iter().all(|(_, output)| output.is_some()) { Poll::Ready(()) } else { Poll::Pending }
+    })
+    .await;
+    all.into_iter().filter_map(|(_, output)| output).collect()
 }
 
 /// Locks a value. No code that holds such a lock leaves the value half changed.

@@ -1,6 +1,6 @@
 //! The request `call` for the operations of the device, in both directions (APPLICATIONS P17).
 
-use super::message::{Failure, printable};
+use super::message::{ApplicationError, printable};
 use super::offers::operation_at;
 use super::state::{describe, from_json, key_path, keys_text};
 use super::state_tree::rooted;
@@ -152,8 +152,8 @@ fn checked(
 }
 
 /// Returns the error with which an application has answered a call.
-pub(crate) fn refusal(schema: &Schema, failure: Failure) -> RequestError {
-    let Failure { message, tag, app_tag, path, .. } = failure;
+pub(crate) fn refusal(schema: &Schema, failure: ApplicationError) -> RequestError {
+    let ApplicationError { message, tag, app_tag, path, .. } = failure;
     let tag = TAGS.into_iter().find(|known| Some(known.as_str()) == tag.as_deref());
     let error = RequestError::new(
         ErrorType::Application,

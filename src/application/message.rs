@@ -17,10 +17,10 @@ const UNKNOWN_METHOD: i64 = -32601;
 
 /// A message of an application.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Incoming {
+pub(crate) enum ReceivedMessage {
     Request(ApplicationRequest),
     /// A part of the response to the agent's request with this id, or its end.
-    Response(u64, Piece),
+    Response(u64, ResponsePiece),
     /// A notification that the agent does not know, or a response to no request of the agent.
     Ignored,
 }
@@ -37,19 +37,19 @@ pub(crate) struct ApplicationRequest {
 
 /// A piece of the response to a request of the agent. All but `Part` end the response.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Piece {
+pub(crate) enum ResponsePiece {
     /// The parameters of a `part`, as a JSON object.
     Part(String),
     /// The result, as JSON.
     Done(String),
-    Failed(Failure),
+    Failed(ApplicationError),
     /// The connection has ended.
     Gone,
 }
 
 /// An error that an application has sent. Its texts are short, and fit into XML and into the log.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Failure {
+pub(crate) struct ApplicationError {
     pub(crate) code: i64,
     /// Never empty.
     pub(crate) message: String,
@@ -99,7 +99,7 @@ fn even_if_null<'a, D: Deserializer<'a>>(from: D) -> Result<Option<&'a RawValue>
 ///
 /// # Errors
 /// The line is not a message. The text says why.
-pub(crate) fn parse(line: &[u8]) -> Result<Incoming, String> {
+pub(crate) fn parse(line: &[u8]) -> Result<ReceivedMessage, String> {
     if !line.trim_ascii_start().starts_with(b"{") {
         return Err("a line must contain one JSON object".to_owned());
     }
@@ -116,30 +116,34 @@ pub(crate) fn parse(line: &[u8]) -> Result<Incoming, String> {
     }
     let piece = match (method, result, error) {
         (Some(method), None, None) => return with_method(id, method, params),
-        (None, Some(result), None) => Piece::Done(result.get().to_owned()),
-        (None, None, Some(error)) => Piece::Failed(error.into()),
+        (None, Some(result), None) => ResponsePiece::Done(result.get().to_owned()),
+        (None, None, Some(error)) => ResponsePiece::Failed(error.into()),
         _ => return Err("a message must have one of method, result and error".to_owned()),
     };
     let id = id.and_then(|id| id.parse().ok());
-    Ok(id.map_or(Incoming::Ignored, |id| Incoming::Response(id, piece)))
+    Ok(id.map_or(ReceivedMessage::Ignored, |id| ReceivedMessage::Response(id, piece)))
 }
 
-fn with_method(id: Option<&str>, method: String, params: &str) -> Result<Incoming, String> {
+fn with_method(id: Option<&str>, method: String, params: &str) -> Result<ReceivedMessage, String> {
     if !params.starts_with('{') {
         return Err("params must be an object".to_owned());
     }
     let params = params.to_owned();
     match id {
-        Some(id) => Ok(Incoming::Request(ApplicationRequest { id: id.to_owned(), method, params })),
+        Some(id) => {
+            Ok(ReceivedMessage::Request(ApplicationRequest { id: id.to_owned(), method, params }))
+        }
         None if method == "part" => match serde_json::from_str(&params) {
-            Ok(PartOf { response: Some(id) }) => Ok(Incoming::Response(id, Piece::Part(params))),
+            Ok(PartOf { response: Some(id) }) => {
+                Ok(ReceivedMessage::Response(id, ResponsePiece::Part(params)))
+            }
             Ok(_) | Err(_) => Err("only a response can be sent in parts".to_owned()),
         },
-        None => Ok(Incoming::Ignored),
+        None => Ok(ReceivedMessage::Ignored),
     }
 }
 
-impl From<ErrorObject> for Failure {
+impl From<ErrorObject> for ApplicationError {
     fn from(ErrorObject { code, message, data }: ErrorObject) -> Self {
         let ErrorData { tag, app_tag, path } = data.unwrap_or_default();
         let clean = |text: Option<String>| {
@@ -239,24 +243,30 @@ fn error_line(id: &str, error: &Value) -> Vec<u8> {
 
 #[cfg(test)]
 mod tests {
-    use super::{ApplicationRequest, Failure, Incoming, Piece, parse};
+    use super::{ApplicationError, ApplicationRequest, ReceivedMessage, ResponsePiece, parse};
     use crate::base::limits::{APPLICATION_ID_BYTES_MAX, APPLICATION_TEXT_CHARS_MAX};
 
     #[track_caller]
-    fn check(members: &str, expected: Option<Incoming>) {
+    fn check(members: &str, expected: Option<ReceivedMessage>) {
         assert_eq!(parse(format!("{{\"jsonrpc\":\"2.0\",{members}}}").as_bytes()).ok(), expected);
     }
 
     #[test]
     fn requests_responses_and_parts_are_told_apart() {
         let (id, method, params) = ("\"a\"".to_owned(), "get".to_owned(), "{}".to_owned());
-        let request = Incoming::Request(ApplicationRequest { id, method, params });
+        let request = ReceivedMessage::Request(ApplicationRequest { id, method, params });
         check(r#""id":"a","method":"get","new":1"#, Some(request));
-        check(r#""id":7,"result":null"#, Some(Incoming::Response(7, Piece::Done("null".into()))));
-        let part = Piece::Part(r#"{"response":7}"#.into());
-        check(r#""method":"part","params":{"response":7}"#, Some(Incoming::Response(7, part)));
-        check(r#""method":"new""#, Some(Incoming::Ignored));
-        check(r#""id":"7","result":{}"#, Some(Incoming::Ignored));
+        check(
+            r#""id":7,"result":null"#,
+            Some(ReceivedMessage::Response(7, ResponsePiece::Done("null".into()))),
+        );
+        let part = ResponsePiece::Part(r#"{"response":7}"#.into());
+        check(
+            r#""method":"part","params":{"response":7}"#,
+            Some(ReceivedMessage::Response(7, part)),
+        );
+        check(r#""method":"new""#, Some(ReceivedMessage::Ignored));
+        check(r#""id":"7","result":{}"#, Some(ReceivedMessage::Ignored));
     }
 
     #[test]
@@ -276,8 +286,8 @@ mod tests {
     fn the_text_of_an_error_is_short_and_printable() {
         let long = "x".repeat(APPLICATION_TEXT_CHARS_MAX);
         let message = format!("a  {}", "x".repeat(APPLICATION_TEXT_CHARS_MAX - 3));
-        let failure = Failure { code: 1, message, tag: None, app_tag: None, path: None };
+        let failure = ApplicationError { code: 1, message, tag: None, app_tag: None, path: None };
         let error = format!(r#""id":1,"error":{{"code":1,"message":"a\u0000\n{long}"}}"#);
-        check(&error, Some(Incoming::Response(1, Piece::Failed(failure))));
+        check(&error, Some(ReceivedMessage::Response(1, ResponsePiece::Failed(failure))));
     }
 }

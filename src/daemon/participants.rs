@@ -8,7 +8,7 @@ use crate::api::hook::{CallId, Hook, HookAnswer, HookCall, ParticipantId, Propos
 use crate::api::participant::{Alarm, Participant, Refusal};
 use crate::base::ids::Revision;
 use crate::base::limits::{PARTICIPANT_CALLS_MAX, PARTICIPANT_STOP_TIMEOUT_S};
-use crate::io::applications::record::{CommitOutcome, Record};
+use crate::io::applications::record::{ApplicationRecord, CommitOutcome};
 use crate::io::applications::registry::Registry;
 use crate::io::clock;
 use crate::netconf::document::read_fragment;
@@ -59,7 +59,7 @@ struct Worker {
     participant: Box<dyn Participant>,
     schema: Arc<Schema>,
     answers: mpsc::Sender<Input>,
-    record: Arc<Record>,
+    record: Arc<ApplicationRecord>,
     /// Dropped when the thread ends, which closes `Thread::end`.
     _end: Sender<Infallible>,
 }

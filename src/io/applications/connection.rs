@@ -3,14 +3,14 @@
 use super::ApplicationService;
 use super::follower::Follower;
 use super::input::MessageReader;
-use super::link::Link;
-use super::output::Outgoing;
-use super::record::Record;
+use super::link::ApplicationLink;
+use super::output::QueuedMessage;
+use super::record::ApplicationRecord;
 use super::registry::Enrolment;
 use super::requests::{ApplicationUser, LazySession, is_for_agent};
 use crate::agent::event::EndCause;
 use crate::application::attach::{Attach, welcome};
-use crate::application::message::{self, ApplicationRequest, Incoming, invalid};
+use crate::application::message::{self, ApplicationRequest, ReceivedMessage, invalid};
 use crate::application::offers::Offers;
 use crate::base::limits::{
     APPLICATION_ATTACH_TIMEOUT_S, APPLICATION_LINE_BYTES_MAX, APPLICATION_REQUESTS_MAX,
@@ -32,7 +32,7 @@ pub(super) struct ApplicationConnection<'a> {
     pub(super) service: &'a ApplicationService,
     pub(super) client: &'a AuthenticatedClient,
     pub(super) process: Option<u32>,
-    pub(super) outbox: mpsc::Sender<Outgoing>,
+    pub(super) outbox: mpsc::Sender<QueuedMessage>,
 }
 
 /// An attached application. Dropping it ends everything that the application takes part in.
@@ -139,7 +139,8 @@ impl ApplicationConnection<'_> {
         let schema = &sessions.server().schema;
         loop {
             let message = reader.next().await.map_err(Parting::Fault)?.ok_or(Parting::Closed)?;
-            let Incoming::Request(ApplicationRequest { id, method, params }) = message else {
+            let ReceivedMessage::Request(ApplicationRequest { id, method, params }) = message
+            else {
                 continue;
             };
             let attached = if method == "attach" {
@@ -160,7 +161,7 @@ impl ApplicationConnection<'_> {
                     message::refusal(&id, error, schema)
                 }
             };
-            self.outbox.send(Outgoing::Line(line)).await.map_err(|_closed| Parting::Closed)?;
+            self.outbox.send(QueuedMessage::Line(line)).await.map_err(|_closed| Parting::Closed)?;
             if let Ok(attached) = attached {
                 return Ok(attached);
             }
@@ -178,13 +179,13 @@ impl ApplicationConnection<'_> {
         }
         let record = match &enrolment {
             Some(enrolment) => Arc::clone(&enrolment.record),
-            None => Arc::new(Record::new(&name, false)),
+            None => Arc::new(ApplicationRecord::new(&name, false)),
         };
         record.update(|it| (it.process, it.account) = (self.process, Some(account.to_string())));
         let user = ApplicationUser {
             sessions: sessions.clone(),
             client: self.client.clone(),
-            link: Link::new(&name, record, self.outbox.clone()),
+            link: ApplicationLink::new(&name, record, self.outbox.clone()),
             mailbox: enrolment.as_ref().map(|enrolment| Arc::clone(&enrolment.mailbox)),
             session: watch::Sender::new(LazySession::Unneeded),
             awaited_vote: 0.into(),
@@ -214,12 +215,12 @@ impl ApplicationConnection<'_> {
         let share = APPLICATION_LINE_BYTES_MAX * 2 / APPLICATION_REQUESTS_MAX;
         loop {
             let request = match reader.next().await {
-                Ok(Some(Incoming::Request(request))) => request,
-                Ok(Some(Incoming::Response(id, piece))) => {
+                Ok(Some(ReceivedMessage::Request(request))) => request,
+                Ok(Some(ReceivedMessage::Response(id, piece))) => {
                     user.link.received(id, piece).await;
                     continue;
                 }
-                Ok(Some(Incoming::Ignored)) => continue,
+                Ok(Some(ReceivedMessage::Ignored)) => continue,
                 Ok(None) => {
                     // Let the follower take the last answer, which the agent would otherwise miss.
                     tokio::task::yield_now().await;
@@ -239,7 +240,7 @@ impl ApplicationConnection<'_> {
                         message::refusal(&request.id, &error, &user.sessions.server().schema)
                     }
                 };
-                if self.outbox.send(Outgoing::Line(line)).await.is_err() {
+                if self.outbox.send(QueuedMessage::Line(line)).await.is_err() {
                     return Parting::Closed;
                 }
             } else if is_for_agent(&request) {
@@ -274,7 +275,7 @@ impl ApplicationConnection<'_> {
     }
 }
 
-async fn answer(user: &ApplicationUser, outbox: &mpsc::Sender<Outgoing>, admitted: Admitted) {
+async fn answer(user: &ApplicationUser, outbox: &mpsc::Sender<QueuedMessage>, admitted: Admitted) {
     let (request, _until_answered) = admitted;
     let response = user.answer(request).await;
     // If the connection is closed, nobody needs the response.

@@ -1,7 +1,7 @@
 //! Sends an application the changes of running and the questions about them: one at a time, and in
 //! the order in which the agent has handed them over.
 
-use super::link::{Link, OpenQuestion};
+use super::link::{ApplicationLink, OpenQuestion};
 use super::lock;
 use super::output::{Printed, Printing};
 use super::record::CommitOutcome;
@@ -11,7 +11,7 @@ use crate::api::hook::{Attached, CallId, HookAnswer, Proposed, VoterEvent};
 use crate::application::attach::ChangePhase;
 use crate::application::backlog::{Backlog, ChangeTask, NewRevision, WholeContent};
 use crate::application::changes::{ChangeRequest, PieceSink};
-use crate::application::message::{self, Failure, Piece};
+use crate::application::message::{self, ApplicationError, ResponsePiece};
 use crate::base::ids::{Revision, SessionId};
 use crate::base::steps::Steps;
 use crate::io::session::SessionService;
@@ -27,7 +27,7 @@ use tokio::sync::Notify;
 /// Carries out the tasks of one connected application.
 pub(super) struct Follower<'a> {
     pub(super) enrolment: &'a Enrolment,
-    pub(super) link: &'a Link,
+    pub(super) link: &'a ApplicationLink,
     pub(super) schema: &'a Arc<Schema>,
     pub(super) sessions: &'a SessionService,
     /// The changes that the application has prepared, with the ids of these requests.
@@ -61,7 +61,7 @@ enum ChangeAnswer {
     NotAsked,
     /// The application has accepted the request with this id.
     Accepted(u64),
-    Failed(Failure),
+    Failed(ApplicationError),
 }
 
 /// Whether a change that touches no subscription is sent.
@@ -241,7 +241,7 @@ impl Follower<'_> {
         let outcome = match answer {
             ChangeAnswer::NotAsked => CommitOutcome::Skipped,
             ChangeAnswer::Accepted(_) => CommitOutcome::Applied,
-            ChangeAnswer::Failed(Failure { message, .. }) => {
+            ChangeAnswer::Failed(ApplicationError { message, .. }) => {
                 tracing::error!(
                     application = self.enrolment.attach.name,
                     revision = revision.0,
@@ -270,7 +270,7 @@ impl Follower<'_> {
                 HookAnswer::Yes
             }
             ChangeAnswer::Accepted(_) | ChangeAnswer::NotAsked => HookAnswer::Yes,
-            ChangeAnswer::Failed(Failure { message: reason, app_tag, path, .. }) => {
+            ChangeAnswer::Failed(ApplicationError { message: reason, app_tag, path, .. }) => {
                 self.enrolment.record.note_refusal(&reason);
                 let path = path.and_then(|path| path_text::parse(self.schema, &path));
                 HookAnswer::Refuses { reason, app_tag, path }
@@ -315,10 +315,10 @@ impl Follower<'_> {
         self.link.send(last).await?;
         let answer = loop {
             match asking.next().await {
-                Piece::Part(_) => {}
-                Piece::Done(_) => break ChangeAnswer::Accepted(id),
-                Piece::Failed(failure) => break ChangeAnswer::Failed(failure),
-                Piece::Gone => return Err(Disconnected),
+                ResponsePiece::Part(_) => {}
+                ResponsePiece::Done(_) => break ChangeAnswer::Accepted(id),
+                ResponsePiece::Failed(failure) => break ChangeAnswer::Failed(failure),
+                ResponsePiece::Gone => return Err(Disconnected),
             }
         };
         self.link.set_question(None);

@@ -1,6 +1,6 @@
 //! Reads the messages of an application.
 
-use crate::application::message::{self, Incoming};
+use crate::application::message::{self, ReceivedMessage};
 use crate::base::limits::APPLICATION_LINE_BYTES_MAX;
 use crate::io::doors::MemoryAccount;
 use tokio::io::{AsyncBufReadExt, AsyncRead, BufReader};
@@ -26,7 +26,7 @@ impl MessageReader {
     ///
     /// # Errors
     /// The line is too long or no message. The text says why the connection must be closed.
-    pub(super) async fn next(&mut self) -> Result<Option<Incoming>, String> {
+    pub(super) async fn next(&mut self) -> Result<Option<ReceivedMessage>, String> {
         loop {
             let bytes = tokio::select! {
                 biased;

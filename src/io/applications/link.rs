@@ -2,9 +2,9 @@
 
 use super::follower::Disconnected;
 use super::lock;
-use super::output::Outgoing;
-use super::record::Record;
-use crate::application::message::{self, Piece};
+use super::output::QueuedMessage;
+use super::record::ApplicationRecord;
+use crate::application::message::{self, ResponsePiece};
 use crate::yang::tree::Tree;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -15,12 +15,12 @@ const PIECES_WAITING: usize = 2;
 
 /// The way to one connected application.
 #[derive(Clone)]
-pub(crate) struct Link(Arc<LinkState>);
+pub(crate) struct ApplicationLink(Arc<LinkState>);
 
 struct LinkState {
     name: String,
-    record: Arc<Record>,
-    outbox: mpsc::Sender<Outgoing>,
+    record: Arc<ApplicationRecord>,
+    outbox: mpsc::Sender<QueuedMessage>,
     responses: Mutex<Responses>,
     question: watch::Sender<Option<OpenQuestion>>,
 }
@@ -29,7 +29,7 @@ struct LinkState {
 struct Responses {
     last_id: u64,
     /// The receivers of the responses, by the id of their request.
-    expected: BTreeMap<u64, mpsc::Sender<Piece>>,
+    expected: BTreeMap<u64, mpsc::Sender<ResponsePiece>>,
     is_closed: bool,
 }
 
@@ -43,16 +43,20 @@ pub(super) struct OpenQuestion {
 
 /// A request to an application, whose response has not ended. Dropping it sends `cancel`.
 pub(crate) struct Asking {
-    link: Link,
+    link: ApplicationLink,
     id: u64,
     /// The line of the request, until it is sent.
     unsent: Option<Vec<u8>>,
     is_cancellable: bool,
-    pieces: mpsc::Receiver<Piece>,
+    pieces: mpsc::Receiver<ResponsePiece>,
 }
 
-impl Link {
-    pub(super) fn new(name: &str, record: Arc<Record>, outbox: mpsc::Sender<Outgoing>) -> Self {
+impl ApplicationLink {
+    pub(super) fn new(
+        name: &str,
+        record: Arc<ApplicationRecord>,
+        outbox: mpsc::Sender<QueuedMessage>,
+    ) -> Self {
         let (name, responses, question) =
             (name.to_owned(), Mutex::default(), watch::Sender::new(None));
         Self(Arc::new(LinkState { name, record, outbox, responses, question }))
@@ -95,14 +99,14 @@ impl Link {
 
     /// Sends a line, after those that wait.
     pub(super) async fn send(&self, line: Vec<u8>) -> Result<(), Disconnected> {
-        self.0.outbox.send(Outgoing::Line(line)).await.map_err(|_closed| Disconnected)
+        self.0.outbox.send(QueuedMessage::Line(line)).await.map_err(|_closed| Disconnected)
     }
 
     /// Hands a piece of a response to its receiver. Without a receiver, it came too late.
-    pub(super) async fn received(&self, id: u64, piece: Piece) {
+    pub(super) async fn received(&self, id: u64, piece: ResponsePiece) {
         let receiver = {
             let expected = &mut lock(&self.0.responses).expected;
-            if let Piece::Part(_) = piece {
+            if let ResponsePiece::Part(_) = piece {
                 expected.get(&id).cloned()
             } else {
                 expected.remove(&id)
@@ -141,13 +145,13 @@ impl Asking {
     }
 
     /// Waits for the next piece of the response. Nothing is lost if the wait is cancelled.
-    pub(crate) async fn next(&mut self) -> Piece {
+    pub(crate) async fn next(&mut self) -> ResponsePiece {
         if self.unsent.is_some() {
-            let Ok(place) = self.link.0.outbox.reserve().await else { return Piece::Gone };
-            place.send(Outgoing::Line(self.unsent.take().unwrap_or_default()));
+            let Ok(place) = self.link.0.outbox.reserve().await else { return ResponsePiece::Gone };
+            place.send(QueuedMessage::Line(self.unsent.take().unwrap_or_default()));
             self.is_cancellable = true;
         }
-        self.pieces.recv().await.unwrap_or(Piece::Gone)
+        self.pieces.recv().await.unwrap_or(ResponsePiece::Gone)
     }
 }
 
@@ -156,7 +160,7 @@ impl Drop for Asking {
         let was_open = lock(&self.link.0.responses).expected.remove(&self.id).is_some();
         if was_open && self.is_cancellable {
             // If the application does not read, it will not miss this hint.
-            let cancel = Outgoing::Line(message::about_question("cancel", self.id));
+            let cancel = QueuedMessage::Line(message::about_question("cancel", self.id));
             drop(self.link.0.outbox.try_send(cancel));
         }
     }

@@ -11,7 +11,7 @@ mod requests;
 
 use self::connection::{ApplicationConnection, Parting};
 use self::input::MessageReader;
-use self::output::{Outgoing, write_messages};
+use self::output::{QueuedMessage, write_messages};
 use super::doors::AdmissionControl;
 use super::service::{Connection, Service, SessionRefusal};
 use super::session::SessionService;
@@ -124,10 +124,10 @@ impl Service for ApplicationService {
                     reason,
                     "closing the connection of an application"
                 );
-                drop(connection.outbox.try_send(Outgoing::Line(message::farewell(&reason))));
+                drop(connection.outbox.try_send(QueuedMessage::Line(message::farewell(&reason))));
             }
             // If the application does not read, the writer ends after its time limit.
-            connection.outbox.send(Outgoing::End).await.unwrap_or_default();
+            connection.outbox.send(QueuedMessage::End).await.unwrap_or_default();
         };
         let stopped = async {
             self.shutdown.clone().requested().await;

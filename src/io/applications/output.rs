@@ -17,7 +17,7 @@ const BATCH_BYTES: usize = 32 << 10;
 const STEPS_PER_LOOK: u64 = 64 << 10;
 
 /// A message for an application.
-pub(super) enum Outgoing {
+pub(super) enum QueuedMessage {
     Line(Vec<u8>),
     /// A line that is printed when it is its turn.
     Unprinted(Box<dyn Print>),
@@ -81,16 +81,16 @@ impl Printing {
 /// # Errors
 /// The application has closed the connection, or has stopped reading.
 pub(super) async fn write_messages(
-    outbox: &mut mpsc::Receiver<Outgoing>,
+    outbox: &mut mpsc::Receiver<QueuedMessage>,
     writer: &mut (dyn AsyncWrite + Unpin + Send),
 ) -> io::Result<()> {
     let mut text = Vec::new();
     while let Some(message) = outbox.recv().await {
         match message {
-            Outgoing::End => break,
-            Outgoing::Line(line) if text.is_empty() => text = line,
-            Outgoing::Line(line) => text.extend(line),
-            Outgoing::Unprinted(print) => {
+            QueuedMessage::End => break,
+            QueuedMessage::Line(line) if text.is_empty() => text = line,
+            QueuedMessage::Line(line) => text.extend(line),
+            QueuedMessage::Unprinted(print) => {
                 write(writer, &std::mem::take(&mut text)).await?;
                 let mut printing = Printing::start(print);
                 text = loop {
@@ -123,14 +123,14 @@ async fn write(writer: &mut (dyn AsyncWrite + Unpin + Send), mut rest: &[u8]) ->
 
 #[cfg(test)]
 mod tests {
-    use super::{APPLICATION_WRITE_STALL_S, Outgoing, write_messages};
+    use super::{APPLICATION_WRITE_STALL_S, QueuedMessage, write_messages};
     use tokio::time::Instant;
 
     #[tokio::test(start_paused = true)]
     async fn an_application_that_stops_reading_loses_its_connection() {
         let ((mut writer, _reader), began) = (tokio::io::duplex(4), Instant::now());
         let (sender, mut outbox) = tokio::sync::mpsc::channel(1);
-        assert!(sender.send(Outgoing::Line(b"12345".to_vec())).await.is_ok());
+        assert!(sender.send(QueuedMessage::Line(b"12345".to_vec())).await.is_ok());
         let error = write_messages(&mut outbox, &mut writer).await.unwrap_err();
         assert_eq!(error.to_string(), "it read nothing for 60 s");
         assert_eq!(began.elapsed().as_secs(), APPLICATION_WRITE_STALL_S);

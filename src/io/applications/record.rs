@@ -11,7 +11,7 @@ use std::sync::Mutex;
 use tokio::sync::oneshot;
 
 /// The record of one application. It outlasts the connections of the application.
-pub(crate) struct Record(Mutex<RecordState>);
+pub(crate) struct ApplicationRecord(Mutex<RecordState>);
 
 struct RecordState {
     shown: ApplicationState,
@@ -31,7 +31,7 @@ pub(crate) enum CommitOutcome<'a> {
     Failed(&'a str),
 }
 
-impl Record {
+impl ApplicationRecord {
     /// Returns the record of an application that has not been connected yet.
     pub(super) fn new(name: &str, is_required: bool) -> Self {
         let (name, since) = (name.to_owned(), clock::wall());

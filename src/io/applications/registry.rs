@@ -3,7 +3,7 @@
 
 use super::follower::Mailbox;
 use super::lock;
-use super::record::Record;
+use super::record::ApplicationRecord;
 use crate::agent::input::Input;
 use crate::api::hook::{CallId, Hook, HookAnswer, HookCall, ParticipantId, Proposed, VoterEvent};
 use crate::application::attach::{Attach, ChangePhase, may_touch};
@@ -35,7 +35,7 @@ struct RegistryState {
     known: BTreeMap<String, KnownApplication>,
     /// The mailboxes of the connected ones.
     connected: BTreeMap<ParticipantId, Arc<Mailbox>>,
-    linked: BTreeMap<ParticipantId, (Arc<Record>, Option<Duration>)>,
+    linked: BTreeMap<ParticipantId, (Arc<ApplicationRecord>, Option<Duration>)>,
     connections_so_far: u32,
     /// The sessions with an open request. They are listed only if the ok may have to wait.
     /// The receipts exist when the request has made a revision.
@@ -45,7 +45,7 @@ struct RegistryState {
 }
 
 struct KnownApplication {
-    record: Arc<Record>,
+    record: Arc<ApplicationRecord>,
     /// The last registration, if there was one.
     attach: Option<Arc<Attach>>,
     mailbox: Option<Arc<Mailbox>>,
@@ -53,7 +53,7 @@ struct KnownApplication {
 
 /// The promise of an application to apply a change.
 struct Receipt {
-    record: Arc<Record>,
+    record: Arc<ApplicationRecord>,
     applied: oneshot::Receiver<()>,
     deadline: Duration,
 }
@@ -69,7 +69,7 @@ pub(super) struct Enrolment {
     registry: Registry,
     pub(super) id: ParticipantId,
     pub(super) attach: Arc<Attach>,
-    pub(super) record: Arc<Record>,
+    pub(super) record: Arc<ApplicationRecord>,
     pub(super) mailbox: Arc<Mailbox>,
     /// True if the agent must know whether the application is present.
     pub(super) is_known_to_agent: bool,
@@ -95,8 +95,9 @@ impl Registry {
         id: ParticipantId,
         name: &str,
         deadline: Option<Duration>,
-    ) -> Arc<Record> {
-        let (record, mut state) = (Arc::new(Record::new(name, false)), lock(&self.state));
+    ) -> Arc<ApplicationRecord> {
+        let (record, mut state) =
+            (Arc::new(ApplicationRecord::new(name, false)), lock(&self.state));
         record.becomes(ApplicationPresence::Linked);
         state.is_any_awaited |= deadline.is_some();
         state.linked.insert(id, (Arc::clone(&record), deadline));
@@ -112,7 +113,7 @@ impl Registry {
         let name = &attach.name;
         if let Some(other) = state
             .records()
-            .map(Record::shown)
+            .map(ApplicationRecord::shown)
             .find(|it| it.name == *name && it.presence != ApplicationPresence::Absent)
         {
             let process = other.process.unwrap_or_else(std::process::id);
@@ -147,7 +148,7 @@ impl Registry {
 
     /// Returns the state of each application and linked participant.
     pub(crate) fn shown(&self) -> Vec<ApplicationState> {
-        lock(&self.state).records().map(Record::shown).collect()
+        lock(&self.state).records().map(ApplicationRecord::shown).collect()
     }
 
     /// Hands a call of the agent to the applications. Returns it if it is for a linked participant.
@@ -193,7 +194,11 @@ impl Registry {
 
 impl KnownApplication {
     fn new(name: &str, is_required: bool) -> Self {
-        Self { record: Arc::new(Record::new(name, is_required)), attach: None, mailbox: None }
+        Self {
+            record: Arc::new(ApplicationRecord::new(name, is_required)),
+            attach: None,
+            mailbox: None,
+        }
     }
 
     fn start(&self, content: &WholeContent) {
@@ -205,7 +210,7 @@ impl KnownApplication {
 }
 
 impl RegistryState {
-    fn records(&self) -> impl Iterator<Item = &Record> {
+    fn records(&self) -> impl Iterator<Item = &ApplicationRecord> {
         let linked = self.linked.values().map(|(record, _)| &**record);
         linked.chain(self.known.values().map(|known| &*known.record))
     }
@@ -307,7 +312,11 @@ impl RegistryState {
 }
 
 impl Receipt {
-    fn add(all: &mut Vec<Self>, record: &Arc<Record>, deadline: Duration) -> oneshot::Sender<()> {
+    fn add(
+        all: &mut Vec<Self>,
+        record: &Arc<ApplicationRecord>,
+        deadline: Duration,
+    ) -> oneshot::Sender<()> {
         let (sender, applied) = oneshot::channel();
         all.push(Self { record: Arc::clone(record), applied, deadline });
         sender

@@ -1,8 +1,8 @@
 //! Answers the requests with which an application reads, edits and calls as a user.
 
 use super::follower::Mailbox;
-use super::link::Link;
-use super::output::Outgoing;
+use super::link::ApplicationLink;
+use super::output::QueuedMessage;
 use crate::agent::input::Input;
 use crate::api::hook::HookAnswer;
 use crate::application::calls::call_of;
@@ -36,7 +36,7 @@ const NETCONF: &str = "/ietf-netconf:";
 pub(super) struct ApplicationUser {
     pub(super) sessions: SessionService,
     pub(super) client: AuthenticatedClient,
-    pub(super) link: Link,
+    pub(super) link: ApplicationLink,
     /// `None` unless the application takes part.
     pub(super) mailbox: Option<Arc<Mailbox>>,
     pub(super) session: watch::Sender<LazySession>,
@@ -70,9 +70,9 @@ pub(super) fn is_for_agent(request: &ApplicationRequest) -> bool {
 
 impl ApplicationUser {
     /// Carries out a request, and returns its response.
-    pub(super) async fn answer(&self, request: ApplicationRequest) -> Outgoing {
+    pub(super) async fn answer(&self, request: ApplicationRequest) -> QueuedMessage {
         let ApplicationRequest { id, method, params } = request;
-        let response = |result: String| Outgoing::Line(message::response(&id, &result));
+        let response = |result: String| QueuedMessage::Line(message::response(&id, &result));
         let answer = match &*method {
             "get" => self.get(&id, params).await,
             "edit" => self.edit(params).await.map(response),
@@ -80,10 +80,10 @@ impl ApplicationUser {
             "state" => Err(invalid("this application has attached without states")),
             "attach" => Err(invalid("this connection is already attached")),
             "notify" => Err(RequestError::not_supported("this agent sends no notifications")),
-            _ => Ok(Outgoing::Line(message::unknown_method(&id))),
+            _ => Ok(QueuedMessage::Line(message::unknown_method(&id))),
         };
         let schema = &self.sessions.server().schema;
-        answer.unwrap_or_else(|error| Outgoing::Line(message::refusal(&id, &error, schema)))
+        answer.unwrap_or_else(|error| QueuedMessage::Line(message::refusal(&id, &error, schema)))
     }
 
     /// Parses parameters, on another thread if they are long.
@@ -99,7 +99,7 @@ impl ApplicationUser {
         self.sessions.work(&self.client, move || parse(&sessions, &params)).await
     }
 
-    async fn get(&self, id: &str, params: String) -> Result<Outgoing, RequestError> {
+    async fn get(&self, id: &str, params: String) -> Result<QueuedMessage, RequestError> {
         let get = self.parse(params, |it, params| Get::parse(&it.server().schema, params));
         let Get { read, consistency, question } = get.await?;
         let (Answered { output, incomplete }, revision) = match question {
@@ -122,7 +122,7 @@ impl ApplicationUser {
         }
         let head =
             format!("{}{{\"revision\":{revision},{missing}\"data\":", message::before_result(id));
-        Ok(Outgoing::Unprinted(Box::new(move |steps: &Steps<'_>, sink: PieceSink<'_>| {
+        Ok(QueuedMessage::Unprinted(Box::new(move |steps: &Steps<'_>, sink: PieceSink<'_>| {
             let mut out = head.clone().into_bytes();
             let progress = &mut |out: &mut Vec<u8>| {
                 steps.take(1)?;

@@ -1,8 +1,8 @@
 //! The application that executes an rpc or action (APPLICATIONS P17).
 
 use crate::application::calls::refusal;
-use crate::application::message::Piece;
-use crate::io::applications::link::Link;
+use crate::application::message::ResponsePiece;
+use crate::io::applications::link::ApplicationLink;
 use crate::management::error::{ErrorInfo, ErrorTag, ErrorType, RequestError};
 use crate::yang::schema::Schema;
 use std::time::Duration;
@@ -11,7 +11,7 @@ use tokio::time::timeout;
 /// The application that executes an operation.
 #[derive(Clone)]
 pub(crate) struct Handler {
-    pub(super) link: Link,
+    pub(super) link: ApplicationLink,
     pub(crate) deadline_ms: u64,
 }
 
@@ -28,11 +28,13 @@ impl Handler {
         let mut asking = self.link.ask("call", params);
         let piece = timeout(Duration::from_millis(self.deadline_ms), asking.next()).await;
         let (app_tag, what) = match piece {
-            Ok(Piece::Done(result)) => return Ok(result),
-            Ok(Piece::Failed(failure)) => return Err(refusal(schema, failure)),
-            Ok(Piece::Part(_)) => return Err(self.invalid_output("output cannot be sent in parts")),
-            Ok(Piece::Gone) if !asking.is_sent() => return Err(no_handler()),
-            Ok(Piece::Gone) => ("quorate:outcome-unknown", "has disconnected".to_owned()),
+            Ok(ResponsePiece::Done(result)) => return Ok(result),
+            Ok(ResponsePiece::Failed(failure)) => return Err(refusal(schema, failure)),
+            Ok(ResponsePiece::Part(_)) => {
+                return Err(self.invalid_output("output cannot be sent in parts"));
+            }
+            Ok(ResponsePiece::Gone) if !asking.is_sent() => return Err(no_handler()),
+            Ok(ResponsePiece::Gone) => ("quorate:outcome-unknown", "has disconnected".to_owned()),
             Err(_) => {
                 self.link.note_missed_deadline();
                 (

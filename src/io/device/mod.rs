@@ -5,7 +5,7 @@ mod provider;
 
 use self::handler::Handler;
 use self::provider::Provider;
-use super::applications::link::Link;
+use super::applications::link::ApplicationLink;
 use super::computations::Computations;
 use super::random;
 use crate::application::offers::Offers;
@@ -103,7 +103,11 @@ impl Device {
     ///
     /// # Errors
     /// Another application has one of the providers or operations. Nothing is added.
-    pub(crate) fn attach(&self, link: &Link, offers: Offers) -> Result<Offered, RequestError> {
+    pub(crate) fn attach(
+        &self,
+        link: &ApplicationLink,
+        offers: Offers,
+    ) -> Result<Offered, RequestError> {
         let (mut table, name) = (lock(&self.table), link.name());
         let providers = offers.providers.iter().filter_map(|offer| {
             let known = table.providers.get(&offer.node).filter(|it| it.is_connected())?;

@@ -1,11 +1,11 @@
 //! One provider with its queue, its open reads and its cache (APPLICATIONS P14 and P15).
 
 use super::{Worker, lock};
-use crate::application::message::Piece;
+use crate::application::message::ResponsePiece;
 use crate::application::offers::ProviderOffer;
 use crate::application::state::{FailedProvider, ProviderAnswer, read_parameters};
 use crate::base::limits::{PROVIDER_ANSWER_BYTES_MAX, PROVIDER_FAILURES_LOGGED};
-use crate::io::applications::link::Link;
+use crate::io::applications::link::ApplicationLink;
 use crate::io::clock;
 use crate::io::fair_queue::FairQueue;
 use crate::io::rare_line::RareLine;
@@ -33,7 +33,7 @@ struct SharedAnswer {
 /// A node whose state an application returns on request.
 pub(super) struct Provider {
     offer: ProviderOffer,
-    pub(super) link: Link,
+    pub(super) link: ApplicationLink,
     worker: Worker,
     /// The reads that the application may have open. The users take turns.
     turns: FairQueue,
@@ -45,7 +45,7 @@ pub(super) struct Provider {
 }
 
 impl Provider {
-    pub(super) fn new(offer: ProviderOffer, link: Link, worker: Worker) -> Self {
+    pub(super) fn new(offer: ProviderOffer, link: ApplicationLink, worker: Worker) -> Self {
         let turns = FairQueue::new(usize::try_from(offer.parallel).unwrap_or(1), usize::MAX);
         let (is_gone, open, cache) = Default::default();
         let log = Mutex::new(RareLine::up_to(PROVIDER_FAILURES_LOGGED));
@@ -171,10 +171,10 @@ impl Provider {
         let (mut answer, mut bytes) = (ProviderAnswer::new(node, worker.seed), 0);
         loop {
             let (text, is_last) = match asking.next().await {
-                Piece::Part(text) => (text, false),
-                Piece::Done(text) => (text, true),
-                Piece::Failed(failure) => return Err(failure.message),
-                Piece::Gone => return Err("it has disconnected".to_owned()),
+                ResponsePiece::Part(text) => (text, false),
+                ResponsePiece::Done(text) => (text, true),
+                ResponsePiece::Failed(failure) => return Err(failure.message),
+                ResponsePiece::Gone => return Err("it has disconnected".to_owned()),
             };
             bytes += text.len();
             if bytes > PROVIDER_ANSWER_BYTES_MAX {

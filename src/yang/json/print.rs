@@ -9,7 +9,7 @@ use crate::yang::schema::{ForeignText, NodeId, Schema, Type};
 use crate::yang::tree::{ChildRef, Container};
 
 /// Receives the text after each node, and may take it away. An error ends the printing.
-pub(crate) type Progress<'a> = &'a mut dyn FnMut(&mut Vec<u8>) -> Result<(), Stopped>;
+pub(crate) type AfterNode<'a> = &'a mut dyn FnMut(&mut Vec<u8>) -> Result<(), Stopped>;
 
 /// A printer that appends to a text. Its recursion is at most as deep as the schema.
 pub(crate) struct JsonPrinter<'a> {
@@ -17,7 +17,7 @@ pub(crate) struct JsonPrinter<'a> {
     /// The defaults that the data still lack.
     pub(crate) late: &'a LateDefaults,
     pub(crate) out: &'a mut Vec<u8>,
-    pub(crate) progress: Progress<'a>,
+    pub(crate) progress: AfterNode<'a>,
 }
 
 impl JsonPrinter<'_> {

@@ -1,7 +1,7 @@
 //! Applications as users, and the accounts that may do more.
 
 use super::support::{REQUIRED, RESET, ROUTE, Relay, agent_with, route_edit};
-use crate::support::access::nacm;
+use crate::support::access::{People, nacm, xml};
 use crate::support::agent::{Agent, Settings};
 use crate::support::routes::{read_ids, routes};
 use crate::support::socket::{Socket, await_listed};
@@ -163,4 +163,18 @@ fn an_application_that_dies_during_a_call_leaves_no_lock_behind() {
     drop(socket);
     assert_eq!(handler.expect("cancel")["params"]["question"], call["id"]);
     agent.session().ok("<lock><target><running/></target></lock>");
+}
+
+#[test]
+fn voters_do_not_tell_a_reader_how_its_guess_differs_from_hidden_data() {
+    let mut settings = crate::support::access::settings();
+    settings.file += "[[applications.required]]\nname = 'a'\npaths = ['/quorate-test-access:box']";
+    let agent = Agent::start_with(settings);
+    let mut people = People::at(&agent);
+    let guess = format!(
+        "<validate><source><config>{}</config></source></validate>",
+        xml("box{secret=guess}")
+    );
+    people.session("ann").ok(&guess);
+    agent.session().request(&guess).fails_with("operation-failed");
 }

@@ -8,7 +8,7 @@ use crate::base::steps::Steps;
 use crate::management::call::Call;
 use crate::management::error::{ErrorTag, ErrorType, RequestError};
 use crate::management::filter::demand::Demand;
-use crate::yang::build::Content;
+use crate::yang::build::ParsedContent;
 use crate::yang::error::{DataError, DataErrorKind};
 use crate::yang::json::parse::{JsonParser, parse_path};
 use crate::yang::json::print::object_text;
@@ -65,7 +65,7 @@ pub(crate) fn call_of(
         let path = printable(path);
         RequestError::not_supported(format!("{path} is not an rpc, or an action with all its keys"))
     })?;
-    let input = JsonParser::new(schema, seed, Content::Input).object(Some(operation), input);
+    let input = JsonParser::new(schema, seed, ParsedContent::Input).object(Some(operation), input);
     let input = input.map_err(|error| Box::new(error.below(&instance).into()));
     Ok(Call { instance, operation, input })
 }
@@ -101,7 +101,8 @@ pub(crate) fn call_parameters(
     Caller { user, session }: &Caller,
     deadline_ms: u64,
 ) -> Result<String, RequestError> {
-    let input = checked(schema, tree, call, call.input.clone().map_err(|it| *it)?, Content::Input)?;
+    let input =
+        checked(schema, tree, call, call.input.clone().map_err(|it| *it)?, ParsedContent::Input)?;
     let input = object_text(schema, Some(call.operation), &input);
     let path = json!(path_text::print(schema, &call.path()));
     let (operation, user) = (json!(schema.path_names(call.operation)), json!(user));
@@ -131,9 +132,9 @@ pub(crate) fn output_of(
     let parse = || {
         let result: Option<CallResult<'_>> = from_json(result)?;
         let text = result.and_then(|result| result.output).map_or("{}", RawValue::get);
-        let parser = JsonParser::new(schema, tree.seed, Content::Output);
+        let parser = JsonParser::new(schema, tree.seed, ParsedContent::Output);
         let output = parser.object(Some(call.operation), text)?;
-        checked(schema, tree, call, output.clone(), Content::Output).map(|_| output)
+        checked(schema, tree, call, output.clone(), ParsedContent::Output).map(|_| output)
     };
     parse().map_err(|error| describe(schema, &error))
 }
@@ -143,7 +144,7 @@ fn checked(
     tree: &Tree,
     call: &Call,
     data: Container,
-    content: Content,
+    content: ParsedContent,
 ) -> Result<Container, DataError> {
     let own = rooted(schema, tree.seed, &call.instance.0, call.operation, Child::Container(data));
     let root = Container::union(Some(tree.root.clone()), Some(own), &Steps::only(u64::MAX));

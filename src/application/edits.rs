@@ -8,7 +8,7 @@ use crate::datastore::edit::{
     DefaultOperation, Edit, EditEntry, EditItem, EditNode, EditOperation, EditValue, Insert,
 };
 use crate::management::error::RequestError;
-use crate::yang::build::{Content, add_entry, add_value, check_content};
+use crate::yang::build::{ParsedContent, add_entry, add_value, check_content};
 use crate::yang::error::{DataError, DataErrorKind};
 use crate::yang::json::parse::{JsonParser, parse_path};
 use crate::yang::path::{InstancePath, InstanceStep, Selector};
@@ -48,7 +48,7 @@ struct Written<'a> {
 /// An element is not valid, or contradicts an earlier one.
 pub(crate) fn edit_of(schema: &Schema, edits: &str) -> Result<Edit, RequestError> {
     let mut top = EditDrafts::default();
-    for edit in parse_edits(schema, Seed::default(), Content::Configuration, edits)? {
+    for edit in parse_edits(schema, Seed::default(), ParsedContent::Configuration, edits)? {
         let path = edit.parent.child(edit.target.node, edit.target.selector.clone());
         let operation = edit.operation;
         top.combine(drafts_of(schema, edit)?, Base::Datastore, operation)
@@ -61,7 +61,7 @@ pub(crate) fn edit_of(schema: &Schema, edits: &str) -> Result<Edit, RequestError
 pub(crate) fn parse_edits(
     schema: &Schema,
     seed: Seed,
-    content: Content,
+    content: ParsedContent,
     edits: &str,
 ) -> Result<Vec<PathEdit>, DataError> {
     let written: Vec<Written<'_>> = serde_json::from_str(edits)
@@ -72,7 +72,7 @@ pub(crate) fn parse_edits(
 fn parse_edit(
     schema: &Schema,
     seed: Seed,
-    content: Content,
+    content: ParsedContent,
     written: &Written<'_>,
 ) -> Result<PathEdit, DataError> {
     let path = parse_path(schema, &written.path)?;

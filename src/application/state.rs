@@ -6,7 +6,7 @@ use super::state_tree::{StateTree, rooted};
 use crate::datastore::edit::EditOperation;
 use crate::management::error::{ErrorInfo, ErrorTag, ErrorType, RequestError};
 use crate::management::filter::demand::{KeyValues, is_inside};
-use crate::yang::build::Content;
+use crate::yang::build::ParsedContent;
 use crate::yang::error::{DataError, DataErrorKind};
 use crate::yang::json::parse::JsonParser;
 use crate::yang::json::print::{push_string, push_value};
@@ -71,7 +71,7 @@ impl ProviderAnswer {
     fn parse(&mut self, schema: &Schema, piece: &str) -> Result<(), DataError> {
         let piece: Option<AnswerPiece<'_>> = from_json(piece)?;
         let Some(data) = piece.and_then(|piece| piece.data) else { return Ok(()) };
-        let parser = JsonParser::new(schema, self.seed, Content::State);
+        let parser = JsonParser::new(schema, self.seed, ParsedContent::State);
         let mut values = vec![KeyedValue { keys: BTreeMap::new(), value: Some(data) }];
         if schema.ancestors(self.node).any(|above| schema.node(above).list().is_some()) {
             values = from_json(data.get())?;
@@ -209,7 +209,7 @@ pub(crate) fn pushed(
         edits: &'a RawValue,
     }
     let StateParameters { edits } = parameters(params)?;
-    for edit in parse_edits(schema, seed, Content::State, edits.get())? {
+    for edit in parse_edits(schema, seed, ParsedContent::State, edits.get())? {
         let PathEdit { parent, target, operation, value, .. } = edit;
         let path = parent.child(target.node, target.selector);
         if !states.iter().any(|state| is_inside(schema, target.node, *state)) {

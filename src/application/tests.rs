@@ -3,7 +3,7 @@
 use super::attach::{Attach, may_touch};
 use super::changes::ChangeRequest;
 use crate::base::steps::Steps;
-use crate::yang::build::Content;
+use crate::yang::build::ParsedContent;
 use crate::yang::json::parse::JsonParser;
 use crate::yang::libyang::compile_for_test;
 use crate::yang::tree::{Seed, Tree};
@@ -21,7 +21,7 @@ fn check(path: &str, before: Value, after: Value, expected: Value) {
     let schema = &*compile_for_test(&[("m", MODULE)]);
     let [before, after] = &[before, after].map(|content| {
         let (mut tree, top) = (Tree::empty(Seed(1)), schema.top[0]);
-        let parser = JsonParser::new(schema, tree.seed, Content::Configuration);
+        let parser = JsonParser::new(schema, tree.seed, ParsedContent::Configuration);
         let child = parser.value(top, None, &content.to_string()).unwrap();
         child.into_iter().for_each(|child| tree.root.set(top, child));
         tree

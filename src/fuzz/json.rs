@@ -5,7 +5,7 @@ use super::{Chance, FuzzTarget, run};
 use crate::datastore::apply::tree_of;
 use crate::datastore::testing::schema;
 use crate::netconf::document::read_fragment;
-use crate::yang::build::Content;
+use crate::yang::build::ParsedContent;
 use crate::yang::json::parse::JsonParser;
 use crate::yang::json::print::object_text;
 use crate::yang::print::print_all;
@@ -38,7 +38,7 @@ const TOKENS: [&str; 16] = [
 
 fn check(input: &[u8], _: &mut Chance) -> bool {
     let schema = schema();
-    let parser = JsonParser::new(&schema, Seed(1), Content::Configuration);
+    let parser = JsonParser::new(&schema, Seed(1), ParsedContent::Configuration);
     let Ok(Ok(root)) = std::str::from_utf8(input).map(|text| parser.object(None, text)) else {
         return false;
     };

@@ -6,7 +6,7 @@ use crate::base::limits::OPERATION_INPUT_BYTES_MAX;
 use crate::management::call::Call;
 use crate::management::error::{ErrorTag, ErrorType, RequestError};
 use crate::xml::ElementContent;
-use crate::yang::build::{Content, ParsedSiblings, add_entry, add_value, find_child};
+use crate::yang::build::{ParsedContent, ParsedSiblings, add_entry, add_value, find_child};
 use crate::yang::error::{DataError, DataErrorKind};
 use crate::yang::path::{InstancePath, Selector};
 use crate::yang::schema::{NodeId, NodeKind};
@@ -146,7 +146,7 @@ impl RpcInput<'_, '_> {
         let Some(module) = self.schema.module_by_namespace(namespace) else {
             return Err(self.foreign(name, namespace.to_owned()).into());
         };
-        find_child(self.schema, Content::Input, parent, Some(module), name).map_err(|error| {
+        find_child(self.schema, ParsedContent::Input, parent, Some(module), name).map_err(|error| {
             DataError { path: Some(path.clone()).filter(|path| !path.0.is_empty()), ..error }.into()
         })
     }

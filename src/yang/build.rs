@@ -10,7 +10,7 @@ use super::tree::{Child, Container, Entries, Key, Seed, Text};
 
 /// The nodes that parsed data may contain.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Content {
+pub(crate) enum ParsedContent {
     /// Nodes with `config true`.
     Configuration,
     /// Nodes with `config false`, with the containers, lists and keys above them.
@@ -59,14 +59,14 @@ impl ParsedSiblings {
 /// Returns the child of `parent` with this name and module, if `content` may contain it.
 pub(crate) fn find_child(
     schema: &Schema,
-    content: Content,
+    content: ParsedContent,
     parent: Option<NodeId>,
     module: Option<ModuleId>,
     name: &str,
 ) -> Result<NodeId, DataError> {
     let candidates = match parent.map(|parent| &schema.node(parent).kind) {
         Some(NodeKind::Rpc { output } | NodeKind::Action { output })
-            if content == Content::Output =>
+            if content == ParsedContent::Output =>
         {
             output
         }
@@ -85,16 +85,19 @@ pub(crate) fn find_child(
 /// Checks that `content` may contain the node.
 pub(crate) fn check_content(
     schema: &Schema,
-    content: Content,
+    content: ParsedContent,
     id: NodeId,
 ) -> Result<(), DataError> {
     let node = schema.node(id);
     let reason = match content {
-        Content::Configuration if !node.config => "is state data, which cannot be configured",
-        Content::State if node.config && node.children.is_empty() && !node.is_key() => {
+        ParsedContent::Configuration if !node.config => "is state data, which cannot be configured",
+        ParsedContent::State if node.config && node.children.is_empty() && !node.is_key() => {
             "is configuration, not state"
         }
-        Content::Configuration | Content::State | Content::Input | Content::Output => return Ok(()),
+        ParsedContent::Configuration
+        | ParsedContent::State
+        | ParsedContent::Input
+        | ParsedContent::Output => return Ok(()),
     };
     Err(unknown(&node.name, format!("{} {reason}", node.name)))
 }

@@ -27,13 +27,13 @@ use tokio::time::Instant;
 /// The state and the operations of the device. Clones share them.
 #[derive(Clone)]
 pub(crate) struct Device {
-    worker: Worker,
+    worker: StateWorker,
     table: Arc<Mutex<DeviceTable>>,
 }
 
 /// Parses the data of applications.
 #[derive(Clone)]
-struct Worker {
+struct StateWorker {
     schema: Arc<Schema>,
     /// The seed of the lists of state. They are never compared with those of another node.
     seed: Seed,
@@ -75,7 +75,7 @@ pub(crate) struct GatheredState {
     pub(crate) sources: Vec<NodeId>,
 }
 
-impl Worker {
+impl StateWorker {
     /// Runs a task for an application, on another thread if it has many bytes to process.
     async fn run<T: Send + 'static>(
         &self,
@@ -96,7 +96,7 @@ impl Device {
     pub(crate) fn new(schema: Arc<Schema>, computations: Computations) -> Self {
         // The seed only keeps others from choosing keys that make a list slow.
         let seed = Seed(random::bytes().map(u128::from_le_bytes).unwrap_or_default());
-        Self { worker: Worker { schema, seed, computations }, table: Arc::default() }
+        Self { worker: StateWorker { schema, seed, computations }, table: Arc::default() }
     }
 
     /// Adds the offers of an application. No other connected application may have its name.
@@ -181,7 +181,7 @@ impl Device {
         demand: &Demand,
         is_wanted: impl Fn(NodeId) -> bool,
     ) -> GatheredState {
-        let Worker { schema, seed, .. } = &self.worker;
+        let StateWorker { schema, seed, .. } = &self.worker;
         let needs = |node: &NodeId| demand.needs(schema, *node) && is_wanted(*node);
         let (mut state, mut reads) = (GatheredState::default(), Vec::new());
         self.remove_expired();

@@ -1,6 +1,6 @@
 //! One provider with its queue, its open reads and its cache (APPLICATIONS P14 and P15).
 
-use super::{Worker, lock};
+use super::{StateWorker, lock};
 use crate::application::message::ResponsePiece;
 use crate::application::offers::ProviderOffer;
 use crate::application::state::{FailedProvider, ProviderAnswer, read_parameters};
@@ -34,7 +34,7 @@ struct SharedAnswer {
 pub(super) struct Provider {
     offer: ProviderOffer,
     pub(super) link: ApplicationLink,
-    worker: Worker,
+    worker: StateWorker,
     /// The reads that the application may have open. The users take turns.
     turns: FairQueue,
     is_gone: AtomicBool,
@@ -45,7 +45,7 @@ pub(super) struct Provider {
 }
 
 impl Provider {
-    pub(super) fn new(offer: ProviderOffer, link: ApplicationLink, worker: Worker) -> Self {
+    pub(super) fn new(offer: ProviderOffer, link: ApplicationLink, worker: StateWorker) -> Self {
         let turns = FairQueue::new(usize::try_from(offer.parallel).unwrap_or(1), usize::MAX);
         let (is_gone, open, cache) = Default::default();
         let log = Mutex::new(RareLine::up_to(PROVIDER_FAILURES_LOGGED));

@@ -9,7 +9,7 @@
 
 use super::any::xml_of;
 use super::scalar::Scalar;
-use crate::yang::build::{Content, ParsedSiblings, add_entry, add_value, find_child};
+use crate::yang::build::{ParsedContent, ParsedSiblings, add_entry, add_value, find_child};
 use crate::yang::error::{DataError, DataErrorKind};
 use crate::yang::path::{InstancePath, Selector};
 use crate::yang::path_text;
@@ -25,14 +25,14 @@ use std::fmt;
 pub(crate) struct JsonParser<'s> {
     schema: &'s Schema,
     seed: Seed,
-    content: Content,
+    content: ParsedContent,
     /// The error in the data, while serde returns from the nested calls.
     fault: Cell<Option<DataError>>,
 }
 
 impl<'s> JsonParser<'s> {
     /// Creates a parser for trees with this seed.
-    pub(crate) fn new(schema: &'s Schema, seed: Seed, content: Content) -> Self {
+    pub(crate) fn new(schema: &'s Schema, seed: Seed, content: ParsedContent) -> Self {
         Self { schema, seed, content, fault: Cell::new(None) }
     }
 

@@ -2,7 +2,7 @@
 //! those of a configuration.
 
 use crate::base::limits::VALIDATION_STEPS_MAX;
-use crate::yang::build::{Content, add_entry, add_value};
+use crate::yang::build::{ParsedContent, add_entry, add_value};
 use crate::yang::error::{DataError, DataErrorKind};
 use crate::yang::path::Selector;
 use crate::yang::schema::{CaseOf, NodeId, NodeKind, Schema, Type, TypeId};
@@ -19,7 +19,7 @@ pub(crate) fn check_parameters(
     schema: &Schema,
     tree: &Tree,
     place: &KeyPath,
-    content: Content,
+    content: ParsedContent,
 ) -> Result<Container, DataError> {
     let mut evaluator = Evaluator::new(schema, &tree.root, Defaults::All);
     evaluator.grant(VALIDATION_STEPS_MAX);
@@ -27,7 +27,7 @@ pub(crate) fn check_parameters(
         unreachable!("the caller has stored the operation");
     };
     let checker = ParameterChecker { schema, seed: tree.seed };
-    if content == Content::Output {
+    if content == ParsedContent::Output {
         evaluator.output_of = Some(id);
         return checker.children(&mut evaluator, node, schema.output(id));
     }

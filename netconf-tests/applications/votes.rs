@@ -305,3 +305,32 @@ fn the_same_holds_on_a_follower_of_three_members() {
     let session = cluster.session(cluster.leader());
     check_failing_processes(&cluster.nodes[cluster.follower()].agent, session);
 }
+
+#[test]
+fn a_pipeline_keeps_the_order_and_commits_only_what_was_accepted() {
+    let agent = Agent::start();
+    let mut socket = follower(&agent, json!({ "phases": ["prepare", "commit"], "pipeline": true }));
+    socket.expect("voting");
+    let mut sessions: Vec<Session> = (0..24).map(|_| agent.session()).collect();
+    (0..).zip(&mut sessions).for_each(|(id, session)| add_route(session, id));
+    let (mut prepared, mut committed) = (std::collections::VecDeque::new(), Vec::new());
+    while committed.len() < 16 {
+        let message = socket.next().unwrap();
+        let question = &message["params"]["question"];
+        match message["method"].as_str().unwrap() {
+            "abort" => prepared.retain(|(id, _)| id != question),
+            "prepare" if added(&message)[0] % 3 == 0 => socket.fail(&message, json!({ "code": 1 })),
+            "prepare" => {
+                prepared.push_back((message["id"].clone(), added(&message)));
+                socket.answer(&message, json!({}));
+            }
+            _ => {
+                assert_eq!(prepared.pop_front(), Some((question.clone(), added(&message))));
+                committed.extend(added(&message));
+                socket.answer(&message, json!({}));
+            }
+        }
+    }
+    committed.sort_unstable();
+    assert_eq!(committed, Vec::from_iter((0..24).filter(|id| id % 3 != 0)));
+}

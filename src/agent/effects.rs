@@ -202,8 +202,8 @@ pub(crate) trait Environment {
     /// The reason why the node ends. The remaining effects are not carried out.
     type End;
 
-    /// Sends a message to another member. The message is lost if there is no connection.
-    fn send(&mut self, message: ToPeer) -> Result<(), Self::End>;
+    /// Sends messages to other members. A message is lost if there is no connection.
+    fn send(&mut self, messages: Vec<ToPeer>) -> Result<(), Self::End>;
     /// Appends to the log. The writes are durable only after `flush`.
     fn append(&mut self, writes: &[Persist]) -> Result<(), Self::End>;
     /// Makes all appended writes durable.
@@ -374,7 +374,7 @@ impl Course {
         let Some(kind) = self.left.next() else { return Ok(()) };
         let effects = &mut self.effects;
         match kind {
-            Kind::EarlyMessages => each(&mut effects.early, |message| world.send(message)),
+            Kind::EarlyMessages => world.send(std::mem::take(&mut effects.early)),
             Kind::Append if self.wrote => world.append(&effects.persist),
             Kind::Flush if must_flush(&effects.persist) => world.flush(),
             Kind::Append | Kind::Flush => Ok(()),
@@ -394,7 +394,7 @@ impl Course {
                 each(&mut effects.stopped_evaluations, |id| world.stop_evaluation(id))
             }
             Kind::Authority => once(&mut effects.authority, |one| world.set_authority(one)),
-            Kind::Messages => each(&mut effects.sends, |message| world.send(message)),
+            Kind::Messages => world.send(std::mem::take(&mut effects.sends)),
             Kind::Peers => once(&mut effects.peers, |peers| world.set_peers(peers)),
             Kind::Snapshots => {
                 each(&mut effects.snapshots, |snapshot| world.send_snapshot(snapshot))?;

@@ -28,6 +28,8 @@ pub(crate) struct Attach {
     pub(crate) deadline_ms: u64,
     /// True if the ok of a client waits for the answer to `commit`.
     pub(crate) is_awaited: bool,
+    /// True if it handles requests with changes in their order, also if several come at once.
+    pub(crate) has_pipeline: bool,
     /// True if the application offers state or operations.
     pub(crate) has_offers: bool,
 }
@@ -75,6 +77,8 @@ struct AttachParameters {
     deadline_ms: Option<u64>,
     #[serde(default)]
     wait: bool,
+    #[serde(default)]
+    pipeline: bool,
     #[serde(default)]
     providers: Vec<IgnoredAny>,
     #[serde(default)]
@@ -135,6 +139,7 @@ impl Attach {
                 priority: given.priority,
                 deadline_ms,
                 is_awaited: given.wait,
+                has_pipeline: given.pipeline,
                 has_offers: offers > 0,
             });
         };

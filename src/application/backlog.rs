@@ -135,6 +135,13 @@ impl Backlog {
         Some(task)
     }
 
+    /// Takes the next task if it is a revision or a vote. These need no answer to the ones before.
+    pub(crate) fn pop_change(&mut self) -> Option<ChangeTask> {
+        let is_change =
+            matches!(self.tasks.front()?, ChangeTask::Commit(_) | ChangeTask::Vote { .. });
+        if is_change { self.pop() } else { None }
+    }
+
     /// Removes all votes, and returns their calls. The caller must answer them.
     pub(crate) fn take_votes(&mut self) -> Vec<CallId> {
         let calls = self.tasks.iter().filter_map(ChangeTask::vote).collect();

@@ -233,6 +233,11 @@ pub(crate) const APPLICATION_TEXT_CHARS_MAX: usize = 1024;
 pub(crate) const APPLICATION_REQUESTS_MAX: usize = 16;
 /// Bytes from which a message to an application is divided.
 pub(crate) const APPLICATION_PART_BYTES: usize = 128 << 10;
+/// Requests with changes that an application with `pipeline` gets at once.
+pub(crate) const APPLICATION_PIPELINE_MAX: usize = 16;
+/// Milliseconds in which it must have answered the last ones. Otherwise it gets one at a time, so that
+/// votes that become needless can still be withdrawn.
+pub(crate) const APPLICATION_PIPELINE_MS: u64 = 20;
 /// Revisions that wait for one application. If it is further behind, it gets the whole configuration.
 pub(crate) const APPLICATION_BACKLOG_REVISIONS_MAX: usize = 1000;
 /// Bytes that these revisions have in the log.

@@ -381,8 +381,8 @@ impl Engine {
 impl Environment for Engine {
     type End = EngineError;
 
-    fn send(&mut self, message: ToPeer) -> Result<(), EngineError> {
-        self.peers.send(message);
+    fn send(&mut self, messages: Vec<ToPeer>) -> Result<(), EngineError> {
+        self.peers.send(messages);
         Ok(())
     }
 

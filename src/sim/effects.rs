@@ -30,8 +30,8 @@ impl Host<'_> {
 impl crate::agent::effects::Environment for Host<'_> {
     type End = Option<Violation>;
 
-    fn send(&mut self, message: ToPeer) -> Result<(), Self::End> {
-        self.world.send(self.n, message.to, &message.message);
+    fn send(&mut self, messages: Vec<ToPeer>) -> Result<(), Self::End> {
+        messages.iter().for_each(|it| self.world.send(self.n, it.to, &it.message));
         Ok(())
     }
 

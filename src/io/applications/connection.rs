@@ -261,7 +261,14 @@ impl ApplicationConnection<'_> {
         let Some(enrolment) = enrolment else { return pending().await };
         let sessions = &self.service.sessions;
         let (link, schema) = (&user.link, &sessions.server().schema);
-        let follower = Follower { enrolment, link, schema, sessions, prepared: BTreeMap::new() };
+        let follower = Follower {
+            enrolment,
+            link,
+            schema,
+            sessions,
+            prepared: BTreeMap::new(),
+            has_started: false,
+        };
         follower.run().await.map_or(Parting::Closed, |()| Parting::Shutdown)
     }
 

@@ -1,7 +1,6 @@
-//! Sends an application the changes of running and the questions about them: one at a time, and in
-//! the order in which the agent has handed them over.
+//! Sends an application the changes of running and the questions about them, in their order.
 
-use super::link::{ApplicationLink, OpenQuestion};
+use super::link::{ApplicationLink, Asking, OpenQuestion};
 use super::lock;
 use super::output::{Printed, Printing};
 use super::record::CommitOutcome;
@@ -13,6 +12,7 @@ use crate::application::backlog::{Backlog, ChangeTask, NewRevision, WholeContent
 use crate::application::changes::{ChangeRequest, PieceSink};
 use crate::application::message::{self, ApplicationError, ResponsePiece};
 use crate::base::ids::{Revision, SessionId};
+use crate::base::limits::{APPLICATION_PIPELINE_MAX, APPLICATION_PIPELINE_MS};
 use crate::base::steps::Steps;
 use crate::io::session::SessionService;
 use crate::management::view::ApplicationPresence;
@@ -22,7 +22,9 @@ use crate::yang::tree::Tree;
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 use tokio::sync::Notify;
+use tokio::time::Instant;
 
 /// Carries out the tasks of one connected application.
 pub(super) struct Follower<'a> {
@@ -32,6 +34,8 @@ pub(super) struct Follower<'a> {
     pub(super) sessions: &'a SessionService,
     /// The changes that the application has prepared, with the ids of these requests.
     pub(super) prepared: BTreeMap<CallId, u64>,
+    /// True if the application has processed the whole configuration once.
+    pub(super) has_started: bool,
 }
 
 /// The tasks that wait for one connected application.
@@ -54,6 +58,20 @@ struct MailboxState {
 
 /// The connection has ended, or must end.
 pub(super) struct Disconnected;
+
+/// A request with a change, whose answer is not handled yet.
+struct SentChange {
+    subject: ChangeSubject,
+    /// `None` if the application need not be asked.
+    asking: Option<Asking>,
+}
+
+/// The purpose of a request with a change.
+#[derive(Clone, Copy)]
+enum ChangeSubject {
+    Revision(Revision),
+    Vote(ChangePhase, CallId),
+}
 
 /// The answer of an application to a request with a change.
 enum ChangeAnswer {
@@ -134,6 +152,10 @@ impl Mailbox {
         self.filled.notify_one();
     }
 
+    fn next_change(&self) -> Option<ChangeTask> {
+        lock(&self.state).backlog.pop_change()
+    }
+
     async fn next(&self) -> Option<ChangeTask> {
         loop {
             let (task, is_closed) = {
@@ -160,30 +182,66 @@ impl Follower<'_> {
     /// # Errors
     /// The connection or the agent has ended.
     pub(super) async fn run(mut self) -> Result<(), Disconnected> {
-        let mut has_started = false;
-        while let Some(task) = self.enrolment.mailbox.next().await {
-            match task {
-                ChangeTask::First(content) => {
-                    self.first(content).await?;
-                    if !std::mem::replace(&mut has_started, true) {
-                        self.announce().await?;
-                    }
-                }
-                ChangeTask::Commit(revision) => self.commit(revision).await?,
-                ChangeTask::Vote { phase, call, change } => self.vote(phase, call, *change).await?,
-                ChangeTask::NeedlessVote(call) => {
-                    let answer = HookAnswer::No("it was not asked in time".to_owned());
-                    self.tell_agent(Input::Participant(call, answer)).await?;
-                }
-                ChangeTask::Abort(call) => self.end("abort", call).await?,
-                ChangeTask::Committed(call) => self.end("committed", call).await?,
-                ChangeTask::Voting => {
-                    self.enrolment.record.becomes(ApplicationPresence::Present);
-                    self.link.send(message::notification("voting", "{}")).await?;
+        let (mailbox, mut is_quick) = (&self.enrolment.mailbox, false);
+        while let Some(task) = mailbox.next().await {
+            let Some(first) = self.begin(task).await? else { continue };
+            // One write for several requests saves most of the work of both sides.
+            let (began, mut sent) = (Instant::now(), vec![first]);
+            while is_quick
+                && sent.len() < APPLICATION_PIPELINE_MAX
+                && let Some(task) = mailbox.next_change()
+            {
+                sent.extend(self.begin(task).await?);
+            }
+            for request in sent {
+                self.finish(request).await?;
+            }
+            is_quick = self.enrolment.attach.has_pipeline
+                && began.elapsed() <= Duration::from_millis(APPLICATION_PIPELINE_MS);
+        }
+        Ok(())
+    }
+
+    /// Sends the message for a task. Returns the request, if the task has a result.
+    async fn begin(&mut self, task: ChangeTask) -> Result<Option<SentChange>, Disconnected> {
+        match task {
+            ChangeTask::First(content) => return self.first(content).await.map(Some),
+            ChangeTask::Commit(revision) => return self.commit(revision).await.map(Some),
+            ChangeTask::Vote { phase, call, change } => {
+                return self.vote(phase, call, *change).await.map(Some);
+            }
+            ChangeTask::NeedlessVote(call) => {
+                let answer = HookAnswer::No("it was not asked in time".to_owned());
+                self.tell_agent(Input::Participant(call, answer)).await?;
+            }
+            ChangeTask::Abort(call) => self.end("abort", call).await?,
+            ChangeTask::Committed(call) => self.end("committed", call).await?,
+            ChangeTask::Voting => {
+                self.enrolment.record.becomes(ApplicationPresence::Present);
+                self.link.send(message::notification("voting", "{}")).await?;
+            }
+        }
+        Ok(None)
+    }
+
+    /// Waits for the answer to a request, and hands it on.
+    async fn finish(
+        &mut self,
+        SentChange { subject, asking }: SentChange,
+    ) -> Result<(), Disconnected> {
+        let answer = answer_to(asking).await?;
+        match subject {
+            ChangeSubject::Vote(phase, call) => self.voted(phase, call, answer).await,
+            ChangeSubject::Revision(revision) => {
+                self.finished(revision, &answer);
+                // The first revision is always the whole content.
+                if std::mem::replace(&mut self.has_started, true) {
+                    Ok(())
+                } else {
+                    self.announce().await
                 }
             }
         }
-        Ok(())
     }
 
     async fn announce(&self) -> Result<(), Disconnected> {
@@ -207,21 +265,19 @@ impl Follower<'_> {
         self.tell_agent(Input::Voter(*id, VoterEvent::Present(attached))).await
     }
 
-    async fn first(&self, content: WholeContent) -> Result<(), Disconnected> {
+    async fn first(&self, content: WholeContent) -> Result<SentChange, Disconnected> {
         let WholeContent { revision, tree, is_stale } = content;
-        let mut answer = ChangeAnswer::NotAsked;
-        if self.enrolment.attach.has(ChangePhase::Commit) {
-            let is_stale = is_stale && self.sessions.agent().view().cluster.leader.is_none();
-            let stale = if is_stale { "\"stale\":true," } else { "" };
-            let members = format!("\"first\":true,{stale}\"revision\":{},", revision.0);
-            let sides = [Tree::empty(tree.seed), tree];
-            answer = self.ask(ChangePhase::Commit, members, sides, IfEmpty::Send).await?;
+        let subject = ChangeSubject::Revision(revision);
+        if !self.enrolment.attach.has(ChangePhase::Commit) {
+            return Ok(SentChange { subject, asking: None });
         }
-        self.finished(revision, &answer);
-        Ok(())
+        let is_stale = is_stale && self.sessions.agent().view().cluster.leader.is_none();
+        let stale = if is_stale { "\"stale\":true," } else { "" };
+        let members = format!("\"first\":true,{stale}\"revision\":{},", revision.0);
+        self.ask(subject, members, [Tree::empty(tree.seed), tree], IfEmpty::Send).await
     }
 
-    async fn commit(&mut self, commit: NewRevision) -> Result<(), Disconnected> {
+    async fn commit(&mut self, commit: NewRevision) -> Result<SentChange, Disconnected> {
         let NewRevision { revision, change, prepared, is_own, .. } = commit;
         let question = prepared.and_then(|call| self.prepared.remove(&call));
         let members = [
@@ -232,9 +288,7 @@ impl Follower<'_> {
         ];
         let if_empty = if question.is_some() { IfEmpty::Send } else { IfEmpty::Skip };
         let sides = [change.before.clone(), change.after.clone()];
-        let answer = self.ask(ChangePhase::Commit, members.concat(), sides, if_empty).await?;
-        self.finished(revision, &answer);
-        Ok(())
+        self.ask(ChangeSubject::Revision(revision), members.concat(), sides, if_empty).await
     }
 
     fn finished(&self, revision: Revision, answer: &ChangeAnswer) {
@@ -256,14 +310,23 @@ impl Follower<'_> {
     }
 
     async fn vote(
-        &mut self,
+        &self,
         phase: ChangePhase,
         call: CallId,
         change: Proposed,
-    ) -> Result<(), Disconnected> {
+    ) -> Result<SentChange, Disconnected> {
         let deadline_ms = self.enrolment.attach.deadline_ms;
         let members = format!("\"deadline-ms\":{deadline_ms},{}", author(&change));
-        let answer = self.ask(phase, members, [change.before, change.after], IfEmpty::Skip).await?;
+        let sides = [change.before, change.after];
+        self.ask(ChangeSubject::Vote(phase, call), members, sides, IfEmpty::Skip).await
+    }
+
+    async fn voted(
+        &mut self,
+        phase: ChangePhase,
+        call: CallId,
+        answer: ChangeAnswer,
+    ) -> Result<(), Disconnected> {
         let answer = match answer {
             ChangeAnswer::Accepted(id) if phase == ChangePhase::Prepare => {
                 self.prepared.insert(call, id);
@@ -284,15 +347,19 @@ impl Follower<'_> {
         self.link.send(message::about_question(method, id)).await
     }
 
-    /// Sends the change between two configurations, and waits for the answer.
+    /// Sends the change between two configurations.
     async fn ask(
         &self,
-        phase: ChangePhase,
+        subject: ChangeSubject,
         members: String,
         sides: [Tree; 2],
         if_empty: IfEmpty,
-    ) -> Result<ChangeAnswer, Disconnected> {
-        let mut asking = self.link.expect_response();
+    ) -> Result<SentChange, Disconnected> {
+        let (phase, call) = match subject {
+            ChangeSubject::Revision(_) => (ChangePhase::Commit, None),
+            ChangeSubject::Vote(phase, call) => (phase, Some(call)),
+        };
+        let asking = self.link.expect_response();
         let (id, schema) = (asking.id(), Arc::clone(self.schema));
         let (attach, [before, after]) = (Arc::clone(&self.enrolment.attach), sides.clone());
         let mut printing = Printing::start(move |steps: &Steps<'_>, sink: PieceSink<'_>| {
@@ -306,27 +373,31 @@ impl Follower<'_> {
         let last = loop {
             match printing.next().await.ok_or(Disconnected)? {
                 Printed::More(line) => self.link.send(line).await?,
-                Printed::Last(line) if line.is_empty() => return Ok(ChangeAnswer::NotAsked),
+                Printed::Last(line) if line.is_empty() => {
+                    return Ok(SentChange { subject, asking: None });
+                }
                 Printed::Last(line) => break line,
             }
         };
-        let vote = (phase != ChangePhase::Commit).then_some(sides);
-        self.link.set_question(Some(OpenQuestion { id, vote }));
+        self.link.add_question(OpenQuestion { id, vote: call.map(|call| (call, sides)) });
         self.link.send(last).await?;
-        let answer = loop {
-            match asking.next().await {
-                ResponsePiece::Part(_) => {}
-                ResponsePiece::Done(_) => break ChangeAnswer::Accepted(id),
-                ResponsePiece::Failed(failure) => break ChangeAnswer::Failed(failure),
-                ResponsePiece::Gone => return Err(Disconnected),
-            }
-        };
-        self.link.set_question(None);
-        Ok(answer)
+        Ok(SentChange { subject, asking: Some(asking) })
     }
 
     async fn tell_agent(&self, input: Input) -> Result<(), Disconnected> {
         self.sessions.applications().inputs.send(input).await.map_err(|_ended| Disconnected)
+    }
+}
+
+async fn answer_to(asking: Option<Asking>) -> Result<ChangeAnswer, Disconnected> {
+    let Some(mut asking) = asking else { return Ok(ChangeAnswer::NotAsked) };
+    loop {
+        match asking.next().await {
+            ResponsePiece::Part(_) => {}
+            ResponsePiece::Done(_) => return Ok(ChangeAnswer::Accepted(asking.id())),
+            ResponsePiece::Failed(failure) => return Ok(ChangeAnswer::Failed(failure)),
+            ResponsePiece::Gone => return Err(Disconnected),
+        }
     }
 }
 

@@ -4,9 +4,10 @@ use super::follower::Disconnected;
 use super::lock;
 use super::output::QueuedMessage;
 use super::record::ApplicationRecord;
+use crate::api::hook::CallId;
 use crate::application::message::{self, ResponsePiece};
 use crate::yang::tree::Tree;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex};
 use tokio::sync::{mpsc, watch};
 
@@ -22,7 +23,8 @@ struct LinkState {
     record: Arc<ApplicationRecord>,
     outbox: mpsc::Sender<QueuedMessage>,
     responses: Mutex<Responses>,
-    question: watch::Sender<Option<OpenQuestion>>,
+    /// The oldest one comes first. The application is working on it.
+    questions: watch::Sender<VecDeque<OpenQuestion>>,
 }
 
 #[derive(Default)]
@@ -37,8 +39,8 @@ struct Responses {
 #[derive(Clone)]
 pub(super) struct OpenQuestion {
     pub(super) id: u64,
-    /// The configuration before and after the change, unless the request is a `commit`.
-    pub(super) vote: Option<[Tree; 2]>,
+    /// The call of the agent, and the configuration before and after the change. `None` for a `commit`.
+    pub(super) vote: Option<(CallId, [Tree; 2])>,
 }
 
 /// A request to an application, whose response has not ended. Dropping it sends `cancel`.
@@ -57,9 +59,9 @@ impl ApplicationLink {
         record: Arc<ApplicationRecord>,
         outbox: mpsc::Sender<QueuedMessage>,
     ) -> Self {
-        let (name, responses, question) =
-            (name.to_owned(), Mutex::default(), watch::Sender::new(None));
-        Self(Arc::new(LinkState { name, record, outbox, responses, question }))
+        let (name, responses, questions) =
+            (name.to_owned(), Mutex::default(), watch::Sender::default());
+        Self(Arc::new(LinkState { name, record, outbox, responses, questions }))
     }
 
     /// Returns the name of the application.
@@ -104,6 +106,9 @@ impl ApplicationLink {
 
     /// Hands a piece of a response to its receiver. Without a receiver, it came too late.
     pub(super) async fn received(&self, id: u64, piece: ResponsePiece) {
+        if !matches!(piece, ResponsePiece::Part(_)) {
+            self.0.questions.send_modify(|open| open.retain(|question| question.id != id));
+        }
         let receiver = {
             let expected = &mut lock(&self.0.responses).expected;
             if let ResponsePiece::Part(_) = piece {
@@ -124,13 +129,14 @@ impl ApplicationLink {
         responses.expected.clear();
     }
 
-    pub(super) fn set_question(&self, question: Option<OpenQuestion>) {
-        self.0.question.send_replace(question);
+    /// Notes a request with a change. It is open until its answer is received.
+    pub(super) fn add_question(&self, question: OpenQuestion) {
+        self.0.questions.send_modify(|open| open.push_back(question));
     }
 
-    /// Returns the request with a change that the application has not answered, and its successors.
-    pub(super) fn questions(&self) -> watch::Receiver<Option<OpenQuestion>> {
-        self.0.question.subscribe()
+    /// Returns the requests with changes that the application has not answered.
+    pub(super) fn questions(&self) -> watch::Receiver<VecDeque<OpenQuestion>> {
+        self.0.questions.subscribe()
     }
 }
 

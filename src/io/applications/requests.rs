@@ -105,8 +105,8 @@ impl ApplicationUser {
         let (Answered { output, incomplete }, revision) = match question {
             None => self.sessions.read_as(&self.client, read, consistency).await?,
             Some((asked, side)) => {
-                let open = self.link.questions().borrow().clone().filter(|open| open.id == asked);
-                let sides = open.and_then(|open| open.vote);
+                let open = self.link.questions().borrow().iter().find(|it| it.id == asked).cloned();
+                let sides = open.and_then(|open| open.vote).map(|(_, sides)| sides);
                 let [before, after] = sides.ok_or_else(|| invalid("this question is not open"))?;
                 let tree = if side == ChangeSide::Before { before } else { after };
                 self.sessions.read_from(&self.client, read, tree).await?
@@ -232,14 +232,18 @@ impl ApplicationUser {
     async fn refuse_stuck_votes(&self) -> Infallible {
         let questions = self.link.questions();
         let open_commit =
-            || questions.borrow().as_ref().filter(|it| it.vote.is_none()).map(|it| it.id);
+            || questions.borrow().front().filter(|it| it.vote.is_none()).map(|it| it.id);
         loop {
             let before = open_commit();
             tokio::time::sleep(Duration::from_millis(OWN_QUESTION_WAIT_MS)).await;
-            let stuck =
-                self.mailbox.as_ref().filter(|_| before.is_some() && before == open_commit());
+            if before.is_none() || before != open_commit() {
+                continue;
+            }
+            let sent: Vec<_> =
+                questions.borrow().iter().filter_map(|it| Some(it.vote.as_ref()?.0)).collect();
+            let unsent = self.mailbox.iter().flat_map(|mailbox| mailbox.take_votes());
             let inputs = &self.sessions.applications().inputs;
-            for call in stuck.map(|mailbox| mailbox.take_votes()).unwrap_or_default() {
+            for call in sent.into_iter().chain(unsent) {
                 let reason =
                     "it is making a change of its own while it applies an earlier one: try again";
                 // If the queue of the agent is full, the vote ends at its deadline.
@@ -253,9 +257,9 @@ impl ApplicationUser {
     /// would wait for the vote.
     async fn wait_for_own_vote(&self) -> Result<(), RequestError> {
         let mut questions = self.link.questions();
-        let vote = questions.borrow().as_ref().filter(|it| it.vote.is_some()).map(|it| it.id);
+        let vote = questions.borrow().front().filter(|it| it.vote.is_some()).map(|it| it.id);
         let Some(id) = vote else { return Ok(()) };
-        let answered = questions.wait_for(|it| it.as_ref().is_none_or(|open| open.id != id));
+        let answered = questions.wait_for(|it| it.iter().all(|open| open.id != id));
         // Wait only once for each vote: its answer may be unread behind many requests.
         let is_new = self.awaited_vote.swap(id, Ordering::Relaxed) != id;
         if is_new && timeout(Duration::from_millis(OWN_QUESTION_WAIT_MS), answered).await.is_ok() {

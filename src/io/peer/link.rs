@@ -8,7 +8,7 @@ use super::queue::{Parcel, Pushed, SendQueue};
 use super::roster::Roster;
 use super::work::Work;
 use super::{LargeEntryPermit, PeerEvent, PeerEventSender};
-use crate::agent::effects::MemberList;
+use crate::agent::effects::{MemberList, ToPeer};
 use crate::base::ids::{Boot, Digest, Incarnation};
 use crate::base::limits::{
     PEER_BULK_BYTES_MAX, PEER_BULK_QUEUE_BYTES, PEER_GOODBYE_MS, PEER_HANDSHAKE_MS,
@@ -114,13 +114,21 @@ impl LaneSender {
         Self { queue: SendQueue::new(limit), outlet: Outlet::default() }
     }
 
-    /// Sends a message immediately if possible. Otherwise, adds it to the queue.
-    fn send(&self, parcel: Parcel) -> Pushed {
-        let is_short = parcel.attachments.is_empty() && parcel.message.len() <= COPY_BYTES_MAX;
-        if is_short && self.outlet.write_now(&self.queue, &parcel.message) {
-            return Pushed::Taken;
+    /// Sends messages immediately if possible, short ones in one write. Otherwise, adds them to the
+    /// queue.
+    fn send(&self, parcels: Vec<Parcel>) {
+        let bytes: usize = parcels.iter().map(|parcel| parcel.message.len()).sum();
+        let is_short =
+            bytes <= COPY_BYTES_MAX && parcels.iter().all(|it| it.attachments.is_empty());
+        let messages = parcels.iter().map(|parcel| &*parcel.message);
+        if parcels.is_empty() || is_short && self.outlet.write_now(&self.queue, messages) {
+            return;
         }
-        self.queue.push(parcel)
+        for parcel in parcels {
+            if self.queue.push(parcel) == Pushed::Dropped {
+                tracing::debug!("dropped a message, the queue is full or has the same log entry");
+            }
+        }
     }
 }
 
@@ -220,29 +228,30 @@ impl Links {
         self.removals.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Sends a message to a member. Drops it if there is no link.
-    pub(super) fn send(&self, to: Incarnation, message: &PeerMessage) {
-        let Some(link) = self.current(to) else { return };
-        let bytes = match message.encode() {
-            Ok(bytes) if bytes.len() <= PEER_BULK_BYTES_MAX => bytes,
-            Ok(bytes) => {
-                let bytes = bytes.len();
-                return tracing::error!(to = to.0, bytes, "dropped a message that is too long");
+    /// Sends messages, which must all be for the same member. Drops them if there is no link.
+    pub(super) fn send(&self, messages: &[ToPeer]) {
+        let Some(link) = messages.first().and_then(|first| self.current(first.to)) else { return };
+        let (mut prompt, mut bulk) = (Vec::new(), Vec::new());
+        for ToPeer { to, message } in messages {
+            match message.encode() {
+                Ok(bytes) if bytes.len() <= PEER_BULK_BYTES_MAX => {
+                    let is_prompt =
+                        bytes.len() <= PEER_PROMPT_BYTES_MAX && message.lane() == Lane::Prompt;
+                    let parcel = Parcel { message: bytes, attachments: message.beside().to_vec() };
+                    if is_prompt { &mut prompt } else { &mut bulk }.push(parcel);
+                }
+                Ok(it) => tracing::error!(
+                    to = to.0,
+                    bytes = it.len(),
+                    "dropped a message that is too long"
+                ),
+                Err(error) => {
+                    tracing::error!(to = to.0, %error, "could not encode a message, dropped it")
+                }
             }
-            Err(error) => {
-                return tracing::error!(to = to.0, %error, "could not encode a message, dropped it");
-            }
-        };
-        let fits = bytes.len() <= PEER_PROMPT_BYTES_MAX;
-        let lane = if fits { message.lane() } else { Lane::Bulk };
-        let parcel = Parcel { message: bytes, attachments: message.beside().to_vec() };
-        if link.sender(lane).send(parcel) == Pushed::Dropped {
-            tracing::debug!(
-                member = to.0,
-                connection = ?lane,
-                "dropped a message, the queue is full or has the same log entry"
-            );
         }
+        link.prompt.send(prompt);
+        link.bulk.send(bulk);
     }
 
     /// Returns the link to a member, unless it is being closed.

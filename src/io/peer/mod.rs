@@ -133,15 +133,21 @@ struct PeerEventSender {
 }
 
 impl PeerHandle {
-    /// Sends a message. Drops it if it cannot be sent now. A long request is encoded on a thread of
-    /// its own. It can arrive after later messages, as if it had been sent again.
-    pub(crate) fn send(&self, ToPeer { to, message }: ToPeer) {
-        if !message.is_long_request(PEER_LONG_MESSAGE_BYTES) {
-            return self.links.send(to, &message);
-        }
+    /// Sends messages, with one write for each connection if possible. Drops those that cannot be sent
+    /// now. A long request is encoded on a thread of its own. It can arrive after later messages, as if
+    /// it had been sent again.
+    pub(crate) fn send(&self, mut messages: Vec<ToPeer>) {
+        let long =
+            messages.extract_if(.., |it| it.message.is_long_request(PEER_LONG_MESSAGE_BYTES));
+        long.for_each(|request| self.send_long(request));
+        messages.sort_by_key(|it| it.to);
+        messages.chunk_by(|one, next| one.to == next.to).for_each(|same| self.links.send(same));
+    }
+
+    fn send_long(&self, request: ToPeer) {
         let links = Arc::clone(&self.links);
         let thread = std::thread::Builder::new().name("request".to_owned());
-        if let Err(error) = thread.spawn(move || links.send(to, &message)) {
+        if let Err(error) = thread.spawn(move || links.send(&[request])) {
             tracing::warn!(%error, "could not start a thread to send a request, trying again later");
         }
     }

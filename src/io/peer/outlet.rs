@@ -41,17 +41,23 @@ impl Outlet {
         self.0.lock().await
     }
 
-    /// Writes a message immediately if no other one waits before it. Never waits. Returns whether
-    /// the message was accepted. If the connection accepts only a part of it, the task that empties
+    /// Writes messages immediately if no other one waits before them. Never waits. Returns whether
+    /// they were accepted. If the connection accepts only a part of them, the task that empties
     /// `queue` writes the rest. That task also handles all errors.
-    pub(super) fn write_now(&self, queue: &SendQueue, message: &[u8]) -> bool {
+    pub(super) fn write_now<'a>(
+        &self,
+        queue: &SendQueue,
+        messages: impl IntoIterator<Item = &'a [u8]>,
+    ) -> bool {
         let Ok(mut open) = self.0.try_lock() else { return false };
         let Some(OpenOutlet { writer, rest }) = open.as_mut() else { return false };
         if !rest.is_empty() || !queue.is_empty() {
             return false;
         }
-        rest.extend_from_slice(&frame::header(message));
-        rest.extend_from_slice(message);
+        for message in messages {
+            rest.extend_from_slice(&frame::header(message));
+            rest.extend_from_slice(message);
+        }
         if !write(writer, rest) {
             queue.begun();
         }
@@ -92,11 +98,11 @@ mod tests {
     async fn the_task_writes_what_the_connection_does_not_accept_immediately() {
         let (outlet, queue) = (Outlet::default(), SendQueue::new(1 << 20));
         let message = vec![7; 100];
-        assert!(!outlet.write_now(&queue, &message), "there is no connection");
+        assert!(!outlet.write_now(&queue, [&*message]), "there is no connection");
         let (near, mut far) = tokio::io::duplex(64);
         outlet.open(Box::new(near)).await;
-        assert!(outlet.write_now(&queue, &message));
-        assert!(!outlet.write_now(&queue, &message), "the first message is not complete yet");
+        assert!(outlet.write_now(&queue, [&*message]));
+        assert!(!outlet.write_now(&queue, [&*message]), "the first message is not complete yet");
         queue.ready().await;
         let rest = {
             let mut open = outlet.lock().await;
@@ -111,10 +117,10 @@ mod tests {
         };
         assert!(rest > 0);
         assert_eq!(queue.push(vec![1].into()), Pushed::Taken);
-        assert!(!outlet.write_now(&queue, &message), "another message waits before it");
+        assert!(!outlet.write_now(&queue, [&*message]), "another message waits before it");
         assert_eq!(queue.take(10).len(), 1);
-        assert!(outlet.write_now(&queue, &[1, 2, 3]));
+        assert!(outlet.write_now(&queue, [&[1, 2, 3][..]]));
         assert!(outlet.close().await.is_some());
-        assert!(!outlet.write_now(&queue, &message));
+        assert!(!outlet.write_now(&queue, [&*message]));
     }
 }

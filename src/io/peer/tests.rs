@@ -185,7 +185,7 @@ impl Member {
 
     fn send_with(&self, to: &Member, lane: Lane, frame: Vec<u8>, large: Vec<EntryPayload>) {
         let message = PeerMessage::Consensus { frame, lane, large };
-        self.handle.send(ToPeer { to: to.incarnation, message });
+        self.handle.send(vec![ToPeer { to: to.incarnation, message }]);
     }
 
     async fn receive(&mut self, lane: Lane) -> (Incarnation, Vec<u8>) {

@@ -1033,7 +1033,7 @@ static void send_attach(quorate *agent)
         commit = one->commit ? "commit" : commit;
     }
     buffer line = begin_message(agent->last_id = ATTACH_ID, "attach");
-    add(&line, ",\"params\":{\"protocol\":1");
+    add(&line, ",\"params\":{\"protocol\":1,\"pipeline\":true");
     add_text_if_set(&line, "application", agent->name);
     add_number_if_set(&line, "priority", agent->settings.priority);
     add_number_if_set(&line, "deadline-ms", agent->settings.deadline_ms);

@@ -68,7 +68,8 @@ class Application:
         self.current = threading.local()
         self._socket = socket or os.environ.get("QUORATE_SOCKET") or _SOCKET
         self._settings = _members(protocol=1, application=name, priority=priority, wait=wait,
-                                  deadline_ms=deadline_ms, states=states, linger_ms=linger_ms)
+                                  deadline_ms=deadline_ms, states=states, linger_ms=linger_ms,
+                                  pipeline=True)
         self._subscriptions, self._providers, self._operations, self._hooks = [], {}, {}, {}
         self._connection, self._connecting = None, threading.Lock()
 

@@ -3,8 +3,8 @@
 
 use super::copies::Copies;
 use super::frame::{self, FrameError, FrameHeader};
-use super::outlet::{OpenOutlet, Outlet};
-use super::queue::{Parcel, Pushed, SendQueue};
+use super::outlet::{COPY_BYTES_MAX, LaneSender, OpenOutlet};
+use super::queue::{Parcel, SendQueue};
 use super::roster::Roster;
 use super::work::Work;
 use super::{LargeEntryPermit, PeerEvent, PeerEventSender};
@@ -29,9 +29,6 @@ use tokio::time::{Instant, timeout};
 
 /// Bytes that are combined into one write.
 const WRITE_BYTES: usize = 64 << 10;
-/// The length up to which messages are copied into the write buffer. A longer one is written
-/// without a copy.
-const COPY_BYTES_MAX: usize = 16 << 10;
 /// Bytes that are read at once.
 const READ_BYTES: usize = 64 << 10;
 
@@ -87,13 +84,6 @@ pub(super) enum Declined {
     RunsAlready,
 }
 
-/// The sending side of one connection.
-#[derive(Debug)]
-struct LaneSender {
-    queue: SendQueue,
-    outlet: Outlet,
-}
-
 /// The links, at most one to each member.
 #[derive(Debug)]
 pub(super) struct Links {
@@ -107,29 +97,6 @@ pub(super) struct Links {
     /// The members that report the removal of this node, with the time of the first report.
     removals: Mutex<BTreeMap<Incarnation, Instant>>,
     copies: Copies,
-}
-
-impl LaneSender {
-    fn new(limit: usize) -> Self {
-        Self { queue: SendQueue::new(limit), outlet: Outlet::default() }
-    }
-
-    /// Sends messages immediately if possible, short ones in one write. Otherwise, adds them to the
-    /// queue.
-    fn send(&self, parcels: Vec<Parcel>) {
-        let bytes: usize = parcels.iter().map(|parcel| parcel.message.len()).sum();
-        let is_short =
-            bytes <= COPY_BYTES_MAX && parcels.iter().all(|it| it.attachments.is_empty());
-        let messages = parcels.iter().map(|parcel| &*parcel.message);
-        if parcels.is_empty() || is_short && self.outlet.write_now(&self.queue, messages) {
-            return;
-        }
-        for parcel in parcels {
-            if self.queue.push(parcel) == Pushed::Dropped {
-                tracing::debug!("dropped a message, the queue is full or has the same log entry");
-            }
-        }
-    }
 }
 
 impl Link {

@@ -4,12 +4,23 @@
 //! another thread for each message of a commit, twice in a round trip.
 
 use super::frame;
-use super::queue::SendQueue;
+use super::queue::{Parcel, Pushed, SendQueue};
 use std::fmt;
 use std::pin::Pin;
 use std::task::{Context, Poll, Waker};
 use tokio::io::AsyncWrite;
 use tokio::sync::{Mutex, MutexGuard};
+
+/// The length up to which messages are copied into the write buffer. A longer one is written
+/// without a copy.
+pub(super) const COPY_BYTES_MAX: usize = 16 << 10;
+
+/// The sending side of one connection.
+#[derive(Debug)]
+pub(super) struct LaneSender {
+    pub(super) queue: SendQueue,
+    pub(super) outlet: Outlet,
+}
 
 /// The sending half of any connection.
 pub(super) type BoxedWriter = Box<dyn AsyncWrite + Send + Unpin>;
@@ -23,6 +34,29 @@ pub(super) struct OpenOutlet {
     pub(super) writer: BoxedWriter,
     /// Bytes that must be written before all others.
     pub(super) rest: Vec<u8>,
+}
+
+impl LaneSender {
+    pub(super) fn new(limit: usize) -> Self {
+        Self { queue: SendQueue::new(limit), outlet: Outlet::default() }
+    }
+
+    /// Sends messages immediately if possible, short ones in one write. Otherwise, adds them to the
+    /// queue.
+    pub(super) fn send(&self, parcels: Vec<Parcel>) {
+        let bytes: usize = parcels.iter().map(|parcel| parcel.message.len()).sum();
+        let is_short =
+            bytes <= COPY_BYTES_MAX && parcels.iter().all(|it| it.attachments.is_empty());
+        let messages = parcels.iter().map(|parcel| &*parcel.message);
+        if parcels.is_empty() || is_short && self.outlet.write_now(&self.queue, messages) {
+            return;
+        }
+        for parcel in parcels {
+            if self.queue.push(parcel) == Pushed::Dropped {
+                tracing::debug!("dropped a message, the queue is full or has the same log entry");
+            }
+        }
+    }
 }
 
 impl Outlet {

@@ -319,7 +319,9 @@ fn a_pipeline_keeps_the_order_and_commits_only_what_was_accepted() {
         let question = &message["params"]["question"];
         match message["method"].as_str().unwrap() {
             "abort" => prepared.retain(|(id, _)| id != question),
-            "prepare" if added(&message)[0] % 3 == 0 => socket.fail(&message, json!({ "code": 1 })),
+            "prepare" if added(&message)[0].is_multiple_of(3) => {
+                socket.fail(&message, json!({ "code": 1 }))
+            }
             "prepare" => {
                 prepared.push_back((message["id"].clone(), added(&message)));
                 socket.answer(&message, json!({}));
@@ -332,5 +334,5 @@ fn a_pipeline_keeps_the_order_and_commits_only_what_was_accepted() {
         }
     }
     committed.sort_unstable();
-    assert_eq!(committed, Vec::from_iter((0..24).filter(|id| id % 3 != 0)));
+    assert_eq!(committed, Vec::from_iter((0..24_u32).filter(|id| !id.is_multiple_of(3))));
 }

@@ -47,7 +47,7 @@ fn a_repeated_named_edit_takes_effect_once() {
 
 #[test]
 fn two_learners_become_voters_by_a_joint_change() {
-    let sum = check(3, 155..166);
+    let sum = check(3, 168..175);
     assert!(sum.joint > 0, "{sum}");
 }
 

@@ -256,7 +256,8 @@ mod tests {
     /// version of the program.
     #[test]
     fn a_program_that_does_not_support_the_level_in_force_is_refused() {
-        let members = MemberList { level: FeatureLevel(9), ..MemberList::default() };
+        let members =
+            MemberList { level: crate::base::level::NEWEST.next(), ..MemberList::default() };
         let greeting = own(1).greeting(Incarnation(2), ConnectionPurpose::Snapshot, members);
         let greeting = Greeting { feature_level: FeatureLevel(9), ..greeting };
         let refused = own(2).check(&greeting);

@@ -105,8 +105,9 @@ impl Applications {
         })
     }
 
-    /// Records the answer to a call, if it was a call to an application.
-    pub(super) fn answered(&mut self, now: Now, call: CallId) {
+    /// Records the answer to a call, if it was a call to an application. `awaited` is this call if
+    /// a question still waits for it.
+    pub(super) fn answered(&mut self, now: Now, call: CallId, awaited: Option<CallId>) {
         let Some(it) = self.attached.values_mut().find(|it| it.calls.contains(&call)) else {
             return;
         };
@@ -116,7 +117,9 @@ impl Applications {
             // The socket answers for an edit of the application itself, before older calls.
             return;
         }
-        it.is_quick = now.monotonic.ms_since(it.since) <= VOTER_QUICK_MS;
+        // The socket answers a withdrawn call at once, which says nothing about the application.
+        it.is_quick = now.monotonic.ms_since(it.since) <= VOTER_QUICK_MS
+            && (it.is_quick || awaited == Some(call));
         it.since = now.monotonic;
         if it.presence == Attendance::Late {
             it.presence = Attendance::Waiting;

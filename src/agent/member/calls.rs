@@ -192,12 +192,12 @@ impl Agent {
     ) {
         self.participant_started(now, call);
         let participants = &mut self.member.participants;
-        participants.applications.answered(now, call);
         let asked = participants.answering.iter_mut().find_map(|(slot, answering)| {
             let open = answering.asked.take_if(|open| open.id == call)?;
             answering.until = now.monotonic.plus_ms(PREPARE_LEASE_MS);
             Some((*slot, open.voter))
         });
+        participants.applications.answered(now, call, asked.map(|_| call));
         if let Some((slot, voter)) = asked {
             let name = || participants.name_of(voter).to_owned();
             let verdict = match answer {

@@ -244,3 +244,22 @@ fn a_voter_on_a_member_with_a_full_disk_delays_nobody() {
     cluster.wait(3_000);
     assert_eq!(replies.map(|reply| cluster.reply(reply)), [const { Some(Answer::Ok) }; 2]);
 }
+
+/// Otherwise its calls would pile up again after each timeout, and no change would ever be decided.
+#[test]
+fn answers_to_withdrawn_calls_do_not_make_a_slow_voter_quick() {
+    let mut cluster = Cluster::for_applications(1);
+    let registration = Attached { validates: true, ..cluster.voter("a", &["a"]) };
+    let voter = cluster.connect_voter(1, registration);
+    cluster.change("a", "0");
+    cluster.accepts(voter, "voting, validate");
+    cluster.accepts(voter, "prepare - > a=0");
+    let [refused, ..] = ["1", "2", "3"].map(|value| cluster.change("a", value));
+    assert_eq!(cluster.told(voter).matches("validate").count(), 3);
+    cluster.wait(1_500);
+    cluster.says(voter, HookAnswer::No("no".to_owned()));
+    assert!(cluster.refusal(refused).ends_with("no"));
+    assert_eq!(cluster.told(voter).matches("validate").count(), 1);
+    (0..2).for_each(|_| cluster.says(voter, HookAnswer::Yes));
+    assert_eq!(cluster.told(voter), "");
+}

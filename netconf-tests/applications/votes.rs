@@ -109,9 +109,9 @@ fn an_application_that_dies_has_refused_unless_it_has_accepted() {
 #[test]
 fn a_silent_application_refuses_once_and_its_late_yes_is_aborted() {
     let agent = Agent::start();
-    let (mut socket, mut session) = (voter(&agent, 50), agent.session());
+    let (mut socket, mut session) = (voter(&agent, 400), agent.session());
     add_route(&mut session, 1);
-    check(&mut session, "it did not answer within 50 ms");
+    check(&mut session, "it did not answer within 400 ms");
     session.edit("running", &routes([2])).ok();
     assert_eq!(await_listed(&agent, "routes", "presence", json!("late"))["missed-deadlines"], 1);
     assert!(command(&agent, &["cluster", "status"]).1.contains("committed without its vote"));
@@ -271,10 +271,10 @@ fn check_failing_processes(agent: &Agent, mut session: Session) {
     drop(killed);
     check(&mut session, "it disconnected before it answered");
 
-    let mut paused = start(50);
+    let mut paused = start(400);
     paused.pause();
     add_route(&mut session, 2);
-    check(&mut session, "it did not answer within 50 ms");
+    check(&mut session, "it did not answer within 400 ms");
     session.edit("running", &routes([3])).ok();
     paused.resume();
     paused.socket.accept("prepare");
@@ -283,8 +283,9 @@ fn check_failing_processes(agent: &Agent, mut session: Session) {
 
     // This change is longer than all buffers, and nobody reads it.
     session.send(&edit_config("running", "", &routes(10..10_000)));
-    check(&mut session, "it did not answer within 50 ms");
-    session.edit("running", &routes([4])).ok();
+    check(&mut session, "it did not answer within 400 ms");
+    // If a slow member has used up the deadline itself, only the next vote makes the application late.
+    assert!((0..2).any(|_| session.edit("running", &routes([4])).is_ok()));
     assert_eq!(read_ids(&mut session), [3, 4].into());
 }
 

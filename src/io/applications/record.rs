@@ -1,5 +1,5 @@
-//! What the node knows of one application or linked participant, for operators and for the clients
-//! whose ok waits for it.
+//! The record of one application or linked participant, for operators and for the clients whose ok
+//! waits for it.
 
 use super::lock;
 use crate::application::message::printable;

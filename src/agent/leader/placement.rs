@@ -121,19 +121,51 @@ impl Agent {
         evaluated: Arc<Evaluated>,
         voters: Arc<Voters>,
     ) {
-        let is_behind = !attempt.has_waited && self.leader.decisions.slots.is_claimed(&voters);
-        match if is_behind { Place::Blocked } else { self.place_of(&attempt, &voters) } {
+        match self.place_in_turn(&attempt, &voters) {
             Place::Free => return self.open_slot(now, Slot::new(attempt, evaluated, voters, None)),
             Place::On(below) => match self.evaluate_on_slot(&attempt.asked, below) {
-                Some((stacked, voters)) => {
-                    return self.open_slot(now, Slot::new(attempt, stacked, voters, Some(below)));
-                }
+                Some(stacked) => return self.stack(now, attempt, stacked, below),
                 None => attempt.may_stack = false,
             },
             Place::Blocked => {}
         }
         attempt.earlier = attempt.is_costly().then_some(evaluated);
         self.block(now, attempt, Some(voters));
+    }
+
+    /// Returns a change as it is on the newest open slot, and the number of this slot, if that is its
+    /// place. Most changes have the same voters as the one before, so this spares them the evaluation on
+    /// the head.
+    pub(super) fn evaluate_on_newest_stack(
+        &self,
+        attempt: &Attempt,
+    ) -> Option<(Arc<Evaluated>, u64)> {
+        let (&number, top) = self.leader.decisions.slots.open.last_key_value()?;
+        // With this policy, `place_change` also looks for participants that are starting.
+        let is_strict = self.leader.head.state()?.policy == Policy::FullySynchronous;
+        if is_strict || self.place_in_turn(attempt, &top.voters) != Place::On(number) {
+            return None;
+        }
+        let stacked = self.evaluate_on_slot(&attempt.asked, number)?;
+        self.has_space_for(&attempt.asked, &stacked, None).then_some((stacked, number))
+    }
+
+    /// Begins the vote on a change that was evaluated on the result of the slot `below`.
+    pub(super) fn stack(
+        &mut self,
+        now: Now,
+        attempt: Attempt,
+        stacked: Arc<Evaluated>,
+        below: u64,
+    ) {
+        let Some(slot) = self.leader.decisions.slots.open.get(&below) else { return };
+        self.open_slot(now, Slot::new(attempt, stacked, Arc::clone(&slot.voters), Some(below)));
+    }
+
+    /// Returns the place of a change, which must not pass the requests that wait for its voters.
+    fn place_in_turn(&self, attempt: &Attempt, voters: &Voters) -> Place {
+        let is_behind = !attempt.has_waited && self.leader.decisions.slots.is_claimed(voters);
+        if is_behind { Place::Blocked } else { self.place_of(attempt, voters) }
     }
 
     fn place_of(&self, attempt: &Attempt, voters: &Voters) -> Place {
@@ -165,11 +197,7 @@ impl Agent {
 
     /// Evaluates a change on the result of an open slot. Returns `None` unless it is valid there and
     /// has the same voters. Errors are not reported, because that slot may be refused.
-    fn evaluate_on_slot(
-        &self,
-        asked: &LeaderRequest,
-        below: u64,
-    ) -> Option<(Arc<Evaluated>, Arc<Voters>)> {
+    fn evaluate_on_slot(&self, asked: &LeaderRequest, below: u64) -> Option<Arc<Evaluated>> {
         let below = self.leader.decisions.slots.open.get(&below)?;
         let evaluation = Evaluation {
             base: Revision(below.evaluated.base.0.saturating_add(1)),
@@ -180,7 +208,7 @@ impl Agent {
         let steps = Steps::only(self.parameters.steps_at_once);
         let Ok(Outcome::Change(stacked)) = evaluation.run(&steps) else { return None };
         let is_same = self.voters(&stacked.difference.paths) == *below.voters;
-        is_same.then(|| (stacked, Arc::clone(&below.voters)))
+        is_same.then_some(stacked)
     }
 
     fn block(&mut self, now: Now, attempt: Attempt, voters: Option<Arc<Voters>>) {

@@ -67,6 +67,10 @@ impl Agent {
         if let Some(earlier) = attempt.earlier.take_if(|known| self.stands(test_only, known)) {
             return self.place_change(now, attempt, earlier, step);
         }
+        if let Some((stacked, below)) = self.evaluate_on_newest_stack(&attempt) {
+            self.rights.keep(&attempt.asked.identity, stacked.rights.as_ref());
+            return self.stack(now, attempt, stacked, below);
+        }
         let subject = match self.subject(&change, attempt.earlier.clone()) {
             Ok(subject) => subject,
             Err(error) => return self.abort(now, txid, vec![error]),

@@ -142,6 +142,7 @@ impl Agent {
                     Ok(entry) => entry,
                     Err(error) => return self.stop(position.index, &error.to_string()),
                 };
+                let result = result.or_else(|| self.voted_result(&entry.body));
                 let knowledge = Knowledge {
                     schema: &self.schema,
                     result: result.as_ref(),
@@ -197,6 +198,15 @@ impl Agent {
             self.leader.set_index(index);
         }
         Some(after)
+    }
+
+    /// Returns running after a decision, if this member has computed it for the vote on the change.
+    fn voted_result(&self, body: &Body) -> Option<Tree> {
+        let Body::Decision(decision) = body else { return None };
+        let after = self.member.participants.result_of_vote(decision.request.txid)?;
+        let fits = self.state.former.is_none()
+            && data_digest(after, &self.schema) == decision.result_digest;
+        fits.then(|| after.clone())
     }
 
     /// Returns whether the entry was made under YANG modules that this node does not have.

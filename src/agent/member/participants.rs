@@ -186,6 +186,13 @@ impl Participants {
             || !self.concerned(&changed_paths(one, other)).iter().any(|it| voters.contains(it))
     }
 
+    /// Returns the data after the change of this transaction, if a vote on it is open.
+    pub(super) fn result_of_vote(&self, txid: TxId) -> Option<&Tree> {
+        let mut questions = self.answering.values().map(|it| &it.question);
+        let question = questions.find(|it| it.scope.as_ref().is_some_and(|it| it.txid == txid));
+        question.map(|it| &it.after)
+    }
+
     /// Returns the vote that has led to a revision with the content `after`.
     fn vote_for(&self, txid: Option<TxId>, after: &Tree) -> Option<SlotId> {
         let is_it = |it: &Answering| match &it.question.scope {

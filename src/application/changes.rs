@@ -22,21 +22,12 @@ pub(crate) struct ChangeRequest<'a> {
     pub(crate) subscriptions: &'a [Subscription],
     pub(crate) id: u64,
     pub(crate) method: &'a str,
-    /// The other parameters: members of an object, each followed by a comma.
-    pub(crate) members: &'a str,
     pub(crate) before: &'a Tree,
     pub(crate) after: &'a Tree,
 }
 
 /// Receives a piece of a long text. An error ends the work.
 pub(crate) type PieceSink<'a> = &'a mut dyn FnMut(Vec<u8>) -> Result<(), Stopped>;
-
-/// The last line of a request.
-pub(crate) struct LastLine {
-    pub(crate) text: Vec<u8>,
-    /// True if the change touches no subscription.
-    pub(crate) is_empty: bool,
-}
 
 /// Collects the elements of `changes`, and divides them into parts.
 struct PartWriter<'a> {
@@ -46,7 +37,6 @@ struct PartWriter<'a> {
     text: Vec<u8>,
     /// The subscription whose element is open in `text`.
     open: Option<usize>,
-    is_empty: bool,
 }
 
 /// Writes the entries of one subscription.
@@ -62,19 +52,15 @@ struct EntryWriter<'a, 'p, 'w> {
 type Both = [Option<XpathNode>; 2];
 
 impl ChangeRequest<'_> {
-    /// Gives the lines of the parts to `sink`, and returns the line of the request itself.
+    /// Gives the lines of the parts to `sink`, and returns the rest of `changes` for `last_line`. It
+    /// is empty only if the change touches no subscription.
     ///
     /// # Errors
     /// The steps are used up, or `sink` has failed.
-    pub(crate) fn write(
-        &self,
-        steps: &Steps<'_>,
-        sink: PieceSink<'_>,
-    ) -> Result<LastLine, Stopped> {
-        let Self { schema, id, method, members, before, after, .. } = *self;
+    pub(crate) fn write(&self, steps: &Steps<'_>, sink: PieceSink<'_>) -> Result<Vec<u8>, Stopped> {
+        let Self { schema, before, after, .. } = *self;
         let difference = diff_within(before, after, steps)?;
-        let mut parts =
-            PartWriter { request: self, sink, text: Vec::new(), open: None, is_empty: true };
+        let mut parts = PartWriter { request: self, sink, text: Vec::new(), open: None };
         for (at, Subscription { path, form, .. }) in self.subscriptions.iter().enumerate() {
             let reported =
                 |it| ReportedTree::new(schema, it, RetrievalMode::ReportAll, None, steps);
@@ -95,9 +81,18 @@ impl ChangeRequest<'_> {
                 entries.descend(path, roots, Some(&difference))?;
             }
         }
-        let head = format!("\"id\":{id},\"method\":\"{method}\",\"params\":{{{members}");
-        Ok(LastLine { text: parts.line(&head), is_empty: parts.is_empty })
+        parts.close();
+        Ok(parts.text)
     }
+}
+
+/// Returns the line of a request itself. `members` are its other parameters, each followed by a comma.
+pub(crate) fn last_line(id: u64, method: &str, members: &str, changes: &[u8]) -> Vec<u8> {
+    line(&format!("\"id\":{id},\"method\":\"{method}\",\"params\":{{{members}"), changes)
+}
+
+fn line(head: &str, changes: &[u8]) -> Vec<u8> {
+    [b"{\"jsonrpc\":\"2.0\",", head.as_bytes(), b"\"changes\":[", changes, b"]}}\n"].concat()
 }
 
 impl PartWriter<'_> {
@@ -108,8 +103,9 @@ impl PartWriter<'_> {
             let head = format!(
                 "\"method\":\"part\",\"params\":{{\"request\":{id},\"method\":\"{method}\","
             );
-            let line = self.line(&head);
-            (self.sink)(line)?;
+            self.close();
+            (self.sink)(line(&head, &self.text))?;
+            self.text.clear();
         }
         match (self.open.replace(subscription), self.request.subscriptions.get(subscription)) {
             (open, Some(Subscription { text, form, .. })) if open != Some(subscription) => {
@@ -123,20 +119,16 @@ impl PartWriter<'_> {
             }
             _ => self.text.push(b','),
         }
-        self.is_empty = false;
         self.text.extend_from_slice(b"{\"path\":");
         push_string(&mut self.text, &path_text::print(self.request.schema, path));
         Ok(())
     }
 
-    /// Returns a message with the collected changes, and forgets them.
-    fn line(&mut self, head: &str) -> Vec<u8> {
-        let end: &[u8] = if self.open.take().is_some() { b"]}]}}\n" } else { b"]}}\n" };
-        let line: [&[u8]; 5] =
-            [b"{\"jsonrpc\":\"2.0\",", head.as_bytes(), b"\"changes\":[", &self.text, end];
-        let line = line.concat();
-        self.text.clear();
-        line
+    /// Ends the open element of `changes`.
+    fn close(&mut self) {
+        if self.open.take().is_some() {
+            self.text.extend_from_slice(b"]}");
+        }
     }
 
     fn item(
@@ -208,6 +200,11 @@ impl<'a> EntryWriter<'a, '_, '_> {
             *list = parent.and_then(|parent| side.stored(parent).list(node));
         }
         let Some(NodeChange::List(EntriesChange::Changed { entries, placed })) = change else {
+            for ((side, parent), list) in self.sides.iter_mut().zip(at).zip(lists) {
+                if let Some(parent) = parent.filter(|_| list.is_some() && rest.is_empty()) {
+                    side.share_defaults(parent, node).map_err(stopped)?;
+                }
+            }
             for (key, entry) in lists.into_iter().flatten().flat_map(ListEntries::iter) {
                 let inner = self.enter(node, at, lists.map(|list| list.map(|_| (key, entry))));
                 self.descend(rest, inner, None)?;
@@ -269,10 +266,11 @@ impl<'a> EntryWriter<'a, '_, '_> {
         let names: [&[u8]; 2] = [b",\"before\":", b",\"after\":"];
         for ((side, entry), name) in self.sides.iter_mut().zip(entry).zip(names) {
             let Some(entry) = entry else { continue };
-            let (content, steps) = (side.content(entry).map_err(stopped)?, side.steps);
+            let (content, defaults) = side.entry_content(entry, own.node).map_err(stopped)?;
+            let steps = side.steps;
             out.extend_from_slice(name);
             JsonPrinter { schema, late: &side.late, out, progress: &mut |_| steps.take(1) }
-                .object(Some(own.node), &content)?;
+                .members(Some(own.node), &content, defaults.as_ref())?;
         }
         out.extend_from_slice(if is_moved { b",\"moved\":true}" } else { b"}" });
         Ok(())

@@ -1,7 +1,7 @@
 //! Tests of the requests that a change gives for a subscription.
 
 use super::attach::{Attach, may_touch};
-use super::changes::ChangeRequest;
+use super::changes::{ChangeRequest, last_line};
 use crate::base::steps::Steps;
 use crate::yang::build::ParsedContent;
 use crate::yang::json::parse::JsonParser;
@@ -28,19 +28,12 @@ fn check(path: &str, before: Value, after: Value, expected: Value) {
     });
     let params = json!({ "protocol": 1, "application": "a", "subscriptions": [{ "path": path }] });
     let subscriptions = &Attach::parse(schema, &params.to_string()).unwrap().subscriptions;
-    let request = ChangeRequest {
-        schema,
-        subscriptions,
-        id: 1,
-        method: "commit",
-        members: "",
-        before,
-        after,
-    };
+    let request = ChangeRequest { schema, subscriptions, id: 1, method: "commit", before, after };
     let last = request.write(&Steps::only(1000), &mut |_| panic!("a part")).unwrap();
-    let change = &serde_json::from_slice::<Value>(&last.text).unwrap()["params"]["changes"][0];
+    let line = last_line(1, "commit", "", &last);
+    let change = &serde_json::from_slice::<Value>(&line).unwrap()["params"]["changes"][0];
     assert_eq!(*change.get("entries").unwrap_or(&change["items"]), expected);
-    assert_eq!(last.is_empty, expected.is_null());
+    assert_eq!(last.is_empty(), expected.is_null());
     assert_eq!(may_touch(&subscriptions[0].path, before, after), !expected.is_null());
     assert!(!may_touch(&subscriptions[0].path, after, &after.clone()));
 }

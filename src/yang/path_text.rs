@@ -6,9 +6,12 @@ use super::path::{InstancePath, Selector};
 use super::schema::{NodeId, NodeKind, Schema};
 use super::tree::Text;
 
+/// Few steps are longer, so that a text seldom has to grow.
+const USUAL_STEP_BYTES: usize = 32;
+
 /// Returns the text of a data path.
 pub(crate) fn print(schema: &Schema, path: &InstancePath) -> String {
-    let mut out = String::new();
+    let mut out = String::with_capacity(path.0.len() * USUAL_STEP_BYTES);
     let mut module = None;
     for step in &path.0 {
         let node = schema.node(step.node);

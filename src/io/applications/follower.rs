@@ -1,7 +1,6 @@
 //! Sends an application the changes of running and the questions about them, in their order.
 
 use super::link::{ApplicationLink, Asking, OpenQuestion};
-use super::lock;
 use super::output::{Printed, Printing};
 use super::record::CommitOutcome;
 use super::registry::Enrolment;
@@ -9,11 +8,12 @@ use crate::agent::input::Input;
 use crate::api::hook::{Attached, CallId, HookAnswer, Proposed, VoterEvent};
 use crate::application::attach::ChangePhase;
 use crate::application::backlog::{Backlog, ChangeTask, NewRevision, WholeContent};
-use crate::application::changes::{ChangeRequest, PieceSink};
+use crate::application::changes::{ChangeRequest, PieceSink, last_line};
 use crate::application::message::{self, ApplicationError, ResponsePiece};
 use crate::base::ids::{Revision, SessionId};
 use crate::base::limits::{APPLICATION_PIPELINE_MAX, APPLICATION_PIPELINE_MS};
 use crate::base::steps::Steps;
+use crate::io::lock;
 use crate::io::session::SessionService;
 use crate::management::view::ApplicationPresence;
 use crate::yang::path_text;
@@ -32,10 +32,23 @@ pub(super) struct Follower<'a> {
     pub(super) link: &'a ApplicationLink,
     pub(super) schema: &'a Arc<Schema>,
     pub(super) sessions: &'a SessionService,
-    /// The changes that the application has prepared, with the ids of these requests.
-    pub(super) prepared: BTreeMap<CallId, u64>,
+    /// The changes that the application has prepared.
+    pub(super) prepared: BTreeMap<CallId, PreparedChange>,
     /// True if the application has processed the whole configuration once.
     pub(super) has_started: bool,
+}
+
+/// A change that the application has prepared.
+pub(super) struct PreparedChange {
+    /// The id of the request.
+    id: u64,
+    printed: Option<PrintedChange>,
+}
+
+/// The text of a change that needs no parts. Its `commit` usually has the same one as its `prepare`.
+struct PrintedChange {
+    sides: [Tree; 2],
+    changes: Vec<u8>,
 }
 
 /// The tasks that wait for one connected application.
@@ -64,6 +77,7 @@ struct SentChange {
     subject: ChangeSubject,
     /// `None` if the application need not be asked.
     asking: Option<Asking>,
+    printed: Option<PrintedChange>,
 }
 
 /// The purpose of a request with a change.
@@ -227,11 +241,11 @@ impl Follower<'_> {
     /// Waits for the answer to a request, and hands it on.
     async fn finish(
         &mut self,
-        SentChange { subject, asking }: SentChange,
+        SentChange { subject, asking, printed }: SentChange,
     ) -> Result<(), Disconnected> {
         let answer = answer_to(asking).await?;
         match subject {
-            ChangeSubject::Vote(phase, call) => self.voted(phase, call, answer).await,
+            ChangeSubject::Vote(phase, call) => self.voted(phase, call, answer, printed).await,
             ChangeSubject::Revision(revision) => {
                 self.finished(revision, &answer);
                 // The first revision is always the whole content.
@@ -269,7 +283,7 @@ impl Follower<'_> {
         let WholeContent { revision, tree, is_stale } = content;
         let subject = ChangeSubject::Revision(revision);
         if !self.enrolment.attach.has(ChangePhase::Commit) {
-            return Ok(SentChange { subject, asking: None });
+            return Ok(SentChange { subject, asking: None, printed: None });
         }
         let is_stale = is_stale && self.sessions.agent().view().cluster.leader.is_none();
         let stale = if is_stale { "\"stale\":true," } else { "" };
@@ -279,7 +293,8 @@ impl Follower<'_> {
 
     async fn commit(&mut self, commit: NewRevision) -> Result<SentChange, Disconnected> {
         let NewRevision { revision, change, prepared, is_own, .. } = commit;
-        let question = prepared.and_then(|call| self.prepared.remove(&call));
+        let prepared = prepared.and_then(|call| self.prepared.remove(&call));
+        let (question, printed) = prepared.map(|it| (it.id, it.printed)).unzip();
         let members = [
             format!("\"revision\":{},", revision.0),
             question.map(|id| format!("\"question\":{id},")).unwrap_or_default(),
@@ -288,7 +303,17 @@ impl Follower<'_> {
         ];
         let if_empty = if question.is_some() { IfEmpty::Send } else { IfEmpty::Skip };
         let sides = [change.before.clone(), change.after.clone()];
-        self.ask(ChangeSubject::Revision(revision), members.concat(), sides, if_empty).await
+        let (subject, members) = (ChangeSubject::Revision(revision), members.concat());
+        let is_same = |it: &PrintedChange| {
+            it.sides.iter().zip(&sides).all(|(one, other)| one.root.known_equal(&other.root))
+        };
+        let Some(PrintedChange { changes, .. }) = printed.flatten().filter(is_same) else {
+            return self.ask(subject, members, sides, if_empty).await;
+        };
+        let asking = self.link.expect_response();
+        self.link.add_question(OpenQuestion { id: asking.id(), vote: None });
+        self.link.send(last_line(asking.id(), "commit", &members, &changes)).await?;
+        Ok(SentChange { subject, asking: Some(asking), printed: None })
     }
 
     fn finished(&self, revision: Revision, answer: &ChangeAnswer) {
@@ -326,10 +351,11 @@ impl Follower<'_> {
         phase: ChangePhase,
         call: CallId,
         answer: ChangeAnswer,
+        printed: Option<PrintedChange>,
     ) -> Result<(), Disconnected> {
         let answer = match answer {
             ChangeAnswer::Accepted(id) if phase == ChangePhase::Prepare => {
-                self.prepared.insert(call, id);
+                self.prepared.insert(call, PreparedChange { id, printed });
                 HookAnswer::Yes
             }
             ChangeAnswer::Accepted(_) | ChangeAnswer::NotAsked => HookAnswer::Yes,
@@ -343,7 +369,7 @@ impl Follower<'_> {
     }
 
     async fn end(&mut self, method: &str, call: CallId) -> Result<(), Disconnected> {
-        let Some(id) = self.prepared.remove(&call) else { return Ok(()) };
+        let Some(PreparedChange { id, .. }) = self.prepared.remove(&call) else { return Ok(()) };
         self.link.send(message::about_question(method, id)).await
     }
 
@@ -364,24 +390,23 @@ impl Follower<'_> {
         let (attach, [before, after]) = (Arc::clone(&self.enrolment.attach), sides.clone());
         let mut printing = Printing::start(move |steps: &Steps<'_>, sink: PieceSink<'_>| {
             let (schema, subscriptions, method) = (&*schema, &attach.subscriptions, phase.name());
-            let (members, before, after) = (&members, &before, &after);
-            let request =
-                ChangeRequest { schema, subscriptions, id, method, members, before, after };
-            let last = request.write(steps, sink)?;
-            Ok(if last.is_empty && if_empty == IfEmpty::Skip { Vec::new() } else { last.text })
+            let (before, after) = (&before, &after);
+            ChangeRequest { schema, subscriptions, id, method, before, after }.write(steps, sink)
         });
-        let last = loop {
+        let changes = loop {
             match printing.next().await.ok_or(Disconnected)? {
                 Printed::More(line) => self.link.send(line).await?,
-                Printed::Last(line) if line.is_empty() => {
-                    return Ok(SentChange { subject, asking: None });
-                }
-                Printed::Last(line) => break line,
+                Printed::Last(changes) => break changes,
             }
         };
-        self.link.add_question(OpenQuestion { id, vote: call.map(|call| (call, sides)) });
-        self.link.send(last).await?;
-        Ok(SentChange { subject, asking: Some(asking) })
+        if changes.is_empty() && if_empty == IfEmpty::Skip {
+            return Ok(SentChange { subject, asking: None, printed: None });
+        }
+        self.link.add_question(OpenQuestion { id, vote: call.map(|call| (call, sides.clone())) });
+        self.link.send(last_line(id, phase.name(), &members, &changes)).await?;
+        let is_whole = matches!(printing, Printing::Short(_));
+        let printed = is_whole.then_some(PrintedChange { sides, changes });
+        Ok(SentChange { subject, asking: Some(asking), printed })
     }
 
     async fn tell_agent(&self, input: Input) -> Result<(), Disconnected> {

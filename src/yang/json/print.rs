@@ -34,7 +34,8 @@ impl JsonPrinter<'_> {
         self.members(owner, data, None)
     }
 
-    fn members(
+    /// Does the same as `object`, and adds the children of `defaults` that the data lack.
+    pub(crate) fn members(
         &mut self,
         owner: Option<NodeId>,
         data: &Container,

@@ -196,6 +196,30 @@ impl<'a> ReportedTree<'a> {
         Ok(content.finish())
     }
 
+    /// Computes the defaults for all entries of a list, if they are the same. That pays for many entries.
+    pub(crate) fn share_defaults(
+        &mut self,
+        parent: XpathNode,
+        list: NodeId,
+    ) -> Result<(), EvaluationError> {
+        if self.mode == RetrievalMode::ReportAll && !self.is_as_stored(Some(list)) {
+            self.prints_defaults(parent, list)?;
+        }
+        Ok(())
+    }
+
+    /// Returns the content of a list entry, and the defaults that a printer must add to it.
+    pub(crate) fn entry_content(
+        &mut self,
+        entry: XpathNode,
+        list: NodeId,
+    ) -> Result<(Container, Option<Container>), EvaluationError> {
+        match self.late.of(list) {
+            Some(defaults) => Ok((self.stored(entry).clone(), Some(defaults.clone()))),
+            None => Ok((self.content(entry)?, None)),
+        }
+    }
+
     /// Returns the child `id` with everything in it.
     pub(crate) fn child(
         &mut self,

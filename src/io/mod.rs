@@ -25,3 +25,10 @@ pub(crate) mod snapshots;
 pub(crate) mod ssh;
 pub(crate) mod tasks;
 pub(crate) mod unix;
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+/// Locks a value. No code that holds such a lock leaves the value half changed.
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

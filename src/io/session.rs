@@ -130,6 +130,11 @@ impl SessionService {
         }
     }
 
+    /// Returns the threads for long computations.
+    pub(super) fn computations(&self) -> &Computations {
+        &self.computations
+    }
+
     /// Returns the service with a limit for the memory of received data. All connections of
     /// `admission` share this limit.
     pub(crate) fn limited_by(self, admission: AdmissionControl) -> Self {

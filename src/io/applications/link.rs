@@ -1,11 +1,11 @@
 //! The way to one connected application: sends it requests, and hands out their responses.
 
 use super::follower::Disconnected;
-use super::lock;
 use super::output::QueuedMessage;
 use super::record::ApplicationRecord;
 use crate::api::hook::CallId;
 use crate::application::message::{self, ResponsePiece};
+use crate::io::lock;
 use crate::yang::tree::Tree;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex};

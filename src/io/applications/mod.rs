@@ -24,7 +24,8 @@ use crate::base::limits::{
     APPLICATION_ACCOUNT_CONNECTIONS_MAX, APPLICATION_CONNECTIONS_MAX, APPLICATION_REQUESTS_MAX,
     APPLICATION_STOP_MS, APPLICATION_USER_CONNECTIONS_MAX,
 };
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use crate::io::lock;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::io::AsyncWriteExt;
 use tokio::sync::{Semaphore, mpsc, oneshot};
@@ -114,7 +115,9 @@ impl Service for ApplicationService {
             }
         };
         let serving = async {
-            let mut reader = MessageReader::new(reader, self.admission.account(peer.owner()));
+            let (memory, threads) =
+                (self.admission.account(peer.owner()), self.sessions.computations().clone());
+            let mut reader = MessageReader::new(reader, memory, threads, Arc::from(account));
             let connection =
                 ApplicationConnection { service: self, client: &peer, process, outbox };
             if let Parting::Fault(reason) = connection.serve(&mut reader, gone).await {
@@ -139,9 +142,4 @@ impl Service for ApplicationService {
         }
         Ok(EndCause::Closed)
     }
-}
-
-/// Locks a value. No code that holds such a lock leaves the value half changed.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -1,10 +1,10 @@
 //! The record of one application or linked participant, for operators and for the clients whose ok
 //! waits for it.
 
-use super::lock;
 use crate::application::message::printable;
 use crate::base::ids::Revision;
 use crate::io::clock;
+use crate::io::lock;
 use crate::management::view::{ApplicationPresence, ApplicationState};
 use std::collections::VecDeque;
 use std::sync::Mutex;

@@ -2,7 +2,6 @@
 //! waits for one of them.
 
 use super::follower::Mailbox;
-use super::lock;
 use super::record::ApplicationRecord;
 use crate::agent::input::Input;
 use crate::api::hook::{CallId, Hook, HookAnswer, HookCall, ParticipantId, Proposed, VoterEvent};
@@ -10,6 +9,7 @@ use crate::application::attach::{Attach, ChangePhase, may_touch};
 use crate::application::backlog::{ChangeTask, NewRevision, WholeContent};
 use crate::base::ids::{Revision, SessionId};
 use crate::base::limits::APPLICATION_RECORDS_MAX;
+use crate::io::lock;
 use crate::management::error::{ErrorTag, ErrorType, RequestError};
 use crate::management::view::{ApplicationPresence, ApplicationState};
 use std::collections::BTreeMap;

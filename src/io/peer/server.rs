@@ -20,6 +20,7 @@ use crate::base::limits::{PEER_BULK_EVENTS_MAX, PEER_PROMPT_EVENTS_MAX, PEER_SNA
 use crate::io::clock;
 use crate::io::doors::{AdmissionControl, ConnectionPlace};
 use crate::io::handle::AgentHandle;
+use crate::io::lock;
 use crate::io::rare_line::RareLine;
 use crate::io::shutdown::{self, Shutdown, ShutdownSender};
 use crate::io::tasks::{self, Tasks};
@@ -29,7 +30,7 @@ use crate::storage::Disk;
 use crate::yang::schema::Schema;
 use std::io;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::time::timeout;
@@ -568,9 +569,4 @@ impl PeerContext {
             Standing::Unknown => Err(PeerMismatch::Unknown { from, to }),
         }
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // No code panics while it holds one of these locks.
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -7,6 +7,7 @@ use crate::base::limits::{DENIALS_LOGGED, READABLE_BYTES_MAX, SHORT_FILTER_STEPS
 use crate::base::steps::{Steps, Stopped};
 use crate::base::time::Timestamp;
 use crate::io::clock;
+use crate::io::lock;
 use crate::io::rare_line::RareLine;
 use crate::io::service::AuthenticatedClient;
 use crate::management::access::{
@@ -23,7 +24,7 @@ use crate::nacm::rights::{Rights, UserClass};
 use crate::yang::tree::Tree;
 use smol_str::SmolStr;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 /// The time between two looks for unused trees, and for denials that were not logged.
@@ -35,10 +36,6 @@ pub(super) struct SharedAccess {
     classes: Mutex<UserClasses>,
     /// The users with a denial in the last minute.
     denials: Mutex<BTreeMap<SmolStr, RareLine>>,
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// The access of one session.

@@ -3,7 +3,7 @@
 use super::reader::{Event, Reader, XmlError};
 use super::writer::{Escaping, escape};
 use super::{characters, is_white_space};
-use crate::base::limits::{ATTRIBUTES_MAX, COPIED_DECLARATIONS_MAX};
+use crate::base::limits::{ATTRIBUTES_MAX, COPIED_DECLARATIONS_MAX, COPY_GROWTH_MAX};
 use std::collections::BTreeMap;
 
 /// The state of a copy that is being written.
@@ -113,7 +113,7 @@ impl<'a> ContentCopy<'a> {
         escape(reader.text(), Escaping::Content, |part| self.out.push_str(part));
     }
 
-    fn end(&mut self, reader: &Reader<'a>) -> Result<(), XmlError> {
+    fn end(&mut self, reader: &mut Reader<'a>) -> Result<(), XmlError> {
         let Some((prefix, name)) = self.names.pop() else { return Ok(()) };
         if self.open {
             self.open = false;
@@ -141,6 +141,12 @@ impl<'a> ContentCopy<'a> {
                 if let Some((prefix, namespace)) = reader.scope().declaration(at) {
                     self.declare(prefix, namespace);
                 }
+            }
+            reader.repeated_bytes += self.out.len().saturating_sub(self.declarations_at);
+            let max = reader.position().saturating_mul(COPY_GROWTH_MAX);
+            if reader.repeated_bytes > max {
+                let what = "bytes of repeated namespaces in anydata and anyxml nodes";
+                return Err(XmlError::Limit { position: reader.position(), what, max });
             }
             self.out.push_str(&rest);
         }
@@ -228,6 +234,21 @@ mod tests {
                 (format!("<b{}>", declared(60)).repeat(levels), "</b>".repeat(levels));
             assert_eq!(copy(&format!("<a>{inner}{end}</a>")).is_ok(), fits, "{levels} levels");
         }
+    }
+
+    /// Otherwise a short message could take all memory, in one node or in many.
+    #[test]
+    fn repeated_declarations_are_limited_by_the_length_of_the_document() {
+        let copy = |namespace_bytes: usize, nodes: usize, children: usize| {
+            let node = format!("<x>{}</x>", "<b/>".repeat(children));
+            let document =
+                format!("<a xmlns='{}'>{}</a>", "u".repeat(namespace_bytes), node.repeat(nodes));
+            let mut reader = Reader::new(document.as_bytes()).unwrap();
+            reader.next().unwrap();
+            (0..nodes).all(|_| reader.next().is_ok() && reader.copy_content().is_ok())
+        };
+        assert!(copy(100, 1, 1000) && copy(100, 1000, 1));
+        assert!(!copy(10_000, 1, 1000) && !copy(10_000, 1000, 1));
     }
 
     #[test]

@@ -47,6 +47,8 @@ pub(crate) struct Reader<'a> {
     /// The text, if it is not a slice of the document.
     joined: Option<String>,
     failure: Option<XmlError>,
+    /// The bytes of the declarations that all copies from this document have repeated.
+    pub(super) repeated_bytes: usize,
 }
 
 /// The rest of an element whose start was returned.
@@ -139,6 +141,7 @@ impl<'a> Reader<'a> {
             behind_tag: false,
             no_returns: memchr(b'\r', source.as_bytes()).is_none(),
             leaving: false,
+            repeated_bytes: 0,
             prefix: "",
             name: "",
             binding: Binding::None,

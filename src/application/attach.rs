@@ -1,5 +1,6 @@
 //! The request `attach`, with which an application says what it takes part in.
 
+use super::influences::Influence;
 use super::message::{invalid, parameters, printable};
 use crate::base::limits::{
     APPLICATION_DEADLINE_MS_MAX, APPLICATION_NAME_BYTES_MAX, APPLICATION_PATHS_MAX,
@@ -12,6 +13,7 @@ use crate::yang::tree::{ChildRef, Container, Tree};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::json;
+use std::collections::BTreeSet;
 
 /// The version of the protocol.
 const PROTOCOL: u64 = 1;
@@ -51,6 +53,8 @@ pub(crate) struct Subscription {
     /// The schema nodes from the top. There are none for the whole configuration.
     pub(crate) path: Vec<NodeId>,
     pub(crate) form: ChangeForm,
+    /// Empty until `Attach::find_influences` is called.
+    pub(super) influences: BTreeSet<Influence>,
 }
 
 /// The form in which an application gets a change.
@@ -151,6 +155,21 @@ impl Attach {
         self.has_offers || !self.subscriptions.is_empty()
     }
 
+    /// Finds the data that can change entries from outside. That takes time with large models, so it is
+    /// done only for an application that is admitted.
+    pub(crate) fn find_influences(&mut self, schema: &Schema) {
+        for Subscription { path, form, influences, .. } in &mut self.subscriptions {
+            let list = path.last().filter(|_| *form == ChangeForm::Entries);
+            *influences = list.map(|list| Influence::all(schema, *list)).unwrap_or_default();
+        }
+    }
+
+    /// Returns the paths whose changes concern the application. An empty one is the whole configuration.
+    pub(crate) fn paths(&self) -> impl Iterator<Item = &Vec<NodeId>> {
+        let influences = self.subscriptions.iter().flat_map(|it| &it.influences);
+        self.subscriptions.iter().map(|it| &it.path).chain(influences.map(|it| &it.path))
+    }
+
     /// Returns whether the application has this phase.
     pub(crate) fn has(&self, phase: ChangePhase) -> bool {
         self.phases.contains(&phase)
@@ -208,7 +227,7 @@ impl Subscription {
             None if is_list => ChangeForm::Entries,
             None => ChangeForm::Items,
         };
-        Ok(Self { text: given.path, path, form })
+        Ok(Self { text: given.path, path, form, influences: BTreeSet::new() })
     }
 }
 

@@ -1,6 +1,7 @@
 //! A change of running as the requests `validate`, `prepare` and `commit` contain it.
 
 use super::attach::{ChangeForm, Subscription};
+use super::influences::Influence;
 use super::state::key_name;
 use crate::api::change::{ItemKind, NodeItem, each_item};
 use crate::base::limits::APPLICATION_PART_BYTES;
@@ -10,11 +11,11 @@ use crate::yang::path::{InstancePath, InstanceStep, Selector};
 use crate::yang::path_text;
 use crate::yang::schema::{NodeId, Schema};
 use crate::yang::tree::{
-    Container, Diff, EntriesChange, EntryChange, Key, ListEntries, NodeChange, Text, Tree,
-    diff_within,
+    Container, ContainerExistence, Diff, EntriesChange, EntryChange, Key, ListEntries, NodeChange,
+    Text, Tree, diff_within,
 };
 use crate::yang::xpath::{EvaluationError, ReportedTree, RetrievalMode, XpathNode};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// A request with a change.
 pub(crate) struct ChangeRequest<'a> {
@@ -46,6 +47,9 @@ struct EntryWriter<'a, 'p, 'w> {
     /// The configuration before and after the change, with its defaults.
     sides: [ReportedTree<'a>; 2],
     path: InstancePath,
+    influences: &'a BTreeSet<Influence>,
+    /// True if data outside the entries have changed that can change their defaults.
+    compares_all: bool,
 }
 
 /// A container or list entry before and after the change.
@@ -61,7 +65,9 @@ impl ChangeRequest<'_> {
         let Self { schema, before, after, .. } = *self;
         let difference = diff_within(before, after, steps)?;
         let mut parts = PartWriter { request: self, sink, text: Vec::new(), open: None };
-        for (at, Subscription { path, form, .. }) in self.subscriptions.iter().enumerate() {
+        for (at, Subscription { path, form, influences, .. }) in
+            self.subscriptions.iter().enumerate()
+        {
             let reported =
                 |it| ReportedTree::new(schema, it, RetrievalMode::ReportAll, None, steps);
             if *form == ChangeForm::Items {
@@ -77,7 +83,14 @@ impl ChangeRequest<'_> {
                 let sides = [before, after].map(reported);
                 let roots = sides.each_ref().map(|side| Some(side.root()));
                 let (parts, start) = (&mut parts, InstancePath::default());
-                let mut entries = EntryWriter { parts, subscription: at, sides, path: start };
+                let mut entries = EntryWriter {
+                    parts,
+                    subscription: at,
+                    sides,
+                    path: start,
+                    influences,
+                    compares_all: false,
+                };
                 entries.descend(path, roots, Some(&difference))?;
             }
         }
@@ -160,14 +173,32 @@ impl PartWriter<'_> {
 impl<'a> EntryWriter<'a, '_, '_> {
     /// Follows the rest of the path. Without a difference, one side is missing.
     fn descend(&mut self, rest: &[NodeId], at: Both, diff: Option<&Diff>) -> Result<(), Stopped> {
+        let mut here = self.influences.iter().filter(|it| it.shared == self.path.0.len());
+        let is_influenced = diff.is_some_and(|diff| here.any(|it| it.has_changed(diff)));
+        let outer = self.compares_all;
+        self.compares_all |= is_influenced;
+        let visited = self.child(rest, at, diff);
+        self.compares_all = outer;
+        visited
+    }
+
+    /// Visits the next node of the path.
+    fn child(&mut self, rest: &[NodeId], at: Both, diff: Option<&Diff>) -> Result<(), Stopped> {
         let Some((node, rest)) = rest.split_first() else { return self.entry(at, false) };
+        let is_list = self.parts.request.schema.node(*node).list().is_some();
+        let unchanged = if is_list {
+            NodeChange::List(EntriesChange::Changed { entries: Vec::new(), placed: Vec::new() })
+        } else {
+            NodeChange::Container { existence: ContainerExistence::Kept, inner: Diff::default() }
+        };
         let change = diff.map(|diff| diff.changes.iter().find(|(other, _)| other == node));
         let change = match change {
+            Some(None) if self.compares_all => Some(&unchanged),
             Some(None) => return Ok(()),
             Some(Some((_, change))) => Some(change),
             None => None,
         };
-        if self.parts.request.schema.node(*node).list().is_some() {
+        if is_list {
             return self.list(*node, rest, at, change);
         }
         let mut inner: Both = [None; 2];
@@ -212,8 +243,14 @@ impl<'a> EntryWriter<'a, '_, '_> {
             }
             return Ok(());
         };
-        self.sides[0].steps.take_count(entries.len() + placed.len())?;
-        let mut changed: BTreeMap<&Key, _> = entries.iter().map(|(key, it)| (key, it)).collect();
+        let compared = lists[1].filter(|_| self.compares_all);
+        let count = compared.map_or(0, ListEntries::len) + entries.len() + placed.len();
+        self.sides[0].steps.take_count(count)?;
+        let unchanged = EntryChange::Changed(Diff::default());
+        let all =
+            compared.into_iter().flat_map(ListEntries::iter).map(|(key, _)| (key, &unchanged));
+        let mut changed: BTreeMap<&Key, _> = all.collect();
+        changed.extend(entries.iter().map(|(key, it)| (key, it)));
         let placed: Vec<_> = placed.iter().map(|it| (&it.key, changed.remove(&it.key))).collect();
         let in_place = changed.into_iter().map(|(key, change)| (key, Some(change), false));
         for (key, change, is_placed) in
@@ -259,6 +296,13 @@ impl<'a> EntryWriter<'a, '_, '_> {
     }
 
     fn entry(&mut self, entry: Both, is_moved: bool) -> Result<(), Stopped> {
+        if let ([Some(old), Some(new)], [before, after]) = (entry, &mut self.sides)
+            && self.compares_all
+            && !is_moved
+            && before.content(old).map_err(stopped)? == after.content(new).map_err(stopped)?
+        {
+            return Ok(());
+        }
         self.parts.begin(self.subscription, &self.path)?;
         let (schema, out) = (self.parts.request.schema, &mut self.parts.text);
         let Some((own, enclosing)) = self.path.0.split_last() else { return Ok(()) };

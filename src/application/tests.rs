@@ -12,7 +12,11 @@ use serde_json::{Value, json};
 const MODULE: &str = "module m { namespace m; prefix m; container c { leaf name { type string; } \
     leaf-list tag { type string; } list l { key k; leaf k { type uint8; } \
     container p { presence p; list i { key k; leaf k { type uint8; } \
-    leaf d { type uint8; default 7; } } } } } }";
+    leaf d { type uint8; default 7; } } } } \
+    leaf jumbo { type boolean; } list port { key k; leaf k { type uint8; } leaf kind { type string; } \
+    container units { list unit { key k; leaf k { type uint8; } \
+    leaf mtu { when '/c/jumbo'; type uint16; default 9000; } \
+    leaf vlan { when '../../../kind = \"tagged\"'; type uint8; default 1; } } } } } }";
 
 /// Compares the entries or items between two contents of the container. `null` means that the agent's
 /// thread can already see that there are none.
@@ -27,14 +31,16 @@ fn check(path: &str, before: Value, after: Value, expected: Value) {
         tree
     });
     let params = json!({ "protocol": 1, "application": "a", "subscriptions": [{ "path": path }] });
-    let subscriptions = &Attach::parse(schema, &params.to_string()).unwrap().subscriptions;
+    let mut attach = Attach::parse(schema, &params.to_string()).unwrap();
+    attach.find_influences(schema);
+    let subscriptions = &attach.subscriptions;
     let request = ChangeRequest { schema, subscriptions, id: 1, method: "commit", before, after };
     let last = request.write(&Steps::only(1000), &mut |_| panic!("a part")).unwrap();
     let line = last_line(1, "commit", "", &last);
     let change = &serde_json::from_slice::<Value>(&line).unwrap()["params"]["changes"][0];
     assert_eq!(*change.get("entries").unwrap_or(&change["items"]), expected);
     assert_eq!(last.is_empty(), expected.is_null());
-    assert_eq!(may_touch(&subscriptions[0].path, before, after), !expected.is_null());
+    assert_eq!(attach.paths().any(|it| may_touch(it, before, after)), !expected.is_null());
     assert!(!may_touch(&subscriptions[0].path, after, &after.clone()));
 }
 
@@ -62,4 +68,24 @@ fn items_above_the_path_are_given_only_if_they_are_deleted() {
     let created = json!([{ "path": "/m:c/tag[.='x']", "op": "created", "new": "x" }]);
     check("/m:c/tag", json!({}), full.clone(), created);
     check("/m:c/tag", full, json!({}), json!([{ "path": "/m:c", "op": "deleted" }]));
+}
+
+#[test]
+fn an_entry_changes_if_a_when_on_other_data_changes_its_defaults() {
+    let content = |jumbo: Option<bool>, kind: &str| {
+        let port =
+            |k: u8, kind: &str, unit| json!({ "k": k, "kind": kind, "units": { "unit": [unit] } });
+        let ports = [port(1, kind, json!({ "k": 5 })), port(2, "", json!({ "k": 6 }))];
+        let mut content = json!({ "port": ports });
+        jumbo.into_iter().for_each(|jumbo| content["jumbo"] = json!(jumbo));
+        content
+    };
+    let entry = |port: u8, unit: u8, leaf: &str, value: u16| {
+        json!({ "path": format!("/m:c/port[k='{port}']/units/unit[k='{unit}']"), "keys": { "port/k": port },
+            "before": { "k": unit }, "after": { "k": unit, leaf: value } })
+    };
+    let (path, plain) = ("/m:c/port/units/unit", content(None, ""));
+    let both = json!([entry(1, 5, "mtu", 9000), entry(2, 6, "mtu", 9000)]);
+    check(path, plain.clone(), content(Some(true), ""), both);
+    check(path, plain, content(None, "tagged"), json!([entry(1, 5, "vlan", 1)]));
 }

@@ -264,7 +264,7 @@ impl Follower<'_> {
             record.becomes(ApplicationPresence::Present);
             return Ok(());
         }
-        let mut paths: Vec<_> = attach.subscriptions.iter().map(|it| it.path.clone()).collect();
+        let mut paths: Vec<_> = attach.paths().cloned().collect();
         if paths.iter().any(Vec::is_empty) {
             paths.clear();
         }

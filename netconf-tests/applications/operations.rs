@@ -4,7 +4,7 @@ use super::device::{PORT, SENSOR, agent, set_rules, xml};
 use crate::support::access::People;
 use crate::support::agent::Agent;
 use crate::support::reply::Reply;
-use crate::support::session::Session;
+use crate::support::session::{Session, edit_config};
 use crate::support::socket::Socket;
 use serde_json::{Value, json};
 
@@ -228,5 +228,28 @@ fn an_application_calls_an_operation_even_its_own() {
             socket.request("call", json!({ "path": path })).unwrap_err()["data"]["tag"],
             tag
         );
+    }
+}
+
+#[test]
+fn errors_of_applications_about_hidden_data_are_concealed() {
+    let agent = agent();
+    let mut people = People::at(&agent);
+    set_rules(&mut people, "deny read /a:ports/a:port[a:name='b']; permit * module-name=box");
+    let offers = json!({ "operations": [{ "path": "/box:ping" }], "phases": ["validate"],
+        "subscriptions": [{ "path": PORT }] });
+    let mut socket = Socket::attach(&agent, "handler", offers);
+    socket.expect("voting");
+    let error =
+        json!({ "code": 1, "message": "MARKER", "data": { "path": format!("{PORT}[name='b']") } });
+    let edit = edit_config("running", "", &xml("a:ports{port{name=c}}"));
+    for (request, method) in [(xml("ping{host=h}"), "call"), (edit, "validate")] {
+        let ann = people.session("ann");
+        ann.send(&request);
+        let asked = socket.expect(method);
+        socket.fail(&asked, error.clone());
+        let reply = ann.reply();
+        check(&reply, "operation-failed", Some("quorate:refused"), "may not read");
+        assert!(!reply.raw.contains("MARKER") && !reply.raw.contains("'b'"), "{}", reply.raw);
     }
 }

@@ -120,7 +120,8 @@ pub(crate) fn concealed(errors: Vec<RequestError>, rights: &Rights) -> Vec<Reque
     shown
 }
 
-fn conceal(error: &mut RequestError, rights: &Rights) {
+/// Does the same for one error.
+pub(crate) fn conceal(error: &mut RequestError, rights: &Rights) {
     let mut has_hidden = false;
     let mut shorten = |path: &mut InstancePath| {
         let readable = rights.readable_steps(path);
@@ -136,5 +137,8 @@ fn conceal(error: &mut RequestError, rights: &Rights) {
     if has_hidden && error.app_tag.as_deref() != Some("quorate:conflict") {
         "the request fails because of data that this user may not read"
             .clone_into(&mut error.message);
+        error.info.retain(
+            |info| !matches!(info, ErrorInfo::Quorate { element, .. } if element == "reason"),
+        );
     }
 }

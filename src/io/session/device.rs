@@ -10,6 +10,7 @@ use crate::base::steps::Steps;
 use crate::io::device::Device;
 use crate::io::device::handler::no_handler;
 use crate::io::service::AuthenticatedClient;
+use crate::management::access::conceal;
 use crate::management::call::Call;
 use crate::management::error::RequestError;
 use crate::management::filter::demand::{Demand, is_inside};
@@ -114,7 +115,11 @@ impl SessionService {
             let (schema, tree, call) = &*shared;
             call_parameters(schema, tree, call, &caller, deadline_ms)
         });
-        let result = handler.call(&self.server.schema, params.await?).await?;
+        let result =
+            handler.call(&self.server.schema, params.await?).await.map_err(|mut error| {
+                rights.iter().for_each(|rights| conceal(&mut error, rights));
+                error
+            })?;
         let output = self.work(client, move || {
             let (schema, tree, call) = &*context;
             output_of(schema, tree, call, &result)

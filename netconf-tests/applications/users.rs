@@ -176,5 +176,10 @@ fn voters_do_not_tell_a_reader_how_its_guess_differs_from_hidden_data() {
         xml("box{secret=guess}")
     );
     people.session("ann").ok(&guess);
-    agent.session().request(&guess).fails_with("operation-failed");
+    let mut root = agent.session();
+    root.request(&guess).fails_with("operation-failed");
+    root.edit("candidate", &xml("box{secret=new}")).ok();
+    let validate = "<validate><source><candidate/></source></validate>";
+    people.session("ann").ok(validate);
+    root.request(validate).fails_with("operation-failed");
 }

@@ -135,6 +135,8 @@ pub(crate) struct Evaluated {
     pub(super) difference: Difference,
     /// The rights that permitted the change, if it was checked.
     pub(super) rights: Option<Arc<Rights>>,
+    /// True if the user only validates a change that it may not be able to make.
+    pub(super) is_unchecked: bool,
 }
 
 /// A change in the form in which the log contains it and participants receive it.
@@ -156,7 +158,8 @@ impl Evaluated {
     pub(super) fn restored(schema: &Schema, base: Revision, before: &Tree, after: &Tree) -> Self {
         let difference = Difference::of_restored(schema, before, after);
         let (before, after) = (before.clone(), after.clone());
-        Self { base, before, after, index: None, footprint: None, difference, rights: None }
+        let (index, footprint, rights) = (None, None, None);
+        Self { base, before, after, index, footprint, difference, rights, is_unchecked: false }
     }
 }
 
@@ -263,9 +266,28 @@ impl Evaluation {
         };
         let diff = before.diff_to(&after, steps)?;
         let difference = Difference::new(&self.schema, &self.before, &after, &diff, steps)?;
+        let is_unchecked = self.is_unchecked(&before, &after, limits, steps)?;
         let (base, before, index) = (self.base, self.before.clone(), Some(index));
-        let evaluated = Evaluated { base, before, after, index, footprint, difference, rights };
+        let evaluated =
+            Evaluated { base, before, after, index, footprint, difference, rights, is_unchecked };
         Ok(Outcome::Change(Arc::new(evaluated)))
+    }
+
+    /// Returns whether the answers of voters to a `<validate>` could reveal hidden data: the changes of
+    /// others in the candidate, or how the content of the request differs from running.
+    fn is_unchecked(
+        &self,
+        before: &DiffBase<'_>,
+        after: &Tree,
+        limits: Option<&Rights>,
+        steps: &Steps<'_>,
+    ) -> Result<bool, Stopped> {
+        let (Subject::Change { change, .. }, Some(rights)) = (&self.subject, limits) else {
+            return Ok(false);
+        };
+        let RequestedChange::Validate(content) = &**change else { return Ok(false) };
+        Ok(matches!(content.stated(), Stated::Everything)
+            || rights.check_change(before, after, None, steps)?.is_err())
     }
 
     /// Reads log entries, and returns the last one. Applies it, if it was made on `before`.

@@ -256,7 +256,10 @@ pub(super) fn refused(member: &str, participant: &str, reason: &str) -> RequestE
         element: element.into(),
         text: text.to_owned(),
     };
-    let message = format!("participant {participant} on {member} refused the change: {reason}");
+    let message = match participant {
+        "" => format!("member {member} refused the change: {reason}"),
+        _ => format!("participant {participant} on {member} refused the change: {reason}"),
+    };
     RequestError::new(ErrorType::Application, ErrorTag::OperationFailed, message)
         .tagged("quorate:refused")
         .with(quorate("member", member))

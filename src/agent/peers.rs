@@ -255,7 +255,9 @@ impl Agent {
 
     /// Handles a lost connection. This is a hint that a leader is gone, but never a proof.
     pub(in crate::agent) fn lose(&mut self, now: Now, peer: Incarnation) {
-        self.peers.connected.remove(&peer);
+        if self.peers.connected.remove(&peer) {
+            self.await_reconnect(now, peer);
+        }
         self.view_is_stale = true;
         self.peers.boots.remove(&peer);
         self.node.unreachable(peer);

@@ -32,6 +32,8 @@ pub(crate) const DECLARATIONS_MAX: usize = 256;
 /// Namespace declarations in scope at one place of an anydata or anyxml node. The others remain for
 /// the elements around it, wherever the node is shown.
 pub(crate) const COPIED_DECLARATIONS_MAX: usize = DECLARATIONS_MAX / 2;
+/// The declarations that anydata and anyxml nodes repeat, as a multiple of the bytes of the document.
+pub(crate) const COPY_GROWTH_MAX: usize = 32;
 /// Bytes of an XPath expression.
 pub(crate) const XPATH_BYTES_MAX: usize = 64 << 10;
 /// Nested parentheses, predicates and operators of an XPath expression, and nested evaluations.
@@ -209,6 +211,8 @@ pub(crate) const VOTES_OVERTAKEN_MAX: u32 = 2;
 pub(crate) const VOTE_MARGIN_MS: u64 = 2_000;
 /// Milliseconds for which the log keeps the registration of an application that has disconnected.
 pub(crate) const VOTER_AWAY_MS: u64 = 60_000;
+/// Milliseconds for which votes wait for a member with applications whose connection was lost.
+pub(crate) const VOTER_RECONNECT_MS: u64 = 200;
 /// Milliseconds within which an application must have given its last answer to be asked about a
 /// change before the earlier ones are accepted.
 pub(crate) const VOTER_QUICK_MS: u64 = 50;
@@ -426,7 +430,8 @@ pub(crate) const LEASE_MS: u64 = 150;
 pub(crate) const SESSION_LEASE_S: u64 = 30;
 /// Milliseconds after an election during which a leader ignores requests to transfer leadership.
 pub(crate) const LEADER_STAYS_MS: u64 = 250;
-/// Milliseconds of silence after which a learner is not promoted to a voter.
+/// Milliseconds of silence after which a member may be dead: a learner is not promoted to a voter, and
+/// a change that has timed out passes the required applications of the member.
 pub(crate) const VOTE_SILENCE_MS: u64 = 10 * KEEPALIVE_MS;
 /// Milliseconds that a learner waits for its promotion, if another learner can soon be promoted
 /// together with it.

@@ -378,6 +378,8 @@ pub(crate) struct VoteScope {
     pub(crate) below: Option<u64>,
     /// The milliseconds that the participants may take together. The leader waits longer than this.
     pub(crate) within_ms: u64,
+    /// The policy on the leader. A member with a full disk may know only an earlier one.
+    pub(crate) policy: Policy,
 }
 
 /// The question to the participants.

@@ -114,6 +114,13 @@ pub(crate) struct RegisteredParticipant {
     pub(crate) has_started: bool,
 }
 
+impl RegisteredParticipant {
+    /// Returns whether it stands for the paths of a required application. Such a record has no deadline.
+    pub(crate) fn is_requirement(&self) -> bool {
+        self.number >= FIRST_APPLICATION && self.deadline_ms == 0
+    }
+}
+
 /// The name and authority that `cluster-init` gave the cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ClusterIdentity {

@@ -3,7 +3,9 @@
 use crate::agent::Agent;
 use crate::agent::question::concerns;
 use crate::base::ids::Incarnation;
+use crate::base::limits::VOTER_RECONNECT_MS;
 use crate::base::rules::Rule;
+use crate::base::time::Now;
 use crate::replication::state::{FIRST_APPLICATION, Member, RegisteredParticipant, State};
 use crate::yang::path_text::parse_schema_path;
 use crate::yang::schema::{NodeId, Schema};
@@ -19,6 +21,7 @@ pub(super) struct Voter {
     boot: u64,
     pub(super) participant: u32,
     pub(super) rewrites: bool,
+    pub(super) is_requirement: bool,
 }
 
 /// The voters on a change, by priority.
@@ -74,7 +77,15 @@ impl Concern<'_> {
         let (member, boot) = (self.member.incarnation, self.member.boot.counter);
         let RegisteredParticipant { number, priority, rewrites, has_started, .. } =
             *self.participant;
-        has_started.then_some(Voter { priority, member, boot, participant: number, rewrites })
+        let (participant, is_requirement) = (number, self.participant.is_requirement());
+        has_started.then_some(Voter {
+            priority,
+            member,
+            boot,
+            participant,
+            rewrites,
+            is_requirement,
+        })
     }
 }
 
@@ -109,6 +120,27 @@ impl Agent {
 
     fn is_in_reach(&self, member: Incarnation) -> bool {
         member == self.parameters.incarnation
-            || self.peers.connected().contains(&member) && !self.member.has_diverged(member)
+            || (self.peers.connected().contains(&member)
+                || self.leader.reconnecting.contains_key(&member))
+                && !self.member.has_diverged(member)
+    }
+
+    /// Lets votes wait a moment for a member with applications whose connection was lost. Otherwise
+    /// changes would pass them while the member only reconnects (PROTOCOL M7).
+    pub(in crate::agent) fn await_reconnect(&mut self, now: Now, member: Incarnation) {
+        let is_application = |it: &RegisteredParticipant| it.number >= FIRST_APPLICATION;
+        if self.state.member(member).is_some_and(|it| it.participants.iter().any(is_application)) {
+            self.leader.reconnecting.insert(member, now.monotonic.plus_ms(VOTER_RECONNECT_MS));
+        }
+    }
+
+    /// Lets the votes go on without the members that have not reconnected in time.
+    pub(super) fn end_reconnects(&mut self, now: Now) {
+        let due = self.leader.reconnecting.extract_if(.., |_, until| now.monotonic >= *until);
+        for (member, _) in due.collect::<Vec<_>>() {
+            if !self.peers.connected().contains(&member) {
+                self.ask_again_without(now, member);
+            }
+        }
     }
 }

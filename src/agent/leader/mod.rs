@@ -15,6 +15,7 @@ mod slot_queue;
 mod transactions;
 
 use crate::agent::read_index::ReadIndex;
+use crate::base::ids::Incarnation;
 use crate::base::ids::TxId;
 use crate::base::time::Timestamp;
 use crate::replication::apply::Position;
@@ -26,6 +27,7 @@ use decisions::{Barrier, Decisions};
 use evaluations::Evaluations;
 use head::{Head, InFlight};
 use slot_queue::SlotQueue;
+use std::collections::BTreeMap;
 
 /// The state that the agent needs to lead.
 pub(super) struct LeaderRole {
@@ -37,6 +39,8 @@ pub(super) struct LeaderRole {
     since: Timestamp,
     /// The validation index of running. On the leader, it belongs to the head.
     index: Index,
+    /// The members with applications whose connection was lost, and until when votes wait for them.
+    reconnecting: BTreeMap<Incarnation, Timestamp>,
 }
 
 impl LeaderRole {
@@ -47,6 +51,7 @@ impl LeaderRole {
             evaluations: Evaluations::default(),
             since: Timestamp::default(),
             index: Index::empty(seed),
+            reconnecting: BTreeMap::new(),
         }
     }
 
@@ -96,9 +101,9 @@ impl LeaderRole {
         self.decisions.queue_length()
     }
 
-    /// Returns when the open vote times out.
+    /// Returns when an open vote, or the wait for a member, times out.
     pub(super) fn vote_deadline(&self) -> Option<Timestamp> {
-        self.decisions.slots.deadline()
+        self.reconnecting.values().copied().chain(self.decisions.slots.deadline()).min()
     }
 
     /// Returns the conclusions that wait for a read index. The session role asks for it, together with

@@ -16,7 +16,6 @@ use crate::base::policy::Policy;
 use crate::base::rules::Rule;
 use crate::base::steps::Steps;
 use crate::base::time::Now;
-use crate::datastore::stated::Stated;
 use crate::management::error::RequestError;
 use crate::replication::confirmed::ConfirmedStep;
 use std::sync::Arc;
@@ -93,7 +92,7 @@ impl Agent {
         }
         let Some(head) = self.leader.head.state() else { return };
         let undoes = asked.content.change().is_some_and(RequestedChange::undoes);
-        let concerned = if undoes || is_unchecked(asked, &evaluated) {
+        let concerned = if undoes || evaluated.is_unchecked {
             Vec::new()
         } else {
             self.concerned(&evaluated.difference.paths)
@@ -252,12 +251,4 @@ impl Agent {
         let is_idle = slots.open.is_empty() && slots.blocked.is_empty();
         !slots.is_closed() && voters.as_ref().map_or(is_idle, is_free)
     }
-}
-
-/// Returns whether a user with limited rights validates content of its own. No right is checked for
-/// this, so the answers of voters would reveal how the content differs from hidden data.
-fn is_unchecked(asked: &LeaderRequest, evaluated: &Evaluated) -> bool {
-    let Some(RequestedChange::Validate(content)) = asked.content.change() else { return false };
-    matches!(content.stated(), Stated::Everything)
-        && evaluated.rights.as_ref().is_some_and(|rights| !rights.are_unlimited())
 }

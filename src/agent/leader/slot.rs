@@ -16,7 +16,9 @@ use crate::agent::question::{ArrivedQuestion, QuestionId};
 use crate::agent::{Agent, fault};
 use crate::base::ids::Incarnation;
 use crate::base::level::SEPARATE_VOTES;
-use crate::base::limits::{PREPARE_TIMEOUT_MS, VOTE_MARGIN_MS, VOTES_OVERTAKEN_MAX};
+use crate::base::limits::{
+    PREPARE_TIMEOUT_MS, VOTE_MARGIN_MS, VOTE_SILENCE_MS, VOTES_OVERTAKEN_MAX,
+};
 use crate::base::policy::Policy;
 use crate::base::steps::{Steps, Stopped};
 use crate::base::time::Now;
@@ -177,6 +179,7 @@ impl Agent {
             voters: voters.map(|voter| voter.participant).collect(),
             below: slot.below,
             within_ms: wait_ms.saturating_sub(VOTE_MARGIN_MS),
+            policy: self.state.policy,
         });
         if is_own {
             let (after, arrived) =
@@ -298,6 +301,7 @@ impl Agent {
 
     /// Handles members that do not answer in time.
     pub(in crate::agent) fn slot_deadline(&mut self, now: Now) {
+        self.end_reconnects(now);
         let is_due = |slot: &Slot| {
             slot.below.is_none() && slot.deadline().is_some_and(|until| now.monotonic >= until)
         };
@@ -308,7 +312,8 @@ impl Agent {
     }
 
     /// With `fully-synchronous`, a missing answer counts as a refusal. Otherwise the change goes on
-    /// if a majority of the voters has agreed or was not asked (PROTOCOL F17).
+    /// if a majority of the voters has agreed or was not asked (PROTOCOL F17). But it does not pass
+    /// the required application of a member that is alive, and only late (M7).
     fn time_out(&mut self, now: Now, number: u64) {
         let Some(slot) = self.leader.decisions.slots.open.get_mut(&number) else { return };
         match &mut slot.stage {
@@ -321,15 +326,26 @@ impl Agent {
                 let silent = std::mem::take(missing);
                 let conf = self.node.conf_state();
                 let strict = self.state.policy == Policy::FullySynchronous;
-                let own = silent.contains(&self.parameters.incarnation);
-                if !strict && !own && conf.is_majority(|voter| !silent.contains(&voter)) {
+                let is_alive = |member| {
+                    let heard = self.peers.heard_at(member);
+                    heard.is_some_and(|at| now.monotonic.ms_since(at) < VOTE_SILENCE_MS)
+                };
+                let required = slot.voters.iter().filter(|it| it.is_requirement);
+                let mut needed = required
+                    .map(|it| it.member)
+                    .filter(|it| is_alive(*it))
+                    .chain([self.parameters.incarnation]);
+                let needed = needed.find(|member| silent.contains(member));
+                if !strict && needed.is_none() && conf.is_majority(|voter| !silent.contains(&voter))
+                {
+                    let names = silent.iter().filter_map(|it| Some(&*self.state.member(*it)?.name));
                     tracing::warn!(
-                        ?silent,
+                        silent = names.collect::<Vec<_>>().join(", "),
                         "some members did not answer in time whether their applications accept a \
                          change; it is committed, because a majority has accepted it"
                     );
-                } else if let Some(member) = silent.first() {
-                    self.refuse_slot(now, number, *member, "it did not vote in time".into());
+                } else if let Some(member) = needed.or(silent.first().copied()) {
+                    self.refuse_slot(now, number, member, "it did not vote in time".into());
                 }
             }
             VoteStage::Refused(_) => {}

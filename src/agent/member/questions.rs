@@ -22,7 +22,8 @@ impl Agent {
         if self.is_early(&arrived) {
             if self.node.lacks_room() {
                 // The base cannot arrive. The leader would go on after its timeout anyway (PROTOCOL M5).
-                let verdict = self.without_asking(arrived.prepare.ask, "its disk is full");
+                let policy = arrived.scope.as_ref().map_or(self.state.policy, |it| it.policy);
+                let verdict = without_asking(policy, arrived.prepare.ask, "its disk is full");
                 return self.send_verdict(arrived.leader, arrived.id(), verdict);
             }
             let early = &mut self.member.participants.early;
@@ -115,16 +116,7 @@ impl Agent {
             "this member could not ask its participants about a change; the policy of the cluster \
              determines whether it is committed without them"
         );
-        self.without_asking(ask, reason)
-    }
-
-    /// Returns the answer of a member that cannot ask its participants, for this reason.
-    fn without_asking(&self, ask: PrepareAsk, reason: &str) -> Verdict {
-        if self.state.policy == Policy::FullySynchronous || ask == PrepareAsk::Validate {
-            Verdict::No { participant: String::new(), reason: reason.to_owned() }
-        } else {
-            Verdict::Yes
-        }
+        without_asking(self.state.policy, ask, reason)
     }
 
     /// Begins to ask the participants of this member. They release what they have prepared before,
@@ -210,5 +202,14 @@ impl Agent {
         let QuestionId { term, slot, ask } = question;
         let message = PeerMessage::Vote { term, slot, ask, verdict };
         self.effects.sends.push(ToPeer { to, message });
+    }
+}
+
+/// Returns the answer of a member that cannot ask its participants, for this reason.
+fn without_asking(policy: Policy, ask: PrepareAsk, reason: &str) -> Verdict {
+    if policy == Policy::FullySynchronous || ask == PrepareAsk::Validate {
+        Verdict::No { participant: String::new(), reason: reason.to_owned() }
+    } else {
+        Verdict::Yes
     }
 }

@@ -2,7 +2,9 @@
 
 use super::*;
 use crate::api::hook::{Attached, RequiredApplication, VoterEvent};
-use crate::base::limits::VOTER_AWAY_MS;
+use crate::base::limits::{PREPARE_TIMEOUT_MS, VOTE_MARGIN_MS, VOTER_AWAY_MS, VOTER_RECONNECT_MS};
+use crate::base::policy::Policy;
+use crate::replication::message::Room;
 use crate::yang::path::InstancePath;
 use crate::yang::path_text::parse_schema_path;
 
@@ -79,6 +81,14 @@ impl Cluster {
     pub(super) fn change(&mut self, leaf: &str, value: &str) -> ReplyTo {
         let at = self.open(self.leader());
         self.begin(at, self.set(Datastore::Running, leaf, Some(value)))
+    }
+
+    /// Does the same as `change`, but the question to the third node is lost.
+    fn change_unheard(&mut self, leaf: &str, value: &str) -> ReplyTo {
+        self.cut.push([self.leader(), 3].into());
+        let reply = self.change(leaf, value);
+        self.cut.clear();
+        reply
     }
 
     pub(super) fn write(&mut self, leaf: &str, value: &str) -> Option<Answer> {
@@ -305,4 +315,70 @@ fn a_late_yes_is_aborted() {
     cluster.accepts(voter, "prepare - > a=x, late, abort");
     assert_eq!(cluster.told(voter), "voting");
     cluster.check_running("a=y twin=0");
+}
+
+#[test]
+fn a_vote_waits_a_moment_for_a_member_that_only_reconnects() {
+    let mut cluster = Cluster::for_applications(3);
+    let (leader, member) = (cluster.leader(), cluster.follower());
+    let voter = cluster.attach(member, "a");
+    let lose = |cluster: &mut Cluster| {
+        cluster.cut.push([leader, member].into());
+        cluster.lose(member);
+    };
+    let reply = cluster.change("a", "x");
+    assert_eq!(cluster.told(voter), "prepare - > a=x");
+    lose(&mut cluster);
+    cluster.wait(VOTER_RECONNECT_MS / 2);
+    cluster.cut.clear();
+    cluster.connect_all();
+    cluster.settle();
+    cluster.accepts(voter, "abort, prepare - > a=x");
+    cluster.says(voter, HookAnswer::No("never".to_owned()));
+    assert!(cluster.refusal(reply).ends_with("never"));
+    cluster.wait(VOTER_RECONNECT_MS);
+    lose(&mut cluster);
+    cluster.change("a", "y");
+    cluster.wait(VOTER_RECONNECT_MS - 10);
+    assert_eq!(cluster.running(leader), "twin=0");
+    cluster.wait(10);
+    assert_eq!(cluster.running(leader), "a=y twin=0");
+}
+
+#[test]
+fn a_full_member_follows_a_policy_that_it_could_not_store() {
+    let mut cluster = Cluster::for_applications(3);
+    let member = cluster.follower();
+    cluster.attach(member, "a");
+    let full = Room { change: 0, removal: 0, entry: 0, is_short: false };
+    cluster.nodes.get_mut(&member).unwrap().agent.set_room(full);
+    cluster.change("twin", "1");
+    let at = cluster.open(cluster.leader());
+    cluster.cluster(at, ClusterRequest::SetPolicy { policy: Policy::FullySynchronous });
+    let reply = cluster.change("a", "x");
+    cluster.wait(100);
+    let expected = format!("member node-{member} refused the change: its disk is full");
+    assert_eq!(cluster.refusal(reply), expected);
+}
+
+#[test]
+fn a_change_passes_the_required_application_of_a_silent_member_only_if_that_seems_dead() {
+    for is_alive in [true, false] {
+        let mut cluster = Cluster::with_required(3, None);
+        if cluster.leader() == 3 {
+            let at = cluster.open(3);
+            cluster.cluster(at, ClusterRequest::TransferLeadership { to: Some("node-1".into()) });
+            cluster.wait(1000);
+        }
+        cluster.attach(3, "a");
+        let (leader, reply) = (cluster.leader(), cluster.change_unheard("a", "x"));
+        if !is_alive {
+            cluster.cut.push([leader, 3].into());
+        }
+        cluster.wait(DEADLINE_MS + 2 * PREPARE_TIMEOUT_MS + VOTE_MARGIN_MS);
+        if is_alive {
+            assert!(cluster.refusal(reply).ends_with("it did not vote in time"));
+        }
+        assert_eq!(cluster.running(leader).contains("a=x"), !is_alive);
+    }
 }

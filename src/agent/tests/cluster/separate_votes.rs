@@ -54,7 +54,10 @@ fn a_change_is_voted_on_again_if_others_have_altered_its_effect() {
     );
     let voter = cluster.connect_voter(1, cluster.voter("v", &["a", "bound"]));
     cluster.change("a", "x");
-    assert_eq!(cluster.write("b", "1"), Some(Answer::Ok));
+    // After other changes, nothing is stacked on the open vote.
+    for (leaf, value) in [("twin", "1"), ("twin", "0"), ("b", "1")] {
+        assert_eq!(cluster.write(leaf, value), Some(Answer::Ok));
+    }
     cluster.accepts(voter, "voting, prepare a=0 bound=y > a=x bound=y");
     cluster.accepts(voter, "abort, prepare a=0 b=1 bound=y > a=x b=1");
     cluster.check_running("a=x b=1 twin=0");

@@ -238,6 +238,13 @@ fn the_ok_waits_no_longer_than_the_deadline() {
     assert_eq!(reply.raw.matches("applied").count(), 1);
     await_listed(&agent, "routes", "missed-deadlines", json!(1));
     assert!(session.edit("running", &routes([1])).raw.contains("applied"), "the same again");
+    let (status, text) = command(&agent, &["cluster", "status"]);
+    assert!(status == 4 && text.contains("routes has not applied revision 1."), "{text}");
+    session.edit("candidate", &routes([2])).ok();
+    session.ok("<commit><confirmed/></commit>");
+    assert!(session.request("<commit/>").raw.contains("applied"), "the confirmation");
+    let (_, text) = command(&agent, &["cluster", "rollback", "1"]);
+    assert!(text.contains("These applications have not applied it: routes."), "{text}");
 }
 
 #[test]

@@ -141,6 +141,7 @@ fn a_required_application_that_is_away_blocks_only_its_own_paths() {
     let elsewhere = json!({ "subscriptions": [{ "path": "/quorate-test:top" }] });
     let error = Socket::connect(&agent).try_attach("routes", elsewhere).unwrap_err();
     assert!(error["message"].as_str().unwrap().contains("is required for /bench-routes:routes"));
+    assert!(command(&agent, &["applications"]).1.contains("could not attach: the application"));
     let mut socket = follower(&agent, json!({}));
     socket.expect("voting");
     agent.session().edit("running", &routes([2])).ok();

@@ -132,6 +132,8 @@ pub(super) struct XmlElement {
     name: String,
     text: String,
     children: Vec<XmlElement>,
+    /// The attribute `application` of a reply: those that have not applied the change.
+    pub(super) unapplied: Option<String>,
 }
 
 impl XmlElement {
@@ -144,7 +146,10 @@ impl XmlElement {
             match reader.next()? {
                 Event::Start => {
                     let name = reader.name().to_owned();
-                    open.push(std::mem::replace(&mut top, Self { name, ..Self::default() }));
+                    let unapplied = reader.attributes().find(|it| it.name == "application");
+                    let unapplied = unapplied.map(|it| it.value.to_owned());
+                    let element = Self { name, unapplied, ..Self::default() };
+                    open.push(std::mem::replace(&mut top, element));
                 }
                 Event::Text => top.text.push_str(reader.text()),
                 Event::End => {

@@ -284,8 +284,14 @@ fn carry_out(client: &mut NetconfClient, command: ClusterCommand) -> anyhow::Res
         ClusterCommand::Outcome(arguments) => arguments.ask(client)?,
         ClusterCommand::Rollback { revision } => {
             let text = revision.to_string();
-            call(client, "rollback-to-revision", vec![("revision", &text)])?;
-            format!("Restored the configuration of revision {revision}.")
+            let reply = call(client, "rollback-to-revision", vec![("revision", &text)])?;
+            let note = |names| {
+                format!(
+                    "\nThese applications have not applied it: {names}. See: quorate applications"
+                )
+            };
+            let note = reply.unapplied.map(note).unwrap_or_default();
+            format!("Restored the configuration of revision {revision}.{note}")
         }
     };
     Ok((line + "\n").into())

@@ -170,10 +170,14 @@ impl ApplicationConnection<'_> {
 
     fn admit(&self, params: &str) -> Result<AttachedApplication, RequestError> {
         let ApplicationService { sessions, rules, .. } = self.service;
-        let attach = Attach::parse(&sessions.server().schema, params)?;
+        let mut attach = Attach::parse(&sessions.server().schema, params)?;
         let (name, account) = (attach.name.clone(), &self.client.identity.user);
         let (mut enrolment, mut offers) = (None, None);
-        if rules.admit(&attach, &self.client.identity)? {
+        let takes_part = rules.admit(&attach, &self.client.identity).inspect_err(|error| {
+            sessions.applications().note_refused_attach(&name, &error.message);
+        })?;
+        if takes_part {
+            attach.find_influences(&sessions.server().schema);
             offers = Some(Offers::parse(&sessions.server().schema, params)?);
             enrolment = Some(sessions.applications().enrol(attach)?);
         }

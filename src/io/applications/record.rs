@@ -46,7 +46,9 @@ impl ApplicationRecord {
 
     /// Returns the state for operators.
     pub(super) fn shown(&self) -> ApplicationState {
-        lock(&self.0).shown.clone()
+        let RecordState { shown, overdue, .. } = &*lock(&self.0);
+        let late = || overdue.map(|revision| format!("has not applied revision {}", revision.0));
+        ApplicationState { alarm: shown.alarm.clone().or_else(late), ..shown.clone() }
     }
 
     /// Changes the state for operators.

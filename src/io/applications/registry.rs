@@ -104,6 +104,13 @@ impl Registry {
         record
     }
 
+    /// Notes why an application of this name could not attach, if it is known and absent.
+    pub(super) fn note_refused_attach(&self, name: &str, reason: &str) {
+        if let Some(known) = lock(&self.state).known.get(name).filter(|it| it.mailbox.is_none()) {
+            known.record.note_error(&format!("could not attach: {reason}"));
+        }
+    }
+
     /// Adds a connected application. Its first task is the whole configuration.
     ///
     /// # Errors
@@ -242,16 +249,17 @@ impl RegistryState {
     fn commit(&mut self, revision: Revision, change: Proposed, bytes: u64) {
         self.newest = Some(WholeContent { revision, tree: change.after.clone(), is_stale: false });
         let request = change.session.and_then(|session| self.requests.get_mut(&session));
-        let mut receipts = request.map(Option::get_or_insert_default);
+        // The confirmation of a confirmed commit changes nothing, so it counts as a repetition.
+        let is_new = |_: &_| !change.before.root.known_equal(&change.after.root);
+        let mut receipts = request.filter(is_new).map(Option::get_or_insert_default);
         if self.known.is_empty() {
             return;
         }
         let change = Arc::new(change);
         for KnownApplication { record, attach, mailbox } in self.known.values() {
             let Some(attach) = attach else { continue };
-            let mut paths = attach.subscriptions.iter().map(|it| &it.path);
             let is_concerned = attach.has(ChangePhase::Commit)
-                && paths.any(|path| may_touch(path, &change.before, &change.after));
+                && attach.paths().any(|path| may_touch(path, &change.before, &change.after));
             if !is_concerned && !attach.has(ChangePhase::Prepare) {
                 continue;
             }

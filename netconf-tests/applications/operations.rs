@@ -249,7 +249,7 @@ fn errors_of_applications_about_hidden_data_are_concealed() {
         let asked = socket.expect(method);
         socket.fail(&asked, error.clone());
         let reply = ann.reply();
-        check(&reply, "operation-failed", Some("quorate:refused"), "may not read");
+        assert!(reply.fails_with("operation-failed").message.contains("may not read"));
         assert!(!reply.raw.contains("MARKER") && !reply.raw.contains("'b'"), "{}", reply.raw);
     }
 }

@@ -255,7 +255,8 @@ impl Agent {
 
     /// Handles a lost connection. This is a hint that a leader is gone, but never a proof.
     pub(in crate::agent) fn lose(&mut self, now: Now, peer: Incarnation) {
-        if self.peers.connected.remove(&peer) {
+        // A new leader does not wait for its predecessor, because that would delay every failover.
+        if self.peers.connected.remove(&peer) && self.node.leader() != Some(peer) {
             self.await_reconnect(now, peer);
         }
         self.view_is_stale = true;

@@ -70,6 +70,13 @@ fn check_features(language: Language) {
     probe.prints(&["commit 0000001 look fail", "hostname own", "whole"]);
     let mut session = agent.session();
     eventually("pushed state", || session.request(HEALTH).raw.contains(">good<").then_some(()));
+
+    // Neither bytes that are no text nor the details of two failures end the connection.
+    let broken = routes([2, 3]).replace("</route>", "<description>broken</description></route>");
+    edit_when_voting(&mut session, &broken);
+    probe.prints(&["prepare 0000002 - broken", "prepare 0000003 - broken"]);
+    session.edit("running", &route("last")).ok();
+    probe.prints(&["prepare 0000001 fail last", "commit 0000001 fail last"]);
 }
 
 #[test]

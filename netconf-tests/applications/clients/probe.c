@@ -47,6 +47,11 @@ static int prepare(quorate_call *call, const quorate_value *before, const quorat
         quorate_detail(call, "path", quorate_text(quorate_entry(call), "path"));
         return quorate_refuse(call, "no \"%s\"", "room");
     }
+    if (says(after, "big")) {
+        static char json[5 << 20];
+        memset(json, '1', sizeof json - 1);
+        return quorate_push(quorate_agent(call), "/bench-device:health/status", json);
+    }
     if (says(after, "look"))
         printf("sees %s\n", hostname(quorate_get_side(call, "after", "/bench-device:system")));
     return show("prepare", before, after);
@@ -64,6 +69,10 @@ static int commit(quorate_call *call, const quorate_value *before, const quorate
     if (says(after, "fail") && *failures) {
         --*failures;
         return -1;
+    }
+    if (says(after, "broken")) {
+        quorate_detail(call, "app-tag", "broken");
+        return quorate_refuse(call, "no file \xff");
     }
     return show("commit", before, after);
 }

@@ -38,6 +38,8 @@ def validate(before, after):
 def prepare(before, after):
     if says(after, "refuse"):
         raise quorate.Refused('no "room"', app_tag="full", path=app.current.entry["path"])
+    if says(after, "big"):
+        app.push("/bench-device:health/status", "x" * (5 << 20))
     if says(after, "look"):
         say("sees", app.get("/bench-device:system", side="after")["bench-device:system"]["hostname"])
     show("prepare", before, after)
@@ -52,6 +54,8 @@ def abort(before, after):
 def commit(before, after):
     if says(after, "fail") and failures:
         raise failures.pop()
+    if says(after, "broken"):
+        raise quorate.Refused(os.fsdecode(b"no file \xff"), app_tag="broken")
     show("commit", before, after)
 
 

@@ -5,6 +5,7 @@ use crate::support::eventually;
 use crate::support::wire::PATIENCE;
 use serde_json::{Value, json};
 use std::io::{BufRead, BufReader, Write};
+use std::net::Shutdown;
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::process::Command;
 
@@ -120,6 +121,36 @@ fn an_entry_is_applied_again_after_a_failure_even_if_it_has_its_old_value() {
 }
 
 #[test]
+fn after_a_failure_the_version_before_is_the_last_applied_one() {
+    let route = |id, description| json!({"id": id, "description": description});
+    let entry = |id| json!({"path": id, "before": route(id, "broken"), "after": route(id, "c")});
+    let repair = json!({"changes": [{"subscription": 0, "entries": [entry("1"), entry("2")]}]});
+    check(|script| {
+        assert_eq!(script.ask(1, "commit", "1=a", &json!({})), 0);
+        assert_eq!(script.ask(2, "commit", "1=broken 2=broken", &json!({})), 1);
+        assert_eq!(script.ask(3, "commit", "", &repair), 0);
+        script.probe.prints(&["commit 1 - a", "commit 1 a c", "commit 2 - c"]);
+    });
+}
+
+#[test]
+fn revisions_are_applied_although_the_agent_has_stopped_reading() {
+    check(|script| {
+        script.connection.as_ref().unwrap().get_ref().shutdown(Shutdown::Read).unwrap();
+        for id in 1..=2 {
+            script.part(id, "commit", &format!("{id}=a"));
+            script.send(&json!({"id": id, "method": "commit", "params": {}}));
+        }
+        script.probe.prints(&["commit 1 - a", "commit 2 - a"]);
+    });
+}
+
+#[test]
+fn a_request_that_would_end_the_connection_is_not_sent() {
+    check(|script| assert_eq!(script.ask(77, "prepare", "1=big", &json!({})), 2));
+}
+
+#[test]
 fn every_prepared_entry_is_committed_or_aborted_once() {
     let none = json!({});
     check(|script| {
@@ -133,11 +164,10 @@ fn every_prepared_entry_is_committed_or_aborted_once() {
         script.notify("committed", 4);
         assert_eq!(script.ask(7, "commit", "2=a", &json!({"question": 2})), 0);
         script.part(8, "prepare", "8=a");
-        script.notify("cancel", 8);
-        script.probe.prints(&["abort 3 - a", "commit 2 - a", "prepare 8 - a", "abort 8 - a"]);
+        script.probe.prints(&["abort 3 - a", "commit 2 - a", "prepare 8 - a"]);
         script.reconnect();
         assert_eq!(script.ask(1, "commit", "", &json!({"first": true})), 0);
-        script.probe.prints(&["abort 6 - a", "abort 5 - a", "commit 2 a -", "whole"]);
+        script.probe.prints(&["abort 8 - a", "abort 6 - a", "abort 5 - a", "commit 2 a -", "whole"]);
     });
 }
 

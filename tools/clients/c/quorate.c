@@ -31,7 +31,7 @@ enum { ATTACH_ID = 1, NO_ID = -1 };
 
 /* ---- Writing JSON ---- */
 
-/* A growing text. After a failure it ignores all additions, so only its last user checks. */
+/* A growing text. A failure is remembered, so only its last user checks. */
 typedef struct {
     char *bytes;
     size_t length, capacity;
@@ -52,21 +52,32 @@ static int reserve(buffer *out, size_t more)
     return !out->failed;
 }
 
-static void add_bytes(buffer *out, const char *bytes, size_t length)
+static inline void add_bytes(buffer *out, const char *bytes, size_t length)
 {
-    if (!length || !reserve(out, length))
+    if (!length || (out->capacity - out->length <= length && !reserve(out, length)))
         return;
     memcpy(out->bytes + out->length, bytes, length);
     out->length += length;
     out->bytes[out->length] = 0;
 }
 
-static void add(buffer *out, const char *text) { add_bytes(out, text, strlen(text)); }
+static inline void add(buffer *out, const char *text) { add_bytes(out, text, strlen(text)); }
+
+/* sprintf would take a quarter of the time of a provider. */
+static void add_digits(buffer *out, unsigned long long number)
+{
+    char digits[24], *end = digits + sizeof digits, *first = end;
+    do
+        *--first = (char)('0' + number % 10);
+    while (number /= 10);
+    add_bytes(out, first, (size_t)(end - first));
+}
 
 static void add_number(buffer *out, long long number)
 {
-    char digits[24];
-    add_bytes(out, digits, (size_t)sprintf(digits, "%lld", number));
+    if (number < 0)
+        add(out, "-");
+    add_digits(out, number < 0 ? -(unsigned long long)number : (unsigned long long)number);
 }
 
 /* Returns the length of the character of several bytes at `at`, or 0 if it is not UTF-8. */
@@ -491,7 +502,8 @@ static void receive(quorate *agent)
 static void await(quorate *agent, short events)
 {
     struct pollfd wanted = {.fd = agent->fd, .events = (short)(events | POLLIN)};
-    if (poll(&wanted, 1, -1) > 0 && (wanted.revents & ~POLLOUT))
+    /* A sender leaves the end of the input to the reader, who first handles what came before. */
+    if (poll(&wanted, 1, -1) > 0 && (wanted.revents & ~POLLOUT) && !(events && (wanted.revents & POLLHUP)))
         receive(agent);
 }
 
@@ -507,8 +519,10 @@ static void send_line(quorate *agent, buffer *line)
             sent += (size_t)count;
         else if (errno == EAGAIN || errno == EINTR)
             await(agent, POLLOUT);
+        else if (errno == EPIPE || errno == ECONNRESET)
+            break; /* The input ends, too, but it may still contain revisions. */
         else
-            break_connection(agent, "the agent closed the connection");
+            break_connection(agent, strerror(errno));
     }
     free(line->bytes);
 }
@@ -564,7 +578,10 @@ int quorate_refuse(quorate_call *call, const char *format, ...)
 
 void quorate_detail(quorate_call *call, const char *name, const char *text)
 {
-    if (text && strlen(text) <= ERROR_BYTES)
+    /* Several callbacks of a commit can fail, and a repeated member would end the connection. */
+    char member[32];
+    snprintf(member, sizeof member, "\"%s\":", name);
+    if (text && strlen(text) <= ERROR_BYTES && !(call->details.length && strstr(call->details.bytes, member)))
         add_text_if_set(&call->details, name, text);
 }
 
@@ -604,6 +621,8 @@ static void end_all(quorate_call *call)
 {
     while (call->closers.length)
         quorate_end(call);
+    if (call->out.length > VALUE_BYTES_MAX)
+        fail_call(call, FAILED, "a result or row is too long for one message");
     if (call->out.failed || call->closers.failed || call->details.failed)
         fail_call(call, FAILED, "the application is out of memory");
 }
@@ -625,8 +644,6 @@ static void respond(quorate_call *call, const char *name)
 {
     buffer line = begin_message(call->id, NULL);
     end_all(call);
-    if (call->out.length > VALUE_BYTES_MAX)
-        fail_call(call, FAILED, "the result is too long for one message");
     if (call->code) {
         add(&line, ",\"error\":{");
         add_number_if_set(&line, "code", call->code);
@@ -696,14 +713,16 @@ void quorate_put_number(quorate_call *call, const char *name, long long number)
 
 void quorate_put_uint64(quorate_call *call, const char *name, unsigned long long number)
 {
-    char digits[24];
-    sprintf(digits, "%llu", number);
-    quorate_put_text(call, name, digits);
+    begin_value(call, name);
+    add(&call->out, "\"");
+    add_digits(&call->out, number);
+    add(&call->out, "\"");
 }
 
 void quorate_put_bool(quorate_call *call, const char *name, int value)
 {
-    quorate_put_json(call, name, value ? "true" : "false");
+    begin_value(call, name);
+    add(&call->out, value ? "true" : "false");
 }
 
 void quorate_put_json(quorate_call *call, const char *name, const char *json)
@@ -842,10 +861,15 @@ static void commit_entry(quorate_call *call, registration *list, const quorate_v
     }
     applied **link = find_applied(list, quorate_text(entry, "path")), *known = *link;
     int is_applied;
-    if (known && record && !quorate_member(entry, "before"))
+    if (known && (known->has_failed || (record && !quorate_member(entry, "before"))))
         is_applied = (!known->has_failed && !strcmp(known->deletion, record->deletion)) ||
                      deliver_again(call, list, known, entry);
-    else
+    else if (!known && after) {
+        /* If the entry has a "before", the callback has failed for it. */
+        call->data = list->options.data;
+        call->entry = entry;
+        is_applied = succeeded(call, list->commit(call, NULL, after));
+    } else
         is_applied = (after || quorate_member(entry, "before")) &&
                      deliver(call, list, list->commit, entry);
     if (known && is_applied) {
@@ -938,7 +962,6 @@ static void handle_part(quorate *agent, long long id, const char *phase,
     quorate_call *call = &agent->change;
     int is_commit = !strcmp(phase, "commit"), is_prepare = !strcmp(phase, "prepare");
     if (id != call->id) {
-        end_prepared(agent, call->id, ABORTED);
         reset_call(call);
         call->id = id;
         agent->change_count++;
@@ -990,7 +1013,7 @@ static void handle_change(quorate *agent, const quorate_value *message)
     } else if (!strcmp(method, "validate") || !strcmp(method, "prepare") || !strcmp(method, "commit")) {
         handle_part(agent, quorate_number(message, "id"), method, parameters);
         finish_change(agent, method);
-    } else if (!strcmp(method, "abort") || (!strcmp(method, "cancel") && question == agent->change.id)) {
+    } else if (!strcmp(method, "abort")) {
         end_prepared(agent, question, ABORTED);
     } else if (!strcmp(method, "committed")) {
         end_prepared(agent, question, COMMITTED);
@@ -1218,7 +1241,10 @@ static const quorate_value *request(quorate *agent, const char *method, buffer *
 {
     if (agent && agent->is_broken && !agent->nesting)
         try_connect(agent);
-    if (!agent || agent->is_broken) {
+    int is_too_long = parameters->length > VALUE_BYTES_MAX;
+    if (agent && is_too_long)
+        set_error(agent, "the request is too long for one message");
+    if (!agent || agent->is_broken || is_too_long) {
         free(parameters->bytes);
         return NULL;
     }

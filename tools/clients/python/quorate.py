@@ -29,8 +29,8 @@ _LINE_BYTES_MAX, _ERROR_CHARS_MAX = 4 * 1024 * 1024, 1024
 _REFUSED, _FAILED, _UNKNOWN_METHOD = 1, 2, -32601
 
 _log = logging.getLogger("quorate")
-_encode = json.JSONEncoder(separators=(",", ":"), allow_nan=False).encode
-_decode = json.JSONDecoder().decode
+_encode = json.JSONEncoder(separators=(",", ":"), allow_nan=False, check_circular=False).encode
+_decode = json.JSONDecoder().raw_decode
 
 
 class Refused(Exception):
@@ -98,7 +98,8 @@ class Application:
 
         At first, it gets the whole content. After a reconnect, it gets the entries that differ
         from those that it has applied, and those for which it failed. Items are not remembered:
-        all of them come again, and `applied` tells when that was the case.
+        all of them come again, and `applied` tells when that was the case. Neither is the order of
+        a list remembered: `get` it then. After a failure, `before` is the last applied version.
         """
         return self._subscribe("commit", path, form)
 
@@ -242,7 +243,7 @@ class Application:
             while True:
                 answer = changes.handle(connection.next_change())
                 if answer:
-                    connection.send(answer)
+                    connection.write(answer)
         finally:
             connection.close()
             changes.abort_all()
@@ -267,15 +268,17 @@ class Application:
         try:
             if message["method"] == "read":
                 data = self._providers[request["path"]][0]()
-                if isinstance(data, collections.abc.Iterable) and not isinstance(data, (dict, str)):
+                # [None] is the value of a leaf of the type empty.
+                is_single = isinstance(data, (dict, str)) or data == [None]
+                if isinstance(data, collections.abc.Iterable) and not is_single:
                     data = connection.stream(id, iter(data))
                 result = _members(data=data)
             else:
                 function = self._operations[request["operation"]][0]
                 result = _members(output=function(request.get("keys", {}), request.get("input", {})))
-            connection.send({"id": id, "result": result})
+            connection.write(_line(id=id, result=result))
         except Exception as error:
-            connection.send({"id": id, "error": _error(error)})
+            connection.write(_line(id=id, error=_error(error)))
         finally:
             connection.wanted.discard(id)
 
@@ -300,10 +303,13 @@ class _Subscription:
         if "op" in entry:
             return self.call("commit", entry)
         path, after = entry["path"], entry.get("after")
-        if "before" not in entry and path in self._applied:
+        has_failed = path in self._failed
+        if path in self._applied and (has_failed or "before" not in entry):
             entry["before"] = marshal.loads(self._applied[path])[1]
-            if entry["before"] == after and path not in self._failed:
+            if entry["before"] == after and not has_failed:
                 return
+        elif has_failed and after is not None:
+            entry.pop("before", None)
         stored = marshal.dumps((entry.get("keys"), after))
         self._failed.add(path)
         self.call("commit", entry)
@@ -326,35 +332,31 @@ class _Changes:
     def __init__(self, subscriptions, applied, current):
         self._subscriptions, self._applied, self._current = subscriptions, applied, current
         self._prepared = {}
-        # The request that has begun to arrive, its first error, and the paths of its entries.
-        self._id, self._error, self._seen = None, None, collections.defaultdict(set)
+        # The first error of the request that has begun to arrive, and the paths of its entries.
+        self._error, self._seen = None, collections.defaultdict(set)
 
     def handle(self, message):
-        """Processes a message, and returns the response if it needs one."""
+        """Processes a message, and returns the line of the response if it needs one."""
         method, request = message["method"], message.get("params", {})
         question = request.get("question")
         if method == "part":
             self._part(request["request"], request["method"], request)
         elif method in ("validate", "prepare", "commit"):
             self._part(message["id"], method, request)
-            return self._finish(method, request)
-        elif method == "abort" or (method == "cancel" and question == self._id):
+            return self._finish(message["id"], method, request)
+        elif method == "abort":
             self._abort(question)
         elif method == "committed":
             self._prepared.pop(question, None)
         elif "id" in message:
             error = {"code": _UNKNOWN_METHOD, "message": f"unknown method {method}"}
-            return {"id": message["id"], "error": error}
+            return _line(id=message["id"], error=error)
 
     def abort_all(self):
         for question in reversed(list(self._prepared)):
             self._abort(question)
 
     def _part(self, id, phase, request):
-        if id != self._id:
-            self._abort(self._id)
-            self._id, self._error = id, None
-            self._seen.clear()
         self._current.id, self._current.request = id, request
         if phase == "commit":
             self._prepared.pop(request.get("question"), None)
@@ -371,7 +373,7 @@ class _Changes:
                     if phase == "prepare" and not self._error and "abort" in subscription.functions:
                         self._prepared.setdefault(id, []).append((subscription, entry))
 
-    def _finish(self, phase, request):
+    def _finish(self, id, phase, request):
         first = request.get("first", False)
         if first:
             for subscription in reversed(self._subscriptions):
@@ -379,12 +381,13 @@ class _Changes:
                     self._attempt(subscription.commit, entry)
         if phase == "commit" and self._applied:
             self._attempt(self._applied, first)
-        id, self._id = self._id, None
+        error, self._error = self._error, None
         self._seen.clear()
-        if self._error:
+        if error:
             self._abort(id)
-            return {"id": id, "error": self._error}
-        return {"id": id, "result": {}}
+            return _line(id=id, error=error)
+        # The encoder would take a large share of the time of a vote.
+        return f'{{"jsonrpc":"2.0","id":{id},"result":{{}}}}'
 
     def _attempt(self, function, *arguments):
         try:
@@ -413,7 +416,8 @@ class _Connection:
             opened.connect(path)
             self._socket = opened.dup()
         self._lines, self._start = self._socket.makefile("rb", 64 * 1024), start
-        self._writing, self._arrival = threading.Lock(), threading.Condition(threading.Lock())
+        self._writing, self._sorting = threading.Lock(), threading.Lock()
+        self._arrival, self._sleepers = threading.Condition(self._sorting), 0
         self._ids, self._responses, self._changes = itertools.count(1), {}, collections.deque()
         self._is_reading, self.is_open = False, True
         # The ids of the reads and calls for which the agent still waits.
@@ -433,9 +437,6 @@ class _Connection:
         except OSError:
             pass
 
-    def send(self, message):
-        self._write(_encode({"jsonrpc": "2.0", **message}))
-
     def stream(self, id, rows):
         """Sends rows as parts of the response `id`. Returns the rest, which is always empty."""
         while batch := list(itertools.islice(rows, _PART_ROWS)):
@@ -446,7 +447,7 @@ class _Connection:
 
     def request(self, method, parameters):
         id = next(self._ids)
-        self.send({"id": id, "method": method, "params": parameters})
+        self.write(_line(id=id, method=method, params=parameters))
         self._wait(lambda: id in self._responses)
         response = self._responses.pop(id)
         if "error" in response:
@@ -458,13 +459,13 @@ class _Connection:
         return self._changes.popleft()
 
     def _send_part(self, id, rows):
-        line = _encode({"jsonrpc": "2.0", "method": "part", "params": {"response": id, "data": rows}})
+        line = _line(method="part", params={"response": id, "data": rows})
         if len(line) <= _PART_BYTES or len(rows) == 1:
-            return self._write(line)
+            return self.write(line)
         self._send_part(id, rows[:len(rows) // 2])
         self._send_part(id, rows[len(rows) // 2:])
 
-    def _write(self, line):
+    def write(self, line):
         if len(line) >= _LINE_BYTES_MAX:
             raise ValueError(f"the message for the agent is longer than {_LINE_BYTES_MAX} bytes")
         try:
@@ -475,23 +476,26 @@ class _Connection:
             self.wanted.clear()
 
     def _wait(self, has_arrived):
-        with self._arrival:
+        with self._sorting:
             while not has_arrived():
                 if not self.is_open:
                     raise ConnectionError("the connection was closed")
                 if self._is_reading:
+                    self._sleepers += 1
                     self._arrival.wait()
                     continue
                 self._is_reading = True
-                self._arrival.release()
+                self._sorting.release()
                 try:
-                    self._sort(_decode(self._lines.readline().decode()))
+                    self._sort(_decode(self._lines.readline().decode())[0])
                 except (OSError, ValueError):
                     self.close()
                 finally:
-                    self._arrival.acquire()
+                    self._sorting.acquire()
                     self._is_reading = False
-                    self._arrival.notify_all()
+                    if self._sleepers:
+                        self._sleepers = 0
+                        self._arrival.notify_all()
 
     def _sort(self, message):
         method = message.get("method")
@@ -502,10 +506,19 @@ class _Connection:
         elif method in ("read", "call"):
             self.wanted.add(message["id"])
             self._start(self, message)
+        elif method == "cancel":
+            self.wanted.discard(message["params"]["question"])
         else:
-            if method == "cancel":
-                self.wanted.discard(message["params"]["question"])
             self._changes.append(message)
+
+
+def _line(**members):
+    return _encode({"jsonrpc": "2.0", **members})
+
+
+def _text(value):
+    """Returns a text for an error. A lone surrogate, as in a file name, would end the connection."""
+    return str(value)[:_ERROR_CHARS_MAX].encode(errors="replace").decode()
 
 
 def _members(**members):
@@ -515,7 +528,7 @@ def _members(**members):
 
 def _error(error):
     if isinstance(error, Refused):
-        data = {name: str(text)[:_ERROR_CHARS_MAX] for name, text in error.data.items()}
-        return {"code": _REFUSED, "message": str(error)[:_ERROR_CHARS_MAX], "data": data}
+        data = {name: _text(text) for name, text in error.data.items()}
+        return {"code": _REFUSED, "message": _text(error), "data": data}
     _log.error("quorate: a function of the application failed", exc_info=error)
-    return {"code": _FAILED, "message": f"{type(error).__name__}: {error}"[:_ERROR_CHARS_MAX]}
+    return {"code": _FAILED, "message": _text(f"{type(error).__name__}: {error}")}

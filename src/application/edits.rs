@@ -8,11 +8,11 @@ use crate::datastore::edit::{
     DefaultOperation, Edit, EditEntry, EditItem, EditNode, EditOperation, EditValue, Insert,
 };
 use crate::management::error::RequestError;
-use crate::yang::build::{ParsedContent, add_entry, add_value, check_content};
+use crate::yang::build::{ParsedContent, add_entry, add_value, check_content, order};
 use crate::yang::error::{DataError, DataErrorKind};
 use crate::yang::json::parse::{JsonParser, parse_path};
 use crate::yang::path::{InstancePath, InstanceStep, Selector};
-use crate::yang::schema::{NodeId, NodeKind, Schema};
+use crate::yang::schema::{NodeId, NodeKind, OrderedBy, Schema};
 use crate::yang::tree::{Child, ChildRef, Container, Key, Seed};
 use serde::Deserialize;
 use serde_json::value::RawValue;
@@ -90,19 +90,31 @@ fn parse_edit(
         "remove" => EditOperation::Remove,
         other => return Err(invalid(format!("there is no op \"{other}\"")).at(path)),
     };
-    let parser = JsonParser::new(schema, seed, content);
+    let mut parser = JsonParser::new(schema, seed, content);
+    // A merge of state would keep the old value.
+    parser.allows_null &= operation != EditOperation::Merge;
     let (node, text) = (target.node, written.value.map(RawValue::get));
+    let differs = |item| written.value.is_some_and(|it| parser.scalar(node, it).as_ref() != Ok(item));
     let mut value = None;
     let parsed = match (&target.selector, text) {
-        _ if removes(operation) => Ok(()),
+        (_, None) if removes(operation) => Ok(()),
+        _ if removes(operation) => {
+            return Err(invalid("this op has no value: only its path selects".into()).at(path));
+        }
         (Selector::Keys(keys), text) => parser
             .entry(node, keys, text.unwrap_or("{}"))
             .and_then(|entry| add_entry(schema, seed, node, &mut value, entry)),
+        (Selector::Value(item), _) if differs(item) => {
+            return Err(invalid("the value differs from the path".into()).at(path));
+        }
         (Selector::Value(item), _) => add_value(schema, seed, node, &mut value, item.clone()),
-        (_, Some(text)) => parser.value(node, None, text).map(|child| value = child),
+        (_, Some(text)) => parser.value(node, text).map(|child| value = child),
         (_, None) => return Err(invalid("the edit needs a value".into()).at(path)),
     };
     parsed.map_err(|error| error.below(&parent))?;
+    if content == ParsedContent::State && written.insert.is_some() {
+        return Err(invalid("only the configuration has insert".into()).at(path));
+    }
     let insert = insert_of(schema, written, &parent, &target).map_err(|error| error.at(path))?;
     Ok(PathEdit { parent, target, operation, value, insert })
 }
@@ -144,6 +156,8 @@ pub(crate) fn key_of(schema: &Schema, step: &InstanceStep) -> Option<Key> {
 struct EditDrafts {
     by_node: BTreeMap<(NodeId, Option<Key>), EditDraft>,
     added: usize,
+    /// The entries that are the `point` of a draft, with the position of the last such draft.
+    points: BTreeMap<(NodeId, Option<Key>), usize>,
 }
 
 /// A node of an edit that later edits can still change.
@@ -155,6 +169,8 @@ struct EditDraft {
     /// The value of a leaf, anydata or anyxml.
     value: Option<EditValue>,
     insert: Option<Insert>,
+    /// True if an earlier edit has deleted the node, so that an entry has lost its place.
+    was_deleted: bool,
     children: EditDrafts,
 }
 
@@ -202,6 +218,7 @@ impl EditDraft {
             operation,
             value: None,
             insert: None,
+            was_deleted: false,
             children: EditDrafts::default(),
         }
     }
@@ -215,7 +232,9 @@ impl EditDraft {
 
     fn finish(self, schema: &Schema, key: Option<Key>) -> EditNode {
         let Self { step: InstanceStep { node, selector }, operation, .. } = self;
-        let (insert, mut children) = (self.insert.map(Box::new), self.children.finish(schema));
+        let is_last = self.was_deleted && order(schema, node) == OrderedBy::User;
+        let insert = self.insert.or(is_last.then_some(Insert::Last)).map(Box::new);
+        let mut children = self.children.finish(schema);
         let value = match (selector, key) {
             (Selector::Keys(values), Some(key)) => {
                 let leaf = |(node, value): (&NodeId, &_)| EditNode {
@@ -246,6 +265,9 @@ impl EditDrafts {
 
     fn put(&mut self, node: NodeId, key: Option<Key>, draft: EditDraft) {
         self.added += 1;
+        if let Some(Insert::Before(point) | Insert::After(point)) = &draft.insert {
+            self.points.insert((node, Some(point.clone())), self.added);
+        }
         self.by_node.insert((node, key), EditDraft { position: self.added, ..draft });
     }
 
@@ -294,7 +316,13 @@ impl EditDrafts {
                 self.by_node.get(&(place.0, None)).is_some_and(|d| removes(d.operation));
             match self.by_node.get_mut(&place) {
                 Some(old) if !removes(old.operation) => {
+                    let is_point = self.points.get(&place).is_some_and(|at| *at > old.position);
                     if old.combine(new, base, operation)? {
+                        if is_point {
+                            let message = "an entry that was edited and then was a point cannot \
+                                           be moved or deleted in the same request";
+                            return Err(invalid(message.into()));
+                        }
                         let moved = self.by_node.remove(&place);
                         let kept =
                             moved.filter(|d| base == Base::Datastore || !removes(d.operation));
@@ -308,7 +336,8 @@ impl EditDrafts {
                     }
                     self.put(place.0, place.1, new);
                 }
-                Some(_) | None if states_data => {
+                deleted if states_data => {
+                    new.was_deleted = deleted.is_some();
                     new.replace();
                     self.put(place.0, place.1, new);
                 }

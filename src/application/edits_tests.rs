@@ -30,7 +30,14 @@ fn apply(before: &Tree, edits: &[&str]) -> Result<Tree, String> {
 fn an_edit_in_json_does_what_it_does_in_xml() {
     let before = tree("c{ x=1 ll=1 u[a] u[b] }");
     for (edit, expected) in [
-        (r#"merge / {"d":"08","x":null}"#, Ok("c{ x=1 d=8 ll=1 u[a] u[b] }")),
+        (r#"merge / {"d":"08"}"#, Ok("c{ x=1 d=8 ll=1 u[a] u[b] }")),
+        (r#"merge / {"x":null}"#, Err("invalid-value /t:c/x")),
+        (r#"merge / {"u":[{"k":"d"},{"v":"1","\u006b":"c"}]}"#, Ok("c{ x=1 ll=1 u[a] u[b] u[d] u[c]{ v=1 } }")),
+        (r#"merge /u [{"k":"d"},{"k":"c"},{"k":"d"}]"#, Err("operation-failed /t:c/u[k='d']")),
+        (r#"merge / {"l":[{"k":"d"},{"k":"c"},{"k":"d"}]}"#, Err("operation-failed /t:c/l[k='d']")),
+        ("remove /ll [2]", Err("invalid-value /t:c/ll")),
+        ("merge /ll[.='2'] 3", Err("invalid-value /t:c/ll[.='2']")),
+        ("merge /ll[.='2'] 2", Ok("c{ x=1 ll=1 ll=2 u[a] u[b] }")),
         (r#"replace / {"t:p":{},"any":{"e":[1]}}"#, Ok("c{ p{} any='<e xmlns=\"urn:t\">1</e>' }")),
         ("replace /ll [3,2]", Ok("c{ x=1 ll=2 ll=3 u[a] u[b] }")),
         ("create /l[k='n']/l2[k2='07'][k1='m']", Ok("c{ x=1 ll=1 l[n]{ l2[m,7] } u[a] u[b] }")),
@@ -71,6 +78,8 @@ fn edits_in_one_request_do_what_they_do_one_after_the_other() {
         "remove /ll",
         "merge /u[k='c'] {} first",
         "merge /u[k='a'] {} last",
+        "remove /u[k='a']",
+        "merge /u[k='a']/v 1",
     ];
     let before = tree("c{ ll=1 ll=2 l[a]{ v=1 in{ a=1 } } u[a] u[b] }");
     for (first, second) in edits.iter().flat_map(|first| edits.map(|second| (*first, second))) {
@@ -84,4 +93,14 @@ fn edits_in_one_request_do_what_they_do_one_after_the_other() {
             }
         }
     }
+}
+
+#[test]
+fn a_point_is_not_taken_from_a_place_that_its_entry_has_left() {
+    let (first, last) = ("merge /u[k='b'] {} first", "merge /u[k='b'] {} last");
+    let (before, after_it) = (tree("c{ u[a] u[b] }"), "merge /u[k='c'] {} after /u[k='b']");
+    assert_eq!(apply(&before, &[first, after_it]), Ok(tree("c{ u[b] u[c] u[a] }")));
+    assert_eq!(apply(&before, &[after_it, first]), Ok(tree("c{ u[b] u[a] u[c] }")));
+    let refused = Err("invalid-value /t:c/u[k='b']".to_owned());
+    assert_eq!(apply(&before, &[first, after_it, last]), refused);
 }

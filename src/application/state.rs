@@ -6,14 +6,14 @@ use super::state_tree::{StateTree, rooted};
 use crate::datastore::edit::EditOperation;
 use crate::management::error::{ErrorInfo, ErrorTag, ErrorType, RequestError};
 use crate::management::filter::demand::{KeyValues, is_inside};
-use crate::yang::build::ParsedContent;
+use crate::yang::build::{ParsedContent, ParsedNode};
 use crate::yang::error::{DataError, DataErrorKind};
 use crate::yang::json::parse::JsonParser;
 use crate::yang::json::print::{push_string, push_value};
 use crate::yang::path::{InstancePath, Selector};
 use crate::yang::path_text;
 use crate::yang::schema::{NodeId, Schema};
-use crate::yang::tree::{Child, Container, KeyPath, Seed, Tree};
+use crate::yang::tree::{Container, KeyPath, Seed, Tree};
 use serde::Deserialize;
 use serde_json::json;
 use serde_json::value::RawValue;
@@ -25,7 +25,7 @@ pub(crate) struct ProviderAnswer {
     node: NodeId,
     seed: Seed,
     /// The data of `node`, by the instance of its parent.
-    instances: Vec<(InstancePath, Option<Child>)>,
+    instances: Vec<(InstancePath, ParsedNode)>,
     /// The positions in `instances`, which keeps the order of the provider.
     positions: BTreeMap<InstancePath, usize>,
 }
@@ -64,8 +64,7 @@ impl ProviderAnswer {
     /// # Errors
     /// The text says where the data do not fit the schema.
     pub(crate) fn add(&mut self, schema: &Schema, piece: &str) -> Result<(), String> {
-        self.parse(schema, piece)
-            .map_err(|error| format!("it sent invalid data: {}", describe(schema, &error)))
+        self.parse(schema, piece).map_err(|error| invalid_data(schema, &error))
     }
 
     fn parse(&mut self, schema: &Schema, piece: &str) -> Result<(), DataError> {
@@ -80,17 +79,15 @@ impl ProviderAnswer {
             let parent = self.parent(schema, &parser, &keys)?;
             let at = *self.positions.entry(parent.clone()).or_insert(self.instances.len());
             if at == self.instances.len() {
-                self.instances.push((parent, None));
+                self.instances.push((parent, ParsedNode::default()));
             }
-            let (Some((parent, child)), Some(value)) = (self.instances.get_mut(at), value) else {
+            let (Some((parent, data)), Some(value)) = (self.instances.get_mut(at), value) else {
                 continue;
             };
-            if child.is_some() && schema.node(self.node).elements().is_none() {
+            if data.child.is_some() && schema.node(self.node).elements().is_none() {
                 return Err(wrong("only arrays can be sent in parts".into()).at(parent.clone()));
             }
-            *child = parser
-                .value(self.node, child.take(), value.get())
-                .map_err(|it| it.below(parent))?;
+            parser.add(self.node, data, value.get()).map_err(|it| it.below(parent))?;
         }
         Ok(())
     }
@@ -104,7 +101,7 @@ impl ProviderAnswer {
         let value = |key: &NodeId| {
             let name = key_name(schema, *key, self.node);
             let text = given.get(&name).ok_or_else(|| wrong(format!("keys lacks {name}")))?;
-            parser.scalar(*key, text.get())
+            parser.scalar(*key, text)
         };
         let mut parent = schema_path(schema, self.node);
         parent.0.pop();
@@ -115,22 +112,29 @@ impl ProviderAnswer {
         Ok(parent)
     }
 
-    /// Returns the number of instances of the parent. The time of `finish` is proportional to it.
+    /// Returns the number of instances of the parent, and of their entries. The time of `finish` is
+    /// proportional to it.
     pub(crate) fn instances(&self) -> usize {
-        self.instances.len()
+        self.instances.iter().map(|(_, data)| 1 + data.entries()).sum()
     }
 
     /// Returns the state as a tree from the root.
-    pub(crate) fn finish(self, schema: &Schema) -> Container {
-        let roots = self.instances.into_iter().filter_map(|(parent, child)| {
-            Some(rooted(schema, self.seed, &parent.0, self.node, child?))
-        });
-        if self.positions.len() == 1 {
-            return roots.last().unwrap_or_default();
-        }
+    ///
+    /// # Errors
+    /// The text says which entry is repeated.
+    pub(crate) fn finish(self, schema: &Schema) -> Result<Container, String> {
         let mut tree = StateTree::default();
-        roots.for_each(|root| tree.merge(schema, &root));
-        tree.root
+        for (parent, data) in self.instances {
+            let child = data.finish(schema, self.seed, self.node);
+            let child = child.map_err(|error| invalid_data(schema, &error.below(&parent)))?;
+            let Some(child) = child else { continue };
+            let root = rooted(schema, self.seed, &parent.0, self.node, child);
+            if self.positions.len() == 1 {
+                return Ok(root);
+            }
+            tree.merge(schema, &root);
+        }
+        Ok(tree.root)
     }
 }
 
@@ -245,6 +249,10 @@ pub(super) fn describe(schema: &Schema, error: &DataError) -> String {
     let path = error.path.as_ref().filter(|path| !path.0.is_empty());
     let path = path.map(|path| path_text::print(schema, path) + ": ").unwrap_or_default();
     printable(&(path + &error.message))
+}
+
+fn invalid_data(schema: &Schema, error: &DataError) -> String {
+    format!("it sent invalid data: {}", describe(schema, error))
 }
 
 fn schema_path(schema: &Schema, node: NodeId) -> InstancePath {

@@ -26,7 +26,7 @@ fn check(path: &str, before: Value, after: Value, expected: Value) {
     let [before, after] = &[before, after].map(|content| {
         let (mut tree, top) = (Tree::empty(Seed(1)), schema.top[0]);
         let parser = JsonParser::new(schema, tree.seed, ParsedContent::Configuration);
-        let child = parser.value(top, None, &content.to_string()).unwrap();
+        let child = parser.value(top, &content.to_string()).unwrap();
         child.into_iter().for_each(|child| tree.root.set(top, child));
         tree
     });

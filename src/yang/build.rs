@@ -56,6 +56,49 @@ impl ParsedSiblings {
     }
 }
 
+/// The data of one node while they are parsed, perhaps from several texts.
+///
+/// Invariant: a list has only `rows`, and any other node has only `child`.
+#[derive(Debug, Default)]
+pub(crate) struct ParsedNode {
+    rows: Vec<(Key, Container)>,
+    pub(crate) child: Option<Child>,
+}
+
+impl ParsedNode {
+    /// Adds an entry of `list`, unless it lacks a key.
+    pub(crate) fn push(
+        &mut self,
+        schema: &Schema,
+        list: NodeId,
+        entry: Container,
+    ) -> Result<(), DataError> {
+        self.rows.push((entry_key(schema, list, &entry, self.rows.len())?, entry));
+        Ok(())
+    }
+
+    /// Returns the number of entries of a list. The time of `finish` is proportional to it.
+    pub(crate) fn entries(&self) -> usize {
+        self.rows.len()
+    }
+
+    /// Returns the data of `node`, if there are any. Fails if an entry is repeated.
+    pub(crate) fn finish(
+        self,
+        schema: &Schema,
+        seed: Seed,
+        node: NodeId,
+    ) -> Result<Option<Child>, DataError> {
+        if self.rows.is_empty() {
+            return Ok(self.child);
+        }
+        match Entries::of_rows(order(schema, node), seed, self.rows) {
+            Ok(entries) => Ok(Some(Child::List(entries))),
+            Err(entry) => Err(repeated(schema, node, schema.selector_of(node, &entry))),
+        }
+    }
+}
+
 /// Returns the child of `parent` with this name and module, if `content` may contain it.
 pub(crate) fn find_child(
     schema: &Schema,
@@ -114,10 +157,7 @@ pub(crate) fn add_entry(
     let Child::List(entries) = entries.get_or_insert_with(new) else {
         unreachable!("the data of a list are entries");
     };
-    let key = match key_values(schema, list, &entry)? {
-        values if values.is_empty() => position_key(entries.len()),
-        values => schema.list_key(list, &values),
-    };
+    let key = entry_key(schema, list, &entry, entries.len())?;
     if entries.get(&key).is_some() {
         return Err(repeated(schema, list, schema.selector_of(list, &entry)));
     }
@@ -159,6 +199,16 @@ impl Schema {
 /// Returns the order in which the entries of a list or leaf-list are stored.
 pub(crate) fn order(schema: &Schema, node: NodeId) -> OrderedBy {
     schema.node(node).elements().map_or(OrderedBy::System, |elements| elements.order)
+}
+
+fn entry_key(
+    schema: &Schema,
+    list: NodeId,
+    entry: &Container,
+    position: usize,
+) -> Result<Key, DataError> {
+    let values = key_values(schema, list, entry)?;
+    Ok(if values.is_empty() { position_key(position) } else { schema.list_key(list, &values) })
 }
 
 fn key_values(schema: &Schema, list: NodeId, entry: &Container) -> Result<Vec<Text>, DataError> {

@@ -188,7 +188,7 @@ impl Provider {
                 worker.run(name, len, move |it| answer.add(it, &text).map(|()| answer)).await?;
             if is_last {
                 let bytes = answer.instances() * BYTES_PER_INSTANCE;
-                return Ok(worker.run(name, bytes, |schema| answer.finish(schema)).await);
+                return worker.run(name, bytes, |schema| answer.finish(schema)).await;
             }
         }
     }

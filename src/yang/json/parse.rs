@@ -2,14 +2,15 @@
 //! in between.
 //!
 //! The parser checks names, types, keys and the cases of choices. It accepts more than the RFC in
-//! three ways, because programs produce these forms easily: any value may be a string, any number
-//! may be a JSON number, and a member with the value `null` is absent.
+//! three ways, because programs produce these forms easily: any value may be a string, a number or
+//! boolean may stand for its text except in a union, and in state and output a member with the
+//! value `null` is absent.
 //!
 //! The recursion is as deep as the schema, and serde_json ends it at 128 levels.
 
 use super::any::xml_of;
-use super::scalar::Scalar;
-use crate::yang::build::{ParsedContent, ParsedSiblings, add_entry, add_value, find_child};
+use super::scalar::scalar_of;
+use crate::yang::build::{ParsedContent, ParsedNode, ParsedSiblings, add_value, check_content, find_child};
 use crate::yang::error::{DataError, DataErrorKind};
 use crate::yang::path::{InstancePath, Selector};
 use crate::yang::path_text;
@@ -18,6 +19,8 @@ use crate::yang::tree::{Child, Container, Seed, Text};
 use crate::yang::types::ModuleNames;
 use serde::Deserialize;
 use serde::de::{self, DeserializeSeed, Deserializer, MapAccess, SeqAccess, Visitor};
+use serde_json::value::RawValue;
+use std::borrow::Cow;
 use std::cell::Cell;
 use std::fmt;
 
@@ -26,6 +29,9 @@ pub(crate) struct JsonParser<'s> {
     schema: &'s Schema,
     seed: Seed,
     content: ParsedContent,
+    /// True if a member with the value `null` is absent. In a request it is an error, because its
+    /// author may expect that it deletes the node.
+    pub(crate) allows_null: bool,
     /// The error in the data, while serde returns from the nested calls.
     fault: Cell<Option<DataError>>,
 }
@@ -33,7 +39,8 @@ pub(crate) struct JsonParser<'s> {
 impl<'s> JsonParser<'s> {
     /// Creates a parser for trees with this seed.
     pub(crate) fn new(schema: &'s Schema, seed: Seed, content: ParsedContent) -> Self {
-        Self { schema, seed, content, fault: Cell::new(None) }
+        let allows_null = matches!(content, ParsedContent::State | ParsedContent::Output);
+        Self { schema, seed, content, allows_null, fault: Cell::new(None) }
     }
 
     /// Parses an object with the children of `parent`, or with top-level nodes.
@@ -55,21 +62,26 @@ impl<'s> JsonParser<'s> {
         self.run(text, Object { parser: self, node: Some(list), keys })
     }
 
-    /// Parses the value of `node`. The entries of a list or leaf-list are added to those of
-    /// `earlier`. Returns `None` if there are no data.
-    pub(crate) fn value(
-        &self,
-        node: NodeId,
-        earlier: Option<Child>,
-        text: &str,
-    ) -> Result<Option<Child>, DataError> {
-        self.run(text, Value { parser: self, node, earlier })
+    /// Parses the value of `node`. Returns `None` if there are no data.
+    pub(crate) fn value(&self, node: NodeId, text: &str) -> Result<Option<Child>, DataError> {
+        let mut data = ParsedNode::default();
+        self.add(node, &mut data, text)?;
+        data.finish(self.schema, self.seed, node)
     }
 
-    /// Parses a single value of the leaf or leaf-list `node`, and returns its canonical form.
-    pub(crate) fn scalar(&self, node: NodeId, text: &str) -> Result<Text, DataError> {
-        let scalar = self.run(text, std::marker::PhantomData::<Scalar<'_>>)?;
-        canonical(self.schema, node, &scalar.0)
+    /// Parses the value of `node` into `data`. Entries are added to the earlier ones.
+    pub(crate) fn add(
+        &self,
+        node: NodeId,
+        data: &mut ParsedNode,
+        text: &str,
+    ) -> Result<(), DataError> {
+        self.run(text, Value { parser: self, node, data })
+    }
+
+    /// Returns the canonical form of a single value of the leaf or leaf-list `node`.
+    pub(crate) fn scalar(&self, node: NodeId, json: &RawValue) -> Result<Text, DataError> {
+        scalar_of(self.schema, node, json.get())
     }
 
     fn run<'de, S: DeserializeSeed<'de>>(
@@ -129,6 +141,11 @@ pub(crate) fn parse_path(schema: &Schema, text: &str) -> Result<InstancePath, Da
     Ok(path)
 }
 
+/// The name of a member. It is copied only if it has escapes.
+#[derive(Deserialize)]
+#[serde(transparent)]
+struct MemberName<'a>(#[serde(borrow)] Cow<'a, str>);
+
 /// The members of a container, a list entry or an operation, or the top-level nodes.
 struct Object<'p, 's> {
     parser: &'p JsonParser<'s>,
@@ -144,10 +161,23 @@ impl Object<'_, '_> {
         siblings: &mut ParsedSiblings,
     ) -> Result<(), A::Error> {
         let parser = self.parser;
-        while let Some(Scalar(name)) = map.next_key()? {
-            let node = self.look_up(&name).map_err(|fault| parser.fail(fault))?;
-            if let Some(child) = map.next_value_seed(Value { parser, node, earlier: None })? {
-                siblings.put(parser.schema, node, child).map_err(|fault| parser.fail(fault))?;
+        let JsonParser { schema, seed, content, .. } = *parser;
+        // Members mostly come in the order of the schema, so the next children are tried first.
+        let parent = self.node.filter(|_| content != ParsedContent::Output).map(|id| schema.node(id));
+        let mut following = parent.map_or(&[][..], |parent| &parent.children).iter().copied();
+        while let Some(MemberName(name)) = map.next_key()? {
+            let is_it = |id: &NodeId| {
+                let node = schema.node(*id);
+                *node.name == *name && parent.is_some_and(|it| it.module == node.module)
+            };
+            let node = match following.find(is_it) {
+                Some(node) => check_content(schema, content, node).map(|()| node),
+                None => self.look_up(&name),
+            };
+            let (node, mut data) = (node.map_err(|f| parser.fail(f))?, ParsedNode::default());
+            map.next_value_seed(Value { parser, node, data: &mut data })?;
+            if let Some(child) = data.finish(schema, seed, node).map_err(|f| parser.fail(f))? {
+                siblings.put(schema, node, child).map_err(|fault| parser.fail(fault))?;
             }
         }
         Ok(())
@@ -197,6 +227,9 @@ impl<'de> Visitor<'de> for Object<'_, '_> {
         let mut siblings = ParsedSiblings::default();
         let read = self.members(map, &mut siblings);
         let content = siblings.finish();
+        if read.is_ok() && self.keys.is_empty() {
+            return Ok(content);
+        }
         let whole = read.and_then(|()| self.with_keys(content.clone()).map_err(|f| parser.fail(f)));
         whole.map_err(|error| match self.node {
             Some(node) if self.keys.is_empty() => {
@@ -212,13 +245,13 @@ impl<'de> Visitor<'de> for Object<'_, '_> {
 struct Value<'p, 's> {
     parser: &'p JsonParser<'s>,
     node: NodeId,
-    earlier: Option<Child>,
+    data: &'p mut ParsedNode,
 }
 
 impl<'de> DeserializeSeed<'de> for Value<'_, '_> {
-    type Value = Option<Child>;
+    type Value = ();
 
-    fn deserialize<D: Deserializer<'de>>(self, json: D) -> Result<Option<Child>, D::Error> {
+    fn deserialize<D: Deserializer<'de>>(self, json: D) -> Result<(), D::Error> {
         let (parser, node) = (self.parser, self.node);
         json.deserialize_option(self).map_err(|error| {
             let fault = parser.take_fault(&error);
@@ -232,27 +265,29 @@ impl<'de> DeserializeSeed<'de> for Value<'_, '_> {
 }
 
 impl<'de> Visitor<'de> for Value<'_, '_> {
-    type Value = Option<Child>;
+    type Value = ();
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("an array")
     }
 
-    fn visit_none<E>(self) -> Result<Option<Child>, E> {
-        Ok(self.earlier)
+    fn visit_none<E: de::Error>(self) -> Result<(), E> {
+        let message = "null is not a value: remove the node, or write [null] for the type empty";
+        let fail = || self.parser.fail(DataError::new(DataErrorKind::InvalidValue, message));
+        self.parser.allows_null.then_some(()).ok_or_else(fail)
     }
 
-    fn visit_some<D: Deserializer<'de>>(self, json: D) -> Result<Option<Child>, D::Error> {
+    fn visit_some<D: Deserializer<'de>>(self, json: D) -> Result<(), D::Error> {
         let (parser, node) = (self.parser, self.node);
-        match parser.schema.node(node).kind {
+        self.data.child = match parser.schema.node(node).kind {
             NodeKind::Leaf(_) => {
-                let value = canonical(parser.schema, node, &Scalar::deserialize(json)?.0);
-                value.map(|value| Some(Child::Leaf(value))).map_err(|fault| parser.fail(fault))
+                let value = parser.scalar(node, Deserialize::deserialize(json)?);
+                Some(Child::Leaf(value.map_err(|fault| parser.fail(fault))?))
             }
-            NodeKind::List(_) | NodeKind::LeafList(_) => json.deserialize_seq(self),
+            NodeKind::List(_) | NodeKind::LeafList(_) => return json.deserialize_seq(self),
             NodeKind::Anydata { .. } | NodeKind::Anyxml { .. } => {
                 let xml = xml_of(parser.schema, node, &serde_json::Value::deserialize(json)?);
-                xml.map(|xml| Some(Child::Any(xml.into()))).map_err(|fault| parser.fail(fault))
+                Some(Child::Any(xml.map_err(|fault| parser.fail(fault))?.into()))
             }
             NodeKind::Container { .. }
             | NodeKind::Rpc { .. }
@@ -260,27 +295,28 @@ impl<'de> Visitor<'de> for Value<'_, '_> {
             | NodeKind::Notification => {
                 let content = Object { parser, node: Some(node), keys: &[] }.deserialize(json)?;
                 let is_implied = parser.schema.node(node).is_non_presence_container();
-                Ok((!content.is_empty() || !is_implied).then_some(Child::Container(content)))
+                (!content.is_empty() || !is_implied).then_some(Child::Container(content))
             }
-        }
+        };
+        Ok(())
     }
 
-    fn visit_seq<A: SeqAccess<'de>>(self, mut array: A) -> Result<Option<Child>, A::Error> {
-        let Self { parser, node, earlier: mut entries } = self;
+    fn visit_seq<A: SeqAccess<'de>>(self, mut array: A) -> Result<(), A::Error> {
+        let Self { parser, node, data } = self;
         let JsonParser { schema, seed, .. } = *parser;
         if schema.node(node).list().is_some() {
             while let Some(entry) =
                 array.next_element_seed(Object { parser, node: Some(node), keys: &[] })?
             {
-                add_entry(schema, seed, node, &mut entries, entry).map_err(|f| parser.fail(f))?;
+                data.push(schema, node, entry).map_err(|fault| parser.fail(fault))?;
             }
         } else {
-            while let Some(Scalar(text)) = array.next_element()? {
-                canonical(schema, node, &text)
-                    .and_then(|value| add_value(schema, seed, node, &mut entries, value))
+            while let Some(json) = array.next_element()? {
+                parser.scalar(node, json)
+                    .and_then(|value| add_value(schema, seed, node, &mut data.child, value))
                     .map_err(|fault| parser.fail(fault))?;
             }
         }
-        Ok(entries)
+        Ok(())
     }
 }

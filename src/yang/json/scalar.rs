@@ -1,55 +1,146 @@
 //! The JSON values that stand for the value of a leaf (RFC 7951, 6).
 
-use serde::de::{self, Deserialize, Deserializer, SeqAccess, Visitor};
+use super::parse::canonical;
+use crate::yang::error::{DataError, DataErrorKind};
+use crate::yang::schema::{NodeId, Schema, Type, TypeId};
+use crate::yang::tree::Text;
 use std::borrow::Cow;
-use std::fmt;
 
-/// The text of a string, a number or a boolean. `[null]` has the empty text.
-pub(super) struct Scalar<'de>(pub(super) Cow<'de, str>);
+/// The JSON types of the values of leafs.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum JsonType {
+    String,
+    Number,
+    Boolean,
+    /// `[null]`
+    Empty,
+}
 
-impl<'de> Deserialize<'de> for Scalar<'de> {
-    fn deserialize<D: Deserializer<'de>>(json: D) -> Result<Self, D::Error> {
-        json.deserialize_any(ScalarVisitor).map(Self)
+/// Returns the canonical form of a value of the leaf or leaf-list `node`. `json` is valid JSON.
+///
+/// # Errors
+/// The type of the node does not have this value.
+pub(super) fn scalar_of(schema: &Schema, node: NodeId, json: &str) -> Result<Text, DataError> {
+    let (given, text) = text_of(json)?;
+    let value = canonical(schema, node, &text)?;
+    let Some(own) = schema.type_of(node) else { return Ok(value) };
+    if given != JsonType::Empty && !is_union(schema, own) {
+        return Ok(value);
+    }
+    let accepts = |given| has_member(schema, own, given, &|id| schema.is_value(node, id, &text));
+    if given != JsonType::String && !accepts(given) {
+        return Err(invalid("the type does not have this value with this JSON type"));
+    }
+    // A tree stores only the text, which belongs to the first member that accepts it, as in XML.
+    // So the string "07" would become the number 7.
+    let is_other = |id| json_type(schema.type_facts(id)) != JsonType::String;
+    if given == JsonType::String
+        && value != *text
+        && schema.value_type(node, &text).is_some_and(is_other)
+        && accepts(given)
+    {
+        return Err(invalid("the union would store this string as a number with another text"));
+    }
+    Ok(value)
+}
+
+/// Returns the type and the text. A number keeps its digits, which `f64` would round.
+fn text_of(json: &str) -> Result<(JsonType, Cow<'_, str>), DataError> {
+    let of_serde = |error: serde_json::Error| invalid(&error.to_string());
+    Ok(match json.as_bytes() {
+        [b'"', inner @ .., b'"'] if !inner.contains(&b'\\') => {
+            (JsonType::String, json.get(1..=inner.len()).unwrap_or_default().into())
+        }
+        [b'"', ..] => {
+            (JsonType::String, serde_json::from_str::<String>(json).map_err(of_serde)?.into())
+        }
+        [b't' | b'f', ..] => (JsonType::Boolean, json.into()),
+        [b'-' | b'0'..=b'9', rest @ ..] if rest.iter().any(|it| matches!(it, b'e' | b'E')) => {
+            let number = serde_json::from_str::<f64>(json).map_err(of_serde)?;
+            (JsonType::Number, number.to_string().into())
+        }
+        [b'-' | b'0'..=b'9', ..] => (JsonType::Number, json.into()),
+        _ if serde_json::from_str::<[(); 1]>(json).is_ok() => (JsonType::Empty, "".into()),
+        _ => return Err(invalid("a value must be a string, a number, a boolean or [null]")),
+    })
+}
+
+fn is_union(schema: &Schema, id: TypeId) -> bool {
+    let facts = schema.type_facts(id);
+    matches!(facts, Type::Union(_))
+        || matches!(facts, Type::Leafref { target_type, .. } if is_union(schema, *target_type))
+}
+
+/// Returns whether the type, or a member of it, has the JSON type and accepts a value (RFC 7951,
+/// 6.10). The schema has no circular types.
+fn has_member(
+    schema: &Schema,
+    id: TypeId,
+    given: JsonType,
+    accepts: &dyn Fn(TypeId) -> bool,
+) -> bool {
+    let (facts, has) = (schema.type_facts(id), |id: &TypeId| has_member(schema, *id, given, accepts));
+    if let Type::Union(members) = facts {
+        members.iter().any(has)
+    } else if let Type::Leafref { target_type, .. } = facts {
+        has(target_type)
+    } else {
+        json_type(facts) == given && accepts(id)
     }
 }
 
-struct ScalarVisitor;
-
-impl<'de> Visitor<'de> for ScalarVisitor {
-    type Value = Cow<'de, str>;
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a string, a number, a boolean or [null]")
+/// Numbers of 64 bits and decimals count as numbers, although they may also be strings.
+fn json_type(facts: &Type) -> JsonType {
+    if matches!(facts, Type::Int { .. } | Type::Uint { .. } | Type::Decimal64 { .. }) {
+        JsonType::Number
+    } else if matches!(facts, Type::Boolean) {
+        JsonType::Boolean
+    } else if matches!(facts, Type::Empty) {
+        JsonType::Empty
+    } else {
+        JsonType::String
     }
+}
 
-    fn visit_borrowed_str<E>(self, text: &'de str) -> Result<Self::Value, E> {
-        Ok(Cow::Borrowed(text))
-    }
+fn invalid(message: &str) -> DataError {
+    DataError::new(DataErrorKind::InvalidValue, message)
+}
 
-    fn visit_str<E>(self, text: &str) -> Result<Self::Value, E> {
-        Ok(Cow::Owned(text.to_owned()))
-    }
+#[cfg(test)]
+mod tests {
+    use super::scalar_of;
+    use crate::yang::libyang::compile_for_test;
 
-    fn visit_bool<E>(self, value: bool) -> Result<Self::Value, E> {
-        Ok(Cow::Borrowed(if value { "true" } else { "false" }))
-    }
-
-    fn visit_u64<E>(self, number: u64) -> Result<Self::Value, E> {
-        Ok(Cow::Owned(number.to_string()))
-    }
-
-    fn visit_i64<E>(self, number: i64) -> Result<Self::Value, E> {
-        Ok(Cow::Owned(number.to_string()))
-    }
-
-    fn visit_f64<E>(self, number: f64) -> Result<Self::Value, E> {
-        Ok(Cow::Owned(number.to_string()))
-    }
-
-    fn visit_seq<A: SeqAccess<'de>>(self, mut array: A) -> Result<Self::Value, A::Error> {
-        match array.next_element::<()>() {
-            Ok(Some(())) => Ok(Cow::Borrowed("")),
-            Ok(None) | Err(_) => Err(de::Error::invalid_type(de::Unexpected::Seq, &self)),
+    #[track_caller]
+    fn check(type_statement: &str, cases: &[(&str, Option<&str>)]) {
+        let leaf = format!("leaf l {{ type {type_statement} }}");
+        let module = format!("module m {{ yang-version 1.1; namespace m; prefix m; {leaf} }}");
+        let schema = compile_for_test(&[("m", &module)]);
+        for (json, expected) in cases {
+            assert_eq!(scalar_of(&schema, schema.top[0], json).ok().as_deref(), *expected, "{json}");
         }
+    }
+
+    #[test]
+    fn a_union_respects_the_json_type() {
+        let union = "union { type uint16; type string; }";
+        check(union, &[("13", Some("13")), ("13.5", None), ("true", None), ("[null]", None)]);
+        check(union, &[("\"13.5\"", Some("13.5")), ("\"7\"", Some("7")), ("\"007\"", None)]);
+        let union = "union { type empty; type boolean; type uint64; }";
+        check(union, &[("[ null ]", Some("")), ("true", Some("true")), ("\"07\"", Some("7"))]);
+    }
+
+    #[test]
+    fn a_number_is_not_rounded() {
+        let exact = "1234567890.123456789";
+        check("decimal64 { fraction-digits 9; }", &[(exact, Some(exact)), ("1e-2", Some("0.01"))]);
+        check("int64;", &[("9007199254740993.4", None), ("1e400", None)]);
+    }
+
+    #[test]
+    fn a_string_is_decoded_and_is_no_array() {
+        let cases = [(r#""a\u00e4\"""#, Some("aä\"")), ("\"\"", Some("")), (r#""\ud800""#, None)];
+        check("string;", &cases);
+        check("string;", &[("[null]", None), ("[]", None), ("{}", None), ("null", None)]);
     }
 }

@@ -7,6 +7,7 @@ use super::sequence::{Anchors, AnchorsBuilder};
 use super::{Key, Seed};
 use crate::base::steps::{Steps, Stopped};
 use crate::yang::schema::OrderedBy;
+use std::collections::BTreeSet;
 
 /// The entries of a list or leaf-list by key. If the system orders them, their keys ascend. If the
 /// user orders them, they stay in the order in which they were inserted and moved.
@@ -51,6 +52,33 @@ impl<V> Entries<V> {
     /// Creates an empty list or leaf-list.
     pub(crate) fn new(order: OrderedBy, seed: Seed) -> Self {
         Self { order, pages: Pages::default(), anchors: Anchors::new(seed) }
+    }
+
+    /// Creates a list or leaf-list from all its entries, much faster than by inserting each one.
+    ///
+    /// # Errors
+    /// The value is that of an entry whose key is repeated.
+    pub(crate) fn of_rows(order: OrderedBy, seed: Seed, mut rows: Vec<(Key, V)>) -> Result<Self, V>
+    where
+        V: Clone,
+    {
+        // Rows are often in order already, or in a few runs, which the stable sort finds.
+        if order == OrderedBy::System {
+            rows.sort_by(|(a, _), (b, _)| a.cmp(b));
+        }
+        let mut sorted: Vec<_> = rows.iter().collect();
+        sorted.sort_by_key(|(key, _)| key);
+        if let Some([_, (_, value)]) = sorted.windows(2).find(|it| matches!(it, [a, b] if a.0 == b.0)) {
+            return Err(value.clone());
+        }
+        let (mut pages, mut anchors) = (PagesBuilder::new(seed), AnchorsBuilder::default());
+        for (key, value) in rows {
+            match order {
+                OrderedBy::System => _ = pages.push(key, value),
+                OrderedBy::User => anchors.push(key.clone(), pages.push(key, value)),
+            }
+        }
+        Ok(Self { order, pages: pages.finish(), anchors: anchors.finish(seed) })
     }
 
     /// Returns whether the system or the user orders the entries.
@@ -230,13 +258,15 @@ pub(crate) struct EntriesBuilder<V> {
     seed: Seed,
     pages: PagesBuilder<V>,
     anchors: AnchorsBuilder,
+    /// The keys, if the user orders the entries.
+    keys: BTreeSet<Key>,
 }
 
 impl<V> EntriesBuilder<V> {
     /// Creates a builder without entries.
     pub(crate) fn new(order: OrderedBy, seed: Seed) -> Self {
         let (pages, anchors) = (PagesBuilder::new(seed), AnchorsBuilder::default());
-        Self { order, seed, pages, anchors }
+        Self { order, seed, pages, anchors, keys: BTreeSet::new() }
     }
 
     /// Adds the next entry. Returns `false` and changes nothing if the key is not greater than the
@@ -250,7 +280,7 @@ impl<V> EntriesBuilder<V> {
                 self.pages.push(key, value);
             }
             OrderedBy::User => {
-                if self.anchors.contains(&key) {
+                if !self.keys.insert(key.clone()) {
                     return false;
                 }
                 let level = self.pages.push(key.clone(), value);
@@ -262,6 +292,7 @@ impl<V> EntriesBuilder<V> {
 
     /// Returns the entries.
     pub(crate) fn finish(self) -> Entries<V> {
+        drop(self.keys);
         let anchors = self.anchors.finish(self.seed);
         Entries { order: self.order, pages: self.pages.finish(), anchors }
     }

@@ -9,7 +9,6 @@
 use super::entries::InsertPosition;
 use super::pages::{BtreeBody, MovedKeys, Pages, PagesBuilder, Row, RowPath, level};
 use super::{Key, Seed};
-use std::collections::BTreeMap;
 
 /// The anchors of a sequence of rows, by key.
 #[derive(Debug, Clone)]
@@ -182,18 +181,14 @@ impl Anchors {
 /// A builder for the anchors of rows that come in their order.
 #[derive(Debug, Default)]
 pub(super) struct AnchorsBuilder {
-    by_key: BTreeMap<Key, Option<Key>>,
+    anchors: Vec<(Key, Option<Key>)>,
     /// The first key of each node that is not complete yet, from the lowest level up. `None` is the
     /// first key of the whole sequence.
     firsts: Vec<Option<Key>>,
 }
 
 impl AnchorsBuilder {
-    pub(super) fn contains(&self, key: &Key) -> bool {
-        self.by_key.contains_key(key)
-    }
-
-    /// Adds a key after all others. `level` is the number of tree nodes (see
+    /// Adds a new key after all others. `level` is the number of tree nodes (see
     /// `Pages`, not YANG nodes) that end directly before the row
     /// with this key, as `PagesBuilder::push` returns it.
     pub(super) fn push(&mut self, key: Key, level: usize) {
@@ -204,12 +199,13 @@ impl AnchorsBuilder {
         for first in self.firsts.iter_mut().take(level) {
             *first = Some(key.clone());
         }
-        self.by_key.insert(key, anchor);
+        self.anchors.push((key, anchor));
     }
 
-    pub(super) fn finish(self, seed: Seed) -> Anchors {
+    pub(super) fn finish(mut self, seed: Seed) -> Anchors {
+        self.anchors.sort_by(|(a, _), (b, _)| a.cmp(b));
         let mut pages = PagesBuilder::new(seed);
-        for (key, anchor) in self.by_key {
+        for (key, anchor) in self.anchors {
             pages.push(key, anchor);
         }
         Anchors { seed: seed.0.to_le_bytes(), by_key: pages.finish() }

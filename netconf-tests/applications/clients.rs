@@ -61,13 +61,13 @@ fn check_features(language: Language) {
     let rename = r#"<rename xmlns="urn:bench:device"><hostname>own</hostname></rename>"#;
     let output = session.request(rename).raw;
     assert!(output.contains(">own<") && output.contains(">port0<"), "{output}");
-    probe.prints(&["hostname own"]);
+    probe.prints(&["hostname own", "commit 0000001 look fail"]);
     let refusal = session.request(r#"<rename xmlns="urn:bench:device"/>"#).error();
     assert_eq!(refusal.tag, "invalid-value");
     assert_eq!(session.request(PORTS).raw.matches(">18446744073709551615<").count(), 2);
 
     agent.crash();
-    probe.prints(&["commit 0000001 look fail", "hostname own", "whole"]);
+    probe.prints(&["hostname own", "whole"]);
     let mut session = agent.session();
     eventually("pushed state", || session.request(HEALTH).raw.contains(">good<").then_some(()));
 

@@ -134,6 +134,19 @@ fn after_a_failure_the_version_before_is_the_last_applied_one() {
 }
 
 #[test]
+fn commits_fail_until_each_failed_entry_is_applied_or_gone() {
+    let (none, first) = (json!({}), json!({"first": true}));
+    check(|script| {
+        assert_eq!(script.ask(1, "commit", "1=fail", &none), 2);
+        assert_eq!(script.ask(2, "commit", "2=broken", &none), 1);
+        assert_eq!(script.ask(3, "commit", "3=a", &none), 1);
+        assert_eq!(script.ask(4, "commit", "1=fail 3=a", &first), 0);
+        assert_eq!(script.ask(5, "commit", "4=a", &none), 0);
+        script.probe.prints(&["commit 1 - fail", "commit 3 - a", "whole", "commit 4 - a"]);
+    });
+}
+
+#[test]
 fn revisions_are_applied_although_the_agent_has_stopped_reading() {
     check(|script| {
         script.connection.as_ref().unwrap().get_ref().shutdown(Shutdown::Read).unwrap();

@@ -376,11 +376,12 @@ static void add_value_if_set(buffer *out, const char *name, const quorate_value 
 
 /* ---- The state of an application ---- */
 
-/* An entry that the commit callback has applied. */
+/* An entry that the commit callback has applied. If it has only failed, it has no "before". */
 typedef struct applied {
     struct applied *next;
     unsigned long long seen_in; /* The last request that contained this entry. */
     int has_failed;             /* The callback failed for a later version. */
+    document *retry;            /* That version, for the next commit. */
     char *deletion;             /* The entry that would delete it, as JSON, after the path. */
     char path[];
 } applied;
@@ -390,7 +391,7 @@ typedef enum { SUBSCRIPTION, PROVIDER, OPERATION, STATE } kind;
 typedef struct registration {
     struct registration *next;
     kind kind;
-    int has_items;
+    int has_items, has_retries;
     quorate_change *prepare, *commit;
     quorate_callback *answer;
     quorate_options options;
@@ -798,11 +799,12 @@ static void forget_applied(registration *list, applied **link)
     applied *entry = *link;
     *link = entry->next;
     list->applied_count--;
+    free_document(entry->retry);
     free(entry);
 }
 
-/* Returns the record of an entry that has an "after", or NULL if memory runs out. */
-static applied *new_applied(const quorate_value *entry)
+/* Returns the record of an entry in this version, or NULL if memory runs out. */
+static applied *new_applied(const quorate_value *entry, const quorate_value *version)
 {
     const char *path = quorate_text(entry, "path");
     size_t path_size = strlen(path) + 1;
@@ -810,7 +812,7 @@ static applied *new_applied(const quorate_value *entry)
     add(&json, "{");
     add_text_if_set(&json, "path", path);
     add_value_if_set(&json, "keys", quorate_member(entry, "keys"));
-    add_value_if_set(&json, "before", quorate_member(entry, "after"));
+    add_value_if_set(&json, "before", version);
     add(&json, "}");
     applied *record = json.failed ? NULL : calloc(1, sizeof *record + path_size + json.length + 1);
     if (record) {
@@ -844,66 +846,89 @@ static int deliver_again(quorate_call *call, registration *list, const applied *
     }
     call->data = list->options.data;
     call->entry = entry ? entry : deletion->values;
-    int result = list->commit(call, quorate_member(deletion->values, "before"),
-                              quorate_member(entry, "after"));
+    const quorate_value *before = quorate_member(deletion->values, "before");
+    const quorate_value *after = quorate_member(entry, "after");
+    int result = before || after ? list->commit(call, before, after) : 0;
     free_document(deletion);
     return succeeded(call, result);
+}
+
+/* Keeps an entry for which the commit callback has failed, for the next commit. */
+static void note_failure(quorate *agent, registration *list, applied *known, const char *entry,
+                         size_t length)
+{
+    free_document(known->retry);
+    known->has_failed = list->has_retries = 1;
+    known->seen_in = agent->change_count;
+    if (!(known->retry = parse(entry, length)))
+        fail_for_good(agent, "out of memory");
 }
 
 /* Runs the commit callback, unless it has applied the same entry before. */
 static void commit_entry(quorate_call *call, registration *list, const quorate_value *entry)
 {
-    const quorate_value *after = quorate_member(entry, "after");
+    const quorate_value *before = quorate_member(entry, "before"), *after = quorate_member(entry, "after");
     applied *record = NULL;
-    if (!grow_applied(list) || (after && !(record = new_applied(entry)))) {
+    if (!grow_applied(list) || (after && !(record = new_applied(entry, after)))) {
         fail_for_good(call->agent, "out of memory");
         return;
     }
     applied **link = find_applied(list, quorate_text(entry, "path")), *known = *link;
     int is_applied;
-    if (known && (known->has_failed || (record && !quorate_member(entry, "before"))))
+    if (known && (known->has_failed || (record && !before)))
         is_applied = (!known->has_failed && !strcmp(known->deletion, record->deletion)) ||
                      deliver_again(call, list, known, entry);
-    else if (!known && after) {
-        /* If the entry has a "before", the callback has failed for it. */
-        call->data = list->options.data;
-        call->entry = entry;
-        is_applied = succeeded(call, list->commit(call, NULL, after));
-    } else
-        is_applied = (after || quorate_member(entry, "before")) &&
-                     deliver(call, list, list->commit, entry);
-    if (known && is_applied) {
-        forget_applied(list, link);
+    else
+        is_applied = !(after || before) || deliver(call, list, list->commit, entry);
+    if (!is_applied) {
+        free(record);
+        record = known ? NULL : new_applied(entry, NULL);
+        if (known || record)
+            note_failure(call->agent, list, known ? known : record, entry->source, entry->source_length);
+        else
+            fail_for_good(call->agent, "out of memory");
     } else if (known) {
-        known->has_failed = 1;
-        known->seen_in = call->agent->change_count;
+        forget_applied(list, link);
     }
-    if (record && is_applied) {
+    if (record) {
         record->seen_in = call->agent->change_count;
         record->next = *link;
         *link = record;
         list->applied_count++;
-    } else {
-        free(record);
     }
 }
 
-/* Deletes the entries that the whole content did not contain, in the later subscriptions first. */
-static void delete_unseen(quorate_call *call, registration *list)
+/* Handles the entries that a commit has not mentioned, in the later subscriptions first. After the
+ * whole content, they are deleted. Otherwise those that have failed are tried again. */
+static void commit_unseen(quorate_call *call, registration *list, int is_first)
 {
     if (!list)
         return;
-    delete_unseen(call, list->next);
-    for (size_t i = 0; i < list->bucket_count; i++)
-        for (applied **link = &list->buckets[i]; *link;) {
-            int is_seen = (*link)->seen_in == call->agent->change_count;
-            if (!is_seen && deliver_again(call, list, *link, NULL)) {
-                forget_applied(list, link);
-                continue;
+    commit_unseen(call, list->next, is_first);
+    document *retries = NULL;
+    size_t count = is_first || list->has_retries ? list->bucket_count : 0;
+    list->has_retries = 0;
+    for (size_t i = 0; i < count; i++)
+        for (applied **link = &list->buckets[i], *known; (known = *link);) {
+            int is_seen = known->seen_in == call->agent->change_count;
+            if (!is_seen && is_first) {
+                if (deliver_again(call, list, known, NULL)) {
+                    forget_applied(list, link);
+                    continue;
+                }
+                note_failure(call->agent, list, known, known->deletion, strlen(known->deletion));
+            } else if (!is_seen && known->retry) {
+                known->retry->next = retries;
+                retries = known->retry;
+                known->retry = NULL;
             }
-            (*link)->has_failed |= !is_seen;
-            link = &(*link)->next;
+            list->has_retries |= known->retry != NULL;
+            link = &known->next;
         }
+    for (document *entry; (entry = retries); free_document(entry)) {
+        retries = entry->next;
+        commit_entry(call, list, entry->values);
+    }
 }
 
 static void prepare_entry(quorate_call *call, registration *to, const quorate_value *entry)
@@ -990,8 +1015,8 @@ static void finish_change(quorate *agent, const char *phase)
 {
     quorate_call *call = &agent->change;
     if (!strcmp(phase, "commit")) {
-        if (quorate_true(call->parameters, "first") && !agent->has_failed)
-            delete_unseen(call, agent->registrations);
+        if (!agent->has_failed)
+            commit_unseen(call, agent->registrations, quorate_true(call->parameters, "first"));
         call->data = agent->settings.data;
         call->entry = NULL;
         if (agent->settings.applied)

@@ -99,7 +99,8 @@ class Application:
         At first, it gets the whole content. After a reconnect, it gets the entries that differ
         from those that it has applied, and those for which it failed. Items are not remembered:
         all of them come again, and `applied` tells when that was the case. Neither is the order of
-        a list remembered: `get` it then. After a failure, `before` is the last applied version.
+        a list remembered: `get` it then. An entry that has failed comes again with each later
+        commit, and its `before` is the last applied version.
         """
         return self._subscribe("commit", path, form)
 
@@ -289,7 +290,7 @@ class _Subscription:
     def __init__(self, settings, current):
         self.settings, self.functions, self._current = settings, {}, current
         # Entries are stored as bytes: these are small, and the application cannot modify them.
-        self._applied, self._failed = {}, set()
+        self._applied, self._failed = {}, {}
 
     def call(self, phase, entry):
         self._current.entry = entry
@@ -303,27 +304,32 @@ class _Subscription:
         if "op" in entry:
             return self.call("commit", entry)
         path, after = entry["path"], entry.get("after")
-        has_failed = path in self._failed
+        has_failed = self._failed.pop(path, None)
         if path in self._applied and (has_failed or "before" not in entry):
             entry["before"] = marshal.loads(self._applied[path])[1]
             if entry["before"] == after and not has_failed:
                 return
-        elif has_failed and after is not None:
+        elif has_failed:
             entry.pop("before", None)
-        stored = marshal.dumps((entry.get("keys"), after))
-        self._failed.add(path)
+            if after is None:
+                return
+        stored = self._failed[path] = marshal.dumps((entry.get("keys"), after))
         self.call("commit", entry)
-        self._failed.discard(path)
+        del self._failed[path]
         if after is None:
             self._applied.pop(path, None)
         else:
             self._applied[path] = stored
 
-    def deletions(self, seen):
-        """Yields a deletion for each applied entry whose path is not in `seen`."""
-        for path in [path for path in self._applied if path not in seen]:
-            keys, before = marshal.loads(self._applied[path])
-            yield _members(path=path, keys=keys, before=before)
+    def unseen(self, seen, first):
+        """Yields the entries that a commit has not mentioned, but that still need a call.
+
+        After the whole content, these are deletions. Otherwise they are those that have failed.
+        """
+        known = {**self._applied, **self._failed} if first else self._failed
+        for path, stored in [item for item in known.items() if item[0] not in seen]:
+            keys, version = marshal.loads(stored)
+            yield _members(path=path, keys=keys, **{"before" if first else "after": version})
 
 
 class _Changes:
@@ -375,9 +381,9 @@ class _Changes:
 
     def _finish(self, id, phase, request):
         first = request.get("first", False)
-        if first:
+        if phase == "commit":
             for subscription in reversed(self._subscriptions):
-                for entry in subscription.deletions(self._seen[subscription]):
+                for entry in subscription.unseen(self._seen[subscription], first):
                     self._attempt(subscription.commit, entry)
         if phase == "commit" and self._applied:
             self._attempt(self._applied, first)

@@ -61,6 +61,10 @@ fn an_edit_in_json_does_what_it_does_in_xml() {
     }
     let deep = format!("merge /any {}1{}", "{\"e\":".repeat(200), "}".repeat(200));
     assert!(apply(&before, &[&deep]).is_err());
+    let nested = |n| format!("merge /any \"{}{}\"", "<e>".repeat(n), "</e>".repeat(n));
+    assert!(apply(&before, &[&nested(245)]).is_ok() && apply(&before, &[&nested(246)]).is_err());
+    let array = |n| format!("merge /any {{\"{}\":[{}1]}}", "e".repeat(n), "1,".repeat(999));
+    assert!(apply(&before, &[&array(10)]).is_ok() && apply(&before, &[&array(100)]).is_err());
 }
 
 #[test]

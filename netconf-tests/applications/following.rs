@@ -165,9 +165,10 @@ fn a_long_change_comes_in_parts_and_waits_for_its_reader_alone() {
             break message;
         }
         assert!(message.to_string().len() < 256 << 10);
-        parts.push(message["params"]["request"].clone());
+        parts.push([message["params"]["request"].clone(), message["params"]["user"].clone()]);
     };
-    assert!(parts.len() > 2 && parts.iter().all(|request| *request == commit["id"]));
+    let expected = [commit["id"].clone(), commit["params"]["user"].clone()];
+    assert!(parts.len() > 2 && parts.iter().all(|part| *part == expected && part[1].is_string()));
     assert_eq!(ids, Vec::from_iter(0..5000));
     assert_eq!(
         (&commit["params"]["user"], commit["params"]["session"].is_u64()),

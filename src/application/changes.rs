@@ -23,6 +23,8 @@ pub(crate) struct ChangeRequest<'a> {
     pub(crate) subscriptions: &'a [Subscription],
     pub(crate) id: u64,
     pub(crate) method: &'a str,
+    /// The other parameters, as for `last_line`. Each part repeats them.
+    pub(crate) members: &'a str,
     pub(crate) before: &'a Tree,
     pub(crate) after: &'a Tree,
 }
@@ -112,9 +114,9 @@ impl PartWriter<'_> {
     /// Begins the next entry or item of a subscription, up to the value of its `path`.
     fn begin(&mut self, subscription: usize, path: &InstancePath) -> Result<(), Stopped> {
         if self.text.len() >= APPLICATION_PART_BYTES {
-            let ChangeRequest { id, method, .. } = self.request;
+            let ChangeRequest { id, method, members, .. } = self.request;
             let head = format!(
-                "\"method\":\"part\",\"params\":{{\"request\":{id},\"method\":\"{method}\","
+                "\"method\":\"part\",\"params\":{{\"request\":{id},\"method\":\"{method}\",{members}"
             );
             self.close();
             (self.sink)(line(&head, &self.text))?;

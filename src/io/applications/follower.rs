@@ -388,10 +388,11 @@ impl Follower<'_> {
         let asking = self.link.expect_response();
         let (id, schema) = (asking.id(), Arc::clone(self.schema));
         let (attach, [before, after]) = (Arc::clone(&self.enrolment.attach), sides.clone());
+        let repeated = members.clone();
         let mut printing = Printing::start(move |steps: &Steps<'_>, sink: PieceSink<'_>| {
             let (schema, subscriptions, method) = (&*schema, &attach.subscriptions, phase.name());
-            let (before, after) = (&before, &after);
-            ChangeRequest { schema, subscriptions, id, method, before, after }.write(steps, sink)
+            let (members, before, after) = (&repeated, &before, &after);
+            ChangeRequest { schema, subscriptions, id, method, members, before, after }.write(steps, sink)
         });
         let changes = loop {
             match printing.next().await.ok_or(Disconnected)? {

@@ -853,6 +853,28 @@ static int deliver_again(quorate_call *call, registration *list, const applied *
     return succeeded(call, result);
 }
 
+/* Compares two values. The members of an object can have any order. */
+static int are_equal(const quorate_value *a, const quorate_value *b)
+{
+    if (!a || !b || a->size != b->size || *a->source != *b->source || strcmp(a->text, b->text))
+        return 0;
+    const quorate_value *other = quorate_first(b);
+    EACH(child, a) {
+        if (!are_equal(child, child->name ? quorate_member(b, child->name) : other))
+            return 0;
+        other = quorate_next(other);
+    }
+    return 1;
+}
+
+static int has_version(const applied *known, const quorate_value *version)
+{
+    document *deletion = parse(known->deletion, strlen(known->deletion));
+    int is_equal = deletion && are_equal(quorate_member(deletion->values, "before"), version);
+    free_document(deletion);
+    return is_equal;
+}
+
 /* Keeps an entry for which the commit callback has failed, for the next commit. */
 static void note_failure(quorate *agent, registration *list, applied *known, const char *entry,
                          size_t length)
@@ -876,7 +898,7 @@ static void commit_entry(quorate_call *call, registration *list, const quorate_v
     applied **link = find_applied(list, quorate_text(entry, "path")), *known = *link;
     int is_applied;
     if (known && (known->has_failed || (record && !before)))
-        is_applied = (!known->has_failed && !strcmp(known->deletion, record->deletion)) ||
+        is_applied = (!known->has_failed && has_version(known, after)) ||
                      deliver_again(call, list, known, entry);
     else
         is_applied = !(after || before) || deliver(call, list, list->commit, entry);

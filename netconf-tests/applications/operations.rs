@@ -55,6 +55,16 @@ fn an_rpc_gets_its_input_with_defaults_and_returns_output_in_schema_order() {
 }
 
 #[test]
+fn an_action_needs_the_when_condition_of_its_container() {
+    let (agent, tune) = (agent(), "yang:action{a:ports{port{name=a laser{tune}}}}");
+    let operations = json!({ "operations": [{ "path": "/box:ports/port/laser/tune" }] });
+    let (mut session, mut socket) = (agent.session(), Socket::attach(&agent, "tuner", operations));
+    check(&session.request(&xml(tune)), "data-missing", None, "when condition of laser");
+    session.edit("running", &xml("ports{port{name=a speed=4242}}")).ok();
+    execute(&mut session, &mut socket, tune, Value::Null).1.ok();
+}
+
+#[test]
 fn invalid_input_never_reaches_the_application() {
     let agent = agent();
     let (mut session, mut socket) = (agent.session(), handler(&agent));

@@ -26,6 +26,9 @@ pub(crate) fn check_parameters(
     let (Some(node), Some(&(id, _))) = (evaluator.node_at(place), place.0.last()) else {
         unreachable!("the caller has stored the operation");
     };
+    if content == ParsedContent::Input {
+        check_containers(schema, &mut evaluator, place)?;
+    }
     let checker = ParameterChecker { schema, seed: tree.seed };
     if content == ParsedContent::Output {
         evaluator.output_of = Some(id);
@@ -33,6 +36,29 @@ pub(crate) fn check_parameters(
     }
     checker.musts(&mut evaluator, node, id)?;
     checker.children(&mut evaluator, node, schema.children(Some(id)))
+}
+
+/// Checks the `when` of the configured containers directly above an action. Without `presence` they
+/// need not be stored, so only their conditions say whether they exist.
+fn check_containers(
+    schema: &Schema,
+    evaluator: &mut Evaluator<'_>,
+    action: &KeyPath,
+) -> Result<(), DataError> {
+    let mut path = action.clone();
+    while path.0.pop().is_some()
+        && let Some(&(id, _)) = path.0.last()
+        && schema.node(id).is_non_presence_container()
+        && let Some(node) = evaluator.node_at(&path)
+    {
+        if schema.node(id).config && !evaluator.whens_hold(id, node)? {
+            let message = format!("the when condition of {} is false", schema.node(id).name);
+            return Err(
+                DataError::new(DataErrorKind::DataMissing, message).at(evaluator.path_of(node))
+            );
+        }
+    }
+    Ok(())
 }
 
 /// Returns the nodes that the constraints in an operation can read. `None` stands for all nodes.

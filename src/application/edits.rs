@@ -94,7 +94,8 @@ fn parse_edit(
     // A merge of state would keep the old value.
     parser.allows_null &= operation != EditOperation::Merge;
     let (node, text) = (target.node, written.value.map(RawValue::get));
-    let differs = |item| written.value.is_some_and(|it| parser.scalar(node, it).as_ref() != Ok(item));
+    let differs =
+        |item| written.value.is_some_and(|it| parser.scalar(node, it).as_ref() != Ok(item));
     let mut value = None;
     let parsed = match (&target.selector, text) {
         (_, None) if removes(operation) => Ok(()),

@@ -32,7 +32,10 @@ fn an_edit_in_json_does_what_it_does_in_xml() {
     for (edit, expected) in [
         (r#"merge / {"d":"08"}"#, Ok("c{ x=1 d=8 ll=1 u[a] u[b] }")),
         (r#"merge / {"x":null}"#, Err("invalid-value /t:c/x")),
-        (r#"merge / {"u":[{"k":"d"},{"v":"1","\u006b":"c"}]}"#, Ok("c{ x=1 ll=1 u[a] u[b] u[d] u[c]{ v=1 } }")),
+        (
+            r#"merge / {"u":[{"k":"d"},{"v":"1","\u006b":"c"}]}"#,
+            Ok("c{ x=1 ll=1 u[a] u[b] u[d] u[c]{ v=1 } }"),
+        ),
         (r#"merge /u [{"k":"d"},{"k":"c"},{"k":"d"}]"#, Err("operation-failed /t:c/u[k='d']")),
         (r#"merge / {"l":[{"k":"d"},{"k":"c"},{"k":"d"}]}"#, Err("operation-failed /t:c/l[k='d']")),
         ("remove /ll [2]", Err("invalid-value /t:c/ll")),

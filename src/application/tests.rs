@@ -34,7 +34,15 @@ fn check(path: &str, before: Value, after: Value, expected: Value) {
     let mut attach = Attach::parse(schema, &params.to_string()).unwrap();
     attach.find_influences(schema);
     let subscriptions = &attach.subscriptions;
-    let request = ChangeRequest { schema, subscriptions, id: 1, method: "commit", members: "", before, after };
+    let request = ChangeRequest {
+        schema,
+        subscriptions,
+        id: 1,
+        method: "commit",
+        members: "",
+        before,
+        after,
+    };
     let last = request.write(&Steps::only(1000), &mut |_| panic!("a part")).unwrap();
     let line = last_line(1, "commit", "", &last);
     let change = &serde_json::from_slice::<Value>(&line).unwrap()["params"]["changes"][0];

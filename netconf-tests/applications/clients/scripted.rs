@@ -180,7 +180,13 @@ fn every_prepared_entry_is_committed_or_aborted_once() {
         script.probe.prints(&["abort 3 - a", "commit 2 - a", "prepare 8 - a"]);
         script.reconnect();
         assert_eq!(script.ask(1, "commit", "", &json!({"first": true})), 0);
-        script.probe.prints(&["abort 8 - a", "abort 6 - a", "abort 5 - a", "commit 2 a -", "whole"]);
+        script.probe.prints(&[
+            "abort 8 - a",
+            "abort 6 - a",
+            "abort 5 - a",
+            "commit 2 a -",
+            "whole",
+        ]);
     });
 }
 

@@ -392,7 +392,8 @@ impl Follower<'_> {
         let mut printing = Printing::start(move |steps: &Steps<'_>, sink: PieceSink<'_>| {
             let (schema, subscriptions, method) = (&*schema, &attach.subscriptions, phase.name());
             let (members, before, after) = (&repeated, &before, &after);
-            ChangeRequest { schema, subscriptions, id, method, members, before, after }.write(steps, sink)
+            ChangeRequest { schema, subscriptions, id, method, members, before, after }
+                .write(steps, sink)
         });
         let changes = loop {
             match printing.next().await.ok_or(Disconnected)? {

@@ -71,7 +71,8 @@ fn content(
                 })?;
                 for value in value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice) {
                     if writer.content().len() > len_max {
-                        let message = format!("its XML is more than {COPY_GROWTH_MAX} times as long");
+                        let message =
+                            format!("its XML is more than {COPY_GROWTH_MAX} times as long");
                         return Err(invalid(format!("the content is too big: {message}")));
                     }
                     writer.start(name).default_namespace(&schema.module(module).namespace);

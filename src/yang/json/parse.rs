@@ -10,7 +10,9 @@
 
 use super::any::xml_of;
 use super::scalar::scalar_of;
-use crate::yang::build::{ParsedContent, ParsedNode, ParsedSiblings, add_value, check_content, find_child};
+use crate::yang::build::{
+    ParsedContent, ParsedNode, ParsedSiblings, add_value, check_content, find_child,
+};
 use crate::yang::error::{DataError, DataErrorKind};
 use crate::yang::path::{InstancePath, Selector};
 use crate::yang::path_text;
@@ -163,7 +165,8 @@ impl Object<'_, '_> {
         let parser = self.parser;
         let JsonParser { schema, seed, content, .. } = *parser;
         // Members mostly come in the order of the schema, so the next children are tried first.
-        let parent = self.node.filter(|_| content != ParsedContent::Output).map(|id| schema.node(id));
+        let parent =
+            self.node.filter(|_| content != ParsedContent::Output).map(|id| schema.node(id));
         let mut following = parent.map_or(&[][..], |parent| &parent.children).iter().copied();
         while let Some(MemberName(name)) = map.next_key()? {
             let is_it = |id: &NodeId| {
@@ -312,7 +315,8 @@ impl<'de> Visitor<'de> for Value<'_, '_> {
             }
         } else {
             while let Some(json) = array.next_element()? {
-                parser.scalar(node, json)
+                parser
+                    .scalar(node, json)
                     .and_then(|value| add_value(schema, seed, node, &mut data.child, value))
                     .map_err(|fault| parser.fail(fault))?;
             }

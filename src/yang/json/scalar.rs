@@ -79,7 +79,8 @@ fn has_member(
     given: JsonType,
     accepts: &dyn Fn(TypeId) -> bool,
 ) -> bool {
-    let (facts, has) = (schema.type_facts(id), |id: &TypeId| has_member(schema, *id, given, accepts));
+    let (facts, has) =
+        (schema.type_facts(id), |id: &TypeId| has_member(schema, *id, given, accepts));
     if let Type::Union(members) = facts {
         members.iter().any(has)
     } else if let Type::Leafref { target_type, .. } = facts {
@@ -117,7 +118,11 @@ mod tests {
         let module = format!("module m {{ yang-version 1.1; namespace m; prefix m; {leaf} }}");
         let schema = compile_for_test(&[("m", &module)]);
         for (json, expected) in cases {
-            assert_eq!(scalar_of(&schema, schema.top[0], json).ok().as_deref(), *expected, "{json}");
+            assert_eq!(
+                scalar_of(&schema, schema.top[0], json).ok().as_deref(),
+                *expected,
+                "{json}"
+            );
         }
     }
 

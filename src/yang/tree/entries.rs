@@ -68,7 +68,9 @@ impl<V> Entries<V> {
         }
         let mut sorted: Vec<_> = rows.iter().collect();
         sorted.sort_by_key(|(key, _)| key);
-        if let Some([_, (_, value)]) = sorted.windows(2).find(|it| matches!(it, [a, b] if a.0 == b.0)) {
+        if let Some([_, (_, value)]) =
+            sorted.windows(2).find(|it| matches!(it, [a, b] if a.0 == b.0))
+        {
             return Err(value.clone());
         }
         let (mut pages, mut anchors) = (PagesBuilder::new(seed), AnchorsBuilder::default());

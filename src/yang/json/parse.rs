@@ -146,7 +146,7 @@ pub(crate) fn parse_path(schema: &Schema, text: &str) -> Result<InstancePath, Da
 /// The name of a member. It is copied only if it has escapes.
 #[derive(Deserialize)]
 #[serde(transparent)]
-struct MemberName<'a>(#[serde(borrow)] Cow<'a, str>);
+struct JsonName<'a>(#[serde(borrow)] Cow<'a, str>);
 
 /// The members of a container, a list entry or an operation, or the top-level nodes.
 struct Object<'p, 's> {
@@ -168,7 +168,7 @@ impl Object<'_, '_> {
         let parent =
             self.node.filter(|_| content != ParsedContent::Output).map(|id| schema.node(id));
         let mut following = parent.map_or(&[][..], |parent| &parent.children).iter().copied();
-        while let Some(MemberName(name)) = map.next_key()? {
+        while let Some(JsonName(name)) = map.next_key()? {
             let is_it = |id: &NodeId| {
                 let node = schema.node(*id);
                 *node.name == *name && parent.is_some_and(|it| it.module == node.module)

@@ -142,6 +142,7 @@ fn a_failure_says_whether_the_operation_was_executed() {
     for output in [
         json!({}),
         json!({ "sent": 300 }),
+        json!({ "sent": 13 }),
         json!({ "sent": 1, "received": 2 }),
         json!({ "host": "h" }),
     ] {

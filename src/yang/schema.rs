@@ -309,6 +309,8 @@ pub(crate) struct Must {
     pub(crate) prefixes: PrefixMap,
     pub(crate) error_message: Option<Box<str>>,
     pub(crate) error_app_tag: Option<Box<str>>,
+    /// True if the statement stands directly in the `output` of its rpc or action.
+    pub(crate) is_of_output: bool,
 }
 
 /// A `when` expression.

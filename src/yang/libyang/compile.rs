@@ -433,14 +433,16 @@ impl<'c> SchemaConverter<'_, 'c> {
 
     fn musts(&self, view: NodeView<'c>) -> Vec<Must> {
         let module = self.module_of(view);
-        let must = |must: ConditionView<'c>| Must {
+        let must = |must: ConditionView<'c>, is_of_output| Must {
             prefixes: self.types.prefix_map(&must.prefixes),
             expression: must.expression,
             module,
             error_message: must.error_message,
             error_app_tag: must.error_app_tag,
+            is_of_output,
         };
-        view.musts().into_iter().map(must).collect()
+        let of_output = view.output_musts().into_iter().map(|it| must(it, true));
+        view.musts().into_iter().map(|it| must(it, false)).chain(of_output).collect()
     }
 
     /// Returns the `when` conditions of a node, including those of the choices that contain it.

@@ -337,7 +337,17 @@ impl<'c> NodeView<'c> {
         };
         // SAFETY: the pointer is a node of a compiled context, or the input of one. For kinds
         // without `must`, the result is null.
-        let musts = array(self.context, unsafe { ffi::lysc_node_musts(node) }.cast_const());
+        self.conditions(array(self.context, unsafe { ffi::lysc_node_musts(node) }.cast_const()))
+    }
+
+    /// Returns the `must` statements of the output of an rpc or action.
+    pub(super) fn output_musts(self) -> Vec<ConditionView<'c>> {
+        self.operation().map_or_else(Vec::new, |operation| {
+            self.conditions(array(self.context, operation.output.musts.cast_const()))
+        })
+    }
+
+    fn conditions(self, musts: &'c [ffi::lysc_must]) -> Vec<ConditionView<'c>> {
         musts
             .iter()
             .map(|must| ConditionView {

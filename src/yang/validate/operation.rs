@@ -30,12 +30,11 @@ pub(crate) fn check_parameters(
         check_containers(schema, &mut evaluator, place)?;
     }
     let checker = ParameterChecker { schema, seed: tree.seed };
-    if content == ParsedContent::Output {
-        evaluator.output_of = Some(id);
-        return checker.children(&mut evaluator, node, schema.output(id));
-    }
+    let is_output = content == ParsedContent::Output;
+    evaluator.output_of = is_output.then_some(id);
     checker.musts(&mut evaluator, node, id)?;
-    checker.children(&mut evaluator, node, schema.children(Some(id)))
+    let children = if is_output { schema.output(id) } else { schema.children(Some(id)) };
+    checker.children(&mut evaluator, node, children)
 }
 
 /// Checks the `when` of the configured containers directly above an action. Without `presence` they
@@ -180,8 +179,9 @@ impl<'a> ParameterChecker<'a> {
         id: NodeId,
     ) -> Result<(), DataError> {
         let compiled = self.schema.expressions().musts(id);
+        let is_output = evaluator.output_of == Some(id);
         for (must, compiled) in self.schema.node(id).musts.iter().zip(compiled) {
-            if !evaluator.holds_at(compiled, node)? {
+            if must.is_of_output == is_output && !evaluator.holds_at(compiled, node)? {
                 return Err(super::constraints::must_error(must).at(evaluator.path_of(node)));
             }
         }

@@ -5,6 +5,7 @@ use super::output::QueuedMessage;
 use super::record::ApplicationRecord;
 use crate::api::hook::CallId;
 use crate::application::message::{self, ResponsePiece};
+use crate::io::fair_queue::QueuePermit;
 use crate::io::lock;
 use crate::yang::tree::Tree;
 use std::collections::{BTreeMap, VecDeque};
@@ -32,6 +33,8 @@ struct Responses {
     last_id: u64,
     /// The receivers of the responses, by the id of their request.
     expected: BTreeMap<u64, mpsc::Sender<ResponsePiece>>,
+    /// The turns of cancelled requests that the application has not answered, by their id.
+    cancelled: BTreeMap<u64, Arc<QueuePermit>>,
     is_closed: bool,
 }
 
@@ -50,6 +53,7 @@ pub(crate) struct Asking {
     /// The line of the request, until it is sent.
     unsent: Option<Vec<u8>>,
     is_cancellable: bool,
+    turn: Option<Arc<QueuePermit>>,
     pieces: mpsc::Receiver<ResponsePiece>,
 }
 
@@ -96,7 +100,7 @@ impl ApplicationLink {
         if !responses.is_closed {
             responses.expected.insert(id, sender);
         }
-        Asking { link: self.clone(), id, unsent: None, is_cancellable: false, pieces }
+        Asking { link: self.clone(), id, unsent: None, is_cancellable: false, turn: None, pieces }
     }
 
     /// Sends a line, after those that wait.
@@ -110,10 +114,11 @@ impl ApplicationLink {
             self.0.questions.send_modify(|open| open.retain(|question| question.id != id));
         }
         let receiver = {
-            let expected = &mut lock(&self.0.responses).expected;
+            let Responses { expected, cancelled, .. } = &mut *lock(&self.0.responses);
             if let ResponsePiece::Part(_) = piece {
                 expected.get(&id).cloned()
             } else {
+                cancelled.remove(&id);
                 expected.remove(&id)
             }
         };
@@ -127,6 +132,7 @@ impl ApplicationLink {
         let mut responses = lock(&self.0.responses);
         responses.is_closed = true;
         responses.expected.clear();
+        responses.cancelled.clear();
     }
 
     /// Notes a request with a change. It is open until its answer is received.
@@ -143,6 +149,12 @@ impl ApplicationLink {
 impl Asking {
     pub(super) fn id(&self) -> u64 {
         self.id
+    }
+
+    /// Keeps a turn until the application has answered, even if the request is cancelled. An
+    /// application that hangs is still working on it.
+    pub(crate) fn keep(&mut self, turn: Arc<QueuePermit>) {
+        self.turn = Some(turn);
     }
 
     /// Returns whether the application may have got the request.
@@ -163,8 +175,9 @@ impl Asking {
 
 impl Drop for Asking {
     fn drop(&mut self) {
-        let was_open = lock(&self.link.0.responses).expected.remove(&self.id).is_some();
-        if was_open && self.is_cancellable {
+        let mut responses = lock(&self.link.0.responses);
+        if responses.expected.remove(&self.id).is_some() && self.is_cancellable {
+            responses.cancelled.extend(self.turn.take().map(|turn| (self.id, turn)));
             // If the application does not read, it will not miss this hint.
             let cancel = QueuedMessage::Line(message::about_question("cancel", self.id));
             drop(self.link.0.outbox.try_send(cancel));

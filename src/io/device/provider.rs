@@ -7,7 +7,7 @@ use crate::application::state::{FailedProvider, ProviderAnswer, read_parameters}
 use crate::base::limits::{PROVIDER_ANSWER_BYTES_MAX, PROVIDER_FAILURES_LOGGED};
 use crate::io::applications::link::ApplicationLink;
 use crate::io::clock;
-use crate::io::fair_queue::FairQueue;
+use crate::io::fair_queue::{FairQueue, QueuePermit};
 use crate::io::rare_line::RareLine;
 use crate::management::filter::demand::KeyValues;
 use crate::yang::tree::Container;
@@ -132,12 +132,14 @@ impl Provider {
         shared: &SharedAnswer,
     ) {
         loop {
-            let turn = self.turns.enter(user).await;
+            let Ok(turn) = self.turns.enter(user).await.map(Arc::new) else {
+                unreachable!("the queue has no limit");
+            };
             if let Ok(_asker) = shared.asker.try_acquire() {
                 if !shared.answer.initialized() {
                     shared.was_asked.store(true, Ordering::Relaxed);
                     // Only the holder of the permit sets the answer.
-                    drop(shared.answer.set(self.fetch(keys, deadline).await));
+                    drop(shared.answer.set(self.fetch(keys, deadline, &turn).await));
                 }
                 return;
             }
@@ -146,7 +148,12 @@ impl Provider {
         }
     }
 
-    async fn fetch(&self, keys: &KeyValues, deadline: Instant) -> Result<Container, String> {
+    async fn fetch(
+        &self,
+        keys: &KeyValues,
+        deadline: Instant,
+        turn: &Arc<QueuePermit>,
+    ) -> Result<Container, String> {
         if !self.is_connected() {
             return Err("it is not connected".to_owned());
         }
@@ -154,7 +161,7 @@ impl Provider {
         if let Some(tree) = self.cached(keys) {
             return Ok(tree);
         }
-        let tree = self.ask(keys, deadline).await?;
+        let tree = self.ask(keys, deadline, turn).await?;
         if self.offer.cache_ms > 0 && self.is_connected() {
             let end = Instant::now() + Duration::from_millis(self.offer.cache_ms);
             let old = lock(&self.cache).replace((keys.clone(), end, tree.clone()));
@@ -163,11 +170,17 @@ impl Provider {
         Ok(tree)
     }
 
-    async fn ask(&self, keys: &KeyValues, deadline: Instant) -> Result<Container, String> {
+    async fn ask(
+        &self,
+        keys: &KeyValues,
+        deadline: Instant,
+        turn: &Arc<QueuePermit>,
+    ) -> Result<Container, String> {
         let (worker, name, node) = (&self.worker, self.link.name(), self.offer.node);
         let left_ms = deadline.saturating_duration_since(Instant::now()).as_millis().max(1);
         let mut asking =
             self.link.ask("read", read_parameters(&worker.schema, node, keys, left_ms));
+        asking.keep(Arc::clone(turn));
         let (mut answer, mut bytes) = (ProviderAnswer::new(node, worker.seed), 0);
         loop {
             let (text, is_last) = match asking.next().await {

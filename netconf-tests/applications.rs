@@ -1,8 +1,14 @@
 //! The socket for applications.
 
 mod clients;
-mod device;
+mod defaults;
+pub(crate) mod device;
+mod device_failures;
+mod device_members;
+mod failures;
+mod fault;
 mod following;
+mod limits;
 mod operations;
 mod protocol;
 mod state;

@@ -62,6 +62,7 @@ mod rfc8341_reads;
 mod rfc8341_service;
 mod rfc8341_upgrades;
 mod rfc8341_writes;
+mod rfc8342_datastores;
 mod rfc8525_library;
 mod rfc8526_nmda;
 mod settings;

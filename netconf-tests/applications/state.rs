@@ -1,32 +1,15 @@
 //! State of the device: providers, and state that is pushed (APPLICATIONS P13 to P16).
 
-use super::device::{PORT, SENSOR, agent, get, has, send_get, set_rules, xml};
+use super::device::{
+    COUNTERS, LOAD, PORT, SENSOR, agent, check_failed, get, has, provide, provider, push, send_get,
+    send_part, set_rules, xml,
+};
 use crate::support::access::People;
 use crate::support::agent::Agent;
 use crate::support::eventually;
-use crate::support::reply::Reply;
 use crate::support::session::Session;
 use crate::support::socket::{Socket, await_listed};
 use serde_json::{Value, json};
-
-const COUNTERS: &str = "/box:ports/port/counters";
-const LOAD: &str = "/box:health/load";
-
-fn provider(agent: &Agent, name: &str, offer: Value) -> Socket {
-    Socket::attach(agent, name, json!({ "providers": [offer] }))
-}
-
-/// Answers the next message, which must be a `read`. Returns its parameters.
-#[track_caller]
-fn provide(socket: &mut Socket, data: Value) -> Value {
-    let mut read = socket.expect("read");
-    socket.answer(&read, json!({ "data": data }));
-    read["params"].take()
-}
-
-fn send_part(socket: &mut Socket, read: &Value, data: Value) {
-    socket.send(json!({ "method": "part", "params": { "response": read["id"], "data": data } }));
-}
 
 /// Checks that the agent has sent nothing to an application.
 #[track_caller]
@@ -35,25 +18,12 @@ fn was_not_asked(socket: &mut Socket) {
     assert_eq!(socket.next().unwrap()["id"], id);
 }
 
-#[track_caller]
-fn check_failed(reply: &Reply, reason: &str) {
-    let fault = reply.fails_with("operation-failed");
-    assert_eq!(fault.app_tag.as_deref(), Some("quorate:provider-failed"));
-    assert!(fault.path.is_some() && fault.info("application").is_some(), "{fault:?}");
-    assert!(fault.info("reason").unwrap().contains(reason), "{fault:?}");
-}
-
 /// Requests the counters of a port, and waits until this read is queued. The request also reads a
 /// sensor that no other session reads. Providers are asked in the order of the schema.
 fn request_counters(session: &mut Session, sensors: &mut Socket, port: &str) {
     let sensor = format!("health{{sensor{{id={}}}}}", session.id);
     send_get(session, &format!("ports{{port{{name={port} counters}}}} {sensor}"));
     provide(sensors, Value::Null);
-}
-
-fn push(socket: &mut Socket, edits: Value) -> Result<Value, String> {
-    let result = socket.request("state", json!({ "edits": edits }));
-    result.map_err(|error| error["data"]["tag"].as_str().unwrap().to_owned())
 }
 
 #[test]
@@ -199,6 +169,34 @@ fn reads_take_turns_and_share_answers() {
 }
 
 #[test]
+fn cancelled_reads_count_as_open_until_the_provider_answers_them() {
+    let agent = agent();
+    let offer = |path| json!({ "path": path, "deadline-ms": 60_000, "parallel": 2 });
+    let mut sensors = provider(&agent, "sensors", offer(SENSOR));
+    let mut counters = provider(&agent, "counters", offer(COUNTERS));
+    let mut request = |port| {
+        let mut session = agent.session();
+        request_counters(&mut session, &mut sensors, port);
+        session
+    };
+    let leaving = ["a", "b"].map(&mut request);
+    let reads = [(); 2].map(|()| counters.expect("read"));
+    drop(leaving);
+    reads.iter().for_each(|_| drop(counters.expect("cancel")));
+    let [third, mut last] = ["c", "d"].map(&mut request);
+    send_part(&mut counters, &reads[0], json!([]));
+    was_not_asked(&mut counters);
+    counters.fail(&reads[0], json!({ "code": 1 }));
+    assert_eq!(counters.expect("read")["params"]["keys"]["name"], "c");
+    drop(third);
+    counters.expect("cancel");
+    was_not_asked(&mut counters);
+    drop(counters);
+    has(&last.reply(), "", Some(COUNTERS));
+    assert!(!agent.log().contains("busy"), "the end of the connection must free the turns");
+}
+
+#[test]
 fn users_take_turns_at_a_provider() {
     let agent = agent();
     let mut sensors = provider(&agent, "sensors", json!({ "path": SENSOR }));
@@ -273,6 +271,7 @@ fn wrong_offers_are_refused() {
         ),
         (json!({ "providers": [{ "path": SENSOR, "deadline-ms": 60_001 }] }), "to 60000"),
         (json!({ "providers": [{ "path": SENSOR, "parallel": 1025 }] }), "to 1024"),
+        (json!({ "providers": [{ "path": SENSOR, "cache-ms": 86_400_001 }] }), "to 86400000"),
         (json!({ "providers": [{ "path": "/box:ports/port/speed" }] }), "no state"),
         (json!({ "states": ["/box:health/event/text"] }), "without keys"),
         (json!({ "states": ["/ietf-netconf-monitoring:netconf-state"] }), "of the agent"),

@@ -80,7 +80,16 @@ impl Cluster {
     /// are ready.
     #[track_caller]
     pub(crate) fn start_at(places: impl IntoIterator<Item = (String, Vec<String>)>) -> Self {
-        let mut cluster = Self { nodes: Vec::new(), file: String::new() };
+        Self::start_at_with(places, "")
+    }
+
+    /// Does the same with additional tables of the configuration file of each node.
+    #[track_caller]
+    pub(crate) fn start_at_with(
+        places: impl IntoIterator<Item = (String, Vec<String>)>,
+        file: &str,
+    ) -> Self {
+        let mut cluster = Self { nodes: Vec::new(), file: file.to_owned() };
         for (address, runner) in places {
             let node = cluster.add_at(address, runner);
             cluster.start_node(node);

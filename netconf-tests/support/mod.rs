@@ -5,6 +5,7 @@ pub(crate) mod access;
 pub(crate) mod agent;
 pub(crate) mod application;
 pub(crate) mod cluster;
+pub(crate) mod network;
 pub(crate) mod reply;
 pub(crate) mod routes;
 pub(crate) mod scenario;

@@ -127,6 +127,19 @@ impl Socket {
         self.send(json!({ "id": request["id"], "error": error }));
     }
 
+    /// Waits until the agent has read everything that was sent. Returns its messages up to then.
+    #[track_caller]
+    pub(crate) fn catch_up(&mut self) -> Vec<Value> {
+        self.request("nothing", json!({})).unwrap_err();
+        self.early.drain(..).collect()
+    }
+
+    /// Waits until a message has begun to arrive, and leaves it unread.
+    #[track_caller]
+    pub(crate) fn await_bytes(&mut self) {
+        assert!(!self.reader.fill_buf().unwrap().is_empty(), "the connection is closed");
+    }
+
     /// Stops sending, and still reads.
     pub(crate) fn stop_sending(&self) {
         self.reader.get_ref().shutdown(std::net::Shutdown::Write).unwrap();

@@ -1,0 +1,54 @@
+//! Default values in the state of the device (RFC 6243, 3; RFC 8526, 3.1.1.2). The agent adds none:
+//! only the device knows the values in use.
+
+use super::device::{COUNTERS, PORT, SENSOR, agent, has, has_data, provide, push, xml};
+use crate::support::session::Session;
+use crate::support::socket::Socket;
+use serde_json::json;
+
+const ALL: &str = "ports{port{name=a speed=10 mtu=1500 counters{in=1 out=0}}} \
+                   health{sensor{id=1 unit=celsius} sensor{id=2 unit=volt} sensor{id=3}}";
+const TAGGED: &str = "ports{port{name=a speed=10 mtu@tagged=1500 counters{in=1 out@tagged=0}}} \
+                      health{sensor{id=1 unit@tagged=celsius} sensor{id=2 unit=volt} sensor{id=3}}";
+const TRIMMED: &str = "ports{port{name=a speed=10 counters{in=1}}} \
+                       health{sensor{id=1} sensor{id=2 unit=volt} sensor{id=3}}";
+
+/// Reads in all modes, with `<get>` and `<get-data>`. `answer` is called after each request.
+fn check(session: &mut Session, mut answer: impl FnMut()) {
+    let (filter, explicit) = ("a:ports{port{name=a}} a:health", ALL.replace("mtu=1500", ""));
+    for (mode, of_get, of_get_data) in [
+        ("", &*explicit, ALL),
+        ("wd:with-defaults=explicit", &explicit, ALL),
+        ("wd:with-defaults=report-all", ALL, ALL),
+        ("wd:with-defaults=report-all-tagged", TAGGED, TAGGED),
+        ("wd:with-defaults=trim", TRIMMED, TRIMMED),
+    ] {
+        session.send(&xml(&format!("nc:get{{filter{{{filter}}} {mode}}}")));
+        answer();
+        has(&session.reply(), of_get, None);
+        let parameters = format!("datastore=ds:operational subtree-filter{{{filter}}} {mode}");
+        session.send(&xml(&format!("nmda:get-data{{{parameters}}}")));
+        answer();
+        has_data(&session.reply(), of_get_data);
+    }
+}
+
+#[test]
+fn provided_and_pushed_state_follow_each_mode() {
+    let sensors = json!([{ "id": 1, "unit": "celsius" }, { "id": 2, "unit": "volt" }, { "id": 3 }]);
+    let (agent, counters) = (agent(), json!({ "in": 1, "out": 0 }));
+    let offer = |path| json!({ "path": path, "deadline-ms": 60_000 });
+    let offers = json!({ "providers": [offer(COUNTERS), offer(SENSOR)] });
+    let mut socket = Socket::attach(&agent, "device", offers);
+    check(&mut agent.session(), || {
+        provide(&mut socket, json!([{ "keys": { "name": "a" }, "value": counters }]));
+        provide(&mut socket, sensors.clone());
+    });
+    drop(socket);
+
+    let mut socket = Socket::attach(&agent, "device", json!({ "states": [COUNTERS, SENSOR] }));
+    let path = format!("{PORT}[name='a']/counters");
+    let edits = json!([{ "path": path, "value": counters }, { "path": SENSOR, "value": sensors }]);
+    push(&mut socket, edits).unwrap();
+    check(&mut agent.session(), || ());
+}

@@ -106,18 +106,18 @@ impl Backlog {
     }
 
     /// Replaces all revisions by the whole configuration. Votes that wait are about changes of the
-    /// left-out revisions, or of this one, so they come after it.
+    /// left-out revisions, or of this one, so they come after it. An abort comes before it, because
+    /// the application would otherwise release what it has just applied.
     fn start_again(&mut self, first: WholeContent) {
         let (mut ends, mut rest) = (VecDeque::new(), Vec::new());
         for task in std::mem::take(self).tasks {
             match task {
                 ChangeTask::First(_) => {}
                 ChangeTask::Commit(it) => ends.extend(it.prepared.map(ChangeTask::Committed)),
-                ChangeTask::Committed(_) => ends.push_back(task),
-                ChangeTask::Vote { .. }
-                | ChangeTask::NeedlessVote(_)
-                | ChangeTask::Abort(_)
-                | ChangeTask::Voting => rest.push(task),
+                ChangeTask::Abort(_) | ChangeTask::Committed(_) => ends.push_back(task),
+                ChangeTask::Vote { .. } | ChangeTask::NeedlessVote(_) | ChangeTask::Voting => {
+                    rest.push(task)
+                }
             }
         }
         ends.push_back(ChangeTask::First(first));
@@ -162,7 +162,7 @@ impl Backlog {
 mod tests {
     #![expect(clippy::wildcard_enum_match_arm, reason = "other tasks are compared as text")]
 
-    use super::{Backlog, ChangeTask, NewRevision};
+    use super::{Backlog, ChangeTask, NewRevision, WholeContent};
     use crate::api::hook::{CallId, Proposed};
     use crate::base::ids::Revision;
     use crate::base::limits::{APPLICATION_BACKLOG_BYTES_MAX, APPLICATION_BACKLOG_REVISIONS_MAX};
@@ -204,6 +204,15 @@ mod tests {
         }
         assert!(matches!(backlog.tasks[2], ChangeTask::Commit(_)));
         assert_eq!((backlog.take_votes(), backlog.tasks.len()), ([1, 2, 3].map(CallId).into(), 2));
+    }
+
+    #[test]
+    fn the_whole_content_overtakes_no_abort() {
+        let mut backlog = Backlog::default();
+        backlog.push(ChangeTask::Abort(CallId(1)));
+        let (revision, tree) = (Revision(1), Tree::default());
+        backlog.push(ChangeTask::First(WholeContent { revision, tree, is_stale: false }));
+        assert!(matches!(backlog.pop(), Some(ChangeTask::Abort(_))));
     }
 
     #[test]

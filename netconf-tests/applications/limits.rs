@@ -140,10 +140,10 @@ mod long {
         });
         std::thread::sleep(Duration::from_secs(30));
         for (agent, name) in agents.into_iter().flat_map(|it| [(it, "paused"), (it, "deaf")]) {
-            let listed = await_listed(agent, name, "presence", json!("absent"));
+            let reason = json!("lost its connection: it read nothing for 60 s");
+            await_listed(agent, name, "last-error", reason);
+            await_listed(agent, name, "presence", json!("absent"));
             assert!(began.elapsed() >= Duration::from_secs(60));
-            let reason = listed["last-error"].as_str().unwrap_or_default();
-            assert!(reason.contains("it read nothing for 60 s"), "{listed}");
         }
     }
 }

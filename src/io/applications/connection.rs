@@ -88,6 +88,7 @@ impl ApplicationConnection<'_> {
             },
         };
         let user = Arc::clone(&attached.user);
+        let mut gone = std::pin::pin!(async { gone.await.noted(&user.link) });
         // The application gets the revisions that wait for it, if it is fast enough.
         let stopping = async {
             shutdown.requested().await;
@@ -104,7 +105,7 @@ impl ApplicationConnection<'_> {
                 parting = self.read(reader, &attached, for_agent, &mut others) => parting,
                 parting = self.follow(&attached) => parting,
             };
-            attached.note_end(&parting);
+            let parting = parting.noted(&user.link);
             drop(attached);
             parting
         };
@@ -119,7 +120,12 @@ impl ApplicationConnection<'_> {
         };
         let parting = tokio::select! {
             biased;
-            parting = answering => parting,
+            parting = answering => if let Parting::Closed = parting {
+                // If a message could not be sent, the writer knows why.
+                timeout(Duration::ZERO, &mut gone).await.unwrap_or(parting)
+            } else {
+                parting
+            },
             parting = &mut gone => parting,
             () = stopping => Parting::Shutdown,
             () = self.session_ended(user.session.subscribe()) => Parting::SessionEnded,
@@ -293,11 +299,13 @@ async fn answer(user: &ApplicationUser, outbox: &mpsc::Sender<QueuedMessage>, ad
     outbox.send(response).await.unwrap_or_default();
 }
 
-impl AttachedApplication {
-    fn note_end(&self, parting: &Parting) {
-        if let Parting::Fault(_) = parting {
-            self.user.link.note_error(&format!("lost its connection: {parting}"));
+impl Parting {
+    /// Shows a fault as the last error of the application.
+    fn noted(self, link: &ApplicationLink) -> Self {
+        if let Self::Fault(_) = self {
+            link.note_error(&format!("lost its connection: {self}"));
         }
+        self
     }
 }
 

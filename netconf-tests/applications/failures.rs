@@ -12,7 +12,7 @@
 //! | A second application has the same name. | `check_second_application` |
 //! | The agent ends after `prepare`. | `long::check_end_of_agent`; `votes::an_agent_that_dies_after_prepare_tells_afterwards_what_was_decided` |
 //! | The leader changes. | `long::a_new_leader_asks_again`; `votes::the_applications_of_all_members_vote_and_survive_the_leader` |
-//! | The member is cut off. | `a_member_that_is_cut_off_blocks_only_a_fully_synchronous_cluster`; `long::the_failed_application_of_a_member_that_is_cut_off_misses_nothing`; `votes::a_member_that_is_paused_blocks_nobody_and_its_application_misses_nothing` |
+//! | The member is cut off. | `long::a_member_that_is_cut_off_blocks_only_a_fully_synchronous_cluster`; `long::the_failed_application_of_a_member_that_is_cut_off_misses_nothing`; `votes::a_member_that_is_paused_blocks_nobody_and_its_application_misses_nothing` |
 //! | The member has diverged or is rebuilt. | `long::a_member_that_is_rebuilt_aborts_and_sends_the_whole_content` |
 //! | The YANG modules change. | `long::check_other_modules` |
 //!
@@ -27,7 +27,6 @@ use super::support::{NAME, REQUIRED, ROUTE, Relay, add_route, added, follower, v
 use crate::support::agent::Agent;
 use crate::support::cluster::Cluster;
 use crate::support::eventually;
-use crate::support::network::Network;
 use crate::support::routes::{read_ids, routes};
 use crate::support::session::Session;
 use crate::support::socket::{Socket, await_listed};
@@ -175,34 +174,4 @@ fn check(members: usize) {
 #[test]
 fn a_required_application_fails_on_one_node() {
     check(1);
-}
-
-#[test]
-fn a_required_application_fails_on_three_nodes() {
-    check(3);
-}
-
-#[test]
-fn a_member_that_is_cut_off_blocks_only_a_fully_synchronous_cluster() {
-    let Some(network) = Network::new(3) else { return };
-    let cluster = network.cluster_with(REQUIRED);
-    let (leader, alone) = (cluster.leader(), cluster.follower());
-    let _others = followers_except(&cluster, alone);
-    let (mut socket, mut session) =
-        (voter(&cluster.nodes[alone].agent, PATIENT), cluster.session(leader));
-    network.isolate(&[alone]);
-    (1..=3).for_each(|id| insist(&mut session, &routes([id])));
-    assert_eq!(socket.catch_up(), [] as [Value; 0]);
-    network.heal();
-    let commits = accept_up_to(&mut socket, 3).into_iter().filter(|it| it["method"] == "commit");
-    assert_eq!(Vec::from_iter(commits.map(|it| added(&it))), [[1], [2], [3]]);
-
-    eventually("all members are connected", || {
-        let output = cluster.nodes[leader].try_cluster_command(&["policy", "fully-synchronous"]);
-        output.status.success().then_some(())
-    });
-    network.isolate(&[alone]);
-    let error = session.edit("running", &routes([4])).error();
-    assert!(error.message.contains(&cluster.nodes[alone].name), "{error:?}");
-    assert_eq!(read_ids(&mut session), [1, 2, 3].into());
 }

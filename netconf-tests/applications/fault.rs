@@ -56,8 +56,12 @@ impl Relay {
         match fault {
             Fault::Killed => return false,
             Fault::Paused => self.resume(),
-            // The response is missing if the agent has ended meanwhile.
-            Fault::Deaf => assert!(self.socket.next().is_none_or(|it| it["result"].is_object())),
+            Fault::Deaf => {
+                // The response is missing if the agent has ended meanwhile.
+                let mut messages = std::iter::from_fn(|| self.socket.next());
+                let response = messages.find(|it| it["method"].is_null());
+                assert!(response.is_none_or(|it| it["result"].is_object()));
+            }
         }
         true
     }

@@ -18,15 +18,14 @@
 //! | `OPERATION_CALLS_MAX` | `operations::one_user_cannot_keep_a_handler_from_the_others` |
 //! | `OPERATION_INPUT_BYTES_MAX` | `operations::invalid_input_never_reaches_the_application` |
 
-use super::fault::Fault;
-use super::support::{REQUIRED, ROUTE, Relay, follower};
+use super::support::{REQUIRED, follower};
 use crate::support::agent::{Agent, Settings};
 use crate::support::eventually;
 use crate::support::routes::routes;
 use crate::support::session::Session;
 use crate::support::socket::Socket;
 use serde_json::json;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// Answers a `commit` slowly while 18 more revisions queue up, and these as quickly as possible.
 /// Returns how many of them came at once.
@@ -67,25 +66,6 @@ fn a_pipeline_has_one_request_after_a_slow_answer_and_sixteen_after_a_quick_one(
     assert_eq!(batches(&mut session, &mut follower(&agent, json!({})), &mut ids), [1; 18]);
 }
 
-/// `APPLICATION_STOP_MS`. An application has that time for its answers, and again to read the rest.
-#[test]
-fn a_node_that_stops_waits_only_a_moment_for_its_applications() {
-    let mut agent = Agent::start();
-    let mut silent = follower(&agent, json!({}));
-    agent.session().edit("running", &routes([1])).ok();
-    silent.expect("commit");
-    let mut deaf = Relay::attach(&agent, "deaf", &json!({ "subscriptions": [{ "path": ROUTE }] }));
-    deaf.socket.accept("commit");
-    deaf.suffer(&agent, Fault::Deaf);
-    let began = Instant::now();
-    agent.signal(rustix::process::Signal::TERM);
-    assert_eq!(silent.next(), None);
-    assert!(began.elapsed() >= Duration::from_secs(1), "{:?}", began.elapsed());
-    agent.await_end();
-    // The next longer limit, for an application that reads nothing, is 60 s.
-    assert!((2..30).contains(&began.elapsed().as_secs()), "{:?}", began.elapsed());
-}
-
 /// `APPLICATION_CONNECTIONS_MAX`.
 #[test]
 fn no_more_applications_can_be_required_than_can_connect() {
@@ -98,12 +78,34 @@ fn no_more_applications_can_be_required_than_can_connect() {
 mod long {
     use crate::applications::device::{SENSOR, agent, check_failed, get, xml};
     use crate::applications::fault::Fault;
-    use crate::applications::support::{ROUTE, Relay};
+    use crate::applications::support::{ROUTE, Relay, follower};
+    use crate::support::agent::Agent;
     use crate::support::cluster::Cluster;
     use crate::support::routes::routes;
     use crate::support::socket::{Socket, await_listed};
     use serde_json::json;
     use std::time::{Duration, Instant};
+
+    /// `APPLICATION_STOP_MS`. An application has that time for its answers, and again to read the rest.
+    #[test]
+    #[ignore = "it waits for 2 s: `tools/check --long` runs it"]
+    fn a_node_that_stops_waits_only_a_moment_for_its_applications() {
+        let mut agent = Agent::start();
+        let mut silent = follower(&agent, json!({}));
+        agent.session().edit("running", &routes([1])).ok();
+        silent.expect("commit");
+        let mut deaf =
+            Relay::attach(&agent, "deaf", &json!({ "subscriptions": [{ "path": ROUTE }] }));
+        deaf.socket.accept("commit");
+        deaf.suffer(&agent, Fault::Deaf);
+        let began = Instant::now();
+        agent.signal(rustix::process::Signal::TERM);
+        assert_eq!(silent.next(), None);
+        assert!(began.elapsed() >= Duration::from_secs(1), "{:?}", began.elapsed());
+        agent.await_end();
+        // The next longer limit, for an application that reads nothing, is 60 s.
+        assert!((2..30).contains(&began.elapsed().as_secs()), "{:?}", began.elapsed());
+    }
 
     /// `PROVIDER_DEADLINE_MS` and `OPERATION_DEADLINE_MS`.
     #[test]

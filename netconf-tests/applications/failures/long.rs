@@ -1,8 +1,8 @@
-//! The rows of the table that need many restarts or elections.
+//! The rows of the table that need much time.
 
-use super::{PATIENT, accept_up_to, followers_except, insist, last_voter, member, process};
+use super::{PATIENT, accept_up_to, check, followers_except, insist, last_voter, member, process};
 use crate::applications::fault::{FAULTS, Fault, ballast};
-use crate::applications::support::{REQUIRED, ROUTE, add_route};
+use crate::applications::support::{REQUIRED, ROUTE, add_route, added, voter};
 use crate::support::cluster::Cluster;
 use crate::support::eventually;
 use crate::support::network::Network;
@@ -16,6 +16,38 @@ fn check_aborted(messages: &[Value], prepared: &Value) {
     let about = messages.iter().filter(|it| it["params"]["question"] == prepared["id"]);
     assert_eq!(Vec::from_iter(about.map(|it| &it["method"])), ["abort"], "{messages:?}");
     assert_eq!(messages[0]["method"], "abort");
+}
+
+#[test]
+#[ignore = "it waits for deadlines: `tools/check --long` runs it"]
+fn a_required_application_fails_on_three_nodes() {
+    check(3);
+}
+
+#[test]
+#[ignore = "it waits for the network: `tools/check --long` runs it"]
+fn a_member_that_is_cut_off_blocks_only_a_fully_synchronous_cluster() {
+    let Some(network) = Network::new(3) else { return };
+    let cluster = network.cluster_with(REQUIRED);
+    let (leader, alone) = (cluster.leader(), cluster.follower());
+    let _others = followers_except(&cluster, alone);
+    let (mut socket, mut session) =
+        (voter(&cluster.nodes[alone].agent, PATIENT), cluster.session(leader));
+    network.isolate(&[alone]);
+    (1..=3).for_each(|id| insist(&mut session, &routes([id])));
+    assert_eq!(socket.catch_up(), [] as [Value; 0]);
+    network.heal();
+    let commits = accept_up_to(&mut socket, 3).into_iter().filter(|it| it["method"] == "commit");
+    assert_eq!(Vec::from_iter(commits.map(|it| added(&it))), [[1], [2], [3]]);
+
+    eventually("all members are connected", || {
+        let output = cluster.nodes[leader].try_cluster_command(&["policy", "fully-synchronous"]);
+        output.status.success().then_some(())
+    });
+    network.isolate(&[alone]);
+    let error = session.edit("running", &routes([4])).error();
+    assert!(error.message.contains(&cluster.nodes[alone].name), "{error:?}");
+    assert_eq!(read_ids(&mut session), [1, 2, 3].into());
 }
 
 /// The connection ends, and the next one has the change exactly if it was decided.

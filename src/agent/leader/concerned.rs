@@ -136,8 +136,10 @@ impl Agent {
 
     /// Lets the votes go on without the members that have not reconnected in time.
     pub(super) fn end_reconnects(&mut self, now: Now) {
-        let due = self.leader.reconnecting.extract_if(.., |_, until| now.monotonic >= *until);
-        for (member, _) in due.collect::<Vec<_>>() {
+        while let Some((&member, _)) =
+            self.leader.reconnecting.iter().find(|(_, until)| now.monotonic >= **until)
+        {
+            self.leader.reconnecting.remove(&member);
             if !self.peers.connected().contains(&member) {
                 self.ask_again_without(now, member);
             }

@@ -85,7 +85,7 @@ impl Cluster {
 
     /// Does the same as `change`, but the question to the third node is lost.
     fn change_unheard(&mut self, leaf: &str, value: &str) -> ReplyTo {
-        self.cut.push([self.leader(), 3].into());
+        self.cut.push([self.leader(), 3]);
         let reply = self.change(leaf, value);
         self.cut.clear();
         reply
@@ -323,7 +323,7 @@ fn a_vote_waits_a_moment_for_a_member_that_only_reconnects() {
     let (leader, member) = (cluster.leader(), cluster.follower());
     let voter = cluster.attach(member, "a");
     let lose = |cluster: &mut Cluster| {
-        cluster.cut.push([leader, member].into());
+        cluster.cut.push([leader, member]);
         cluster.lose(member);
     };
     let reply = cluster.change("a", "x");
@@ -373,7 +373,7 @@ fn a_change_passes_the_required_application_of_a_silent_member_only_if_that_seem
         cluster.attach(3, "a");
         let (leader, reply) = (cluster.leader(), cluster.change_unheard("a", "x"));
         if !is_alive {
-            cluster.cut.push([leader, 3].into());
+            cluster.cut.push([leader, 3]);
         }
         cluster.wait(DEADLINE_MS + 2 * PREPARE_TIMEOUT_MS + VOTE_MARGIN_MS);
         if is_alive {

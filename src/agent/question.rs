@@ -2,7 +2,8 @@
 //! concerns.
 
 use crate::base::ids::{Incarnation, SessionId, Term};
-use crate::base::limits::FOOTPRINT_ROOTS_MAX;
+use crate::base::limits::{FOOTPRINT_ROOTS_MAX, REQUIRED_SEARCH_ENTRIES_MAX};
+use crate::base::steps::Steps;
 use crate::base::time::{Now, Timestamp};
 use crate::replication::message::{Prepare, PrepareAsk, VoteScope};
 use crate::yang::schema::{NodeId, Schema};
@@ -99,45 +100,54 @@ pub(super) fn concerns(paths: &[Vec<NodeId>], changed: &[KeyPath]) -> bool {
 
 /// Returns whether a change may alter data at these paths. Unlike `concerns`, this leaves out nodes
 /// above them that appear or disappear with other data only.
+///
+/// This runs on the agent's thread. So if a whole list is new, gone or in another order, and
+/// `REQUIRED_SEARCH_ENTRIES_MAX` entries are not enough to know, the answer is yes.
 pub(super) fn alters(schema: &Schema, paths: &[Vec<NodeId>], question: &Question) -> bool {
+    let search = DataSearch { schema, entries: Steps::only(REQUIRED_SEARCH_ENTRIES_MAX) };
     let sides = [&question.before, &question.after];
     changed_paths(&question.before, &question.after).iter().any(|root| {
         let is_altered = |path: &Vec<NodeId>| {
             root.0.iter().zip(path).all(|((a, _), b)| a == b)
-                && sides.iter().any(|tree| may_hold(schema, &tree.root, path, &root.0, false))
+                && sides.iter().any(|tree| search.may_hold(&tree.root, path, &root.0, false))
         };
         paths.is_empty() || paths.iter().any(is_altered)
     })
 }
 
-/// Returns whether `parent` may have data at `path` within the changed node at `root`. Default values
-/// count if they come or go with a list entry or a container with `presence` (`with_defaults`).
-fn may_hold(
-    schema: &Schema,
-    parent: &Container,
-    path: &[NodeId],
-    root: &[(NodeId, Option<Key>)],
-    with_defaults: bool,
-) -> bool {
-    let Some((&node, rest)) = path.split_first() else { return true };
-    let deeper = root.get(1..).unwrap_or_default();
-    let is_implied = |node: NodeId| schema.node(node).is_non_presence_container();
-    let holds = |child: &Container| {
-        may_hold(
-            schema,
-            child,
-            rest,
-            deeper,
-            with_defaults || deeper.is_empty() && !is_implied(node),
-        )
-    };
-    let has_default =
-        |node: &NodeId| is_implied(*node) || !schema.node(*node).defaults().is_empty();
-    match (parent.get(node), root.first().and_then(|(_, key)| key.as_ref())) {
-        (None, _) => with_defaults && path.iter().all(has_default),
-        (Some(ChildRef::Container(child)), _) => holds(child),
-        (Some(ChildRef::List(list)), Some(key)) => list.get(key).is_some_and(holds),
-        (Some(ChildRef::List(list)), None) => list.iter().any(|(_, entry)| holds(entry)),
-        (Some(ChildRef::Leaf(_) | ChildRef::LeafList(_) | ChildRef::Any(_)), _) => true,
+/// A search for data within changed nodes.
+struct DataSearch<'a> {
+    schema: &'a Schema,
+    /// The list entries that it may still visit without knowing their keys.
+    entries: Steps<'a>,
+}
+
+impl DataSearch<'_> {
+    /// Returns whether `parent` may have data at `path` within the changed node at `root`. Default
+    /// values count if they come or go with a list entry or a container with `presence`
+    /// (`with_defaults`).
+    fn may_hold(
+        &self,
+        parent: &Container,
+        path: &[NodeId],
+        root: &[(NodeId, Option<Key>)],
+        with_defaults: bool,
+    ) -> bool {
+        let Some((&node, rest)) = path.split_first() else { return true };
+        let deeper = root.get(1..).unwrap_or_default();
+        let is_implied = |node: NodeId| self.schema.node(node).is_non_presence_container();
+        let defaults_below = with_defaults || deeper.is_empty() && !is_implied(node);
+        let holds = |child: &Container| self.may_hold(child, rest, deeper, defaults_below);
+        let has_default =
+            |node: &NodeId| is_implied(*node) || !self.schema.node(*node).defaults().is_empty();
+        match (parent.get(node), root.first().and_then(|(_, key)| key.as_ref())) {
+            (None, _) => with_defaults && path.iter().all(has_default),
+            (Some(ChildRef::Container(child)), _) => holds(child),
+            (Some(ChildRef::List(list)), Some(key)) => list.get(key).is_some_and(holds),
+            (Some(ChildRef::List(list)), None) => {
+                list.iter().any(|(_, entry)| self.entries.take(1).is_err() || holds(entry))
+            }
+            (Some(ChildRef::Leaf(_) | ChildRef::LeafList(_) | ChildRef::Any(_)), _) => true,
+        }
     }
 }

@@ -41,6 +41,9 @@ pub(crate) const APPLICATION_WRITE_STALL_S: u64 = 60;
 pub(crate) const APPLICATION_STOP_MS: u64 = 1000;
 /// Milliseconds that a change of an application waits for the application's answer to an open vote.
 pub(crate) const OWN_QUESTION_WAIT_MS: u64 = 250;
+/// List entries that are searched for data of a required application that is away, for one change. If
+/// there are more, the change is refused.
+pub(crate) const REQUIRED_SEARCH_ENTRIES_MAX: u64 = 4096;
 /// Milliseconds that a provider has for an answer, unless it asks for another time.
 pub(crate) const PROVIDER_DEADLINE_MS: u64 = 5000;
 /// Open reads that a provider can ask for.

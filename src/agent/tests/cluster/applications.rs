@@ -2,7 +2,10 @@
 
 use super::*;
 use crate::api::hook::{Attached, RequiredApplication, VoterEvent};
-use crate::base::limits::{PREPARE_TIMEOUT_MS, VOTE_MARGIN_MS, VOTER_AWAY_MS, VOTER_RECONNECT_MS};
+use crate::base::limits::{
+    PREPARE_TIMEOUT_MS, REQUIRED_SEARCH_ENTRIES_MAX, VOTE_MARGIN_MS, VOTER_AWAY_MS,
+    VOTER_RECONNECT_MS,
+};
 use crate::base::policy::Policy;
 use crate::replication::message::Room;
 use crate::yang::path::InstancePath;
@@ -252,27 +255,35 @@ fn a_required_application_blocks_neither_the_initial_configuration_nor_a_rollbac
     cluster.check_running("a=first twin=0");
 }
 
-#[test]
-fn a_new_list_entry_needs_a_required_application_only_for_its_own_data() {
+/// Returns whether the creation of `xml` needs an application that is required for `path`.
+fn needs_required(xml: &str, path: &str) -> bool {
     use crate::agent::question::{Question, alters};
     let model = r#"module l { namespace "urn:l"; prefix l; list e { key k; leaf k { type string; }
-        leaf d { type string; default "d"; } container p { presence p; } } }"#;
+        leaf d { type string; default "d"; } container p { presence p; }
+        list i { key k; leaf k { type string; } leaf v { type string; } } } }"#;
     let schema = crate::yang::libyang::compile_for_test(&[("l", model)]);
-    let check = |content: &str, path: &str| {
-        let xml = format!("<e xmlns='urn:l'><k>1</k>{content}</e>");
-        let edit = crate::netconf::document::read_fragment(&xml, &schema).unwrap();
-        let before = Tree::empty(crate::yang::tree::Seed(1));
-        let after = crate::datastore::apply::tree_of(&schema, before.seed, &edit).unwrap();
-        let (term, user) = (crate::base::ids::Term(1), String::new());
-        let (ask, scope, due) = (crate::replication::message::PrepareAsk::Prepare, None, None);
-        let question =
-            Question { term, slot: 1, before, after, user, session: None, ask, scope, due };
-        alters(&schema, &[parse_schema_path(&schema, path).unwrap()], &question)
-    };
-    assert_eq!(
-        [check("", "/l:e/p"), check("<p/>", "/l:e/p"), check("", "/l:e/d")],
-        [false, true, true]
-    );
+    let xml = format!("<e xmlns='urn:l'><k>1</k>{xml}</e>");
+    let edit = crate::netconf::document::read_fragment(&xml, &schema).unwrap();
+    let before = Tree::empty(crate::yang::tree::Seed(1));
+    let after = crate::datastore::apply::tree_of(&schema, before.seed, &edit).unwrap();
+    let (term, user) = (crate::base::ids::Term(1), String::new());
+    let (ask, scope, due) = (crate::replication::message::PrepareAsk::Prepare, None, None);
+    let question = Question { term, slot: 1, before, after, user, session: None, ask, scope, due };
+    alters(&schema, &[parse_schema_path(&schema, path).unwrap()], &question)
+}
+
+#[test]
+fn a_new_list_entry_needs_a_required_application_only_for_its_own_data() {
+    assert!(!needs_required("", "/l:e/p"));
+    assert!(needs_required("<p/>", "/l:e/p"));
+    assert!(needs_required("", "/l:e/d"));
+}
+
+#[test]
+fn the_search_for_data_of_a_required_application_ends_after_a_fixed_number_of_entries() {
+    let list = |count: u64| (0..count).map(|k| format!("<i><k>{k}</k></i>")).collect::<String>();
+    assert!(!needs_required(&list(REQUIRED_SEARCH_ENTRIES_MAX), "/l:e/i/v"));
+    assert!(needs_required(&list(REQUIRED_SEARCH_ENTRIES_MAX + 1), "/l:e/i/v"));
 }
 
 #[test]

@@ -85,7 +85,14 @@ pub(crate) enum Rule {
     RequiredBlocks,
     /// Changes that have a voter in common are voted on one on top of the other (L13).
     VotesInOrder,
-
+    /// A change that is merged with the head after its vote must look the same to its voters (L13).
+    VotedIsCommitted,
+    /// An application is not asked about its own edit, for which it may be waiting (M7).
+    #[cfg(any(test, feature = "sim"))]
+    OwnEditPasses,
+    /// While an application edits, it is still asked about the changes of others (M7).
+    #[cfg(any(test, feature = "sim"))]
+    OnlyOwnEditPasses,
     /// A member that hears no leader after its start starts its participants nevertheless (U0).
     StartsAlone,
     /// A new leader checks the age of a confirmed commit before it evaluates a request that could
@@ -176,6 +183,9 @@ impl Rule {
         (Rule::DeadIsNo, "dead-is-no"),
         (Rule::RequiredBlocks, "required-blocks"),
         (Rule::VotesInOrder, "votes-in-order"),
+        (Rule::VotedIsCommitted, "voted-is-committed"),
+        (Rule::OwnEditPasses, "own-edit-passes"),
+        (Rule::OnlyOwnEditPasses, "only-own-edit-passes"),
         (Rule::StartsAlone, "starts-alone"),
         (Rule::AgeBeforeRequests, "age-before-requests"),
         (Rule::CommitIndexWritten, "commit-index-written"),

@@ -4,6 +4,8 @@
 use super::model::Spot;
 use super::node::NodeInput;
 use super::oracle::{Violation, ensure};
+use super::overtaking::LONE_NODE;
+use super::own_edits::OwnEdit;
 use super::world::{MS, World, WorldEvent, WorldPhase};
 use crate::api::hook::{
     Attached, CallId, Hook, HookAnswer, HookCall, ParticipantId, Proposed, RequiredApplication,
@@ -17,7 +19,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The time that an application has to answer, in milliseconds.
 const DEADLINE_MS: u64 = 200;
 /// The data of each application. Two of them overlap, and one leaf has no voter.
-const SUBSCRIPTIONS: [&[Spot]; 3] = [
+pub(super) const SUBSCRIPTIONS: [&[Spot]; 3] = [
     &[Spot::Entry(0), Spot::Entry(1), Spot::Entry(2), Spot::Entry(3)],
     &[Spot::Leaf(0), Spot::Leaf(1)],
     &[Spot::Leaf(1), Spot::Leaf(2)],
@@ -26,7 +28,7 @@ const SUBSCRIPTIONS: [&[Spot]; 3] = [
 const REQUIRED: usize = 0;
 
 /// The values that an application sees.
-type SeenValues = Vec<Option<String>>;
+pub(super) type SeenValues = Vec<Option<String>>;
 
 /// The applications that the nodes of a run have.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -43,19 +45,20 @@ pub(super) struct SimApplications {
     knows: Option<(Revision, Tree)>,
     /// The last time at which they have received the whole configuration once more.
     restarted: Option<u64>,
-    connections: BTreeMap<ParticipantId, SimConnection>,
+    pub(super) connections: BTreeMap<ParticipantId, SimConnection>,
     count: u32,
     /// The calls to which the agent has received a yes.
-    agreed: BTreeSet<CallId>,
+    pub(super) agreed: BTreeSet<CallId>,
 }
 
 /// The connection of an application.
 #[derive(Default)]
-struct SimConnection {
+pub(super) struct SimConnection {
     application: usize,
-    is_voting: bool,
+    pub(super) is_voting: bool,
     /// The time at which it has answered all calls.
-    busy_until: u64,
+    pub(super) busy_until: u64,
+    pub(super) edit: Option<OwnEdit>,
     /// The calls of `Prepare` that have not ended, oldest first.
     prepared: Vec<(CallId, SeenValues, SeenValues)>,
     validations: BTreeSet<CallId>,
@@ -68,6 +71,8 @@ pub(super) enum ApplicationEvent {
     Comes(usize),
     Dies(ParticipantId),
     Answers(ParticipantId, CallId, HookAnswer),
+    /// It looks whether its edit has an outcome.
+    Waits(ParticipantId),
 }
 
 /// The votes of the applications of all nodes.
@@ -116,11 +121,25 @@ impl World {
         SUBSCRIPTIONS[application].iter().map(|spot| values.remove(spot)).collect()
     }
 
-    fn applications(&mut self, n: usize) -> &mut SimApplications {
+    pub(super) fn applications(&mut self, n: usize) -> &mut SimApplications {
         &mut self.nodes[n].life.as_mut().expect("the node runs").applications
     }
 
-    fn schedule(&mut self, n: usize, wait: u64, event: ApplicationEvent) {
+    pub(super) fn connection(&mut self, n: usize, id: ParticipantId) -> &mut SimConnection {
+        self.applications(n).connections.get_mut(&id).expect("a connection")
+    }
+
+    /// Returns the connection of an application, if it has one.
+    pub(super) fn connection_of(
+        &mut self,
+        n: usize,
+        application: usize,
+    ) -> Option<(ParticipantId, &mut SimConnection)> {
+        let mut all = self.nodes[n].life.as_mut()?.applications.connections.iter_mut();
+        all.find(|(_, it)| it.application == application).map(|(id, it)| (*id, it))
+    }
+
+    pub(super) fn schedule(&mut self, n: usize, wait: u64, event: ApplicationEvent) {
         self.for_life(n, wait, |node, life| WorldEvent::Application { node, life, event });
     }
 
@@ -149,6 +168,7 @@ impl World {
                 self.schedule(n, away, ApplicationEvent::Comes(dead.application));
             }
             ApplicationEvent::Dies(_) => {}
+            ApplicationEvent::Waits(id) => self.application_waits(n, id),
             ApplicationEvent::Answers(id, call, answer) => {
                 let member = self.nodes[n].incarnation;
                 let all = self.applications(n);
@@ -196,11 +216,11 @@ impl World {
             }
             (Hook::Prepare { id, change }, Some(_)) => {
                 self.application_prepares(n, participant, id, &change)?;
-                self.answer_later(n, participant, id);
+                self.ask_application(n, participant, id, &change);
             }
-            (Hook::Validate { id, .. } | Hook::Rewrite { id, .. }, Some(it)) => {
+            (Hook::Validate { id, change } | Hook::Rewrite { id, change }, Some(it)) => {
                 it.validations.insert(id);
-                self.answer_later(n, participant, id);
+                self.ask_application(n, participant, id, &change);
             }
         }
         Ok(())
@@ -214,7 +234,9 @@ impl World {
             return;
         }
         // Only some nodes have the last application, so that the voters on a leaf differ.
-        for application in 0..SUBSCRIPTIONS.len() - n % 2 {
+        let has_last =
+            if self.habits.applications_edit { n == LONE_NODE } else { n.is_multiple_of(2) };
+        for application in 0..SUBSCRIPTIONS.len() - usize::from(!has_last) {
             let wait = self.chance.below(300 * MS);
             self.schedule(n, wait, ApplicationEvent::Comes(application));
         }
@@ -232,7 +254,7 @@ impl World {
         let (_, tree) = self.applications(n).knows.clone().expect("a configuration");
         let [known, before, after] =
             [&tree, &change.before, &change.after].map(|tree| self.part(application, tree));
-        let it = self.applications(n).connections.get_mut(&connection).expect("a connection");
+        let it = self.connection(n, connection);
         let expected = it.prepared.last().map_or(&known, |(.., after)| after);
         ensure("S22", it.is_voting && before == *expected, || {
             format!("{n}: a{application} has {expected:?}, but is asked on {before:?}")
@@ -244,14 +266,14 @@ impl World {
     }
 
     /// Lets an application answer after its earlier calls. It may hang, or die first.
-    fn answer_later(&mut self, n: usize, connection: ParticipantId, call: CallId) {
+    pub(super) fn answer_later(&mut self, n: usize, connection: ParticipantId, call: CallId) {
         let has_faults = self.phase == WorldPhase::Faults;
         let mut takes = self.chance.below(10 * MS);
         let mut answer = HookAnswer::Yes;
         match self.chance.below(200) {
             0 if has_faults => takes = 2 * DEADLINE_MS * MS,
             1 | 2 => self.schedule(n, takes / 2, ApplicationEvent::Dies(connection)),
-            3..8 => {
+            3..8 if self.habits.refusals > 0 => {
                 let (reason, app_tag) = ("rejected".to_owned(), Some("simulated".to_owned()));
                 answer = HookAnswer::Refuses { reason, app_tag, path: None };
             }
@@ -259,7 +281,7 @@ impl World {
             _ => {}
         }
         let time = self.time;
-        let it = self.applications(n).connections.get_mut(&connection).expect("a connection");
+        let it = self.connection(n, connection);
         it.busy_until = it.busy_until.max(time) + takes;
         let wait = it.busy_until - time;
         self.schedule(n, wait, ApplicationEvent::Answers(connection, call, answer));
@@ -279,8 +301,7 @@ impl World {
             let seen =
                 (self.part(application, &change.before), self.part(application, &change.after));
             let mut must_agree = self.is_required(n, application);
-            let mut connections = self.applications(n).connections.values_mut();
-            if let Some(it) = connections.find(|it| it.application == application) {
+            if let Some((_, it)) = self.connection_of(n, application) {
                 let is_untouched = seen.0 == seen.1 || it.prepared.is_empty();
                 let fits = it.decided.take().map_or(is_untouched, |decided| decided == seen);
                 ensure("S22", fits, || {
@@ -288,7 +309,10 @@ impl World {
                 })?;
                 must_agree |= it.is_voting;
             }
-            let needs_vote = must_agree && was_asked && seen.0 != seen.1;
+            if seen.0 != seen.1 {
+                self.may_edit(n, application, revision);
+            }
+            let needs_vote = must_agree && was_asked && !self.has_written(n, application, &seen);
             let vote = (member, application, seen.0, seen.1);
             ensure(
                 "S22",

@@ -66,6 +66,17 @@ impl SimClient {
         }
     }
 
+    /// Returns the number of clients in a run with `size` nodes, without those of applications.
+    pub(super) fn count(size: usize) -> usize {
+        2 + 2 * size
+    }
+
+    /// Returns whether it has planned or sent an edit that has no outcome yet.
+    pub(super) fn is_editing(&self) -> bool {
+        let sent = self.asked.as_ref().and_then(|asked| asked.action.as_ref());
+        self.plan.iter().chain(sent).any(|action| matches!(action, Action::Edit(_)))
+    }
+
     fn forget(&mut self) {
         *self = Self::new();
     }
@@ -93,7 +104,7 @@ impl World {
             return Ok(());
         }
         if self.clients[c].session.is_none() {
-            if self.phase < WorldPhase::Quiet {
+            if self.phase < WorldPhase::Quiet && !self.is_application(c) {
                 self.open(c);
             }
             return Ok(());
@@ -262,7 +273,8 @@ impl World {
         let is_free = |client: &SimClient| {
             client.session.is_some() && client.asked.is_none() && !client.candidate
         };
-        let mut others = (0..self.clients.len()).filter(|other| !self.is_watcher(*other));
+        let mut others = (0..self.clients.len())
+            .filter(|other| !self.is_watcher(*other) && !self.is_application(*other));
         match others.find(|other| is_free(&self.clients[*other])) {
             Some(other) => self.perform(other, action),
             None => Ok(()),
@@ -401,6 +413,8 @@ impl World {
         if let Some(what) = effective(&Some(action.clone())) {
             self.oracle.told(session, what, true)?;
         }
+        let is_own_edit = self.is_application(c) && matches!(action, Action::Edit(_));
+        self.oracle.counts.own_edits += u64::from(is_own_edit);
         let client = &mut self.clients[c];
         let (fence, waited_us) = (client.fence, self.time - asked.since);
         match action {

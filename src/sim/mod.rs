@@ -28,6 +28,8 @@ mod model;
 mod network;
 mod node;
 mod oracle;
+mod overtaking;
+mod own_edits;
 mod participants;
 mod plans;
 mod reads;
@@ -158,6 +160,10 @@ impl World {
             return Err(Violation::new("V1", "there is no leader"));
         }
         self.come_to_rest()?;
+        if self.habits.applications_edit {
+            self.overtake_vote()?;
+            self.probe_own_edits()?;
+        }
         self.break_link_of_leader()?;
         self.probe_all()?;
         self.converge()?;
@@ -178,6 +184,17 @@ impl World {
             }
             self.remove_members_without_node();
             self.run_until(self.time + 50 * MS)?;
+        }
+        Ok(())
+    }
+
+    /// Waits until all clients have carried out their plans (V2). Their changes may be voted on one
+    /// after the other.
+    fn wait_for_clients(&mut self) -> Result<(), Violation> {
+        let end = self.time + QUIET_US * u64::try_from(self.nodes.len()).unwrap();
+        while let Some(c) = self.clients.iter().position(|client| !client.is_idle()) {
+            ensure("V2", self.time < end, || format!("client {c} waits for a reply"))?;
+            self.run_until(self.time + 20 * MS)?;
         }
         Ok(())
     }

@@ -122,6 +122,8 @@ pub struct Counts {
     pub long_writes: u64,
     /// Changes that an application prepared on top of an undecided one.
     pub stacked: u64,
+    /// Edits of applications that were answered ok.
+    pub own_edits: u64,
 }
 
 impl std::ops::AddAssign for Counts {
@@ -145,6 +147,7 @@ impl std::ops::AddAssign for Counts {
         self.evaluations += other.evaluations;
         self.long_writes += other.long_writes;
         self.stacked += other.stacked;
+        self.own_edits += other.own_edits;
     }
 }
 
@@ -156,7 +159,7 @@ impl fmt::Display for Counts {
              {} crashes, {} leaders, {} lost, {} joined, {} removed, {} joint changes, \
              {} transfers, {} policies, {} upgrades, {} snapshots sent, {} background evaluations, \
              {} long writes, \
-             {} stacked votes",
+             {} stacked votes, {} edits of applications",
             self.acknowledged,
             self.refused,
             self.unknown,
@@ -175,7 +178,8 @@ impl fmt::Display for Counts {
             self.snapshots_sent,
             self.evaluations,
             self.long_writes,
-            self.stacked
+            self.stacked,
+            self.own_edits
         )
     }
 }

@@ -213,7 +213,7 @@ impl World {
                 (id, HookAnswer::No("rejected by the simulation".to_owned()))
             }
         };
-        let late = self.chance.below(100) < 4;
+        let late = self.chance.below(100) < 4 && self.habits.refusals > 0;
         let takes = if late { late_us } else { self.chance.below(20 * MS) };
         self.for_life(n, takes, |node, life| WorldEvent::Hook { node, life, call: id, answer });
         Ok(())

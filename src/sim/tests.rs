@@ -54,10 +54,10 @@ fn two_learners_become_voters_by_a_joint_change() {
 #[test]
 fn applications_come_and_go_while_several_votes_are_open() {
     let mut sum = Counts::default();
-    for seed in [8, 68] {
+    for seed in [8, 38] {
         sum += check(3, seed..seed + 1);
     }
-    assert!(sum.stacked > 0, "{sum}");
+    assert!(sum.stacked > 0 && sum.own_edits > 0, "{sum}");
 }
 
 #[test]
@@ -198,9 +198,12 @@ fn planted_bugs_of_votes_of_applications_are_detected() {
         ("dead-is-no", (8, 200)),
         ("required-blocks", (58, 200)),
         ("votes-in-order", (8, 200)),
+        ("voted-is-committed", (268, 1000)),
+        ("only-own-edit-passes", (38, 200)),
     ] {
         notices(rule, 3, seeds, &["S22"]);
     }
+    notices("own-edit-passes", 3, (38, 200), &["V4"]);
 }
 
 #[test]

@@ -139,7 +139,8 @@ pub(super) struct Habits {
     pub(super) operations: u64,
     /// The percentage of plans that remove a value, which may be absent.
     pub(super) removals: u64,
-    /// The percentage of calls that participants reject.
+    /// The percentage of calls that participants reject. If it is 0, none is late either, and
+    /// applications reject nothing.
     pub(super) refusals: u64,
     /// The number of steps that an evaluation may take on the agent's thread. If it is low, more
     /// evaluations run outside this thread.
@@ -153,6 +154,8 @@ pub(super) struct Habits {
     /// The newest feature level of the first programs.
     pub(super) first_level: FeatureLevel,
     pub(super) cast: Cast,
+    /// True if the applications also edit running (see `own_edits.rs`).
+    pub(super) applications_edit: bool,
 }
 
 /// A named edit that may be repeated.
@@ -249,6 +252,7 @@ impl World {
             is_wired: false,
             first_level: first_level(seed),
             cast: Cast::of(seed),
+            applications_edit: Cast::of(seed) != Cast::Nobody && seed / 20 % 2 == 1,
         };
         let may_be_wired = size > 1 && !outage && !habits.is_growing;
         let (habits, faults) = wire(seed, may_be_wired, habits, faults);
@@ -266,7 +270,7 @@ impl World {
             applicants: BTreeMap::new(),
             tokens_used: 0,
             network: Network::new(weather),
-            clients: (0..2 + 2 * size).map(|_| SimClient::new()).collect(),
+            clients: (0..SimClient::count(size)).map(|_| SimClient::new()).collect(),
             ambush: Vec::new(),
             proposals: Vec::new(),
             replies: BTreeMap::new(),

@@ -14,7 +14,7 @@ use crate::agent::leader::transactions::{Decided, admit};
 use crate::agent::question::changed_paths;
 use crate::agent::{Agent, fault};
 use crate::base::ids::{Incarnation, Revision, SessionKey};
-
+use crate::base::rules::Rule;
 use crate::base::steps::{Steps, Stopped};
 use crate::base::time::Now;
 use crate::management::error::RequestError;
@@ -82,7 +82,7 @@ impl Agent {
     pub(super) fn merged(&mut self, now: Now, number: u64, outcome: Outcome) {
         let Some(slot) = self.leader.decisions.slots.open.get(&number) else { return };
         let Outcome::Change(merged) = outcome else { return self.was_overtaken(now, number) };
-        if !self.vote_stands(slot, &merged) {
+        if !self.vote_stands(slot, &merged) && self.rules.hold(Rule::VotedIsCommitted) {
             return self.was_overtaken(now, number);
         }
         if let Some(slot) = self.leader.decisions.slots.open.get_mut(&number) {

@@ -137,13 +137,17 @@ impl Agent {
         }
         let voters = self.voters_of(&question);
         let is_ordered = self.rules.hold(Rule::VotesInOrder);
+        let txid_of = |question: &Question| question.scope.as_ref().map(|scope| scope.txid);
         let is_rival = |it: &Answering| {
             let other = (it.question.term, it.question.slot);
             let is_below = question.below().is_some_and(|it| other.0 == it.0 && other <= it);
             let is_alone = question.scope.is_none() || it.question.scope.is_none();
+            // The leader has begun this vote again. Its `SlotAbort` can be lost, and the voters can differ.
+            let is_repeated = txid_of(&it.question) == txid_of(&question);
             other == slot
                 || !is_below
                     && (is_alone
+                        || is_repeated
                         || is_ordered && it.voters.iter().any(|voter| voters.contains(voter)))
         };
         if answering.iter().any(|(other, it)| *other > slot && is_rival(it)) {

@@ -316,6 +316,34 @@ fn a_participant_registered_during_a_vote_is_asked_too() {
 }
 
 #[test]
+fn a_repeated_vote_replaces_the_first_one_even_if_the_abort_is_lost() {
+    let mut cluster = Cluster::for_applications(3);
+    let id = cluster.follower();
+    let (slow, old) = (cluster.attach(cluster.leader(), "a"), cluster.attach(id, "a"));
+    cluster.change("a", "x");
+    cluster.accepts(old, "prepare - > a=x");
+    // With another priority, the application counts as another voter.
+    let present = VoterEvent::Present(Attached { priority: 1, ..cluster.voter("a", &["a"]) });
+    let (new, now) = ((id, ParticipantId(old.1.0 + 100)), cluster.now());
+    cluster.nodes.get_mut(&id).unwrap().agent.voter_event(now, new.1, present);
+    let mut lost = 0;
+    loop {
+        (1..=3).for_each(|id| cluster.carry_out(id));
+        let is_abort = |it: &ToPeer| matches!(it.message, PeerMessage::SlotAbort { .. });
+        lost += cluster.network.iter().filter(|(_, it)| is_abort(it)).count();
+        cluster.network.retain(|(_, it)| !is_abort(it));
+        if !cluster.deliver() {
+            break;
+        }
+    }
+    assert_eq!(lost, 1);
+    cluster.accepts(slow, "prepare - > a=x, abort, prepare - > a=x");
+    cluster.says(slow, HookAnswer::Yes);
+    cluster.accepts(new, "voting, prepare - > a=x");
+    assert_eq!([old, new].map(|it| cluster.told(it)), ["abort", "decided"]);
+}
+
+#[test]
 fn a_late_yes_is_aborted() {
     let mut cluster = Cluster::for_applications(1);
     let voter = cluster.attach(1, "a");

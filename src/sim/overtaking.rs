@@ -8,6 +8,7 @@ use super::oracle::Violation;
 use super::own_edits::EVERYWHERE;
 use super::plans::Action;
 use super::world::{MS, World};
+use crate::base::limits::VOTER_RECONNECT_MS;
 
 /// The only node that has the last application, in runs in which applications edit.
 pub(super) const LONE_NODE: usize = 2;
@@ -25,15 +26,28 @@ impl World {
         };
         // No vote is open, so no earlier question can excuse a missing vote any more.
         self.oracle.history.votes.first_asked.clear();
-        let busy_until = self.time + 180 * MS;
-        let Some((_, slow)) = self.connection_of(leader, EVERYWHERE) else { return Ok(()) };
-        slow.busy_until = slow.busy_until.max(busy_until);
+        // The leader's application answers each of its two calls just before the deadline.
+        let began = self.time;
+        self.keep_busy(leader, began + 180 * MS);
         self.send_client(0, leader, vec![Action::Edit(Spot::Leaf(1))]);
-        self.run_until(self.time + 80 * MS)?;
+        self.run_until(began + 70 * MS)?;
         self.disconnect(leader, LONE_NODE, false);
+        self.block(leader, LONE_NODE);
+        self.run_until(began + 170 * MS)?;
+        self.keep_busy(leader, began + 360 * MS);
+        self.run_until(began + (80 + VOTER_RECONNECT_MS) * MS)?;
+        self.send_client(1, leader, vec![Action::Edit(Spot::Leaf(2))]);
+        self.run_until(self.time + 30 * MS)?;
+        self.free(leader, LONE_NODE);
+        self.connect(leader, LONE_NODE);
         // Otherwise the member withdraws its yes as soon as it has applied the second change.
         self.nodes[LONE_NODE].paused_until = self.time + self.chance.below(200 * MS);
-        self.send_client(1, leader, vec![Action::Edit(Spot::Leaf(2))]);
         self.wait_for_clients()
+    }
+
+    fn keep_busy(&mut self, n: usize, until: u64) {
+        if let Some((_, it)) = self.connection_of(n, EVERYWHERE) {
+            it.busy_until = it.busy_until.max(until);
+        }
     }
 }

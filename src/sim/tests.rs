@@ -68,7 +68,7 @@ fn five_nodes_keep_their_guarantees() {
 /// These seeds found bugs in the past.
 #[test]
 fn seeds_that_once_found_a_bug_pass() {
-    for seed in [59, 2044, 2494, 4312, 8061, 8726, 9976, 12039, 14792] {
+    for seed in [59, 2044, 2494, 4312, 8061, 8726, 9976, 12039, 14792, 16088] {
         check(3, seed..seed + 1);
     }
     check(5, 11315..11316);
@@ -195,10 +195,10 @@ fn planted_bugs_of_members_are_detected() {
 fn planted_bugs_of_votes_of_applications_are_detected() {
     for (rule, seeds) in [
         ("newcomers-wait", (8, 200)),
-        ("dead-is-no", (8, 200)),
+        ("dead-is-no", (28, 200)),
         ("required-blocks", (58, 200)),
         ("votes-in-order", (8, 200)),
-        ("voted-is-committed", (268, 1000)),
+        ("voted-is-committed", (68, 400)),
         ("only-own-edit-passes", (38, 200)),
     ] {
         notices(rule, 3, seeds, &["S22"]);

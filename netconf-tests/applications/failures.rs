@@ -1,4 +1,4 @@
-//! The table "What happens when something fails" of APPLICATIONS.md.
+//! The failures of an application, of its agent and of its member, with the tests for each.
 //!
 //! Each function `check_…` lets the process of the application fail in all three ways of `Fault`:
 //! `kill -9`, SIGSTOP, and a reader that stops. The tests `…_on_one_node` and `…_on_three_nodes` call it.
@@ -12,7 +12,9 @@
 //! | A second application has the same name. | `check_second_application` |
 //! | The agent ends after `prepare`. | `long::check_end_of_agent`; `votes::an_agent_that_dies_after_prepare_tells_afterwards_what_was_decided` |
 //! | The leader changes. | `long::a_new_leader_asks_again`; `votes::the_applications_of_all_members_vote_and_survive_the_leader` |
-//! | The member is cut off. | `long::a_member_that_is_cut_off_blocks_only_a_fully_synchronous_cluster`; `long::the_failed_application_of_a_member_that_is_cut_off_misses_nothing`; `votes::a_member_that_is_paused_blocks_nobody_and_its_application_misses_nothing` |
+//! | The member is cut off. | `long::a_member_that_is_cut_off_blocks_only_a_fully_synchronous_cluster` |
+//! | | `long::the_failed_application_of_a_member_that_is_cut_off_misses_nothing` |
+//! | | `votes::a_member_that_is_paused_blocks_nobody_and_its_application_misses_nothing` |
 //! | The member has diverged or is rebuilt. | `long::a_member_that_is_rebuilt_aborts_and_sends_the_whole_content` |
 //! | The YANG modules change. | `long::check_other_modules` |
 //!

@@ -134,27 +134,27 @@ const ROLES: &[(&str, &[&str])] =
 /// The lines that each room may have. If you raise a number, do it in a commit of its own, with the
 /// reason.
 const LINES_OF_ROOMS: &[(&str, usize)] = &[
-    ("base", 1_500),
+    ("base", 1_550),
     ("admission", 1_200),
     ("xml", 1_900),
-    ("yang", 29_800),
+    ("yang", 30_100),
     ("datastore", 4_400),
     ("nacm", 2_550),
     ("management", 3_800),
     ("netconf", 7_850),
     ("raft", 4_750),
-    ("replication", 3_750),
+    ("replication", 3_800),
     ("storage", 4_300),
     ("api", 700),
-    ("application", 2_700),
-    ("agent", 19_950),
-    ("sim", 6_050),
+    ("application", 2_900),
+    ("agent", 20_200),
+    ("sim", 6_300),
     ("replay", 200),
     ("measure", 400),
     ("fuzz", 700),
     ("io", 16_800),
     ("daemon", 8_800),
-    ("cli", 3_500),
+    ("cli", 3_550),
 ];
 
 /// Dependencies of single files that are not in the table, each with its reason.

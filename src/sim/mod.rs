@@ -238,14 +238,17 @@ impl World {
 
     /// Checks that a new write and a new read succeed on each node (V1, V4).
     fn probe_all(&mut self) -> Result<(), Violation> {
-        self.phase = WorldPhase::Probe;
+        (self.phase, self.habits.refusals) = (WorldPhase::Probe, 0);
         for n in self.members() {
             let (before, end) = (self.oracle.counts, self.time + PROBE_US);
-            let done = |counts: Counts| {
+            let revision = self.oracle.acknowledged;
+            let done = |oracle::Oracle { counts, acknowledged, .. }: &oracle::Oracle| {
                 // The edit, and closing the session.
-                counts.acknowledged >= before.acknowledged + 2 && counts.reads > before.reads
+                counts.acknowledged >= before.acknowledged + 2
+                    && *acknowledged > revision
+                    && counts.reads > before.reads
             };
-            while !done(self.oracle.counts) {
+            while !done(&self.oracle) {
                 ensure("V4", self.time < end, || {
                     format!("no write and read have succeeded at {n}")
                 })?;

@@ -19,6 +19,8 @@ ROUTES, SYSTEM = "/bench-routes:routes/route", "/bench-device:system"
 ENTRIES, OBSERVERS = 1000, 100
 # Two agents that are compared take this many turns, so that both run under the same conditions.
 TURNS = 5
+# The rates of whole clusters vary more, so they take more turns.
+VOTER_TURNS = 11
 PATIENCE_S = 60
 END = b"]]>]]>"
 NETCONF = 'xmlns="urn:ietf:params:xml:ns:netconf:base:1.0"'
@@ -72,7 +74,7 @@ class ApplicationsBench(Rows):
                         "-o", *self.languages["C"]], check=True, timeout=PATIENCE_S)
         for measure in (self.round_trips, self.idle, self.one_voter, self.other_observers, self.providers,
                         self.sleeping_provider, self.thinking_voter, self.initial_content,
-                        self.writes_on_one_node, self.writes_on_three_nodes):
+                        self.writes_on_one_node, self.writes_on_three_nodes, self.voters_in_turns):
             with contextlib.ExitStack() as self.running:
                 self.attempt(None, measure.__name__.replace("_", " "), measure)
 
@@ -212,12 +214,30 @@ class ApplicationsBench(Rows):
         agent = self.agent()
         self.writes(agent, [agent], "one node")
 
-    def writes_on_three_nodes(self):
-        nodes = Nodes(self.options.agent, self.options.work)
+    def cluster(self, name):
+        (self.options.work / name).mkdir()
+        nodes = Nodes(self.options.agent, self.options.work / name)
         self.running.callback(lambda: [member.stop(signal.SIGKILL) for member in nodes.members])
         nodes.start()
         self.load(nodes.leader().target, "fill-running", entries=ENTRIES)
         nodes.settle()
+        return nodes
+
+    def voters_in_turns(self):
+        """Compares a cluster with voters and one without. They take turns, because times drift."""
+        plain, voting = self.cluster("plain"), self.cluster("voting")
+        self.in_service(voting.leader(), [self.application(it.applications, "C", "voter") for it in voting.members])
+
+        def rate(nodes):
+            return self.load(nodes.leader().target, "write", entries=ENTRIES, sessions=32,
+                             seconds=self.options.seconds)["per_s"]
+
+        shares = [100 * rate(voting) / rate(plain) for _ in range(1 if self.options.quick else VOTER_TURNS)]
+        self.row(ENTRIES, "writes, three nodes, 32 clients, 1 voter on each, in turns", statistics.median(shares),
+                 "%", 50, rate=True, note=f"of the rate without; from {min(shares):.0f} to {max(shares):.0f}")
+
+    def writes_on_three_nodes(self):
+        nodes = self.cluster("three")
         self.writes(nodes.leader(), nodes.members, "three nodes")
         self.thinking_voter(nodes.leader(), "three nodes")
 

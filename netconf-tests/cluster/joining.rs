@@ -45,16 +45,21 @@ fn names(nodes: &[usize]) -> BTreeSet<String> {
 
 #[test]
 fn a_node_joins_while_others_write() {
+    let await_further_entries = |cluster: &Cluster| {
+        let count = || read_ids(&mut cluster.session(0)).len();
+        let enough = count() + 60;
+        eventually("further entries", || (count() >= enough).then_some(()));
+    };
     let mut cluster = Cluster::start(3);
     let ledgers = under_load(&mut cluster, |cluster| {
-        std::thread::sleep(Duration::from_millis(1500));
+        await_further_entries(cluster);
         let node = cluster.join(2);
         // The node has all data before it serves clients.
         assert!(!read_ids(&mut cluster.session(node)).is_empty());
         eventually("the vote of the new member", || {
             cluster.nodes[node].status()["voting"].as_bool().filter(|voting| *voting)
         });
-        std::thread::sleep(Duration::from_millis(1500));
+        await_further_entries(cluster);
     });
     check_ledgers(&cluster, &ledgers);
     assert_eq!(cluster.members(3), names(&[0, 1, 2, 3]));

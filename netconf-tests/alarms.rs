@@ -248,6 +248,17 @@ fn damage_memory(agent: &Agent, text: &str) {
 
 #[test]
 fn a_member_with_damaged_memory_has_diverged_until_it_has_the_data_of_the_others() {
+    // This change makes the members compute the digest of the damaged container again.
+    check_damaged_memory("<top xmlns=\"urn:quorate:test\"><name>a</name></top>");
+}
+
+#[test]
+fn a_member_has_diverged_if_a_change_does_not_fit_its_damaged_memory() {
+    check_damaged_memory(&blob("Yr", 8));
+}
+
+/// Damages the value `blob` in the memory of a follower, and lets `change` reveal that.
+fn check_damaged_memory(change: &str) {
     let mut cluster = Cluster::start(3);
     let (leader, damaged) = (cluster.leader(), cluster.follower());
     let third = 3 - leader - damaged;
@@ -261,9 +272,7 @@ fn a_member_with_damaged_memory_has_diverged_until_it_has_the_data_of_the_others
     cluster.nodes[damaged].resume();
     // Without the third member, nobody knows whose data are wrong, so the alarm lasts.
     assert!(cluster.nodes[third].agent.terminate().success());
-    // This change makes the members compute the digest of the damaged container again.
-    let name = "<top xmlns=\"urn:quorate:test\"><name>a</name></top>";
-    eventually("a change", || session.edit("running", name).is_ok().then_some(()));
+    eventually("a change", || session.edit("running", change).is_ok().then_some(()));
     let text = format!(
         "critical node-{damaged}: This node has diverged: its data differ from the log, or it does \
          not have the YANG modules of an entry (see its log).\n\

@@ -132,6 +132,7 @@ impl Agent {
         bytes: &[u8],
         mut read: Option<ReadEntry>,
     ) {
+        let is_settled = self.member.settled.is_some();
         let (entry, state, applied) = match self.leader.take_proposed(position) {
             Some(ours) => (ours.entry, ours.state, ours.applied),
             None => {
@@ -177,9 +178,16 @@ impl Agent {
             Applied::Unreadable(reason) if !self.peers.alone && self.is_foreign(&entry) => {
                 self.lack_models(now, position.index, &reason);
             }
-            Applied::Unreadable(reason) => {
+            Applied::Unreadable(reason) if self.is_foreign(&entry) => {
                 self.give_up(unreadable(position.index, &reason));
             }
+            Applied::Unreadable(reason) => match (&entry.body, self.peers.alone || is_settled) {
+                // Digests are cached, so a damaged value can pass the check of the digest.
+                (Body::Decision(decision), false) => {
+                    self.diverge(now, position.index, decision.result_digest, decision.base_digest);
+                }
+                _ => self.stop(position.index, &reason),
+            },
         }
     }
 

@@ -270,6 +270,14 @@ pub(super) fn no_member(name: &str, state: &State) -> RequestError {
     RequestError::no_member(name, &names)
 }
 
+/// Returns the error for a request about a member whose removal the origin did not know yet.
+pub(super) fn member_gone() -> RequestError {
+    invalid_value(
+        "this member was already removed, but a new one may have its name. If `quorate cluster \
+         status` still shows the name, repeat this command",
+    )
+}
+
 /// Returns the error for a feature that the cluster has only at a higher feature level.
 pub(super) fn not_upgraded(what: &str) -> RequestError {
     not_supported(format!(

@@ -204,8 +204,13 @@ impl Agent {
 
     fn evaluate_remove(&mut self, now: Now, asked: &LeaderRequest, member: Incarnation) {
         let txid = asked.txid();
-        if self.leader.head.state().is_none_or(|head| head.member(member).is_none()) {
-            return self.unchanged(now, txid);
+        if !self.leader.has_member(member) {
+            // An origin that is behind may have taken the name of a present member for an earlier
+            // one. So ok could be wrong.
+            return match asked.session() {
+                Some(_) => self.abort(now, txid, vec![fault::member_gone()]),
+                None => self.unchanged(now, txid),
+            };
         }
         // Without a session, this is the removal of a quarantined member. That member does not vote
         // any more, so no majority depends on it.
@@ -260,6 +265,9 @@ impl Agent {
         if to == self.parameters.incarnation || asked.session().is_none() {
             return self.unchanged(now, txid);
         }
+        if !self.leader.has_member(to) {
+            return self.abort(now, txid, vec![fault::member_gone()]);
+        }
         if !self.peers.connected().contains(&to) {
             let name =
                 self.state.member(to).map_or_else(String::new, |member| member.name.to_string());
@@ -302,6 +310,10 @@ impl Agent {
 }
 
 impl LeaderRole {
+    fn has_member(&self, member: Incarnation) -> bool {
+        self.head.state().is_some_and(|head| head.member(member).is_some())
+    }
+
     /// Returns the member as which the owner of this token has joined before, if it was interrupted
     /// before it could start.
     fn joined_without_start(&self, applicant: &Applicant) -> Option<Incarnation> {

@@ -96,6 +96,33 @@ fn a_removal_that_leaves_too_few_connected_voters_is_refused() {
     cluster.ok(at, edit);
 }
 
+/// The origin has missed the removal, so it cannot know whether a new member has the name.
+#[test]
+fn a_request_about_a_member_that_was_removed_in_the_meantime_is_refused() {
+    let mut cluster = Cluster::new(5);
+    let (leader, origin) = (cluster.leader(), cluster.follower());
+    let lost = (1..=5).find(|id| ![leader, origin].contains(id)).unwrap();
+    cluster.kill(lost);
+    let name = || Some(format!("node-{lost}"));
+    let (there, here) = (cluster.open(leader), cluster.open(origin));
+    cluster.cut = vec![[leader, origin]];
+    let first = cluster.cluster(there, ClusterRequest::Remove { member: name() });
+    assert_eq!(cluster.answer(leader, first), Some(Answer::Ok));
+    let late = [
+        ClusterRequest::Remove { member: name() },
+        ClusterRequest::TransferLeadership { to: name() },
+    ]
+    .map(|request| cluster.cluster(here, request));
+    cluster.cut.clear();
+    cluster.wait(2000);
+    for reply in late {
+        let Some(Answer::Errors(errors)) = cluster.answer(origin, reply) else {
+            panic!("no error")
+        };
+        assert!(errors[0].message.starts_with("this member was already removed"), "{errors:?}");
+    }
+}
+
 /// The member has led only for a moment, which delays the answer.
 #[test]
 fn the_last_member_gets_an_error_when_it_tries_to_leave() {

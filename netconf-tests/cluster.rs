@@ -11,13 +11,17 @@ mod events;
 mod joining;
 mod load;
 mod local;
+mod pages;
 mod participants;
 mod partition;
 mod policies;
 mod reads;
 mod restarts;
 mod restored;
+mod roles;
+mod separated;
 mod slow_links;
+mod takeover;
 mod versions;
 
 use crate::support::cluster::Cluster;

@@ -153,7 +153,9 @@ fn a_start_with_other_modules_tells_the_capabilities_and_keeps_earlier_events() 
     assert_eq!(agent.session().replay(&filter), []);
     agent.settings().modules = Some(vec!["quorate-test-old".to_owned()]);
     agent.crash();
-    agent.crash();
+    // A crash before the agent has stored its capabilities would repeat the events.
+    assert!(agent.terminate().success());
+    agent.run();
     let [change, library] = &agent.session().replay(&filter)[..] else { panic!() };
     let values = |name| Vec::from_iter(change.content.all(name).map(|it| it.text.clone()));
     assert!(change.text().contains("changed-by{server}"), "{change:?}");

@@ -229,7 +229,7 @@ fn an_agent_does_not_start_without_the_end_of_its_log() {
     assert!(refused.log.contains("a part of the log is missing"), "{}", refused.log);
 }
 
-/// This is how an operator founds a new cluster if a majority is lost for good.
+/// In this way, the configuration gets into a node with other settings, or into another program.
 #[test]
 fn a_new_node_can_start_with_the_saved_configuration() {
     let named = "<top xmlns=\"urn:quorate:test\"><name>acknowledged</name></top>";

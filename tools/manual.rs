@@ -19,6 +19,11 @@ fn main() -> anyhow::Result<()> {
         clap_complete::generate_to(shell, &mut definition.clone(), "quorate", &directory)?;
     }
     std::fs::write(directory.join("quorate.toml.5"), settings_page(SETTINGS)?)?;
+    for file in std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/conf/pages"))? {
+        let file = file?;
+        let page = trouble_page(&std::fs::read_to_string(file.path())?)?;
+        std::fs::write(directory.join(file.file_name()).with_extension("7"), page)?;
+    }
     Ok(())
 }
 
@@ -40,6 +45,37 @@ fn settings_page(file: &str) -> anyhow::Result<String> {
             writeln!(page, ".SH \"{}\"", escaped(line.trim_start_matches('#')))?;
         } else {
             writeln!(page, ".RS\n.nf\n{}\n.fi\n.RE", escaped(line.trim_start_matches('#')))?;
+        }
+    }
+    Ok(page)
+}
+
+/// Returns the man page for a file of `conf/pages`. Its comments are for the test that runs its commands.
+fn trouble_page(file: &str) -> anyhow::Result<String> {
+    let (mut page, mut is_example) = (String::new(), false);
+    for line in file.lines().filter(|line| !line.starts_with("<!--")) {
+        if line.starts_with("```") {
+            is_example = !is_example;
+            page.push_str(if is_example { ".RS 2\n.EX\n" } else { ".EE\n.RE\n" });
+        } else if is_example {
+            writeln!(page, "{}", escaped(line).replace('\'', "\\(aq"))?;
+        } else if let Some(title) = line.strip_prefix("# ") {
+            let (name, version) =
+                (title.split(' ').next().unwrap_or_default(), env!("CARGO_PKG_VERSION"));
+            writeln!(page, ".TH {} 7 \"\" \"quorate {version}\"", name.to_uppercase())?;
+            writeln!(page, ".SH NAME\n{}\n.SH DESCRIPTION", escaped(title))?;
+        } else if let Some(heading) = line.strip_prefix("## ") {
+            writeln!(page, ".SH \"{}\"", heading.to_uppercase())?;
+        } else if line.is_empty() {
+            page.push_str(".PP\n");
+        } else {
+            let fonts = ["\\fR", "\\fB"].into_iter().cycle();
+            let parts = escaped(line)
+                .split('`')
+                .zip(fonts)
+                .map(|(part, font)| [font, part].concat())
+                .collect::<String>();
+            writeln!(page, "{parts}")?;
         }
     }
     Ok(page)

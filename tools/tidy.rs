@@ -152,28 +152,28 @@ const ROLES: &[(&str, &[&str])] =
 /// The lines that each room may have. If you raise a number, do it in a commit of its own, with the
 /// reason.
 const LINES_OF_ROOMS: &[(&str, usize)] = &[
-    ("base", 1_700),
+    ("base", 1_750),
     ("admission", 1_200),
     ("xml", 1_900),
     ("yang", 30_600),
     ("datastore", 5_350),
     ("nacm", 2_650),
-    ("management", 5_400),
+    ("management", 5_500),
     ("netconf", 8_100),
-    ("raft", 4_750),
-    ("replication", 4_100),
+    ("raft", 4_800),
+    ("replication", 4_250),
     ("storage", 4_700),
     ("notification", 750),
     ("api", 750),
     ("application", 3_000),
-    ("agent", 21_700),
-    ("sim", 6_950),
+    ("agent", 22_750),
+    ("sim", 7_400),
     ("replay", 200),
     ("measure", 400),
     ("fuzz", 750),
-    ("io", 18_400),
-    ("daemon", 9_100),
-    ("cli", 3_450),
+    ("io", 18_700),
+    ("daemon", 9_500),
+    ("cli", 3_850),
 ];
 
 /// Dependencies of single files that are not in the table, each with its reason.

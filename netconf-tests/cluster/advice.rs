@@ -2,11 +2,10 @@
 //! check that they help.
 
 use super::lock;
-use crate::support::agent::root;
 use crate::support::alarms::{await_alarm, await_no_alarm};
 use crate::support::cluster::{Cluster, Node};
 use crate::support::eventually;
-use crate::support::routes::{read_ids, routes};
+use crate::support::routes::routes;
 use crate::support::session::edit_config;
 use crate::support::small_disk::SmallDisk;
 
@@ -155,12 +154,10 @@ fn without_a_majority_the_advice_names_the_members_to_start() {
                 Start node-1 or node-2.\n\
                 If all members have new addresses: list them as `contacts` under [cluster] in the \
                 configuration file of each member, and restart them\n\
-                If members are lost for good: see \"A majority that is lost for good\" in \
-                README.md";
+                If a change of the configuration has separated the members: man quorate-separated\n\
+                If the missing members are lost for good: quorate cluster takeover --lost node-1 --lost node-2";
     await_alarm(&cluster.nodes[0].agent, "no-majority", text);
-    let parts = ["Start node-1 or node-2."];
-    let page = await_status(&cluster.nodes[0], NOT_SERVING, &parts);
-    assert!(!page.contains("quorate cluster"), "no command helps in this case:\n{page}");
+    await_status(&cluster.nodes[0], NOT_SERVING, &["Start node-1 or node-2."]);
     cluster.nodes[2].agent.run();
     await_status(&cluster.nodes[0], DEGRADED, &["node-1"]);
     cluster.session(0).edit("running", &routes([1])).ok();
@@ -172,46 +169,6 @@ fn without_a_majority_the_advice_names_the_members_to_start() {
     await_alarm(&cluster.nodes[leader].agent, "last-majority", text);
     cluster.nodes[1].agent.run();
     await_no_alarm(&cluster.nodes[leader].agent, "last-majority");
-}
-
-/// Follows the steps in README.md.
-#[test]
-fn the_configuration_survives_the_loss_of_a_majority() {
-    let mut cluster = Cluster::start(3);
-    cluster.session(0).edit("running", &routes([1, 2])).ok();
-    // After this change, the member knows that the first one is committed.
-    cluster.session(0).edit("running", &routes([3])).ok();
-    cluster.nodes[1].agent.kill();
-    cluster.nodes[2].agent.kill();
-    let section = "A majority that is lost for good";
-    await_status(&cluster.nodes[0], NOT_SERVING, &[section]);
-    let readme = std::fs::read_to_string(root().join("README.md")).expect("the README");
-    assert!(readme.contains(&format!("**{section}**")));
-
-    let node = &mut cluster.nodes[0];
-    assert!(node.agent.terminate().success());
-    node.agent.settings().file = "[cluster]\nminority-reads = \"allow\"\n".to_owned();
-    node.agent.run();
-    let data = eventually("the configuration of the member", || {
-        let read = "<get-config><source><running/></source></get-config>";
-        let reply = node.agent.session().request(read).raw;
-        Some(reply[reply.find("<data")?..reply.find("</rpc-reply")?].to_owned())
-    });
-    let saved = node.agent.path("saved.xml");
-    std::fs::write(&saved, data).expect("a file");
-    assert!(node.agent.terminate().success());
-    std::fs::rename(node.agent.path("data"), node.agent.path("old")).expect("its data");
-    node.spawn_with(&["--initial-config", &saved.to_string_lossy()]);
-    node.ready();
-    node.cluster_command(&["init", "--name", "lab"]);
-    let kept = read_ids(&mut node.agent.session());
-    assert!(kept.is_superset(&[1, 2].into()), "{kept:?}");
-    // The disk of another former member is found later. That node can join, too.
-    let (member, token) = (cluster.nodes[0].address.clone(), cluster.nodes[0].token());
-    let join = ["--join", &member, "--token", &token, "--discard-local-data"];
-    cluster.nodes[1].spawn_with(&join);
-    cluster.ready(1);
-    assert_eq!(read_ids(&mut cluster.session(1)), kept);
 }
 
 #[test]

@@ -203,7 +203,7 @@ fn a_quarantined_node_that_cannot_join_ends_and_can_be_started_again() {
     let text = "critical node-2: This node is quarantined: its log contradicts that of the \
                 others, because its disk, or that of another member, is an older copy.\n\
                 It joins again by itself when it is started while a majority of the members \
-                works. If there is none: see \"A majority that is lost for good\" in README.md";
+                works. If there is none: man quorate-lost-majority";
     await_alarm(&node.agent, "quarantined", text);
     let ended = node.agent.await_ready().expect_err("it has no seat");
     assert_eq!(ended.status.code(), Some(1), "{}", ended.log);

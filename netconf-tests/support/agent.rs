@@ -252,11 +252,27 @@ impl Agent {
 
     /// Runs `quorate verify` on this directory, with the YANG modules of this agent.
     pub(crate) fn verify(&self, directory: &Path, more: &[&str]) -> Output {
+        self.with_models("verify").args(more).arg(directory).output().expect("a process")
+    }
+
+    /// Runs `quorate restore` for the data directory of this agent.
+    pub(crate) fn restore(&self, source: &Path, more: &[&str]) -> Output {
+        let mut command = self.with_models("restore");
+        command
+            .arg("--data-dir")
+            .arg(self.path("data"))
+            .args(more)
+            .arg(source)
+            .output()
+            .expect("a process")
+    }
+
+    fn with_models(&self, name: &str) -> Command {
         std::fs::write(self.path("quorate.toml"), &self.settings.file).expect("a file");
         let mut command = Command::new(program());
-        command.arg("verify").arg("--config").arg(self.path("quorate.toml"));
+        command.arg(name).arg("--config").arg(self.path("quorate.toml"));
         self.add_modules(&mut command);
-        command.args(more).arg(directory).output().expect("a process")
+        command
     }
 
     fn add_standard_flags(&self, command: &mut Command) {

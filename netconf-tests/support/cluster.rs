@@ -133,7 +133,7 @@ impl Cluster {
 
     /// Starts a node. The first node founds the cluster, and the others join it.
     #[track_caller]
-    fn start_node(&mut self, node: usize) {
+    pub(crate) fn start_node(&mut self, node: usize) {
         if node == 0 {
             return self.found_cluster(&[]);
         }
@@ -200,6 +200,32 @@ impl Cluster {
     #[track_caller]
     pub(crate) fn ready(&mut self, node: usize) {
         self.nodes[node].ready();
+    }
+
+    /// Lets a stopped node that has data join again, and waits until it is ready.
+    #[track_caller]
+    pub(crate) fn join_again(&mut self, node: usize, through: usize) {
+        let (member, token) = (self.nodes[through].address.clone(), self.nodes[through].token());
+        self.nodes[node].spawn_with(&[
+            "--join",
+            &member,
+            "--token",
+            &token,
+            "--discard-local-data",
+        ]);
+        self.ready(node);
+    }
+
+    /// Waits until the leader shows this role for a node, in the text of `status`.
+    #[track_caller]
+    pub(crate) fn await_role(&self, node: usize, role: &str) {
+        let has_role = |line: &str| {
+            let words: Vec<&str> = line.split_whitespace().collect();
+            matches!(*words, [name, _, shown, ..] if name == self.nodes[node].name && shown == role)
+        };
+        super::eventually(role, || {
+            self.nodes[self.leader()].status_text().1.lines().any(has_role).then_some(())
+        });
     }
 
     /// Opens a session with a node.
@@ -304,6 +330,14 @@ impl Node {
         String::from_utf8(output.stdout).expect("UTF-8").trim().to_owned()
     }
 
+    /// Runs `quorate cluster`, which must fail. Returns its error.
+    #[track_caller]
+    pub(crate) fn refused_command(&self, words: &[&str]) -> String {
+        let output = self.try_cluster_command(words);
+        assert_eq!(output.status.code(), Some(1), "{words:?} on {}: {output:?}", self.name);
+        String::from_utf8(output.stderr).expect("UTF-8")
+    }
+
     /// Returns the cluster state of this node, if its socket is open.
     pub(crate) fn try_status(&self) -> Option<Value> {
         let output = self.try_cluster_command(&["status", "--json"]);
@@ -335,6 +369,15 @@ impl Node {
     /// Stops the process with SIGSTOP. It keeps its memory and connections.
     pub(crate) fn pause(&self) {
         self.agent.signal(Signal::STOP);
+        // The threads stop one after the other, some time after the signal.
+        super::eventually("all threads have stopped", || {
+            let mut threads =
+                std::fs::read_dir(format!("/proc/{}/task", self.agent.pid())).ok()?.flatten();
+            let has_stopped = |status: String| status.to_lowercase().contains("\nstate:\tt");
+            threads
+                .all(|it| std::fs::read_to_string(it.path().join("status")).is_ok_and(has_stopped))
+                .then_some(())
+        });
     }
 
     /// Continues the process with SIGCONT.

@@ -92,10 +92,26 @@ impl Network {
         }
     }
 
-    /// Lets all packets pass again.
+    /// Switches all links of a node on or off, as its software would.
+    pub(crate) fn set_links(&self, node: usize, are_up: bool) {
+        let chains = ["input", "output"].map(|hook| {
+            let policy = if are_up { "accept" } else { "drop" };
+            format!("add chain inet links {hook} {{ type filter hook {hook} priority 0; policy {policy}; }}")
+        });
+        let rules = format!("add table inet links\n{}", chains.join("\n"));
+        assert!(succeeds("ip", &["netns", "exec", &self.of(node), "nft", &rules]), "nft {rules}");
+    }
+
+    /// Lets the packets pass again that `cut` has blocked.
     pub(crate) fn heal(&self) {
         for node in 0..self.nodes {
-            let command = ["netns", "exec", &self.of(node), "nft", "flush", "ruleset"];
+            let command = [
+                "netns",
+                "exec",
+                &self.of(node),
+                "nft",
+                "add table inet cut; delete table inet cut",
+            ];
             assert!(succeeds("ip", &command));
         }
     }

@@ -8,6 +8,7 @@ use crate::agent::evaluation::Evaluation;
 use crate::agent::event::{Answer, End, ReplyTo};
 use crate::agent::leader::evaluations::EvaluationId;
 use crate::api::hook::HookCall;
+use crate::base::ids::Lineage;
 use crate::base::ids::{Digest, Incarnation, LogIndex, Revision};
 use crate::base::level::FeatureLevel;
 use crate::base::rules::{Rule, Rules};
@@ -18,6 +19,7 @@ use crate::notification::feed::FeedItem;
 use crate::raft::{LogPosition, LogWrite, ReadyNumber, WaitForSync};
 use crate::replication::message::PeerMessage;
 use crate::replication::state::{Authority, Member, State};
+use crate::replication::takeover::Takeover;
 use crate::yang::tree::Tree;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -149,11 +151,24 @@ pub(crate) struct Effects {
     pub(crate) rejoin: Option<Rejoin>,
     /// The provisional change of this member, if it is new. There are no bytes if it has ended.
     pub(crate) provisional: Option<Vec<u8>>,
+    /// The task of the next start. The agent ends with these effects.
+    pub(crate) next_start: Option<NextStart>,
     /// The reason why the agent cannot continue, for the operator.
     pub(crate) fatal: Option<String>,
     /// True if the agent cannot continue because this node was removed from the cluster. A restart
     /// would not help.
     pub(crate) removed: bool,
+}
+
+/// The task of the next start of a node, before it serves anybody.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum NextStart {
+    /// Go on alone, in a new lineage.
+    TakeOver(Takeover),
+    /// Refuse to start in this lineage, because the member `by` has ended it.
+    Superseded { lineage: Lineage, by: String, address: String },
+    /// Delete all data.
+    FactoryReset,
 }
 
 /// The data with which a quarantined node joins the cluster again.
@@ -224,6 +239,8 @@ pub(crate) trait Environment {
     fn remember(&mut self, rejoin: Rejoin) -> Result<(), Self::End>;
     /// Stores the provisional change durably, for `Parameters::provisional` of the next boot.
     fn keep_provisional(&mut self, record: Vec<u8>) -> Result<(), Self::End>;
+    /// Stores the task of the next start durably.
+    fn plan_start(&mut self, next: NextStart) -> Result<(), Self::End>;
     /// Publishes a new state for readers.
     fn publish(&mut self, view: Arc<View>) -> Result<(), Self::End>;
     /// Passes items of the feed on, without waiting.
@@ -395,6 +412,7 @@ impl Course {
             Kind::CommitIndex => once(&mut effects.committed, |one| world.note_commit(one)),
             Kind::OwnFiles => {
                 once(&mut effects.rejoin, |rejoin| world.remember(rejoin))?;
+                once(&mut effects.next_start, |next| world.plan_start(next))?;
                 once(&mut effects.provisional, |record| world.keep_provisional(record))
             }
             Kind::View => once(&mut effects.view, |view| world.publish(view)),

@@ -177,3 +177,10 @@ pub(crate) struct End {
     pub(crate) session: SessionId,
     pub(crate) cause: EndCause,
 }
+
+/// The sender of a request.
+#[derive(Debug, Clone, Copy)]
+pub(in crate::agent) struct Sender {
+    pub(in crate::agent) reply: ReplyTo,
+    pub(in crate::agent) session: SessionKey,
+}

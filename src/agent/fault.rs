@@ -82,6 +82,12 @@ pub(super) fn storage_full() -> RequestError {
     resource_denied("quorate:storage-full", message)
 }
 
+pub(super) fn read_only() -> RequestError {
+    let message =
+        "the cluster is read-only for maintenance: `quorate cluster read-only off` ends that";
+    resource_denied("quorate:read-only", message)
+}
+
 pub(super) fn no_leader() -> RequestError {
     let message =
         "this member has no contact with a leader: `quorate cluster status` shows what is missing";
@@ -166,6 +172,10 @@ pub(super) fn access_denied(rpc: Option<NodeId>) -> RequestError {
     let message = "only users with `admin = true`, and root on the local socket, may use \
                    operations on the cluster";
     operation_denied(rpc, message)
+}
+
+pub(super) fn needs_console(rpc: Option<NodeId>) -> RequestError {
+    operation_denied(rpc, "only root and the account of the agent may do this, on the local socket")
 }
 
 pub(super) fn not_founded() -> RequestError {

@@ -72,6 +72,8 @@ pub(crate) enum Input {
     /// The process is about to stop.
     PrepareToEnd,
     Voter(ParticipantId, VoterEvent),
+    /// This member has begun a new lineage without this node.
+    TakenOver(Incarnation),
 }
 
 impl Agent {
@@ -84,6 +86,7 @@ impl Agent {
             Input::PeerConnected(peer) => self.peer_connected(now, peer),
             Input::PeerLost(peer) => self.peer_lost(now, peer),
             Input::PeerRefused { peer, why } => self.peer_refused(now, peer, why),
+            Input::TakenOver(by) => self.was_taken_over(by),
             Input::Stranger(peer) => self.stranger_came(peer),
             Input::SnapshotSent(to, delivery) => self.snapshot_sent(now, to, delivery),
             Input::SnapshotProgress { arrived, of } => self.snapshot_progress(arrived, of),
@@ -119,6 +122,8 @@ impl AgentStart {
                 cluster: ClusterId(1),
                 lineage: Lineage(1),
                 listens: false,
+                leads: true,
+                data_directory: String::new(),
                 key: Digest([8; 32]),
                 rejoin_secret: [9; 16],
                 was_quarantined: false,

@@ -24,8 +24,10 @@ mod peers;
 mod question;
 mod read_index;
 pub(crate) mod recording;
+pub(crate) mod replay;
 mod session;
 mod status;
+pub(crate) mod takeover;
 mod views;
 
 #[cfg(test)]
@@ -48,6 +50,7 @@ use crate::replication::state::State;
 use crate::yang::schema::Schema;
 use crate::yang::tree::Tree;
 use effects::{Effects, Persist};
+use event::Sender;
 use event::{Answer, ReplyTo, SessionEvent};
 pub(crate) use fault::UNFOUNDED;
 use input::AgentStart;
@@ -62,7 +65,6 @@ use peers::Peers;
 use question::{ArrivedQuestion, QuestionId};
 use serde::{Deserialize, Serialize};
 use session::SessionRole;
-use session::requests::Sender;
 use std::sync::Arc;
 
 const RESTORED: &str = "the log contains a later boot of this member, so its disk is an older copy";
@@ -79,6 +81,10 @@ pub(crate) struct Parameters {
     pub(crate) newest_level: FeatureLevel,
     /// True if the configuration contains a listener for members. A cluster needs one.
     pub(crate) listens: bool,
+    /// False for a witness, which leads only if no other voter can (PROTOCOL W5).
+    pub(crate) leads: bool,
+    /// The absolute path of the data directory, for backups.
+    pub(crate) data_directory: String,
     /// `host:port` at which the other members reach this one. Empty if they know it already.
     pub(crate) address: String,
     /// The digest of this node's public key.
@@ -265,7 +271,8 @@ impl Agent {
             PeerMessage::Consensus { frame, lane, large } => {
                 self.frame_came(now, from, lane, RaftFrame { bytes: frame, large });
             }
-            PeerMessage::Hello { boot, you_acked, .. } => {
+            PeerMessage::Hello { boot, last, you_acked } => {
+                self.peers.logs.insert(from, last);
                 self.heard_hello(now, from, boot, you_acked)
             }
             PeerMessage::Keepalive(keepalive) => self.heard_keepalive(now, from, &keepalive),
@@ -366,6 +373,7 @@ impl Agent {
             self.peers.ticked_to(now);
             return self.say_quarantined(now);
         }
+        self.look_after_witnesses(now);
         self.pass_time(now);
         self.slot_deadline(now);
         self.participant_deadline(now);
@@ -378,6 +386,7 @@ impl Agent {
         self.look_after_divergence(now);
         self.look_after_shortage(now);
         self.look_after_links(now);
+        self.fall_back_when_due(now);
         self.duties(now);
     }
 
@@ -518,6 +527,11 @@ impl Agent {
         self.stop_leading_evaluations();
         self.leader.new_decisions();
         self.member.forget_transfers();
+    }
+
+    /// Returns for how many milliseconds this node has known no leader.
+    fn leaderless_ms(&self, now: Now) -> u64 {
+        self.leaderless_since.map_or(0, |since| now.monotonic.ms_since(since))
     }
 
     /// Returns the name of this member according to the applied log.

@@ -1,15 +1,15 @@
-//! The node-local data of this member: provisional changes of them while there is no leader (PROTOCOL
-//! D8), and the check whether its view is valid (D4).
+//! Provisional changes while there is no leader: of the node-local data of this member (PROTOCOL D8),
+//! or back to an earlier revision (U5). Also checks whether the view of this member is valid (D4).
 
 use crate::agent::asked::{
     LeaderRequest, RequestContent, RequestedChange, ValidatedContent, decode_tree,
 };
 use crate::agent::evaluated::Evaluated;
 use crate::agent::evaluation::{Outcome, Subject};
-use crate::agent::event::{Answer, ReplyTo};
+use crate::agent::event::Answer;
+use crate::agent::event::Sender;
 use crate::agent::leader::evaluations::EvaluationPurpose;
 use crate::agent::session::pending::Order;
-use crate::agent::session::requests::Sender;
 use crate::agent::views::Views;
 use crate::agent::{Agent, Phase, fault};
 use crate::api::hook::Proposed;
@@ -48,8 +48,10 @@ pub(super) struct OwnData {
 /// A change that the participants use, although it is not in the log.
 struct Provisional {
     user: SmolStr,
-    /// Its sides are node-local data of this member.
+    /// Its sides are node-local data of this member, or whole views if it has `back_to`.
     change: Overlay,
+    /// The revision to which an operator has made this member fall back.
+    back_to: Option<Revision>,
     proposal: Proposal,
 }
 
@@ -58,7 +60,9 @@ struct Provisional {
 enum Proposal {
     Due,
     Open,
-    /// More edits have followed since it was proposed. These are the node-local data before them.
+    /// The leader has reported a conflict. Another member may have requested the same rollback.
+    InConflict,
+    /// More edits have followed since it was proposed. This is the view before them.
     Overtaken(Tree),
 }
 
@@ -67,6 +71,7 @@ enum Proposal {
 enum ProvisionalRecord {
     InUse { lineage: Lineage, user: SmolStr, sides: [Vec<u8>; 2] },
     TakenBack(String),
+    FallenBack { lineage: Lineage, user: SmolStr, sides: [Vec<u8>; 2], to: Revision },
 }
 
 /// The result of checking the view of this member, as long as the log does not say that it is valid.
@@ -104,18 +109,19 @@ impl Agent {
     /// Continues with the provisional change of an earlier boot.
     pub(super) fn load_provisional(&mut self) {
         let bytes = std::mem::take(&mut self.parameters.provisional);
-        let (user, sides) = match ProvisionalRecord::decode(&bytes) {
+        let (lineage, user, sides, back_to) = match ProvisionalRecord::decode(&bytes) {
             _ if bytes.is_empty() => return,
             ProvisionalRecord::TakenBack(reason) => return self.own_data.refusal = Some(reason),
-            ProvisionalRecord::InUse { lineage, user, sides }
-                if lineage == self.parameters.lineage =>
-            {
-                (user, sides)
-            }
-            ProvisionalRecord::InUse { .. } => {
-                return self.end_provisional(Some("it was made in another cluster".to_owned()));
+            ProvisionalRecord::InUse { lineage, user, sides } => (lineage, user, sides, None),
+            ProvisionalRecord::FallenBack { lineage, user, sides, to } => {
+                (lineage, user, sides, Some(to))
             }
         };
+        if lineage != self.parameters.lineage {
+            return self.end_provisional(Some(
+                "it was made in another cluster, or before a takeover".to_owned(),
+            ));
+        }
         // The YANG modules may have changed since.
         let read = |bytes: Vec<u8>| {
             let tree = decode_tree(&bytes, &self.schema, self.state.running.shared.seed)?;
@@ -128,11 +134,11 @@ impl Agent {
             [Ok(before), Ok(after)] => {
                 let change = Overlay::new(&self.schema, [before, after]);
                 self.own_data.provisional =
-                    Some(Provisional { user, change, proposal: Proposal::Due });
+                    Some(Provisional { user, change, back_to, proposal: Proposal::Due });
             }
             [Err(reason), _] | [_, Err(reason)] => {
                 self.end_provisional(Some(format!(
-                    "the node-local data do not fit the new YANG modules: {reason}"
+                    "the data do not fit the new YANG modules: {reason}"
                 )));
             }
         }
@@ -150,43 +156,96 @@ impl Agent {
     pub(super) fn own_data_state(&self) -> OwnDataState {
         let OwnData { provisional, refusal, validity, .. } = &self.own_data;
         let invalid = validity.error.clone().filter(|_| !self.is_own_view_valid());
-        OwnDataState { is_provisional: provisional.is_some(), refusal: refusal.clone(), invalid }
+        let back_to = provisional.as_ref().and_then(|it| it.back_to).map(|revision| revision.0);
+        OwnDataState {
+            is_provisional: provisional.is_some(),
+            back_to,
+            refusal: refusal.clone(),
+            invalid,
+        }
     }
 
     /// Changes the node-local data of this member without the log. The edit must touch only these data.
-    pub(super) fn edit_provisionally(
+    pub(super) fn edit_provisionally(&mut self, now: Now, from: Sender, edit: Edit) {
+        let change = Arc::new(RequestedChange::Edit(edit));
+        self.change_provisionally(
+            now,
+            from,
+            Subject::Change { change, restored: None, earlier: None },
+            None,
+        );
+    }
+
+    /// Lets this member use an earlier revision without the log.
+    ///
+    /// # Errors
+    /// If there is a leader, or if the revision is not kept.
+    pub(super) fn fall_back(
         &mut self,
         now: Now,
-        Sender { reply, session }: Sender,
-        edit: Edit,
+        from: Sender,
+        revision: Revision,
+    ) -> Result<(), RequestError> {
+        if let Some(leader) = self.node.leader() {
+            return Err(fault::operation_failed(format!(
+                "fall-back works only without a leader, but {} leads the cluster. To restore the \
+                 revision on all members: quorate cluster rollback {revision}",
+                self.state.name_of(leader)
+            )));
+        }
+        if self.state.former.is_some() || self.member.is_diverged() {
+            return Err(fault::not_ready());
+        }
+        let kept = self.state.running_at(revision).ok_or_else(|| {
+            fault::invalid_value(format!(
+                "this member does not have revision {revision}: see `quorate cluster history`"
+            ))
+        })?;
+        let (change, restored) =
+            (Arc::new(RequestedChange::Restore(revision)), Some(kept.view(self.own_name())));
+        self.change_provisionally(
+            now,
+            from,
+            Subject::Change { change, restored, earlier: None },
+            Some(revision),
+        );
+        Ok(())
+    }
+
+    fn change_provisionally(
+        &mut self,
+        now: Now,
+        from: Sender,
+        subject: Subject,
+        back_to: Option<Revision>,
     ) {
         let mut views = Views::of(&self.state, self.own_name());
         views.running = views.running.with_view(&views.member, self.in_force(), self.rules);
-        let change = Arc::new(RequestedChange::Edit(edit));
-        let subject = Subject::Change { change, restored: None, earlier: None };
         let evaluation = self.evaluation_on(self.state.revision, views, subject);
         match evaluation.run(&Steps::only(self.parameters.steps_at_once)) {
-            Ok(outcome) => self.provisional_was_evaluated(reply, session, outcome),
-            Err(Stopped) => self.evaluate_beside(
-                now,
-                EvaluationPurpose::Provisional { reply, session },
-                evaluation,
-            ),
+            Ok(outcome) => self.provisional_was_evaluated(from, back_to, outcome),
+            Err(Stopped) => {
+                self.evaluate_beside(
+                    now,
+                    EvaluationPurpose::Provisional { from, back_to },
+                    evaluation,
+                );
+            }
         }
     }
 
     /// Lets the participants use a provisional change, if it is valid.
     pub(super) fn provisional_was_evaluated(
         &mut self,
-        reply: ReplyTo,
-        session: SessionKey,
+        Sender { reply, session }: Sender,
+        back_to: Option<Revision>,
         outcome: Outcome,
     ) {
         let answer = match outcome {
             Outcome::Change(it)
                 if self.leaderless_since.is_some() && it.before == self.in_force() =>
             {
-                self.take_provisional(session, &it)
+                self.take_provisional(session, back_to, &it)
             }
             Outcome::Errors(errors) => Answer::Errors(errors),
             Outcome::Change(_)
@@ -200,33 +259,42 @@ impl Agent {
         self.answer(reply, answer);
     }
 
-    fn take_provisional(&mut self, session: SessionKey, evaluated: &Evaluated) -> Answer {
+    fn take_provisional(
+        &mut self,
+        session: SessionKey,
+        back_to: Option<Revision>,
+        evaluated: &Evaluated,
+    ) -> Answer {
         let Evaluated { before, after, views, .. } = evaluated;
         if evaluated.difference.is_empty() && !self.own_data.is_provisional() {
             self.end_provisional(None);
             return Answer::Ok;
         }
-        let local = |view: Tree| {
-            views.running.with_view(&views.member, view, self.rules).local(&views.member)
+        let earlier = self.own_data.provisional.as_ref();
+        let back_to = back_to.or(earlier.and_then(|it| it.back_to));
+        let side = |view: Tree| match back_to {
+            Some(_) => view,
+            None => views.running.with_view(&views.member, view, self.rules).local(&views.member),
         };
         // The log can already contain the earlier change, although this boot has not seen its outcome.
-        let earlier = self.own_data.provisional.as_ref();
         let open = earlier.filter(|_| *before != self.own_view());
         let base = open
             .map_or_else(|| before.clone(), |it| it.change.undone(&self.schema, before.clone()));
         let proposal = match earlier.map(|it| it.proposal.clone()) {
-            Some(Proposal::Open) => Proposal::Overtaken(local(before.clone())),
+            Some(Proposal::Open) => Proposal::Overtaken(before.clone()),
             other => other.unwrap_or(Proposal::Due),
         };
-        let change = Overlay::new(&self.schema, [local(base), local(after.clone())]);
-        let provisional = Provisional { user: self.session.user(session.id), change, proposal };
+        let change = Overlay::new(&self.schema, [side(base), side(after.clone())]);
+        let provisional =
+            Provisional { user: self.session.user(session.id), change, back_to, proposal };
         if !self.store(&self.record_of(&provisional)) {
             return Answer::Errors(vec![fault::storage_full()]);
         }
         let user = provisional.user.to_string();
         tracing::warn!(
             user,
-            "node-local data changed provisionally: the change is proposed when there is a leader"
+            back_to = back_to.map(|revision| revision.0),
+            "configuration changed provisionally: the change is proposed when there is a leader"
         );
         (self.own_data.provisional, self.own_data.refusal) = (Some(provisional), None);
         self.view_is_stale = true;
@@ -248,10 +316,10 @@ impl Agent {
             encode_tree(side, &*self.schema, &mut |piece| bytes.extend_from_slice(piece));
             bytes
         });
-        ProvisionalRecord::InUse {
-            lineage: self.parameters.lineage,
-            user: provisional.user.clone(),
-            sides,
+        let (lineage, user) = (self.parameters.lineage, provisional.user.clone());
+        match provisional.back_to {
+            Some(to) => ProvisionalRecord::FallenBack { lineage, user, sides, to },
+            None => ProvisionalRecord::InUse { lineage, user, sides },
         }
     }
 
@@ -270,7 +338,7 @@ impl Agent {
         let OwnData { provisional, validity, not_before, .. } = &self.own_data;
         let has_work = match provisional {
             Some(provisional) => {
-                matches!(provisional.proposal, Proposal::Due)
+                matches!(provisional.proposal, Proposal::Due | Proposal::InConflict)
                     && self.node.leader().is_some()
                     && !self.member.has_newcomers()
             }
@@ -326,15 +394,22 @@ impl Agent {
 
     fn propose_provisional(&mut self, now: Now) {
         let view = self.own_view();
-        let Some(Provisional { user, change, proposal }) = &mut self.own_data.provisional else {
+        let Some(Provisional { user, change, back_to, proposal }) = &mut self.own_data.provisional
+        else {
             return;
         };
         let Some(candidate) = change.candidate(&self.schema, &view) else {
             return self.end_provisional(Some(CHANGED_BY_OTHERS.to_owned()));
         };
         // An earlier boot may have proposed it already.
-        if *candidate.tree() == view {
+        if *candidate.tree() == view || back_to.is_some() && !self.rules.hold(Rule::AsksForRollback)
+        {
             return self.end_provisional(None);
+        }
+        if matches!(proposal, Proposal::InConflict)
+            && candidate.rebase(&self.schema, self.state.revision, &view).is_err()
+        {
+            return self.end_provisional(Some(CHANGED_BY_OTHERS.to_owned()));
         }
         *proposal = Proposal::Open;
         let parameters = CommitParameters { confirmed: None, persist_id: None };
@@ -345,7 +420,10 @@ impl Agent {
         };
         let mut order = Order::of_agent(now, Task::Provisional, RequestContent::of(change));
         order.identity.user = user.clone();
-        order.comment = Some("provisional change, made without a leader".to_owned());
+        order.comment = Some(match back_to {
+            Some(revision) => format!("rollback to revision {revision}, made without a leader"),
+            None => "provisional change, made without a leader".to_owned(),
+        });
         self.order(now, order);
     }
 
@@ -353,7 +431,12 @@ impl Agent {
     pub(super) fn provisional_was_decided(&mut self, outcome: Result<(), Vec<RequestError>>) {
         let Some(provisional) = &mut self.own_data.provisional else { return };
         match (std::mem::replace(&mut provisional.proposal, Proposal::Due), outcome) {
-            (Proposal::Overtaken(committed), Ok(())) => {
+            (Proposal::Overtaken(mut committed), Ok(())) => {
+                if provisional.back_to.is_none() {
+                    let name = self.state.name_of(self.parameters.incarnation);
+                    committed =
+                        self.state.running.with_view(name, committed, self.rules).local(name);
+                }
                 provisional.change =
                     Overlay::new(&self.schema, [committed, provisional.change.sides()[1].clone()]);
                 let record = self.own_data.provisional.as_ref().map(|it| self.record_of(it));
@@ -368,10 +451,11 @@ impl Agent {
                 self.end_provisional(None);
             }
             (_, Err(errors)) if errors.iter().any(fault::is_passing) => {}
+            (_, Err(errors)) if provisional.back_to.is_some() && errors.iter().any(is_conflict) => {
+                provisional.proposal = Proposal::InConflict;
+            }
             (_, Err(mut errors)) => {
-                let conflicts = errors
-                    .iter_mut()
-                    .filter(|it| it.app_tag.as_deref() == Some("quorate:conflict"));
+                let conflicts = errors.iter_mut().filter(|it| is_conflict(it));
                 conflicts.for_each(|it| CHANGED_BY_OTHERS.clone_into(&mut it.message));
                 self.end_provisional(Some(self.first(&errors)));
             }
@@ -382,6 +466,7 @@ impl Agent {
     pub(super) fn forget_refusal(&mut self, asked: &LeaderRequest) {
         let is_repair = |session| {
             self.session.scope_of(session).is_local && asked.member(&self.state) == self.own_name()
+                || self.state.running.layout().is_none() && asked.content.change().is_some()
         };
         if self.own_data.refusal.is_some()
             && !asked.test_only
@@ -393,12 +478,10 @@ impl Agent {
 
     /// Lets the participants use running again. `refusal` is the reason why they lose the change.
     fn end_provisional(&mut self, refusal: Option<String>) {
-        let (before, after) = (self.with_provisional(self.own_view()), self.own_view());
+        let (before, after) = (self.with_provisional(self.view_in_use()), self.view_in_use());
         self.effects.provisional = Some(Vec::new());
         if let Some(reason) = &refusal {
-            tracing::error!(
-                "the provisional change of node-local data is taken back: see `quorate cluster status`"
-            );
+            tracing::error!("the provisional change is taken back: see `quorate cluster status`");
             self.store(&ProvisionalRecord::TakenBack(reason.clone()));
         }
         (self.own_data.provisional, self.own_data.refusal) = (None, refusal);
@@ -415,4 +498,8 @@ impl Agent {
             });
         }
     }
+}
+
+fn is_conflict(error: &RequestError) -> bool {
+    error.app_tag.as_deref() == Some("quorate:conflict")
 }

@@ -35,6 +35,8 @@ pub(in crate::agent) struct Peers {
     /// The boot counters of the connected members that have sent their `Hello`.
     boots: BTreeMap<Incarnation, u64>,
     pub(in crate::agent) links: links::KnownLinks,
+    /// The ends of the logs that members have reported since this node has last known a leader.
+    pub(in crate::agent) logs: BTreeMap<Incarnation, LogPosition>,
     /// Only a leader uses it.
     pub(in crate::agent) unlogged: UnloggedChanges,
     /// True if a member whose key is not known here has tried to connect since the last connection
@@ -92,6 +94,7 @@ impl Peers {
             ticked: Timestamp::default(),
             connected: BTreeSet::new(),
             links: links::KnownLinks::default(),
+            logs: BTreeMap::new(),
             strangers: false,
             keepalive_at: Timestamp::default(),
             heard: None,
@@ -239,18 +242,20 @@ impl Agent {
         self.facts.refused.remove(&peer);
         self.peers.strangers = false;
         self.view_is_stale = true;
-        let you_acked = LogPosition {
-            index: self.node.matched(peer).unwrap_or_default(),
-            term: self.node.term(),
-        };
-        let last = self.node.last_position();
-        let message = PeerMessage::Hello { boot: self.parameters.boot, last, you_acked };
-        self.effects.sends.push(ToPeer { to: peer, message });
+        self.say_hello(peer);
         self.ask_again_without(now, peer);
         if self.node.leader() == Some(peer) {
             self.peers.keepalive_at = now.monotonic;
             self.give_all(now);
         }
+    }
+
+    fn say_hello(&mut self, to: Incarnation) {
+        let index = self.node.matched(to).unwrap_or_default();
+        let (last, you_acked) =
+            (self.node.last_position(), LogPosition { index, term: self.node.term() });
+        let message = PeerMessage::Hello { boot: self.parameters.boot, last, you_acked };
+        self.effects.sends.push(ToPeer { to, message });
     }
 
     /// Handles a lost connection. This is a hint that a leader is gone, but never a proof.
@@ -519,6 +524,7 @@ impl Agent {
     pub(in crate::agent) fn end_contacts(&mut self, now: Now) {
         self.member.forget_long_entry();
         self.peers.contacts.clear();
+        self.peers.logs.clear();
         self.peers.unlogged.clear();
         self.peers.disks_full.clear();
         self.peers.keepalive_at = now.monotonic;

@@ -4,7 +4,7 @@ use crate::agent::access::enforcement;
 use crate::agent::member::overload::Slowness;
 use crate::agent::session::candidate::NodeCandidate;
 use crate::agent::{Agent, Phase};
-use crate::base::ids::{Incarnation, LogIndex, SessionKey, Term};
+use crate::base::ids::{Incarnation, LogIndex, Revision, SessionKey, Term};
 use crate::base::limits::{EVENT_SKEW_MS_MAX, HISTORY_SHOWN_MAX, KEEPALIVE_MS, REFUSAL_COUNTS_MS};
 use crate::base::time::{Now, Timestamp, WallTime};
 use crate::datastore::store::Datastore;
@@ -39,6 +39,14 @@ pub(super) struct Facts {
     /// The members that run, but do not work with this one, with the reason and the time at which
     /// it was last reported.
     pub(super) refused: BTreeMap<Incarnation, (String, Timestamp)>,
+}
+
+impl Facts {
+    /// Returns why the member does not work with this node, if this was reported lately.
+    pub(super) fn refusal_of(&self, member: Incarnation, now: Timestamp) -> Option<String> {
+        let (why, at) = self.refused.get(&member)?;
+        (now.ms_since(*at) <= REFUSAL_COUNTS_MS).then(|| why.clone())
+    }
 }
 
 impl Agent {
@@ -109,6 +117,7 @@ impl Agent {
             broken_links: self.peers.links.broken().to_vec(),
             disks_full: self.disks_full(),
             own_data: self.own_data_state(),
+            before_unconfirmed: self.before_unconfirmed(),
             slowness: self.slowness(),
             locks: self.lock_states(),
         };
@@ -166,6 +175,7 @@ struct Snapshot {
     broken_links: Vec<[Incarnation; 2]>,
     disks_full: BTreeSet<Incarnation>,
     own_data: OwnDataState,
+    before_unconfirmed: Option<Revision>,
     slowness: Slowness,
     locks: Vec<LockState>,
 }
@@ -209,6 +219,7 @@ impl Snapshot {
                 .map(|leader| self.name_of(leader)),
             voted_for: status.vote.map(|vote| self.name_of(vote)),
             policy: state.policy,
+            is_read_only: state.is_read_only,
             first_index: status.first_index.0,
             last_index: status.last_index.0,
             last_term: self.last_term.0,
@@ -243,6 +254,7 @@ impl Snapshot {
                 .map(ToString::to_string)
                 .collect(),
             own_data: self.own_data.clone(),
+            before_unconfirmed: self.before_unconfirmed.map(|revision| revision.0),
             events_ahead: Some(WallTime(state.event_time.0 / 1000))
                 .filter(|time| time.0.saturating_sub(self.wall.0) > EVENT_SKEW_MS_MAX),
             is_disk_slow: self.slowness.of_disk,
@@ -256,12 +268,6 @@ impl Snapshot {
                 .map(|line| history_line(line))
                 .collect(),
         }
-    }
-
-    /// Returns why the member does not work with this node, if this was reported lately.
-    fn refused(&self, member: Incarnation) -> Option<String> {
-        let (why, at) = self.facts.refused.get(&member)?;
-        (self.now.ms_since(*at) <= REFUSAL_COUNTS_MS).then(|| why.clone())
     }
 
     fn member_state(&self, member: &Member) -> MemberState {
@@ -279,12 +285,14 @@ impl Snapshot {
             address: member.address.to_string(),
             voter: status.conf_state.voters.contains(&member.incarnation),
             connected: own || connected,
+            stays_learner: member.role.stays_learner,
+            is_witness: member.role.is_witness,
             broken_links: others.map(|other| self.name_of(*other)).collect(),
             newest_feature_level: member.newest_level.0,
             active: own || connected && heard.is_none_or(|ms| ms <= ACTIVE_MS),
             last_contact_ms: heard,
             disk_full: self.disks_full.contains(&member.incarnation),
-            refused: self.refused(member.incarnation).unwrap_or_default(),
+            refused: self.facts.refusal_of(member.incarnation, self.now).unwrap_or_default(),
             progress: progress.map(|peer| MemberProgress {
                 matched: peer.matched.0,
                 lag: status.last_index.0.saturating_sub(peer.matched.0),

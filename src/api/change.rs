@@ -119,8 +119,9 @@ impl Change {
         self.session.map(|session| session.0)
     }
 
-    /// Returns whether the change was made at the console of this node, while it had no leader. It makes
-    /// no revision. If the cluster refuses it later, another change takes it back.
+    /// Returns whether the change was made on this node alone, while it had no leader: at its console, or
+    /// because a commit was not confirmed. It makes no revision. If the cluster decides otherwise, another
+    /// change takes it back.
     #[must_use]
     pub fn is_provisional(&self) -> bool {
         self.is_provisional

@@ -23,3 +23,13 @@ pub(crate) const TOKEN_REFUSED: &str =
 /// The advice for a node whose event log cannot be read.
 pub(crate) const EVENTS_UNREADABLE: &str = "Check the owner and the mode of the files events-*. If they cannot be \
      read any more, delete them: only the replay of earlier events is lost";
+
+/// Returns the advice for a member of a lineage that the member `by`, at `address`, has ended.
+pub(crate) fn superseded(by: &str, address: &str) -> String {
+    format!(
+        "{by} has taken over the cluster without this node, so this node serves nobody. To add it \
+         again, run `quorate cluster token` on {by}, and start this node with --join {address} \
+         --token TOKEN --discard-local-data. It then saves its configuration, with the changes that \
+         only it has, to a file. See `man quorate-lost-majority`"
+    )
+}

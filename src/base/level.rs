@@ -29,8 +29,10 @@ pub(crate) const ACCESS_RULES: FeatureLevel = FeatureLevel(8);
 pub(crate) const SEPARATE_VOTES: FeatureLevel = FeatureLevel(9);
 /// From this level on, parts of the configuration can be node-local.
 pub(crate) const LOCAL_DATA: FeatureLevel = FeatureLevel(10);
+/// From this level on, members have roles, and the cluster can be read-only.
+pub(crate) const ROLES: FeatureLevel = FeatureLevel(11);
 /// The newest level that this program supports.
-pub(crate) const NEWEST: FeatureLevel = LOCAL_DATA;
+pub(crate) const NEWEST: FeatureLevel = ROLES;
 
 impl FeatureLevel {
     pub(crate) const fn next(self) -> Self {

@@ -3,6 +3,7 @@
 
 mod applications;
 mod events;
+mod recovery;
 
 pub(crate) use applications::{
     APPLICATION_ACCOUNT_CONNECTIONS_MAX, APPLICATION_ATTACH_TIMEOUT_S,
@@ -22,6 +23,10 @@ pub(crate) use events::{
     EVENT_QUEUE_BYTES_MAX, EVENT_QUEUE_MAX, EVENT_READ_BYTES, EVENT_RING_BYTES_MAX, EVENT_RING_MAX,
     EVENT_SEARCH_MAX, EVENT_SEGMENT_BYTES_MIN, EVENT_SEGMENTS, EVENT_SKEW_MS_MAX, EVENT_SYNC_MS,
     EVENT_TURN_MS, EVENT_WAIT_MS, SUBSCRIPTION_BYTES_MAX,
+};
+pub(crate) use recovery::{
+    COMMAND_NOTICE_MS, COMMAND_WAIT_S, FALL_BACK_GRACE_MS, FORMER_LINEAGES_MAX,
+    IGNORED_PRE_VOTES_MAX, LOG_REPORT_AFTER_MS, TAKEOVER_WAIT_MS,
 };
 
 /// Bytes of the key values of a new list entry in the configuration. Applications get them again in

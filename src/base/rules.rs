@@ -134,13 +134,39 @@ pub(crate) enum Rule {
     ProvisionalEnds,
     /// Each line of the commit history has a later event time than the one before it (N4).
     EventTimesRise,
+    /// A member without a leader stops using an unconfirmed commit after its timeout (U2).
+    FallsBack,
+    /// It does not do so before the timeout (U3).
+    NotBefore,
+    /// Contact with a leader does not end a fallback. Only the log does (U4).
+    ComesBack,
+    /// A member that an operator has made fall back requests the same from the cluster (U5).
+    AsksForRollback,
+    /// A member with the role learner gets no vote (W1).
+    LearnersStay,
+    /// A witness stands for election, because it may be the only voter with the newest entries (W5).
+    WitnessStands,
+    /// A witness that is elected decides no requests (W5).
+    WitnessDecidesNothing,
+    /// It transfers leadership as soon as another voter has its log (W5).
+    WitnessHandsOver,
+    /// Clients cannot change running while the cluster is read-only (L14).
+    ReadOnlyHolds,
+    /// At a takeover, each member is either connected or named as lost (T1).
+    LostAreNamed,
+    /// There is no takeover while a majority is connected (T2).
+    NoMajorityHeard,
+    /// A takeover also applies the entries that are not known to be committed (T4).
+    WholeLogCounts,
+    /// The revision jumps by a random number at a takeover (T6).
+    RevisionsJump,
 }
 
 /// The rules of the protocol that are in force. A released program always obeys all of them.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Rules {
     #[cfg(any(test, feature = "sim"))]
-    without: u64,
+    without: u128,
 }
 
 impl Rules {
@@ -166,7 +192,7 @@ impl Rules {
 #[cfg(any(test, feature = "sim"))]
 impl Rule {
     #[allow(clippy::as_conversions, reason = "the number of a variant")]
-    const fn bit(self) -> u64 {
+    const fn bit(self) -> u128 {
         1 << (self as u32)
     }
 
@@ -230,5 +256,18 @@ impl Rule {
         (Rule::DigestHasNames, "digest-has-names"),
         (Rule::ProvisionalEnds, "provisional-ends"),
         (Rule::EventTimesRise, "event-times-rise"),
+        (Rule::FallsBack, "falls-back"),
+        (Rule::NotBefore, "not-before"),
+        (Rule::ComesBack, "comes-back"),
+        (Rule::AsksForRollback, "asks-for-rollback"),
+        (Rule::LearnersStay, "learners-stay"),
+        (Rule::WitnessStands, "witness-stands"),
+        (Rule::WitnessDecidesNothing, "witness-decides-nothing"),
+        (Rule::WitnessHandsOver, "witness-hands-over"),
+        (Rule::ReadOnlyHolds, "read-only-holds"),
+        (Rule::LostAreNamed, "lost-are-named"),
+        (Rule::NoMajorityHeard, "no-majority-heard"),
+        (Rule::WholeLogCounts, "whole-log-counts"),
+        (Rule::RevisionsJump, "revisions-jump"),
     ];
 }

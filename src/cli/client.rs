@@ -91,7 +91,7 @@ impl NetconfClient {
         let text = self.receive_message()?;
         let reply = parse(&text)?;
         let errors: Vec<String> = reply.all("rpc-error").map(error_text).collect();
-        if errors.is_empty() { Ok((reply, text)) } else { bail!(errors.join("; ")) }
+        if errors.is_empty() { Ok((reply, text)) } else { bail!(AgentRefusal(errors.join("; "))) }
     }
 
     /// Closes the session with `<close-session>`.
@@ -127,6 +127,11 @@ impl NetconfClient {
         }
     }
 }
+
+/// The errors with which the agent has answered. After any other error, the outcome is unknown.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub(super) struct AgentRefusal(String);
 
 fn parse(message: &[u8]) -> anyhow::Result<XmlElement> {
     XmlElement::parse(message).context("cannot parse the reply of the agent")

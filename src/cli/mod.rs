@@ -1,7 +1,9 @@
 //! The `quorate` command.
 
+mod backup;
 mod client;
 mod cluster;
+mod factory_reset;
 mod hash_password;
 mod health;
 mod netconf;
@@ -21,7 +23,8 @@ Exit status:
      (`verify`: the data directory has problems)
   2  wrong command line
      (`verify`: nothing was checked)
-  3  `run`: the node was removed from its cluster; starting it again does not help
+  3  `run`: the node was removed from its cluster, or another member has taken over; starting it
+     again does not help
   4  `cluster status`: this node serves clients, but something needs attention
   5  `cluster status`: clients of this node cannot change the configuration, or cannot even read it
 
@@ -31,10 +34,13 @@ Examples:
   quorate applications
   quorate health
   quorate verify --config /etc/quorate/quorate.toml /var/lib/quorate
+  quorate backup /mnt/backup/lab.quorate
   quorate netconf --socket /run/quorate/netconf.sock
   quorate hash-password
 
-`quorate COMMAND --help` shows all details of a command.";
+`quorate COMMAND --help` shows all details of a command. In case of trouble, see the man pages
+quorate-lost-disk, quorate-lost-member, quorate-lost-majority, quorate-separated, quorate-move and
+quorate-upgrade.";
 
 /// A NETCONF/YANG management agent.
 ///
@@ -55,6 +61,9 @@ enum Command {
     Health(health::HealthArguments),
     Netconf(netconf::NetconfArguments),
     Verify(verify::VerifyArguments),
+    Backup(backup::BackupArguments),
+    Restore(backup::RestoreArguments),
+    FactoryReset(factory_reset::FactoryResetArguments),
     HashPassword(hash_password::HashPasswordArguments),
     /// Compile the models on standard input. `run` and `verify` start this command themselves.
     #[command(name = daemon::trial::COMMAND, hide = true)]
@@ -78,6 +87,9 @@ pub fn main() -> ExitCode {
         Command::Health(arguments) => arguments.run(),
         Command::Netconf(arguments) => arguments.run(),
         Command::Verify(arguments) => arguments.run(),
+        Command::Backup(arguments) => arguments.run(),
+        Command::Restore(arguments) => arguments.run(),
+        Command::FactoryReset(arguments) => arguments.run(),
         Command::HashPassword(arguments) => arguments.run(),
         Command::TryModels => daemon::trial::run_child().map(|()| ExitCode::SUCCESS),
     };

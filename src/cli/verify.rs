@@ -1,4 +1,4 @@
-//! `quorate verify`: checks a data directory that no agent is using.
+//! `quorate verify`: checks a backup, or a data directory that no agent is using.
 
 use super::run::ModelArguments;
 use crate::daemon::configuration::Overrides;
@@ -29,10 +29,10 @@ Exit status:
 
 Examples:
   quorate verify --config /etc/quorate/quorate.toml /var/lib/quorate
-  quorate verify --yang-dir ./models --module my-device --json /mnt/backup/quorate
+  quorate verify --yang-dir ./models --module my-device --json /mnt/backup/lab.quorate
   quorate verify --save saved.xml /var/lib/quorate";
 
-/// Check a data directory that no agent is using.
+/// Check a backup, or a data directory that no agent is using.
 #[derive(Debug, Args)]
 #[command(after_long_help = AFTER_HELP)]
 pub(super) struct VerifyArguments {
@@ -49,8 +49,8 @@ pub(super) struct VerifyArguments {
     #[arg(long, value_name = "FILE.xml")]
     save: Option<PathBuf>,
 
-    /// The data directory.
-    #[arg(value_name = "DIR")]
+    /// The data directory, or the file of `quorate backup`.
+    #[arg(value_name = "DIR|BACKUP")]
     directory: PathBuf,
 }
 
@@ -91,7 +91,10 @@ fn report_text(report: &VerificationReport) -> String {
         // Writing to a string cannot fail.
         writeln!(text, "{name:<10} {value}").unwrap_or_default();
     };
-    line("Directory", format!("{}, {} bytes", report.directory, report.bytes));
+    line(
+        if report.is_backup { "Backup" } else { "Directory" },
+        format!("{}, {} bytes", report.directory, report.bytes),
+    );
     if let Some(member) = &report.member {
         let name =
             member.cluster_name.as_ref().map_or_else(String::new, |name| format!(" ({name})"));
@@ -118,12 +121,14 @@ fn report_text(report: &VerificationReport) -> String {
             _ => "no entries after the snapshot".to_owned(),
         };
         let (committed, segments, bytes) = (log.committed, log.segments, log.bytes);
-        line(
-            "Log",
-            format!(
-                "{entries}, committed up to {committed} or more, {segments} segments, {bytes} bytes"
-            ),
-        );
+        if !report.is_backup {
+            line(
+                "Log",
+                format!(
+                    "{entries}, committed up to {committed} or more, {segments} segments, {bytes} bytes"
+                ),
+            );
+        }
     }
     if let Some(revision) = report.revision {
         line("Revision", revision.to_string());

@@ -25,9 +25,9 @@ use super::kept_files::FileSeries;
 use super::kept_files::{backup, content_of_backup, delete_oldest, kept_files};
 use super::misfits::misfits;
 use super::readiness::Supervisor;
-use super::replay::replay;
 use super::set_aside::{SET_ASIDE, first_line_for, set_aside, set_aside_file, short};
 use crate::agent::member::start::Conversion;
+use crate::agent::replay::replay;
 use crate::base::ids::{Digest, Lineage, Revision};
 use crate::base::limits::{
     CONVERTED_BYTES_MAX, FITTING_STEPS_MAX, FORMER_FILES_MAX, LOG_ENTRY_BYTES_MAX,

@@ -27,8 +27,8 @@ use super::snapshots::Schedule;
 use super::space::Space;
 use super::spare::SpareSegments;
 use crate::agent::effects::{
-    DivergedData, Environment, Lease, MemberList, Persist, Rejoin, SendSnapshot, StartedEvaluation,
-    ToPeer,
+    DivergedData, Environment, Lease, MemberList, NextStart, Persist, Rejoin, SendSnapshot,
+    StartedEvaluation, ToPeer,
 };
 use crate::agent::event::{Answer, End, ReplyTo};
 use crate::agent::input::Input;
@@ -76,6 +76,9 @@ pub(crate) enum EngineError {
     /// This node was removed from its cluster.
     #[error("{0}")]
     Removed(String),
+    /// The next start completes what an operator has requested.
+    #[error("{0}")]
+    Restart(String),
 }
 
 /// The channels to a running engine.
@@ -152,6 +155,8 @@ struct Engine {
     /// Files with parts of the configuration that did not fit the models. They are listed until the
     /// operator deletes them.
     set_aside: Vec<String>,
+    /// True if the next start has a task.
+    restarts: bool,
 }
 
 /// The events that are processed together.
@@ -218,6 +223,7 @@ pub(crate) fn start(parts: Parts) -> std::io::Result<RunningEngine> {
         snapshot_work: None,
         snapshot_thread: None,
         set_aside: set_aside.clone(),
+        restarts: false,
     };
     engine.agent.take_in(now(), Input::SetAside(set_aside));
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build()?;
@@ -303,6 +309,7 @@ impl Engine {
             PeerEvent::Connected(peer) => self.agent.take_in(now, Input::PeerConnected(peer)),
             PeerEvent::Lost(peer) => self.agent.take_in(now, Input::PeerLost(peer)),
             PeerEvent::Stranger(peer) => self.agent.take_in(now, Input::Stranger(peer)),
+            PeerEvent::TakenOver(by) => self.agent.take_in(now, Input::TakenOver(by)),
             PeerEvent::SnapshotArrived(arrived) => {
                 let ReceivedSnapshot { from, meta, state, frame } = *arrived;
                 let index = meta.position.index;
@@ -441,6 +448,11 @@ impl Environment for Engine {
         Ok(super::provisional::write(&*self.disk, &record)?)
     }
 
+    fn plan_start(&mut self, next: NextStart) -> Result<(), EngineError> {
+        self.restarts = true;
+        Ok(super::next_start::write(&*self.disk, &next)?)
+    }
+
     fn publish(&mut self, view: Arc<View>) -> Result<(), EngineError> {
         self.views.send_replace(view);
         Ok(())
@@ -516,7 +528,11 @@ impl Environment for Engine {
     }
 
     fn end(&mut self, why: String, removed: bool) -> EngineError {
-        if removed { EngineError::Removed(why) } else { EngineError::Fatal(why) }
+        match (removed, self.restarts) {
+            (true, _) => EngineError::Removed(why),
+            (false, true) => EngineError::Restart(why),
+            (false, false) => EngineError::Fatal(why),
+        }
     }
 
     fn wait_for_cluster(&mut self) -> Result<(), EngineError> {

@@ -17,6 +17,11 @@ fn file_of(schema_id: Digest) -> String {
     format!("{PREFIX}{schema_id}")
 }
 
+/// Returns whether this is the name of a complete file with models.
+pub(super) fn is_file(name: &str) -> bool {
+    name.starts_with(PREFIX) && !name.ends_with(".tmp")
+}
+
 /// Saves the texts of these models before any data are written under them, and loads the earlier
 /// models that are needed to read the data. On a full disk it uses the reserve.
 pub(super) fn save_and_load(disk: &dyn Disk, schema: &Schema) -> anyhow::Result<()> {
@@ -74,7 +79,7 @@ fn save_texts_with(
 pub(super) fn load(disk: &dyn Disk, own: Digest) -> anyhow::Result<Vec<Arc<Schema>>> {
     let mut earlier = Vec::new();
     for file in disk.list()? {
-        if !file.starts_with(PREFIX) || file.ends_with(".tmp") || file == file_of(own) {
+        if !is_file(&file) || file == file_of(own) {
             continue;
         }
         let length = usize::try_from(disk.size(&file)?)?;

@@ -4,7 +4,7 @@
 use super::configuration::{Join, LocalData, Settings};
 use super::kept_files::FileSeries;
 use super::kept_files::delete_oldest;
-use super::replay::{recovered_state, replay};
+use super::replay::last_state;
 use super::start::FOUNDER;
 use super::{introduction, rejoin};
 use crate::agent::effects::{MemberList, Rejoin};
@@ -287,8 +287,7 @@ impl MembershipSetup<'_> {
     /// Returns the state after all entries of the log.
     fn local_state(&self, identity: &MemberIdentity) -> anyhow::Result<State> {
         let raft = recover(Arc::clone(self.disk), LogOptions::default())?.raft;
-        let state = recovered_state(self.disk, &raft, self.schema, identity)?;
-        replay(state, &raft.entries, self.schema)
+        last_state(self.disk, &raft, self.schema, identity)
     }
 }
 

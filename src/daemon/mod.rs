@@ -1,5 +1,6 @@
 //! The agent as a process: its configuration, log output, listeners, start and shutdown.
 
+pub(crate) mod backup;
 mod commit_index;
 pub(crate) mod configuration;
 mod conversion;
@@ -8,6 +9,7 @@ mod diverged;
 pub(crate) mod embed;
 pub(crate) mod engine;
 mod evaluations;
+pub(crate) mod factory_reset;
 mod former;
 mod introduction;
 mod kept_files;
@@ -16,6 +18,7 @@ pub(crate) mod logging;
 mod member;
 pub(crate) mod misfits;
 mod models;
+mod next_start;
 mod node;
 pub(crate) mod participants;
 mod provisional;
@@ -28,6 +31,7 @@ mod snapshots;
 mod space;
 mod spare;
 pub(crate) mod start;
+pub(crate) mod takeover;
 pub(crate) mod trial;
 pub(crate) mod users;
 pub(crate) mod verify;
@@ -60,7 +64,7 @@ const NOT_OPEN_YET: &str = "NETCONF is not open yet: see `quorate cluster status
 pub(crate) fn run(settings: &Settings, participants: Vec<Registered>) -> anyhow::Result<ExitCode> {
     let log = logging::start(settings.log)?;
     let signals = StartSignals::catch()?;
-    exit_code(serve(settings, participants, &log, signals))
+    exit_code(serve_with_restarts(settings, participants, &log, signals))
 }
 
 /// Runs the agent as the program `quorate`, which first compiles the models in a child process.
@@ -71,7 +75,7 @@ pub(crate) fn run_program(settings: &Settings) -> anyhow::Result<ExitCode> {
     let log = logging::start(settings.log)?;
     let signals = StartSignals::catch()?;
     trial::try_models(settings, trial::Remember::Yes)?;
-    exit_code(serve(settings, Vec::new(), &log, signals))
+    exit_code(serve_with_restarts(settings, Vec::new(), &log, signals))
 }
 
 fn exit_code(served: anyhow::Result<()>) -> anyhow::Result<ExitCode> {
@@ -83,6 +87,30 @@ fn exit_code(served: anyhow::Result<()>) -> anyhow::Result<ExitCode> {
         }
         Some(_) | None => Err(error),
     }
+}
+
+/// Serves, and starts the node again after a takeover or a factory reset. Participants cannot be
+/// started twice, so with them, the process ends, and its supervisor starts it again.
+fn serve_with_restarts(
+    settings: &Settings,
+    participants: Vec<Registered>,
+    log: &LogControl,
+    during_start: StartSignals,
+) -> anyhow::Result<()> {
+    let may_restart = participants.is_empty();
+    let mut served = serve(settings, participants, log, during_start);
+    // The join token is used up, and a recording belongs to one start.
+    let mut again = settings.clone();
+    (again.cluster.join, again.record) = (None, None);
+    while let Some(EngineError::Restart(why)) =
+        served.as_ref().err().and_then(|it| it.downcast_ref())
+        && may_restart
+    {
+        tracing::info!("{why}, so it starts again");
+        again.users = again.read_again().map_or(again.users, |newer| newer.users);
+        served = serve(&again, Vec::new(), log, StartSignals::catch()?);
+    }
+    served
 }
 
 fn serve(

@@ -219,6 +219,8 @@ impl RunningNode {
         settings: &Settings,
         participants: Vec<Registered>,
     ) -> anyhow::Result<Self> {
+        // This comes first, because it also deletes the host key.
+        super::factory_reset::complete(&settings.data_dir)?;
         let datastores = start::datastores(settings)?;
         let schema = models::load(settings, datastores)?;
         let server = server(&schema, datastores);
@@ -379,7 +381,7 @@ impl RunningNode {
         match ended {
             Ok(Ok(())) => anyhow::anyhow!("the agent ended unexpectedly"),
             Ok(Err(error)) => {
-                if let EngineError::Removed(_) = error {
+                if let EngineError::Removed(_) | EngineError::Restart(_) = error {
                     self.close_peers();
                 }
                 error.into()
@@ -388,8 +390,8 @@ impl RunningNode {
         }
     }
 
-    /// Closes the connections to other members in an orderly way. Only a removed node does this:
-    /// after any other failure the connections are dropped, so that the other members notice the
+    /// Closes the connections to other members in an orderly way. Only a planned end does this:
+    /// after a failure the connections are dropped, so that the other members notice the
     /// failure.
     fn close_peers(&mut self) {
         self.close_peers.request();

@@ -1,10 +1,8 @@
 //! Computes the replicated state from the snapshot and the log of a data directory.
 
-use crate::agent::member::start::{WAY_OUT, unreadable};
-use crate::base::rules::Rules;
-use crate::raft::{EntryKind, LogEntry, MembershipChange, RecoveredLog};
-use crate::replication::apply::{Applied, Knowledge, Position, apply};
-use crate::replication::entry::Entry;
+use crate::agent::member::start::WAY_OUT;
+use crate::agent::replay::replay;
+use crate::raft::RecoveredLog;
 use crate::replication::snapshot::{SnapshotDecoder, SnapshotError};
 use crate::replication::state::State;
 use crate::storage::{Disk, MemberIdentity, SnapshotReader};
@@ -43,44 +41,16 @@ pub(super) fn recovered_state(
     decoder.finish().map_err(misfit)
 }
 
-/// Returns the state after all entries of the log. Checks each change against the digests in its
-/// entry.
+/// Returns the state after all entries of the log, including those that are not known to be committed.
 ///
 /// # Errors
-/// If an entry cannot be read, contains nodes that are not in the models, or results in data with
-/// another digest than the entry states.
-pub(super) fn replay(
-    mut state: State,
-    entries: &[LogEntry],
+/// As `recovered_state` and `replay`.
+pub(super) fn last_state(
+    disk: &Arc<dyn Disk>,
+    raft: &RecoveredLog,
     schema: &Schema,
+    identity: &MemberIdentity,
 ) -> anyhow::Result<State> {
-    for entry in entries {
-        let index = entry.index;
-        let unreadable_entry =
-            |why: String| anyhow::anyhow!("log entry {index} cannot be read: {why}");
-        let bytes = match entry.kind {
-            EntryKind::Normal if entry.data.is_empty() => continue,
-            EntryKind::Normal => entry.data.to_vec(),
-            EntryKind::Membership => {
-                let change = MembershipChange::decode(&entry.data);
-                change.map_err(|why| unreadable_entry(why.to_owned()))?.context().to_vec()
-            }
-        };
-        if bytes.is_empty() {
-            continue;
-        }
-        let decoded = Entry::decode(&bytes).map_err(|error| unreadable_entry(error.to_string()))?;
-        let position = Position { index, term: entry.term };
-        let knowledge = Knowledge { schema, result: None, settled: None, rules: Rules::default() };
-        let (next, applied) = apply(&state, position, &decoded, knowledge);
-        match applied {
-            Applied::Void | Applied::Known | Applied::Done(_) => state = next,
-            Applied::Unreadable(reason) => anyhow::bail!("{}", unreadable(index, &reason)),
-            Applied::Diverged { stated, found } => anyhow::bail!(
-                "log entry {index} should result in data with the digest {stated}, but the digest \
-                 is {found}"
-            ),
-        }
-    }
-    Ok(state)
+    replay(recovered_state(disk, raft, schema, identity)?, &raft.entries, schema)
+        .map_err(anyhow::Error::msg)
 }

@@ -10,7 +10,7 @@ use super::participants::ParticipantThreads;
 use super::recorder::RecordedAgent;
 use super::replay::recovered_state;
 use super::space::Space;
-use super::{conversion, former, models, snapshots};
+use super::{conversion, former, models, snapshots, takeover};
 use crate::agent::Parameters;
 use crate::agent::effects::MemberList;
 use crate::agent::input::AgentStart;
@@ -90,6 +90,7 @@ pub(crate) fn start(
     let total_bytes = disk.total_bytes();
     let disk: Arc<dyn Disk> = Arc::new(disk);
     former::save_and_load(&*disk, schema)?;
+    takeover::complete(&disk, schema)?;
     let socket = bind(settings, &*disk)?;
     let address = address(settings, socket.as_ref());
     let listen = socket.as_ref().and_then(|socket| socket.local_addr().ok());
@@ -103,6 +104,7 @@ pub(crate) fn start(
     };
     let member::OwnMembership { identity, credentials, members, rejoin_secret, was_quarantined } =
         setup.determine()?;
+    takeover::ensure_current(&*disk, &identity)?;
     let Recovered { log, raft, .. } = recovered(settings, &disk)?;
     let has_key = credentials.is_some() || is_alone(&identity, &raft);
     anyhow::ensure!(has_key, without_credentials(&settings.data_dir, &identity));
@@ -136,6 +138,8 @@ pub(crate) fn start(
         newest_level: level::NEWEST,
         name: settings.cluster.name_or_default(),
         listens: settings.cluster.listen.is_some(),
+        leads: settings.cluster.leads,
+        data_directory: std::path::absolute(&settings.data_dir)?.display().to_string(),
         address: address.clone(),
         key: proof.key_digest(),
         rejoin_secret,

@@ -1,4 +1,4 @@
-//! Checks a data directory for `quorate verify`: what it contains, and whether a node could
+//! Checks a data directory or a backup for `quorate verify`: what it contains, and whether a node could
 //! continue from it. Changes nothing.
 
 use super::configuration::{Overrides, Settings};
@@ -6,15 +6,18 @@ use super::former;
 use super::member::name_of;
 use super::misfits::misfits;
 use super::models;
+use super::next_start;
 use super::rejoin;
-use super::replay::{recovered_state, replay};
+use super::replay::last_state;
 use super::start::{datastores, is_alone, without_credentials};
 use super::trial::{self, Remember};
+use crate::agent::effects::NextStart;
 use crate::agent::member::start::WAY_OUT;
 use crate::base::advice::EVENTS_UNREADABLE;
-use crate::base::advice::MEMBER_FILE_MISSING;
+use crate::base::advice::{MEMBER_FILE_MISSING, superseded};
 use crate::base::ids::{Digest, Incarnation, Revision};
 use crate::datastore::running::Running;
+use crate::io::disk::OpenError;
 use crate::io::disk::read_only::ReadOnlyDisk;
 use crate::io::peer::read_credentials;
 use crate::netconf::document::write_document;
@@ -27,7 +30,7 @@ use crate::yang::schema::Schema;
 use crate::yang::tree::{ChildRef, Container, Tree};
 use anyhow::Context;
 use serde::Serialize;
-use std::io::Write;
+use std::io::{ErrorKind, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -38,6 +41,8 @@ use std::sync::Arc;
 #[serde(rename_all = "kebab-case")]
 pub(crate) struct VerificationReport {
     pub(crate) directory: String,
+    #[serde(rename = "backup")]
+    pub(crate) is_backup: bool,
     pub(crate) sound: bool,
     /// The total size of all files in bytes.
     pub(crate) bytes: u64,
@@ -122,10 +127,20 @@ pub(crate) fn verify(
     let settings = Settings::load(overrides)?;
     trial::try_models(&settings, Remember::No)?;
     let schema = models::load(&settings, datastores(&settings)?)?;
-    let disk: Arc<dyn Disk> = Arc::new(ReadOnlyDisk::open(directory)?);
+    let mut report = VerificationReport {
+        directory: directory.display().to_string(),
+        is_backup: directory.is_file(),
+        ..Default::default()
+    };
+    report.schema.given = schema.schema_id.to_string();
+    let disk: Arc<dyn Disk> = match ReadOnlyDisk::open(directory) {
+        Err(OpenError::Backup { source, .. }) if source.kind() == ErrorKind::InvalidData => {
+            return Ok(VerificationReport { findings: vec![source.to_string()], ..report });
+        }
+        disk => Arc::new(disk?),
+    };
     schema.set_earlier_models(former::load(&*disk, schema.schema_id)?);
-    let mut verification =
-        Verification { directory, disk, schema, save, report: VerificationReport::default() };
+    let mut verification = Verification { directory, disk, schema, save, report };
     verification.check_all()?;
     let mut report = verification.report;
     report.sound = report.findings.is_empty();
@@ -143,10 +158,14 @@ struct Verification<'a> {
 
 impl Verification<'_> {
     fn check_all(&mut self) -> anyhow::Result<()> {
-        self.report.directory = self.directory.display().to_string();
-        self.report.schema.given = self.schema.schema_id.to_string();
         for file in self.disk.list()? {
             self.report.bytes = self.report.bytes.saturating_add(self.disk.size(&file)?);
+        }
+        if matches!(next_start::read(&*self.disk), Ok(Some(NextStart::FactoryReset))) {
+            self.report
+                .notes
+                .push("the next start deletes all data for a factory reset".to_owned());
+            return Ok(());
         }
         match verify_events(&*self.disk) {
             Ok(files) => self.report.notes.extend(files.iter().map(|file| {
@@ -159,10 +178,11 @@ impl Verification<'_> {
         let identity = self.identity();
         let Some(stored) = self.storage() else { return Ok(()) };
         let Some(identity) = identity else { return Ok(()) };
-        self.credentials(&identity, &stored);
-        let state = recovered_state(&self.disk, &stored.raft, &self.schema, &identity)
-            .and_then(|state| replay(state, &stored.raft.entries, &self.schema));
-        match state {
+        if !self.report.is_backup {
+            self.credentials(&identity, &stored);
+            self.next_start(&identity);
+        }
+        match last_state(&self.disk, &stored.raft, &self.schema, &identity) {
             Ok(state) => {
                 self.save(&state, identity.incarnation)?;
                 self.state(&state);
@@ -271,6 +291,20 @@ impl Verification<'_> {
             bytes: stored.log_bytes,
         });
         Some(stored)
+    }
+
+    fn next_start(&mut self, identity: &MemberIdentity) {
+        let note = match next_start::read(&*self.disk) {
+            Ok(Some(NextStart::Superseded { lineage, by, address }))
+                if lineage == identity.lineage =>
+            {
+                return self.add_finding(superseded(&by, &address));
+            }
+            Ok(Some(NextStart::TakeOver(_))) => "the next start completes a takeover",
+            Ok(Some(NextStart::Superseded { .. } | NextStart::FactoryReset) | None) => return,
+            Err(error) => return self.add_finding(error),
+        };
+        self.report.notes.push(note.to_owned());
     }
 
     fn credentials(&mut self, identity: &MemberIdentity, stored: &Verified) {

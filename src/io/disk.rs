@@ -1,5 +1,6 @@
 //! The data directory on a real disk. One process uses it at a time.
 
+pub(crate) mod backup;
 pub(crate) mod read_only;
 
 use crate::storage::{Disk, DiskError};
@@ -41,6 +42,9 @@ pub(crate) enum OpenError {
          o-w {directory}`, or use a directory inside it"
     )]
     TooOpen { directory: PathBuf, mode: u32 },
+    /// The file is not a backup, or cannot be read.
+    #[error("{file} cannot be used: {source}")]
+    Backup { file: PathBuf, source: io::Error },
     /// The directory cannot be created or opened.
     #[error("the data directory {directory} cannot be used: {source}")]
     Failed {
@@ -123,11 +127,12 @@ impl RealDisk {
     }
 
     fn create_zeroed(&self, file: &str, size: u64) -> io::Result<()> {
+        // Root must not write through a link that the account of the agent has put there.
+        std::fs::remove_file(self.path(file)).ok();
         let created = OpenOptions::new()
             .read(true)
             .write(true)
-            .create(true)
-            .truncate(true)
+            .create_new(true)
             .mode(FILE_MODE)
             .open(self.path(file))?;
         if size > 0 {

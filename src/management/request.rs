@@ -119,9 +119,29 @@ pub(crate) enum ClusterRequest {
     SetLayout { paths: LayoutPaths },
     /// Deletes the node-local data of a former member.
     Forget { member: String },
+    /// Makes a member a learner for good, or lets it have a vote again.
+    SetRole { member: String, stays_learner: bool },
+    /// Switches the refusal of changes on or off.
+    SetReadOnly { is_on: bool },
+    /// Lets this member use an earlier revision while it has no leader.
+    FallBack { revision: u64 },
+    /// Lets this member go on alone. The reply contains `revision`, `connected` and `warning`.
+    TakeOver { lost: Vec<String>, is_test: bool },
+    /// Begins a snapshot for a backup. The reply contains `index`, `revision` and `data-directory`.
+    TakeSnapshot,
+    /// Removes this member from its cluster, and deletes all its data.
+    FactoryReset,
 }
 
 impl ClusterRequest {
+    /// Returns whether only a recovery session may request this.
+    pub(crate) fn needs_console(&self) -> bool {
+        matches!(
+            self,
+            Self::FallBack { .. } | Self::TakeOver { .. } | Self::TakeSnapshot | Self::FactoryReset
+        )
+    }
+
     /// Returns the name of the operation.
     pub(crate) fn name(&self) -> &'static str {
         match self {
@@ -135,6 +155,12 @@ impl ClusterRequest {
             Self::Rollback { .. } => "rollback-to-revision",
             Self::SetLayout { .. } => "set-layout",
             Self::Forget { .. } => "forget-member",
+            Self::SetRole { .. } => "set-role",
+            Self::SetReadOnly { .. } => "set-read-only",
+            Self::FallBack { .. } => "fall-back",
+            Self::TakeOver { .. } => "take-over",
+            Self::TakeSnapshot => "take-snapshot",
+            Self::FactoryReset => "factory-reset",
         }
     }
 }

@@ -117,6 +117,7 @@ pub(crate) struct ClusterState {
     pub(crate) leader: Option<String>,
     pub(crate) voted_for: Option<String>,
     pub(crate) policy: crate::base::policy::Policy,
+    pub(crate) is_read_only: bool,
     pub(crate) first_index: u64,
     pub(crate) last_index: u64,
     pub(crate) last_term: u64,
@@ -150,6 +151,8 @@ pub(crate) struct ClusterState {
     /// The names whose node-local data are kept, although they are not those of members.
     pub(crate) former_members: Vec<String>,
     pub(crate) own_data: OwnDataState,
+    /// The revision that this member uses instead of an unconfirmed commit (PROTOCOL U2).
+    pub(crate) before_unconfirmed: Option<u64>,
     /// True if the writes of this node take too long, or its thread is too late (PROTOCOL L10).
     pub(crate) is_disk_slow: bool,
     pub(crate) is_thread_slow: bool,
@@ -165,6 +168,8 @@ pub(crate) struct ClusterState {
 pub(crate) struct OwnDataState {
     /// True if the member uses a change that is not in the log.
     pub(crate) is_provisional: bool,
+    /// The revision to which an operator has made the member fall back, if that is this change.
+    pub(crate) back_to: Option<u64>,
     /// The reason why the last such change was taken back.
     pub(crate) refusal: Option<String>,
     /// The first error in the view of the member.
@@ -226,6 +231,10 @@ pub(crate) struct MemberState {
     pub(crate) incarnation: u64,
     pub(crate) address: String,
     pub(crate) voter: bool,
+    /// True if the member gets no vote, however long it waits.
+    pub(crate) stays_learner: bool,
+    /// True if the member has the setting `leads = false`.
+    pub(crate) is_witness: bool,
     /// True if this node has a connection to the member.
     pub(crate) connected: bool,
     /// The names of the members that have no connection to this one, although both run.

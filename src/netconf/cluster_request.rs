@@ -12,7 +12,7 @@ use crate::base::limits::{
     JOIN_TOKEN_DEFAULT_S, JOIN_TOKEN_MAX_S, MESSAGE_ID_CHARS_MAX, NODE_NAME_BYTES_MAX,
     PEER_ADDRESS_CHARS_MAX, TRANSACTION_ID_CHARS_MAX,
 };
-use crate::base::limits::{LOCAL_PATH_CHARS_MAX, LOCAL_PATHS_MAX};
+use crate::base::limits::{LOCAL_PATH_CHARS_MAX, LOCAL_PATHS_MAX, MEMBERS_MAX};
 use crate::base::policy::Policy;
 use crate::datastore::layout::DataClass;
 use crate::management::operational::cluster::NAMESPACE;
@@ -20,6 +20,8 @@ use crate::management::request::{ClusterRequest, TransactionName};
 use crate::xml::trim;
 use std::ops::RangeInclusive;
 use std::str::FromStr;
+
+const BOOLEAN: [(&str, bool); 2] = [("true", true), ("false", false)];
 
 impl RpcInput<'_, '_> {
     /// Parses the operation `name` up to its end. Returns `None` if the module has no such
@@ -33,17 +35,21 @@ impl RpcInput<'_, '_> {
                 ClusterRequest::TransferLeadership { to: self.only_member(name, "to")? }
             }
             "set-policy" => self.set_policy()?,
-            "finish-upgrade" => {
-                let mut none = |_: &mut Self, name: &str| Err(unknown_element(name).into());
-                self.parameters(name, NAMESPACE, &mut none)?;
-                ClusterRequest::FinishUpgrade
-            }
+            "finish-upgrade" => self.without_parameters(ClusterRequest::FinishUpgrade)?,
+            "take-snapshot" => self.without_parameters(ClusterRequest::TakeSnapshot)?,
+            "factory-reset" => self.without_parameters(ClusterRequest::FactoryReset)?,
+            "set-role" => self.set_role()?,
+            "set-read-only" => self.set_read_only()?,
+            "take-over" => self.take_over()?,
+            "fall-back" => ClusterRequest::FallBack { revision: self.only_revision(name)? },
             "set-layout" => self.set_layout()?,
             "forget-member" => ClusterRequest::Forget {
                 member: required(self.only_member(name, "name")?, "name")?,
             },
             "get-outcome" => self.get_outcome()?,
-            "rollback-to-revision" => self.rollback_to_revision()?,
+            "rollback-to-revision" => {
+                ClusterRequest::Rollback { revision: self.only_revision(name)? }
+            }
             _ => return Ok(None),
         }))
     }
@@ -97,6 +103,55 @@ impl RpcInput<'_, '_> {
             _ => Err(unknown_element(name).into()),
         })?;
         Ok(ClusterRequest::SetPolicy { policy: required(policy, "policy")? })
+    }
+
+    fn without_parameters(&mut self, request: ClusterRequest) -> Result<ClusterRequest, RpcFault> {
+        let mut none = |_: &mut Self, name: &str| Err(unknown_element(name).into());
+        self.parameters(request.name(), NAMESPACE, &mut none)?;
+        Ok(request)
+    }
+
+    fn set_role(&mut self) -> Result<ClusterRequest, RpcFault> {
+        let (mut member, mut role) = (None, None);
+        self.parameters("set-role", NAMESPACE, &mut |input, name| {
+            match name {
+                "name" => member = Some(input.chars(name, 1..=NODE_NAME_BYTES_MAX)?),
+                "role" => role = Some(input.one_of(name, &[("voter", false), ("learner", true)])?),
+                _ => return Err(unknown_element(name).into()),
+            }
+            Ok(())
+        })?;
+        let (member, stays_learner) = (required(member, "name")?, required(role, "role")?);
+        Ok(ClusterRequest::SetRole { member, stays_learner })
+    }
+
+    fn set_read_only(&mut self) -> Result<ClusterRequest, RpcFault> {
+        let mut is_on = None;
+        self.parameters("set-read-only", NAMESPACE, &mut |input, name| match name {
+            "read-only" => {
+                is_on = Some(input.one_of(name, &BOOLEAN)?);
+                Ok(())
+            }
+            _ => Err(unknown_element(name).into()),
+        })?;
+        Ok(ClusterRequest::SetReadOnly { is_on: required(is_on, "read-only")? })
+    }
+
+    fn take_over(&mut self) -> Result<ClusterRequest, RpcFault> {
+        let (mut lost, mut test_only) = (Vec::new(), None);
+        self.parameters("take-over", NAMESPACE, &mut |input, name| {
+            match name {
+                "lost" if lost.len() >= MEMBERS_MAX => {
+                    let message = format!("a cluster has at most {MEMBERS_MAX} members");
+                    return Err(invalid_value(message).into());
+                }
+                "lost" => lost.push(input.chars(name, 1..=NODE_NAME_BYTES_MAX)?),
+                "test-only" => test_only = Some(input.one_of(name, &BOOLEAN)?),
+                _ => return Err(unknown_element(name).into()),
+            }
+            Ok(())
+        })?;
+        Ok(ClusterRequest::TakeOver { lost, is_test: required(test_only, "test-only")? })
     }
 
     fn set_layout(&mut self) -> Result<ClusterRequest, RpcFault> {
@@ -155,16 +210,17 @@ impl RpcInput<'_, '_> {
         Ok(ClusterRequest::Outcome { transaction })
     }
 
-    fn rollback_to_revision(&mut self) -> Result<ClusterRequest, RpcFault> {
+    /// Parses an operation whose only parameter is a revision.
+    fn only_revision(&mut self, operation: &str) -> Result<u64, RpcFault> {
         let mut revision = None;
-        self.parameters("rollback-to-revision", NAMESPACE, &mut |input, name| match name {
+        self.parameters(operation, NAMESPACE, &mut |input, name| match name {
             "revision" => {
                 revision = Some(input.number(name, 0..=u64::MAX)?);
                 Ok(())
             }
             _ => Err(unknown_element(name).into()),
         })?;
-        Ok(ClusterRequest::Rollback { revision: required(revision, "revision")? })
+        Ok(required(revision, "revision")?)
     }
 
     fn cluster_name(&mut self, leaf: &str) -> Result<String, RpcFault> {

@@ -61,7 +61,7 @@ const UNLOCK: Stores = Stores { nmda_operation: Some("unlock"), ..ALL };
 const VALIDATE: Stores = Stores { nmda_operation: Some("validate"), ..ALL_AND_CONFIG };
 
 /// The parameters that may be repeated.
-const LEAF_LISTS: [&str; 4] = ["origin-filter", "negated-origin-filter", "local", "shared"];
+const LEAF_LISTS: [&str; 5] = ["lost", "origin-filter", "negated-origin-filter", "local", "shared"];
 
 impl RpcInput<'_, '_> {
     /// Parses the operation `name` up to its end. Returns `None` if there is no such operation.

@@ -17,6 +17,8 @@ mod ready;
 mod start;
 mod status;
 mod store;
+mod transfer;
+mod witnesses;
 
 #[cfg(test)]
 mod fuzz;
@@ -37,7 +39,8 @@ pub(crate) use entry::{
 };
 pub(crate) use membership::{ConfState, MembershipChange, MembershipError, RoleChange};
 pub(crate) use message::{MessageKind, Outgoing, StepError};
-pub(crate) use node::{Delivery, ProposeError, RaftNode, ReadIndexError, TransferError};
+pub(crate) use node::{Delivery, ProposeError, RaftNode, ReadIndexError};
 pub(crate) use ready::{CommittedEntry, EntryToApply, ReadState, Ready, ReadyNumber, WaitForSync};
 pub(crate) use start::{RaftConfig, RaftStartError};
 pub(crate) use status::{PeerState, RaftStatus, Role};
+pub(crate) use transfer::TransferError;

@@ -9,6 +9,7 @@ use crate::raft::message::{self, ReceiverState};
 use crate::raft::ready::{Outstanding, ReadyNumber};
 use crate::raft::start::{RaftConfig, RaftStartError, check_recovered, crate_config};
 use crate::raft::store::RaftStorage;
+use crate::raft::witnesses::Witnesses;
 use crate::raft::{
     ConfState, EntryPayload, LogPosition, MembershipChange, MembershipError, RecoveredLog,
     RoleChange, SnapshotMeta, StepError,
@@ -34,17 +35,6 @@ pub(crate) enum ProposeError {
     /// Leadership is being transferred, or too many entries are uncommitted. Try again later.
     #[error("the proposal was dropped, try again later")]
     Dropped,
-}
-
-/// The reason why leadership cannot be transferred.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum TransferError {
-    /// Only the leader can transfer leadership.
-    #[error("this member is not the leader")]
-    NotLeader,
-    /// The new leader must be another voter.
-    #[error("member {0} is not another voter")]
-    NotAVoter(Incarnation),
 }
 
 /// The reason why a read index could not be requested.
@@ -74,6 +64,7 @@ pub(crate) enum Delivery {
 pub(crate) struct RaftNode {
     pub(super) raw: RawNode<RaftStorage>,
     timeouts: ElectionTimeouts,
+    pub(super) witnesses: Witnesses,
     pub(super) large: LargeEntries,
     /// The `Ready`s that were returned, but whose writes are not durable yet, in order.
     pub(super) outstanding: VecDeque<Outstanding>,
@@ -123,6 +114,7 @@ impl RaftNode {
         let mut node = RaftNode {
             raw,
             timeouts: ElectionTimeouts::new(config.election_ticks, config.seed),
+            witnesses: Witnesses::default(),
             large: LargeEntries::default(),
             outstanding: VecDeque::new(),
             persisted: ReadyNumber(0),
@@ -163,6 +155,7 @@ impl RaftNode {
         self.renew_timeout();
         let raft = &self.raw.raft;
         let may_stand = !self.is_leader() && raft.promotable() && self.log_is_durable();
+        let may_stand = may_stand && !self.witnesses.abstains;
         if may_stand && self.timeouts.is_over(raft.election_elapsed) {
             self.raw.raft.election_elapsed = 0;
             self.campaign();
@@ -247,6 +240,10 @@ impl RaftNode {
             return Ok(());
         }
         if message.get_msg_type() == MessageType::MsgTimeoutNow && !self.log_is_durable() {
+            return Ok(());
+        }
+        if self.outranks(&message) {
+            self.hurry();
             return Ok(());
         }
         if message.get_msg_type() == MessageType::MsgAppend && message.term >= self.term().0 {
@@ -376,47 +373,6 @@ impl RaftNode {
         }
         self.renew_timeout();
         Ok(self.conf_state())
-    }
-
-    /// Starts to transfer leadership to the voter `to`. Proposals are dropped until `to` is the
-    /// leader or an election timeout has passed.
-    pub(crate) fn transfer_leader(&mut self, to: Incarnation) -> Result<(), TransferError> {
-        if !self.is_leader() {
-            return Err(TransferError::NotLeader);
-        }
-        if to == self.id() || !self.conf_state().voters.contains(&to) {
-            return Err(TransferError::NotAVoter(to));
-        }
-        self.raw.transfer_leader(to.0);
-        Ok(())
-    }
-
-    /// Steps down without a successor. The others start an election after their timeout.
-    pub(crate) fn step_down(&mut self) {
-        if self.is_leader() {
-            let term = self.term().0;
-            self.raw.raft.become_follower(term, 0);
-            self.renew_timeout();
-        }
-    }
-
-    /// Returns the voter with the most complete log, as the target of a leadership transfer.
-    pub(crate) fn best_other_voter(&self) -> Option<Incarnation> {
-        self.best_voter_of(|_| true)
-    }
-
-    /// Returns the voter with the most complete log among those for which `fit` is true.
-    pub(crate) fn best_voter_of(&self, fit: impl Fn(Incarnation) -> bool) -> Option<Incarnation> {
-        let voters = self.conf_state().voters;
-        let progress = self.raw.raft.prs();
-        voters
-            .into_iter()
-            .filter(|voter| *voter != self.id() && fit(*voter))
-            .filter_map(|voter| progress.get(voter.0).map(|peer| (peer, voter)))
-            .max_by_key(|(peer, voter)| {
-                (peer.recent_active, peer.matched, std::cmp::Reverse(*voter))
-            })
-            .map(|(_, voter)| voter)
     }
 
     /// Requests a read index. The answer comes in a later `Ready`, or never. If there is none after
@@ -567,7 +523,7 @@ impl RaftNode {
         }
     }
 
-    fn renew_timeout(&mut self) {
+    pub(super) fn renew_timeout(&mut self) {
         self.timeouts.renew(&self.raw.raft);
     }
 

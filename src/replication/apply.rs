@@ -1,7 +1,7 @@
 //! Applies a log entry. The result depends only on the state and the entry, and every member gets
 //! the same result (PROTOCOL A1 to A7).
 
-use super::apply_cluster::{add_token, init, raise_level, seat, set_policy};
+use super::apply_cluster::{add_token, init, raise_level, seat, set_policy, set_switch};
 use super::apply_layout::{change_layout, rename};
 use super::apply_sessions::{lock, release, session_end, unlock};
 use super::entry::{Author, Body, Decision, Entry, RequestHead};
@@ -148,6 +148,7 @@ fn apply_body(
         Body::Level { request, level } => raise_level(state, request, *level, knowledge.schema),
         Body::Seat { request, change } => seat(state, request, change, knowledge.rules),
         Body::Layout { request, change } => change_layout(state, request, change, knowledge),
+        Body::Switch { request, switch } => set_switch(state, request, *switch),
     }
 }
 
@@ -209,6 +210,7 @@ fn node_up(state: &mut State, body: &Body) -> Applied {
         blocks: Arc::new(vec![session_ids.start]),
         session_ids,
         participants: participants.as_slice().into(),
+        role: state.role_of(incarnation),
     };
     let earlier =
         |session: &SessionKey| session.incarnation == incarnation && session.boot < boot.counter;
@@ -252,7 +254,7 @@ fn node_down(state: &mut State, incarnation: Incarnation, boot: u64, at: WallTim
     Applied::Done(effect)
 }
 
-fn member_mut(state: &mut State, incarnation: Incarnation) -> Option<&mut Member> {
+pub(super) fn member_mut(state: &mut State, incarnation: Incarnation) -> Option<&mut Member> {
     state.members.iter_mut().find(|member| member.incarnation == incarnation)
 }
 

@@ -2,10 +2,11 @@
 //! level and members (PROTOCOL A6).
 
 use super::apply::{
-    Applied, Effect, first_rules, forget_applied_requests, is_closed, note, note_from, origin_of,
+    Applied, Effect, first_rules, forget_applied_requests, is_closed, member_mut, note, note_from,
+    origin_of,
 };
 use super::apply_sessions::release;
-use super::entry::{RequestHead, Seat};
+use super::entry::{RequestHead, Seat, Switch};
 use super::state::{ClusterIdentity, Member, State, Token};
 use crate::base::ids::{Incarnation, SessionKey, TxId};
 use crate::base::level::{FeatureLevel, HOLDERS};
@@ -58,6 +59,28 @@ pub(super) fn set_policy(state: &mut State, request: &RequestHead, policy: Polic
     state.policy = policy;
     state.applied_requests.insert(request.txid);
     note(state, request, format!("policy {}", policy.name()));
+    Applied::Done(Effect::default())
+}
+
+pub(super) fn set_switch(state: &mut State, request: &RequestHead, switch: Switch) -> Applied {
+    if is_closed(state, request) {
+        return Applied::Known;
+    }
+    let comment = match switch {
+        Switch::ReadOnly(is_on) => {
+            state.is_read_only = is_on;
+            format!("read-only {}", if is_on { "on" } else { "off" })
+        }
+        Switch::Leads(leads) => {
+            let Some(member) = member_mut(state, request.txid.incarnation) else {
+                return Applied::Void;
+            };
+            member.role.is_witness = !leads;
+            format!("member {} has the setting leads = {leads}", member.name)
+        }
+    };
+    state.applied_requests.insert(request.txid);
+    note(state, request, comment);
     Applied::Done(Effect::default())
 }
 
@@ -130,38 +153,53 @@ pub(super) fn seat(
         }
         Seat::Removed { incarnation } => {
             let Some(member) = state.member(*incarnation).cloned() else { return Applied::Void };
-            let of_it = |session: &SessionKey| session.incarnation == *incarnation;
-            let lost: Vec<SessionKey> = state.holders().filter(of_it).collect();
-            for session in lost {
-                release(state, session, &request.user, request.at, &mut effect);
-            }
-            state.members.retain(|other| other.incarnation != *incarnation);
+            remove_member(state, request, *incarnation, &mut effect);
             if !rules.hold(Rule::LocalByName) {
                 state.running.forget(&member.name);
             }
-            // The removed member has the digests of the join tokens on its disk. With a digest, it
-            // could pose as a member, read the token of a node that joins, and join with it. So the
-            // tokens become invalid, except those that quarantined members need to join again. If
-            // the leader itself removes a member, all tokens stay, because the same node joins
-            // again.
-            if request.session().is_some() {
-                let tokens = std::mem::take(&mut state.tokens);
-                let waits = |member| state.member(member).is_some_and(Member::has_not_started);
-                let is_needed = |token: &Token| {
-                    token.replaces.is_some_and(|it| it != *incarnation && !waits(it))
-                };
-                state.tokens = tokens.into_iter().filter(is_needed).collect();
-            }
-            if let Some(pending) = &mut state.confirmed {
-                pending.alive.retain(|(alive, _)| alive != incarnation);
-            }
-            let end = TxId { incarnation: *incarnation, boot: u64::MAX, seq: u64::MAX };
-            forget_applied_requests(state, end);
             format!("member {} was removed", member.name)
+        }
+        Seat::Role { incarnation, stays_learner } => {
+            let Some(member) = member_mut(state, *incarnation) else { return Applied::Void };
+            member.role.stays_learner = *stays_learner;
+            let role = if *stays_learner { "learner" } else { "voter" };
+            format!("member {} has the role {role}", member.name)
         }
     };
     state.applied_requests.insert(request.txid);
     let origin = if state.level >= HOLDERS { origin } else { origin_of(state, request) };
     note_from(state, request, origin, comment);
     Applied::Done(effect)
+}
+
+/// Removes the record of a member, and releases what its sessions hold.
+fn remove_member(
+    state: &mut State,
+    request: &RequestHead,
+    incarnation: Incarnation,
+    effect: &mut Effect,
+) {
+    let of_it = |session: &SessionKey| session.incarnation == incarnation;
+    let lost: Vec<SessionKey> = state.holders().filter(of_it).collect();
+    for session in lost {
+        release(state, session, &request.user, request.at, effect);
+    }
+    state.members.retain(|other| other.incarnation != incarnation);
+    // The removed member has the digests of the join tokens on its disk. With a digest, it
+    // could pose as a member, read the token of a node that joins, and join with it. So the
+    // tokens become invalid, except those that quarantined members need to join again. If
+    // the leader itself removes a member, all tokens stay, because the same node joins
+    // again.
+    if request.session().is_some() {
+        let tokens = std::mem::take(&mut state.tokens);
+        let waits = |member| state.member(member).is_some_and(Member::has_not_started);
+        let is_needed =
+            |token: &Token| token.replaces.is_some_and(|it| it != incarnation && !waits(it));
+        state.tokens = tokens.into_iter().filter(is_needed).collect();
+    }
+    if let Some(pending) = &mut state.confirmed {
+        pending.alive.retain(|(alive, _)| *alive != incarnation);
+    }
+    let end = TxId { incarnation, boot: u64::MAX, seq: u64::MAX };
+    forget_applied_requests(state, end);
 }

@@ -117,6 +117,20 @@ pub(crate) enum Body {
         request: RequestHead,
         change: LayoutChange,
     },
+    /// From the feature level `ROLES` on.
+    Switch {
+        request: RequestHead,
+        switch: Switch,
+    },
+}
+
+/// Something that is switched on or off.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Switch {
+    /// The cluster refuses the changes of clients.
+    ReadOnly(bool),
+    /// The origin of the request may lead.
+    Leads(bool),
 }
 
 /// A change of what is node-local.
@@ -161,6 +175,8 @@ pub(crate) enum Seat {
     Settled,
     /// A member was removed.
     Removed { incarnation: Incarnation },
+    /// A member became a learner for good, or may get a vote again. From the feature level `ROLES` on.
+    Role { incarnation: Incarnation, stays_learner: bool },
 }
 
 impl Body {
@@ -176,6 +192,7 @@ impl Body {
             | Self::Policy { request, .. }
             | Self::Level { request, .. }
             | Self::Layout { request, .. }
+            | Self::Switch { request, .. }
             | Self::Seat { request, .. } => Some(request),
             Self::NodeUp { .. }
             | Self::NodeDown { .. }

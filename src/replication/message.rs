@@ -11,6 +11,7 @@ use crate::datastore::edit::Edit;
 use crate::datastore::footprint::Footprint;
 use crate::raft::{EntryPayload, LogPosition};
 use crate::replication::confirmed::CommitParameters;
+use crate::replication::entry::Switch;
 use crate::replication::entry::{LayoutChange, RequestHead};
 use crate::replication::state::{ClusterIdentity, LockTarget, RegisteredParticipant, Token};
 use crate::yang::path::InstancePath;
@@ -316,6 +317,11 @@ pub(crate) enum Control {
     /// A request to raise the feature level, if all members support the next one.
     FinishUpgrade,
     Layout(LayoutChange),
+    Switch(Switch),
+    Role {
+        member: Incarnation,
+        stays_learner: bool,
+    },
 }
 
 /// A node that asks to join.

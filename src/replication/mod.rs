@@ -12,6 +12,7 @@ pub(crate) mod models;
 pub(crate) mod names;
 pub(crate) mod snapshot;
 pub(crate) mod state;
+pub(crate) mod takeover;
 
 #[cfg(test)]
 mod tests;

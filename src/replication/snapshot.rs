@@ -7,9 +7,11 @@
 //! have changed. These trees are the shared data. The head has the node-local data for each of them.
 
 use super::names::{Named, Names};
-use super::state::{ClusterIdentity, Committed, Lock, Member, PastRevision, State, Token};
+use super::state::{
+    ClusterIdentity, Committed, Lock, Member, PastRevision, SeatRole, State, Token,
+};
 use crate::base::ids::{Digest, Incarnation, LogIndex, Revision, SessionKey, TxId};
-use crate::base::level::{self, FeatureLevel, HOLDERS, LOCAL_DATA};
+use crate::base::level::{self, FeatureLevel, HOLDERS, LOCAL_DATA, ROLES};
 use crate::base::policy::Policy;
 use crate::base::time::{EventTime, LogTime, WallTime};
 use crate::datastore::running::LocalDifference;
@@ -69,6 +71,14 @@ struct LocalHead {
     confirmed: LocalDifference,
     /// For each earlier revision, the difference from the next newer one. Those without one are left out.
     kept: BTreeMap<Revision, LocalDifference>,
+}
+
+/// The part of the head that the feature level `ROLES` has added.
+#[derive(Serialize, Deserialize)]
+struct RolesHead {
+    /// The roles of `StateHeader::members`.
+    members: Vec<SeatRole>,
+    is_read_only: bool,
 }
 
 impl LocalHead {
@@ -161,6 +171,11 @@ pub(crate) fn encode(
     if state.level >= LOCAL_DATA {
         head = postcard::to_extend(&LocalHead::of(state, schema), head).map_err(error)?;
     }
+    if state.level >= ROLES {
+        let members = state.members.iter().map(|member| member.role).collect();
+        let roles = RolesHead { members, is_read_only: state.is_read_only };
+        head = postcard::to_extend(&roles, head).map_err(error)?;
+    }
     // Earlier programs ignore the end of the head, so this needs no feature level.
     head = postcard::to_extend(&state.event_time, head).map_err(error)?;
     write(MAGIC);
@@ -238,6 +253,7 @@ pub(crate) struct SnapshotDecoder<'a> {
     holders: HoldersHead,
     local: LocalHead,
     event_time: EventTime,
+    is_read_only: bool,
     part: Part<'a>,
     /// Running, then the tree that a pending confirmed commit restores.
     trees: Vec<Tree>,
@@ -282,6 +298,7 @@ impl<'a> SnapshotDecoder<'a> {
             holders,
             local,
             event_time,
+            is_read_only: false,
             part,
             trees,
             kept,
@@ -366,6 +383,7 @@ impl<'a> SnapshotDecoder<'a> {
             cluster_identity: head.cluster_identity,
             tokens: head.tokens,
             policy: head.policy,
+            is_read_only: self.is_read_only,
         })
     }
 
@@ -402,6 +420,15 @@ impl<'a> SnapshotDecoder<'a> {
                 }
                 if level >= LOCAL_DATA {
                     (self.local, rest) = postcard::take_from_bytes(rest).map_err(error)?;
+                }
+                if level >= ROLES {
+                    let roles: RolesHead;
+                    (roles, rest) = postcard::take_from_bytes(rest).map_err(error)?;
+                    head.members
+                        .iter_mut()
+                        .zip(roles.members)
+                        .for_each(|(it, role)| it.role = role);
+                    self.is_read_only = roles.is_read_only;
                 }
                 let times = head.history.iter().map(|line| line.at);
                 self.event_time = postcard::from_bytes(rest)

@@ -92,6 +92,18 @@ pub(crate) struct Member {
     pub(crate) blocks: Arc<Vec<u32>>,
     /// The participants on this member, which vote on changes.
     pub(crate) participants: Arc<[RegisteredParticipant]>,
+    /// A snapshot has it in a later part of its head.
+    #[serde(skip)]
+    pub(crate) role: SeatRole,
+}
+
+/// The limits on the part that a member takes in elections (PROTOCOL W1).
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct SeatRole {
+    /// True if an operator has made it a learner. Then it gets no vote.
+    pub(crate) stays_learner: bool,
+    /// True if it has the setting `leads = false`.
+    pub(crate) is_witness: bool,
 }
 
 /// The lowest number of an application in the log. Linked participants have lower numbers.
@@ -172,9 +184,9 @@ pub(crate) struct PastRevision {
 
 /// The replicated state.
 ///
-/// Invariant: only `apply` changes it, and the result depends only on the state and the entry.
-/// `revision` rises by one with each committed decision or rollback. `outcomes` contains only
-/// commits.
+/// Invariant: within a lineage, only `apply` changes it, and the result depends only on the state
+/// and the entry. `revision` rises by one with each committed decision or rollback. `outcomes`
+/// contains only commits.
 ///
 /// A copy is cheap: `apply` makes one for each entry.
 #[derive(Debug, Clone)]
@@ -215,6 +227,8 @@ pub(crate) struct State {
     /// The unused join tokens, oldest first.
     pub(crate) tokens: Vec<Token>,
     pub(crate) policy: Policy,
+    /// True if the changes of clients are refused (PROTOCOL L14).
+    pub(crate) is_read_only: bool,
 }
 
 /// The first of the reserved session-ids, which the log does not assign (`early_session_ids`).
@@ -251,6 +265,7 @@ impl Member {
             session_ids: 0..0,
             blocks: Arc::default(),
             participants: Arc::default(),
+            role: SeatRole::default(),
         }
     }
 
@@ -319,6 +334,7 @@ impl State {
             cluster_identity: None,
             tokens: Vec::new(),
             policy: Policy::default(),
+            is_read_only: false,
         }
     }
 
@@ -358,9 +374,8 @@ impl State {
         if revision == self.revision {
             return Some(&self.running);
         }
-        let oldest = self.kept.front()?.revision.0;
-        let place = usize::try_from(revision.0.checked_sub(oldest)?).ok()?;
-        self.kept.get(place).filter(|kept| kept.revision == revision).map(|kept| &kept.running)
+        let place = self.kept.binary_search_by_key(&revision, |kept| kept.revision).ok()?;
+        self.kept.get(place).map(|kept| &kept.running)
     }
 
     /// Makes `running` the next revision. `cost` is the number of bytes of the change. Returns the new
@@ -392,6 +407,11 @@ impl State {
     /// Returns whether the rules in `/nacm` apply.
     pub(crate) fn has_access_control(&self) -> bool {
         self.level >= crate::base::level::ACCESS_RULES
+    }
+
+    /// Returns the role of a member.
+    pub(crate) fn role_of(&self, member: Incarnation) -> SeatRole {
+        self.member(member).map(|member| member.role).unwrap_or_default()
     }
 
     /// Returns the member with this name.

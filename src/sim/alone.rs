@@ -24,8 +24,8 @@ const ALONE_US: u64 = (START_WAIT_MS + 1_000) * MS;
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Unconfirmed {
     generation: LogIndex,
-    since: u64,
-    timeout_s: u32,
+    pub(super) since: u64,
+    pub(super) timeout_s: u32,
 }
 
 impl Life {
@@ -55,7 +55,9 @@ impl World {
     /// Returns whether two nodes that run can reach each other: in some worlds, the configuration
     /// of the nodes sets up the links between them.
     pub(super) fn is_linked(&self, a: usize, b: usize) -> bool {
-        let has_links = |n: usize| self.nodes[n].life.as_ref().is_some_and(Life::has_links);
+        let has_links = |n: usize| {
+            self.nodes[n].life.as_ref().is_some_and(Life::has_links) && !self.is_cut_off(n)
+        };
         !self.habits.is_wired || has_links(a) && has_links(b)
     }
 

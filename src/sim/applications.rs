@@ -294,8 +294,14 @@ impl World {
         change: &Proposed,
     ) -> Result<(), Violation> {
         let known = self.applications(n).knows.replace((revision, change.after.clone()));
-        let follows = known.is_some_and(|(last, tree)| last < revision && tree == change.before);
+        let is_next = |last| last < revision || last == revision && self.link_value.is_some();
+        let follows = known.is_some_and(|(last, tree)| is_next(last) && tree == change.before);
         ensure("S15", follows, || format!("{n}: revision {revision} follows other data"))?;
+        if self.link_value.is_some() {
+            // Members fall back without a vote, and then use other data than the leader asks about.
+            self.applications(n).connections.values_mut().for_each(|it| it.decided = None);
+            return Ok(());
+        }
         let (member, was_asked) = (self.nodes[n].incarnation, self.had_to_vote(n, revision));
         for application in 0..SUBSCRIPTIONS.len() {
             let seen =

@@ -154,7 +154,7 @@ impl World {
         (self.clients[c].node, self.clients[c].life) = (n, life.number);
         let client = Opening {
             identity: Identity {
-                recovery: self.habits.has_views,
+                recovery: self.habits.has_views || self.phase == WorldPhase::Probe,
                 ..Identity::of_user(format!("user-{c}"))
             },
             transport: Transport::Unix,
@@ -216,7 +216,11 @@ impl World {
             Action::Cancel { persist_id } => Request::CancelCommit { persist_id },
             Action::Lock(target) => Request::Lock { target },
             Action::Unlock(target) => Request::Unlock { target },
-            Action::Transfer(_) | Action::Expel(_) | Action::Policy(_) | Action::FinishUpgrade => {
+            Action::Transfer(_)
+            | Action::Expel(_)
+            | Action::Policy(_)
+            | Action::FinishUpgrade
+            | Action::Operate(_) => {
                 return self.operate(c, action);
             }
             Action::View(action) => return self.perform_in_view(c, session, action),
@@ -296,6 +300,7 @@ impl World {
             }
             Action::Expel(name) => ClusterRequest::Remove { member: Some(name.clone()) },
             Action::Policy(policy) => ClusterRequest::SetPolicy { policy: *policy },
+            Action::Operate(request) => request.clone(),
             _ => ClusterRequest::FinishUpgrade,
         };
         let Some(session) = self.clients[c].session else { return Ok(()) };

@@ -4,7 +4,8 @@ use super::node::Shown;
 use super::oracle::Violation;
 use super::world::{MS, World, WorldEvent};
 use crate::agent::effects::{
-    DivergedData, Lease, MemberList, Persist, Rejoin, SendSnapshot, StartedEvaluation, ToPeer,
+    DivergedData, Lease, MemberList, NextStart, Persist, Rejoin, SendSnapshot, StartedEvaluation,
+    ToPeer,
 };
 use crate::agent::event::{Answer, End, ReplyTo};
 use crate::agent::leader::evaluations::EvaluationId;
@@ -92,6 +93,11 @@ impl crate::agent::effects::Environment for Host<'_> {
 
     fn keep_provisional(&mut self, record: Vec<u8>) -> Result<(), Self::End> {
         self.world.nodes[self.n].provisional = record;
+        Ok(())
+    }
+
+    fn plan_start(&mut self, next: NextStart) -> Result<(), Self::End> {
+        self.world.nodes[self.n].next_start = Some(next);
         Ok(())
     }
 

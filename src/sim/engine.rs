@@ -12,7 +12,7 @@ use crate::agent::effects::{Course, Effects, Lease};
 use crate::agent::input::AgentStart;
 use crate::agent::input::SnapshotContent;
 use crate::agent::{Agent, Parameters};
-use crate::base::ids::{Boot, ClusterId, Digest, Incarnation, Lineage, LogIndex};
+use crate::base::ids::{Boot, ClusterId, Digest, Incarnation, Lineage, LogIndex, Term};
 use crate::base::level;
 use crate::base::rules::Rule;
 use crate::base::time::Timestamp;
@@ -116,6 +116,7 @@ impl World {
             compared: base.index,
             new_peers: BTreeSet::new(),
             unconfirmed: None,
+            decided_in: Term(0),
         });
         for other in 0..self.nodes.len() {
             if other != n {
@@ -190,7 +191,7 @@ impl World {
         identity.create(disk).ok().map(|()| identity)
     }
 
-    fn recovered_state(
+    pub(super) fn recovered_state(
         &self,
         disk: Arc<SimulatedDisk>,
         base: LogIndex,
@@ -224,6 +225,8 @@ impl World {
             cluster: ClusterId(1),
             lineage: Lineage(1),
             listens: false,
+            leads: !self.is_witness(n),
+            data_directory: String::new(),
             key: Digest([8; 32]),
             rejoin_secret: [9; 16],
             was_quarantined: false,
@@ -378,6 +381,7 @@ impl World {
         }
         self.note_reach(n, effects);
         self.check_confirmed_in_time(n, effects)?;
+        self.check_witness(n)?;
         if effects.removed {
             self.has_left(n)?;
         }

@@ -205,7 +205,7 @@ impl World {
         self.cut(&ways, takes, reset);
     }
 
-    fn cut(&mut self, ways: &[(usize, usize)], takes: u64, reset: bool) {
+    pub(super) fn cut(&mut self, ways: &[(usize, usize)], takes: u64, reset: bool) {
         for (from, to) in ways {
             self.block(*from, *to);
             self.after(takes, WorldEvent::Free(*from, *to));

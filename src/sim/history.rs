@@ -132,6 +132,11 @@ impl History {
         self.entries.get(usize::try_from(index.0.checked_sub(1)?).ok()?)
     }
 
+    /// Returns whether the entry at this position is committed.
+    pub(super) fn is_committed(&self, position: LogPosition) -> bool {
+        self.done(position.index).is_some_and(|done| done.entry.term == position.term)
+    }
+
     /// Returns the state after the entry with this index.
     pub(super) fn state(&self, index: LogIndex) -> Option<&State> {
         if index == LogIndex(0) {
@@ -280,12 +285,19 @@ impl History {
         voters: &mut BTreeSet<Incarnation>,
     ) -> Result<(), Violation> {
         match role {
+            RoleChange::Learner(member) if self.last_state().member(member).is_some() => {
+                voters.remove(&member);
+            }
             RoleChange::Learner(new) => {
                 let first = self.incarnations.insert(new);
                 ensure("S18", first, || format!("incarnation {new} was used before"))?;
                 self.joined += 1;
             }
-            RoleChange::Voter(member) => drop(voters.insert(member)),
+            RoleChange::Voter(member) => {
+                let stays_learner = self.last_state().role_of(member).stays_learner;
+                ensure("S27", !stays_learner, || format!("the learner {member} gets a vote"))?;
+                voters.insert(member);
+            }
             RoleChange::Removed(member) => {
                 voters.remove(&member);
                 self.removed += 1;
@@ -371,6 +383,10 @@ impl History {
         if restores(decision) {
             return Ok(());
         }
+        let is_rollback = decision.comment.as_ref().is_some_and(|it| it.starts_with("rollback to"));
+        ensure("S27", !before.is_read_only || is_rollback, || {
+            format!("entry {} changes running while the cluster is read-only", position.index)
+        })?;
         let changed = before.members.iter().filter_map(|member| {
             let [old, new] =
                 [before, after].map(|it| self.model.digest(&it.view(member.incarnation)));
@@ -385,7 +401,7 @@ impl History {
             self.was_asked_about(position, decision, &changed, before)?;
         }
         // Such a change writes earlier values again.
-        if decision.comment.as_ref().is_some_and(|it| it.starts_with("rollback to")) {
+        if is_rollback {
             return Ok(());
         }
         let old = self.model.values(&before.running.shared);

@@ -17,6 +17,7 @@ mod alone;
 mod applications;
 mod clients;
 mod confirmed;
+mod disaster;
 mod effects;
 mod electorate;
 mod engine;
@@ -34,6 +35,8 @@ mod own_edits;
 mod participants;
 mod plans;
 mod reads;
+mod roles;
+mod separation;
 mod trace;
 mod views;
 mod world;
@@ -169,11 +172,18 @@ impl World {
             self.overtake_vote()?;
             self.probe_own_edits()?;
         }
-        self.break_link_of_leader()?;
+        if self.habits.has_roles {
+            self.lose_leader_for_good()?;
+        } else if self.is_separated_later() {
+            self.separate_by_change()?;
+        } else if !self.has_disaster() {
+            self.break_link_of_leader()?;
+        }
         self.probe_all()?;
         self.converge()?;
         self.wait_for_applications()?;
-        self.oracle.conclude()
+        self.oracle.conclude()?;
+        if self.has_disaster() { self.disaster() } else { Ok(()) }
     }
 
     /// Waits until all requests have an outcome (V2), and neither a joint configuration (V5) nor a
@@ -188,6 +198,7 @@ impl World {
                 return Err(Violation::new(if is_joint { "V5" } else { "V2" }, what));
             }
             self.remove_members_without_node();
+            self.end_maintenance();
             self.run_until(self.time + 50 * MS)?;
         }
         Ok(())
@@ -202,6 +213,13 @@ impl World {
             self.run_until(self.time + 20 * MS)?;
         }
         Ok(())
+    }
+
+    /// Lets a client carry out a plan at a node, and waits until all clients are done.
+    fn run_plan(&mut self, n: usize, plan: Vec<plans::Action>) -> Result<(), Violation> {
+        self.wait_for_clients()?;
+        self.send_client(0, n, plan);
+        self.wait_for_clients()
     }
 
     fn trace_nodes(&mut self) {
@@ -220,6 +238,9 @@ impl World {
         }
         if self.oracle.history.is_pending() {
             return Some("a confirmed commit is still pending".to_owned());
+        }
+        if self.oracle.history.last_state().is_read_only {
+            return Some("the cluster is still read-only".to_owned());
         }
         let electorate = self.oracle.history.last_seats();
         let (seats, votes) =

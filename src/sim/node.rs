@@ -5,13 +5,13 @@ use super::applications::SimApplications;
 use super::journal::Journal;
 use super::participants::Scripted;
 use crate::agent::Agent;
-use crate::agent::effects::{Course, Lease};
+use crate::agent::effects::{Course, Lease, NextStart};
 use crate::agent::evaluation::Outcome;
 use crate::agent::event::{ReplyTo, SessionEvent};
 use crate::agent::input::SnapshotContent;
 use crate::agent::leader::evaluations::EvaluationId;
 use crate::api::hook::{CallId, HookAnswer, ParticipantId, VoterEvent};
-use crate::base::ids::{Incarnation, LogIndex, Revision};
+use crate::base::ids::{Incarnation, LogIndex, Revision, Term};
 use crate::base::steps::Stopped;
 use crate::base::time::{Now, Timestamp, WallTime};
 use crate::management::view::View;
@@ -115,6 +115,8 @@ pub(super) struct Node {
     pub(super) is_gone: bool,
     /// The content of the file with its provisional change.
     pub(super) provisional: Vec<u8>,
+    /// The task that its agent has left for the next start.
+    pub(super) next_start: Option<NextStart>,
     pub(super) disk: SimulatedDisk,
     pub(super) clock: Clock,
     pub(super) journal: Journal,
@@ -179,6 +181,8 @@ pub(super) struct Life {
     /// The members that have connected since the last check.
     pub(super) new_peers: BTreeSet<Incarnation>,
     pub(super) unconfirmed: Option<Unconfirmed>,
+    /// The last term in which it has decided requests.
+    pub(super) decided_in: Term,
 }
 
 impl Life {

@@ -132,6 +132,12 @@ pub struct Counts {
     pub other_views: u64,
     /// Provisional changes.
     pub provisional: u64,
+    /// Terms in which a witness only passed its log on.
+    pub witness_terms: u64,
+    /// Separations by a change, which the members ended by falling back.
+    pub separations: u64,
+    /// Takeovers.
+    pub takeovers: u64,
 }
 
 impl std::ops::AddAssign for Counts {
@@ -159,6 +165,9 @@ impl std::ops::AddAssign for Counts {
         self.in_views += other.in_views;
         self.other_views += other.other_views;
         self.provisional += other.provisional;
+        self.witness_terms += other.witness_terms;
+        self.separations += other.separations;
+        self.takeovers += other.takeovers;
     }
 }
 
@@ -171,7 +180,8 @@ impl fmt::Display for Counts {
              {} transfers, {} policies, {} upgrades, {} snapshots sent, {} background evaluations, \
              {} long writes, \
              {} stacked votes, {} edits of applications, {} changes in views, \
-             {} refused for other views, {} provisional",
+             {} refused for other views, {} provisional, {} terms of witnesses, {} separations, \
+             {} takeovers",
             self.acknowledged,
             self.refused,
             self.unknown,
@@ -194,7 +204,10 @@ impl fmt::Display for Counts {
             self.own_edits,
             self.in_views,
             self.other_views,
-            self.provisional
+            self.provisional,
+            self.witness_terms,
+            self.separations,
+            self.takeovers
         )
     }
 }
@@ -452,8 +465,10 @@ impl Oracle {
     ) -> Result<(), Violation> {
         self.counts.reads += 1;
         let known = self.revisions.get(&revision).map(|running| running.view(member));
-        let is_provisional =
-            || view.cluster.own_data.is_provisional && view.cluster.leader.is_none();
+        let is_provisional = || {
+            (view.cluster.own_data.is_provisional || view.cluster.before_unconfirmed.is_some())
+                && view.cluster.leader.is_none()
+        };
         ensure("S8", known.as_ref() == Some(&view.running) || is_provisional(), || {
             format!("{member} shows wrong data as revision {revision}")
         })
@@ -512,6 +527,7 @@ fn difference(a: &State, b: &State, whole: bool) -> Option<&'static str> {
         ("schema", a.schema_id == b.schema_id),
         ("incarnations", a.next_incarnation == b.next_incarnation),
         ("policy", a.policy == b.policy),
+        ("read-only", a.is_read_only == b.is_read_only),
         ("tokens", a.tokens == b.tokens),
         ("cluster identity", a.cluster_identity == b.cluster_identity),
     ];

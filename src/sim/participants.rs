@@ -58,6 +58,11 @@ impl Scripted {
         self.knows.is_some()
     }
 
+    /// Returns the latest configuration that it has received.
+    pub(super) fn configuration(&self) -> Option<&Tree> {
+        self.knows.as_ref().map(|(_, tree)| tree)
+    }
+
     /// Returns whether this is the latest configuration that it has received.
     pub(super) fn uses(&self, view: &Tree) -> bool {
         self.knows.as_ref().is_some_and(|(_, tree)| tree == view)
@@ -201,7 +206,8 @@ impl World {
                 (id, HookAnswer::Yes)
             }
             Hook::Commit { revision, change, .. } => {
-                return life.participants[number].committed(revision, &change);
+                life.participants[number].committed(revision, &change)?;
+                return self.links_follow(n, &change);
             }
             Hook::Abort { .. } => {
                 life.participants[number].prepared = None;

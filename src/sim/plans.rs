@@ -5,6 +5,7 @@ use super::views::ViewAction;
 use super::world::{MS, Sent, World, WorldPhase};
 use crate::base::policy::Policy;
 use crate::datastore::store::Datastore;
+use crate::management::request::ClusterRequest;
 
 /// One step of a plan.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -37,6 +38,8 @@ pub(super) enum Action {
     FinishUpgrade,
     /// Removes a member.
     Expel(String),
+    /// Sets a role, or switches read-only. Or lets a member fall back, or take over.
+    Operate(ClusterRequest),
     View(ViewAction),
     Kill,
     Read,
@@ -135,6 +138,9 @@ impl World {
             && let Some(name) = self.any_member()
         {
             return Action::Expel(name);
+        }
+        if self.habits.has_roles && self.chance.below(2) == 0 {
+            return Action::Operate(self.change_of_roles());
         }
         match self.chance.below(9) {
             0..3 => Action::Transfer(None),

@@ -70,6 +70,15 @@ fn members_keep_their_own_data() {
 }
 
 #[test]
+fn clusters_get_out_of_trouble() {
+    let mut sum = Counts::default();
+    for seed in [5, 16, 22, 64] {
+        sum += check(3, seed..seed + 1);
+    }
+    assert!(sum.witness_terms > 0 && sum.separations > 0 && sum.takeovers > 0, "{sum}");
+}
+
+#[test]
 fn five_nodes_keep_their_guarantees() {
     check(5, 0..10);
 }
@@ -228,6 +237,27 @@ fn planted_bugs_of_views_are_detected() {
         ("undo-restores-all", 133, "S11"),
         ("copy-at-move", 111, "S25"),
         ("provisional-ends", 353, "S15"),
+    ] {
+        notices(rule, 3, (hint, 1000), &[by]);
+    }
+}
+
+#[test]
+fn planted_bugs_of_the_ways_out_of_trouble_are_detected() {
+    for (rule, hint, by) in [
+        ("falls-back", 5, "V10"),
+        ("not-before", 5, "S28"),
+        ("comes-back", 5, "S28"),
+        ("asks-for-rollback", 16, "V10"),
+        ("learners-stay", 45, "S27"),
+        ("witness-stands", 22, "V9"),
+        ("witness-decides-nothing", 22, "S27"),
+        ("witness-hands-over", 22, "V1"),
+        ("read-only-holds", 344, "S27"),
+        ("lost-are-named", 142, "S29"),
+        ("no-majority-heard", 25, "S29"),
+        ("whole-log-counts", 64, "S29"),
+        ("revisions-jump", 64, "S29"),
     ] {
         notices(rule, 3, (hint, 1000), &[by]);
     }

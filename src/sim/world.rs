@@ -8,6 +8,8 @@ use super::model::{Model, SPOTS, Spot};
 use super::network::{Network, Packet, Stray, Weather};
 use super::node::{Clock, Node, NodeInput, Shown};
 use super::oracle::{Oracle, Violation};
+use super::roles::has_roles;
+use super::separation::LinkValue;
 use super::trace::{Sink, Trace};
 use super::views::has_views;
 use crate::agent::effects::StartedEvaluation;
@@ -159,6 +161,8 @@ pub(super) struct Habits {
     pub(super) applications_edit: bool,
     /// True if there are node-local data (see `views.rs`).
     pub(super) has_views: bool,
+    /// True if there are a witness, learners and maintenance (see `roles.rs`).
+    pub(super) has_roles: bool,
 }
 
 /// A named edit that may be repeated.
@@ -205,6 +209,9 @@ pub(super) struct World {
     pub(super) participants: u32,
     pub(super) oracle: Oracle,
     pub(super) phase: WorldPhase,
+    pub(super) seed: u64,
+    /// The value that the links between the nodes need, while that is tested (see `separation.rs`).
+    pub(super) link_value: Option<LinkValue>,
 }
 
 impl World {
@@ -257,10 +264,12 @@ impl World {
             cast: Cast::of(seed),
             applications_edit: Cast::of(seed) != Cast::Nobody && seed / 20 % 2 == 1,
             has_views: has_views(seed),
+            has_roles: has_roles(seed) && size > 1,
         };
         let may_be_wired = size > 1 && !outage && !habits.is_growing;
         let (habits, faults) = wire(seed, may_be_wired, habits, faults);
         let (habits, participants) = with_applications(seed, habits, participants);
+        let operations = habits.operations.max(if habits.has_roles { 10 } else { 0 });
         Self {
             time: 0,
             sequence: 0,
@@ -283,10 +292,12 @@ impl World {
             values: 0,
             tokens: Vec::new(),
             sent: Vec::new(),
-            habits,
+            habits: Habits { operations, ..habits },
             participants,
             oracle: Oracle::new(model.clone(), rules, state, founders),
             phase: WorldPhase::Faults,
+            seed,
+            link_value: None,
             chance,
         }
     }
@@ -513,6 +524,7 @@ pub(super) fn new_node(incarnation: Incarnation, name: String, chance: &mut Spli
         name,
         is_gone: false,
         provisional: Vec::new(),
+        next_start: None,
         disk: SimulatedDisk::new(),
         clock,
         journal: super::journal::Journal::default(),
@@ -541,7 +553,7 @@ fn steps_at_once(seed: u64) -> u64 {
 /// Returns the feature level at the beginning. Most clusters can be upgraded during the run.
 fn first_level(seed: u64) -> FeatureLevel {
     let has_applications = Cast::of(seed) != Cast::Nobody && !seed.is_multiple_of(7);
-    if seed % 17 == 9 || has_applications || has_views(seed) {
+    if seed % 17 == 9 || has_applications || has_views(seed) || has_roles(seed) {
         level::NEWEST
     } else {
         level::OLDEST

@@ -17,7 +17,8 @@ use crate::base::advice::DAMAGED;
 use crate::base::ids::{Boot, ClusterId, Incarnation, Lineage};
 use serde::{Deserialize, Serialize};
 
-pub(super) const FILE: &str = "identity";
+/// The name of the file in the data directory.
+pub(crate) const FILE: &str = "identity";
 const MAGIC: [u8; 8] = *b"QUORATE\n";
 /// The version of the format of the whole data directory. A program rejects every other version.
 const FORMAT: u32 = 5;

@@ -42,18 +42,18 @@ pub(crate) mod simulated_disk;
 pub(crate) use commit_index::write_commit_index;
 pub(crate) use disk::{Disk, DiskError, replace_file};
 pub(crate) use events::{EventCursor, EventFiles, EventLog, EventRecord, verify_events};
-pub(crate) use identity::{IdentityError, MemberIdentity};
+pub(crate) use identity::{FILE as IDENTITY_FILE, IdentityError, MemberIdentity};
 pub(crate) use log::{Log, LogError, LogOptions, prepare_spare};
 pub(crate) use long_record::{LongRecord, WrittenLongRecord};
 #[cfg(any(test, feature = "sim"))]
 pub(crate) use recovery::RecoveryError;
-pub(crate) use recovery::{Recovered, Verified, erase, recover, verify};
+pub(crate) use recovery::{Recovered, Verified, empty_log, erase, recover, verify};
 pub(crate) use reserve::Reserve;
 #[cfg(any(test, feature = "sim"))]
 pub(crate) use snapshot::SnapshotFileError;
 pub(crate) use snapshot::{
     SnapshotReader, SnapshotWriter, delete_snapshots, passing_snapshot_bytes, prune_snapshots,
-    snapshots_before, verify_snapshot,
+    snapshot_index, snapshots_before, verify_snapshot,
 };
 
 /// Returns the name under which `file` is written until it is complete.

@@ -166,10 +166,18 @@ pub(super) fn begin_log(disk: &dyn Disk) -> Result<String, DiskError> {
     let last = disk.list()?.iter().filter_map(|file| segment_number(file)).max();
     // Skip one number: recovery deletes all segments before a gap.
     let number = last.map_or(1, |last| last.saturating_add(2));
+    let (file, content) = empty_log(number);
+    replace_file(disk, &file, &content)?;
+    Ok(file)
+}
+
+/// Returns the name and the content of a segment with this number that is a log without entries.
+pub(crate) fn empty_log(number: u64) -> (String, Vec<u8>) {
     let (hard_state, last) = (HardState::default(), LogPosition::default());
-    let head = SegmentHead { number, first_sequence: 1, hard_state, last };
-    replace_file(disk, &segment_file(number), &head.encode())?;
-    Ok(segment_file(number))
+    (
+        segment_file(number),
+        SegmentHead { number, first_sequence: 1, hard_state, last }.encode().to_vec(),
+    )
 }
 
 /// Returns whether the directory contains a part of a log or a snapshot.

@@ -307,7 +307,7 @@ pub(crate) fn passing_snapshot_bytes(disk: &dyn Disk) -> Result<u64, DiskError> 
 }
 
 /// Returns the index of the snapshot in `file`. Returns `None` if it is not the name of a snapshot.
-pub(super) fn snapshot_index(file: &str) -> Option<LogIndex> {
+pub(crate) fn snapshot_index(file: &str) -> Option<LogIndex> {
     let index = LogIndex(u64::from_str_radix(file.strip_prefix(PREFIX)?, 16).ok()?);
     (snapshot_file(index) == file).then_some(index)
 }

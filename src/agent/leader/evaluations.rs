@@ -9,10 +9,10 @@ use crate::agent::asked::{ForwardedRequest, LeaderRequest, OnWay};
 use crate::agent::effects::StartedEvaluation;
 use crate::agent::evaluated::Evaluated;
 use crate::agent::evaluation::{Evaluation, Outcome, Subject};
-use crate::agent::event::ReplyTo;
+use crate::agent::event::{ReplyTo, Sender};
 use crate::agent::leader::slot_queue::WaitingRequest;
 use crate::agent::{Agent, fault};
-use crate::base::ids::{Incarnation, SessionKey, TxId};
+use crate::base::ids::{Incarnation, Revision, SessionKey, TxId};
 use crate::base::limits::{EVALUATIONS_BESIDE_MAX, EVALUATIONS_MAX, TX_QUEUE_MAX};
 use crate::base::steps::Stopped;
 use crate::base::time::Now;
@@ -98,10 +98,10 @@ pub(in crate::agent) enum EvaluationPurpose {
     Arrival {
         from: Incarnation,
     },
-    /// A provisional change of this member's node-local data.
+    /// A provisional change of this member.
     Provisional {
-        reply: ReplyTo,
-        session: SessionKey,
+        from: Sender,
+        back_to: Option<Revision>,
     },
     /// The question whether the view of this member is valid.
     OwnView,
@@ -320,8 +320,8 @@ impl Agent {
                 self.request_was_read(now, *request, outcome);
             }
             EvaluationPurpose::Arrival { from } => self.long_entry_was_read(now, from, outcome),
-            EvaluationPurpose::Provisional { reply, session } => {
-                self.provisional_was_evaluated(reply, session, outcome);
+            EvaluationPurpose::Provisional { from, back_to } => {
+                self.provisional_was_evaluated(from, back_to, outcome);
             }
             EvaluationPurpose::OwnView => self.own_view_was_checked(now, &outcome),
         }

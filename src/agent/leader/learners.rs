@@ -12,6 +12,7 @@
 use crate::agent::Agent;
 use crate::base::ids::Incarnation;
 use crate::base::limits::{SECOND_LEARNER_WAIT_MS, VOTE_SILENCE_MS};
+use crate::base::rules::Rule;
 use crate::base::time::Now;
 use crate::raft::{ConfState, MembershipChange, RoleChange};
 use crate::replication::entry::{Author, Body, Seat, Task};
@@ -50,10 +51,14 @@ impl Agent {
 
     /// Returns the learners that get their votes with the next change.
     fn next_voters(&mut self, now: Now, conf: &ConfState) -> Vec<Incarnation> {
-        let may_vote = |learner: &Incarnation| self.may_vote(now, *learner);
-        let mut ready: Vec<Incarnation> = conf.learners.iter().copied().filter(may_vote).collect();
+        let stays = |learner| {
+            self.state.role_of(learner).stays_learner && self.rules.hold(Rule::LearnersStay)
+        };
+        let waiting = conf.learners.iter().copied().filter(|learner| !stays(*learner));
+        let mut ready: Vec<Incarnation> =
+            waiting.clone().filter(|it| self.may_vote(now, *it)).collect();
         let is_odd = conf.voters.len() % 2 == 1;
-        let second_may_come = is_odd && ready.len() < 2 && conf.learners.len() > 1;
+        let second_may_come = is_odd && ready.len() < 2 && waiting.count() > 1;
         ready.truncate(if is_odd && ready.len() > 1 { ready.len() / 2 * 2 } else { 1 });
         if !second_may_come {
             self.leader.decisions.waits_for_second = None;

@@ -15,7 +15,7 @@ use crate::base::time::Now;
 use crate::management::error::RequestError;
 use crate::raft::{MembershipChange, RoleChange};
 use crate::replication::apply::first_rules;
-use crate::replication::entry::{Body, Seat};
+use crate::replication::entry::{Body, Seat, Switch};
 use crate::replication::message::{Applicant, Control};
 use crate::replication::state::{LockTarget, Member, RegisteredParticipant};
 
@@ -72,6 +72,14 @@ impl Agent {
                 Ok(None) => return self.unchanged(now, request.txid),
                 Err(error) => return self.abort(now, request.txid, vec![error]),
             },
+            Control::Switch(switch) => match self.leader.changes(request.txid, switch) {
+                Ok(true) => Body::Switch { request, switch },
+                Ok(false) => return self.unchanged(now, request.txid),
+                Err(error) => return self.abort(now, request.txid, vec![error]),
+            },
+            Control::Role { member, stays_learner } => {
+                return self.evaluate_role(now, &asked, member, stays_learner);
+            }
             Control::Join(applicant) => return self.evaluate_join(now, &asked, applicant),
             Control::Remove(member) => return self.evaluate_remove(now, &asked, member),
             Control::Transfer(to) => return self.evaluate_transfer(now, &asked, to),
@@ -212,6 +220,40 @@ impl Agent {
                 None => self.unchanged(now, txid),
             };
         }
+        let change = Seat::Removed { incarnation: member };
+        self.propose_without_vote(now, asked, RoleChange::Removed(member), change);
+    }
+
+    /// Sets the role of a member. For Raft, it is a learner in both cases. If it may have a vote
+    /// again, `learners.rs` gives it one.
+    fn evaluate_role(
+        &mut self,
+        now: Now,
+        asked: &LeaderRequest,
+        member: Incarnation,
+        stays_learner: bool,
+    ) {
+        match self.leader.head.state().and_then(|head| head.member(member)) {
+            None => self.abort(now, asked.txid(), vec![fault::member_gone()]),
+            Some(known) if known.role.stays_learner == stays_learner => {
+                self.unchanged(now, asked.txid())
+            }
+            Some(_) => {
+                let change = Seat::Role { incarnation: member, stays_learner };
+                self.propose_without_vote(now, asked, RoleChange::Learner(member), change);
+            }
+        }
+    }
+
+    /// Proposes a change after which a member has no vote, if the others can go on without it.
+    fn propose_without_vote(
+        &mut self,
+        now: Now,
+        asked: &LeaderRequest,
+        role: RoleChange,
+        change: Seat,
+    ) {
+        let (txid, member) = (asked.txid(), role.member());
         // Without a session, this is the removal of a quarantined member. That member does not vote
         // any more, so no majority depends on it.
         if asked.session().is_some()
@@ -226,7 +268,8 @@ impl Agent {
             // A leader never proposes its own removal. It transfers leadership, and the next leader
             // proposes the removal (PROTOCOL L9, F37).
             let Some(best) = self.best_successor() else {
-                let message = "no other voter can become the leader: stop the node instead";
+                let message =
+                    "no other voter can become the leader: add one, or stop the node instead";
                 return self.abort(now, txid, vec![fault::operation_failed(message)]);
             };
             if let Err(error) = self.node.transfer_leader(best) {
@@ -234,8 +277,7 @@ impl Agent {
             }
             return self.leader.decisions.forget(txid);
         }
-        let change = Seat::Removed { incarnation: member };
-        self.propose_seat(now, asked, RoleChange::Removed(member), change);
+        self.propose_seat(now, asked, role, change);
     }
 
     /// Returns an error if too few connected voters with space on their disks would be left without
@@ -272,6 +314,10 @@ impl Agent {
             let name =
                 self.state.member(to).map_or_else(String::new, |member| member.name.to_string());
             return self.abort(now, txid, vec![fault::member_unreachable(&name)]);
+        }
+        if self.is_witness(to) || self.state.role_of(to).stays_learner {
+            let message = "this member is a learner or a witness, so it cannot become the leader";
+            return self.abort(now, txid, vec![fault::operation_failed(message)]);
         }
         if !self.can_store(to) {
             let message = "the disk of this member is full, so it cannot become the leader now";
@@ -310,6 +356,19 @@ impl Agent {
 }
 
 impl LeaderRole {
+    /// Returns whether the switch is in another position now.
+    fn changes(&self, txid: TxId, switch: Switch) -> Result<bool, RequestError> {
+        let head = self.head.state().ok_or_else(fault::no_leader)?;
+        match (switch, pending_commit(head)) {
+            // Nobody could confirm the commit.
+            (Switch::ReadOnly(true), Some(pending)) => {
+                Err(fault::in_use(fault::pending_commit(&pending, None)))
+            }
+            (Switch::ReadOnly(is_on), _) => Ok(head.is_read_only != is_on),
+            (Switch::Leads(leads), _) => Ok(head.role_of(txid.incarnation).is_witness == leads),
+        }
+    }
+
     fn has_member(&self, member: Incarnation) -> bool {
         self.head.state().is_some_and(|head| head.member(member).is_some())
     }

@@ -433,22 +433,13 @@ pub(super) fn admit(
         | RequestedChange::Cancel { .. }
         | RequestedChange::Restore(_) => {}
     }
+    let undoes = matches!(change, RequestedChange::Cancel { .. } | RequestedChange::Restore(_));
+    let passes = undoes || asked.test_only || asked.head.author.passes_locks();
+    if head.is_read_only && !passes && rules.hold(Rule::ReadOnlyHolds) {
+        return Err(vec![fault::read_only()]);
+    }
     let Author::Session(session) = asked.head.author else {
-        let author = asked.head.author;
-        let why = "an agent must not change the configuration itself for this reason";
-        return match author {
-            _ if author.passes_locks() => Ok(None),
-            // The participants of a member that counts as lost would not be asked.
-            _ if author.is_provisional()
-                && head.member(asked.txid().incarnation).is_none_or(|it| !it.up) =>
-            {
-                Err(vec![fault::not_ready()])
-            }
-            _ if author.is_provisional() => {
-                nobody_blocks(head, None).map(|()| None).map_err(|it| vec![it])
-            }
-            Author::Session(_) | Author::Agent(_) => Err(vec![fault::operation_failed(why)]),
-        };
+        return admit_of_agent(head, asked).map(|()| None).map_err(|error| vec![error]);
     };
     if !head.is_alive(session) {
         return Err(vec![fault::operation_failed("the session is over")]);
@@ -490,6 +481,23 @@ pub(super) fn admit(
         },
     };
     step.map_err(|error| vec![not_yours(head, asked, &error)])
+}
+
+/// Checks a change that an agent requests itself.
+fn admit_of_agent(head: &State, asked: &LeaderRequest) -> Result<(), RequestError> {
+    let author = asked.head.author;
+    if author.passes_locks() {
+        Ok(())
+    } else if !author.is_provisional() {
+        Err(fault::operation_failed(
+            "an agent must not change the configuration itself for this reason",
+        ))
+    } else if head.member(asked.txid().incarnation).is_none_or(|it| !it.up) {
+        // The participants of a member that counts as lost would not be asked.
+        Err(fault::not_ready())
+    } else {
+        nobody_blocks(head, None)
+    }
 }
 
 /// Checks that no confirmed commit is pending, and that no other session than `asking` has locked running.

@@ -7,6 +7,7 @@ use crate::agent::member::start::unreadable;
 use crate::agent::{Agent, Phase};
 use crate::api::hook::Proposed;
 use crate::base::ids::{LogIndex, Revision, TxId};
+use crate::base::rules::Rule;
 use crate::base::time::Now;
 use crate::datastore::running::Running;
 use crate::raft::{CommittedEntry, EntryToApply, SnapshotMeta};
@@ -49,7 +50,10 @@ impl Agent {
             && self.node.is_leader()
         {
             self.look_around(now);
-            self.begin_to_lead(now);
+            let is_witness = self.is_witness(self.parameters.incarnation);
+            if !is_witness || !self.rules.hold(Rule::WitnessDecidesNothing) {
+                self.begin_to_lead(now);
+            }
         }
         self.end_prepared_before(now, committed.term);
         self.finish_unchanged(now);
@@ -341,6 +345,7 @@ impl Agent {
             | Body::Policy { .. }
             | Body::Level { .. }
             | Body::Layout { .. }
+            | Body::Switch { .. }
             | Body::Seat { .. } => {}
         }
     }
@@ -374,6 +379,9 @@ impl Agent {
         let is_it = |content: &RequestContent| matches!(content, RequestContent::Control(body) if **body == own);
         for txid in self.session.pending_with(is_it) {
             self.succeed(txid);
+        }
+        if self.session.leaves_for_reset() {
+            return self.reset_to_factory();
         }
         self.effects.removed = true;
         let name = &self.parameters.name;
@@ -421,6 +429,7 @@ fn author(body: &Body) -> (String, Option<crate::base::ids::SessionId>) {
         | Body::Policy { .. }
         | Body::Level { .. }
         | Body::Layout { .. }
+        | Body::Switch { .. }
         | Body::Seat { .. } => (String::new(), None),
     }
 }

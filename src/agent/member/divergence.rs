@@ -273,10 +273,10 @@ impl Agent {
         others.map(|(member, heard)| (*member, heard.claim)).chain(own)
     }
 
-    /// Returns the best voter to lead after this node. Diverged members are left out, because they
-    /// could not decide anything.
+    /// Returns the best voter to lead after this node. Diverged members and witnesses are left
+    /// out, because they would not decide anything.
     pub(in crate::agent) fn best_successor(&self) -> Option<Incarnation> {
-        self.node.best_voter_of(|voter| !self.member.has_diverged(voter))
+        self.node.best_voter_of(|voter| !self.member.has_diverged(voter) && !self.is_witness(voter))
     }
 
     /// Returns whether the log is right at `index`: more than half of the voters have the data that

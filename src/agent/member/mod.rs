@@ -7,6 +7,7 @@ mod calls;
 mod commit_index;
 mod departure;
 pub(in crate::agent) mod divergence;
+mod fallback;
 mod feed;
 pub(in crate::agent) mod long_entries;
 mod long_write;
@@ -18,6 +19,7 @@ mod questions;
 mod refusal;
 mod shortage;
 pub(crate) mod start;
+mod witness;
 
 use super::event::ReplyTo;
 use crate::agent::input::SnapshotContent;

@@ -33,7 +33,7 @@ pub(in crate::agent) struct Delivered {
     pub(in crate::agent) tree: Tree,
     /// The `generation` of the pending confirmed commit, if `tree` leaves this commit out, because
     /// the member cannot know whether it was confirmed.
-    without: Option<LogIndex>,
+    pub(super) without: Option<LogIndex>,
     /// The participants that have not processed the full configuration yet.
     starting: BTreeMap<CallId, ParticipantId>,
     /// True if the log states which participants have started. Until then, this member sends no
@@ -145,14 +145,9 @@ impl Agent {
     /// Returns running as readers see it. Without a leader, this is the configuration that the
     /// participants use.
     pub(in crate::agent) fn in_force(&self) -> Tree {
-        if self.leaderless_since.is_none() {
-            return self.own_view();
-        }
-        match &self.member.participants.delivered {
-            Some(delivered) if delivered.without.is_some() && self.phase == Phase::Recovering => {
-                delivered.tree.clone()
-            }
-            Some(_) | None => self.with_provisional(self.own_view()),
+        match self.leaderless_since {
+            Some(_) => self.with_provisional(self.view_in_use()),
+            None => self.own_view(),
         }
     }
 

@@ -143,6 +143,8 @@ impl Agent {
     fn why_strained(&self) -> Option<&'static str> {
         if self.member.overload.ends {
             Some("about to end")
+        } else if self.is_witness(self.parameters.incarnation) {
+            Some("a witness")
         } else if self.room.is_full() {
             Some("out of disk space")
         } else if self.member.overload.disk.is_over {
@@ -159,7 +161,8 @@ impl Agent {
     /// stand for election.
     pub(in crate::agent) fn hand_over_if_overloaded(&mut self, now: Now) {
         let led_ms = now.monotonic.ms_since(self.leader.since());
-        let is_new = led_ms < LEAD_AT_LEAST_MS && !self.member.overload.ends;
+        let is_new =
+            led_ms < LEAD_AT_LEAST_MS && !self.member.overload.ends && self.parameters.leads;
         let idle = self.peers.alone || !self.is_overloaded() || is_new;
         if idle || self.node.transferring_to().is_some() {
             return;
@@ -180,7 +183,7 @@ impl Agent {
         if let Some(best) = best
             && self.node.transfer_leader(best).is_ok()
         {
-            if self.member.overload.ends {
+            if self.member.overload.ends || !self.parameters.leads {
                 tracing::info!(to = best.0, "this node is {why}: leadership is handed over");
             } else {
                 tracing::warn!(to = best.0, "this node is {why}: leadership is handed over");

@@ -52,8 +52,7 @@ impl Agent {
         let voters = self.node.conf_state().voters;
         if voters.len() == 2 && voters.contains(&self.parameters.incarnation) {
             tracing::error!(
-                "quarantined: {why}. The other member has no majority alone: see \"A majority that is \
-                 lost for good\" in README.md"
+                "quarantined: {why}. The other member has no majority alone: see `man quorate-lost-majority`"
             );
         } else {
             tracing::error!(

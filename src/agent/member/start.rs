@@ -70,7 +70,7 @@ impl Agent {
         self.follow_with_index();
         // A learner without data needs a snapshot. The leader that added the learner may have
         // failed before it could send one.
-        if !self.node.conf_state().learners.is_empty() {
+        if self.node.conf_state().learners.iter().any(|it| !self.state.role_of(*it).stays_learner) {
             self.effects.snapshot_wanted = true;
         }
         if self.rules.hold(Rule::AgeBeforeRequests) {
@@ -233,6 +233,7 @@ impl Agent {
             | Body::Policy { .. }
             | Body::Level { .. }
             | Body::Layout { .. }
+            | Body::Switch { .. }
             | Body::Seat { .. } => {}
         }
         self.ready_when_started(now);

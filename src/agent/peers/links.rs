@@ -7,7 +7,7 @@ use crate::agent::effects::ToPeer;
 use crate::base::ids::Incarnation;
 use crate::base::level;
 use crate::base::limits::{
-    BROKEN_LINK_MS, LINKS_REPORT_COUNTS_MS, LINKS_REPORT_MS, UNSTEADY_LINK_MS,
+    BROKEN_LINK_MS, LINKS_REPORT_COUNTS_MS, LINKS_REPORT_MS, LOG_REPORT_AFTER_MS, UNSTEADY_LINK_MS,
 };
 use crate::base::rules::Rule;
 use crate::base::time::{Now, Timestamp};
@@ -61,6 +61,12 @@ impl KnownLinks {
         self.reports.insert(from, LinksReport { at: now.monotonic, reached });
     }
 
+    /// Returns a member that has lately reported a connection to `member`.
+    pub(in crate::agent) fn reacher_of(&self, member: Incarnation) -> Option<Incarnation> {
+        let mut reports = self.reports.iter();
+        reports.find(|(_, report)| report.reached.contains(&member)).map(|(from, _)| *from)
+    }
+
     /// Returns the pairs of members that run, but have no steady connection.
     pub(in crate::agent) fn broken(&self) -> &[[Incarnation; 2]] {
         &self.broken
@@ -108,6 +114,10 @@ impl Agent {
         let reached: BTreeSet<_> = members.iter().copied().filter(|it| self.reaches(*it)).collect();
         for to in reached.iter().copied().filter(|to| *to != own) {
             self.effects.sends.push(ToPeer { to, message: PeerMessage::Reaches(reached.clone()) });
+            // For a takeover, the members must know who has the longest log.
+            if self.leaderless_ms(now) >= LOG_REPORT_AFTER_MS {
+                self.say_hello(to);
+            }
         }
         self.peers.links.heard(now, own, reached);
         self.view_is_stale |= self.peers.links.update(now.monotonic, &members);

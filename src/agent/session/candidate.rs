@@ -3,10 +3,10 @@
 
 use crate::agent::evaluation::CandidateEdit;
 use crate::agent::evaluation::{Outcome, Subject};
+use crate::agent::event::Sender;
 use crate::agent::event::{Answer, ReplyTo};
 use crate::agent::leader::evaluations::EvaluationPurpose;
 use crate::agent::session::SessionRole;
-use crate::agent::session::requests::Sender;
 use crate::agent::status::blocker;
 use crate::agent::{Agent, fault};
 use crate::base::ids::{Revision, SessionKey};

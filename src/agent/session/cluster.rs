@@ -2,20 +2,20 @@
 
 use crate::agent::asked::{LeaderRequest, RequestContent, RequestedChange};
 use crate::agent::effects::MemberList;
+use crate::agent::event::Sender;
 use crate::agent::event::{Admission, Answer, Fresh, JoinRequest, ReplyTo};
 use crate::agent::session::SessionRole;
 use crate::agent::session::pending::Order;
-use crate::agent::session::requests::Sender;
 use crate::agent::{Agent, Phase, fault};
 use crate::base::ids::{Digest, Incarnation, Revision, SessionId, TxId};
-use crate::base::level::LOCAL_DATA;
+use crate::base::level::{LOCAL_DATA, ROLES};
 use crate::base::time::{Now, WallTime};
 use crate::base::token::{JoinToken, secret_digest};
 use crate::management::error::RequestError;
 use crate::management::operational::cluster::NAMESPACE;
 use crate::management::request::{ClusterRequest, TransactionName};
 use crate::replication::entry::Task;
-use crate::replication::entry::{Author, LayoutChange};
+use crate::replication::entry::{Author, LayoutChange, Switch};
 use crate::replication::message::{Applicant, Control};
 use crate::replication::state::{ClusterIdentity, Token};
 use sha2::Digest as _;
@@ -29,18 +29,21 @@ impl Agent {
         request: ClusterRequest,
         fresh: Fresh,
     ) {
-        if let Err(error) = self.try_cluster_request(now, from, request, fresh) {
-            self.answer(from.reply, Answer::Errors(vec![error]));
+        match self.try_cluster_request(now, from, request, fresh) {
+            Ok(Some(answer)) => self.answer(from.reply, answer),
+            Ok(None) => {}
+            Err(error) => self.answer(from.reply, Answer::Errors(vec![error])),
         }
     }
 
+    /// Returns the answer, unless it comes later.
     fn try_cluster_request(
         &mut self,
         now: Now,
         from: Sender,
         request: ClusterRequest,
         fresh: Fresh,
-    ) -> Result<(), RequestError> {
+    ) -> Result<Option<Answer>, RequestError> {
         self.may_operate(from, &request)?;
         let body = match request {
             ClusterRequest::Init { name, address } => {
@@ -69,38 +72,62 @@ impl Agent {
                 })?)
             }
             ClusterRequest::SetPolicy { policy } => Control::Policy(policy),
-            ClusterRequest::SetLayout { .. } | ClusterRequest::Forget { .. }
-                if self.state.level < LOCAL_DATA =>
-            {
-                return Err(fault::not_upgraded("node-local data"));
-            }
             ClusterRequest::SetLayout { paths } => Control::Layout(LayoutChange::Paths(paths)),
             ClusterRequest::Forget { member } => {
                 Control::Layout(LayoutChange::Forget(member.into()))
             }
             ClusterRequest::FinishUpgrade => Control::FinishUpgrade,
+            ClusterRequest::SetRole { member, stays_learner } => {
+                Control::Role { member: self.known_member(&member)?, stays_learner }
+            }
+            ClusterRequest::SetReadOnly { is_on } => Control::Switch(Switch::ReadOnly(is_on)),
+            ClusterRequest::FactoryReset if self.peers.alone => {
+                self.reset_to_factory();
+                return Ok(Some(Answer::Ok));
+            }
+            ClusterRequest::FactoryReset => {
+                self.session.leaves_for_reset = true;
+                Control::Remove(self.parameters.incarnation)
+            }
             ClusterRequest::Outcome { transaction } => {
-                let answer =
-                    self.outcome(&self.session.identity_of(from.session).user, &transaction)?;
-                self.answer(from.reply, answer);
-                return Ok(());
+                let user = self.session.identity_of(from.session).user;
+                return self.outcome(&user, &transaction).map(Some);
+            }
+            ClusterRequest::TakeSnapshot => return self.take_snapshot().map(Some),
+            ClusterRequest::TakeOver { lost, is_test } => {
+                let operator = (!is_test).then(|| self.session.user(from.session.id));
+                return self.take_over(now, &lost, operator, fresh.random).map(Some);
+            }
+            ClusterRequest::FallBack { revision } => {
+                return self.fall_back(now, from, Revision(revision)).map(|()| None);
             }
             ClusterRequest::Rollback { revision } => {
-                let mut order = Order::of_session(
-                    self,
-                    now,
-                    from,
-                    RequestContent::of(RequestedChange::Restore(Revision(revision))),
-                );
-                order.comment = Some(format!("rollback to revision {revision}"));
-                self.order(now, order);
-                return Ok(());
+                let content = RequestContent::of(RequestedChange::Restore(Revision(revision)));
+                let comment = Some(format!("rollback to revision {revision}"));
+                self.order(now, Order { comment, ..Order::of_session(self, now, from, content) });
+                return Ok(None);
             }
         };
         let content = RequestContent::Control(Box::new(body));
-        let order = Order::of_session(self, now, from, content);
-        self.order(now, order);
-        Ok(())
+        self.order(now, Order::of_session(self, now, from, content));
+        Ok(None)
+    }
+
+    /// Begins a snapshot with everything that is applied, unless the newest one has that.
+    fn take_snapshot(&mut self) -> Result<Answer, RequestError> {
+        if self.state.revision == Revision(0) || !self.has_sound_data() {
+            return Err(fault::operation_failed(
+                "this node has no configuration, or it has diverged: see `quorate cluster status`",
+            ));
+        }
+        self.effects.snapshot_wanted |= self.facts.snapshot_index < self.applied;
+        let revision =
+            self.state.confirmed.as_ref().map_or(self.state.revision, |it| it.base_revision);
+        Ok(Answer::Output(vec![
+            ("index", self.applied.to_string()),
+            ("revision", revision.to_string()),
+            ("data-directory", self.parameters.data_directory.clone()),
+        ]))
     }
 
     /// Checks that this session may use the operation now.
@@ -109,10 +136,12 @@ impl Agent {
         let session = session.ok_or_else(|| fault::operation_failed("the session is over"))?;
         // Every user may ask for an outcome, because every client can lose a reply.
         let asks = matches!(request, ClusterRequest::Outcome { .. });
+        let rpc = || self.schema.rpc(Some(NAMESPACE), request.name()).found();
+        if request.needs_console() && !session.client.identity.recovery {
+            return Err(fault::needs_console(rpc()));
+        }
         if !session.client.admin && !asks {
-            return Err(fault::access_denied(
-                self.schema.rpc(Some(NAMESPACE), request.name()).found(),
-            ));
+            return Err(fault::access_denied(rpc()));
         }
         // These operations can change the data. A node that waits for `cluster-init` refuses that.
         if matches!(
@@ -123,6 +152,31 @@ impl Agent {
         ) && self.phase == Phase::Unfounded
         {
             return Err(fault::unfounded());
+        }
+        if !self.takes_part() && !asks {
+            return Err(fault::not_ready());
+        }
+        let (level, what) = match request {
+            ClusterRequest::SetLayout { .. } | ClusterRequest::Forget { .. } => {
+                (LOCAL_DATA, "node-local data")
+            }
+            ClusterRequest::FallBack { .. } => (LOCAL_DATA, "fall-back"),
+            ClusterRequest::SetRole { .. } => (ROLES, "choice of roles"),
+            ClusterRequest::SetReadOnly { .. } => (ROLES, "read-only"),
+            ClusterRequest::Init { .. }
+            | ClusterRequest::Token { .. }
+            | ClusterRequest::Remove { .. }
+            | ClusterRequest::TransferLeadership { .. }
+            | ClusterRequest::SetPolicy { .. }
+            | ClusterRequest::FinishUpgrade
+            | ClusterRequest::Outcome { .. }
+            | ClusterRequest::Rollback { .. }
+            | ClusterRequest::TakeOver { .. }
+            | ClusterRequest::TakeSnapshot
+            | ClusterRequest::FactoryReset => (self.state.level, ""),
+        };
+        if self.state.level < level {
+            return Err(fault::not_upgraded(what));
         }
         self.check_scope(from.session)
     }
@@ -245,6 +299,8 @@ impl Agent {
             | Control::FinishUpgrade
             | Control::Remove(_)
             | Control::Layout(_)
+            | Control::Switch(_)
+            | Control::Role { .. }
             | Control::Transfer(_) => Answer::Ok,
         }
     }

@@ -9,10 +9,10 @@
 
 use crate::agent::asked::RequestContent;
 use crate::agent::effects::ToPeer;
+use crate::agent::event::Sender;
 use crate::agent::event::{Answer, End, EndCause};
 use crate::agent::session::SessionRole;
 use crate::agent::session::pending::Order;
-use crate::agent::session::requests::Sender;
 use crate::agent::{Agent, fault};
 use crate::base::ids::{Incarnation, SessionId, SessionKey};
 use crate::base::limits::SESSION_QUERY_MS;

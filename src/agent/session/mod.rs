@@ -42,6 +42,8 @@ pub(super) struct SessionRole {
     next_seq: u64,
     /// The secrets of join tokens that this node is creating.
     token_secrets: BTreeMap<Digest, [u8; 16]>,
+    /// True if this member has requested its removal in order to return to factory settings.
+    leaves_for_reset: bool,
     /// The sessions in the published view, which are computed again if `is_changed`.
     shown: Arc<Vec<SessionState>>,
     is_changed: bool,
@@ -63,6 +65,7 @@ impl SessionRole {
             unchanged: Vec::new(),
             next_seq: 1,
             token_secrets: BTreeMap::new(),
+            leaves_for_reset: false,
             shown: Arc::default(),
             is_changed: true,
         }
@@ -92,6 +95,10 @@ impl SessionRole {
             self.shown = Arc::new(self.open.iter().map(|(id, open)| open.state(*id)).collect());
         }
         Arc::clone(&self.shown)
+    }
+
+    pub(super) fn leaves_for_reset(&self) -> bool {
+        self.leaves_for_reset
     }
 
     pub(super) fn candidate(&self) -> Option<&NodeCandidate> {
@@ -134,10 +141,10 @@ impl SessionRole {
 mod tests {
     use super::*;
     use crate::agent::event::ReplyTo;
+    use crate::agent::event::Sender;
     use crate::base::ids::{Incarnation, SessionKey};
     use crate::management::request::Request;
     use crate::yang::tree::Seed;
-    use requests::Sender;
 
     const KEY: SessionKey = SessionKey { incarnation: Incarnation(1), boot: 1, id: SessionId(1) };
 

@@ -8,11 +8,11 @@ use crate::agent::asked::{
 };
 use crate::agent::effects::ToPeer;
 use crate::agent::evaluation::Outcome;
+use crate::agent::event::Sender;
 use crate::agent::event::{Answer, ReplyTo};
 use crate::agent::leader::decisions::{Ack, Conclusion};
 use crate::agent::leader::head::NotProposed;
 use crate::agent::session::SessionRole;
-use crate::agent::session::requests::Sender;
 use crate::agent::{Agent, Phase, fault};
 use crate::base::identity::Identity;
 use crate::base::ids::{LogIndex, SessionKey, Term, TxId};
@@ -424,10 +424,11 @@ impl Agent {
         let Some(pending) = self.session.pending.remove(&txid) else { return };
         self.facts.failed = self.facts.failed.saturating_add(1);
         self.view_is_stale = true;
-        if let RequestContent::Control(body) = &pending.asked.content
-            && let Control::Token(token) = &**body
-        {
-            self.session.token_secrets.remove(&token.digest);
+        if let RequestContent::Control(body) = &pending.asked.content {
+            if let Control::Token(token) = &**body {
+                self.session.token_secrets.remove(&token.digest);
+            }
+            self.session.leaves_for_reset &= **body != Control::Remove(txid.incarnation);
         }
         if pending.asked.head.author.is_provisional() {
             return self.provisional_was_decided(Err(errors));

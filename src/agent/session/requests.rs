@@ -1,7 +1,7 @@
 //! Passes each NETCONF operation to the part of the agent that handles it.
 
 use crate::agent::asked::{RequestContent, RequestedChange, ValidatedContent};
-use crate::agent::event::{Answer, ReplyTo};
+use crate::agent::event::{Answer, Sender};
 use crate::agent::session::pending::Order;
 use crate::agent::{Agent, Phase, fault};
 use crate::base::ids::SessionKey;
@@ -18,13 +18,6 @@ use crate::nacm::configuration::names_nacm;
 use crate::replication::confirmed::{CommitParameters, commit_step};
 use crate::replication::state::LockTarget;
 use crate::yang::tree::Tree;
-
-/// The sender of a request.
-#[derive(Debug, Clone, Copy)]
-pub(in crate::agent) struct Sender {
-    pub(in crate::agent) reply: ReplyTo,
-    pub(in crate::agent) session: SessionKey,
-}
 
 impl Agent {
     pub(in crate::agent) fn request(&mut self, now: Now, from: Sender, request: Request) {

@@ -19,6 +19,7 @@ mod outcomes;
 mod participants;
 mod quarantine;
 mod reads;
+mod recovery;
 mod separate_votes;
 mod shortage;
 mod starting;

@@ -125,11 +125,11 @@ fn confirmed_commit(state: &ClusterStatus) -> Vec<Line> {
 }
 
 fn learners(state: &ClusterStatus) -> Vec<Line> {
-    let learners = state.members.iter().filter(|member| member.active && !member.voting);
+    let waits = |member: &&MemberStatus| member.active && !member.voting && !member.stays_learner;
     let line = |member: &MemberStatus| {
         format!("{} has no vote yet. It gets one when it has caught up.", member.name)
     };
-    let mut lines: Vec<String> = learners.map(line).collect();
+    let mut lines: Vec<String> = state.members.iter().filter(waits).map(line).collect();
     if !state.outgoing_voters.is_empty() {
         let names = state.outgoing_voters.join(", ");
         lines.push(format!(
@@ -168,8 +168,8 @@ fn first_steps(state: &ClusterStatus) -> Vec<Line> {
 fn number_of_voters(state: &ClusterStatus) -> Vec<Line> {
     let text = match voters(state).count() {
         2 if state.leader.is_some() => {
-            "With two voters, the configuration cannot be changed if one of them fails. To add a \
-             third one: quorate cluster token"
+            "With two voters, the configuration cannot be changed if one of them fails. A witness \
+             on any small machine prevents that (leads = false). To add a third one: quorate cluster token"
                 .to_owned()
         }
         even if even > 2 && even % 2 == 0 => {

@@ -6,9 +6,11 @@ mod alarms;
 pub(super) mod applications;
 mod history;
 mod local;
-mod state;
+mod recovery;
+pub(super) mod state;
 mod status;
 
+pub(super) use self::recovery::{MAY_BE_STORED, await_restart, wait_for};
 use self::state::ClusterStatus;
 use super::client::{NetconfClient, XmlElement};
 use crate::base::limits::{JOIN_TOKEN_DEFAULT_S, JOIN_TOKEN_MAX_S};
@@ -19,13 +21,13 @@ use anyhow::Context;
 use clap::builder::PossibleValuesParser;
 use clap::{Args, Subcommand};
 use std::io::{self, Write};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 const AFTER_HELP: &str = "\
 All commands use the local socket of an agent, and you can run them on any member. Only a few depend
-on the member: `leave` removes it, `status` shows its view, and `local` and `rollback` mean its
-node-local data. The leader has the most complete view.
+on the member: `leave`, `takeover` and `fall-back` act on it, `status` shows its view, and `local` and
+`rollback` mean its node-local data. The leader has the most complete view.
 Commands that change the cluster require root or the account that runs the agent.
 
 Examples:
@@ -155,6 +157,37 @@ enum ClusterCommand {
     /// Before this command, each member can go back to the earlier version. After it, none can. If
     /// some members do not support the new formats yet, the command is refused.
     FinishUpgrade,
+    /// Set the role of a member.
+    ///
+    /// A learner has all data, answers reads and accepts changes, but never votes or leads. So it does
+    /// not count for the majority. With the role voter, it gets its vote when it has caught up.
+    Set {
+        /// The name of the member, as shown by `status`.
+        #[arg(value_name = "NAME")]
+        member: String,
+        /// The new role.
+        #[arg(long, value_parser = ["voter", "learner"])]
+        role: String,
+    },
+    /// Refuse changes of the configuration on all members, or accept them again.
+    ///
+    /// Reads, locks, the candidate, `rollback` and the commands for members still work.
+    ReadOnly {
+        /// The new state.
+        #[arg(value_parser = ["on", "off"])]
+        switch: String,
+    },
+    Takeover(recovery::TakeoverArguments),
+    /// Let this node use an earlier revision, because a change has cut it off from the others.
+    ///
+    /// This works only without a leader. The applications of this node get the revision at once. When
+    /// there is a leader again, the node requests the same change from the cluster. If others have
+    /// changed the same data in the meantime, it gives up. See `man quorate-separated`.
+    FallBack {
+        /// The revision, as shown by `history`.
+        #[arg(long, value_name = "REVISION")]
+        to: u64,
+    },
     Layout(local::LayoutArguments),
     Local(local::LocalArguments),
     Outcome(OutcomeArguments),
@@ -228,7 +261,8 @@ impl From<String> for CommandOutput {
 impl ClusterArguments {
     pub(super) fn run(self) -> anyhow::Result<ExitCode> {
         let mut client = NetconfClient::connect(&self.socket)?;
-        let CommandOutput { result, note, status } = carry_out(&mut client, self.command)?;
+        let CommandOutput { result, note, status } =
+            carry_out(&mut client, &self.socket, self.command)?;
         io::stdout().write_all(result.as_bytes())?;
         io::stderr().write_all(note.as_bytes())?;
         // The result has been received, so an error does not matter. A node that was removed stops
@@ -250,7 +284,11 @@ pub(super) fn rules_need_repair(client: &mut NetconfClient) -> anyhow::Result<bo
     Ok(access_control.as_deref() == Some("needs-repair"))
 }
 
-fn carry_out(client: &mut NetconfClient, command: ClusterCommand) -> anyhow::Result<CommandOutput> {
+fn carry_out(
+    client: &mut NetconfClient,
+    socket: &Path,
+    command: ClusterCommand,
+) -> anyhow::Result<CommandOutput> {
     let line = match command {
         ClusterCommand::Status { json } => {
             let (result, status) = status::text(client, json)?;
@@ -291,6 +329,10 @@ fn carry_out(client: &mut NetconfClient, command: ClusterCommand) -> anyhow::Res
             let level = state.as_ref().and_then(|state| state.value("feature-level"));
             format!("The cluster uses feature level {}.", level.unwrap_or("unknown"))
         }
+        ClusterCommand::Set { member, role } => set_role(client, &member, &role)?,
+        ClusterCommand::ReadOnly { switch } => set_read_only(client, switch == "on")?,
+        ClusterCommand::Takeover(arguments) => return arguments.run(client, socket),
+        ClusterCommand::FallBack { to } => recovery::fall_back(client, to)?,
         ClusterCommand::Outcome(arguments) => arguments.ask(client)?,
         ClusterCommand::Rollback { revision } => {
             let text = revision.to_string();
@@ -341,6 +383,21 @@ fn outcome(outcome: &str, revision: Option<u64>) -> String {
         }
         (other, _) => other.to_owned(),
     }
+}
+
+fn set_role(client: &mut NetconfClient, name: &str, role: &str) -> anyhow::Result<String> {
+    call(client, "set-role", vec![("name", name), ("role", role)])?;
+    let votes = state::status(client)?.members.iter().any(|it| it.name == name && it.voting);
+    Ok(match role {
+        "voter" if !votes => format!("{name} gets its vote as soon as it has caught up."),
+        _ => format!("{name} is a {role}."),
+    })
+}
+
+fn set_read_only(client: &mut NetconfClient, is_on: bool) -> anyhow::Result<String> {
+    call(client, "set-read-only", vec![("read-only", &is_on.to_string())])?;
+    let verb = if is_on { "refuses" } else { "accepts" };
+    Ok(format!("The cluster {verb} changes of the configuration."))
 }
 
 /// Removes a member. With `forget`, also deletes its node-local data, even if it was removed earlier.
@@ -405,7 +462,7 @@ fn token(client: &mut NetconfClient, valid_for_s: u32) -> anyhow::Result<Command
 }
 
 /// Calls an operation of the module quorate-cluster.
-fn call(
+pub(super) fn call(
     client: &mut NetconfClient,
     operation: &str,
     leafs: LeafValues<'_>,

@@ -12,16 +12,17 @@ use std::fmt;
 /// The state of the cluster. Commands show it, and print it as JSON.
 #[derive(Debug, Clone, Default, Serialize)]
 #[serde(rename_all = "kebab-case")]
-pub(super) struct ClusterStatus {
-    pub(super) cluster_name: Option<String>,
+pub(in crate::cli) struct ClusterStatus {
+    pub(in crate::cli) cluster_name: Option<String>,
     pub(super) cluster_id: Option<String>,
     pub(super) lineage: Option<String>,
     pub(super) policy: String,
-    pub(super) member_name: Option<String>,
+    pub(super) read_only: bool,
+    pub(in crate::cli) member_name: Option<String>,
     pub(super) incarnation: Option<u64>,
     pub(super) boot: Option<u64>,
     pub(super) phase: String,
-    pub(super) in_sync: bool,
+    pub(in crate::cli) in_sync: bool,
     pub(super) join: Option<JoinStatus>,
     pub(super) role: Option<String>,
     pub(super) voting: Option<bool>,
@@ -31,8 +32,9 @@ pub(super) struct ClusterStatus {
     pub(super) leadership_changes: u64,
     pub(super) last_leadership_change: Option<String>,
     pub(super) log: LogStatus,
-    pub(super) snapshot: SnapshotStatus,
+    pub(in crate::cli) snapshot: SnapshotStatus,
     pub(super) revision: u64,
+    pub(super) fallen_back_to: Option<u64>,
     pub(super) digest: Option<String>,
     pub(super) schema_id: Option<String>,
     pub(super) feature_level: Option<u64>,
@@ -43,11 +45,11 @@ pub(super) struct ClusterStatus {
     pub(super) ack_degraded: AckDegradedStatus,
     #[serde(rename = "lock")]
     pub(super) locks: Vec<LockStatus>,
-    pub(super) confirmed_commit: Option<ConfirmedCommitStatus>,
+    pub(in crate::cli) confirmed_commit: Option<ConfirmedCommitStatus>,
     #[serde(rename = "outgoing-voter")]
     pub(super) outgoing_voters: Vec<String>,
     #[serde(rename = "member")]
-    pub(super) members: Vec<MemberStatus>,
+    pub(in crate::cli) members: Vec<MemberStatus>,
     #[serde(rename = "application")]
     pub(super) applications: Vec<ApplicationStatus>,
     /// `None` if the agent is too old to report alarms.
@@ -75,8 +77,8 @@ pub(super) struct LogStatus {
 }
 
 #[derive(Debug, Clone, Default, Serialize)]
-pub(super) struct SnapshotStatus {
-    pub(super) index: u64,
+pub(in crate::cli) struct SnapshotStatus {
+    pub(in crate::cli) index: u64,
 }
 
 #[derive(Debug, Clone, Default, Serialize)]
@@ -103,7 +105,7 @@ pub(super) struct LockStatus {
 }
 
 #[derive(Debug, Clone, Default, Serialize)]
-pub(super) struct ConfirmedCommitStatus {
+pub(in crate::cli) struct ConfirmedCommitStatus {
     #[serde(flatten)]
     pub(super) owner: BlockerStatus,
     pub(super) persistent: bool,
@@ -121,11 +123,13 @@ pub(super) struct BlockerStatus {
 
 #[derive(Debug, Clone, Default, Serialize)]
 #[serde(rename_all = "kebab-case")]
-pub(super) struct MemberStatus {
+pub(in crate::cli) struct MemberStatus {
     pub(super) name: String,
     pub(super) incarnation: Option<u64>,
     pub(super) address: Option<String>,
     pub(super) voting: bool,
+    pub(super) stays_learner: bool,
+    pub(super) witness: bool,
     pub(super) active: bool,
     pub(super) connected: bool,
     pub(super) newest_feature_level: Option<u64>,
@@ -154,7 +158,7 @@ pub(super) fn read(client: &mut NetconfClient, part: &str) -> anyhow::Result<Opt
 }
 
 /// Reads the whole state.
-pub(super) fn status(client: &mut NetconfClient) -> anyhow::Result<ClusterStatus> {
+pub(in crate::cli) fn status(client: &mut NetconfClient) -> anyhow::Result<ClusterStatus> {
     Ok(ClusterStatus::of(&read(client, "")?.context("the agent has no cluster-state")?))
 }
 
@@ -190,6 +194,7 @@ impl ClusterStatus {
             cluster_id: text("cluster-id"),
             lineage: text("lineage"),
             policy: text("policy").unwrap_or_default(),
+            read_only: state.get("read-only").unwrap_or(false),
             member_name: text("member-name"),
             incarnation: state.get("incarnation"),
             boot: state.get("boot"),
@@ -206,6 +211,7 @@ impl ClusterStatus {
             log: state.child("log").map(LogStatus::of).unwrap_or_default(),
             snapshot: state.child("snapshot").map(SnapshotStatus::of).unwrap_or_default(),
             revision: counted("revision"),
+            fallen_back_to: state.get("fallen-back-to"),
             digest: text("digest"),
             schema_id: text("schema-id"),
             feature_level: state.get("feature-level"),
@@ -322,6 +328,8 @@ impl MemberStatus {
             incarnation: member.get("incarnation"),
             address: member.value("address").map(str::to_owned),
             voting: member.get("voting").unwrap_or(false),
+            stays_learner: member.get("stays-learner").unwrap_or(false),
+            witness: member.get("witness").unwrap_or(false),
             newest_feature_level: member.get("newest-feature-level"),
             active: member.get("active").unwrap_or(false),
             connected: member.get("connected").unwrap_or(false),

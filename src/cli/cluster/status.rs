@@ -111,6 +111,8 @@ fn members(state: &ClusterStatus) -> Table {
 fn role(state: &ClusterStatus, member: &MemberStatus) -> &'static str {
     if state.leader.as_ref() == Some(&member.name) {
         "leader"
+    } else if member.voting && member.witness {
+        "witness"
     } else if member.voting {
         "voter"
     } else {

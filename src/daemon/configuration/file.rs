@@ -130,6 +130,7 @@ pub(super) struct ClusterTable {
     pub(super) advertise: Option<HostPort>,
     #[serde(default)]
     pub(super) contacts: Vec<HostPort>,
+    pub(super) leads: Option<bool>,
     pub(super) reads: Option<Consistency>,
     pub(super) minority_reads: Option<MinorityReads>,
     pub(super) read_wait_ms: Option<Bounded<0, 60_000>>,

@@ -134,6 +134,8 @@ pub(crate) struct ClusterSettings {
     pub(crate) advertise: Option<String>,
     /// Addresses where members may listen that cannot be reached at their last known address.
     pub(crate) contacts: Vec<String>,
+    /// False for a witness.
+    pub(crate) leads: bool,
     /// The consistency of reads whose client does not request one.
     pub(crate) reads: Consistency,
     pub(crate) minority_reads: MinorityReads,
@@ -365,6 +367,7 @@ impl ClusterSettings {
             listen: flags.peer.or(file.listen).map(|listen| listen.0),
             advertise: advertise.map(|address| text(address)),
             contacts: file.contacts.iter().map(|address| text(address)).collect(),
+            leads: file.leads.unwrap_or(true),
             reads: file.reads.unwrap_or(Consistency::Leased),
             minority_reads: file.minority_reads.unwrap_or(MinorityReads::Deny),
             read_wait_ms: file.read_wait_ms.map_or(READ_WAIT_MS, |ms| ms.get()),

@@ -129,12 +129,13 @@ fn application_keys(applications: &file::ApplicationsTable) -> [&'static str; 7]
     ]
 }
 
-fn cluster_keys(cluster: &file::ClusterTable) -> [&'static str; 9] {
+fn cluster_keys(cluster: &file::ClusterTable) -> [&'static str; 10] {
     let file::ClusterTable {
         node_name: _,
         listen: _,
         advertise: _,
         contacts: _,
+        leads: _,
         reads: _,
         minority_reads: _,
         read_wait_ms: _,
@@ -146,6 +147,7 @@ fn cluster_keys(cluster: &file::ClusterTable) -> [&'static str; 9] {
         "cluster.listen",
         "cluster.advertise",
         "cluster.contacts",
+        "cluster.leads",
         "cluster.reads",
         "cluster.minority-reads",
         "cluster.read-wait-ms",
@@ -228,7 +230,7 @@ fn every_setting_is_read_from_the_file() {
          3\nfilter-budget-ms = 4\n[storage]\nsnapshot-log-mib = 5\nlog-segment-kib = \
          64\nreserve-mib = 7\n[cluster]\nnode-name = 'n1'\nlisten = '[::1]:1'\nadvertise = \
          'n1.example:2'\ncontacts = ['n2.example:3']\nreads = 'linearizable'\nminority-reads = 'allow'\nread-wait-ms = \
-         7\nround-trip-ms = 100\nsession-lease-s = 8\n[log]\nlevel = 'debug'\nformat = 'untimed'\n"
+         7\nleads = false\nround-trip-ms = 100\nsession-lease-s = 8\n[log]\nlevel = 'debug'\nformat = 'untimed'\n"
     );
     let all = load(&text, Overrides::default()).unwrap();
     assert_eq!(all.data_dir, Path::new("/etc/q/d"));
@@ -257,6 +259,7 @@ fn every_setting_is_read_from_the_file() {
         listen: Some("[::1]:1".parse().unwrap()),
         advertise: Some("n1.example:2".to_owned()),
         contacts: vec!["n2.example:3".to_owned()],
+        leads: false,
         reads: Consistency::Linearizable,
         minority_reads: MinorityReads::Allow,
         read_wait_ms: 7,

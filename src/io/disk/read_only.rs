@@ -1,11 +1,13 @@
-//! Read access to the data directory of an agent that does not run. Nothing in the directory is
+//! Read access to a backup, or to the data directory of an agent that does not run. Nothing is
 //! changed, so it can be on a read-only medium.
 
+use super::backup::{BackupContents, contents};
 use super::{LOCK, OpenError, names, take_lock};
 use crate::storage::{Disk, DiskError};
 use rustix::fs::FlockOperation;
 use std::fs::File;
 use std::io;
+use std::ops::Range;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
@@ -17,12 +19,24 @@ pub(crate) struct ReadOnlyDisk {
     /// The open lock file. `None` for a copy without a lock file, and for a directory that no agent
     /// has used.
     _lock: Option<File>,
+    /// The open file with its contents, if `directory` is a backup.
+    backup: Option<(File, BackupContents)>,
 }
 
 impl ReadOnlyDisk {
     /// Locks the directory, which must exist. Several readers can do so at the same time.
     pub(crate) fn open(directory: &Path) -> Result<ReadOnlyDisk, OpenError> {
         let failed = |source| OpenError::Failed { directory: directory.to_owned(), source };
+        if directory.is_file() {
+            let backup = File::open(directory).and_then(|file| Ok((contents(&file)?, file)));
+            let (contents, file) = backup
+                .map_err(|source| OpenError::Backup { file: directory.to_owned(), source })?;
+            return Ok(ReadOnlyDisk {
+                directory: directory.to_owned(),
+                _lock: None,
+                backup: Some((file, contents)),
+            });
+        }
         names(directory).map_err(failed)?;
         let lock = match File::open(directory.join(LOCK)) {
             Ok(mut lock) => {
@@ -32,7 +46,20 @@ impl ReadOnlyDisk {
             Err(error) if error.kind() == io::ErrorKind::NotFound => None,
             Err(error) => return Err(failed(error)),
         };
-        Ok(ReadOnlyDisk { directory: directory.to_owned(), _lock: lock })
+        Ok(ReadOnlyDisk { directory: directory.to_owned(), _lock: lock, backup: None })
+    }
+
+    /// Opens a file. Returns the place of its content.
+    fn find(&self, name: &str) -> io::Result<(File, Range<u64>)> {
+        if let Some((backup, contents)) = &self.backup {
+            return Ok((
+                backup.try_clone()?,
+                contents.get(name).ok_or(io::ErrorKind::NotFound)?.clone(),
+            ));
+        }
+        let file = File::open(self.directory.join(name))?;
+        let length = file.metadata()?.len();
+        Ok((file, 0..length))
     }
 }
 
@@ -43,11 +70,17 @@ fn refused(operation: &'static str, file: &str) -> DiskError {
 
 impl Disk for ReadOnlyDisk {
     fn list(&self) -> Result<Vec<String>, DiskError> {
-        names(&self.directory).map_err(|error| DiskError::of("listing", ".", error))
+        match &self.backup {
+            Some((_, contents)) => Ok(contents.keys().cloned().collect()),
+            None => names(&self.directory).map_err(|error| DiskError::of("listing", ".", error)),
+        }
     }
 
     fn size(&self, file: &str) -> Result<u64, DiskError> {
-        let length = std::fs::metadata(self.directory.join(file)).map(|metadata| metadata.len());
+        let length = match self.backup {
+            Some(_) => self.find(file).map(|(_, place)| place.end.saturating_sub(place.start)),
+            None => std::fs::metadata(self.directory.join(file)).map(|metadata| metadata.len()),
+        };
         length.map_err(|error| DiskError::of("reading the size", file, error))
     }
 
@@ -57,8 +90,13 @@ impl Disk for ReadOnlyDisk {
 
     fn read(&self, file: &str, offset: u64, length: usize) -> Result<Vec<u8>, DiskError> {
         let read = || {
+            let (opened, place) = self.find(file)?;
+            let start = place.start.saturating_add(offset);
+            if usize::try_from(place.end.saturating_sub(start)).is_ok_and(|left| left < length) {
+                return Err(io::ErrorKind::UnexpectedEof.into());
+            }
             let mut bytes = vec![0; length];
-            File::open(self.directory.join(file))?.read_exact_at(&mut bytes, offset)?;
+            opened.read_exact_at(&mut bytes, start)?;
             Ok(bytes)
         };
         read().map_err(|error| DiskError::of("reading", file, error))

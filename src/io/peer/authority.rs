@@ -5,6 +5,7 @@
 //! do not expire: the log decides who is a member, and the clock of a device may be wrong.
 
 use crate::base::ids::{ClusterId, Digest, Incarnation, Lineage};
+use crate::base::limits::FORMER_LINEAGES_MAX;
 use crate::replication::state::Authority;
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa,
@@ -18,6 +19,8 @@ use std::fmt::Write;
 
 /// Bytes of a public key: an uncompressed point of P-256 (SEC 1, 2.3.3).
 const PUBLIC_KEY_BYTES: usize = 65;
+/// The number of hexadecimal digits of a lineage in a name.
+const LINEAGE_DIGITS: usize = 32;
 /// The domain of the names. It is reserved for private use.
 const DOMAIN: &str = "quorate.internal";
 
@@ -105,6 +108,16 @@ pub(crate) fn sign(
     name: &MemberName,
     public_key: &[u8],
 ) -> Result<Vec<u8>, AuthorityError> {
+    sign_for_lineages(authority, name, &[], public_key)
+}
+
+/// Does the same as `sign`. The certificate is also valid for the member in its `former` lineages.
+fn sign_for_lineages(
+    authority: &Authority,
+    name: &MemberName,
+    former: &[Lineage],
+    public_key: &[u8],
+) -> Result<Vec<u8>, AuthorityError> {
     check_public_key(public_key)?;
     let key = KeyPair::from_pkcs8_der_and_sign_algo(
         &PrivatePkcs8KeyDer::from(authority.key.as_slice()),
@@ -115,7 +128,10 @@ pub(crate) fn sign(
     parameters
         .distinguished_name
         .push(DnType::CommonName, format!("Quorate member {}", name.incarnation));
-    parameters.subject_alt_names = vec![SanType::DnsName(name.dns_name().try_into()?)];
+    for lineage in [name.lineage].iter().chain(former).copied() {
+        let name = MemberName { lineage, ..*name }.dns_name();
+        parameters.subject_alt_names.push(SanType::DnsName(name.try_into()?));
+    }
     parameters.is_ca = IsCa::ExplicitNoCa;
     parameters.key_usages = vec![KeyUsagePurpose::DigitalSignature];
     parameters.extended_key_usages =
@@ -247,6 +263,29 @@ impl Credentials {
     pub(crate) fn key_digest(&self) -> Digest {
         let certificate = CertificateDer::from(self.certificate.as_slice());
         super::tls::key_of(&certificate).unwrap_or_default()
+    }
+
+    /// Returns credentials with the same key for the new lineage of `name`. The certificate keeps the
+    /// earlier names, so that the members of those lineages can verify who tells them of the takeover.
+    ///
+    /// # Errors
+    /// If one of the keys is not valid.
+    pub(crate) fn taken_over(
+        self,
+        authority: &Authority,
+        name: &MemberName,
+    ) -> Result<Self, AuthorityError> {
+        let key = PrivatePkcs8KeyDer::from(self.key.as_slice());
+        let key = KeyPair::from_pkcs8_der_and_sign_algo(&key, &PKCS_ECDSA_P256_SHA256)?;
+        let start = format!("m{}.l", name.incarnation);
+        let lineage_at = |at: usize| {
+            let digits = self.certificate.get(at + start.len()..)?.get(..LINEAGE_DIGITS)?;
+            u128::from_str_radix(str::from_utf8(digits).ok()?, 16).ok().map(Lineage)
+        };
+        let former = memchr::memmem::find_iter(&self.certificate, &start).filter_map(lineage_at);
+        let former: Vec<Lineage> = former.take(FORMER_LINEAGES_MAX).collect();
+        let certificate = sign_for_lineages(authority, name, &former, key.public_key_raw())?;
+        Ok(Self { certificate, ..self })
     }
 
     /// Returns the digest of the certificate of the authority.

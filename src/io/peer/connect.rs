@@ -57,6 +57,8 @@ pub(super) enum DialError {
     /// cluster.
     #[error("refused: {0}")]
     Removed(String),
+    #[error("it has taken over the cluster without this node (see `man quorate-lost-majority`)")]
+    TakenOver,
     #[error(transparent)]
     Mismatch(#[from] PeerMismatch),
     #[error("already connected")]
@@ -77,7 +79,7 @@ impl DialError {
     /// last connection properly.
     fn is_expected(&self, is_away: bool) -> bool {
         match self {
-            Self::Removed(_) => true,
+            Self::Removed(_) | Self::TakenOver => true,
             Self::Unreachable(_) => is_away,
             Self::TimedOut
             | Self::Tls(_)
@@ -101,6 +103,7 @@ impl DialError {
         match self {
             Self::Refused(_)
             | Self::Removed(_)
+            | Self::TakenOver
             | Self::Mismatch(_)
             | Self::Tls(_)
             | Self::OtherKey
@@ -204,6 +207,7 @@ async fn keep_trying(shared: &Arc<PeerContext>, peer: &PeerAddress, stop: &mut S
                 if let DialError::Refused(_)
                 | DialError::Mismatch(_)
                 | DialError::Tls(_)
+                | DialError::TakenOver
                 | DialError::OtherKey = error
                 {
                     shared.tell_refusal(member, error.to_string());
@@ -211,6 +215,12 @@ async fn keep_trying(shared: &Arc<PeerContext>, peer: &PeerAddress, stop: &mut S
                 shared.note(member, text, is_expected);
                 if error.is_lasting() {
                     backoff.longest();
+                }
+                // A node that was removed must not be able to stop the members.
+                if let DialError::TakenOver = error
+                    && shared.links.is_confirmed(member, peer.key).await
+                {
+                    shared.events.tell(PeerEvent::TakenOver(member)).await;
                 }
                 if let DialError::Removed(_) = error
                     && shared.links.is_removed(member)
@@ -317,6 +327,7 @@ async fn open(
         }
         Some(Opening::Refused(why)) => Err(DialError::Refused(one_line(&why))),
         Some(Opening::Removed(why)) => Err(DialError::Removed(one_line(&why))),
+        Some(Opening::TakenOver) => Err(DialError::TakenOver),
         Some(Opening::Connected) => Err(DialError::Connected),
         None => Err(DialError::NoGreeting),
     }

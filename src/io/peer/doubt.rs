@@ -10,7 +10,7 @@
 use super::PeerEvent;
 use super::link::{LinkIdentity, Links};
 use crate::agent::effects::MemberList;
-use crate::base::ids::Incarnation;
+use crate::base::ids::{Digest, Incarnation};
 use crate::base::limits::PEER_DOUBT_MS;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
@@ -37,31 +37,31 @@ impl Opinion {
     /// Counts the members that consider a node a member, according to the log of this node and the
     /// lists in the greetings of the others.
     fn of_member(
-        member: &LinkIdentity,
+        peer: Incarnation,
+        key: Digest,
         log: &MemberList,
         greetings: &[(Incarnation, MemberList)],
     ) -> Self {
         let names = |list: &MemberList| {
-            let is_it = |(peer, key)| (peer, key) == (member.peer, member.key);
-            list.members.iter().any(|known| is_it((known.incarnation, known.key)))
+            list.members.iter().any(|it| (it.incarnation, it.key) == (peer, key))
         };
         let is_member = |of: Incarnation| log.members.iter().any(|known| known.incarnation == of);
         let (mut agree, mut contradict) = (usize::from(names(log)), 0);
         for (greeter, list) in greetings {
-            if *greeter == member.peer || !is_member(*greeter) {
+            if *greeter == peer || !is_member(*greeter) {
                 continue;
             }
             // If the list is not newer than the log of this node, the log counts instead.
             if names(list) || list.at <= log.at && names(log) {
                 agree += 1;
-            } else if member.peer.0 < list.next_incarnation {
+            } else if peer.0 < list.next_incarnation {
                 contradict += 1;
             }
         }
         // A learner has no part in a removal. If it counted while it is away, a majority of the voters
         // might never accept each other.
         let is_away = |learner: &&Incarnation| {
-            **learner != member.peer && greetings.iter().all(|(greeter, _)| greeter != *learner)
+            **learner != peer && greetings.iter().all(|(greeter, _)| greeter != *learner)
         };
         let opinion = Self::new(log, agree, contradict);
         let unknown = opinion.unknown.saturating_sub(log.learners.iter().filter(is_away).count());
@@ -79,6 +79,22 @@ impl Opinion {
 }
 
 impl Links {
+    fn opinion_of(&self, peer: Incarnation, key: Digest) -> Opinion {
+        Opinion::of_member(peer, key, &self.roster.list(), &self.greetings())
+    }
+
+    /// Returns whether a node that has no link is confirmed as a member within the waiting time.
+    pub(super) async fn is_confirmed(&self, peer: Incarnation, key: Digest) -> bool {
+        let mut begun = self.begun();
+        let at_once = async {
+            while !self.opinion_of(peer, key).holds(Duration::ZERO) {
+                begun.changed().await.ok();
+            }
+        };
+        timeout(DOUBT_TIMEOUT, at_once).await.is_ok()
+            || self.opinion_of(peer, key).holds(DOUBT_TIMEOUT)
+    }
+
     /// Waits until the other node is confirmed as a member.
     pub(super) async fn wait_until_confirmed(&self, member: &LinkIdentity) {
         let (since, mut begun) = (Instant::now(), self.begun());
@@ -86,7 +102,7 @@ impl Links {
         loop {
             begun.mark_unchanged();
             let waited = since.elapsed();
-            let opinion = Opinion::of_member(member, &self.roster.list(), &self.greetings());
+            let opinion = self.opinion_of(member.peer, member.key);
             if opinion.holds(waited) {
                 return;
             }
@@ -131,9 +147,8 @@ impl Links {
 mod tests {
     use super::{DOUBT_TIMEOUT, Opinion};
     use crate::agent::effects::{MemberList, PeerAddress};
-    use crate::base::ids::{Boot, Digest, Incarnation, LogIndex};
+    use crate::base::ids::{Digest, Incarnation, LogIndex};
     use crate::base::level::OLDEST;
-    use crate::io::peer::link::LinkIdentity;
     use std::time::Duration;
 
     /// Members from this number on have no vote.
@@ -156,12 +171,10 @@ mod tests {
     /// Checks whether member 1 is accepted, immediately and after the waiting time.
     #[track_caller]
     fn check(log: &[u64], greetings: &[(u64, MemberList)], expected: (bool, bool)) {
-        let (peer, dialler) = (Incarnation(1), Incarnation(1));
-        let key = Digest([0; 32]);
-        let member = LinkIdentity { peer, key, boot: Boot::default(), dialler, pair: 0 };
         let greetings: Vec<_> =
             greetings.iter().map(|(from, list)| (Incarnation(*from), list.clone())).collect();
-        let opinion = Opinion::of_member(&member, &list(5, log), &greetings);
+        let opinion =
+            Opinion::of_member(Incarnation(1), Digest([0; 32]), &list(5, log), &greetings);
         assert_eq!(
             (opinion.holds(Duration::ZERO), opinion.holds(DOUBT_TIMEOUT)),
             expected,

@@ -21,6 +21,8 @@ pub(super) enum Opening {
     /// According to the log of the other member, this member was removed. The text says the same in
     /// one line.
     Removed(String),
+    /// The other member has ended the lineage of this one by a takeover.
+    TakenOver,
 }
 
 /// The identity and the state of the sender.

@@ -63,6 +63,8 @@ pub(crate) enum PeerEvent {
     /// A node with a certificate of the cluster was refused, because this node does not know it as
     /// a member.
     Stranger(Incarnation),
+    /// This member has begun a new lineage without this node.
+    TakenOver(Incarnation),
     /// A snapshot was received and is durable.
     SnapshotArrived(Box<ReceivedSnapshot>),
     SnapshotSent {

@@ -447,6 +447,9 @@ impl PeerContext {
             anyhow::bail!("the first frame is not a greeting");
         };
         let from = greeting.from;
+        if self.has_taken_over(&greeting) {
+            return Ok(write_opening(&mut stream, &Opening::TakenOver).await?);
+        }
         if let Err(mismatch) = self.check(&greeting, &stream) {
             return self.refuse(&mut stream, from, mismatch).await;
         }
@@ -507,6 +510,17 @@ impl PeerContext {
             }
         }
         Ok(())
+    }
+
+    /// Returns whether the sender of a greeting has a lineage that this node has ended, and logs that.
+    fn has_taken_over(&self, greeting: &Greeting) -> bool {
+        let then = MemberName { lineage: greeting.lineage, ..self.own.name };
+        let is_former = then != self.own.name && is_certificate_of(&self.tls.certificate, &then);
+        if is_former {
+            let text = "refused a member from before the takeover: it must join again";
+            self.note_greeting(Incarnation(0), text, true);
+        }
+        is_former
     }
 
     /// Refuses a connection and sends the reason. Logs the refusal, and reports it to the agent if

@@ -40,6 +40,8 @@ pub(crate) enum TlsError {
 pub(super) struct Tls {
     pub(super) server: Arc<ServerConfig>,
     pub(super) client: Arc<ClientConfig>,
+    /// The certificate of this node.
+    pub(super) certificate: CertificateDer<'static>,
 }
 
 impl Tls {
@@ -49,9 +51,8 @@ impl Tls {
     /// If the credentials belong to another member, or are damaged.
     pub(super) fn new(credentials: &Credentials, own: &MemberName) -> Result<Self, TlsError> {
         let chain = credentials.chain();
-        if !chain.first().is_some_and(|certificate| is_certificate_of(certificate, own)) {
-            return Err(TlsError::OtherMember);
-        }
+        let certificate = chain.first().filter(|certificate| is_certificate_of(certificate, own));
+        let certificate = certificate.ok_or(TlsError::OtherMember)?.clone();
         let provider = Arc::new(ring::default_provider());
         let mut roots = RootCertStore::empty();
         roots.add(credentials.authority())?;
@@ -78,7 +79,7 @@ impl Tls {
         client.resumption = Resumption::disabled();
         // Do not send the name, because it would reveal the identity of the member.
         client.enable_sni = false;
-        Ok(Self { server: Arc::new(server), client: Arc::new(client) })
+        Ok(Self { server: Arc::new(server), client: Arc::new(client), certificate })
     }
 }
 

@@ -85,6 +85,19 @@ fn leader(state: &ClusterState) -> Option<NodeAlarm> {
         return None;
     }
     let (connected, needed) = (connected_voters(state), majority(state));
+    let may_lead = || voters(state).filter(|voter| !voter.is_witness);
+    if connected >= needed
+        && may_lead().count() > 0
+        && !may_lead().any(|it| works(it) || is_this_node(state, it))
+    {
+        let cause =
+            "There is no leader, because all connected voters have the setting leads = false.";
+        let remedy = format!(
+            "Start {}, or restart one of the connected voters without this setting.",
+            names(may_lead(), "or")
+        );
+        return Some(Critical.alarm("no-leader", &state.node_name, cause, remedy));
+    }
     if connected >= needed {
         let cause = "This node has no contact with a leader, although a majority is connected. \
                      Clients cannot change the configuration through it.";
@@ -93,10 +106,11 @@ fn leader(state: &ClusterState) -> Option<NodeAlarm> {
                       network may be slower than the setting round-trip-ms states.";
         return Some(Critical.alarm("no-leader", &state.node_name, cause, remedy));
     }
+    let itself =
+        if voters(state).any(|it| is_this_node(state, it)) { ", including itself," } else { "" };
     let cause = format!(
         "This node has no contact with a leader, so clients cannot change the configuration \
-         through it. It has contact with {connected} of {} voters, including itself, and needs \
-         {needed}.",
+         through it. It has contact with {connected} of {} voters{itself} and needs {needed}.",
         voters(state).count()
     );
     // Members that run with other models need not be started.
@@ -107,11 +121,20 @@ fn leader(state: &ClusterState) -> Option<NodeAlarm> {
         (more, all) if more >= all => format!("Start {}.", names(stopped(), "and")),
         (more, _) => format!("Start {more} of {}.", names(stopped(), "and")),
     };
+    let lost =
+        state.members.iter().filter(|member| !member.connected && !is_this_node(state, member));
+    let runs = |member: &MemberState| !member.refused.is_empty() || !member.broken_links.is_empty();
+    let takeover = if lost.clone().any(runs) {
+        String::new()
+    } else {
+        let lost: String = lost.map(|member| format!(" --lost {}", member.name)).collect();
+        format!("\nIf the missing members are lost for good: quorate cluster takeover{lost}")
+    };
     let remedy = format!(
         "{start}\n\
          If all members have new addresses: list them as `contacts` under [cluster] in the \
          configuration file of each member, and restart them\n\
-         If members are lost for good: see \"A majority that is lost for good\" in README.md"
+         If a change of the configuration has separated the members: man quorate-separated{takeover}"
     );
     Some(Critical.alarm("no-majority", &state.node_name, cause, remedy))
 }
@@ -135,6 +158,8 @@ fn full_disks(state: &ClusterState) -> Option<NodeAlarm> {
             " Changes of the configuration are refused until there is free space.",
             " Deleting configuration can help.",
         )
+    } else if voters(state).filter(is_there).count() < majority(state) {
+        (Major, "", "")
     } else if with_room().filter(is_there).count() < majority(state) {
         let consequence = " The configuration cannot be changed until there is free space, or \
                            until the missing members are back.";

@@ -8,7 +8,9 @@ use crate::management::access::Enforcement;
 use crate::management::view::{ClusterState, NodePhase, OwnDataState};
 
 pub(super) fn alarms(state: &ClusterState) -> Vec<NodeAlarm> {
-    let single = [phase(state), access_control(state), clock(state)].into_iter().flatten();
+    let single = [phase, fallen_back, read_only, access_control, clock]
+        .into_iter()
+        .filter_map(|it| it(state));
     single.chain(set_aside(state)).chain(own_data(state)).chain(slowness(state)).collect()
 }
 
@@ -21,7 +23,7 @@ fn phase(state: &ClusterState) -> Option<NodeAlarm> {
             "This node is quarantined: its log contradicts that of the others, because its disk, or \
              that of another member, is an older copy.",
             "It joins again by itself when it is started while a majority of the members works. If \
-             there is none: see \"A majority that is lost for good\" in README.md",
+             there is none: man quorate-lost-majority",
         ),
         NodePhase::Diverged => (
             "diverged",
@@ -149,12 +151,48 @@ fn access_control(state: &ClusterState) -> Option<NodeAlarm> {
     Some(severity.alarm(id, CLUSTER, cause, remedy))
 }
 
+/// Reports that the applications use an earlier revision than the log has (PROTOCOL U2, U5).
+fn fallen_back(state: &ClusterState) -> Option<NodeAlarm> {
+    let (cause, with_leader) = match (state.own_data.back_to, state.before_unconfirmed) {
+        (Some(revision), _) => (
+            format!(
+                "An operator has made this node use revision {revision}. It requests the same from \
+                 the cluster as soon as there is a leader."
+            ),
+            "If this lasts, end locks, confirmed commits and read-only, and start required applications.",
+        ),
+        (None, Some(revision)) => (
+            format!(
+                "This node uses revision {revision}, because it has no confirmation of revision {}. \
+                 This lasts until the cluster has decided about that commit.",
+                state.revision
+            ),
+            "Confirm or cancel the commit, or wait for its timeout.",
+        ),
+        (None, None) => return None,
+    };
+    let remedy = match state.leader {
+        Some(_) => with_leader,
+        None => "Wait for the other members. If they do not connect, look at their status.",
+    };
+    Some(Major.alarm("fallen-back", &state.node_name, cause, remedy))
+}
+
+fn read_only(state: &ClusterState) -> Option<NodeAlarm> {
+    let remedy = match state.leader {
+        Some(_) => "When the maintenance is over: quorate cluster read-only off",
+        None => "This can be switched off when there is a leader.",
+    };
+    let cause = "The cluster is read-only: it refuses changes of the configuration.";
+    state.is_read_only.then(|| Major.alarm("read-only", CLUSTER, cause, remedy))
+}
+
 /// Returns the alarms about the node-local data of this member.
 fn own_data(state: &ClusterState) -> impl Iterator<Item = NodeAlarm> {
     const EDIT: &str = "quorate cluster local --edit FILE";
-    let (OwnDataState { is_provisional, refusal, invalid }, name) =
+    let (OwnDataState { is_provisional, back_to, refusal, invalid }, name) =
         (&state.own_data, &state.node_name);
-    let provisional = is_provisional.then(|| {
+    let provisional = (*is_provisional && back_to.is_none()).then(|| {
         let (when, remedy) = match state.leader {
             Some(_) => (
                 "The cluster has not accepted it yet.",
@@ -169,7 +207,10 @@ fn own_data(state: &ClusterState) -> impl Iterator<Item = NodeAlarm> {
         Major.alarm("provisional-change", name, cause, remedy)
     });
     let refusal = refusal.as_ref().map(|reason| {
-        let remedy = if matches!(state.phase, NodePhase::Ready | NodePhase::Stale) {
+        let remedy = if state.layout.is_empty() {
+            "This message ends with the next change of the configuration through this node."
+                .to_owned()
+        } else if matches!(state.phase, NodePhase::Ready | NodePhase::Stale) {
             format!("To make another change, or to end this message with an empty FILE: {EDIT}")
         } else {
             "Wait until this node serves clients. Then you can make another change.".to_owned()

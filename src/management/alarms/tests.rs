@@ -26,13 +26,18 @@ fn of_node() -> Vec<Situation> {
     let phase = |phase| changed(|it| it.phase = phase);
     let access = |access| changed(|it| it.access_control = access);
     let secret = || Some("SECRET".to_owned());
-    let own_data = OwnDataState { is_provisional: true, refusal: secret(), invalid: secret() };
+    let own_data =
+        OwnDataState { is_provisional: true, back_to: None, refusal: secret(), invalid: secret() };
+    let layout = vec![("/".to_owned(), crate::datastore::layout::DataClass::Local)];
     let starting = OwnDataState { invalid: None, ..own_data.clone() };
     let starting = ClusterState {
         own_data: starting,
+        layout: layout.clone(),
         phase: NodePhase::Recovering,
         ..without_leader(three())
     };
+    let by_hand =
+        OwnDataState { is_provisional: true, back_to: Some(39), ..OwnDataState::default() };
     vec![
         ("all is well", state(three())),
         ("stopped", phase(NodePhase::Stopped)),
@@ -49,8 +54,12 @@ fn of_node() -> Vec<Situation> {
         ("rules that nobody may change", access(Enforcement::LockedOut)),
         ("no rules yet", access(Enforcement::AwaitsUpgrade)),
         ("disabled rules", access(Enforcement::Disabled)),
-        ("node-local data", changed(|it| it.own_data = own_data)),
+        ("node-local data", changed(|it| (it.own_data, it.layout) = (own_data, layout))),
         ("node-local data during the start", starting),
+        ("a refused fallback", changed(|it| it.own_data.refusal = secret())),
+        ("an unconfirmed commit", changed(|it| it.before_unconfirmed = Some(41))),
+        ("a fallback by hand", ClusterState { own_data: by_hand, ..without_leader(three()) }),
+        ("maintenance", changed(|it| it.is_read_only = true)),
         ("a clock", changed(|it| it.events_ahead = Some(crate::base::time::WallTime(0)))),
         ("slow", changed(|it| (it.is_disk_slow, it.is_thread_slow) = (true, true))),
     ]
@@ -59,6 +68,7 @@ fn of_node() -> Vec<Situation> {
 fn of_members() -> Vec<Situation> {
     let with = |second, third| state(vec![own("n1"), second, third]);
     let strict = |state| ClusterState { policy: Policy::FullySynchronous, ..state };
+    let witness = |member| MemberState { is_witness: true, ..member };
     let third = |progress| MemberState { progress, ..member("n3") };
     let refused = MemberState { refused: "it has other models".to_owned(), ..silent("n3") };
     let unknown = MemberState { last_contact_ms: None, ..silent("n3") };
@@ -71,6 +81,14 @@ fn of_members() -> Vec<Situation> {
     vec![
         ("no majority", without_leader(vec![own("n1"), silent("n2"), silent("n3")])),
         ("no leader", without_leader(three())),
+        (
+            "a learner with a full disk and no majority",
+            without_leader(vec![full(MemberState { voter: false, ..own("n1") }), silent("n2")]),
+        ),
+        (
+            "only witnesses",
+            without_leader(vec![witness(own("n1")), witness(member("n2")), silent("n3")]),
+        ),
         ("one full disk", with(full(member("n2")), member("n3"))),
         ("one full disk, fully-synchronous", strict(with(full(member("n2")), member("n3")))),
         ("two full disks", with(full(member("n2")), full(member("n3")))),

@@ -58,6 +58,7 @@ fn state(top: &mut Grow<'_>, cluster: &ClusterState) {
     top.leaf_if("cluster-id", identifier(cluster.cluster_id));
     top.leaf_if("lineage", identifier(cluster.lineage));
     top.leaf("policy", cluster.policy.name());
+    top.leaf_if("read-only", cluster.is_read_only.then_some(truth(true)));
     top.leaf_if("member-name", stated(&cluster.node_name));
     top.leaf_if("incarnation", number(cluster.incarnation));
     top.leaf_if("boot", number(cluster.boot));
@@ -83,6 +84,8 @@ fn state(top: &mut Grow<'_>, cluster: &ClusterState) {
         entry.leaf("index", cluster.snapshot_index.to_string());
     });
     top.leaf("revision", cluster.revision.to_string());
+    let back_to = cluster.own_data.back_to.or(cluster.before_unconfirmed);
+    top.leaf_if("fallen-back-to", back_to.map(|revision| revision.to_string()));
     top.leaf_if("digest", stated(&cluster.digest));
     top.leaf_if("schema-id", stated(&cluster.schema_id));
     top.leaf_if("feature-level", number(cluster.feature_level.into()));
@@ -125,7 +128,7 @@ fn node_local(entry: &mut Grow<'_>, cluster: &ClusterState) {
         entry.leaf_list(name, cluster.layout.iter().filter(|it| it.1 == class).map(|it| &*it.0));
     }
     entry.leaf_list("former-member", cluster.former_members.iter().map(String::as_str));
-    let OwnDataState { is_provisional, refusal, invalid } = &cluster.own_data;
+    let OwnDataState { is_provisional, refusal, invalid, .. } = &cluster.own_data;
     entry.leaf_if("provisional", is_provisional.then_some(truth(true)));
     entry.leaf_if("refusal", refusal.as_deref()).leaf_if("invalid", invalid.as_deref());
 }
@@ -171,6 +174,8 @@ fn member(entry: &mut Grow<'_>, member: &MemberState) {
     entry.leaf_if("incarnation", number(member.incarnation));
     entry.leaf_if("address", stated(&member.address));
     entry.leaf("voting", truth(member.voter)).leaf("active", truth(member.active));
+    entry.leaf_if("stays-learner", member.stays_learner.then_some(truth(true)));
+    entry.leaf_if("witness", member.is_witness.then_some(truth(true)));
     entry.leaf("connected", truth(member.connected));
     entry.leaf_if("newest-feature-level", number(member.newest_feature_level.into()));
     entry.leaf_if("last-contact", member.last_contact_ms.map(|ms| ms.to_string()));

@@ -68,6 +68,16 @@ fn every_operation_is_parsed() {
         "<revision>0</revision>",
         ClusterRequest::Rollback { revision: 0 },
     );
+    let learner = ClusterRequest::SetRole { member: text("n2"), stays_learner: true };
+    check("set-role", "<name>n2</name><role>learner</role>", learner);
+    check(
+        "set-read-only",
+        "<read-only>true</read-only>",
+        ClusterRequest::SetReadOnly { is_on: true },
+    );
+    check("fall-back", "<revision>7</revision>", ClusterRequest::FallBack { revision: 7 });
+    let takeover = ClusterRequest::TakeOver { lost: vec![text("n2"), text("n3")], is_test: false };
+    check("take-over", "<lost>n2</lost><lost>n3</lost><test-only>false</test-only>", takeover);
 }
 
 #[test]
@@ -172,6 +182,8 @@ fn values_are_checked_as_the_yang_module_requires() {
         ("remove-member", "<name/>"),
         ("remove-member", &*format!("<name>{member}</name>")),
         ("set-policy", "<policy>all</policy>"),
+        ("set-role", "<name>n2</name><role>witness</role>"),
+        ("set-read-only", "<read-only>on</read-only>"),
         ("rollback-to-revision", "<revision>-1</revision>"),
         ("rollback-to-revision", "<revision>18446744073709551616</revision>"),
         ("get-outcome", "<transaction-id/>"),

@@ -7,7 +7,7 @@ use crate::management::view::NodePhase;
 
 impl Cluster {
     /// Damages the data of a member in memory: the leaf `b` gets a wrong value.
-    fn corrupt(&mut self, id: u64) {
+    pub(super) fn corrupt(&mut self, id: u64) {
         let Request::EditConfig { edit, .. } = self.set(Datastore::Running, "b", Some("wrong"))
         else {
             panic!("an edit")

@@ -11,7 +11,7 @@ impl Cluster {
     }
 
     #[track_caller]
-    fn check_voters(&self, id: u64, voters: &[u64]) {
+    pub(super) fn check_voters(&self, id: u64, voters: &[u64]) {
         let conf_state = self.conf_state(id);
         let numbers: Vec<u64> = conf_state.voters.iter().map(|voter| voter.0).collect();
         assert_eq!(

@@ -157,7 +157,11 @@ fn without_a_leader_the_advice_names_the_members_to_start() {
     let lost = alone(vec![own("n1"), silent("n2"), silent("n3")]);
     let start = "and needs 2. [no-majority, critical, new]\n  Start n2 or n3.";
     check(&lost, 5, &[start, "contact with n2", "contact with n3"]);
-    assert!(!page(&lost).contains("quorate cluster"), "{}", page(&lost));
+    assert!(
+        page(&lost).contains("quorate cluster takeover --lost n2 --lost n3\n"),
+        "{}",
+        page(&lost)
+    );
     let members = [own("n1"), silent("n2"), silent("n3"), silent("n4"), silent("n5")];
     let lost = alone(members.to_vec());
     let parts = ["Start 2 of n2, n3, n4 and n5.", "n2 ", "n3 ", "n4 ", "n5 "];

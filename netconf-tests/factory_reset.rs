@@ -1,0 +1,77 @@
+//! `quorate factory-reset`.
+
+use crate::support::agent::{Agent, Settings, Ssh, program};
+use crate::support::cluster::Cluster;
+use crate::support::routes::{read_ids, routes};
+use crate::support::socket::command;
+use std::collections::BTreeSet;
+use std::fs;
+use std::process::Command;
+
+#[test]
+fn a_single_node_begins_again_with_its_initial_configuration_and_a_new_host_key() {
+    let mut agent = Agent::stopped(Settings { ssh: Ssh::On, ..Settings::default() });
+    let initial = agent.path("initial.xml");
+    fs::write(&initial, format!("<config>{}</config>", routes([1]))).unwrap();
+    agent.add_arguments(&["--initial-config", initial.to_str().unwrap()]);
+    agent.run();
+    agent.session().edit("running", &routes([2])).ok();
+    let key = || fs::read(agent.path("data/ssh_host_key")).unwrap();
+    let old_key = key();
+    let (status, plan) = command(&agent, &["factory-reset"]);
+    assert!(status == 1 && plan.contains("Nothing has been changed yet"), "{plan}");
+    assert_eq!(read_ids(&mut agent.session()), BTreeSet::from([1, 2]));
+    assert_eq!(command(&agent, &["factory-reset", "--yes"]).0, 0);
+    assert_eq!(read_ids(&mut agent.session()), BTreeSet::from([1]));
+    assert_ne!(key(), old_key);
+}
+
+#[test]
+fn a_member_gives_up_its_seat_and_a_stopped_one_loses_all_its_files() {
+    let mut cluster = Cluster::start(3);
+    cluster.session(0).edit("running", &routes([1])).ok();
+    let (leader, other) = (cluster.leader(), cluster.follower());
+    let (status, output) = command(&cluster.nodes[leader].agent, &["factory-reset", "--yes"]);
+    assert!(status == 0 && output.contains("has left the cluster lab"), "{output}");
+    assert_eq!(cluster.nodes[leader].status()["phase"], "unfounded");
+    cluster.session(other).edit("running", &routes([2])).ok();
+    assert_eq!(cluster.nodes[other].status()["member"].as_array().unwrap().len(), 2);
+
+    let agent = &mut cluster.nodes[other].agent;
+    crate::backup::back_up(agent);
+    let data = agent.path("data");
+    let reset = || {
+        Command::new(program())
+            .args(["factory-reset", "--yes", "--data-dir"])
+            .arg(&data)
+            .output()
+            .unwrap()
+    };
+    assert!(!reset().status.success(), "the directory is in use");
+    agent.kill();
+    let foreign = ["log-book.txt", "snapshot-2026-12-26", "events-2024.txt"];
+    foreign.iter().for_each(|file| fs::write(data.join(file), "not the agent's").unwrap());
+    assert!(reset().status.success());
+    let left: BTreeSet<_> =
+        fs::read_dir(&data).unwrap().map(|file| file.unwrap().file_name()).collect();
+    assert_eq!(left, foreign.into_iter().chain(["lock"]).map(Into::into).collect());
+}
+
+/// The agent is killed while it stores the request.
+#[test]
+fn a_reset_without_an_answer_is_not_reported_as_failed() {
+    let mut agent = Agent::stopped(Settings::default());
+    let path = agent.path("data/next-start.tmp").to_string_lossy().into_owned();
+    let kill =
+        ["strace", "-D", "-f", "-o", "/dev/null", "-P", &path, "-e", "inject=/sync:signal=KILL"];
+    agent.settings().runner = kill.map(str::to_owned).to_vec();
+    agent.run();
+    let (status, output) = command(&agent, &["factory-reset", "--yes"]);
+    assert!(status == 1 && output.contains("the outcome is unknown"), "{output}");
+    agent.await_end();
+    fs::write(agent.path("data/next-start"), "\"FactoryReset\"").unwrap();
+    fs::remove_file(agent.path("data/identity")).unwrap();
+    let output = agent.verify(&agent.path("data"), &[]);
+    let text = String::from_utf8_lossy(&output.stdout);
+    assert!(output.status.success() && text.contains("for a factory reset"), "{text}");
+}

@@ -1,0 +1,74 @@
+//! Members with the setting `leads = false` (PROTOCOL W5).
+//!
+//! Such a witness must be able to win an election, because it may be the only voter that is left with
+//! an acknowledged entry. Then it only passes its log on, and transfers leadership. If no other voter
+//! may lead, the setting has no effect, because nobody could decide anything.
+
+use crate::agent::asked::RequestContent;
+use crate::agent::session::pending::Order;
+use crate::agent::{Agent, Phase};
+use crate::base::ids::Incarnation;
+use crate::base::level::ROLES;
+use crate::base::rules::Rule;
+use crate::base::time::Now;
+use crate::replication::entry::{Switch, Task};
+use crate::replication::message::Control;
+
+impl Agent {
+    /// Returns whether a member leaves leadership to others. A restart without the setting has effect
+    /// at once, so that an operator can get a leader in this way.
+    pub(in crate::agent) fn is_witness(&self, member: Incarnation) -> bool {
+        let is_witness = |member| {
+            self.state.role_of(member).is_witness
+                && (member != self.parameters.incarnation || !self.parameters.leads)
+        };
+        is_witness(member) && !self.node.conf_state().voters.into_iter().all(is_witness)
+    }
+
+    /// Brings the setting of this member into the log, and lets it take its part in elections.
+    pub(in crate::agent) fn look_after_witnesses(&mut self, now: Now) {
+        self.report_setting(now);
+        let members = self.state.members.iter().filter(|member| member.role.is_witness);
+        let witnesses: Vec<Incarnation> =
+            members.map(|member| member.incarnation).filter(|it| self.is_witness(*it)).collect();
+        let is_witness = witnesses.contains(&self.parameters.incarnation);
+        let is_fit = |voter| {
+            self.reaches(voter) && !witnesses.contains(&voter) && !self.member.has_diverged(voter)
+        };
+        let successor = is_witness.then(|| self.node.best_voter_of(is_fit)).flatten();
+        // Without a successor, clients would wait for a leader that never decides.
+        let abstains = is_witness && (successor.is_none() || !self.rules.hold(Rule::WitnessStands));
+        self.node.set_witnesses(witnesses, abstains);
+        let only_passes_log = is_witness && self.node.is_leader() && self.leader.head().is_none();
+        if !only_passes_log || self.node.transferring_to().is_some() {
+            return;
+        }
+        match successor {
+            None => self.node.step_down(),
+            Some(to) => self.hand_over_when_equal(to),
+        }
+    }
+
+    fn hand_over_when_equal(&mut self, to: Incarnation) {
+        if self.node.matched(to) == Some(self.node.last_index())
+            && self.rules.hold(Rule::WitnessHandsOver)
+            && self.node.transfer_leader(to).is_ok()
+        {
+            let to = self.state.name_of(to);
+            tracing::info!(to, "this witness has passed its log on: leadership is handed over");
+        }
+    }
+
+    fn report_setting(&mut self, now: Now) {
+        let leads = self.parameters.leads;
+        let is_report = |content: &RequestContent| matches!(content, RequestContent::Control(body) if matches!(**body, Control::Switch(Switch::Leads(_))));
+        if self.state.role_of(self.parameters.incarnation).is_witness == leads
+            && self.phase == Phase::Ready
+            && self.state.level >= ROLES
+            && !self.session.has_pending(is_report)
+        {
+            let content = RequestContent::Control(Box::new(Control::Switch(Switch::Leads(leads))));
+            self.order(now, Order::of_agent(now, Task::Membership, content));
+        }
+    }
+}

@@ -1,0 +1,130 @@
+//! `quorate cluster takeover` and `fall-back`: the commands for a member without a majority.
+
+use super::state::{ClusterStatus, status};
+use super::{CommandOutput, call};
+use crate::base::limits::{COMMAND_NOTICE_MS, COMMAND_WAIT_S};
+use crate::cli::client::{AgentRefusal, NetconfClient};
+use crate::io::clock;
+use anyhow::Context;
+use clap::Args;
+use std::io::Write as _;
+use std::path::Path;
+use std::time::Duration;
+
+/// The time between two questions to the agent.
+const POLL: Duration = Duration::from_millis(20);
+
+/// What to say if the agent gives no answer to a request that its next start carries out.
+pub(in crate::cli) const MAY_BE_STORED: &str = "the outcome is unknown: if the agent has stored the request, its \
+     next start carries it out. `quorate verify DIRECTORY` shows whether it has";
+
+/// Let this node go on alone, because a majority of the members is lost for good.
+///
+/// This node becomes the only member, with everything in its log. Changes that only the lost members
+/// had are missing. The other members stop when they reach this node, and must join again. Without
+/// --yes, the command only says what would happen. See `man quorate-lost-majority`.
+#[derive(Debug, Args)]
+pub(super) struct TakeoverArguments {
+    /// A member that is lost. Name each member to which this node has no connection.
+    #[arg(long, value_name = "NAME")]
+    lost: Vec<String>,
+    /// Do it. The lost members must be switched off.
+    #[arg(long)]
+    yes: bool,
+}
+
+impl TakeoverArguments {
+    pub(super) fn run(
+        &self,
+        client: &mut NetconfClient,
+        socket: &Path,
+    ) -> anyhow::Result<CommandOutput> {
+        let before = status(client)?;
+        let mut leafs: Vec<_> = self.lost.iter().map(|name| ("lost", name.as_str())).collect();
+        leafs.push(("test-only", if self.yes { "false" } else { "true" }));
+        let reply = call(client, "take-over", leafs).map_err(|error| {
+            match self.yes && !error.is::<AgentRefusal>() {
+                true => error.context(MAY_BE_STORED),
+                false => error,
+            }
+        })?;
+        let (name, lost) =
+            (before.member_name.as_deref().unwrap_or_default(), self.lost.join(", "));
+        let mut lines: Vec<String> =
+            reply.all("warning").map(|it| format!("! {}", it.text())).collect();
+        let connected: Vec<&str> = reply.all("connected").map(|it| it.text()).collect();
+        if self.yes {
+            let after = await_restart(socket, &before, |state| state.leader.is_some())?;
+            lines.push(format!(
+                "{name} is now the only member of the cluster, at revision {}.",
+                after.revision
+            ));
+            lines.push("To add a member: quorate cluster token".to_owned());
+        } else {
+            let revision = reply.value("revision").unwrap_or_default();
+            lines.push(format!("{name} will go on alone, with revision {revision} and all later changes in its log."));
+            if !connected.is_empty() {
+                lines.push(format!(
+                    "These members will stop, and must join again: {}",
+                    connected.join(", ")
+                ));
+            }
+            lines.push(format!("Changes that only {lost} had will be missing. These members must not run: switch them off."));
+            lines.push(
+                "Nothing has been changed yet. To take over, run the same command with --yes"
+                    .to_owned(),
+            );
+        }
+        Ok(CommandOutput {
+            result: lines.join("\n") + "\n",
+            status: u8::from(!self.yes),
+            ..CommandOutput::default()
+        })
+    }
+}
+
+/// Makes this member use an earlier revision.
+pub(super) fn fall_back(client: &mut NetconfClient, revision: u64) -> anyhow::Result<String> {
+    let reply = call(client, "fall-back", vec![("revision", &revision.to_string())])?;
+    Ok(match reply.is_provisional {
+        true => format!(
+            "This node now uses revision {revision}, also after a restart. It requests the same from the \
+             cluster as soon as there is a leader."
+        ),
+        false => format!("This node uses the configuration of revision {revision} already."),
+    })
+}
+
+/// Waits until the agent runs with another lineage than `before`, and `is_ready` returns true.
+pub(in crate::cli) fn await_restart(
+    socket: &Path,
+    before: &ClusterStatus,
+    is_ready: impl Fn(&ClusterStatus) -> bool,
+) -> anyhow::Result<ClusterStatus> {
+    let mut notice_at = Some(clock::now().plus_ms(COMMAND_NOTICE_MS));
+    wait_for("the agent has stopped, and completes this when it starts again: see its log", || {
+        if notice_at.take_if(|at| clock::now() >= *at).is_some() {
+            let notice =
+                "The request is stored. Waiting for the agent: if it does not run, start it.";
+            writeln!(std::io::stderr(), "{notice}")?;
+        }
+        let state = NetconfClient::connect(socket).and_then(|mut client| status(&mut client)).ok();
+        Ok(state.filter(|state| state.lineage != before.lineage && is_ready(state)))
+    })
+}
+
+/// Calls `ask` until it returns something. After `COMMAND_WAIT_S`, fails with this text.
+pub(in crate::cli) fn wait_for<T>(
+    failure: &'static str,
+    mut ask: impl FnMut() -> anyhow::Result<Option<T>>,
+) -> anyhow::Result<T> {
+    let started = clock::now();
+    while clock::now().ms_since(started) < COMMAND_WAIT_S * 1000 {
+        if let Some(found) = ask()? {
+            return Ok(found);
+        }
+        #[expect(clippy::disallowed_methods, reason = "a command has nothing else to do")]
+        std::thread::sleep(POLL);
+    }
+    None.context(failure)
+}

@@ -1,0 +1,107 @@
+//! `quorate factory-reset`: gives up the membership of this node, and deletes all its data.
+
+use super::client::{AgentRefusal, NetconfClient};
+use super::cluster::state::status;
+use super::cluster::{MAY_BE_STORED, await_restart, call};
+use crate::daemon::configuration::value::UnixListen;
+use crate::daemon::configuration::{Overrides, Settings};
+use crate::daemon::factory_reset::reset;
+use clap::Args;
+use std::io::{self, Write as _};
+use std::os::unix::net::UnixStream;
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+
+const DELETES: &str =
+    "its configuration, history, events and keys, including an SSH host key in the data directory";
+const REFUSED: &str = "no data were deleted. To delete them without leaving the cluster, stop the agent and \
+                       repeat this command with --data-dir";
+const NOT_YET: &str = "Nothing has been changed yet. To do it, run the same command with --yes";
+
+/// Return this node to its factory settings.
+///
+/// If the agent runs, it leaves its cluster, deletes its data, and starts again like a new node, with
+/// its initial configuration. If it does not run, only the data are deleted. The configuration file
+/// stays, and so do files in the data directory that the agent has not written. The files are deleted,
+/// not overwritten.
+#[derive(Debug, Args)]
+pub(super) struct FactoryResetArguments {
+    /// The configuration file, which names the data directory and the local socket.
+    #[arg(long, value_name = "FILE", env = "QUORATE_CONFIG", hide_env_values = true)]
+    config: Option<PathBuf>,
+
+    /// The data directory of an agent that does not run.
+    #[arg(long, value_name = "DIR", env = "QUORATE_DATA_DIR", hide_env_values = true)]
+    data_dir: Option<PathBuf>,
+
+    /// The agent's local socket.
+    #[arg(long, value_name = "PATH", env = "QUORATE_UNIX", hide_env_values = true)]
+    socket: Option<UnixListen>,
+
+    /// Do it. Without this flag, the command only says what would happen.
+    #[arg(long)]
+    yes: bool,
+}
+
+impl FactoryResetArguments {
+    pub(super) fn run(self) -> anyhow::Result<ExitCode> {
+        let Self { config, data_dir, socket, yes } = self;
+        // With only one of the two flags, the default of the other could belong to another agent.
+        let (has_socket, has_directory) = (socket.is_some(), data_dir.is_some());
+        let settings = Settings::load(Overrides {
+            file: config,
+            data_dir,
+            unix: socket,
+            ..Overrides::default()
+        })?;
+        let socket = match &settings.unix.path {
+            UnixListen::At(path) if has_socket || !has_directory => Some(path),
+            UnixListen::At(_) | UnixListen::Off => None,
+        };
+        let is_stopped = |socket: &Path| {
+            let kinds = [io::ErrorKind::NotFound, io::ErrorKind::ConnectionRefused];
+            (has_directory || !has_socket)
+                && UnixStream::connect(socket).is_err_and(|it| kinds.contains(&it.kind()))
+        };
+        let text = match socket.filter(|socket| !is_stopped(socket)) {
+            Some(socket) => with_agent(socket, yes)?,
+            None => without_agent(&settings.data_dir, yes)?,
+        };
+        writeln!(io::stdout(), "{text}")?;
+        Ok(if yes { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+    }
+}
+
+fn with_agent(socket: &Path, yes: bool) -> anyhow::Result<String> {
+    let mut client = NetconfClient::connect(socket)?;
+    let before = status(&mut client)?;
+    let name = before.member_name.as_deref().unwrap_or("This node");
+    let cluster = before.cluster_name.as_ref().filter(|_| before.members.len() > 1);
+    if !yes {
+        let leave =
+            cluster.map(|cluster| format!("leave the cluster {cluster}, and ")).unwrap_or_default();
+        return Ok(format!("{name} will {leave}delete {DELETES}.\n{NOT_YET}"));
+    }
+    call(&mut client, "factory-reset", Vec::new()).map_err(|error| {
+        let is_refused = error.is::<AgentRefusal>();
+        error.context(if is_refused { REFUSED } else { MAY_BE_STORED })
+    })?;
+    await_restart(socket, &before, |_| true)?;
+    let left =
+        cluster.map(|cluster| format!("has left the cluster {cluster}, and ")).unwrap_or_default();
+    Ok(format!("{name} {left}runs with its factory settings."))
+}
+
+fn without_agent(directory: &Path, yes: bool) -> anyhow::Result<String> {
+    let shown = directory.display();
+    anyhow::ensure!(directory.is_dir(), "no agent runs, and there is no data directory {shown}");
+    let seat = "If the node is still a member of a cluster, run on another member: quorate cluster remove NAME";
+    if !yes {
+        return Ok(format!("The node in {shown} will lose {DELETES}.\n{seat}\n{NOT_YET}"));
+    }
+    let left = match reset(directory)?.join(", ") {
+        files if files.is_empty() => files,
+        files => format!(" These files are not the agent's, and stay: {files}"),
+    };
+    Ok(format!("Deleted the data in {shown}.{left}\n{seat}"))
+}

@@ -1,0 +1,67 @@
+//! Copies the newest snapshot of a running agent into a backup, with what is needed to read it.
+
+use super::former;
+use crate::io::disk::backup::BackupWriter;
+use crate::io::disk::read_only::ReadOnlyDisk;
+use crate::storage::{IDENTITY_FILE, MemberIdentity, empty_log, snapshot_index, verify};
+use anyhow::Context;
+use std::fs::{self, File};
+use std::io;
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::Path;
+
+/// The number of times that the files are listed. The agent can replace a snapshot in between.
+const ATTEMPTS: usize = 5;
+
+/// Writes a backup of this data directory to a new file, and reads it back.
+///
+/// # Errors
+/// If the file exists, or if something cannot be read or written. Then no backup is left.
+pub(crate) fn write_backup(directory: &Path, target: &Path) -> anyhow::Result<()> {
+    let opened = (0..ATTEMPTS).map(|_| open_files(directory)).find(Result::is_ok);
+    let files = opened.unwrap_or_else(|| open_files(directory));
+    let files =
+        files.with_context(|| format!("cannot read the data directory {}", directory.display()))?;
+    let cannot_write = || format!("cannot write {}", target.display());
+    let file = File::options().write(true).create_new(true).mode(0o600).open(target);
+    let written = copy(files, file.with_context(cannot_write)?, target);
+    if written.is_err() {
+        // The first error says more.
+        fs::remove_file(target).ok();
+    }
+    written.with_context(cannot_write)
+}
+
+/// Opens the files of the backup. They can be read even after the agent has deleted them.
+fn open_files(directory: &Path) -> io::Result<Vec<(String, File)>> {
+    let names =
+        fs::read_dir(directory)?.filter_map(|file| file.ok()?.file_name().into_string().ok());
+    let names: Vec<String> = names.collect();
+    let snapshots = names.iter().filter_map(|name| Some((snapshot_index(name)?, name)));
+    let (_, snapshot) = snapshots.max().ok_or(io::ErrorKind::NotFound)?;
+    let is_needed =
+        |name: &&String| *name == IDENTITY_FILE || *name == snapshot || former::is_file(name);
+    names
+        .iter()
+        .filter(is_needed)
+        .map(|name| Ok((name.clone(), File::open(directory.join(name))?)))
+        .collect()
+}
+
+fn copy(files: Vec<(String, File)>, out: File, target: &Path) -> anyhow::Result<()> {
+    let mut writer = BackupWriter::begin(out)?;
+    for (name, file) in files {
+        writer.add(&name, file.metadata()?.len(), file)?;
+    }
+    let (name, log) = empty_log(1);
+    writer.add(&name, u64::try_from(log.len())?, log.as_slice())?;
+    writer.finish()?;
+    File::open(std::path::absolute(target)?.parent().unwrap_or(target))?.sync_all()?;
+    let backup = ReadOnlyDisk::open(target)?;
+    MemberIdentity::read(&backup)?;
+    anyhow::ensure!(
+        verify(&backup)?.raft.snapshot.is_some(),
+        "the snapshot of the agent is damaged"
+    );
+    Ok(())
+}

@@ -1,0 +1,65 @@
+//! The first state of a new lineage, after a takeover or a restore (PROTOCOL T5, T6).
+
+use super::limits::REVISION_JUMP;
+use super::state::{Committed, Member, State};
+use crate::base::ids::{Incarnation, Revision};
+use crate::base::rules::{Rule, Rules};
+use crate::base::time::WallTime;
+use serde::{Deserialize, Serialize};
+use smol_str::SmolStr;
+
+/// The decision of an operator that one member goes on alone.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Takeover {
+    pub(crate) survivor: Incarnation,
+    pub(crate) name: SmolStr,
+    pub(crate) user: SmolStr,
+    pub(crate) at: WallTime,
+    /// The line for the commit history.
+    pub(crate) comment: String,
+    /// A random number, from which the new revision follows.
+    pub(crate) random: u64,
+}
+
+impl Takeover {
+    /// Returns the state in which the survivor is the only member. The node-local data of the others
+    /// stay. All locks end, and a commit that was not confirmed is undone.
+    pub(crate) fn first_state(&self, mut state: State, rules: Rules) -> State {
+        // The last entries of the survivor can contain its own removal.
+        let own = state.member(self.survivor).cloned();
+        let mut own = own.unwrap_or_else(|| Member::joining(self.survivor, &self.name, ""));
+        own.role.stays_learner = false;
+        state.members = vec![own];
+        state.applied_requests = state
+            .applied_requests
+            .iter()
+            .filter(|it| it.incarnation == self.survivor)
+            .copied()
+            .collect();
+        state.locks.clear();
+        // The lost members know the digests of the tokens.
+        state.tokens.clear();
+        let undone = state.take_back();
+        let running = undone.map_or_else(|| state.running.clone(), |undone| undone.base);
+        // Revision 0 means that there is no configuration yet.
+        if state.revision != Revision(0) {
+            let steps =
+                if rules.hold(Rule::RevisionsJump) { self.random % REVISION_JUMP } else { 0 };
+            let (next, _) = state.next_revision(running, 0);
+            state.revision = Revision(next.0.saturating_add((steps + 1) * REVISION_JUMP));
+        }
+        state.event_time = state.event_time.followed_by(self.at);
+        state.record(Committed {
+            number: 0,
+            revision: state.revision,
+            txid: None,
+            session: None,
+            user: self.user.clone(),
+            at: self.at,
+            origin: self.name.clone(),
+            comment: Some(self.comment.clone()),
+            message_id: None,
+        });
+        state
+    }
+}

@@ -1,0 +1,121 @@
+//! The loss of members, and operators who take over (PROTOCOL T1 to T6).
+//!
+//! At the end of some runs, a random part of the members is destroyed or only cut off, in the middle
+//! of a change. Operators on both sides name members as lost, rightly or wrongly. Each takeover that an
+//! agent accepts is checked with the first state that its disk gives (S29). The new lineage is not run.
+
+use super::QUIET_US;
+use super::model::Spot;
+use super::node::{Death, Node};
+use super::oracle::{Violation, ensure};
+use super::plans::Action;
+use super::world::{MS, World};
+use crate::agent::effects::NextStart;
+use crate::agent::takeover::first_snapshot;
+use crate::base::ids::{LogIndex, Revision};
+use crate::base::limits::{PEER_SILENCE_MS, TAKEOVER_WAIT_MS};
+use crate::management::request::ClusterRequest;
+use crate::raft::LogPosition;
+use crate::replication::takeover::Takeover;
+use crate::storage::simulated_disk::Unsynced;
+use crate::storage::verify;
+use std::sync::Arc;
+
+impl World {
+    /// Returns whether this run ends in this way.
+    pub(super) fn has_disaster(&self) -> bool {
+        self.seed % 13 == 12
+            && self.founders > 1
+            && !self.habits.has_roles
+            && !self.habits.applications_edit
+    }
+
+    /// Divides the members into two sides, and lets the operators act.
+    pub(super) fn disaster(&mut self) -> Result<(), Violation> {
+        self.wait_for_clients()?;
+        let Some(leader) = self.nodes.iter().position(Node::decides) else { return Ok(()) };
+        self.send_client(0, leader, vec![Action::Edit(Spot::Leaf(0))]);
+        // Often, the leader has just committed the change, and the others do not know that yet.
+        let (committed, end) = (self.oracle.history.last_state().revision, self.time + 200 * MS);
+        while self.time < end && self.oracle.history.last_state().revision == committed {
+            self.run_until(self.time + MS / 10)?;
+        }
+        let side_of: Vec<u64> = self.nodes.iter().map(|_| self.chance.below(3)).collect();
+        let members = self.members();
+        let pairs = members.iter().flat_map(|a| members.iter().map(move |b| (*a, *b)));
+        let ways: Vec<(usize, usize)> = pairs.filter(|(a, b)| side_of[*a] != side_of[*b]).collect();
+        self.say(format_args!("disaster: the sides are {side_of:?}"));
+        self.cut(&ways, 100 * QUIET_US, true);
+        for n in members.iter().copied().filter(|n| side_of[*n] == 0) {
+            self.nodes[n].is_gone = true;
+            self.kill(n, Death { unsynced: Unsynced::Lost, power: true, down_us: 0 })?;
+        }
+        self.run_until(self.time + (TAKEOVER_WAIT_MS + 2 * PEER_SILENCE_MS) * MS)?;
+        let mut revisions = vec![self.oracle.history.last_state().revision];
+        for side in [1, 2] {
+            let ours: Vec<usize> =
+                members.iter().copied().filter(|n| side_of[*n] == side).collect();
+            let Some(revision) = self.try_takeover(&members, &ours)? else { continue };
+            ensure("S29", revision > revisions[0] && !revisions.contains(&revision), || {
+                format!("two lineages have the revision {revision}")
+            })?;
+            revisions.push(revision);
+        }
+        Ok(())
+    }
+
+    /// Lets an operator try a takeover on one of the members that reach each other. Returns the first
+    /// revision of the new lineage.
+    fn try_takeover(
+        &mut self,
+        members: &[usize],
+        ours: &[usize],
+    ) -> Result<Option<Revision>, Violation> {
+        let Some(&n) = ours.first() else { return Ok(None) };
+        let mistake =
+            (self.chance.below(3) == 0).then(|| members[self.chance.place(members.len())]);
+        let lost = members.iter().filter(|it| ours.contains(it) == (mistake == Some(**it)));
+        let lost = lost.map(|it| self.nodes[*it].name.clone()).collect();
+        let is_ours = |member| ours.iter().any(|it| self.nodes[*it].incarnation == member);
+        let is_needed = !self.oracle.history.last_seats().decides(is_ours);
+        self.run_plan(n, vec![Action::Operate(ClusterRequest::TakeOver { lost, is_test: false })])?;
+        let Some(NextStart::TakeOver(takeover)) = self.nodes[n].next_start.clone() else {
+            let has_room =
+                self.nodes[n].life.as_ref().is_some_and(|life| !life.agent.room().is_full());
+            let is_wrong = mistake.is_some() || !is_needed || !has_room;
+            return ensure("V9", is_wrong, || format!("{n} refuses a takeover")).map(|()| None);
+        };
+        ensure("S29", is_needed, || format!("{n} takes over from a majority"))?;
+        ensure("S29", mistake.is_none(), || {
+            format!("{n} takes over with a mistake about {mistake:?}")
+        })?;
+        self.oracle.counts.takeovers += 1;
+        // The simulated clients have no random numbers for the agent.
+        let takeover = Takeover { random: self.chance.next(), ..takeover };
+        self.check_first_state(n, &takeover).map(Some)
+    }
+
+    /// Checks that the new lineage has every committed change that is on the disk of the survivor.
+    fn check_first_state(&self, n: usize, takeover: &Takeover) -> Result<Revision, Violation> {
+        let disk = Arc::new(self.nodes[n].disk.clone());
+        let log = verify(&*disk).expect("a sound disk").raft;
+        let state = self.recovered_state(disk, log.base().index)?;
+        let first = first_snapshot(takeover, state, &log, &self.model.schema, self.rules);
+        let first = first.map_err(|why| Violation::new("S29", why))?.state;
+        let history = &self.oracle.history;
+        let mut positions =
+            log.entries.iter().map(|it| LogPosition { index: it.index, term: it.term });
+        let last: LogIndex =
+            positions.rfind(|it| history.is_committed(*it)).unwrap_or(log.base()).index;
+        let expected = history.state(last).expect("a committed entry");
+        let is_kept = first.running_at(expected.revision) == Some(&expected.running);
+        ensure("S29", is_kept, || {
+            format!("{n} loses revision {} in its takeover", expected.revision)
+        })?;
+        let is_alone = first.members.iter().map(|it| it.incarnation).eq([takeover.survivor]);
+        ensure("S29", is_alone && first.holders().next().is_none(), || {
+            format!("the takeover of {n} keeps other members or their locks")
+        })?;
+        Ok(first.revision)
+    }
+}

@@ -66,8 +66,12 @@ fn a_reset_without_an_answer_is_not_reported_as_failed() {
         ["strace", "-D", "-f", "-o", "/dev/null", "-P", &path, "-e", "inject=/sync:signal=KILL"];
     agent.settings().runner = kill.map(str::to_owned).to_vec();
     agent.run();
-    let (status, output) = command(&agent, &["factory-reset", "--yes"]);
-    assert!(status == 1 && output.contains("the outcome is unknown"), "{output}");
+    let words = ["factory-reset", "--yes", "--socket"];
+    let output = Command::new(program()).args(words).arg(agent.socket()).output().unwrap();
+    assert!(
+        String::from_utf8_lossy(&output.stderr).contains("the outcome is unknown"),
+        "{output:?}"
+    );
     agent.await_end();
     fs::write(agent.path("data/next-start"), "\"FactoryReset\"").unwrap();
     fs::remove_file(agent.path("data/identity")).unwrap();

@@ -45,6 +45,8 @@ pub(super) struct SimApplications {
     knows: Option<(Revision, Tree)>,
     /// The last time at which they have received the whole configuration once more.
     restarted: Option<u64>,
+    /// True if the last change was provisional.
+    has_fallen_back: bool,
     pub(super) connections: BTreeMap<ParticipantId, SimConnection>,
     count: u32,
     /// The calls to which the agent has received a yes.
@@ -242,6 +244,11 @@ impl World {
         }
     }
 
+    /// Returns whether the applications may use other data than the log, because of a fallback.
+    fn may_be_apart(&mut self, n: usize) -> bool {
+        self.link_value.is_some() || self.applications(n).has_fallen_back
+    }
+
     /// Checks that a change is made on the last prepared one, or else on the committed data.
     fn application_prepares(
         &mut self,
@@ -254,9 +261,10 @@ impl World {
         let (_, tree) = self.applications(n).knows.clone().expect("a configuration");
         let [known, before, after] =
             [&tree, &change.before, &change.after].map(|tree| self.part(application, tree));
+        let is_apart = self.may_be_apart(n);
         let it = self.connection(n, connection);
         let expected = it.prepared.last().map_or(&known, |(.., after)| after);
-        ensure("S22", it.is_voting && before == *expected, || {
+        ensure("S22", it.is_voting && (before == *expected || is_apart), || {
             format!("{n}: a{application} has {expected:?}, but is asked on {before:?}")
         })?;
         let is_stacked = !it.prepared.is_empty();
@@ -294,11 +302,13 @@ impl World {
         change: &Proposed,
     ) -> Result<(), Violation> {
         let known = self.applications(n).knows.replace((revision, change.after.clone()));
-        let is_next = |last| last < revision || last == revision && self.link_value.is_some();
+        let is_apart = self.may_be_apart(n) || change.is_provisional;
+        self.applications(n).has_fallen_back = change.is_provisional;
+        let is_next = |last| last < revision || last == revision && is_apart;
         let follows = known.is_some_and(|(last, tree)| is_next(last) && tree == change.before);
         ensure("S15", follows, || format!("{n}: revision {revision} follows other data"))?;
-        if self.link_value.is_some() {
-            // Members fall back without a vote, and then use other data than the leader asks about.
+        if is_apart {
+            // Nobody votes on a fallback.
             self.applications(n).connections.values_mut().for_each(|it| it.decided = None);
             return Ok(());
         }

@@ -181,11 +181,11 @@ fn planted_bugs_of_leaders_are_detected() {
     for (rules, seeds, by) in [
         ("merged-with-head", (19, 400), &["S13"][..]),
         ("no-op-first", (0, 100), &["S14"][..]),
-        ("head-ends", (4, 100), &["S12", "V2"][..]),
+        ("head-ends", (3, 100), &["S12", "V2"][..]),
         ("requests-known", (12, 100), &["S12"][..]),
         ("members-before-ok", (5, 100), &["S2", "S8"][..]),
         ("old-leases-count", (7, 200), &["S8"][..]),
-        ("age-of-generation", (67, 600), &["S11"][..]),
+        ("age-of-generation", (91, 600), &["S11"][..]),
         ("age-of-names", (39, 300), &["S13"][..]),
         ("best-connected-leads", (9, 100), &["V4"][..]),
         ("age-before-requests", (1015, 400), &["S11"][..]),
@@ -216,7 +216,7 @@ fn planted_bugs_of_votes_of_applications_are_detected() {
         ("dead-is-no", (28, 200)),
         ("required-blocks", (58, 200)),
         ("votes-in-order", (8, 200)),
-        ("voted-is-committed", (68, 400)),
+        ("voted-is-committed", (108, 400)),
         ("only-own-edit-passes", (38, 200)),
     ] {
         notices(rule, 3, seeds, &["S22"]);
@@ -230,7 +230,7 @@ fn planted_bugs_of_views_are_detected() {
         ("view-of-origin", 111, "S25"),
         ("local-stays-local", 111, "S25"),
         ("conflicts-in-own-view", 111, "S25"),
-        ("local-by-name", 243, "S25"),
+        ("local-by-name", 155, "S25"),
         ("every-view-valid", 111, "S25"),
         ("invalid-blocks-nobody", 925, "S25"),
         ("rollback-of-own", 111, "S25"),

@@ -9,6 +9,8 @@ from bench_members import COMMAND_TIMEOUT_S, Nodes
 from bench_rows import Failed, Rows
 
 TAKEOVER_ENTRIES, BACKUP_ENTRIES, BACKUPS = 100_000, 1_000_000, 5
+# The time for the snapshots that follow the load, and the time in which the usual writes are measured.
+REST_S, USUAL_S = 10, 5
 
 
 class RecoveryBench(Rows):
@@ -42,23 +44,23 @@ class RecoveryBench(Rows):
         self.row(TAKEOVER_ENTRIES, "takeover, until the first write", time.monotonic() - began, "s", 3)
 
     def backup(self, nodes):
-        """Compares the writes during each backup with those of an equally long time after it."""
+        """Compares the writes during each backup with those before the first one."""
         leader, times = nodes.leader(), []
+        time.sleep(REST_S)
         with Trace(self.options, [leader], BACKUP_ENTRIES) as trace:
+            time.sleep(USUAL_S)
             for number in range(BACKUPS):
                 began = time.monotonic()
                 done = run(leader, "backup", leader.directory / f"backup-{number}")
                 if done.returncode != 0:
                     raise Failed(done.stderr)
-                ended = time.monotonic()
-                time.sleep(ended - began)
-                times.append((began, ended, time.monotonic()))
+                times.append((began, time.monotonic()))
 
         def durations(spans):
             return sorted(1e3 * (ended - began) for _, began, ended, _ in trace.writes
                           if any(since <= began < until for since, until in spans))
 
-        during, usual = durations([it[:2] for it in times]), durations([it[1:] for it in times])
+        during, usual = durations(times), durations([(0, times[0][0])])
         self.row(BACKUP_ENTRIES, "backup, median", statistics.median(it[1] - it[0] for it in times), "s")
         self.row(BACKUP_ENTRIES, "writes during a backup, p99", p99(during), "ms", 1.5 * p99(usual),
                  note=f"longest {during[-1]:.1f} ms; usually p99 {p99(usual):.2f} ms, longest {usual[-1]:.1f} ms")

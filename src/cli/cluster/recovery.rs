@@ -14,7 +14,7 @@ use std::time::Duration;
 /// The time between two questions to the agent.
 const POLL: Duration = Duration::from_millis(20);
 
-/// What to say if the agent gives no answer to a request that its next start carries out.
+/// The message for a request without an answer, which the next start of the agent may carry out.
 pub(in crate::cli) const MAY_BE_STORED: &str = "the outcome is unknown: if the agent has stored the request, its \
      next start carries it out. `quorate verify DIRECTORY` shows whether it has";
 

@@ -80,6 +80,57 @@ fn a_survivor_goes_on_and_the_lost_members_join_again() {
 mod long {
     use super::*;
 
+    /// Returns a pair whose first member is ready to take over. strace kills it when it syncs this file.
+    fn killed_at(file: &str) -> Cluster {
+        let mut cluster = Cluster::start(2);
+        cluster.await_role(1, "voter");
+        (0..2).for_each(|node| cluster.nodes[node].agent.kill());
+        let node = &mut cluster.nodes[0];
+        let path = node.agent.path(file).display().to_string();
+        let kill = [
+            "strace",
+            "-D",
+            "-f",
+            "-o",
+            "/dev/null",
+            "-P",
+            &path,
+            "-e",
+            "inject=/sync:signal=KILL",
+        ];
+        node.agent.settings().runner = kill.map(str::to_owned).to_vec();
+        node.agent.run();
+        eventually("the plan", || {
+            (!node.try_cluster_command(&WITHOUT_OTHERS[..3]).stdout.is_empty()).then_some(())
+        });
+        cluster
+    }
+
+    #[test]
+    #[ignore = "waits for a takeover: `tools/check --long` runs it"]
+    fn a_takeover_without_an_answer_is_not_reported_as_failed() {
+        let cluster = killed_at("data/next-start.tmp");
+        let error = cluster.nodes[0].refused_command(&["takeover", "--lost", "node-1", "--yes"]);
+        assert!(error.contains("the outcome is unknown"), "{error}");
+    }
+
+    #[test]
+    #[ignore = "waits for two minutes: `tools/check --long` runs it"]
+    fn a_takeover_that_is_interrupted_says_so_and_is_completed_by_the_next_start() {
+        let mut cluster = killed_at("data/member.pem.tmp");
+        let node = &mut cluster.nodes[0];
+        let error = node.refused_command(&["takeover", "--lost", "node-1", "--yes"]);
+        assert!(
+            error.contains("The request is stored.")
+                && error.contains("completes this when it starts again"),
+            "{error}"
+        );
+        node.agent.await_end();
+        node.agent.settings().runner.clear();
+        node.agent.run();
+        cluster.session(0).edit("running", &routes([1])).ok();
+    }
+
     #[test]
     #[ignore = "waits for two takeovers: `tools/check --long` runs it"]
     fn a_majority_that_was_only_cut_off_stops_and_keeps_its_changes_in_a_file() {

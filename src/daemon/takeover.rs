@@ -184,3 +184,44 @@ fn give_to_owner(directory: &Path) -> anyhow::Result<()> {
 fn new_lineage() -> std::io::Result<Lineage> {
     random::bytes().map(u128::from_le_bytes).map(Lineage)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::base::ids::{ClusterId, Incarnation, LogIndex, Term};
+    use crate::base::time::WallTime;
+    use crate::raft::{EntryKind, LogEntry, LogWrite};
+    use crate::storage::simulated_disk::SimulatedDisk;
+
+    #[test]
+    fn a_takeover_is_cancelled_if_the_log_cannot_be_applied() {
+        let disk: Arc<dyn Disk> = Arc::new(SimulatedDisk::new());
+        let (survivor, boot) = (Incarnation(1), Boot { counter: 1, nonce: 0 });
+        let identity = MemberIdentity {
+            cluster: ClusterId(1),
+            lineage: Lineage(1),
+            incarnation: survivor,
+            boot,
+            tree_seed: [0; 16],
+        };
+        identity.create(&*disk).unwrap();
+        let mut log = recover(Arc::clone(&disk), LogOptions::default()).unwrap().log;
+        let entry = LogEntry {
+            index: LogIndex(1),
+            term: Term(1),
+            kind: EntryKind::Normal,
+            data: vec![0xff].into(),
+        };
+        log.append(&LogWrite { entries: vec![entry], ..LogWrite::default() }).unwrap();
+        log.flush().unwrap();
+        let (name, user, comment) = Default::default();
+        let takeover = Takeover { survivor, name, user, at: WallTime(0), comment, random: 0 };
+        next_start::write(&*disk, &NextStart::TakeOver(takeover)).unwrap();
+
+        let schema = crate::yang::libyang::compile_for_test(&[]);
+        let error = format!("{:#}", complete(&disk, &schema).unwrap_err());
+        assert!(error.contains("log entry 1") && error.contains("Nothing was changed"), "{error}");
+        complete(&disk, &schema).unwrap();
+        assert_eq!(MemberIdentity::read(&*disk).unwrap(), Some(identity));
+    }
+}

@@ -390,6 +390,17 @@ mod tests {
     }
 
     #[test]
+    fn a_certificate_keeps_only_its_latest_lineages() {
+        let (authority, latest) =
+            (create("lab").unwrap(), u128::try_from(super::FORMER_LINEAGES_MAX + 1).unwrap());
+        let name = |lineage| MemberName { lineage: Lineage(lineage), ..NAME };
+        let first = Credentials::issue(&authority, &name(0)).unwrap();
+        let last =
+            (1..=latest).fold(first, |it, next| it.taken_over(&authority, &name(next)).unwrap());
+        assert!((0..=latest).filter(|it| last.are_of(&name(*it))).eq(1..=latest));
+    }
+
+    #[test]
     fn a_file_in_another_format_is_rejected() {
         let authority = create("lab").unwrap();
         let pem = Credentials::issue(&authority, &NAME).unwrap().to_pem();

@@ -3,6 +3,7 @@
 use super::*;
 use crate::agent::input::Input;
 use crate::base::limits::{FALL_BACK_GRACE_MS, NO_LEADER_WAIT_MS, TAKEOVER_WAIT_MS};
+use crate::replication::state::Member;
 
 impl Cluster {
     /// Gives these members the setting `leads = false`.
@@ -102,7 +103,7 @@ fn a_majority_of_witnesses_has_no_leader_until_one_of_them_may_lead() {
     cluster.wait(NO_LEADER_WAIT_MS + 1000);
     let Some(Answer::Errors(errors)) = cluster.answer(1, reply) else { panic!("no error") };
     assert_eq!(errors[0].app_tag.as_deref(), Some("quorate:no-leader"));
-    // Each of them takes the other one for a witness, and ignores its first pre-votes.
+    // Each of them takes the other one for a witness, and ignores `IGNORED_PRE_VOTES_MAX` pre-votes.
     for node in cluster.nodes.values_mut() {
         node.agent.parameters.leads = true;
     }
@@ -262,6 +263,21 @@ fn a_learner_warns_before_it_takes_over() {
     cluster.wait(TAKEOVER_WAIT_MS + 1000);
     let answer = format!("{:?}", cluster.at_console(learner, takeover(&[leader])));
     assert!(answer.contains("This node is a learner"), "{answer}");
+}
+
+#[test]
+fn a_takeover_warns_of_members_that_are_too_old_to_stop() {
+    let mut cluster = Cluster::new(2);
+    cluster.kill(2);
+    cluster.wait(TAKEOVER_WAIT_MS + 1000);
+    let warns = |cluster: &mut Cluster| {
+        format!("{:?}", cluster.at_console(1, takeover(&[2]))).contains("earlier version")
+    };
+    assert!(!warns(&mut cluster));
+    let state = &mut cluster.nodes.get_mut(&1).unwrap().agent.state;
+    let old = |member: &Member| Member { newest_level: level::OLDEST, ..member.clone() };
+    state.members = state.members.iter().map(old).collect::<Vec<_>>().into();
+    assert!(warns(&mut cluster));
 }
 
 #[test]

@@ -63,57 +63,6 @@ fn sessions_beyond_the_limit_are_refused() {
     drop(replacement);
 }
 
-/// One user has more than a thousand open sessions over SSH. There are more connections than the
-/// usual soft limit of file descriptors allows. All sessions are served, and need little memory.
-/// One more session is refused. After their end, new sessions are accepted.
-#[test]
-fn a_thousand_ssh_sessions_are_served_at_the_same_time() {
-    const CONNECTIONS: usize = 512;
-    /// Of 1400 sessions, 32 are reserved for administrators, and one user gets at most three
-    /// quarters of the others.
-    const SESSIONS: usize = 1026;
-    const SESSION_BYTES: u64 = 150_000;
-    let agent = Agent::start_with(Settings {
-        file: format!(
-            "[sessions]\nmax = 1400\n[[users]]\nname = \"admin\"\npassword-hash = {PASSWORD_HASH:?}\n"
-        ),
-        ssh: Ssh::On,
-        runner: ["prlimit", "--nofile=256:8192"].map(str::to_owned).to_vec(),
-        ..Settings::default()
-    });
-    let port = agent.ssh_port();
-    let connect = || {
-        let mut client = Client::connect(port, Ipv4Addr::LOCALHOST);
-        assert!(client.password("admin", PASSWORD));
-        client
-    };
-    let late = connect();
-    Session::open(late.netconf(), Speaks::Base11).close();
-    let (files, memory) = (open_files(agent.pid()), resident(agent.pid()));
-    let clients: Vec<Client> = (0..CONNECTIONS).map(|_| connect()).collect();
-    let mut sessions: Vec<Session> = (clients.iter().cycle().take(SESSIONS))
-        .map(|client| Session::open(client.netconf(), Speaks::Base11))
-        .collect();
-    assert_eq!(sessions.len(), SESSIONS);
-    for session in &mut sessions {
-        session.request(GET).data();
-    }
-    let grown = resident(agent.pid()).saturating_sub(memory);
-    assert!(grown < SESSIONS as u64 * SESSION_BYTES, "{SESSIONS} sessions need {grown} bytes");
-    late.netconf().closes();
-    agent.session().close();
-    let lost = sessions.split_off(CONNECTIONS);
-    sessions.into_iter().for_each(Session::close);
-    let mut sessions: Vec<Session> =
-        clients.iter().map(|client| Session::open(client.netconf(), Speaks::Base10)).collect();
-    sessions.iter_mut().for_each(|session| session.ok("<close-session/>"));
-    drop((lost, clients));
-    // The agent may have opened the file `committed` in the meantime.
-    let is_closed = || open_files(agent.pid()) <= files + 1;
-    eventually("all connections are closed", || is_closed().then_some(()));
-    Session::open(late.netconf(), Speaks::Base11).close();
-}
-
 /// The agent closes a connection without a complete hello after the timeout.
 #[test]
 fn a_client_without_a_hello_is_closed_in_time() {
@@ -380,4 +329,60 @@ fn a_message_beyond_the_limit_is_refused() {
     assert!(!answer.contains("<data"), "{answer}");
     assert!(answer.is_empty() || answer.contains("too-big"), "{answer}");
     observer.request(GET).data();
+}
+
+mod long {
+    use super::*;
+
+    /// One user has more than a thousand open sessions over SSH. There are more connections than the
+    /// usual soft limit of file descriptors allows. All sessions are served, and need little memory.
+    /// One more session is refused. After their end, new sessions are accepted.
+    #[test]
+    #[ignore = "takes long: `tools/check --long` runs it"]
+    fn a_thousand_ssh_sessions_are_served_at_the_same_time() {
+        const CONNECTIONS: usize = 512;
+        /// Of 1400 sessions, 32 are reserved for administrators, and one user gets at most three
+        /// quarters of the others.
+        const SESSIONS: usize = 1026;
+        const SESSION_BYTES: u64 = 150_000;
+        let agent = Agent::start_with(Settings {
+            file: format!(
+                "[sessions]\nmax = 1400\n[[users]]\nname = \"admin\"\npassword-hash = {PASSWORD_HASH:?}\n"
+            ),
+            ssh: Ssh::On,
+            runner: ["prlimit", "--nofile=256:8192"].map(str::to_owned).to_vec(),
+            ..Settings::default()
+        });
+        let port = agent.ssh_port();
+        let connect = || {
+            let mut client = Client::connect(port, Ipv4Addr::LOCALHOST);
+            assert!(client.password("admin", PASSWORD));
+            client
+        };
+        let late = connect();
+        Session::open(late.netconf(), Speaks::Base11).close();
+        let (files, memory) = (open_files(agent.pid()), resident(agent.pid()));
+        let clients: Vec<Client> = (0..CONNECTIONS).map(|_| connect()).collect();
+        let mut sessions: Vec<Session> = (clients.iter().cycle().take(SESSIONS))
+            .map(|client| Session::open(client.netconf(), Speaks::Base11))
+            .collect();
+        assert_eq!(sessions.len(), SESSIONS);
+        for session in &mut sessions {
+            session.request(GET).data();
+        }
+        let grown = resident(agent.pid()).saturating_sub(memory);
+        assert!(grown < SESSIONS as u64 * SESSION_BYTES, "{SESSIONS} sessions need {grown} bytes");
+        late.netconf().closes();
+        agent.session().close();
+        let lost = sessions.split_off(CONNECTIONS);
+        sessions.into_iter().for_each(Session::close);
+        let mut sessions: Vec<Session> =
+            clients.iter().map(|client| Session::open(client.netconf(), Speaks::Base10)).collect();
+        sessions.iter_mut().for_each(|session| session.ok("<close-session/>"));
+        drop((lost, clients));
+        // The agent may have opened the file `committed` in the meantime.
+        let is_closed = || open_files(agent.pid()) <= files + 1;
+        eventually("all connections are closed", || is_closed().then_some(()));
+        Session::open(late.netconf(), Speaks::Base11).close();
+    }
 }

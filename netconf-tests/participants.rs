@@ -271,14 +271,19 @@ fn after_a_restart_a_participant_gets_the_configuration_and_each_revision_once()
     assert_eq!(first, ["start 1 true", "commit 2 two", "commit 3 three"]);
 }
 
-/// The data directory is free when `stop` returns, also if a snapshot was being written.
-#[test]
-fn an_agent_can_be_started_again_in_the_same_process() {
-    let mut embedded = Embedded::start();
-    for _ in 0..8 {
-        embedded.session().edit("running", &interface(&"x".repeat(3 << 20))).ok();
+mod long {
+    use super::*;
+
+    /// The data directory is free when `stop` returns, also if a snapshot was being written.
+    #[test]
+    #[ignore = "takes long: `tools/check --long` runs it"]
+    fn an_agent_can_be_started_again_in_the_same_process() {
+        let mut embedded = Embedded::start();
+        for _ in 0..8 {
+            embedded.session().edit("running", &interface(&"x".repeat(3 << 20))).ok();
+            embedded.stop();
+            embedded.run();
+        }
         embedded.stop();
-        embedded.run();
     }
-    embedded.stop();
 }

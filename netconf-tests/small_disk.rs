@@ -354,27 +354,6 @@ fn changes_are_refused_if_a_majority_has_no_space() {
     cluster.await_same_data();
 }
 
-/// The other members have larger disks, and accept changes for which this one has no space.
-#[test]
-fn a_member_with_a_small_disk_keeps_space_for_its_own_snapshot() {
-    let Some(disk) = SmallDisk::mount() else { return };
-    let others = [(); 2].map(|()| tempfile::tempdir().expect("a directory"));
-    let [first, second] = others.each_ref().map(|directory| directory.path().join("data"));
-    let cluster = Cluster::start_in(&[first, second, disk.data()]);
-    let mut session = cluster.session(cluster.leader());
-    for number in 0..12 {
-        session.ok(&blob((3 << 20) + 4 * number));
-    }
-    session.ok(&set("small"));
-    session.ok(&edit_config("running", "<default-operation>replace</default-operation>", ""));
-    eventually("the member catches up", || {
-        // Each change is a reason to look for space.
-        session.ok(&set("other"));
-        (cluster.nodes[2].status()["in-sync"] == true).then_some(())
-    });
-    cluster.await_same_data();
-}
-
 /// The disk of the leader has space for many earlier revisions, and the one of the new node does
 /// not.
 #[test]
@@ -424,4 +403,30 @@ fn a_recording_does_not_fill_the_disk() {
     assert!(agent.log().contains("not recording"), "{}", agent.log());
     assert!(!file.exists());
     agent.session();
+}
+
+mod long {
+    use super::*;
+
+    /// The other members have larger disks, and accept changes for which this one has no space.
+    #[test]
+    #[ignore = "takes long: `tools/check --long` runs it"]
+    fn a_member_with_a_small_disk_keeps_space_for_its_own_snapshot() {
+        let Some(disk) = SmallDisk::mount() else { return };
+        let others = [(); 2].map(|()| tempfile::tempdir().expect("a directory"));
+        let [first, second] = others.each_ref().map(|directory| directory.path().join("data"));
+        let cluster = Cluster::start_in(&[first, second, disk.data()]);
+        let mut session = cluster.session(cluster.leader());
+        for number in 0..12 {
+            session.ok(&blob((3 << 20) + 4 * number));
+        }
+        session.ok(&set("small"));
+        session.ok(&edit_config("running", "<default-operation>replace</default-operation>", ""));
+        eventually("the member catches up", || {
+            // Each change is a reason to look for space.
+            session.ok(&set("other"));
+            (cluster.nodes[2].status()["in-sync"] == true).then_some(())
+        });
+        cluster.await_same_data();
+    }
 }

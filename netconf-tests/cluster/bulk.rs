@@ -85,49 +85,62 @@ fn a_long_transaction_causes_no_election_and_does_not_block_others() {
     assert!((1..=5).any(|_attempt| has_no_election()), "each attempt caused an election");
 }
 
-#[test]
-fn members_that_crash_or_pause_in_a_long_transaction_get_it_later() {
-    let mut cluster = Cluster::start(3);
-    let (leader, origin) = (cluster.leader(), cluster.follower());
-    let other = (0..3).find(|node| ![leader, origin].contains(node)).expect("a third");
-    cluster.nodes[other].pause();
-    meanwhile(&mut cluster, origin, |_| {}).expect("an answer").ok();
-    cluster.nodes[other].resume();
-    cluster.await_same_data();
-    cluster.session(origin).set_running("");
-    meanwhile(&mut cluster, origin, |cluster| {
-        pause(1_000);
-        cluster.nodes[other].agent.kill();
-    })
-    .expect("an answer")
-    .ok();
-    cluster.nodes[other].agent.run();
-    cluster.await_same_data();
-    for node in 0..3 {
-        assert_eq!(read_ids(&mut cluster.session(node)).len(), ENTRIES as usize, "on node-{node}");
-    }
-}
+mod long {
+    use super::*;
 
-#[test]
-fn a_crash_of_the_leader_leaves_a_long_transaction_complete_or_without_effect() {
-    let mut cluster = Cluster::start(3);
-    let (leader, origin) = (cluster.leader(), cluster.follower());
-    let reply = meanwhile(&mut cluster, origin, |cluster| {
-        pause(1_500);
-        cluster.nodes[leader].agent.kill();
-    })
-    .expect("an answer");
-    let is_committed = match &reply {
-        reply if reply.is_ok() => Some(true),
-        reply => {
-            assert_eq!(reply.error().app_tag.as_deref(), Some("quorate:outcome-unknown"));
-            None
+    #[test]
+    #[ignore = "takes long: `tools/check --long` runs it"]
+    fn members_that_crash_or_pause_in_a_long_transaction_get_it_later() {
+        let mut cluster = Cluster::start(3);
+        let (leader, origin) = (cluster.leader(), cluster.follower());
+        let other = (0..3).find(|node| ![leader, origin].contains(node)).expect("a third");
+        cluster.nodes[other].pause();
+        meanwhile(&mut cluster, origin, |_| {}).expect("an answer").ok();
+        cluster.nodes[other].resume();
+        cluster.await_same_data();
+        cluster.session(origin).set_running("");
+        meanwhile(&mut cluster, origin, |cluster| {
+            pause(1_000);
+            cluster.nodes[other].agent.kill();
+        })
+        .expect("an answer")
+        .ok();
+        cluster.nodes[other].agent.run();
+        cluster.await_same_data();
+        for node in 0..3 {
+            assert_eq!(
+                read_ids(&mut cluster.session(node)).len(),
+                ENTRIES as usize,
+                "on node-{node}"
+            );
         }
-    };
-    cluster.nodes[leader].agent.run();
-    cluster.leader();
-    cluster.session(leader).edit("running", &routes([9_000_000])).ok();
-    cluster.await_same_data();
-    let found = read_ids(&mut cluster.session(origin)).len() - 1;
-    assert!(found == ENTRIES as usize || found == 0 && is_committed.is_none(), "{found} entries");
+    }
+
+    #[test]
+    #[ignore = "takes long: `tools/check --long` runs it"]
+    fn a_crash_of_the_leader_leaves_a_long_transaction_complete_or_without_effect() {
+        let mut cluster = Cluster::start(3);
+        let (leader, origin) = (cluster.leader(), cluster.follower());
+        let reply = meanwhile(&mut cluster, origin, |cluster| {
+            pause(1_500);
+            cluster.nodes[leader].agent.kill();
+        })
+        .expect("an answer");
+        let is_committed = match &reply {
+            reply if reply.is_ok() => Some(true),
+            reply => {
+                assert_eq!(reply.error().app_tag.as_deref(), Some("quorate:outcome-unknown"));
+                None
+            }
+        };
+        cluster.nodes[leader].agent.run();
+        cluster.leader();
+        cluster.session(leader).edit("running", &routes([9_000_000])).ok();
+        cluster.await_same_data();
+        let found = read_ids(&mut cluster.session(origin)).len() - 1;
+        assert!(
+            found == ENTRIES as usize || found == 0 && is_committed.is_none(),
+            "{found} entries"
+        );
+    }
 }

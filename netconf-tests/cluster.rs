@@ -1,6 +1,7 @@
 //! Clusters of real processes, tested over NETCONF. A change on one member applies to all members,
 //! even if any member fails.
 
+mod address;
 mod advice;
 mod applications;
 mod attack;

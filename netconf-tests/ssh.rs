@@ -207,19 +207,17 @@ fn guesses_that_wait_for_their_turn_do_not_delay_the_end() {
 /// The server offers only the subsystem: no shell, command, terminal, other subsystem or
 /// forwarding.
 #[test]
-fn only_the_netconf_subsystem_is_offered() {
+fn no_program_other_subsystem_or_forwarding_is_offered() {
     let keys = Keys::new();
     let agent = agent(&keys, "");
     let key = keys.private("ed25519");
-    let mut shell = ssh(&agent, "keys", &key);
-    shell.arg("127.0.0.1");
     let mut execute = ssh(&agent, "keys", &key);
     execute.args(["127.0.0.1", "id"]);
     let mut sftp = ssh(&agent, "keys", &key);
     sftp.args(["-s", "127.0.0.1", "sftp"]);
     let mut forward = ssh(&agent, "keys", &key);
     forward.args(["-W", "127.0.0.1:1", "127.0.0.1"]);
-    for command in [&mut shell, &mut execute, &mut sftp, &mut forward] {
+    for command in [&mut execute, &mut sftp, &mut forward] {
         let output = run(command);
         assert!(!output.status.success(), "{command:?}");
         assert!(

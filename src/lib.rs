@@ -4,6 +4,7 @@ pub(crate) mod admission;
 pub(crate) mod agent;
 pub(crate) mod api;
 pub(crate) mod application;
+pub(crate) mod attend;
 pub(crate) mod base;
 pub mod cli;
 pub(crate) mod daemon;
@@ -29,6 +30,7 @@ pub(crate) mod raft;
 #[cfg(any(test, feature = "replay"))]
 pub mod replay;
 pub(crate) mod replication;
+pub(crate) mod shell;
 #[cfg(any(test, feature = "sim"))]
 pub mod sim;
 pub(crate) mod storage;
@@ -38,3 +40,8 @@ pub(crate) mod yang;
 pub use api::change::{Change, Configuration, Item, ItemKind};
 pub use api::participant::{Alarm, Participant, Refusal, Registration};
 pub use daemon::embed::{Agent, RunningAgent};
+
+/// Lets the tests compile the example in README.
+#[cfg(doctest)]
+#[doc = include_str!("../README.md")]
+struct Readme;

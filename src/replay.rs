@@ -82,9 +82,11 @@ impl Player {
     fn take(&mut self, record: Record<'_>) -> Result<(), String> {
         match record {
             Record::Start(_) => return Err("another start".to_owned()),
-            Record::Input { now, input, .. } => {
+            Record::Input { now, input, candidate, .. } => {
                 self.say(now.monotonic, &input);
-                self.agent.take_in(now, input.into_owned());
+                let mut input = input.into_owned();
+                candidate.map_or(Ok(()), |it| it.restore(&mut input, &self.schema))?;
+                self.agent.take_in(now, input);
             }
             Record::Evaluated { now, id, was_stopped } => {
                 self.say(now.monotonic, &id);

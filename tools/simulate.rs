@@ -8,7 +8,7 @@ use std::process::ExitCode;
 use std::sync::Mutex;
 
 const USAGE: &str =
-    "usage: tools/simulate [--seeds N] [--from S] [--nodes N] [--trace] [--planted NAME]
+    "usage: tools/simulate [--seeds N] [--from S] [--nodes N] [--address] [--trace] [--planted NAME]
 
 Simulates N clusters with the seeds from S on, on all processors, and prints a summary. The first
 cluster that violates a property ends the run. The output then contains the command that repeats it,
@@ -18,6 +18,7 @@ and the exit status is 1.
   --from S        the first seed (default 0)
   --nodes N       the nodes of each cluster (default: 1 for each tenth seed, 5 for another tenth,
                   and 3 for all others)
+  --address       instead of clients, simulate a virtual address that changes its holder
   --trace         print all events
   --replay FILE   as the first option: instead of simulated clusters, repeat what
                   `quorate run --record FILE` has recorded. The exit status is 1 if the agent panics
@@ -29,6 +30,7 @@ struct Arguments {
     seeds: u64,
     from: u64,
     nodes: Option<usize>,
+    address: bool,
     trace: bool,
     planted: Option<String>,
 }
@@ -48,7 +50,8 @@ fn main() -> ExitCode {
 }
 
 fn arguments() -> Result<Option<Arguments>, String> {
-    let mut found = Arguments { seeds: 100, from: 0, nodes: None, trace: false, planted: None };
+    let mut found =
+        Arguments { seeds: 100, from: 0, nodes: None, address: false, trace: false, planted: None };
     let mut given = std::env::args().skip(1);
     while let Some(name) = given.next() {
         let mut value = || given.next().ok_or_else(|| format!("{name} needs a value"));
@@ -61,6 +64,7 @@ fn arguments() -> Result<Option<Arguments>, String> {
                 let nodes = text.parse().map_err(|error| format!("{text}: {error}"))?;
                 found.nodes = Some(nodes).filter(|nodes| (1..=7).contains(nodes));
             }
+            "--address" => found.address = true,
             "--trace" => found.trace = true,
             "--planted" => found.planted = Some(value()?),
             "--help" => return Ok(None),
@@ -131,7 +135,8 @@ fn simulate_seeds(
             _ => 3,
         };
         let nodes = arguments.nodes.unwrap_or(usual);
-        let options = Options::new(nodes);
+        let mut options = Options::new(nodes);
+        options.is_attended = arguments.address;
         let options = match &arguments.planted {
             Some(rule) => options.planted(rule).expect("a known rule"),
             None => options,
@@ -155,6 +160,7 @@ fn report_violation(arguments: &Arguments, Found { seed, nodes, report }: &Found
     }
     let planted = arguments.planted.as_ref();
     let name = planted.map(|name| format!(" --planted {name}")).unwrap_or_default();
-    println!("tools/simulate --seeds 1 --from {seed} --nodes {nodes}{name} --trace");
+    let address = if arguments.address { " --address" } else { "" };
+    println!("tools/simulate --seeds 1 --from {seed} --nodes {nodes}{address}{name} --trace");
     if planted.is_some() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }

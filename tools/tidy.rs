@@ -51,11 +51,12 @@ const fn shell(name: &'static str, doors: &'static [&'static str]) -> Room {
 const ROOMS: &[Room] = &[
     pure("base", &[]),
     pure("admission", &["base"]),
+    pure("attend", &["base"]),
     pure("xml", &["base"]),
     pure("yang", &["base", "xml"]),
     pure("datastore", &["base", "yang"]),
     pure("nacm", &["base", "yang", "datastore"]),
-    pure("management", &["base", "yang", "datastore", "nacm"]),
+    pure("management", &["base", "attend", "yang", "datastore", "nacm"]),
     pure("netconf", &["base", "xml", "yang", "datastore", "nacm", "management"]),
     pure("raft", &["base"]),
     pure("replication", &["base", "yang", "datastore", "nacm", "raft"]),
@@ -67,9 +68,14 @@ const ROOMS: &[Room] = &[
         &["base", "yang", "datastore", "nacm", "management", "notification", "api"],
     ),
     pure(
+        "shell",
+        &["base", "xml", "yang", "datastore", "nacm", "management", "netconf", "application"],
+    ),
+    pure(
         "agent",
         &[
             "base",
+            "attend",
             "yang",
             "datastore",
             "nacm",
@@ -84,6 +90,7 @@ const ROOMS: &[Room] = &[
         "sim",
         &[
             "base",
+            "attend",
             "yang",
             "datastore",
             "management",
@@ -106,6 +113,9 @@ const ROOMS: &[Room] = &[
         "io",
         &[
             "base",
+            "attend",
+            "datastore",
+            "shell",
             "admission",
             "yang",
             "nacm",
@@ -141,7 +151,7 @@ const ROOMS: &[Room] = &[
             "io",
         ],
     ),
-    shell("cli", &["base", "xml", "management", "netconf", "io", "daemon"]),
+    shell("cli", &["base", "attend", "shell", "xml", "management", "netconf", "io", "daemon"]),
 ];
 
 /// The roles of the agent, each with the other roles that its files may name. The files directly in
@@ -166,6 +176,8 @@ const LINES_OF_ROOMS: &[(&str, usize)] = &[
     ("notification", 750),
     ("api", 750),
     ("application", 3_000),
+    ("attend", 500),
+    ("shell", 3_000),
     ("agent", 22_750),
     ("sim", 7_400),
     ("replay", 200),

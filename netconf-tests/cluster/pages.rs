@@ -9,6 +9,7 @@ use crate::support::agent::{program, root};
 use crate::support::cluster::{Cluster, free_address};
 use crate::support::eventually;
 use crate::support::routes::{read_ids, routes};
+use crate::support::transcript::is_as_shown;
 use std::collections::BTreeSet;
 use std::fs;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -149,7 +150,7 @@ impl Site {
         let fitted = catch_unwind(AssertUnwindSafe(|| {
             eventually(prompt, || {
                 output = self.run(number(name), line);
-                let is_same = fits(&plain(expected), &plain(&output));
+                let is_same = is_as_shown(expected, &output);
                 assert!(is_same || only_looks);
                 is_same.then_some(())
             });
@@ -163,26 +164,6 @@ impl Site {
 
 fn number(name: &str) -> usize {
     name[1..].parse::<usize>().unwrap() - 1
-}
-
-/// Returns a text without what differs from run to run: numbers, units of time, and alignment.
-fn plain(text: &str) -> String {
-    let word = |word: &str| match word.trim_matches(|it: char| it.is_ascii_punctuation()) {
-        "ms" | "s" | "min" => "time".to_owned(),
-        bare if bare.starts_with(|it: char| it.is_ascii_digit()) && !word.ends_with("...") => {
-            "number".to_owned()
-        }
-        _ => word.to_owned(),
-    };
-    text.split_whitespace().map(word).collect::<Vec<_>>().join(" ")
-}
-
-fn fits(pattern: &str, text: &str) -> bool {
-    let Some((start, pattern)) = pattern.split_once("...") else { return pattern == text };
-    let Some(text) = text.strip_prefix(start.trim_end()) else { return false };
-    (0..=text.len())
-        .filter_map(|skipped| text.get(skipped..))
-        .any(|rest| fits(pattern.trim_start(), rest))
 }
 
 fn check(name: &str) {

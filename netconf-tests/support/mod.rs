@@ -5,6 +5,7 @@ pub(crate) mod access;
 pub(crate) mod agent;
 pub(crate) mod alarms;
 pub(crate) mod application;
+pub(crate) mod bridge;
 pub(crate) mod cluster;
 pub(crate) mod events;
 pub(crate) mod network;
@@ -16,6 +17,7 @@ pub(crate) mod slow_link;
 pub(crate) mod small_disk;
 pub(crate) mod socket;
 pub(crate) mod ssh;
+pub(crate) mod transcript;
 pub(crate) mod wire;
 pub(crate) mod xml;
 

@@ -17,6 +17,13 @@ impl Network {
     /// Creates the namespaces. Returns `None` if these tests are to be omitted.
     #[track_caller]
     pub(crate) fn new(nodes: usize) -> Option<Self> {
+        let network = Self::without_links(nodes)?;
+        (0..nodes).for_each(|node| (0..node).for_each(|other| network.connect(node, other)));
+        Some(network)
+    }
+
+    #[track_caller]
+    pub(super) fn without_links(nodes: usize) -> Option<Self> {
         static NEXT: AtomicU32 = AtomicU32::new(0);
         if std::env::var("QUORATE_NAMESPACES").is_ok_and(|value| value == "skip") {
             eprintln!("QUORATE_NAMESPACES=skip: tests of partitions are OMITTED");
@@ -33,9 +40,6 @@ impl Network {
         for node in 0..nodes {
             ip(&format!("netns add {}", network.of(node)));
             ip(&format!("-n {} link set lo up", network.of(node)));
-            for other in 0..node {
-                network.connect(node, other);
-            }
         }
         Some(network)
     }
@@ -51,7 +55,8 @@ impl Network {
         }
     }
 
-    fn of(&self, node: usize) -> String {
+    /// Returns the name of the namespace of a node.
+    pub(crate) fn of(&self, node: usize) -> String {
         format!("{}-{node}", self.name)
     }
 
@@ -136,7 +141,7 @@ fn succeeds(program: &str, arguments: &[&str]) -> bool {
 }
 
 #[track_caller]
-fn ip(arguments: &str) {
+pub(super) fn ip(arguments: &str) {
     let words: Vec<&str> = arguments.split_whitespace().collect();
     assert!(succeeds("ip", &words), "ip {arguments}");
 }

@@ -154,6 +154,11 @@ impl ValidatedContent {
 }
 
 impl RequestedChange {
+    /// For the commit of a candidate, returns whether it confirms another one.
+    pub(super) fn confirms(&self) -> Option<bool> {
+        if let Self::Candidate { confirms, .. } = self { Some(*confirms) } else { None }
+    }
+
     /// Returns whether the change undoes a confirmed commit. Participants cannot refuse such a
     /// change (PROTOCOL F18).
     pub(super) fn undoes(&self) -> bool {

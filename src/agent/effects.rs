@@ -40,6 +40,15 @@ pub(crate) struct SendSnapshot {
     pub(crate) frame: Vec<u8>,
 }
 
+/// The reason why the agent wants a snapshot.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum SnapshotPurpose {
+    /// A member waits for it, or this one must repair its own files.
+    Member,
+    /// It may take long, but must not slow clients down.
+    Backup,
+}
+
 /// An evaluation that needs too many steps for the agent's thread.
 #[derive(Debug)]
 pub(crate) struct StartedEvaluation {
@@ -132,6 +141,8 @@ pub(crate) struct Effects {
     pub(crate) snapshots: Vec<SendSnapshot>,
     /// True if a new snapshot must be taken, for example because a member needs a newer one.
     pub(crate) snapshot_wanted: bool,
+    /// True if a backup needs one.
+    pub(crate) backup_wanted: bool,
     /// The members with their addresses and keys, if they have changed.
     pub(crate) peers: Option<MemberList>,
     /// The authority of the cluster, when this node learns it. It signs the certificate of this
@@ -262,7 +273,7 @@ pub(crate) trait Environment {
     /// Sends a snapshot in the background. `Agent::snapshot_sent` gets the result.
     fn send_snapshot(&mut self, snapshot: SendSnapshot) -> Result<(), Self::End>;
     /// Takes a snapshot as soon as possible.
-    fn want_snapshot(&mut self) -> Result<(), Self::End>;
+    fn want_snapshot(&mut self, purpose: SnapshotPurpose) -> Result<(), Self::End>;
     /// Sends an answer to the session or node that asked.
     fn answer(&mut self, reply: ReplyTo, answer: Answer) -> Result<(), Self::End>;
     /// Closes a session.
@@ -432,7 +443,11 @@ impl Course {
             Kind::Peers => once(&mut effects.peers, |peers| world.set_peers(peers)),
             Kind::Snapshots => {
                 each(&mut effects.snapshots, |snapshot| world.send_snapshot(snapshot))?;
-                if effects.snapshot_wanted { world.want_snapshot() } else { Ok(()) }
+                match (effects.snapshot_wanted, effects.backup_wanted) {
+                    (true, _) => world.want_snapshot(SnapshotPurpose::Member),
+                    (false, true) => world.want_snapshot(SnapshotPurpose::Backup),
+                    (false, false) => Ok(()),
+                }
             }
             Kind::Answers => {
                 each(&mut effects.answers, |(reply, answer)| world.answer(reply, answer))

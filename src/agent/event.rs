@@ -1,16 +1,18 @@
 //! The events that the agent handles, and the answers that it gives.
 
 use crate::agent::effects::MemberList;
+use crate::attend::AttendReport;
 use crate::base::identity::Identity;
-use crate::base::ids::{Digest, Incarnation, SessionId, SessionKey};
+use crate::base::ids::{Digest, Incarnation, Revision, SessionId, SessionKey};
 use crate::base::level::FeatureLevel;
 use crate::base::time::WallTime;
 use crate::datastore::edit::Edit;
 use crate::management::error::RequestError;
 use crate::management::request::ViewScope;
-use crate::management::request::{ClientName, ClusterRequest, Request};
+use crate::management::request::{ClientName, ClusterRequest, Request, RevisionName};
 use crate::management::view::{Counters, Transport};
 use crate::replication::state::Authority;
+use crate::yang::tree::Tree;
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 use std::sync::Arc;
@@ -123,6 +125,10 @@ pub(crate) enum Answer {
     Output(Vec<(&'static str, String)>),
     /// The answer to `SessionEvent::Join`: the node is a member now.
     Admitted(Box<Admission>),
+    /// The answer to `SessionEvent::Attend`: the milliseconds in which the addresses may be set.
+    Permit(u64),
+    /// The answer to `SessionEvent::Earlier`: running at this revision.
+    Earlier(Revision, Tree),
     /// At least one error, in the order for the reply. Nothing was changed, unless the error is
     /// `quorate:outcome-unknown`.
     Errors(Vec<RequestError>),
@@ -169,6 +175,10 @@ pub(crate) enum SessionEvent {
     /// The session has ended. The agent answers this event when the locks of the session are
     /// released and its unconfirmed commit is rolled back.
     Ended(SessionKey),
+    /// A report of `quorate attend`, or `None` if its connection is lost.
+    Attend(Option<AttendReport>),
+    /// A question for an earlier content of running. The answer is `Earlier` or `Errors`.
+    Earlier(RevisionName),
 }
 
 /// A session that the agent ends. Its connection must be closed without another reply.

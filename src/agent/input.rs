@@ -123,6 +123,7 @@ impl AgentStart {
                 lineage: Lineage(1),
                 listens: false,
                 leads: true,
+                is_attended: false,
                 data_directory: String::new(),
                 key: Digest([8; 32]),
                 rejoin_secret: [9; 16],

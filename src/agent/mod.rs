@@ -83,6 +83,8 @@ pub(crate) struct Parameters {
     pub(crate) listens: bool,
     /// False for a witness, which leads only if no other voter can (PROTOCOL W5).
     pub(crate) leads: bool,
+    /// True if this member should lead only while `quorate attend` runs and is content (PROTOCOL VA5).
+    pub(crate) is_attended: bool,
     /// The absolute path of the data directory, for backups.
     pub(crate) data_directory: String,
     /// `host:port` at which the other members reach this one. Empty if they know it already.
@@ -246,6 +248,8 @@ impl Agent {
             SessionEvent::Initial { user, edit } => {
                 self.first_configuration(now, reply, user, edit)
             }
+            SessionEvent::Attend(report) => self.attend(now, reply, report),
+            SessionEvent::Earlier(name) => self.tell_earlier(reply, name),
             SessionEvent::Ended(session) => self.connection_ended(now, session, reply),
         }
         self.look_around(now);
@@ -318,6 +322,7 @@ impl Agent {
             PeerMessage::Rebuild { index } => self.may_rebuild(now, from, index),
             PeerMessage::Restored => self.accused(RESTORED),
             PeerMessage::Quarantined { token } => self.replace_member(now, from, token),
+            PeerMessage::Vacated { term } => self.heard_vacated(term),
             PeerMessage::Reaches(members) => self.peers.links.heard(now, from, members),
         }
         self.look_around(now);
@@ -485,6 +490,7 @@ impl Agent {
         let own = Some(self.parameters.incarnation);
         if previous.1 == own {
             self.stop_leading(now);
+            self.vacate_address();
         }
         if seen.1 == own {
             self.leader.elected(now.monotonic);

@@ -6,6 +6,7 @@
 //! after Q. So no other leader was elected before Q. After its election, each leader waits for
 //! `LEASE_MS` before it assumes that a member without contact answers no reads.
 
+mod address;
 mod contacts;
 mod disks;
 mod links;
@@ -35,6 +36,7 @@ pub(in crate::agent) struct Peers {
     /// The boot counters of the connected members that have sent their `Hello`.
     boots: BTreeMap<Incarnation, u64>,
     pub(in crate::agent) links: links::KnownLinks,
+    address: address::Attendance,
     /// The ends of the logs that members have reported since this node has last known a leader.
     pub(in crate::agent) logs: BTreeMap<Incarnation, LogPosition>,
     /// Only a leader uses it.
@@ -94,6 +96,7 @@ impl Peers {
             ticked: Timestamp::default(),
             connected: BTreeSet::new(),
             links: links::KnownLinks::default(),
+            address: address::Attendance::default(),
             logs: BTreeMap::new(),
             strangers: false,
             keepalive_at: Timestamp::default(),

@@ -8,24 +8,29 @@ pub(crate) mod read;
 
 use crate::agent::Parameters;
 use crate::agent::effects::Effects;
+use crate::agent::event::SessionEvent;
 use crate::agent::input::{AgentStart, Input};
 use crate::agent::leader::evaluations::EvaluationId;
-use crate::base::ids::{Digest, Incarnation};
+use crate::base::ids::{Digest, Incarnation, Revision};
 use crate::base::time::Now;
+use crate::datastore::candidate::Candidate;
+use crate::datastore::footprint::Footprint;
 use crate::datastore::running::{LocalDifference, Running};
+use crate::datastore::stated::Stated;
+use crate::management::request::Request;
 use crate::raft::{EntryPayload, LogPosition, RaftConfig, RecoveredLog, SnapshotMeta};
 use crate::replication::message::Room;
 use crate::replication::snapshot::{self, SnapshotError};
 use crate::replication::state::State;
 use crate::yang::libyang::ModelTexts;
 use crate::yang::schema::Schema;
-use crate::yang::tree::{Tree, encode_tree};
+use crate::yang::tree::{Seed, Tree, encode_tree};
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
 
 /// The first bytes of each recording. The number rises when the format of the records changes.
 const BEGINNING: &[u8] =
-    concat!("quorate ", env!("CARGO_PKG_VERSION"), " recording 1\n").as_bytes();
+    concat!("quorate ", env!("CARGO_PKG_VERSION"), " recording 2\n").as_bytes();
 
 /// The number of bytes before each record that contain its length.
 const LENGTH_BYTES: usize = 8;
@@ -40,6 +45,8 @@ pub(crate) enum Record<'a> {
         input: Cow<'a, Input>,
         /// The long entries that arrived beside the message of a member.
         beside: Vec<EntryPayload>,
+        /// The candidate of a `Transaction`.
+        candidate: Option<Box<CandidateRecord>>,
     },
     /// An evaluation outside the agent's thread has ended. Its result is not recorded, because it
     /// follows from the earlier records.
@@ -71,6 +78,37 @@ pub(crate) struct StartRecord {
     state: Vec<u8>,
     room: Room,
     conversion: Option<ConversionRecord>,
+}
+
+/// A candidate with its encoded trees: the base, the content, and the stated nodes if there are any.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct CandidateRecord {
+    base_revision: Revision,
+    base: Vec<u8>,
+    tree: Vec<u8>,
+    stated: Option<Vec<u8>>,
+    footprint: Footprint,
+    seed: Seed,
+}
+
+impl CandidateRecord {
+    fn of(candidate: &Candidate, schema: &Schema) -> Self {
+        let stated = if let Stated::Nodes(tree) = candidate.stated() { Some(tree) } else { None };
+        Self {
+            base_revision: candidate.base_revision(),
+            base: tree_bytes(candidate.base(), schema),
+            tree: tree_bytes(candidate.tree(), schema),
+            stated: stated.map(|tree| tree_bytes(tree, schema)),
+            footprint: candidate.footprint().clone(),
+            seed: candidate.tree().seed,
+        }
+    }
+}
+
+fn tree_bytes(tree: &Tree, schema: &Schema) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    encode_tree(tree, schema, &mut |piece| bytes.extend_from_slice(piece));
+    bytes
 }
 
 /// A `Conversion` with its encoded tree.
@@ -118,13 +156,8 @@ impl StartRecord {
     /// Records the start of an agent.
     fn of(start: &AgentStart) -> Result<Self, RecordingError> {
         let AgentStart { schema, parameters, raft, log, state, room, conversion, .. } = start;
-        let tree = |tree: &Tree| {
-            let mut bytes = Vec::new();
-            encode_tree(tree, &**schema, &mut |piece| bytes.extend_from_slice(piece));
-            bytes
-        };
         let data = |(data, why): &(Running, String)| {
-            (tree(&data.shared), LocalDifference::of(data, schema), why.clone())
+            (tree_bytes(&data.shared, schema), LocalDifference::of(data, schema), why.clone())
         };
         Ok(Self {
             models: ModelTexts::of(schema),
@@ -151,13 +184,22 @@ pub(crate) fn bytes_of(state: &State, schema: &Schema) -> Result<Vec<u8>, Record
 
 impl Record<'_> {
     /// Returns the record of an input.
-    pub(crate) fn of(now: Now, input: &Input) -> Record<'_> {
+    pub(crate) fn of<'a>(now: Now, input: &'a Input, schema: &Schema) -> Record<'a> {
+        let candidate = if let Input::Session(
+            _,
+            SessionEvent::Request { request: Request::Transact(it), .. },
+        ) = input
+        {
+            Some(Box::new(CandidateRecord::of(&it.candidate, schema)))
+        } else {
+            None
+        };
         let beside = if let Input::Peer(_, message) = input {
             message.beside().to_vec()
         } else {
             Vec::new()
         };
-        Record::Input { now, input: Cow::Borrowed(input), beside }
+        Record::Input { now, input: Cow::Borrowed(input), beside, candidate }
     }
 
     /// Encodes the record, with its length.

@@ -4,10 +4,12 @@ use crate::agent::access::enforcement;
 use crate::agent::member::overload::Slowness;
 use crate::agent::session::candidate::NodeCandidate;
 use crate::agent::{Agent, Phase};
+use crate::attend::AttendTrouble;
 use crate::base::ids::{Incarnation, LogIndex, Revision, SessionKey, Term};
 use crate::base::limits::{EVENT_SKEW_MS_MAX, HISTORY_SHOWN_MAX, KEEPALIVE_MS, REFUSAL_COUNTS_MS};
 use crate::base::time::{Now, Timestamp, WallTime};
 use crate::datastore::store::Datastore;
+use crate::management::request::SHELL_PERSIST_PREFIX;
 use crate::management::view::OwnDataState;
 use crate::management::view::{
     AckDegraded, Blocker, ClusterState, ClusterView, HistoryLine, JoinProgress, LockState,
@@ -119,6 +121,8 @@ impl Agent {
             own_data: self.own_data_state(),
             before_unconfirmed: self.before_unconfirmed(),
             slowness: self.slowness(),
+            attend_trouble: self.attend_trouble(),
+            held_addresses: self.held_addresses(),
             locks: self.lock_states(),
         };
         ClusterView::new(move || snapshot.cluster_state())
@@ -177,6 +181,8 @@ struct Snapshot {
     own_data: OwnDataState,
     before_unconfirmed: Option<Revision>,
     slowness: Slowness,
+    attend_trouble: Option<AttendTrouble>,
+    held_addresses: Option<String>,
     locks: Vec<LockState>,
 }
 
@@ -257,6 +263,8 @@ impl Snapshot {
             before_unconfirmed: self.before_unconfirmed.map(|revision| revision.0),
             events_ahead: Some(WallTime(state.event_time.0 / 1000))
                 .filter(|time| time.0.saturating_sub(self.wall.0) > EVENT_SKEW_MS_MAX),
+            attend_trouble: self.attend_trouble,
+            held_addresses: self.held_addresses.clone(),
             is_disk_slow: self.slowness.of_disk,
             is_thread_slow: self.slowness.of_thread,
             tokens: state.tokens.iter().map(|token| token.digest).collect(),
@@ -332,7 +340,9 @@ pub(super) fn pending_commit(state: &State) -> Option<PendingCommit> {
     let pending = state.confirmed.as_ref()?;
     let (user, since) = pending.holder.clone().unzip();
     let owner = blocker(state, pending.owner, &user.unwrap_or_default(), since);
-    Some(PendingCommit { owner, is_persistent: pending.persist_id.is_some() })
+    let is_of_shell =
+        pending.persist_id.as_ref().is_some_and(|id| id.starts_with(SHELL_PERSIST_PREFIX));
+    Some(PendingCommit { owner, is_persistent: pending.persist_id.is_some(), is_of_shell })
 }
 
 /// Returns the time of the last commit. The log has it, so it is the same after a restart. Later lines

@@ -27,7 +27,31 @@ pub(crate) struct PathEdit {
     pub(crate) operation: EditOperation,
     /// The data. If the target is an entry, this is a list or leaf-list with this entry alone.
     pub(crate) value: Option<Child>,
-    insert: Option<Insert>,
+    pub(crate) insert: Option<Insert>,
+}
+
+impl PathEdit {
+    /// Returns the edit of the node at `path`, unless the path is empty.
+    pub(crate) fn at(
+        mut path: InstancePath,
+        operation: EditOperation,
+        value: Option<Child>,
+    ) -> Option<Self> {
+        let target = path.0.pop()?;
+        Some(Self { parent: path, target, operation, value, insert: None })
+    }
+
+    /// Returns true if the value is certainly small: a leaf, or a node without other nodes below it.
+    pub(crate) fn is_short(&self) -> bool {
+        match &self.value {
+            Some(Child::Container(content)) => content.is_empty(),
+            Some(Child::List(list)) => {
+                list.len() == 1 && list.iter().all(|(_, entry)| entry.leafs_alone().is_some())
+            }
+            Some(Child::LeafList(list)) => list.len() == 1,
+            Some(Child::Leaf(_) | Child::Any(_)) | None => true,
+        }
+    }
 }
 
 #[derive(Deserialize)]
@@ -47,8 +71,16 @@ struct Written<'a> {
 /// # Errors
 /// An element is not valid, or contradicts an earlier one.
 pub(crate) fn edit_of(schema: &Schema, edits: &str) -> Result<Edit, RequestError> {
+    combined(schema, parse_edits(schema, Seed::default(), ParsedContent::Configuration, edits)?)
+}
+
+/// Returns one edit that has the effect of all `edits`, one after the other.
+///
+/// # Errors
+/// An edit contradicts an earlier one.
+pub(crate) fn combined(schema: &Schema, edits: Vec<PathEdit>) -> Result<Edit, RequestError> {
     let mut top = EditDrafts::default();
-    for edit in parse_edits(schema, Seed::default(), ParsedContent::Configuration, edits)? {
+    for edit in edits {
         let path = edit.parent.child(edit.target.node, edit.target.selector.clone());
         let operation = edit.operation;
         top.combine(drafts_of(schema, edit)?, Base::Datastore, operation)

@@ -112,7 +112,7 @@ impl Get {
 }
 
 /// Returns the filter of an expression whose prefixes are the names of modules.
-fn filter(schema: &Schema, text: &str) -> Result<Filter, RequestError> {
+pub(crate) fn filter(schema: &Schema, text: &str) -> Result<Filter, RequestError> {
     let modules = schema.modules.iter().zip(0..).filter(|(module, _)| module.implemented);
     let prefixes: PrefixMap = modules.map(|(it, id)| (it.name.clone(), ModuleId(id))).collect();
     let prefixes = ExpressionPrefixes::Modules(&prefixes);

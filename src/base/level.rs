@@ -31,8 +31,11 @@ pub(crate) const SEPARATE_VOTES: FeatureLevel = FeatureLevel(9);
 pub(crate) const LOCAL_DATA: FeatureLevel = FeatureLevel(10);
 /// From this level on, members have roles, and the cluster can be read-only.
 pub(crate) const ROLES: FeatureLevel = FeatureLevel(11);
+/// From this level on, a former leader tells the next one that it has removed the virtual addresses.
+pub(crate) const ADDRESSES: FeatureLevel = FeatureLevel(12);
+
 /// The newest level that this program supports.
-pub(crate) const NEWEST: FeatureLevel = ROLES;
+pub(crate) const NEWEST: FeatureLevel = ADDRESSES;
 
 impl FeatureLevel {
     pub(crate) const fn next(self) -> Self {

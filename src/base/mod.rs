@@ -8,6 +8,7 @@ pub(crate) mod limits;
 pub(crate) mod policy;
 pub(crate) mod rules;
 pub(crate) mod steps;
+pub(crate) mod table;
 pub(crate) mod time;
 pub(crate) mod timing;
 pub(crate) mod token;

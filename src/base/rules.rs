@@ -160,6 +160,14 @@ pub(crate) enum Rule {
     WholeLogCounts,
     /// The revision jumps by a random number at a takeover (T6).
     RevisionsJump,
+    /// A leader sets the virtual addresses only while its leadership is proven (VA1).
+    AddressIsProven,
+    /// A new leader waits until the addresses of earlier leaders have expired (VA2).
+    AddressOutlasted,
+    /// It skips this wait only if the term directly before its own is vacated (VA2).
+    EachTermVacates,
+    /// A former leader vacates its term only when its addresses are removed (VA3).
+    VacatedAfterRelease,
 }
 
 /// The rules of the protocol that are in force. A released program always obeys all of them.
@@ -269,5 +277,9 @@ impl Rule {
         (Rule::NoMajorityHeard, "no-majority-heard"),
         (Rule::WholeLogCounts, "whole-log-counts"),
         (Rule::RevisionsJump, "revisions-jump"),
+        (Rule::AddressIsProven, "address-is-proven"),
+        (Rule::AddressOutlasted, "address-outlasted"),
+        (Rule::EachTermVacates, "each-term-vacates"),
+        (Rule::VacatedAfterRelease, "vacated-after-release"),
     ];
 }

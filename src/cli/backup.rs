@@ -8,6 +8,7 @@ use crate::daemon::backup::write_backup;
 use crate::daemon::configuration::value::NodeName;
 use crate::daemon::configuration::{DEFAULT_SOCKET, Overrides, Settings};
 use crate::daemon::takeover::{RestoredNode, restore};
+use crate::io::pace::Pace;
 use anyhow::Context;
 use clap::Args;
 use std::io::{self, Write as _};
@@ -76,6 +77,9 @@ impl BackupArguments {
         // The backup does not depend on either of these.
         drop(client.close());
         rustix::process::setpriority_process(None, NICENESS).ok();
+        let pace = Pace::default();
+        pace.slow_down();
+        pace.apply();
         write_backup(Path::new(reply.value("data-directory").unwrap_or_default()), &self.file)?;
         let revision = reply.value("revision").unwrap_or_default();
         let authority = match state.cluster_name {

@@ -1,5 +1,6 @@
 //! The `quorate` command.
 
+mod attend;
 mod backup;
 mod client;
 mod cluster;
@@ -8,7 +9,7 @@ mod hash_password;
 mod health;
 mod netconf;
 mod run;
-mod table;
+mod shell;
 mod verify;
 
 use crate::daemon;
@@ -30,6 +31,7 @@ Exit status:
 
 Examples:
   quorate run --config /etc/quorate/quorate.toml
+  quorate cli
   quorate cluster status
   quorate applications
   quorate health
@@ -56,7 +58,9 @@ struct Arguments {
 #[derive(Debug, Subcommand)]
 enum Command {
     Run(Box<run::RunArguments>),
+    Cli(shell::ShellArguments),
     Cluster(cluster::ClusterArguments),
+    Attend(attend::AttendArguments),
     Applications(cluster::applications::ApplicationsArguments),
     Health(health::HealthArguments),
     Netconf(netconf::NetconfArguments),
@@ -82,6 +86,8 @@ pub fn main() -> ExitCode {
     let arguments = Arguments::parse();
     let done = match arguments.command {
         Command::Run(arguments) => arguments.run(),
+        Command::Cli(arguments) => arguments.run(),
+        Command::Attend(arguments) => arguments.run(),
         Command::Cluster(arguments) => arguments.run(),
         Command::Applications(arguments) => arguments.run(),
         Command::Health(arguments) => arguments.run(),

@@ -83,7 +83,7 @@ where
 ///
 /// # Errors
 /// If `to` cannot be written.
-fn copy(from: &mut impl Read, to: &mut impl Write) -> io::Result<usize> {
+pub(super) fn copy(from: &mut impl Read, to: &mut impl Write) -> io::Result<usize> {
     let mut buffer = vec![0; COPY_BYTES];
     let mut copied = 0_usize;
     loop {

@@ -26,6 +26,7 @@ use super::set_aside::{forget_served_again, set_aside_files};
 use super::snapshots::Schedule;
 use super::space::Space;
 use super::spare::SpareSegments;
+use crate::agent::effects::SnapshotPurpose;
 use crate::agent::effects::{
     DivergedData, Environment, Lease, MemberList, NextStart, Persist, Rejoin, SendSnapshot,
     StartedEvaluation, ToPeer,
@@ -44,6 +45,7 @@ use crate::base::time::{Now, Timestamp};
 use crate::io::clock;
 use crate::io::events::EventStream;
 use crate::io::handle::{AgentHandle, AgentRequest, Pulse, ReadLease, ReplySender};
+use crate::io::pace::Pace;
 use crate::io::peer::{LargeEntryPermit, PeerEvent, PeerEvents, PeerHandle, ReceivedSnapshot};
 use crate::management::metrics::Durations;
 use crate::management::view::View;
@@ -152,6 +154,8 @@ struct Engine {
     /// The result of the work on snapshots that is being done in the background, if there is one.
     snapshot_work: Option<oneshot::Receiver<SnapshotOutcome>>,
     snapshot_thread: Option<JoinHandle<()>>,
+    /// The speed of that thread.
+    snapshot_pace: Pace,
     /// Files with parts of the configuration that did not fit the models. They are listed until the
     /// operator deletes them.
     set_aside: Vec<String>,
@@ -222,6 +226,7 @@ pub(crate) fn start(parts: Parts) -> std::io::Result<RunningEngine> {
         long_writes: LongWrites::start()?,
         snapshot_work: None,
         snapshot_thread: None,
+        snapshot_pace: Pace::default(),
         set_aside: set_aside.clone(),
         restarts: false,
     };
@@ -508,8 +513,8 @@ impl Environment for Engine {
         Ok(())
     }
 
-    fn want_snapshot(&mut self) -> Result<(), EngineError> {
-        self.schedule.is_wanted = true;
+    fn want_snapshot(&mut self, purpose: SnapshotPurpose) -> Result<(), EngineError> {
+        self.snapshot_is_wanted(purpose);
         Ok(())
     }
 

@@ -1,18 +1,21 @@
 //! Opens the transports for clients: SSH and the local socket.
 
 use super::configuration::value::{ListenChoice, UnixListen};
-use super::configuration::{SessionSettings, Settings};
+use super::configuration::{SessionSettings, Settings, socket_beside};
 use super::users;
 use crate::admission::Limits;
 use crate::admission::connections::ConnectionLimits;
 use crate::io::applications::ApplicationService;
+use crate::io::attend::service::AttendService;
 use crate::io::computations::Computations;
 use crate::io::descriptors;
 use crate::io::doors::{AdmissionControl, LimitedService};
 use crate::io::handle::AgentHandle;
+use crate::io::session::shell::local::LocalShell;
 use crate::io::session::{ReadPolicy, SessionLimits, SessionService};
 use crate::io::shutdown::Shutdown;
 use crate::io::ssh::accounts::Accounts;
+use crate::io::ssh::call_home::IsCaller;
 use crate::io::ssh::system_users::SystemUsers;
 use crate::io::ssh::{ReservedSsh, SshServer, SshSettings};
 use crate::io::unix::UnixServer;
@@ -101,8 +104,14 @@ pub(crate) fn open_ssh(
     } else if settings.users.is_empty() {
         tracing::warn!("no users are configured, so all SSH logins will be refused");
     }
+    let agent = sessions.agent().clone();
+    let leads: IsCaller = Arc::new(move || agent.view().cluster.role == "leader");
     let sessions = LimitedService::new(sessions, admission.clone());
-    Ok(Some(SshServer::open(ssh, accounts, sessions, admission)?))
+    let mut server = SshServer::open(ssh, accounts, sessions, admission)?;
+    for manager in settings.call_home.iter().filter(|_| settings.cluster.leads) {
+        server.call_home(manager.clone(), Arc::clone(&leads));
+    }
+    Ok(Some(server))
 }
 
 /// Opens the local socket, if it is configured. Clients can connect from now on, but are only
@@ -119,6 +128,36 @@ pub(crate) async fn open_unix(
     let sessions = LimitedService::new(sessions, admission.clone());
     let unix = UnixServer::open(path, settings.unix.mode.0, sessions, admission).await?;
     Ok(Some((unix, path.clone())))
+}
+
+/// Opens the socket for `quorate cli`, beside the local socket. NETCONF also works without it.
+pub(crate) async fn open_shell(
+    settings: &Settings,
+    sessions: SessionService,
+    admission: AdmissionControl,
+) -> Option<UnixServer<LimitedService<LocalShell>>> {
+    let UnixListen::At(path) = &settings.unix.path else { return None };
+    let shell = LimitedService::new(LocalShell(sessions), admission.clone());
+    let opened =
+        UnixServer::open(&socket_beside(path, "cli"), settings.unix.mode.0, shell, admission).await;
+    opened.inspect_err(|error| tracing::warn!(%error, "`quorate cli` will not work")).ok()
+}
+
+/// Opens the socket for `quorate attend`, if this node is attended.
+///
+/// # Errors
+/// If another process listens on the socket, or if it cannot be created.
+pub(crate) async fn open_attend(
+    settings: &Settings,
+    sessions: SessionService,
+    admission: AdmissionControl,
+    shutdown: Shutdown,
+) -> anyhow::Result<Option<UnixServer<AttendService>>> {
+    let (UnixListen::At(path), true) = (&settings.unix.path, settings.cluster.is_attended) else {
+        return Ok(None);
+    };
+    let (path, service) = (socket_beside(path, "attend"), AttendService::new(sessions, shutdown));
+    Ok(Some(UnixServer::open(&path, 0o660, service, admission).await?))
 }
 
 /// Opens the socket for applications, if it is configured.
@@ -167,8 +206,8 @@ pub(crate) fn reserve_monitor(settings: &Settings) -> anyhow::Result<Option<TcpL
 
 fn ssh_settings(settings: &Settings) -> Option<SshSettings> {
     let ssh = &settings.ssh;
-    let ListenChoice::At(listen) = ssh.listen else { return None };
-    Some(SshSettings {
+    let listen = if let ListenChoice::At(listen) = ssh.listen { Some(listen) } else { None };
+    (listen.is_some() || !settings.call_home.is_empty()).then(|| SshSettings {
         listen,
         host_keys: ssh.host_keys.clone(),
         auth_attempts_max: ssh.auth_attempts_max,

@@ -14,8 +14,8 @@ use crate::io::handle::report_hangs;
 use crate::io::monitor::Monitor;
 use crate::io::session::SessionService;
 use crate::io::shutdown::{Shutdown, ShutdownSender};
-use crate::io::ssh::ReservedSsh;
 use crate::io::ssh::accounts::Accounts;
+use crate::io::ssh::{ReservedSsh, SshServer};
 use crate::io::{clock, computations, shutdown};
 use crate::management::server::Features;
 use crate::management::server::Server;
@@ -54,7 +54,7 @@ pub(crate) struct RunningNode {
     accounts: Option<Arc<Accounts>>,
     shutdown: ShutdownSender,
     serving: Vec<JoinHandle<()>>,
-    applications: ApplicationSocket,
+    applications: LateSockets,
     stop: oneshot::Sender<()>,
     ended: oneshot::Receiver<Result<(), EngineError>>,
     /// Closes the connections to other members. They stay open until the agent has stopped.
@@ -62,14 +62,14 @@ pub(crate) struct RunningNode {
     peers: JoinHandle<()>,
 }
 
-/// The socket for applications. It stays open until all sessions have ended, because their last
-/// changes need the applications.
-struct ApplicationSocket {
+/// The sockets for applications and for `quorate attend`. They stay open until all sessions have ended,
+/// because their last changes need the applications, and their last replies may need a virtual address.
+struct LateSockets {
     shutdown: ShutdownSender,
-    serving: Option<JoinHandle<()>>,
+    serving: Vec<JoinHandle<()>>,
 }
 
-impl ApplicationSocket {
+impl LateSockets {
     fn open(
         settings: &Settings,
         sessions: &SessionService,
@@ -83,16 +83,20 @@ impl ApplicationSocket {
             admission.clone(),
             signal.clone(),
         );
-        let serving = runtime.block_on(opened)?.map(|server| runtime.spawn(server.serve(signal)));
-        Ok(Self { shutdown, serving })
+        let applications =
+            runtime.block_on(opened)?.map(|server| runtime.spawn(server.serve(signal.clone())));
+        let opened =
+            listeners::open_attend(settings, sessions.clone(), admission.clone(), signal.clone());
+        let attend = runtime.block_on(opened)?.map(|server| runtime.spawn(server.serve(signal)));
+        Ok(Self { shutdown, serving: applications.into_iter().chain(attend).collect() })
     }
 
     async fn close(self) -> Result<(), JoinError> {
         self.shutdown.request();
-        match self.serving {
-            Some(task) => task.await,
-            None => Ok(()),
+        for task in self.serving {
+            task.await?;
         }
+        Ok(())
     }
 }
 
@@ -167,9 +171,9 @@ impl SshOpener {
             }
             Some(Ok(server)) => server,
         };
-        if let Some(server) = &server {
+        if let Some(address) = server.as_ref().and_then(SshServer::address) {
             // The address is set only here, so this cannot fail.
-            ssh.set(server.address()).unwrap_or_default();
+            ssh.set(address).unwrap_or_default();
         }
         stages.send(Ok(StartupStage::Open)).await.unwrap_or_default();
         local_open.request();
@@ -210,6 +214,38 @@ fn spawn_chores(
     ]
 }
 
+/// Opens the local sockets for NETCONF and for the command line. Returns their task, and the path of the
+/// first one.
+async fn open_local(
+    settings: &Settings,
+    sessions: &SessionService,
+    admission: &AdmissionControl,
+    mut is_open: Shutdown,
+    shutdown: &Shutdown,
+) -> anyhow::Result<Option<(JoinHandle<()>, PathBuf)>> {
+    let Some((netconf, path)) =
+        listeners::open_unix(settings, sessions.clone(), admission.clone()).await?
+    else {
+        return Ok(None);
+    };
+    let (shell, shutdown) = (
+        listeners::open_shell(settings, sessions.clone(), admission.clone()).await,
+        shutdown.clone(),
+    );
+    let serve = async move {
+        // Early clients wait a moment for the agent. After the timeout they are served anyway, and the
+        // agent decides what it answers.
+        timeout(LOCAL_SOCKET_WAIT, is_open.requested()).await.unwrap_or_default();
+        let serve_shell = async {
+            if let Some(shell) = shell {
+                shell.serve(shutdown.clone()).await;
+            }
+        };
+        tokio::join!(netconf.serve(shutdown.clone()), serve_shell);
+    };
+    Ok(Some((tokio::spawn(serve), path)))
+}
+
 impl RunningNode {
     /// Starts a node and opens its local socket.
     ///
@@ -241,7 +277,7 @@ impl RunningNode {
         let transport = peer_runtime()?;
         let admission = listeners::admission(settings);
         let peers = transport.spawn(peers.serve(handle.clone(), admission.clone(), peers_shutdown));
-        let (local_open, mut is_open) = shutdown::channel();
+        let (local_open, is_open) = shutdown::channel();
         let computations = computations::threads()?;
         let threads = computations.handle().clone();
         let sessions =
@@ -251,18 +287,10 @@ impl RunningNode {
                 .with_events(events);
         monitor.show(sessions.clone(), &settings.data_dir);
         serving.extend(spawn_chores(&runtime, &sessions, &shutdown_signal));
-        let opened = listeners::open_unix(settings, sessions.clone(), admission.clone());
-        let (local_socket, unix) = runtime.block_on(opened)?.unzip();
-        if let Some(server) = local_socket {
-            let shutdown_signal = shutdown_signal.clone();
-            serving.push(runtime.spawn(async move {
-                // Early clients wait a moment for the agent. After the timeout they are served
-                // anyway, and the agent decides what it answers.
-                timeout(LOCAL_SOCKET_WAIT, is_open.requested()).await.unwrap_or_default();
-                server.serve(shutdown_signal).await;
-            }));
-        }
-        let applications = ApplicationSocket::open(settings, &sessions, &admission, &runtime)?;
+        let local = open_local(settings, &sessions, &admission, is_open, &shutdown_signal);
+        let (local, unix) = runtime.block_on(local)?.unzip();
+        serving.extend(local);
+        let applications = LateSockets::open(settings, &sessions, &admission, &runtime)?;
         let (sender, stages) = mpsc::channel(STAGES);
         let ssh = Arc::new(OnceLock::new());
         let ssh_opener = SshOpener {

@@ -50,7 +50,7 @@ impl RecordedAgent {
     }
 
     pub(super) fn take_in(&mut self, now: Now, input: Input) {
-        self.record(|_| Ok(Record::of(now, &input)));
+        self.record(|schema| Ok(Record::of(now, &input, schema)));
         self.agent.take_in(now, input);
     }
 

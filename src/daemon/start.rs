@@ -139,6 +139,7 @@ pub(crate) fn start(
         name: settings.cluster.name_or_default(),
         listens: settings.cluster.listen.is_some(),
         leads: settings.cluster.leads,
+        is_attended: settings.cluster.is_attended,
         data_directory: std::path::absolute(&settings.data_dir)?.display().to_string(),
         address: address.clone(),
         key: proof.key_digest(),

@@ -30,6 +30,19 @@ pub(crate) struct Candidate {
     stated: Stated,
 }
 
+impl Default for Candidate {
+    /// Returns a candidate without data and without edits.
+    fn default() -> Self {
+        Self::new(Revision(0), &Tree::default())
+    }
+}
+
+impl PartialEq for Candidate {
+    fn eq(&self, other: &Self) -> bool {
+        (self.base_revision, &self.tree) == (other.base_revision, &other.tree)
+    }
+}
+
 impl Candidate {
     /// Returns a candidate that equals `running`.
     pub(crate) fn new(revision: Revision, running: &Tree) -> Self {

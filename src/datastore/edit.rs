@@ -70,6 +70,16 @@ pub(crate) struct EditItem {
 }
 
 impl Edit {
+    /// Returns roughly how many bytes the data of this edit take.
+    pub(crate) fn bytes(&self) -> usize {
+        let (mut bytes, mut pending) = (0, self.nodes.iter().collect::<Vec<_>>());
+        while let Some(node) = pending.pop() {
+            bytes += size_of::<EditNode>() + node.value_bytes();
+            pending.extend(node.children());
+        }
+        bytes
+    }
+
     /// Subtracts from `steps` the computing steps that this edit takes.
     ///
     /// # Errors
@@ -82,13 +92,7 @@ impl Edit {
                 continue;
             };
             steps.take(STEPS_PER_NODE)?;
-            let bytes = match &node.value {
-                EditValue::Any(xml) => xml.len(),
-                EditValue::Leaf(text) => text.len(),
-                EditValue::Item(item) => item.value.len(),
-                EditValue::Container(_) | EditValue::Absent | EditValue::Entry(_) => 0,
-            };
-            steps.take_count(bytes / BYTES_PER_STEP)?;
+            steps.take_count(node.value_bytes() / BYTES_PER_STEP)?;
             levels.push(node.children().iter());
         }
         Ok(())
@@ -96,6 +100,15 @@ impl Edit {
 }
 
 impl EditNode {
+    fn value_bytes(&self) -> usize {
+        match &self.value {
+            EditValue::Any(xml) => xml.len(),
+            EditValue::Leaf(text) => text.len(),
+            EditValue::Item(item) => item.value.len(),
+            EditValue::Container(_) | EditValue::Absent | EditValue::Entry(_) => 0,
+        }
+    }
+
     /// Returns the child nodes in the order of the request.
     pub(crate) fn children(&self) -> &[EditNode] {
         match &self.value {

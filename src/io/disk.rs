@@ -3,6 +3,7 @@
 pub(crate) mod backup;
 pub(crate) mod read_only;
 
+use crate::io::pace;
 use crate::storage::{Disk, DiskError};
 use rustix::fs::{FallocateFlags, FlockOperation, OFlags};
 use std::collections::BTreeMap;
@@ -177,6 +178,7 @@ impl Disk for RealDisk {
     }
 
     fn read(&self, file: &str, offset: u64, length: usize) -> Result<Vec<u8>, DiskError> {
+        pace::rest();
         let read = || {
             let open = self.file(file)?;
             let mut bytes = vec![0; length];
@@ -187,6 +189,7 @@ impl Disk for RealDisk {
     }
 
     fn write(&self, file: &str, offset: u64, bytes: &[u8]) -> Result<(), DiskError> {
+        pace::rest();
         let written = self.file(file).and_then(|open| open.write_all_at(bytes, offset));
         written.map_err(|error| DiskError::of("writing", file, error))
     }

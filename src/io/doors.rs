@@ -194,8 +194,8 @@ impl AdmissionControl {
         peer: &'a AuthenticatedClient,
     ) -> Result<SessionPlace<'a>, SessionRefusal> {
         let priority = match (peer.admin, peer.transport) {
-            (true, Transport::Unix) => Priority::LocalAdministrator,
-            (true, Transport::Ssh) => Priority::Administrator,
+            (true, Transport::Unix | Transport::UnixShell) => Priority::LocalAdministrator,
+            (true, Transport::Ssh | Transport::SshShell) => Priority::Administrator,
             (false, _) => Priority::User,
         };
         let mut state = self.lock();

@@ -3,6 +3,7 @@
 
 pub(crate) mod alarms;
 pub(crate) mod applications;
+pub(crate) mod attend;
 pub(crate) mod clock;
 pub(crate) mod computations;
 pub(crate) mod descriptors;
@@ -15,6 +16,7 @@ pub(crate) mod handle;
 pub(crate) mod host;
 mod local_accounts;
 pub(crate) mod monitor;
+pub(crate) mod pace;
 pub(crate) mod password;
 pub(crate) mod peer;
 mod process;

@@ -6,9 +6,12 @@ use crate::base::identity::Identity;
 use crate::base::ids::SessionId;
 use crate::management::view::Transport;
 use crate::notification::event::EventSession;
+use crate::shell::keys::ScreenSize;
+use serde::{Deserialize, Serialize};
 use std::future::Future;
 use std::pin::Pin;
 use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::sync::oneshot;
 
 /// A client that the transport has authenticated.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -45,6 +48,8 @@ pub(crate) struct Connection {
     /// Completes when the client has stopped reading replies. The requests that it has sent can
     /// still be read, and the changes that it requested are still carried out.
     pub(crate) stopped_reading: Pin<Box<dyn Future<Output = ()> + Send>>,
+    /// Set if the client wants the command line instead of NETCONF.
+    pub(crate) shell: Option<ShellRequest>,
 }
 
 impl Connection {
@@ -60,7 +65,41 @@ impl Connection {
     ) -> Self {
         let (reader, writer) = (Box::new(reader), Box::new(writer));
         let stopped_reading = Box::pin(std::future::pending());
-        Self { peer, process: None, reader, writer, gone: Box::pin(gone), stopped_reading }
+        Self {
+            peer,
+            process: None,
+            reader,
+            writer,
+            gone: Box::pin(gone),
+            stopped_reading,
+            shell: None,
+        }
+    }
+}
+
+/// The wishes of a client of the command line.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct ShellRequest {
+    /// `None` if it has no terminal.
+    pub(crate) screen: Option<ScreenSize>,
+    /// The commands to carry out, instead of those in the input.
+    pub(crate) command: Option<String>,
+    /// Gets the end of the session. Without it, the end follows the output.
+    #[serde(skip)]
+    pub(crate) end: Option<oneshot::Sender<ShellEnd>>,
+}
+
+/// The exit status of a session of the command line, and its lines for standard error.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct ShellEnd {
+    pub(crate) status: u8,
+    pub(crate) complaints: String,
+}
+
+impl ShellEnd {
+    /// Returns the form in which it follows the output, which never has a zero byte.
+    pub(crate) fn trailer(&self) -> String {
+        format!("\0{}\n", serde_json::to_string(self).unwrap_or_default())
     }
 }
 

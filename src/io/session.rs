@@ -6,9 +6,11 @@ mod as_user;
 mod before;
 pub(crate) mod device;
 mod ending;
+pub(crate) mod shell;
 mod subscription;
 
 use super::applications::registry::Registry;
+use super::clock;
 use super::computations::{Computations, FilterError};
 use super::device::Device;
 use super::doors::{AdmissionControl, MemoryAccount};
@@ -16,15 +18,13 @@ use super::events::EventStream;
 use super::handle::AgentHandle;
 use super::service::{AuthenticatedClient, Connection, Service, SessionRefusal};
 use super::shutdown::Shutdown;
-use super::{clock, random};
-use crate::agent::event::{Answer, EndCause, Fresh, SessionEvent};
+use crate::agent::event::{Answer, EndCause, SessionEvent};
 use crate::base::ids::SessionKey;
 use crate::base::limits::{
     DRAIN_TIMEOUT_S, REPLY_CHUNK_BYTES, SESSION_END_TIMEOUT_S, WRITE_STALL_TIMEOUT_S,
 };
 use crate::base::time::Timestamp;
 use crate::management::error::{ErrorTag, ErrorType, RequestError};
-use crate::management::operational::cluster;
 use crate::management::passwords::PasswordLeafs;
 use crate::management::read::{Consistency, Read};
 use crate::management::request::{ClientName, ClusterRequest, Request};
@@ -33,12 +33,11 @@ use crate::management::view::Counters;
 use crate::nacm::rights::Rights;
 use crate::netconf::reply::{DataReply, Fill};
 use crate::netconf::session::{Session, SessionStep};
-use crate::replication::state::Authority;
 use access::{SessionAccess, SharedAccess};
 use as_user::ClientAnswer;
 use ending::Ending;
+use shell::{ShellSession, Streams};
 use std::future::{Future, poll_fn};
-use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::{Pin, pin};
 use std::sync::Arc;
@@ -185,25 +184,36 @@ impl SessionService {
 
 impl Service for SessionService {
     async fn serve(&self, connection: Connection) -> Result<EndCause, SessionRefusal> {
-        let Connection { peer, reader, writer, gone, stopped_reading, .. } = connection;
+        let Connection { peer, reader, writer, gone, mut stopped_reading, shell, .. } = connection;
         let counters = Arc::new(Counters::default());
         // Subscribe before the session is open, so that no event about it is missed.
         let mut ends = self.agent.ends();
         let key = self.open(&peer, Arc::clone(&counters)).await.map_err(SessionRefusal)?;
         let (session, user) = (key.id.0, peer.identity.user.as_str());
         tracing::debug!(session, user, source = peer.source_host, "session opened");
-        let conversation = Conversation {
-            sessions: self,
-            access: SessionAccess::new(self, &peer),
-            machine: Session::new(Arc::clone(&self.server), counters),
-            key,
-            user: Arc::from(&*peer.identity.user),
-            reader,
-            writer,
-            stopped_reading,
-            memory: self.admission.account(peer.owner()),
-            read_at: clock::now(),
-            subscription: None,
+        let conversation = async {
+            if let Some(request) = shell {
+                let session =
+                    ShellSession::run(self, &peer, key, Streams { reader, writer }, request);
+                return tokio::select! {
+                    cause = Box::pin(session) => cause,
+                    () = &mut stopped_reading => EndCause::Dropped,
+                };
+            }
+            let conversation = Conversation {
+                sessions: self,
+                access: SessionAccess::new(self, &peer),
+                machine: Session::new(Arc::clone(&self.server), counters),
+                key,
+                user: Arc::from(&*peer.identity.user),
+                reader,
+                writer,
+                stopped_reading: stopped_reading.as_mut(),
+                memory: self.admission.account(peer.owner()),
+                read_at: clock::now(),
+                subscription: None,
+            };
+            conversation.run().await
         };
         // The first of these events ends the session. Nothing more is written after it, so a reply
         // can stay incomplete.
@@ -212,7 +222,7 @@ impl Service for SessionService {
             cause = ends.wait_for(key.id) => cause,
             () = gone => EndCause::Dropped,
             () = self.drained() => EndCause::Shutdown,
-            cause = caught(conversation.run()) => cause.unwrap_or_else(|| {
+            cause = caught(conversation) => cause.unwrap_or_else(|| {
                 tracing::error!(session, "closed a session because of a panic, the node continues");
                 EndCause::Failed
             }),
@@ -246,7 +256,7 @@ struct Conversation<'a> {
     user: Arc<str>,
     reader: Box<dyn AsyncRead + Unpin + Send>,
     writer: Box<dyn AsyncWrite + Unpin + Send>,
-    stopped_reading: Pin<Box<dyn Future<Output = ()> + Send>>,
+    stopped_reading: Pin<&'a mut (dyn Future<Output = ()> + Send)>,
     memory: MemoryAccount,
     /// The time of the last successful read from the client.
     read_at: Timestamp,
@@ -374,20 +384,10 @@ impl Conversation<'_> {
         request: ClusterRequest,
         transaction: Option<ClientName>,
     ) -> Result<(), Ending> {
-        let view = self.sessions.agent.view();
-        let rights = match self.access.begin(&view, cluster::MODULE, request.name()).await {
-            Ok(rights) => rights,
+        let (rights, fresh) = match self.access.begin_cluster(&request).await {
+            Ok(begun) => begun,
             Err(error) => return self.refuse(error).await,
         };
-        // Create random numbers and keys here, because the agent has no source of them.
-        let mut fresh = Fresh { random: random::bytes()?, authority: None };
-        if let ClusterRequest::Init { name, .. } = &request {
-            fresh.authority = Some(new_authority(name)?);
-        }
-        // Log the request and not its answer, because the operation may take effect without one.
-        if !matches!(request, ClusterRequest::Outcome { .. }) {
-            self.access.note_cluster_operation();
-        }
         let (session, scope) = (self.key, self.machine.scope());
         self.ask(
             SessionEvent::Cluster { session, message_id, request, transaction, scope, fresh },
@@ -420,7 +420,14 @@ impl Conversation<'_> {
             Some(Answer::Provisional) => self.machine.answered_provisionally(),
             Some(Answer::Output(elements)) => self.machine.output(&elements),
             Some(Answer::Errors(errors)) => self.machine.answered(Err(errors)),
-            Some(Answer::Refused(_) | Answer::Opened(_) | Answer::Admitted(_)) | None => {
+            Some(
+                Answer::Refused(_)
+                | Answer::Opened(_)
+                | Answer::Admitted(_)
+                | Answer::Permit(_)
+                | Answer::Earlier(..),
+            )
+            | None => {
                 return Err(Ending::AgentGone);
             }
         };
@@ -504,20 +511,8 @@ impl Conversation<'_> {
         Ok(if read == 0 { InputOutcome::End } else { InputOutcome::Bytes })
     }
 
-    /// Writes everything. The client can read as slowly as it wants, but it must not stop.
     async fn write(&mut self, bytes: &[u8]) -> Result<(), Ending> {
-        let mut rest = bytes;
-        while !rest.is_empty() {
-            let write = self.writer.write(rest);
-            let written = timeout(self.sessions.limits.write_stall_timeout, write)
-                .await
-                .map_err(|_elapsed| Ending::WriteStall)??;
-            rest = match rest.get(written..) {
-                Some(rest) if written > 0 => rest,
-                Some(_) | None => return Err(Ending::WriteStall),
-            };
-        }
-        Ok(())
+        write_all(&mut self.writer, bytes, self.sessions.limits.write_stall_timeout).await
     }
 
     async fn flush(&mut self) -> Result<(), Ending> {
@@ -527,6 +522,20 @@ impl Conversation<'_> {
             .map_err(|_elapsed| Ending::WriteStall)?
             .map_err(Ending::Transport)
     }
+}
+
+/// Writes everything. The client can read as slowly as it wants, but it must not stop for `limit`.
+async fn write_all(
+    writer: &mut (impl AsyncWrite + Unpin),
+    mut rest: &[u8],
+    limit: Duration,
+) -> Result<(), Ending> {
+    while !rest.is_empty() {
+        let written =
+            timeout(limit, writer.write(rest)).await.map_err(|_elapsed| Ending::WriteStall)??;
+        rest = rest.get(written..).filter(|_| written > 0).ok_or(Ending::WriteStall)?;
+    }
+    Ok(())
 }
 
 fn filter_failed(why: FilterError) -> RequestError {
@@ -553,10 +562,6 @@ fn filter_failed(why: FilterError) -> RequestError {
         ),
     };
     RequestError::new(ErrorType::Application, ErrorTag::ResourceDenied, message).tagged(app_tag)
-}
-
-fn new_authority(cluster: &str) -> io::Result<Authority> {
-    super::peer::authority::create(cluster).map_err(io::Error::other)
 }
 
 /// Returns the error for an operation that the node cannot carry out in its current phase.

@@ -3,7 +3,7 @@
 use super::alarms::tracker::DatedAlarm;
 use super::health::why_closed;
 use super::server::Server;
-use super::view::{ClusterState, NodePhase, Transport, View};
+use super::view::{ClusterState, NodePhase, View};
 use std::fmt::{self, Display, Write as _};
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -262,15 +262,13 @@ fn add_alarms(page: &mut MetricsPage, alarms: &[DatedAlarm]) {
 }
 
 fn add_sessions(page: &mut MetricsPage, view: &View, server: &Server) {
-    let open = |transport| view.sessions.iter().filter(|one| one.transport == transport).count();
+    let open =
+        |is_local| view.sessions.iter().filter(|one| one.transport.is_local() == is_local).count();
     page.add_family(
         MetricKind::Gauge,
         "quorate_sessions",
         "Open sessions of this node.",
-        [
-            ([("transport", "ssh")], open(Transport::Ssh)),
-            ([("transport", "unix")], open(Transport::Unix)),
-        ],
+        [([("transport", "ssh")], open(false)), ([("transport", "unix")], open(true))],
     );
     let statistics = &server.statistics;
     let counters = &statistics.counters;

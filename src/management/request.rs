@@ -3,6 +3,7 @@
 use crate::base::ids::{RequestDigest, SessionId};
 use crate::base::policy::Policy;
 use crate::base::time::Timestamp;
+use crate::datastore::candidate::Candidate;
 pub(crate) use crate::datastore::edit::Edit;
 use crate::datastore::layout::LayoutPaths;
 pub(crate) use crate::datastore::store::Datastore;
@@ -38,6 +39,8 @@ pub(crate) enum Request {
     Validate { source: ConfigSource },
     /// `<edit-data>` (RFC 8526, 3.1.2).
     EditData { target: Datastore, edit: Edit },
+    /// An operation on a candidate that belongs to one session.
+    Transact(Box<Transaction>),
 }
 
 impl Request {
@@ -56,11 +59,15 @@ impl Request {
             Self::CancelCommit { .. } => "cancel-commit",
             Self::Validate { .. } => "validate",
             Self::EditData { .. } => "edit-data",
+            Self::Transact(transaction) => transaction.kind.operation(),
         }
     }
 
     /// Returns whether the request asks for another content of running.
     pub(crate) fn changes_running(&self) -> bool {
+        if let Self::Transact(transaction) = self {
+            return transaction.kind.operation() == "commit";
+        }
         matches!(
             self,
             Self::Commit(_)
@@ -86,9 +93,57 @@ impl Request {
             | Self::KillSession { .. }
             | Self::Commit(_)
             | Self::DiscardChanges
+            | Self::Transact(_)
             | Self::CancelCommit { .. } => None,
         }
     }
+}
+
+/// The beginning of the persist-id of a confirmed commit of the command line.
+pub(crate) const SHELL_PERSIST_PREFIX: &str = "cli-";
+
+/// A check or a commit of the candidate of one session.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Transaction {
+    /// A recording stores it separately, because its encoding needs the schema.
+    #[serde(skip)]
+    pub(crate) candidate: Candidate,
+    pub(crate) kind: TransactionKind,
+    pub(crate) comment: Option<String>,
+    /// New random bytes, for a persist-id.
+    pub(crate) random: [u8; 16],
+}
+
+/// The purpose of a `Transaction`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum TransactionKind {
+    Check,
+    /// Commits the candidate, and confirms the commit that waits for it.
+    Commit,
+    Confirmed {
+        timeout_s: u32,
+    },
+    /// Undoes the commit that waits for confirmation. The candidate is not used.
+    Cancel,
+}
+
+impl TransactionKind {
+    /// Returns the operation of NETCONF whose access rules apply.
+    pub(crate) fn operation(self) -> &'static str {
+        match self {
+            Self::Check => "validate",
+            Self::Commit | Self::Confirmed { .. } => "commit",
+            Self::Cancel => "cancel-commit",
+        }
+    }
+}
+
+/// An earlier revision of running.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum RevisionName {
+    Number(u64),
+    /// The revision before so many commits.
+    Back(usize),
 }
 
 /// An operation of the module `quorate-cluster` (`yang/quorate-cluster.yang`).

@@ -1,6 +1,7 @@
 //! The state that sessions read. It is immutable and shared.
 
 use super::access::Enforcement;
+use crate::attend::AttendTrouble;
 use crate::base::ids::{Digest, SessionId};
 use crate::base::time::WallTime;
 use crate::datastore::layout::{DataClass, LayoutPaths};
@@ -156,6 +157,10 @@ pub(crate) struct ClusterState {
     /// True if the writes of this node take too long, or its thread is too late (PROTOCOL L10).
     pub(crate) is_disk_slow: bool,
     pub(crate) is_thread_slow: bool,
+    /// The reason why this node could not serve at the virtual addresses (PROTOCOL VA5).
+    pub(crate) attend_trouble: Option<AttendTrouble>,
+    /// The virtual addresses that are set on this machine, with their interfaces.
+    pub(crate) held_addresses: Option<String>,
     /// The event time of the last change, if it is far ahead of the clock of this node.
     pub(crate) events_ahead: Option<WallTime>,
     /// Digests of the unused join tokens. They are not shown to clients.
@@ -345,6 +350,9 @@ pub(crate) enum Transport {
     Ssh,
     /// The local socket.
     Unix,
+    /// The command line, in the same two ways.
+    SshShell,
+    UnixShell,
 }
 
 impl Transport {
@@ -353,7 +361,17 @@ impl Transport {
         match self {
             Self::Ssh => "ssh",
             Self::Unix => "unix",
+            Self::SshShell => "ssh-cli",
+            Self::UnixShell => "unix-cli",
         }
+    }
+
+    pub(crate) fn is_local(self) -> bool {
+        matches!(self, Self::Unix | Self::UnixShell)
+    }
+
+    pub(crate) fn is_shell(self) -> bool {
+        matches!(self, Self::SshShell | Self::UnixShell)
     }
 }
 
@@ -395,6 +413,8 @@ pub(crate) struct PendingCommit {
     pub(crate) owner: Blocker,
     /// True if it has a persist-id.
     pub(crate) is_persistent: bool,
+    /// True if it was made on the command line, where it can also be ended.
+    pub(crate) is_of_shell: bool,
 }
 
 /// The statistics of all sessions of this node since its start (RFC 6022, 2.1.5).

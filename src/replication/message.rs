@@ -96,6 +96,9 @@ pub(crate) enum PeerMessage {
     RequestFor(SmolStr, Box<TxRequest>),
     /// Replaces `ScopedPrepare` while data are node-local: the diff changes the view of this member.
     PrepareFor(SmolStr, Box<Prepare>, Box<VoteScope>),
+    /// To all members: the virtual addresses of this term and all earlier ones are gone for good
+    /// (PROTOCOL VA3). From the feature level `ADDRESSES` on.
+    Vacated { term: Term },
 }
 
 /// The connection for a message. Bulk data have a connection of their own, so that they never delay
@@ -492,6 +495,7 @@ impl PeerMessage {
             | Self::Rebuild { .. }
             | Self::Restored
             | Self::Reaches(_)
+            | Self::Vacated { .. }
             | Self::Quarantined { .. } => Lane::Prompt,
             Self::Request(_)
             | Self::Abort { .. }

@@ -389,7 +389,10 @@ impl World {
         reply: ReplyTo,
         answer: Answer,
     ) -> Result<(), Violation> {
-        if self.join_answered(reply, &answer)? || self.proof_answered(reply, &answer)? {
+        if self.report_answered(n, reply, &answer)?
+            || self.join_answered(reply, &answer)?
+            || self.proof_answered(reply, &answer)?
+        {
             return Ok(());
         }
         let Some(c) = self.replies.remove(&reply) else { return Ok(()) };

@@ -3,6 +3,7 @@
 use super::node::Shown;
 use super::oracle::Violation;
 use super::world::{MS, World, WorldEvent};
+use crate::agent::effects::SnapshotPurpose;
 use crate::agent::effects::{
     DivergedData, Lease, MemberList, NextStart, Persist, Rejoin, SendSnapshot, StartedEvaluation,
     ToPeer,
@@ -163,7 +164,7 @@ impl crate::agent::effects::Environment for Host<'_> {
         Ok(())
     }
 
-    fn want_snapshot(&mut self) -> Result<(), Self::End> {
+    fn want_snapshot(&mut self, _: SnapshotPurpose) -> Result<(), Self::End> {
         self.life()?.snapshot_at = 0;
         Ok(())
     }

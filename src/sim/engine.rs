@@ -226,6 +226,7 @@ impl World {
             lineage: Lineage(1),
             listens: false,
             leads: !self.is_witness(n),
+            is_attended: !self.attendants.is_empty(),
             data_directory: String::new(),
             key: Digest([8; 32]),
             rejoin_secret: [9; 16],
@@ -549,6 +550,9 @@ impl World {
         let node = &mut self.nodes[n];
         node.disk.restart(death.unsynced);
         node.paused_until = 0;
+        if let Some(attendant) = self.attendants.get_mut(n).filter(|_| death.power) {
+            *attendant = super::address::SimAttendant::default();
+        }
         if death.power {
             node.clock.offset_us = self.chance.below(1_000_000_000_000);
         }

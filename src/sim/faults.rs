@@ -66,6 +66,11 @@ impl World {
         }
         let wait = self.chance.below(2 * self.faults.every_us) + MS;
         self.after(wait, WorldEvent::Fault);
+        self.cause_fault()
+    }
+
+    /// Causes a random fault, if the run has such faults.
+    pub(super) fn cause_fault(&mut self) -> Result<(), Violation> {
         let n = self.victim_of_fault();
         let faults = self.faults;
         match self.chance.below(17) {

@@ -13,6 +13,7 @@
     reason = "the simulator stops at the first error, and is never shipped"
 )]
 
+mod address;
 mod alone;
 mod applications;
 mod clients;
@@ -72,13 +73,15 @@ const PROBE_US: u64 = 15_000 * MS;
 pub struct Options {
     /// The number of nodes.
     pub nodes: usize,
+    /// True if a virtual address moves again and again, instead of clients that work.
+    pub is_attended: bool,
     rules: Rules,
 }
 
 impl Options {
     /// Returns the options for this number of nodes, with all rules enabled.
     pub fn new(nodes: usize) -> Self {
-        Self { nodes, rules: Rules::default() }
+        Self { nodes, is_attended: false, rules: Rules::default() }
     }
 
     /// Disables the rule with this name, or several rules as `ONE+OTHER`. Returns `None` if there
@@ -111,8 +114,16 @@ pub struct Report {
 
 /// Runs the simulation with this seed. A panic of a node is also a violation.
 pub fn simulate(seed: u64, options: Options, model: &Model, sink: Option<Sink>) -> Report {
+    // Such seeds begin with the newest feature level. A few runs keep the oldest one.
+    let seed = if options.is_attended && seed % 50 != 49 {
+        seed.wrapping_mul(17).wrapping_add(9)
+    } else {
+        seed
+    };
     let mut world = World::new(seed, options.nodes, model, options.rules, sink);
-    let outcome = catch_unwind(AssertUnwindSafe(|| world.live()));
+    let outcome = catch_unwind(AssertUnwindSafe(|| {
+        if options.is_attended { world.live_attended() } else { world.live() }
+    }));
     let violation = match outcome {
         Ok(Ok(())) => None,
         Ok(Err(violation)) => Some(violation),

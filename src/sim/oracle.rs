@@ -114,6 +114,8 @@ pub struct Counts {
     pub transfers: u64,
     /// Changes of policy.
     pub policies: u64,
+    /// Changes of the holder of the virtual address.
+    pub address_changes: u64,
     /// Requests to raise the feature level that were answered with ok.
     pub upgrades: u64,
     /// Snapshots that were sent to other nodes.
@@ -156,6 +158,7 @@ impl std::ops::AddAssign for Counts {
         self.joint += other.joint;
         self.transfers += other.transfers;
         self.policies += other.policies;
+        self.address_changes += other.address_changes;
         self.upgrades += other.upgrades;
         self.snapshots_sent += other.snapshots_sent;
         self.evaluations += other.evaluations;
@@ -181,7 +184,7 @@ impl fmt::Display for Counts {
              {} long writes, \
              {} stacked votes, {} edits of applications, {} changes in views, \
              {} refused for other views, {} provisional, {} terms of witnesses, {} separations, \
-             {} takeovers",
+             {} takeovers, {} changes of the address",
             self.acknowledged,
             self.refused,
             self.unknown,
@@ -207,7 +210,8 @@ impl fmt::Display for Counts {
             self.provisional,
             self.witness_terms,
             self.separations,
-            self.takeovers
+            self.takeovers,
+            self.address_changes
         )
     }
 }

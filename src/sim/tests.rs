@@ -263,6 +263,32 @@ fn planted_bugs_of_the_ways_out_of_trouble_are_detected() {
     }
 }
 
+fn attended() -> Options {
+    Options { is_attended: true, ..Options::new(3) }
+}
+
+#[test]
+fn a_virtual_address_never_has_two_holders() {
+    let report = simulate(0, attended(), &Model::new(), None);
+    assert!(report.violation.is_none() && report.counts.address_changes > 30, "{report:?}");
+}
+
+#[test]
+fn planted_bugs_of_virtual_addresses_are_detected() {
+    let model = Model::new();
+    for (rule, hint) in [
+        ("address-is-proven", 0),
+        ("address-outlasted", 0),
+        ("each-term-vacates", 0),
+        ("vacated-after-release", 0),
+    ] {
+        let options = attended().planted(rule).expect("the rule exists");
+        let found = |seed| simulate(seed, options, &model, None).violation;
+        let mut violations = std::iter::once(hint).chain(0..100).filter_map(found);
+        assert!(violations.any(|found| found.property == "S30"), "{rule}");
+    }
+}
+
 #[test]
 fn the_planted_bug_of_events_is_detected() {
     notices("event-times-rise", 3, (0, 20), &["S26"]);

@@ -1,5 +1,6 @@
 //! The state of a run: virtual time, scheduled events, nodes, network and clients.
 
+use super::address::SimAttendant;
 use super::applications::{ApplicationEvent, Cast};
 use super::clients::SimClient;
 use super::faults::Faults;
@@ -118,6 +119,8 @@ pub(super) enum WorldEvent {
     },
     Fault,
     Outage,
+    /// The process `quorate attend` of a node acts.
+    Attend(usize),
     /// A new node wants to join.
     Join,
 }
@@ -212,6 +215,9 @@ pub(super) struct World {
     pub(super) seed: u64,
     /// The value that the links between the nodes need, while that is tested (see `separation.rs`).
     pub(super) link_value: Option<LinkValue>,
+    /// The process `quorate attend` of each node, if the run has a virtual address (see `address.rs`).
+    pub(super) attendants: Vec<SimAttendant>,
+    pub(super) last_holder: Option<usize>,
 }
 
 impl World {
@@ -236,10 +242,8 @@ impl World {
             weather.latency_us = (30 * MS, 50 * MS);
         }
         let state = first_state(size, Seed(u128::from(chance.next())), first_level(seed));
-        let nodes: Vec<Node> = (0..size)
-            .zip(1..)
-            .map(|(n, id)| new_node(Incarnation(id), format!("node-{n}"), &mut chance))
-            .collect();
+        let node = |(n, id)| new_node(Incarnation(id), format!("node-{n}"), &mut chance);
+        let nodes: Vec<Node> = (0..size).zip(1..).map(node).collect();
         let founders = nodes.iter().map(|node| node.incarnation).collect();
         let participants = u32::try_from(chance.below(6).saturating_sub(3)).unwrap_or(0);
         let participants = participants.max(u32::from(is_hostile));
@@ -298,6 +302,8 @@ impl World {
             phase: WorldPhase::Faults,
             seed,
             link_value: None,
+            attendants: Vec::new(),
+            last_holder: None,
             chance,
         }
     }
@@ -476,6 +482,7 @@ impl World {
             WorldEvent::Read { client, required } => self.reading(client, required),
             WorldEvent::Show { client, shown, required } => self.show_read(client, shown, required),
             WorldEvent::Fault => self.fault(),
+            WorldEvent::Attend(node) => self.attend(node),
             WorldEvent::Outage => self.outage(),
             WorldEvent::Join => {
                 self.ask_to_join();

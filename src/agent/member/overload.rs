@@ -145,6 +145,8 @@ impl Agent {
             Some("about to end")
         } else if self.is_witness(self.parameters.incarnation) {
             Some("a witness")
+        } else if self.attend_trouble().is_some() {
+            Some("not able to serve at the virtual addresses")
         } else if self.room.is_full() {
             Some("out of disk space")
         } else if self.member.overload.disk.is_over {
@@ -161,8 +163,9 @@ impl Agent {
     /// stand for election.
     pub(in crate::agent) fn hand_over_if_overloaded(&mut self, now: Now) {
         let led_ms = now.monotonic.ms_since(self.leader.since());
-        let is_new =
-            led_ms < LEAD_AT_LEAST_MS && !self.member.overload.ends && self.parameters.leads;
+        // A new leader takes all members for fit, until their keepalives have come or are overdue.
+        let least_ms = self.attend_trouble().map_or(LEAD_AT_LEAST_MS, |_| 3 * KEEPALIVE_MS);
+        let is_new = led_ms < least_ms && !self.member.overload.ends && self.parameters.leads;
         let idle = self.peers.alone || !self.is_overloaded() || is_new;
         if idle || self.node.transferring_to().is_some() {
             return;

@@ -180,8 +180,10 @@ impl Agent {
                 self.view_is_stale = true;
                 Answer::Ok
             }
+            SessionEvent::Attend(report) => return self.attend(now, reply, report),
             SessionEvent::Request { .. }
             | SessionEvent::Cluster { .. }
+            | SessionEvent::Earlier(_)
             | SessionEvent::Initial { .. } => Answer::Errors(vec![fault::not_ready()]),
             SessionEvent::Read { .. } | SessionEvent::Join(_) => {
                 Answer::Refused(QUARANTINED.to_owned())

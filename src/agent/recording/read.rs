@@ -1,10 +1,15 @@
 //! Reads recordings.
 
-use super::{BEGINNING, ConversionRecord, LENGTH_BYTES, Record, StartRecord};
+use super::{BEGINNING, CandidateRecord, ConversionRecord, LENGTH_BYTES, Record, StartRecord};
+use crate::agent::asked::decode_tree;
+use crate::agent::event::SessionEvent;
 use crate::agent::input::{AgentStart, Input};
 use crate::agent::member::start::Conversion;
 use crate::base::rules::Rules;
+use crate::datastore::candidate::Candidate;
 use crate::datastore::running::LocalDifference;
+use crate::datastore::stated::Stated;
+use crate::management::request::Request;
 use crate::replication::message::PeerMessage;
 use crate::replication::snapshot::{SnapshotDecoder, SnapshotError};
 use crate::replication::state::State;
@@ -65,6 +70,27 @@ impl StartRecord {
             rules: Rules::default(),
             schema: Arc::new(schema),
         })
+    }
+}
+
+impl CandidateRecord {
+    /// Puts the candidate back into the input with which it was recorded.
+    pub(crate) fn restore(self, input: &mut Input, schema: &Schema) -> Result<(), String> {
+        let Self { base_revision, base, tree, stated, footprint, seed } = self;
+        let decode = |bytes: Vec<u8>| decode_tree(&bytes, schema, seed);
+        let stated = stated.map(decode).transpose()?.map_or(Stated::Everything, Stated::Nodes);
+        if let Input::Session(_, SessionEvent::Request { request: Request::Transact(it), .. }) =
+            input
+        {
+            it.candidate = Candidate::from_parts(
+                base_revision,
+                decode(base)?,
+                decode(tree)?,
+                footprint,
+                stated,
+            );
+        }
+        Ok(())
     }
 }
 

@@ -120,7 +120,7 @@ impl Agent {
                 "this node has no configuration, or it has diverged: see `quorate cluster status`",
             ));
         }
-        self.effects.snapshot_wanted |= self.facts.snapshot_index < self.applied;
+        self.effects.backup_wanted |= self.facts.snapshot_index < self.applied;
         let revision =
             self.state.confirmed.as_ref().map_or(self.state.revision, |it| it.base_revision);
         Ok(Answer::Output(vec![
@@ -266,7 +266,9 @@ impl Agent {
         {
             return Answer::Output(Vec::new());
         }
-        let RequestContent::Control(body) = &asked.content else { return Answer::Ok };
+        let RequestContent::Control(body) = &asked.content else {
+            return Answer::Ok;
+        };
         match &**body {
             Control::Token(token) => {
                 let secret = self.session.token_secrets.remove(&token.digest).unwrap_or_default();

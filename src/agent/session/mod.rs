@@ -5,6 +5,7 @@ pub(in crate::agent) mod candidate;
 mod cluster;
 pub(in crate::agent) mod kill;
 pub(in crate::agent) mod pending;
+mod private;
 mod reads;
 pub(in crate::agent) mod requests;
 pub(in crate::agent) mod sessions;

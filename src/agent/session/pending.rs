@@ -39,6 +39,8 @@ pub(in crate::agent) struct Pending {
     pub(in crate::agent) candidate: bool,
     pub(in crate::agent) asked: LeaderRequest,
     pub(super) source: Option<RequestSource>,
+    /// For a commit of a candidate: whether it confirms another one. This outlasts the content of `asked`.
+    pub(super) confirms: Option<bool>,
     /// The term of the leader to which the request was last sent, or 0 if it was never sent.
     term: Term,
     given: Timestamp,
@@ -129,6 +131,7 @@ impl Agent {
         let pending = Pending {
             reply,
             candidate,
+            confirms: asked.content.change().and_then(RequestedChange::confirms),
             asked,
             source: open.map(|open| open.source.clone()),
             term: Term(0),
@@ -412,7 +415,8 @@ impl Agent {
         }
         self.forget_refusal(&pending.asked);
         if let Some(reply) = pending.reply {
-            let answer = self.answer_of(&pending.asked);
+            let answer =
+                self.transaction_answer(&pending).unwrap_or_else(|| self.answer_of(&pending.asked));
             self.answer(reply, answer);
         }
         if pending.candidate {

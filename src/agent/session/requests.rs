@@ -14,7 +14,7 @@ use crate::datastore::store::Datastore;
 use crate::management::error::RequestError;
 use crate::management::request::ViewScope;
 use crate::management::request::{Commit, ConfigSource, Request, TestOption};
-use crate::nacm::configuration::names_nacm;
+use crate::nacm::configuration::{changed_rules, names_nacm};
 use crate::replication::confirmed::{CommitParameters, commit_step};
 use crate::replication::state::LockTarget;
 use crate::yang::tree::Tree;
@@ -61,9 +61,10 @@ impl Agent {
             }
             Request::Validate { source } => is_candidate(source),
             Request::Commit(_) | Request::DiscardChanges => true,
-            Request::CloseSession | Request::KillSession { .. } | Request::CancelCommit { .. } => {
-                false
-            }
+            Request::CloseSession
+            | Request::KillSession { .. }
+            | Request::Transact(_)
+            | Request::CancelCommit { .. } => false,
         }
     }
 
@@ -108,6 +109,20 @@ impl Agent {
                 Ok(())
             }
             Request::Commit(commit) => self.commit(now, from, commit),
+            Request::Transact(transaction) => {
+                if !self.state.has_access_control()
+                    && changed_rules(
+                        &self.schema,
+                        transaction.candidate.base(),
+                        transaction.candidate.tree(),
+                    )
+                    .is_some()
+                {
+                    return Err(vec![fault::not_upgraded("access control")]);
+                }
+                self.transact(now, from, *transaction);
+                Ok(())
+            }
             Request::DiscardChanges => self.discard_changes(from),
             Request::CancelCommit { persist_id } => {
                 self.order_change(now, from, RequestedChange::Cancel { persist_id }, false);

@@ -12,7 +12,7 @@ use crate::base::limits::EARLY_SESSIONS_MAX;
 use crate::base::time::Now;
 use crate::management::request::ClientName;
 use crate::management::request::ViewScope;
-use crate::management::view::{SessionState, Transport};
+use crate::management::view::SessionState;
 use crate::nacm::configuration::Nacm;
 use crate::replication::entry::{NamedRequest, Task};
 use crate::replication::limits::SESSION_ID_BLOCK;
@@ -156,7 +156,7 @@ impl Agent {
     /// Opens a session before the node is ready. The local socket is open from the beginning, so
     /// that administrators can see the state and use the operations of the cluster (PROTOCOL M3).
     fn open_before_ready(&mut self, reply: ReplyTo, client: Client) {
-        let may_enter = client.transport == Transport::Unix && client.admin;
+        let may_enter = client.transport.is_local() && client.admin;
         if may_enter
             && self.session.open.range(SessionId(FIRST_EARLY_ID)..).count() < EARLY_SESSIONS_MAX
         {

@@ -274,7 +274,7 @@ impl Cluster {
                     all.for_each(|one| super::evaluate(&mut node.agent, now, one));
                 }
             }
-            if effects.snapshot_wanted {
+            if effects.snapshot_wanted || effects.backup_wanted {
                 let snapshot = node.agent.snapshot();
                 let meta = snapshot.meta.clone();
                 node.snapshots.insert(meta.position.index, snapshot);

@@ -1,8 +1,8 @@
 //! `quorate applications`: lists the applications of this node.
 
 use super::state::{self, ClusterStatus};
+use crate::base::table::Table;
 use crate::cli::client::{NetconfClient, XmlElement};
-use crate::cli::table::Table;
 use crate::daemon::configuration::DEFAULT_SOCKET;
 use clap::Args;
 use serde::Serialize;

@@ -3,8 +3,8 @@
 use super::advice::{Severity, advice};
 use super::alarms::AlarmStatus;
 use super::state::{self, ClusterStatus, MemberStatus};
+use crate::base::table::Table;
 use crate::cli::client::NetconfClient;
-use crate::cli::table::Table;
 use crate::management::alarms::{POLICY_NEEDS_MEMBER, duration};
 
 /// Returns the state as a page of text or as JSON, and the exit status.
@@ -36,6 +36,7 @@ pub(super) fn why_not_serving(state: &ClusterStatus) -> Option<String> {
 
 fn page(state: &ClusterStatus) -> String {
     let mut text = heading(state);
+    text.extend(state.virtual_addresses.iter().map(|it| format!("Address    {it}\n")));
     if !state.members.is_empty() {
         text.push('\n');
         text.push_str(&members(state).to_string());

@@ -85,13 +85,7 @@ impl ApplicationSettings {
     }
 }
 
-/// Returns `applications.sock` for `netconf.sock`, and `NAME-applications.sock` for any other socket,
-/// so that several agents can share a directory.
 fn beside(netconf: &UnixListen) -> UnixListen {
     let UnixListen::At(netconf) = netconf else { return UnixListen::Off };
-    let name = netconf.file_name().unwrap_or_default().to_string_lossy();
-    UnixListen::At(netconf.with_file_name(match name.strip_suffix(".sock").unwrap_or(&name) {
-        "netconf" => "applications.sock".to_owned(),
-        stem => format!("{stem}-applications.sock"),
-    }))
+    UnixListen::At(super::socket_beside(netconf, "applications"))
 }

@@ -27,6 +27,8 @@ pub(super) struct ConfigurationFile {
     #[serde(default)]
     pub(super) ssh: SshTable,
     #[serde(default)]
+    pub(super) call_home: CallHomeTable,
+    #[serde(default)]
     pub(super) unix: UnixTable,
     #[serde(default)]
     pub(super) applications: ApplicationsTable,
@@ -55,6 +57,14 @@ pub(super) struct SshTable {
     pub(super) auth_attempts_max: Option<Bounded<1, 100>>,
     pub(super) auth_timeout_s: Option<Bounded<1, DAY_S>>,
     pub(super) unauthenticated_max: Option<Bounded<1, 65_535>>,
+}
+
+/// The table `[call-home]`.
+#[derive(Debug, Default, Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "kebab-case")]
+pub(super) struct CallHomeTable {
+    #[serde(default)]
+    pub(super) addresses: Vec<HostPort>,
 }
 
 /// The table `[unix]`.
@@ -131,6 +141,7 @@ pub(super) struct ClusterTable {
     #[serde(default)]
     pub(super) contacts: Vec<HostPort>,
     pub(super) leads: Option<bool>,
+    pub(super) attended: Option<bool>,
     pub(super) reads: Option<Consistency>,
     pub(super) minority_reads: Option<MinorityReads>,
     pub(super) read_wait_ms: Option<Bounded<0, 60_000>>,

@@ -20,8 +20,8 @@ use crate::base::limits::{
 use crate::base::token::JoinToken;
 use crate::io::password::PasswordHash;
 use crate::io::session::MinorityReads;
+use crate::io::ssh::authorized_keys::AuthorizedKey;
 use crate::management::read::Consistency;
-use russh::keys::PublicKey;
 use std::collections::BTreeSet;
 use std::io::{self, Read};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -55,6 +55,8 @@ pub(crate) struct Settings {
     pub(crate) data_converter: Option<PathBuf>,
     pub(crate) data_converter_timeout_s: u64,
     pub(crate) ssh: SshTransportSettings,
+    /// The `host:port` of each manager that the leader calls (RFC 8071).
+    pub(crate) call_home: BTreeSet<String>,
     pub(crate) unix: LocalSocketSettings,
     pub(crate) applications: ApplicationSettings,
     pub(crate) users: Vec<User>,
@@ -92,7 +94,7 @@ pub(crate) struct LocalSocketSettings {
 pub(crate) struct User {
     pub(crate) name: String,
     pub(crate) password_hash: Option<PasswordHash>,
-    pub(crate) authorized_keys: Vec<PublicKey>,
+    pub(crate) authorized_keys: Vec<AuthorizedKey>,
     pub(crate) authorized_keys_file: Option<PathBuf>,
     /// True if the user may call the operations on the cluster.
     pub(crate) admin: bool,
@@ -136,6 +138,8 @@ pub(crate) struct ClusterSettings {
     pub(crate) contacts: Vec<String>,
     /// False for a witness.
     pub(crate) leads: bool,
+    /// True if `quorate attend` runs beside this node.
+    pub(crate) is_attended: bool,
     /// The consistency of reads whose client does not request one.
     pub(crate) reads: Consistency,
     pub(crate) minority_reads: MinorityReads,
@@ -252,6 +256,10 @@ impl Settings {
         let data_dir =
             flags.data_dir.or(file.data_dir).unwrap_or_else(|| PathBuf::from(DEFAULT_DATA_DIR));
         let unix = LocalSocketSettings::merge(flags.unix, &file.unix);
+        if cluster.is_attended && unix.path == UnixListen::Off {
+            return Err("cluster.attended: `quorate attend` needs the local socket, which is off"
+                .to_owned());
+        }
         Ok(Self {
             yang_dirs: list(flags.yang_dirs, file.yang_dirs),
             modules: list(flags.modules, file.modules),
@@ -263,6 +271,7 @@ impl Settings {
                 .data_converter_timeout_s
                 .map_or(DATA_CONVERTER_TIMEOUT_S, |s| s.get()),
             ssh: SshTransportSettings::merge(flags.ssh, file.ssh, &data_dir)?,
+            call_home: file.call_home.addresses.iter().map(ToString::to_string).collect(),
             applications: ApplicationSettings::merge(
                 flags.applications,
                 file.applications,
@@ -368,6 +377,7 @@ impl ClusterSettings {
             advertise: advertise.map(|address| text(address)),
             contacts: file.contacts.iter().map(|address| text(address)).collect(),
             leads: file.leads.unwrap_or(true),
+            is_attended: file.attended.unwrap_or(false),
             reads: file.reads.unwrap_or(Consistency::Leased),
             minority_reads: file.minority_reads.unwrap_or(MinorityReads::Deny),
             read_wait_ms: file.read_wait_ms.map_or(READ_WAIT_MS, |ms| ms.get()),
@@ -453,6 +463,16 @@ fn users(file: Vec<file::UserTable>) -> Result<Vec<User>, String> {
         groups: user.groups,
     };
     Ok(file.into_iter().map(user).collect())
+}
+
+/// Returns the path of the socket for `purpose`: `PURPOSE.sock` beside `netconf.sock`, and
+/// `NAME-PURPOSE.sock` beside any other socket, so that several agents can share a directory.
+pub(crate) fn socket_beside(netconf: &Path, purpose: &str) -> PathBuf {
+    let name = netconf.file_name().unwrap_or_default().to_string_lossy();
+    netconf.with_file_name(match name.strip_suffix(".sock").unwrap_or(&name) {
+        "netconf" => format!("{purpose}.sock"),
+        stem => format!("{stem}-{purpose}.sock"),
+    })
 }
 
 /// Returns the list from the flags, or the one from the file if there are no flags.

@@ -30,6 +30,7 @@ fn all_keys() -> BTreeSet<String> {
         data_converter: _,
         data_converter_timeout_s: _,
         ssh,
+        call_home: file::CallHomeTable { addresses: _ },
         unix: file::UnixTable { path: _, mode: _ },
         applications,
         users: _,
@@ -40,13 +41,6 @@ fn all_keys() -> BTreeSet<String> {
         monitor: file::MonitorTable { listen: _ },
         log: file::LogTable { level: _, format: _ },
     } = ConfigurationFile::default();
-    let file::SshTable {
-        listen: _,
-        host_keys: _,
-        auth_attempts_max: _,
-        auth_timeout_s: _,
-        unauthenticated_max: _,
-    } = ssh;
     let file::UserTable {
         name: _,
         password_hash: _,
@@ -63,11 +57,7 @@ fn all_keys() -> BTreeSet<String> {
         "initial-config",
         "data-converter",
         "data-converter-timeout-s",
-        "ssh.listen",
-        "ssh.host-keys",
-        "ssh.auth-attempts-max",
-        "ssh.auth-timeout-s",
-        "ssh.unauthenticated-max",
+        "call-home.addresses",
         "unix.path",
         "unix.mode",
         "users.name",
@@ -86,11 +76,29 @@ fn all_keys() -> BTreeSet<String> {
         "log.format",
     ]
     .into_iter()
+    .chain(ssh_keys(&ssh))
     .chain(application_keys(&applications))
     .chain(session_keys(&sessions))
     .chain(cluster_keys(&cluster))
     .map(str::to_owned)
     .collect()
+}
+
+fn ssh_keys(ssh: &file::SshTable) -> [&'static str; 5] {
+    let file::SshTable {
+        listen: _,
+        host_keys: _,
+        auth_attempts_max: _,
+        auth_timeout_s: _,
+        unauthenticated_max: _,
+    } = ssh;
+    [
+        "ssh.listen",
+        "ssh.host-keys",
+        "ssh.auth-attempts-max",
+        "ssh.auth-timeout-s",
+        "ssh.unauthenticated-max",
+    ]
 }
 
 fn session_keys(sessions: &file::SessionsTable) -> [&'static str; 5] {
@@ -129,13 +137,14 @@ fn application_keys(applications: &file::ApplicationsTable) -> [&'static str; 7]
     ]
 }
 
-fn cluster_keys(cluster: &file::ClusterTable) -> [&'static str; 10] {
+fn cluster_keys(cluster: &file::ClusterTable) -> [&'static str; 11] {
     let file::ClusterTable {
         node_name: _,
         listen: _,
         advertise: _,
         contacts: _,
         leads: _,
+        attended: _,
         reads: _,
         minority_reads: _,
         read_wait_ms: _,
@@ -148,6 +157,7 @@ fn cluster_keys(cluster: &file::ClusterTable) -> [&'static str; 10] {
         "cluster.advertise",
         "cluster.contacts",
         "cluster.leads",
+        "cluster.attended",
         "cluster.reads",
         "cluster.minority-reads",
         "cluster.read-wait-ms",
@@ -230,7 +240,7 @@ fn every_setting_is_read_from_the_file() {
          3\nfilter-budget-ms = 4\n[storage]\nsnapshot-log-mib = 5\nlog-segment-kib = \
          64\nreserve-mib = 7\n[cluster]\nnode-name = 'n1'\nlisten = '[::1]:1'\nadvertise = \
          'n1.example:2'\ncontacts = ['n2.example:3']\nreads = 'linearizable'\nminority-reads = 'allow'\nread-wait-ms = \
-         7\nleads = false\nround-trip-ms = 100\nsession-lease-s = 8\n[log]\nlevel = 'debug'\nformat = 'untimed'\n"
+         7\nleads = false\nattended = true\nround-trip-ms = 100\nsession-lease-s = 8\n[log]\nlevel = 'debug'\nformat = 'untimed'\n"
     );
     let all = load(&text, Overrides::default()).unwrap();
     assert_eq!(all.data_dir, Path::new("/etc/q/d"));
@@ -260,6 +270,7 @@ fn every_setting_is_read_from_the_file() {
         advertise: Some("n1.example:2".to_owned()),
         contacts: vec!["n2.example:3".to_owned()],
         leads: false,
+        is_attended: true,
         reads: Consistency::Linearizable,
         minority_reads: MinorityReads::Allow,
         read_wait_ms: 7,

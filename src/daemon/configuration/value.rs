@@ -3,7 +3,6 @@
 use crate::base::limits::NODE_NAME_BYTES_MAX;
 use crate::io::password::{PasswordHash, PasswordHashError};
 use crate::io::ssh::authorized_keys;
-use russh::keys::PublicKey;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::net::SocketAddr;
@@ -110,7 +109,7 @@ pub(crate) struct HashValue(pub(crate) PasswordHash);
 /// A public key in the form of a line in a `.pub` file.
 #[derive(Debug, Clone, PartialEq, Deserialize)]
 #[serde(try_from = "String")]
-pub(crate) struct KeyValue(pub(crate) PublicKey);
+pub(crate) struct KeyValue(pub(crate) authorized_keys::AuthorizedKey);
 
 impl FromStr for ModuleChoice {
     type Err = String;

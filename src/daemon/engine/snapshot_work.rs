@@ -1,6 +1,7 @@
 //! Snapshots in the background: writing them, checking received ones, and deleting old ones.
 
 use super::{Engine, EngineError, now};
+use crate::agent::effects::SnapshotPurpose;
 use crate::agent::input::Input;
 use crate::agent::input::SnapshotContent;
 use crate::base::ids::LogIndex;
@@ -31,6 +32,9 @@ impl Engine {
     /// has grown enough or a member needs one.
     pub(super) fn look_after_snapshots(&mut self) -> Result<(), EngineError> {
         if self.snapshot_work.is_some() {
+            if self.agent.room().is_full() {
+                self.snapshot_pace.hurry();
+            }
             return Ok(());
         }
         // During a long write, a received snapshot does not replace the log yet.
@@ -54,6 +58,16 @@ impl Engine {
             self.write_snapshot();
         }
         Ok(())
+    }
+
+    /// Makes a snapshot due. It is written slowly if only a backup waits for it.
+    pub(super) fn snapshot_is_wanted(&mut self, purpose: SnapshotPurpose) {
+        match purpose {
+            SnapshotPurpose::Member => self.snapshot_pace.hurry(),
+            SnapshotPurpose::Backup if self.schedule.is_wanted || self.snapshot_work.is_some() => {}
+            SnapshotPurpose::Backup => self.snapshot_pace.slow_down(),
+        }
+        self.schedule.is_wanted = true;
     }
 
     fn write_snapshot(&mut self) {
@@ -115,8 +129,9 @@ impl Engine {
 
     /// Does the work on a thread of its own.
     fn in_background(&mut self, work: impl FnOnce() -> SnapshotOutcome + Send + 'static) {
-        let (sender, receiver) = oneshot::channel();
+        let ((sender, receiver), pace) = (oneshot::channel(), self.snapshot_pace.clone());
         let thread = std::thread::Builder::new().name("snapshot".to_owned()).spawn(move || {
+            pace.apply();
             // If the engine has stopped in the meantime, the next start finds the snapshot.
             sender.send(work()).ok();
         });
@@ -134,6 +149,7 @@ impl Engine {
 
     /// Waits for the work in the background, if there is any.
     pub(super) fn wait_for_snapshot(&mut self) {
+        self.snapshot_pace.hurry();
         // With a slow disk, this can take long.
         self.pulse.rests();
         if let Some(thread) = self.snapshot_thread.take()
@@ -149,6 +165,7 @@ impl Engine {
         ended: SnapshotOutcome,
     ) -> Result<(), EngineError> {
         self.snapshot_work = None;
+        self.snapshot_pace.hurry();
         self.schedule.ended(clock::now());
         match ended {
             // A newer one was received in the meantime.

@@ -11,6 +11,7 @@
 //! 32 bytes  SHA-256 of everything before
 //! ```
 
+use crate::io::pace;
 use sha2::{Digest as _, Sha256};
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -101,6 +102,7 @@ impl<T> Hashed<T> {
     }
 
     fn note(&mut self, buffer: &[u8], count: usize) -> usize {
+        pace::rest();
         self.digest.update(buffer.get(..count).unwrap_or_default());
         self.bytes = self.bytes.saturating_add(u64::try_from(count).unwrap_or(u64::MAX));
         count

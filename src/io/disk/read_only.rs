@@ -3,6 +3,7 @@
 
 use super::backup::{BackupContents, contents};
 use super::{LOCK, OpenError, names, take_lock};
+use crate::io::pace;
 use crate::storage::{Disk, DiskError};
 use rustix::fs::FlockOperation;
 use std::fs::File;
@@ -89,6 +90,7 @@ impl Disk for ReadOnlyDisk {
     }
 
     fn read(&self, file: &str, offset: u64, length: usize) -> Result<Vec<u8>, DiskError> {
+        pace::rest();
         let read = || {
             let (opened, place) = self.find(file)?;
             let start = place.start.saturating_add(offset);

@@ -2,12 +2,15 @@
 //! finds the data that its user may read, and logs denials. The leader checks changes.
 
 use super::SessionService;
+use crate::agent::event::Fresh;
 use crate::base::identity::Identity;
 use crate::base::limits::{DENIALS_LOGGED, READABLE_BYTES_MAX, SHORT_FILTER_STEPS};
 use crate::base::steps::{Steps, Stopped};
 use crate::base::time::Timestamp;
 use crate::io::clock;
 use crate::io::lock;
+use crate::io::peer::authority;
+use crate::io::random;
 use crate::io::rare_line::RareLine;
 use crate::io::service::AuthenticatedClient;
 use crate::management::access::{
@@ -15,7 +18,8 @@ use crate::management::access::{
 };
 use crate::management::call::Call;
 use crate::management::error::{ErrorTag, ErrorType, RequestError};
-use crate::management::request::{ConfigSource, Datastore, Request};
+use crate::management::operational::cluster;
+use crate::management::request::{ClusterRequest, ConfigSource, Datastore, Request};
 use crate::management::view::{View, count};
 use crate::nacm::classes::UserClasses;
 use crate::nacm::configuration::Nacm;
@@ -99,6 +103,30 @@ impl<'a> SessionAccess<'a> {
         Ok(rights)
     }
 
+    /// Does the same for an operation of the cluster, and creates the random bytes and keys that the agent
+    /// cannot create.
+    pub(super) async fn begin_cluster(
+        &mut self,
+        request: &ClusterRequest,
+    ) -> Result<(Option<Arc<Rights>>, Fresh), RequestError> {
+        let rights =
+            self.begin(&self.sessions.agent.view(), cluster::MODULE, request.name()).await?;
+        let failed = |error: String| {
+            RequestError::new(ErrorType::Application, ErrorTag::OperationFailed, error)
+        };
+        let random = random::bytes().map_err(|error| failed(error.to_string()))?;
+        let mut fresh = Fresh { random, authority: None };
+        if let ClusterRequest::Init { name, .. } = request {
+            fresh.authority =
+                Some(authority::create(name).map_err(|error| failed(error.to_string()))?);
+        }
+        // Log the request and not its answer, because the operation may take effect without one.
+        if !matches!(request, ClusterRequest::Outcome { .. }) {
+            self.note_cluster_operation();
+        }
+        Ok((rights, fresh))
+    }
+
     /// Does the same for an rpc or action of the device.
     pub(super) async fn begin_call(
         &mut self,
@@ -175,7 +203,7 @@ impl<'a> SessionAccess<'a> {
     }
 
     /// Runs a task on the thread of the session if it is short, and on another thread otherwise.
-    async fn compute<T: Send + 'static>(
+    pub(super) async fn compute<T: Send + 'static>(
         &self,
         task: impl Fn(&SessionService, &Steps<'_>) -> Result<T, Stopped> + Send + 'static,
     ) -> T {
@@ -189,7 +217,7 @@ impl<'a> SessionAccess<'a> {
     }
 
     /// Logs who has requested an operation of the cluster. Others than administrators are denied.
-    pub(super) fn note_cluster_operation(&self) {
+    fn note_cluster_operation(&self) {
         if self.client.admin {
             tracing::info!(
                 user = self.client.identity.user.as_str(),

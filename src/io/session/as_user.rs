@@ -77,6 +77,8 @@ impl SessionService {
                 | Answer::Provisional
                 | Answer::Errors(_)
                 | Answer::Output(_)
+                | Answer::Permit(_)
+                | Answer::Earlier(..)
                 | Answer::Admitted(_),
             )
             | None => Err("the node is shutting down".to_owned()),
@@ -232,6 +234,8 @@ impl SessionService {
             | SessionEvent::Read { .. }
             | SessionEvent::Join(_)
             | SessionEvent::Initial { .. }
+            | SessionEvent::Attend(_)
+            | SessionEvent::Earlier(_)
             | SessionEvent::Ended(_) => None,
         };
         let changes_running =
@@ -258,7 +262,7 @@ impl SessionService {
     }
 }
 
-fn first_error(answer: Option<Answer>) -> RequestError {
+pub(super) fn first_error(answer: Option<Answer>) -> RequestError {
     match answer {
         Some(Answer::Errors(mut errors)) if !errors.is_empty() => errors.swap_remove(0),
         Some(_) | None => {

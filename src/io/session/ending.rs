@@ -25,6 +25,8 @@ pub(super) enum Ending {
     AgentGone,
     #[error("the node is shutting down")]
     Shutdown,
+    #[error("the agent has no memory for the changes of this session")]
+    Memory,
     /// RFC 5277 has no other way to say that a subscriber misses events.
     #[error("{0}")]
     Subscription(String),
@@ -35,7 +37,9 @@ impl Ending {
         match self {
             Self::Machine(Closing::CloseSession) => EndCause::Closed,
             Self::Machine(Closing::Hello(_)) => EndCause::BadHello,
-            Self::Machine(_) | Self::AgentGone | Self::Subscription(_) => EndCause::Failed,
+            Self::Machine(_) | Self::AgentGone | Self::Memory | Self::Subscription(_) => {
+                EndCause::Failed
+            }
             Self::HelloTimeout | Self::IdleTimeout | Self::WriteStall => EndCause::Timeout,
             Self::EndOfInput | Self::StoppedReading | Self::Transport(_) => EndCause::Dropped,
             Self::Shutdown => EndCause::Shutdown,

@@ -1,6 +1,6 @@
 //! The users that can log in over SSH, with their passwords and keys.
 
-use super::authorized_keys::AuthorizedKeys;
+use super::authorized_keys::{AuthorizedKey, AuthorizedKeys};
 use super::system_users::SystemUsers;
 use crate::base::identity::Identity;
 use crate::base::limits::OPERATOR_FILE_BYTES_MAX;
@@ -26,7 +26,7 @@ pub(crate) struct Account {
     pub(crate) name: String,
     /// `None` means that the user cannot log in with a password.
     pub(crate) password: Option<PasswordHash>,
-    pub(crate) keys: Vec<PublicKey>,
+    pub(crate) keys: Vec<AuthorizedKey>,
     /// A file with more keys. It is read at each attempt, so that keys can be added and removed
     /// while the agent runs.
     pub(crate) keys_file: Option<PathBuf>,
@@ -131,29 +131,26 @@ impl Accounts {
         Some(AuthenticatedClient { identity, transport: Transport::Ssh, source_host: None, admin })
     }
 
-    /// Returns whether this is a key of the user. This may read a file, so it must not run on an
-    /// async thread.
-    pub(crate) fn is_key(&self, user: &str, key: &PublicKey) -> bool {
-        let (Some(account), _) = self.find(user) else { return false };
-        let is_it = |known: &PublicKey| known.key_data() == key.key_data();
-        account.keys.iter().any(is_it)
-            || account.keys_file.as_deref().is_some_and(|path| match read_keys_file(path) {
-                Ok(file) => file.keys.iter().any(is_it),
-                Err(error) => {
-                    let path = path.display();
-                    let Some(suppressed) = self.unreadable_keys.admit(clock::now()) else {
-                        return false;
-                    };
-                    tracing::warn!(
-                        user,
-                        %path,
-                        %error,
-                        suppressed,
-                        "could not read the authorized keys, so the keys in this file are refused"
-                    );
-                    false
-                }
-            })
+    /// Returns the key with its options, if it is one of the user. This may read a file, so it must not
+    /// run on an async thread.
+    pub(crate) fn key_of(&self, user: &str, key: &PublicKey) -> Option<AuthorizedKey> {
+        let Account { keys, keys_file, .. } = self.find(user).0?;
+        let is_it = |known: &AuthorizedKey| known.public.key_data() == key.key_data();
+        keys.into_iter().find(is_it).or_else(|| match read_keys_file(keys_file.as_ref()?) {
+            Ok(file) => file.keys.into_iter().find(is_it),
+            Err(error) => {
+                let (path, suppressed) =
+                    (keys_file.as_ref()?.display(), self.unreadable_keys.admit(clock::now())?);
+                tracing::warn!(
+                    user,
+                    %path,
+                    %error,
+                    suppressed,
+                    "could not read the authorized keys, so the keys in this file are refused"
+                );
+                None
+            }
+        })
     }
 }
 
@@ -206,7 +203,7 @@ mod tests {
     fn a_password_is_only_accepted_for_its_own_user() {
         let accounts = Accounts::new(vec![
             Account { password: Some(PasswordHash::of("secret").unwrap()), ..account("admin") },
-            Account { keys: vec![key(1)], ..account("robot") },
+            Account { keys: vec![key(1).into()], ..account("robot") },
         ]);
         assert!(accounts.is_password("admin", "secret"));
         assert!(!accounts.is_password("admin", "Secret"));
@@ -220,22 +217,26 @@ mod tests {
 
     #[test]
     fn replaced_users_cannot_log_in_any_more() {
-        let accounts = Accounts::new(vec![Account { keys: vec![key(1)], ..account("robot") }]);
-        accounts.replace(vec![Account { keys: vec![key(1)], ..account("other") }]);
-        assert!(!accounts.is_key("robot", &key(1)) && accounts.is_key("other", &key(1)));
+        let accounts =
+            Accounts::new(vec![Account { keys: vec![key(1).into()], ..account("robot") }]);
+        accounts.replace(vec![Account { keys: vec![key(1).into()], ..account("other") }]);
+        assert!(
+            accounts.key_of("robot", &key(1)).is_none()
+                && accounts.key_of("other", &key(1)).is_some()
+        );
     }
 
     #[test]
     fn a_key_is_only_accepted_for_its_own_user() {
         let accounts = Accounts::new(vec![
-            Account { keys: vec![key(1), key(2)], ..account("robot") },
+            Account { keys: vec![key(1).into(), key(2).into()], ..account("robot") },
             account("admin"),
         ]);
-        assert!(accounts.is_key("robot", &key(1)));
-        assert!(accounts.is_key("robot", &key(2)));
-        assert!(!accounts.is_key("robot", &key(3)));
-        assert!(!accounts.is_key("admin", &key(1)));
-        assert!(!accounts.is_key("nobody", &key(1)));
+        assert!(accounts.key_of("robot", &key(1)).is_some());
+        assert!(accounts.key_of("robot", &key(2)).is_some());
+        assert!(accounts.key_of("robot", &key(3)).is_none());
+        assert!(accounts.key_of("admin", &key(1)).is_none());
+        assert!(accounts.key_of("nobody", &key(1)).is_none());
     }
 
     #[test]
@@ -272,10 +273,13 @@ mod tests {
         let path = directory.path().join("authorized_keys");
         let accounts =
             Accounts::new(vec![Account { keys_file: Some(path.clone()), ..account("robot") }]);
-        assert!(!accounts.is_key("robot", &key(1)), "without the file, the user has no key");
+        assert!(
+            accounts.key_of("robot", &key(1)).is_none(),
+            "without the file, the user has no key"
+        );
         std::fs::write(&path, key(1).to_openssh().unwrap()).unwrap();
-        assert!(accounts.is_key("robot", &key(1)));
+        assert!(accounts.key_of("robot", &key(1)).is_some());
         std::fs::write(&path, "x".repeat(2 << 20)).unwrap();
-        assert!(!accounts.is_key("robot", &key(1)));
+        assert!(accounts.key_of("robot", &key(1)).is_none());
     }
 }

@@ -2,9 +2,9 @@
 
 use russh::keys::{Algorithm, PublicKey};
 
-/// Options that allow or forbid functions which this server never offers. So a key with these
-/// options can be accepted.
-const HARMLESS: [&str; 13] = [
+/// The options that a key may have. They concern a terminal, or functions which this server never
+/// offers.
+const SUPPORTED: [&str; 13] = [
     "agent-forwarding",
     "no-agent-forwarding",
     "no-port-forwarding",
@@ -20,10 +20,24 @@ const HARMLESS: [&str; 13] = [
     "x11-forwarding",
 ];
 
+/// A key with which a user can log in.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) struct AuthorizedKey {
+    pub(crate) public: PublicKey,
+    /// False after the options `restrict` and `no-pty`.
+    pub(crate) allows_terminal: bool,
+}
+
+impl From<PublicKey> for AuthorizedKey {
+    fn from(public: PublicKey) -> Self {
+        Self { public, allows_terminal: true }
+    }
+}
+
 /// The keys of a text, and the lines that were rejected.
 #[derive(Debug, Default, PartialEq)]
 pub(crate) struct AuthorizedKeys {
-    pub(crate) keys: Vec<PublicKey>,
+    pub(crate) keys: Vec<AuthorizedKey>,
     pub(crate) refused: Vec<RefusedLine>,
 }
 
@@ -58,14 +72,17 @@ impl AuthorizedKeys {
 ///
 /// # Errors
 /// The reason, as a text for the operator.
-pub(crate) fn key(line: &str) -> Result<PublicKey, String> {
+pub(crate) fn key(line: &str) -> Result<AuthorizedKey, String> {
+    let mut allows_terminal = true;
     let (first, rest) = split_word(line);
     let text = if is_key_type(first) {
         line
     } else {
         for option in options(first) {
             let name = option.split('=').next().unwrap_or_default().to_ascii_lowercase();
-            if !HARMLESS.contains(&name.as_str()) {
+            allows_terminal =
+                name == "pty" || allows_terminal && !matches!(&*name, "no-pty" | "restrict");
+            if !SUPPORTED.contains(&name.as_str()) {
                 return Err(format!(
                     "the option `{name}` is not supported, so the key is not accepted"
                 ));
@@ -78,7 +95,7 @@ pub(crate) fn key(line: &str) -> Result<PublicKey, String> {
     if key.algorithm() == Algorithm::Dsa {
         return Err("DSA keys are not accepted".to_owned());
     }
-    Ok(key)
+    Ok(AuthorizedKey { public: key, allows_terminal })
 }
 
 /// Splits at the first white space outside of double quotes.
@@ -172,7 +189,8 @@ mod tests {
     fn a_rejected_line_is_reported_and_the_others_are_kept() {
         let text = format!("# keys\n\n{KEY} one\ncommand=\"x\" {KEY} two\n{KEY} three\n");
         let parsed = AuthorizedKeys::parse(&text);
-        let comments: Vec<_> = parsed.keys.iter().map(|key| key.comment().to_string()).collect();
+        let comments: Vec<_> =
+            parsed.keys.iter().map(|key| key.public.comment().to_string()).collect();
         assert_eq!(comments, ["one", "three"]);
         assert_eq!(parsed.refused[0].line, 4);
         assert!(parsed.refused[0].reason.contains("`command`"), "{:?}", parsed.refused);

@@ -3,7 +3,10 @@
 use crate::agent::event::EndCause;
 use crate::base::limits::{SESSION_END_TIMEOUT_S, SSH_INPUT_PACKETS_MAX};
 use crate::io::doors::MemoryAccount;
-use crate::io::service::{AuthenticatedClient, Connection, Service, SessionRefusal};
+use crate::io::service::{
+    AuthenticatedClient, Connection, Service, SessionRefusal, ShellEnd, ShellRequest,
+};
+use crate::shell::keys::ScreenSize;
 use bytes::{Buf, Bytes};
 use russh::server::Msg;
 use russh::{Channel, ChannelMsg, ChannelReadHalf};
@@ -15,33 +18,54 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tokio::io::{AsyncRead, ReadBuf};
+use tokio::sync::oneshot;
 
 /// SSH_EXTENDED_DATA_STDERR (RFC 4254, 5.2). Clients show this data to the user.
 const STDERR: u32 = 1;
 
-/// Runs one session over a channel whose subsystem was started, and closes the channel.
+/// Runs one session over a channel that has requested one, and closes the channel.
 pub(super) async fn serve<S: Service>(
     service: S,
     peer: AuthenticatedClient,
     channel: Channel<Msg>,
     memory: MemoryAccount,
+    shell: Option<ShellRequest>,
 ) {
     let (from_client, to_client) = channel.split();
-    let incoming = SharedIncoming::new(from_client, memory);
+    let incoming = SharedIncoming::new(
+        from_client,
+        memory,
+        shell.as_ref().is_some_and(|it| it.screen.is_some()),
+    );
     let input = ChannelReader { incoming: incoming.clone(), rest: Bytes::new() };
     let connection = Connection::new(peer, input, to_client.make_writer(), incoming.gone());
-    let served = service.serve(connection).await;
-    let status = match served {
-        Ok(EndCause::Closed | EndCause::Shutdown) => 0,
-        Ok(_) | Err(_) => 1,
+    let (is_shell, (end, mut ended)) = (shell.is_some(), oneshot::channel());
+    let shell = shell.map(|request| ShellRequest { end: Some(end), ..request });
+    let served = service.serve(Connection { shell, ..connection }).await;
+    let failure = |reason: &str| ShellEnd {
+        status: 1,
+        complaints: format!(
+            "quorate: {reason}
+"
+        ),
     };
+    let ShellEnd { status, complaints } = ended.try_recv().unwrap_or_else(|_| match served {
+        Err(SessionRefusal(reason)) => failure(&reason),
+        Ok(_) if is_shell => {
+            failure("the session was ended. A commit without an answer may have taken effect")
+        }
+        Ok(cause) => {
+            let is_orderly = matches!(cause, EndCause::Closed | EndCause::Shutdown);
+            ShellEnd { status: u8::from(!is_orderly), complaints: String::new() }
+        }
+    });
     let farewell = async {
-        if let Err(SessionRefusal(reason)) = served {
-            to_client.extended_data_bytes(STDERR, format!("quorate: {reason}\n")).await?;
+        if !complaints.is_empty() {
+            to_client.extended_data_bytes(STDERR, complaints).await?;
         }
         // Send the exit status before the end of file. Otherwise, the client of OpenSSH reports a
         // failure of the connection.
-        to_client.exit_status(status).await?;
+        to_client.exit_status(status.into()).await?;
         to_client.eof().await?;
         to_client.close().await
     };
@@ -73,6 +97,8 @@ struct Incoming {
     /// True if the client has stopped sending. It may still read.
     ended: bool,
     closed: bool,
+    /// True if a new size of the terminal becomes part of the input.
+    has_terminal: bool,
 }
 
 impl Incoming {
@@ -82,7 +108,16 @@ impl Incoming {
             let Poll::Ready(message) = pin!(self.channel.wait()).poll(context) else { return };
             self.closed = matches!(message, None | Some(ChannelMsg::Close));
             self.ended |= self.closed || matches!(message, Some(ChannelMsg::Eof));
-            if let Some(ChannelMsg::Data { data }) = message
+            let data = match message {
+                Some(ChannelMsg::Data { data }) => Some(data),
+                Some(ChannelMsg::WindowChange { row_height, col_width, .. })
+                    if self.has_terminal =>
+                {
+                    Some(ScreenSize::new(row_height, col_width).sequence().into())
+                }
+                Some(_) | None => None,
+            };
+            if let Some(data) = data
                 && !self.ended
                 && !data.is_empty()
             {
@@ -123,7 +158,7 @@ impl Incoming {
 struct SharedIncoming(Arc<Mutex<Incoming>>);
 
 impl SharedIncoming {
-    fn new(channel: ChannelReadHalf, memory: MemoryAccount) -> Self {
+    fn new(channel: ChannelReadHalf, memory: MemoryAccount, has_terminal: bool) -> Self {
         let incoming = Incoming {
             channel,
             packets: VecDeque::new(),
@@ -131,6 +166,7 @@ impl SharedIncoming {
             memory,
             ended: false,
             closed: false,
+            has_terminal,
         };
         Self(Arc::new(Mutex::new(incoming)))
     }

@@ -2,13 +2,16 @@
 
 use super::SshContext;
 use super::accounts::DefinedIn;
+use super::authorized_keys::AuthorizedKey;
 use super::backoff::Backoff;
 use super::channel;
-use crate::base::limits::{SSH_CHANNELS_MAX, STRANGER_NAME_CHARS_MAX};
+use crate::base::limits::{SHELL_LINE_BYTES_MAX, SSH_CHANNELS_MAX, STRANGER_NAME_CHARS_MAX};
 use crate::io::clock;
 use crate::io::doors::{ConnectionPlace, InSession};
-use crate::io::service::{AuthenticatedClient, Service};
+use crate::io::service::{AuthenticatedClient, Service, ShellRequest};
 use crate::io::tasks::Tasks;
+use crate::management::view::Transport;
+use crate::shell::keys::ScreenSize;
 use russh::keys::{Algorithm, PublicKey};
 use russh::server::{
     Auth, ChannelOpenHandle, Handle, Handler, Msg, PublicKeyOffer, Response, Session,
@@ -42,8 +45,10 @@ pub(super) struct SshConnection<S> {
     place: Arc<ConnectionPlace>,
     /// Notified when the user has authenticated.
     authenticated: Option<oneshot::Sender<Handle>>,
-    /// Open channels without a session.
-    waiting: BTreeMap<ChannelId, Channel<Msg>>,
+    /// False if the key of the user forbids a terminal.
+    allows_terminal: bool,
+    /// Open channels without a session, each with the terminal that the client has requested.
+    waiting: BTreeMap<ChannelId, (Channel<Msg>, Option<ScreenSize>)>,
     /// The number of running sessions.
     running: Arc<watch::Sender<usize>>,
 }
@@ -92,6 +97,7 @@ impl<S: Service> SshConnection<S> {
             user: None,
             place,
             authenticated: Some(authenticated),
+            allows_terminal: true,
             waiting: BTreeMap::new(),
             running,
         }
@@ -151,17 +157,53 @@ impl<S: Service> SshConnection<S> {
         self.reject()
     }
 
-    async fn is_key(&self, user: &str, key: &PublicKey, algorithm: &Algorithm) -> bool {
+    async fn key_of(
+        &self,
+        user: &str,
+        key: &PublicKey,
+        algorithm: &Algorithm,
+    ) -> Option<AuthorizedKey> {
         // Signatures with SHA-1 are no longer secure.
         if self.failures >= self.shared.attempts_max
             || *algorithm == (Algorithm::Rsa { hash: None })
         {
-            return false;
+            return None;
         }
         self.place.keys_exchanged();
         let accounts = Arc::clone(&self.shared.accounts);
         let (user, key) = (user.to_owned(), key.clone());
-        tokio::task::spawn_blocking(move || accounts.is_key(&user, &key)).await.unwrap_or(false)
+        tokio::task::spawn_blocking(move || accounts.key_of(&user, &key)).await.ok()?
+    }
+
+    /// Begins the session of a channel. `shell` gets its terminal, and returns `None` for NETCONF.
+    fn begin_session(
+        &mut self,
+        id: ChannelId,
+        session: &mut Session,
+        shell: impl FnOnce(Option<ScreenSize>) -> Option<ShellRequest>,
+    ) -> Result<(), russh::Error> {
+        let Some(((user, defined_in), (channel, screen))) =
+            self.user.as_ref().zip(self.waiting.remove(&id))
+        else {
+            return session.channel_failure(id);
+        };
+        let Some(client) = self.shared.accounts.client(user, *defined_in) else {
+            tracing::warn!(%user, source = %self.source, "refused a session: the user was removed");
+            return session.channel_failure(id);
+        };
+        session.channel_success(id)?;
+        let (source_host, shell) =
+            (Some(self.source.ip().to_canonical().to_string()), shell(screen));
+        let transport = if shell.is_some() { Transport::SshShell } else { Transport::Ssh };
+        let peer = AuthenticatedClient { source_host, transport, ..client };
+        let running_session = RunningSession::new(&self.running, &self.place);
+        let service = self.shared.service.clone();
+        let memory = self.place.account(peer.owner());
+        self.tasks.spawn(async move {
+            channel::serve(service, peer, channel, memory, shell).await;
+            drop(running_session);
+        });
+        Ok(())
     }
 
     fn with_backoff<T>(&self, act: impl FnOnce(&mut Backoff) -> T) -> T {
@@ -204,7 +246,7 @@ impl<S: Service> Handler for SshConnection<S> {
         user: &str,
         offer: PublicKeyOffer<'_>,
     ) -> Result<Auth, russh::Error> {
-        if self.is_key(user, offer.public_key, offer.algorithm).await {
+        if self.key_of(user, offer.public_key, offer.algorithm).await.is_some() {
             return Ok(Auth::Accept);
         }
         // There is no delay for keys. Nobody can guess a key, and clients offer all the keys that
@@ -218,7 +260,8 @@ impl<S: Service> Handler for SshConnection<S> {
         user: &str,
         key: VerifiedPublicKey<'_>,
     ) -> Result<Auth, russh::Error> {
-        if self.is_key(user, key.public_key, key.algorithm).await {
+        if let Some(key) = self.key_of(user, key.public_key, key.algorithm).await {
+            self.allows_terminal = key.allows_terminal;
             return Ok(self.accept(user, "publickey"));
         }
         Ok(self.reject())
@@ -245,7 +288,7 @@ impl<S: Service> Handler for SshConnection<S> {
             reply.reject(ChannelOpenFailure::ResourceShortage).await;
             return Ok(());
         }
-        self.waiting.insert(channel.id(), channel);
+        self.waiting.insert(channel.id(), (channel, None));
         reply.accept().await;
         Ok(())
     }
@@ -256,26 +299,11 @@ impl<S: Service> Handler for SshConnection<S> {
         name: &str,
         session: &mut Session,
     ) -> Result<(), russh::Error> {
-        let (SUBSYSTEM, Some((user, defined_in))) = (name, &self.user) else {
+        if name != SUBSYSTEM {
             tracing::debug!(name, source = %self.source, "subsystem refused");
             return session.channel_failure(id);
-        };
-        let Some(channel) = self.waiting.remove(&id) else { return session.channel_failure(id) };
-        let Some(client) = self.shared.accounts.client(user, *defined_in) else {
-            tracing::warn!(%user, source = %self.source, "refused a session: the user was removed");
-            return session.channel_failure(id);
-        };
-        session.channel_success(id)?;
-        let source_host = Some(self.source.ip().to_canonical().to_string());
-        let peer = AuthenticatedClient { source_host, ..client };
-        let running_session = RunningSession::new(&self.running, &self.place);
-        let service = self.shared.service.clone();
-        let memory = self.place.account(peer.owner());
-        self.tasks.spawn(async move {
-            channel::serve(service, peer, channel, memory).await;
-            drop(running_session);
-        });
-        Ok(())
+        }
+        self.begin_session(id, session, |_| None)
     }
 
     async fn data(
@@ -289,7 +317,7 @@ impl<S: Service> Handler for SshConnection<S> {
         if self.waiting.remove(&id).is_some() {
             tracing::debug!(
                 source = %self.source,
-                "data on a channel without a subsystem, closing the channel"
+                "data on a channel without a session, closing the channel"
             );
             session.close(id)?;
         }
@@ -310,30 +338,41 @@ impl<S: Service> Handler for SshConnection<S> {
         id: ChannelId,
         session: &mut Session,
     ) -> Result<(), russh::Error> {
-        session.channel_failure(id)
+        self.begin_session(id, session, |screen| {
+            Some(ShellRequest { screen, command: None, end: None })
+        })
     }
 
     async fn exec_request(
         &mut self,
         id: ChannelId,
-        _command: &[u8],
+        command: &[u8],
         session: &mut Session,
     ) -> Result<(), russh::Error> {
-        session.channel_failure(id)
+        let command =
+            str::from_utf8(command).ok().filter(|text| text.len() <= SHELL_LINE_BYTES_MAX);
+        let Some(command) = command.map(str::to_owned) else { return session.channel_failure(id) };
+        self.begin_session(id, session, |screen| {
+            Some(ShellRequest { screen, command: Some(command), end: None })
+        })
     }
 
     async fn pty_request(
         &mut self,
         id: ChannelId,
         _term: &str,
-        _columns: u32,
-        _rows: u32,
+        columns: u32,
+        rows: u32,
         _width: u32,
         _height: u32,
         _modes: &[(Pty, u32)],
         session: &mut Session,
     ) -> Result<(), russh::Error> {
-        session.channel_failure(id)
+        let Some((_, screen)) = self.waiting.get_mut(&id).filter(|_| self.allows_terminal) else {
+            return session.channel_failure(id);
+        };
+        *screen = Some(ScreenSize::new(rows, columns));
+        session.channel_success(id)
     }
 
     async fn x11_request(

@@ -1,8 +1,9 @@
-//! NETCONF over SSH (RFC 6242): the server, its users and its host keys.
+//! SSH for NETCONF (RFC 6242) and for the command line: the server, its users and its host keys.
 
 pub(crate) mod accounts;
 pub(crate) mod authorized_keys;
 pub(crate) mod backoff;
+pub(crate) mod call_home;
 mod channel;
 mod connection;
 pub(crate) mod host_key;
@@ -12,6 +13,7 @@ pub(crate) mod system_users;
 mod tests;
 
 use self::accounts::Accounts;
+use self::call_home::{HomeCall, IsCaller};
 use self::connection::{METHODS, SharedBackoff, SshConnection};
 use self::host_key::HostKeyError;
 use self::stream::{READ_AHEAD_BYTES, Stream};
@@ -36,7 +38,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::BufReader;
-use tokio::net::{TcpListener, TcpSocket, TcpStream};
+use tokio::net::{TcpListener, TcpSocket};
 use tokio::sync::{oneshot, watch};
 use tokio::time::timeout;
 
@@ -46,7 +48,8 @@ const BACKLOG: u32 = 1024;
 /// The settings of the SSH server.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct SshSettings {
-    pub(crate) listen: SocketAddr,
+    /// `None` if the server only calls home.
+    pub(crate) listen: Option<SocketAddr>,
     /// The files of the host keys, at least one. The first file is created if it does not exist.
     pub(crate) host_keys: Vec<PathBuf>,
     /// Authentication attempts of one connection, at least 1.
@@ -67,7 +70,7 @@ pub(crate) enum SshError {
 /// before it joins a cluster, because a member without its SSH server would be useless to the
 /// cluster.
 pub(crate) struct ReservedSsh {
-    socket: TcpSocket,
+    socket: Option<(TcpSocket, SocketAddr)>,
     host_keys: Vec<PrivateKey>,
     settings: SshSettings,
 }
@@ -80,16 +83,24 @@ impl ReservedSsh {
     /// If a host key cannot be used, or if the address is in use. A new host key is kept.
     pub(crate) fn reserve(settings: SshSettings) -> Result<Self, SshError> {
         let host_keys = host_key::load_all(&settings.host_keys)?;
-        let socket = bind(settings.listen)
-            .map_err(|source| SshError::Listen { address: settings.listen, source })?;
+        let reserve =
+            |address| bind(address).map_err(|source| SshError::Listen { address, source });
+        let socket = settings.listen.map(reserve).transpose()?.zip(settings.listen);
         Ok(Self { socket, host_keys, settings })
     }
 }
 
 /// An SSH server that accepts connections.
 pub(crate) struct SshServer<S> {
-    listener: TcpListener,
-    address: SocketAddr,
+    listener: Option<(TcpListener, SocketAddr)>,
+    /// The managers that this node calls, each with the test whether it is its turn.
+    managers: Vec<(String, IsCaller)>,
+    acceptor: Acceptor<S>,
+}
+
+/// Serves SSH on TCP connections, whichever side has opened them.
+#[derive(Clone)]
+struct Acceptor<S> {
     auth_timeout: Duration,
     admission: AdmissionControl,
     shared: Arc<SshContext<S>>,
@@ -117,9 +128,15 @@ impl<S: Service> SshServer<S> {
         admission: AdmissionControl,
     ) -> Result<Self, SshError> {
         let ReservedSsh { socket, host_keys, settings } = reserved;
-        let fail = |source| SshError::Listen { address: settings.listen, source };
-        let listener = socket.listen(BACKLOG).map_err(fail)?;
-        let address = listener.local_addr().map_err(fail)?;
+        let listener = match socket {
+            Some((socket, address)) => {
+                let fail = |source| SshError::Listen { address, source };
+                let listener = socket.listen(BACKLOG).map_err(fail)?;
+                let address = listener.local_addr().map_err(fail)?;
+                Some((listener, address))
+            }
+            None => None,
+        };
         let shared = SshContext {
             config: Arc::new(config(host_keys, settings.auth_attempts_max)),
             accounts,
@@ -129,23 +146,35 @@ impl<S: Service> SshServer<S> {
             service,
         };
         let auth_timeout = settings.auth_timeout;
-        Ok(Self { listener, address, auth_timeout, admission, shared: Arc::new(shared) })
+        let acceptor = Acceptor { auth_timeout, admission, shared: Arc::new(shared) };
+        Ok(Self { listener, managers: Vec::new(), acceptor })
+    }
+
+    /// Lets the server call the manager at `host:port` whenever `is_caller` says so.
+    pub(crate) fn call_home(&mut self, manager: String, is_caller: IsCaller) {
+        self.managers.push((manager, is_caller));
     }
 
     /// Returns the address on which the server listens. If port 0 is configured, the system has
     /// chosen the port.
-    pub(crate) fn address(&self) -> SocketAddr {
-        self.address
+    pub(crate) fn address(&self) -> Option<SocketAddr> {
+        self.listener.as_ref().map(|(_, address)| *address)
     }
 
     /// Serves clients until the shutdown signal. Then waits for the sessions to end, and closes the
     /// connections.
     pub(crate) async fn serve(self, mut shutdown: Shutdown) {
         let (tasks, running) = tasks::channel();
-        loop {
+        let Self { listener, managers, acceptor } = self;
+        for (manager, is_caller) in managers {
+            let call =
+                HomeCall { manager, is_caller, acceptor: acceptor.clone(), tasks: tasks.clone() };
+            tasks.spawn(call.run(shutdown.clone()));
+        }
+        while let Some((listener, _)) = &listener {
             let accept = async {
-                self.admission.ready(Listener::Ssh).await;
-                self.listener.accept().await
+                acceptor.admission.ready(Listener::Ssh).await;
+                listener.accept().await
             };
             let accepted = tokio::select! {
                 () = shutdown.requested() => break,
@@ -153,33 +182,42 @@ impl<S: Service> SshServer<S> {
             };
             match accepted {
                 Ok((stream, source)) => {
-                    self.accept(stream, source, &tasks, &shutdown);
+                    if let Some(served) =
+                        acceptor.accept(Stream::new(stream), source, &tasks, &shutdown)
+                    {
+                        tasks.spawn(served);
+                    }
                     // Let the task of this connection run first. It records whether the client has
                     // already sent data, which matters if the next connection displaces a silent
                     // one.
                     tokio::task::yield_now().await;
                 }
-                Err(error) => self.admission.accept_failed("SSH", &error).await,
+                Err(error) => acceptor.admission.accept_failed("SSH", &error).await,
             }
         }
-        drop(self);
-        drop(tasks);
+        drop((listener, acceptor, tasks));
         running.ended().await;
     }
+}
 
-    fn accept(&self, stream: TcpStream, source: SocketAddr, tasks: &Tasks, shutdown: &Shutdown) {
-        let Some(place) = self.admission.enter(Listener::Ssh, source) else { return };
-        if let Err(error) = stream.set_nodelay(true) {
-            tracing::debug!(%source, %error, "could not disable Nagle's algorithm");
-        }
+impl<S: Service> Acceptor<S> {
+    /// Returns the future that serves a connection, unless there are too many.
+    fn accept(
+        &self,
+        stream: Stream,
+        source: SocketAddr,
+        tasks: &Tasks,
+        shutdown: &Shutdown,
+    ) -> Option<impl Future<Output = ()> + use<S>> {
+        let place = self.admission.enter(Listener::Ssh, source)?;
         let accepted = Accepted {
             shared: Arc::clone(&self.shared),
             tasks: tasks.clone(),
-            stream: Stream::new(stream),
+            stream,
             source,
             auth_timeout: self.auth_timeout,
         };
-        tasks.spawn(accepted.serve(Arc::new(place), shutdown.clone()));
+        Some(accepted.serve(Arc::new(place), shutdown.clone()))
     }
 }
 

@@ -30,6 +30,9 @@ struct FirstInput {
 
 impl Stream {
     pub(super) fn new(stream: TcpStream) -> Self {
+        if let Err(error) = stream.set_nodelay(true) {
+            tracing::debug!(%error, "could not disable Nagle's algorithm");
+        }
         Self(Arc::new(stream), Arc::default())
     }
 

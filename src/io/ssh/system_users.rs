@@ -1,6 +1,7 @@
 //! The users in `/system/authentication` of running (RFC 7317, 3.5).
 
 use super::accounts::{Account, Users};
+use super::authorized_keys::AuthorizedKey;
 use crate::base::limits::{PASSWORD_ROUNDS_MAX, STRANGER_NAME_CHARS_MAX};
 use crate::io::clock;
 use crate::io::password::PasswordHash;
@@ -96,7 +97,7 @@ impl SystemUsers {
     }
 
     /// Returns the keys of a user. The leaf `algorithm` is not needed, because `key-data` repeats it.
-    fn keys(&self, name: &str, user: &Container) -> Option<Vec<PublicKey>> {
+    fn keys(&self, name: &str, user: &Container) -> Option<Vec<AuthorizedKey>> {
         let list = self.child(self.user, "authorized-key")?;
         let key_data = self.child(list, "key-data")?;
         let key = |entry: &Container| {
@@ -104,7 +105,7 @@ impl SystemUsers {
             key.filter(|key| key.algorithm() != Algorithm::Dsa)
                 .or_else(|| self.ignore(name, "key-data is not a supported public key"))
         };
-        Some(entries(user, list).filter_map(key).collect())
+        Some(entries(user, list).filter_map(key).map(AuthorizedKey::from).collect())
     }
 
     /// Logs why a part of a user cannot be used, and returns `None`.

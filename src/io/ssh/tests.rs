@@ -82,7 +82,7 @@ fn key(seed: u8) -> PrivateKey {
 
 fn settings(directory: &TempDir) -> SshSettings {
     SshSettings {
-        listen: "127.0.0.1:0".parse().unwrap(),
+        listen: "127.0.0.1:0".parse().ok(),
         host_keys: vec![directory.path().join("host_key")],
         auth_attempts_max: 2,
         auth_timeout: Duration::from_secs(60),
@@ -104,7 +104,7 @@ async fn start_limited(
     let accounts = Arc::new(Accounts::new(vec![Account {
         name: "admin".to_owned(),
         password: Some(PasswordHash::of(PASSWORD).unwrap()),
-        keys: vec![key(1).public_key().clone(), rsa_key().public_key().clone()],
+        keys: vec![key(1).public_key().clone().into(), rsa_key().public_key().clone().into()],
         keys_file: None,
         admin: true,
         groups: Vec::new(),
@@ -128,7 +128,7 @@ impl Server {
         // The buffer must hold everything that a test receives before it reads.
         let config = client::Config { channel_buffer_size: 8192, ..client::Config::default() };
         let config = Arc::new(config);
-        client::connect(config, self.settings.listen, AnyHostKey).await.unwrap()
+        client::connect(config, self.settings.listen.unwrap(), AnyHostKey).await.unwrap()
     }
 
     async fn login(&self) -> Handle<AnyHostKey> {
@@ -302,17 +302,13 @@ async fn a_removed_user_gets_no_further_session() {
 }
 
 #[tokio::test]
-async fn everything_except_the_subsystem_is_refused() {
+async fn other_subsystems_and_forwarding_are_refused() {
     let server = start(Echo::default(), |_| {}).await;
     let client = server.login().await;
     let mut channel = client.channel_open_session().await.unwrap();
-    channel.request_pty(true, "xterm", 80, 24, 0, 0, &[]).await.unwrap();
-    assert!(!granted(&mut channel).await);
     channel.set_env(true, "LANG", "C").await.unwrap();
     assert!(!granted(&mut channel).await);
-    channel.request_shell(true).await.unwrap();
-    assert!(!granted(&mut channel).await);
-    channel.exec(true, "id").await.unwrap();
+    channel.exec(true, &b"\xff"[..]).await.unwrap();
     assert!(!granted(&mut channel).await);
     channel.request_subsystem(true, "sftp").await.unwrap();
     assert!(!granted(&mut channel).await);
@@ -393,7 +389,7 @@ async fn a_lost_client_ends_a_session_that_writes() {
 async fn a_client_that_does_not_authenticate_in_time_is_disconnected() {
     let server =
         start(Echo::default(), |settings| settings.auth_timeout = Duration::from_millis(20)).await;
-    let mut silent = tokio::net::TcpStream::connect(server.settings.listen).await.unwrap();
+    let mut silent = tokio::net::TcpStream::connect(server.settings.listen.unwrap()).await.unwrap();
     let mut received = Vec::new();
     silent.read_to_end(&mut received).await.unwrap();
     assert!(received.starts_with(b"SSH-2.0-Quorate_"));
@@ -405,7 +401,7 @@ async fn only_unauthenticated_connections_count_for_their_limit() {
     let limits = Limits { connections, ..Limits::default() };
     let server = start_limited(Echo::default(), |_| {}, limits).await;
     let logged_in = server.login().await;
-    let mut silent = tokio::net::TcpStream::connect(server.settings.listen).await.unwrap();
+    let mut silent = tokio::net::TcpStream::connect(server.settings.listen.unwrap()).await.unwrap();
     silent.read_u8().await.unwrap();
     let another = server.login().await;
     let mut rest = Vec::new();
@@ -438,13 +434,13 @@ async fn an_address_in_use_is_reported() {
     let server = start(Echo::default(), |_| {}).await;
     let again = ReservedSsh::reserve(server.settings.clone());
     let Err(error @ SshError::Listen { .. }) = again else { panic!("two servers on one port") };
-    assert!(error.to_string().contains(&server.settings.listen.to_string()), "{error}");
+    assert!(error.to_string().contains(&server.settings.listen.unwrap().to_string()), "{error}");
 }
 
 #[tokio::test]
 async fn the_shutdown_signal_ends_connections_in_every_state() {
     let server = start(Echo::default(), |_| {}).await;
-    let mut silent = tokio::net::TcpStream::connect(server.settings.listen).await.unwrap();
+    let mut silent = tokio::net::TcpStream::connect(server.settings.listen.unwrap()).await.unwrap();
     silent.read_u8().await.unwrap();
     let connected = server.connect().await;
     let authenticated = server.login().await;

@@ -3,12 +3,13 @@
 use super::AlarmSeverity::{Critical, Major, Minor};
 use super::members::{is_this_node, names};
 use super::{CLUSTER, NodeAlarm};
+use crate::attend::AttendTrouble;
 use crate::base::limits::{SLOW_DISK_MS, SLOW_THREAD_MS};
 use crate::management::access::Enforcement;
 use crate::management::view::{ClusterState, NodePhase, OwnDataState};
 
 pub(super) fn alarms(state: &ClusterState) -> Vec<NodeAlarm> {
-    let single = [phase, fallen_back, read_only, access_control, clock]
+    let single = [phase, fallen_back, read_only, access_control, unattended, clock]
         .into_iter()
         .filter_map(|it| it(state));
     single.chain(set_aside(state)).chain(own_data(state)).chain(slowness(state)).collect()
@@ -229,6 +230,26 @@ fn own_data(state: &ClusterState) -> impl Iterator<Item = NodeAlarm> {
         }
     });
     [provisional, refusal, invalid].into_iter().flatten()
+}
+
+/// Reports why this node avoids to hold the virtual addresses (PROTOCOL VA5).
+fn unattended(state: &ClusterState) -> Option<NodeAlarm> {
+    let (reason, remedy) = match state.attend_trouble? {
+        AttendTrouble::Absent => (
+            "its process for virtual addresses and hooks does not run",
+            "Start the service quorate-attend. If it runs, see its log.",
+        ),
+        AttendTrouble::CheckFails => (
+            "its health check fails",
+            "Repair the service that is checked. The log of quorate-attend has the result of the check.",
+        ),
+        AttendTrouble::NoInterface => (
+            "it cannot set a virtual address",
+            "Repair the interface or its link. The log of quorate-attend names the address.",
+        ),
+    };
+    let cause = format!("This node leads only if no other member can, because {reason}.");
+    Some(Major.alarm("unattended", &state.node_name, cause, remedy))
 }
 
 /// Reports that the times of events are wrong, or that the clock of this node is (PROTOCOL N4).

@@ -2,6 +2,7 @@
 
 use super::samples::{full, member, own, progress, silent, state, three};
 use super::{ALARM_IDS, NodeAlarm, alarms};
+use crate::attend::AttendTrouble;
 use crate::base::limits::ALARM_LAG_ENTRIES;
 use crate::base::policy::Policy;
 use crate::management::access::Enforcement;
@@ -60,6 +61,9 @@ fn of_node() -> Vec<Situation> {
         ("an unconfirmed commit", changed(|it| it.before_unconfirmed = Some(41))),
         ("a fallback by hand", ClusterState { own_data: by_hand, ..without_leader(three()) }),
         ("maintenance", changed(|it| it.is_read_only = true)),
+        ("no attend", changed(|it| it.attend_trouble = Some(AttendTrouble::Absent))),
+        ("a failing check", changed(|it| it.attend_trouble = Some(AttendTrouble::CheckFails))),
+        ("no interface", changed(|it| it.attend_trouble = Some(AttendTrouble::NoInterface))),
         ("a clock", changed(|it| it.events_ahead = Some(crate::base::time::WallTime(0)))),
         ("slow", changed(|it| (it.is_disk_slow, it.is_thread_slow) = (true, true))),
     ]

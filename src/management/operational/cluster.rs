@@ -86,6 +86,7 @@ fn state(top: &mut Grow<'_>, cluster: &ClusterState) {
     top.leaf("revision", cluster.revision.to_string());
     let back_to = cluster.own_data.back_to.or(cluster.before_unconfirmed);
     top.leaf_if("fallen-back-to", back_to.map(|revision| revision.to_string()));
+    top.leaf_if("virtual-addresses", cluster.held_addresses.as_deref());
     top.leaf_if("digest", stated(&cluster.digest));
     top.leaf_if("schema-id", stated(&cluster.schema_id));
     top.leaf_if("feature-level", number(cluster.feature_level.into()));
@@ -113,7 +114,7 @@ fn state(top: &mut Grow<'_>, cluster: &ClusterState) {
         entry.leaf("datastore", if is_candidate { "candidate" } else { "running" });
         blocker(entry, &lock.holder);
     });
-    if let Some(PendingCommit { owner, is_persistent }) = &cluster.confirmed {
+    if let Some(PendingCommit { owner, is_persistent, .. }) = &cluster.confirmed {
         top.container("confirmed-commit", |entry| {
             blocker(entry, owner);
             entry.leaf("persistent", truth(*is_persistent));

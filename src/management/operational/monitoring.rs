@@ -122,6 +122,7 @@ fn transport(schema: &Schema, transport: Transport) -> Option<String> {
     let (module, name) = match transport {
         Transport::Ssh => (MODULE, "netconf-ssh"),
         Transport::Unix => (LOCAL_MODULE, LOCAL_IDENTITY),
+        Transport::SshShell | Transport::UnixShell => (LOCAL_MODULE, "command-line"),
     };
     let defined = schema
         .identities

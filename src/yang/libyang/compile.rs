@@ -1,6 +1,7 @@
 //! Converts a compiled context into our `Schema`: modules and schema nodes.
 
 use super::compile_types::Types;
+use super::compiled_context::Description;
 use super::compiled_context::{CompiledContext, ForeignType};
 use super::context::Context;
 use super::derived::{
@@ -42,7 +43,7 @@ pub(super) fn schema(
         types: draft.types,
         identities: draft.identities,
         choices: draft.choices,
-        libyang: Arc::new(CompiledContext::new(context, draft.foreign_types)),
+        libyang: Arc::new(CompiledContext::new(context, draft.foreign_types, draft.descriptions)),
         rules: std::sync::OnceLock::new(),
         expressions: std::sync::OnceLock::new(),
         tags: std::sync::OnceLock::new(),
@@ -63,6 +64,7 @@ pub(super) struct Draft {
     pub(super) notifications: Vec<NodeId>,
     types: Vec<Type>,
     foreign_types: Vec<ForeignType>,
+    descriptions: Vec<Description>,
     pub(super) identities: Vec<SchemaIdentity>,
     choices: Vec<Choice>,
     /// The modules that each module imports.
@@ -86,6 +88,7 @@ impl Draft {
             types: Types::new(&views, &by_address),
             modules: &by_address,
             nodes: Vec::new(),
+            descriptions: Vec::new(),
             choices: Vec::new(),
             by_address: BTreeMap::new(),
         };
@@ -108,7 +111,7 @@ impl Draft {
             rpcs.extend(converter.siblings(None, view.rpcs())?);
             notifications.extend(converter.siblings(None, view.notifications())?);
         }
-        let SchemaConverter { types, nodes, choices, .. } = converter;
+        let SchemaConverter { types, nodes, descriptions, choices, .. } = converter;
         let (types, identities, foreign_types) = types.finish();
         let modules = views.iter().map(|view| module(context, *view, sources)).collect();
         let number = |view: ModuleView<'_>| by_address.get(&view.address()).copied();
@@ -122,6 +125,7 @@ impl Draft {
             notifications,
             types,
             foreign_types,
+            descriptions,
             identities,
             choices,
             imports: imports.collect(),
@@ -208,6 +212,7 @@ struct SchemaConverter<'a, 'c> {
     types: Types<'a, 'c>,
     modules: &'a BTreeMap<usize, ModuleId>,
     nodes: Vec<SchemaNode>,
+    descriptions: Vec<Description>,
     choices: Vec<Choice>,
     by_address: BTreeMap<usize, NodeId>,
 }
@@ -310,6 +315,7 @@ impl<'c> SchemaConverter<'_, 'c> {
         let id = NodeId(number(self.nodes.len())?);
         let kind = self.kind(view)?;
         self.by_address.insert(view.address(), id);
+        self.descriptions.push(view.description());
         self.nodes.push(SchemaNode {
             name: view.name(),
             module: self.module_of(view),

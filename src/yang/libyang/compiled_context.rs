@@ -4,6 +4,8 @@
 use super::context::Context;
 use super::view::NodeView;
 use super::view_types::TypeView;
+use crate::yang::schema::NodeId;
+use std::borrow::Cow;
 use yang2::ffi;
 #[cfg(test)]
 use {
@@ -20,7 +22,18 @@ use {
 pub(crate) struct CompiledContext {
     context: Context,
     foreign_types: Vec<ForeignType>,
+    /// The description of each schema node, by number. The texts stay in the context, to save memory.
+    descriptions: Vec<Description>,
 }
+
+/// A text of the context, or a null pointer.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Description(pub(super) *const std::ffi::c_char);
+
+// SAFETY: the pointer leads into the context that the `CompiledContext` owns together with it.
+unsafe impl Send for Description {}
+// SAFETY: as above.
+unsafe impl Sync for Description {}
 
 /// A type whose values only libyang can interpret, and a node of this type.
 #[derive(Debug, Clone, Copy)]
@@ -42,9 +55,19 @@ impl ForeignType {
 }
 
 impl CompiledContext {
-    /// Returns a compiled context. The pointers in `foreign_types` must lead into `context`.
-    pub(super) fn new(context: Context, foreign_types: Vec<ForeignType>) -> Self {
-        Self { context, foreign_types }
+    /// Returns a compiled context. The pointers in the other arguments must lead into `context`.
+    pub(super) fn new(
+        context: Context,
+        foreign_types: Vec<ForeignType>,
+        descriptions: Vec<Description>,
+    ) -> Self {
+        Self { context, foreign_types, descriptions }
+    }
+
+    /// Returns the description of a schema node, or an empty text.
+    pub(crate) fn description(&self, node: NodeId) -> Cow<'_, str> {
+        let found = usize::try_from(node.0).ok().and_then(|at| self.descriptions.get(at));
+        found.map(|description| super::view::text(&self.context, description.0)).unwrap_or_default()
     }
 
     pub(super) fn context(&self) -> &Context {

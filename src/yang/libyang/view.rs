@@ -4,6 +4,7 @@
 //! that the pointers of a view lead to remain valid and unchanged while the view exists. The SAFETY
 //! comments in this file refer to this with the words "a compiled context".
 
+use super::compiled_context::Description;
 use super::context::Context;
 use super::view_types::{IdentityView, TypeView};
 use std::ffi::{CStr, c_char};
@@ -285,6 +286,10 @@ impl<'c> NodeView<'c> {
 
     pub(super) fn name(self) -> Box<str> {
         text(self.context, self.header().name).into()
+    }
+
+    pub(super) fn description(self) -> Description {
+        Description(self.header().dsc)
     }
 
     pub(super) fn module(self) -> Option<ModuleView<'c>> {

@@ -96,6 +96,18 @@ fn if_all_members_are_slow_the_leader_stays_until_one_is_fast() {
 }
 
 #[test]
+fn a_new_leader_stays_if_no_member_can_hold_the_virtual_addresses() {
+    let mut cluster = Cluster::new(5);
+    cluster.nodes.values_mut().for_each(|node| node.agent.parameters.is_attended = true);
+    cluster.kill(cluster.leader());
+    cluster.wait(2_000);
+    let leader = cluster.leader();
+    let changes_before = cluster.leadership_changes(leader);
+    cluster.wait(2_000);
+    assert_eq!((cluster.leader(), cluster.leadership_changes(leader)), (leader, changes_before));
+}
+
+#[test]
 fn neither_a_single_pause_nor_a_slow_start_causes_a_transfer_of_leadership() {
     let mut cluster = Cluster::new(3);
     let leader = cluster.leader();

@@ -60,7 +60,16 @@ fn blocker() -> Blocker {
     }
 }
 
-/// Returns the state of a leader with two followers. The second follower is behind.
+/// Returns a leader and two followers. The second follower is behind.
+fn three_members() -> Vec<MemberState> {
+    vec![
+        member("n1", 1, None),
+        member("n2", 2, progress(20, 0, "replicate")),
+        MemberState { active: false, voter: false, ..member("n3", 3, progress(7, 13, "snapshot")) },
+    ]
+}
+
+/// Returns the state of the leader of these members.
 fn leader() -> ClusterState {
     ClusterState {
         feature_level: 4,
@@ -108,24 +117,22 @@ fn leader() -> ClusterState {
         events_ahead: None,
         is_disk_slow: false,
         is_thread_slow: false,
+        attend_trouble: None,
+        held_addresses: None,
         tokens: Vec::new(),
         outgoing_voters: vec!["n1".to_owned()],
-        members: vec![
-            member("n1", 1, None),
-            member("n2", 2, progress(20, 0, "replicate")),
-            MemberState {
-                active: false,
-                voter: false,
-                ..member("n3", 3, progress(7, 13, "snapshot"))
-            },
-        ],
+        members: three_members(),
         committed: 9,
         failed: 2,
         queue: 1,
         leadership_changes: 1,
         last_leadership_change: Some(WallTime(0)),
         locks: vec![LockState { datastore: Datastore::Running, holder: blocker() }],
-        confirmed: Some(PendingCommit { owner: blocker(), is_persistent: true }),
+        confirmed: Some(PendingCommit {
+            owner: blocker(),
+            is_persistent: true,
+            is_of_shell: false,
+        }),
         last_commit: Some(WallTime(951_782_400_000)),
         join_progress: None,
         history: vec![line(8), line(10), line(9)],

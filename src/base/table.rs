@@ -3,7 +3,7 @@
 use std::fmt;
 
 /// A table. The first line contains the column headings.
-pub(super) struct Table {
+pub(crate) struct Table {
     lines: Vec<Vec<String>>,
 }
 
@@ -11,11 +11,11 @@ pub(super) struct Table {
 const GAP: &str = "  ";
 
 impl Table {
-    pub(super) fn new(heading: &[&str]) -> Self {
+    pub(crate) fn new(heading: &[&str]) -> Self {
         Self { lines: vec![heading.iter().map(|&cell| cell.to_owned()).collect()] }
     }
 
-    pub(super) fn line(&mut self, cells: impl Into<Vec<String>>) {
+    pub(crate) fn line(&mut self, cells: impl Into<Vec<String>>) {
         self.lines.push(cells.into());
     }
 }

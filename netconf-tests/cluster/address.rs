@@ -1,0 +1,317 @@
+//! Virtual addresses, hooks and the health check (PROTOCOL VA).
+
+use crate::support::agent::{Agent, Settings, program, root};
+use crate::support::alarms::{await_alarm, await_no_alarm};
+use crate::support::bridge::Bridge;
+use crate::support::cluster::Cluster;
+use crate::support::eventually;
+use rustix::process::{Pid, Signal, kill_process};
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command};
+use std::time::{SystemTime, UNIX_EPOCH};
+
+const ATTENDED: &str = "[cluster]\nattended = true\n";
+
+/// A process that writes to a file, and is killed at the end of the test.
+struct Background(Child, PathBuf);
+
+impl Background {
+    fn start(command: &mut Command, log: PathBuf) -> Self {
+        let file = fs::File::create(&log).unwrap();
+        Self(command.stdout(file.try_clone().unwrap()).stderr(file).spawn().unwrap(), log)
+    }
+
+    fn signal(&self, signal: Signal) {
+        kill_process(Pid::from_child(&self.0), signal).unwrap();
+    }
+
+    fn output(&self) -> String {
+        fs::read_to_string(&self.1).unwrap()
+    }
+
+    #[track_caller]
+    fn await_output(&self, part: &str) {
+        eventually(part, || self.output().contains(part).then_some(()));
+    }
+}
+
+impl Drop for Background {
+    fn drop(&mut self) {
+        drop((self.0.kill(), self.0.wait()));
+        if std::thread::panicking() {
+            eprintln!("{}:\n{}", self.1.display(), self.output());
+        }
+    }
+}
+
+/// Starts `quorate attend` with a command that names the program.
+fn attend(mut command: Command, agent: &Agent, more: &[&str]) -> Background {
+    command
+        .arg("attend")
+        .arg("--socket")
+        .arg(agent.socket())
+        .arg("--hooks")
+        .arg(agent.path("hooks"));
+    Background::start(command.args(more), agent.path("attend.log"))
+}
+
+fn write_program(path: &Path, text: &str) {
+    fs::create_dir_all(path.parent().unwrap()).unwrap();
+    // Another thread could fork while this one has the file open, and then it could not be executed.
+    let mut command = Command::new("sh");
+    command
+        .args(["-c", "printf '#!/bin/sh\\n%s\\n' \"$1\" >\"$0\" && chmod 755 \"$0\""])
+        .arg(path)
+        .arg(text);
+    assert!(command.status().unwrap().success());
+}
+
+/// Three members with a virtual address, and a client that watches it.
+struct Site {
+    attends: Vec<Background>,
+    watcher: Background,
+    cluster: Cluster,
+    bridge: Bridge,
+    address: &'static str,
+}
+
+/// The ways in which a holder loses the address.
+#[derive(Debug, Clone, Copy)]
+enum Loss {
+    Handover,
+    AgentStops,
+    AttendStops,
+    AgentDies,
+    AttendDies,
+    AgentHangs,
+    AttendHangs,
+    /// Both processes are killed, and no packet leaves the machine.
+    MachineDies,
+    CutOff,
+    CablePulled,
+}
+
+const LOSSES: [Loss; 10] = [
+    Loss::Handover,
+    Loss::AgentStops,
+    Loss::AttendStops,
+    Loss::AgentDies,
+    Loss::AttendDies,
+    Loss::AgentHangs,
+    Loss::AttendHangs,
+    Loss::MachineDies,
+    Loss::CutOff,
+    Loss::CablePulled,
+];
+
+impl Site {
+    fn start(address: &'static str) -> Option<Self> {
+        let bridge = Bridge::new(3)?;
+        let file = format!("{ATTENDED}[monitor]\nlisten = '[::]:8831'\n");
+        let cluster = Cluster::start_at_with((0..3).map(|node| bridge.network.place(node)), &file);
+        let mut command = bridge.command(bridge.outside, "python3");
+        command.arg(root().join("netconf-tests/cluster/watch_address.py"));
+        command
+            .args([address.split('/').next()?, "8831"])
+            .args((0..3).map(|node| bridge.network.of(node)));
+        let watcher = Background::start(&mut command, cluster.nodes[0].agent.path("watcher.log"));
+        let mut site = Self { attends: Vec::new(), watcher, cluster, bridge, address };
+        site.attends = (0..3).map(|node| site.attend(node)).collect();
+        Some(site)
+    }
+
+    /// Starts `quorate attend` with only the two capabilities.
+    fn attend(&self, node: usize) -> Background {
+        let mut command = self.bridge.command(node, "setpriv");
+        command.args(["--inh-caps=-all", "--bounding-set=-all,+net_admin,+net_raw"]).arg(program());
+        attend(command, &self.cluster.nodes[node].agent, &["--address", self.address])
+    }
+
+    /// Waits until a member other than `former` has the address and the client reaches it. Returns the
+    /// member, and the time since which both are true.
+    #[track_caller]
+    fn holder(&self, former: Option<usize>) -> (usize, f64) {
+        eventually("a holder", || {
+            let output = self.watcher.output();
+            let lines: Vec<Vec<&str>> =
+                output.lines().map(|line| line.split(' ').collect()).collect();
+            assert!(lines.iter().all(|words| words.len() <= 3), "two holders");
+            let holders = lines.iter().rfind(|words| words[1] == "holders")?;
+            let reached = lines
+                .iter()
+                .rfind(|words| words[1] != "holders")
+                .filter(|it| it[1] == "reached")?;
+            let holder = holders.get(2)?.parse().ok().filter(|holder| Some(*holder) != former)?;
+            Some((holder, f64::max(holders[0].parse().ok()?, reached[0].parse().ok()?)))
+        })
+    }
+
+    /// Takes the address from its holder, and repairs that member afterwards. Returns the seconds until
+    /// the client has reached the next holder.
+    fn change(&mut self, loss: Loss) -> f64 {
+        for node in &self.cluster.nodes {
+            eventually("a healthy cluster", || (node.status_text().0 == 0).then_some(()));
+        }
+        let (node, _) = self.holder(None);
+        let began = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs_f64();
+        let (member, attend) = (&mut self.cluster.nodes[node], &self.attends[node]);
+        match loss {
+            Loss::Handover => drop(member.cluster_command(&["transfer-leadership"])),
+            Loss::AgentStops => drop(member.agent.terminate()),
+            Loss::AttendStops => attend.signal(Signal::TERM),
+            Loss::AgentDies => member.agent.kill(),
+            Loss::AttendDies => attend.signal(Signal::KILL),
+            Loss::AgentHangs => member.pause(),
+            Loss::AttendHangs => attend.signal(Signal::STOP),
+            Loss::MachineDies => {
+                attend.signal(Signal::KILL);
+                self.bridge.plug(node, false);
+                member.agent.kill();
+            }
+            Loss::CutOff => self.bridge.network.isolate(&[node]),
+            Loss::CablePulled => self.bridge.plug(node, false),
+        }
+        let (_, reached) = self.holder(Some(node));
+        self.bridge.plug(node, true);
+        self.bridge.network.heal();
+        let member = &mut self.cluster.nodes[node];
+        if member.agent.is_running() {
+            member.resume()
+        } else {
+            member.agent.run()
+        }
+        if self.attends[node].0.try_wait().unwrap().is_some() {
+            self.attends[node] = self.attend(node);
+        }
+        self.attends[node].signal(Signal::CONT);
+        reached - began
+    }
+}
+
+#[test]
+fn the_address_follows_the_leader() {
+    let Some(mut site) = Site::start("10.77.0.100/24") else { return };
+    site.change(Loss::Handover);
+    site.change(Loss::MachineDies);
+    let (_, status) = site.cluster.nodes[site.holder(None).0].status_text();
+    assert!(
+        status.contains("\nAddress    10.77.0.100/24 on eth0\n") && status.contains(", leader, "),
+        "{status}"
+    );
+}
+
+#[test]
+fn an_address_that_cannot_be_set_is_reported() {
+    let Some(bridge) = Bridge::new(1) else { return };
+    let agent = Agent::start_with(Settings { file: ATTENDED.to_owned(), ..Settings::default() });
+    let start = |address| attend(bridge.command(0, program()), &agent, &["--address", address]);
+    start("10.77.0.1/24").await_output("has the address 10.77.0.1 already");
+    let mut powerless = bridge.command(0, "setpriv");
+    powerless.arg("--bounding-set=-net_admin").arg(program());
+    attend(powerless, &agent, &["--address", "10.77.0.100/24"])
+        .await_output("needs the capabilities");
+    bridge.plug(0, false);
+    let attend = start("10.77.0.100/24");
+    await_alarm(&agent, "unattended", "major *: *, because it cannot set a virtual address.\n*");
+    bridge.plug(0, true);
+    await_no_alarm(&agent, "unattended");
+    attend.await_output("address set");
+}
+
+#[test]
+fn hooks_learn_each_state_and_a_failing_check_hands_over() {
+    let mut cluster = Cluster::start_with(3, ATTENDED);
+    let (first, other) = (cluster.leader(), cluster.follower());
+    await_alarm(
+        &cluster.nodes[other].agent,
+        "unattended",
+        "major *: *virtual addresses and hooks does not run.\n*",
+    );
+    let paths = |name| Vec::from_iter(cluster.nodes.iter().map(|node| node.agent.path(name)));
+    let (events, broken) = (paths("events"), paths("broken"));
+    let start = |node: usize| {
+        let agent = &cluster.nodes[node].agent;
+        write_program(&agent.path("hooks/10-fails"), "exit 1");
+        write_program(
+            &agent.path("hooks/20-notes"),
+            &format!("echo $QUORATE_EVENT $QUORATE_NODE >>{:?}", events[node]),
+        );
+        write_program(
+            &agent.path("hooks/30-foreign"),
+            &format!("echo foreign >>{:?}", events[node]),
+        );
+        fs::set_permissions(agent.path("hooks/30-foreign"), fs::Permissions::from_mode(0o777))
+            .unwrap();
+        write_program(&agent.path("check"), &format!("! test -e {:?} || sleep 100", broken[node]));
+        attend(Command::new(program()), agent, &["--check", agent.path("check").to_str().unwrap()])
+    };
+    let hears = |node: usize, event: &str| {
+        let line = format!("{event} node-{node}\n");
+        eventually(&line, || {
+            fs::read_to_string(&events[node]).ok().filter(|text| text.ends_with(&line))
+        })
+    };
+    let attend_of_first = start(first);
+    assert!(hears(first, "leader").starts_with("ready "));
+    let _attend_of_other = start(other);
+    hears(other, "follower");
+    fs::write(&broken[first], "").unwrap();
+    await_alarm(
+        &cluster.nodes[first].agent,
+        "unattended",
+        "major *: *, because its health check fails.\n*",
+    );
+    hears(other, "leader");
+    hears(first, "follower");
+    attend_of_first.await_output("killed after 2 s");
+    attend_of_first.await_output("others than root can change");
+    fs::remove_file(&broken[first]).unwrap();
+    await_no_alarm(&cluster.nodes[first].agent, "unattended");
+    [other, 3 - first - other].into_iter().for_each(|node| cluster.nodes[node].agent.kill());
+    hears(other, "stopped");
+    hears(first, "no-majority");
+    attend_of_first.signal(Signal::TERM);
+    assert!(!hears(first, "stopped").contains("foreign"));
+}
+
+mod long {
+    use super::*;
+
+    /// With `--nocapture`, this prints how long each kind of change takes.
+    #[test]
+    #[ignore = "takes long: `tools/check --long` runs it"]
+    fn sixty_changes_never_give_two_holders() {
+        let Some(mut site) = Site::start("10.77.0.100/24") else { return };
+        for loss in LOSSES {
+            eprintln!("{loss:?}: {:.2?} s", [(); 6].map(|()| site.change(loss)));
+        }
+    }
+
+    #[test]
+    #[ignore = "takes long: `tools/check --long` runs it"]
+    fn an_ipv6_address_follows_the_leader() {
+        let Some(mut site) = Site::start("fd77::100/64") else { return };
+        for loss in [Loss::Handover, Loss::MachineDies] {
+            eprintln!("{loss:?} with IPv6: {:.2} s", site.change(loss));
+        }
+    }
+
+    #[test]
+    #[ignore = "takes long: `tools/check --long` runs it"]
+    fn a_hook_that_hangs_is_killed() {
+        let agent =
+            Agent::start_with(Settings { file: ATTENDED.to_owned(), ..Settings::default() });
+        write_program(
+            &agent.path("hooks/hangs"),
+            "echo hook $QUORATE_EVENT; test $QUORATE_EVENT != ready || sleep 100",
+        );
+        let attend = attend(Command::new(program()), &agent, &[]);
+        attend.await_output("hook ready");
+        await_no_alarm(&agent, "unattended");
+        std::thread::sleep(std::time::Duration::from_secs(30));
+        attend.await_output("killed after 30 s");
+        attend.await_output("hook leader");
+    }
+}

@@ -1,0 +1,124 @@
+//! Follows README to the letter. `applications/clients/examples.rs` does that for the part about devices.
+
+use crate::shell::script;
+use crate::support::agent::{Agent, Settings, program, root, standard_modules};
+use crate::support::bridge::Bridge;
+use crate::support::eventually;
+use crate::support::transcript::is_as_shown;
+use std::io::{BufRead, BufReader};
+use std::process::{Child, Command, Stdio};
+
+/// Returns the text of README from one heading up to another one.
+fn part(from: &str, to: &str) -> String {
+    let readme = std::fs::read_to_string(root().join("README.md")).unwrap();
+    readme.split_once(from).unwrap().1.split_once(to).unwrap().0.to_owned()
+}
+
+#[test]
+fn the_first_prompt_is_as_shown() {
+    let modules = ["ietf-interfaces", "iana-if-type"].map(str::to_owned).to_vec();
+    let agent = Agent::start_with(Settings { modules: Some(modules), ..Settings::default() });
+    script(&agent, "configure; set interfaces interface lo type softwareLoopback; commit").ok();
+    let (mut commands, mut output) = (String::new(), String::new());
+    for line in
+        part("### A first prompt\n", "\n```\n").lines().skip_while(|it| !it.starts_with("admin@"))
+    {
+        match line.strip_prefix("admin@device") {
+            Some(command) => commands.extend([&command[2..], "\n"]),
+            None => output.extend([line, "\n"]),
+        }
+    }
+    assert!(commands.contains("commit"));
+    assert_eq!(script(&agent, &commands).ok(), output);
+}
+
+/// A machine of `machine.sh`. All its processes end when this is dropped.
+struct Machine {
+    process: Child,
+    /// The id of its first process.
+    init: String,
+    _files: tempfile::TempDir,
+}
+
+impl Machine {
+    fn start(bridge: &Bridge, node: usize) -> Self {
+        let (mut command, files) = (bridge.command(node, "unshare"), tempfile::tempdir().unwrap());
+        command
+            .args(["--uts", "--pid", "--kill-child", "bash"])
+            .arg(root().join("netconf-tests/machine.sh"));
+        command.arg((node + 1).to_string()).arg(files.path()).arg(program());
+        let (mut process, mut init) =
+            (command.stdout(Stdio::piped()).spawn().unwrap(), String::new());
+        BufReader::new(process.stdout.take().unwrap()).read_line(&mut init).unwrap();
+        Self { process, init: init.trim().to_owned(), _files: files }
+    }
+
+    /// Runs a command. Returns whether it has succeeded, and its output.
+    fn run(&self, line: &str) -> (bool, String) {
+        let mut command = Command::new("nsenter");
+        command.args([
+            "--all",
+            "--target",
+            &self.init,
+            "bash",
+            "-c",
+            &format!("PATH=/run/bin:$PATH; exec 2>&1; {line}"),
+        ]);
+        let ended = command.output().unwrap();
+        (ended.status.success(), String::from_utf8([ended.stdout, ended.stderr].concat()).unwrap())
+    }
+}
+
+impl Drop for Machine {
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            eprintln!("{}", self.run("quorate cluster status; tail -n 20 /run/*.log").1);
+        }
+        drop((self.process.kill(), self.process.wait()));
+    }
+}
+
+#[test]
+fn the_operator_gets_a_pair_with_a_witness_and_one_address() {
+    let Some(bridge) = Bridge::new(3) else { return };
+    standard_modules();
+    let mut machines = Vec::from_iter((0..3).map(|node| Some(Machine::start(&bridge, node))));
+    let (text, mut token) = (part("\n## For the operator\n", "\n## "), String::new());
+    let is_prompt = |line: &str| {
+        ["all# ", "n1# ", "n2# ", "n3# ", "n1 n2# "].iter().any(|it| line.starts_with(it))
+    };
+    let mut lines = text.lines().peekable();
+    while let Some(line) = lines.next() {
+        if line == "<!-- n1 leads -->" {
+            let lead = "quorate cluster transfer-leadership --to n1; quorate cluster status | grep ^Address";
+            eventually(line, || machines[0].as_ref()?.run(lead).0.then_some(()));
+        } else if line == "<!-- n1 fails -->" {
+            bridge.plug(0, false);
+            machines[0] = None;
+        }
+        let Some((names, command)) = line.split_once("# ").filter(|_| is_prompt(line)) else {
+            continue;
+        };
+        let expected = Vec::from_iter(std::iter::from_fn(|| {
+            lines.next_if(|it| !is_prompt(it) && *it != "```")
+        }))
+        .join("\n");
+        for node in
+            (0..3).filter(|node| names == "all" || names.contains(&format!("n{}", node + 1)))
+        {
+            // Only the status is repeated until it fits.
+            let output = eventually(line, || {
+                let (is_ok, output) =
+                    machines[node].as_ref()?.run(&command.replace("Q1-...", &token));
+                let fits = is_as_shown(&expected, &output);
+                assert!(fits && is_ok || command.ends_with("status"), "{line}\n{output}");
+                fits.then_some(output)
+            });
+            token = output.lines().find(|it| it.starts_with("Q1-")).unwrap_or(&token).to_owned();
+        }
+    }
+    let reach = "exec 3<>/dev/tcp/192.0.2.100/830; head -n 1 <&3";
+    assert!(
+        machines[0].is_none() && machines[2].as_ref().unwrap().run(reach).1.starts_with("SSH-2.0")
+    );
+}

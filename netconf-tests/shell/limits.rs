@@ -1,0 +1,71 @@
+//! The limits of the command line.
+
+use super::terminal::Terminal;
+use super::{cli, script};
+use crate::support::access::settings;
+use crate::support::agent::{Agent, Settings};
+use std::io::Write;
+use std::process::Stdio;
+
+#[test]
+fn each_size_has_a_limit() {
+    let agent = Agent::start_with(settings());
+    let line = |bytes: usize| format!("set box name {}", "x".repeat(bytes - 13));
+    script(&agent, &format!("configure\n{}\ncommit comment {}", line(65_536), "é".repeat(256)))
+        .ok();
+    script(&agent, &format!("configure\n{}", line(65_537))).fails_with("at most 65536 bytes");
+    script(&agent, &format!("configure; commit comment {}", "é".repeat(257)))
+        .fails_with("1 to 256 characters");
+    script(&agent, &format!("show cluster{}", " | count".repeat(8))).ok();
+    script(&agent, &format!("show cluster{}", " | count".repeat(9)))
+        .fails_with("at most 8 filters");
+    script(&agent, "show cluster | last 10001").fails_with("from 1 to 10000");
+    script(&agent, "show cluster | match \"(a{999}){999}\"").fails_with("of moderate size");
+    let text = format!("#{}\n", "x".repeat(65_000)).repeat(130);
+    script(&agent, &format!("configure\nload merge\n{text}")).fails_with("at most 8 MiB");
+}
+
+#[test]
+fn a_client_that_does_not_read_delays_nobody_and_is_disconnected_when_idle() {
+    let file = "[sessions]\nidle-timeout-s = 2\n".to_owned();
+    let agent = Agent::start_with(Settings { file, ..settings() });
+    let mut sleeper = cli(&agent).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+    sleeper.stdin.as_mut().unwrap().write_all("show schema\n".repeat(1000).as_bytes()).unwrap();
+    let idle = Terminal::open(&cli(&agent), 80, 24);
+    script(&agent, "configure; set box name a; commit").ok();
+    idle.ends_with("status 1");
+    sleeper.kill().unwrap();
+    sleeper.wait().unwrap();
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    #[ignore = "takes long: `tools/check --long` runs it"]
+    fn the_changes_of_a_session_have_a_limit() {
+        let agent = Agent::start_with(settings());
+        let lines =
+            (0..520).map(|number| format!("set box item {number} x {}\n", "x".repeat(65_000)));
+        script(&agent, &format!("configure\n{}", String::from_iter(lines)))
+            .fails_with("more than 32 MiB");
+    }
+
+    #[test]
+    #[ignore = "takes long: `tools/check --long` runs it"]
+    fn completion_lists_and_searches_only_so_many_entries() {
+        let agent = Agent::start_with(settings());
+        let entries = (0..50_001).map(|number| format!("item i{number}; step s{number};\n"));
+        script(
+            &agent,
+            &format!("configure\nload merge\nbox {{\n{}}}\n.\ncommit", String::from_iter(entries)),
+        )
+        .ok();
+        let terminal = Terminal::open(&cli(&agent), 80, 150);
+        terminal.types("show configuration box item ?").shows("… and 49901 more");
+        terminal.types("i5000?").shows("  i5000\n  i50000\n");
+        terminal
+            .types("\x15show configuration box step s5000?")
+            .shows("  s5000\n  … and maybe more");
+    }
+}

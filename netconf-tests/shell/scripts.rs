@@ -1,0 +1,243 @@
+//! Commands without a terminal.
+
+use super::{Logins, Outcome, cli, script};
+use crate::support::access::{People, settings};
+use crate::support::agent::{Agent, Settings};
+use crate::support::socket::Socket;
+use serde_json::json;
+
+/// Data of each kind, as `show configuration box | display set` prints them.
+const DATA: &str = r#"set box name "two words; \"quoted\" | \\ \n\t\u{9b}\u{202e} é"
+set box inner x ""
+set box switch
+set box item "a b" x 1
+set box item c
+set box pair 1 2
+set box step z
+set box step a y "?"
+set box tag "["
+set box tag red
+"#;
+
+fn agent_with_data() -> Agent {
+    let agent = Agent::start_with(settings());
+    script(&agent, &format!("configure\n{DATA}commit")).ok();
+    agent
+}
+
+fn commands(agent: &Agent) -> String {
+    script(agent, "show configuration box | display set").ok()
+}
+
+#[test]
+fn netconf_reads_what_a_script_has_committed() {
+    let logins = Logins::new();
+    let agent = Agent::start_with(logins.settings());
+    let mut command = logins.ssh(&agent, "olga", "-T");
+    command.arg("conf; set box item 1 x a y b; set box tag [ u v ]; commit comment \"ticket 7\"; run show hist");
+    let output = Outcome::of(command, "").ok();
+    let revision = People::at(&agent).revision();
+    assert!(
+        output.starts_with(&format!("Committed as revision {revision}.\nREVISION ")),
+        "{output}"
+    );
+    let newest = output.lines().nth(2).unwrap();
+    assert!(newest.contains(" olga ") && newest.ends_with(" ticket 7"), "{output}");
+    People::at(&agent).check("root read /a:box => box{item{id=1 x=a y=b} tag=u tag=v}");
+}
+
+#[test]
+fn the_first_error_ends_a_script_and_commits_nothing() {
+    let agent = Agent::start_with(settings());
+    let revision = People::at(&agent).revision();
+    for (line, reason) in [
+        ("set maze limit 256", "error: line 3: 256 is out of range"),
+        ("set box colour red", "\"colour\" is not known here"),
+        ("set box item 1 id 2", "is a key"),
+        ("set box i 1", "\"i\" can mean inner or item"),
+        ("set box pair 1", "the value of y is missing"),
+        ("set box name \"open", "the closing \" is missing"),
+        ("set box name \"\\u{0}\"", "line 3"),
+        ("set box", "must end with a value"),
+        ("set cluster-state revision 1", "is state"),
+        ("delete box mode", "box mode: "),
+        ("insert box item 1", "a list that the user orders"),
+        ("set maze entries entry 1 target nobody; commit check", "maze entries entry 1 target: "),
+        ("commit confirmed 0", "\"0\" is not expected"),
+        ("exit", "commit or discard them first"),
+    ] {
+        script(&agent, &format!("configure\nset box name a\n{line}\ncommit")).fails_with(reason);
+    }
+    Outcome::of(cli(&agent), b"configure\nset box name \xff\ncommit".to_vec())
+        .fails_with("not in UTF-8");
+    assert_eq!(
+        script(&agent, "configure; set box name a; commit check; discard").ok(),
+        "The changes are valid.\n"
+    );
+    let left = script(&agent, "configure; set box name a");
+    assert_eq!(
+        (left.status, &*left.errors),
+        (0, "The changes that were not committed are discarded.\n")
+    );
+    assert_eq!(People::at(&agent).revision(), revision);
+}
+
+#[test]
+fn each_format_can_be_loaded_again() {
+    let agent = agent_with_data();
+    assert_eq!(commands(&agent), DATA);
+    for (pipe, level, mode) in [
+        ("", "edit box", "merge"),
+        ("| display set", "top", "set"),
+        ("| display json", "top", "merge"),
+        ("| display xml", "top", "replace"),
+    ] {
+        let text = script(&agent, &format!("show configuration box {pipe}")).ok();
+        assert!(!text.contains(['\u{9b}', '\u{202e}', '\t']), "{text}");
+        script(&agent, "configure; delete box; commit").ok();
+        script(&agent, &format!("configure\n{level}\nload {mode}\n{text}.\ncommit")).ok();
+        assert_eq!(commands(&agent), DATA, "{text}");
+    }
+}
+
+#[test]
+fn load_replace_keeps_only_its_text_and_a_wrong_text_changes_nothing() {
+    let agent = agent_with_data();
+    script(&agent, "configure\nload merge\nbox {\nmode on;\nwrong 1;\n}\n.\ncommit")
+        .fails_with("line 3: \"wrong\"");
+    assert_eq!(commands(&agent), DATA);
+    let mut command = cli(&agent);
+    command.arg("configure; load replace; commit");
+    Outcome::of(command, "box { name new; item d; }").ok();
+    assert_eq!(commands(&agent), "set box name new\nset box item d\n");
+}
+
+#[test]
+fn compare_shows_the_changes_and_rollback_undoes_them() {
+    let agent = agent_with_data();
+    let changes =
+        "configure; edit box; set inner x new; delete item c; set tag blue; insert step a before z";
+    let expected =
+        "[box inner]\n-  x \"\";\n+  x new;\n[box]\n-  item c;\n!  step a first\n+  tag blue;\n";
+    assert_eq!(script(&agent, &format!("{changes}; compare; discard")).ok(), expected);
+    let as_commands = script(&agent, &format!("{changes}; compare | display set; discard")).ok();
+    let shown = script(&agent, &format!("{changes}; top; show box | display set; discard")).ok();
+    script(&agent, &format!("configure\n{as_commands}commit")).ok();
+    assert_eq!(commands(&agent), shown);
+    script(&agent, "configure; rollback 1; commit").ok();
+    assert_eq!(commands(&agent), DATA);
+    script(&agent, "configure; rollback 99").fails_with("keeps only the revisions");
+}
+
+#[test]
+fn pipes_filter_the_lines() {
+    let agent = agent_with_data();
+    let piped = |pipes| script(&agent, &format!("show conf box | display set | {pipes}")).ok();
+    assert_eq!(
+        piped("match \"step|pair\" | except z"),
+        "set box pair 1 2\nset box step a y \"?\"\n"
+    );
+    assert_eq!(piped("last 1"), "set box tag red\n");
+    assert_eq!(piped("last 3 | match tag | count"), "Count: 2 lines\n");
+}
+
+#[test]
+fn the_reports_and_the_state_can_be_shown() {
+    let agent = agent_with_data();
+    let output = script(
+        &agent,
+        "show cluster; show sessions; show schema box item; show state cluster-state role",
+    )
+    .ok();
+    for part in [
+        "\nRevision ",
+        "command-line",
+        "item <id>\n",
+        "    colour   text, default red\n",
+        "\nrole leader;\n",
+    ] {
+        assert!(output.contains(part), "{part}: {output}");
+    }
+}
+
+#[test]
+fn request_calls_an_action_of_the_device() {
+    let agent = agent_with_data();
+    let mut device = Socket::attach(
+        &agent,
+        "device",
+        json!({"operations": [{"path": "/quorate-test-access:box/item/reset"}]}),
+    );
+    std::thread::scope(|scope| {
+        scope.spawn(|| script(&agent, "request box item c reset").ok());
+        let call = device.expect("call");
+        assert!(call.to_string().contains("item[id='c']"), "{call}");
+        device.answer(&call, json!({}));
+    });
+    script(&agent, "request kill-session session-id 99999").fails_with("99999");
+    script(&agent, "request set-read-only read-only true; configure; set box name a; commit")
+        .fails_with("read-only");
+}
+
+#[test]
+fn the_access_rules_apply_to_each_command() {
+    let logins = Logins::new();
+    let agent = Agent::start_with(logins.settings());
+    let rules = "deny * /a:box/a:item[a:id='hidden']; permit * /a:box/a:item";
+    People::at(&agent)
+        .reset(rules, "box{name=public item{id=hidden} item{id=open} vault{x=hidden}}");
+    for line in [
+        "show configuration",
+        "show state box | display json",
+        "configure; show; delete box item; compare; commit",
+    ] {
+        let output = logins.script(&agent, "sam", line).ok();
+        assert!(
+            output.contains("public")
+                && !output.contains(" hidden;")
+                && !output.contains("\"hidden\""),
+            "{output}"
+        );
+    }
+    for line in ["set box name mine", "delete box", "set box item hidden x 1", "delete box vault y"]
+    {
+        logins
+            .script(&agent, "sam", &format!("configure; {line}"))
+            .fails_with("the access rules do not permit");
+    }
+    for line in ["configure; rollback 1", "configure; compare 1", "request create-join-token"] {
+        logins.script(&agent, "sam", line).fails_with("error");
+    }
+    assert_eq!(
+        commands(&agent),
+        "set box name public\nset box item hidden\nset box vault x hidden\n"
+    );
+}
+
+#[test]
+fn a_password_is_hashed_before_it_can_be_shown() {
+    let agent = Agent::start_with(settings());
+    let output = script(&agent, "configure; set login password $0$sesame; compare; commit").ok();
+    assert!(output.contains("password $6$") && !output.contains("sesame"), "{output}");
+}
+
+#[test]
+fn a_key_with_restrict_gets_no_terminal() {
+    let logins = Logins::new();
+    let agent = Agent::start_with(logins.settings());
+    let refused = Outcome::of(logins.ssh(&agent, "robot", "-tt"), "exit\n");
+    assert!(refused.errors.contains("PTY allocation request failed"), "{refused:?}");
+    logins.script(&agent, "robot", "show cluster").ok();
+}
+
+#[test]
+fn a_commit_works_whichever_datastores_netconf_may_edit() {
+    for setting in ["candidate = false", "running-access = 'through-candidate'"] {
+        let agent = Agent::start_with(Settings {
+            file: format!("[datastores]\n{setting}\n"),
+            ..settings()
+        });
+        script(&agent, "configure; set box name a; commit").ok();
+        assert_eq!(commands(&agent), "set box name a\n");
+    }
+}

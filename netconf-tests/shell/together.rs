@@ -1,0 +1,87 @@
+//! Several sessions, on one member or on several.
+
+use super::terminal::Terminal;
+use super::{Logins, cli, script};
+use crate::support::access::{People, settings};
+use crate::support::agent::Agent;
+use crate::support::cluster::Cluster;
+use crate::support::eventually;
+
+#[test]
+fn each_session_has_its_own_candidate() {
+    let cluster = Cluster::start_like(3, &settings());
+    let [one, other] = [0, 1].map(|node| &cluster.nodes[node].agent);
+    let mut people = People::at(one);
+    people.ask("root", "stage box{secret=staged}").ok();
+    let terminal = Terminal::open(&cli(one), 200, 40);
+    terminal.types("configure; set box name mine; compare\r").shows("+  name mine;");
+    script(one, "configure; set box mode on; commit").ok();
+    terminal.types("commit; set box name again level high; compare\r").shows("+  level high;");
+    script(other, "configure; set box name theirs tag new; commit").ok();
+    terminal.types("commit\r").shows("error: box name: somebody else has changed this");
+    terminal
+        .types("update; compare; commit; exit; exit\r")
+        .shows("-  name theirs;\n+  name again;");
+    terminal.ends_with("status 0");
+    people.check("root read /a:box => box{name=again level=high mode=on tag=new}\nroot staged /a:box => box{secret=staged}");
+}
+
+#[test]
+fn an_exclusive_session_keeps_others_from_committing() {
+    let agent = Agent::start_with(settings());
+    let terminal = Terminal::open(&cli(&agent), 200, 40);
+    terminal.types("configure exclusive; set box name a; commit\r").shows("Committed");
+    script(&agent, "configure; set box name b; commit").fails_with("lock");
+    terminal.types("exit\r").ends_with(">");
+    script(&agent, "configure; set box name b; commit").ok();
+}
+
+#[test]
+fn a_confirmed_commit_outlasts_its_session_and_is_confirmed_on_any_member() {
+    let logins = Logins::new();
+    let cluster = Cluster::start_like(3, &logins.settings());
+    let [one, other] = [0, 1].map(|node| &cluster.nodes[node].agent);
+    People::at(one).reset("for *; permit * /a:box", "box{name=old}");
+    let name = || script(other, "show configuration box name").ok();
+    logins.script(one, "sam", "configure; set box name new; commit confirmed 10").ok();
+    assert_eq!(name(), "name new;\n");
+    for (user, line) in
+        [("sue", "commit"), ("sue", "commit cancel"), ("olga", "set box mode on; commit")]
+    {
+        logins.script(other, user, &format!("configure; {line}")).fails_with("sam");
+    }
+    assert!(logins.script(other, "sam", "configure; commit").ok().contains("is confirmed"));
+    logins.script(one, "sam", "configure; set box name cancelled; commit confirmed").ok();
+    logins.script(other, "olga", "configure; commit cancel").ok();
+    assert_eq!(name(), "name new;\n");
+    let terminal = Terminal::open(&cli(one), 200, 40);
+    terminal
+        .types("configure; set box name late; commit confirmed 1s\r")
+        .shows("will be rolled back");
+    eventually("the rollback", || (name() == "name new;\n").then_some(()));
+    terminal.types("commit\r").shows("does not wait for confirmation any more");
+}
+
+#[test]
+fn a_member_without_a_majority_says_so() {
+    let mut cluster = Cluster::start_like(3, &settings());
+    cluster.nodes[1..].iter_mut().for_each(|node| node.agent.kill());
+    let alone = &cluster.nodes[0].agent;
+    eventually("the alarm", || script(alone, "show cluster").ok().contains("\n! ").then_some(()));
+    eventually("the refusal", || (script(alone, "show configuration").status == 1).then_some(()));
+    script(alone, "configure; set box name a; commit").fails_with("error");
+    script(alone, "show cluster").ok();
+}
+
+#[test]
+fn a_session_can_be_killed_and_ends_with_the_agent() {
+    let mut agent = Agent::start_with(settings());
+    let terminal = Terminal::open(&cli(&agent), 80, 24);
+    let sessions = script(&agent, "show sessions | match command-line").ok();
+    let id = sessions.split_whitespace().next().unwrap();
+    script(&agent, &format!("request kill-session session-id {id}")).ok();
+    terminal.ends_with("status 1");
+    let terminal = Terminal::open(&cli(&agent), 80, 24);
+    assert!(agent.terminate().success());
+    terminal.ends_with("status 1");
+}

@@ -1,0 +1,100 @@
+//! Decides when `quorate attend` may set the virtual addresses on this machine (PROTOCOL VA).
+
+use crate::agent::Agent;
+use crate::agent::effects::ToPeer;
+use crate::agent::event::{Answer, ReplyTo};
+use crate::attend::{AttendReport, AttendTrouble};
+use crate::base::ids::Term;
+use crate::base::level::ADDRESSES;
+use crate::base::limits::{ADDRESS_GONE_MS, ADDRESS_PERMIT_MS};
+use crate::base::rules::Rule;
+use crate::base::time::Now;
+use crate::replication::message::PeerMessage;
+
+/// Milliseconds after an election until no earlier leader has an address. The clocks may differ by
+/// one percent.
+const EARLIER_HOLDERS_MS: u64 = (ADDRESS_PERMIT_MS + ADDRESS_GONE_MS) * 101 / 100 + 1;
+
+/// The state of the virtual addresses, as far as this member knows it.
+#[derive(Debug, Default)]
+pub(super) struct Attendance {
+    /// The last report, or `None` while `quorate attend` is not connected.
+    report: Option<AttendReport>,
+    /// True if an address may be set here: the last report or its answer said so.
+    may_hold: bool,
+    /// A term in which this member has led, and in which the addresses of all earlier terms were gone.
+    cleared: Option<Term>,
+    /// The latest term whose addresses are gone for good, with those of all earlier terms.
+    vacated: Option<Term>,
+}
+
+impl Agent {
+    /// Answers a report of `quorate attend` with its permit. `None` means that its connection is lost.
+    pub(in crate::agent) fn attend(
+        &mut self,
+        now: Now,
+        reply: ReplyTo,
+        report: Option<AttendReport>,
+    ) {
+        let permit_ms = self.address_permit_ms(now);
+        let stays = report.as_ref().is_some_and(|it| it.trouble != Some(AttendTrouble::Absent));
+        let permit_ms = if stays { permit_ms } else { 0 };
+        let address = &mut self.peers.address;
+        if let Some(report) = &report {
+            address.may_hold = permit_ms > 0 || report.held.is_some();
+        }
+        self.view_is_stale |= address.report != report;
+        address.report = report;
+        self.vacate_address();
+        self.answer(reply, Answer::Permit(permit_ms));
+    }
+
+    /// Returns for how many milliseconds the addresses may be set from now on (VA1, VA2).
+    fn address_permit_ms(&mut self, now: Now) -> u64 {
+        let Some(term) = self.leading_term().filter(|_| self.takes_part()) else { return 0 };
+        let is_vacated = self.peers.address.vacated.is_some_and(|vacated| {
+            vacated.0.saturating_add(1) >= term.0 || !self.rules.hold(Rule::EachTermVacates)
+        });
+        let is_outlasted = now.monotonic.ms_since(self.leader.since()) >= EARLIER_HOLDERS_MS;
+        if !is_vacated && !is_outlasted && self.rules.hold(Rule::AddressOutlasted) {
+            return 0;
+        }
+        self.peers.address.cleared = Some(term);
+        let proven = self.proven().filter(|_| self.rules.hold(Rule::AddressIsProven));
+        let proven = proven.or((!self.rules.hold(Rule::AddressIsProven)).then_some(now.monotonic));
+        proven.map_or(0, |at| {
+            at.min(now.monotonic).plus_ms(ADDRESS_PERMIT_MS).ms_since(now.monotonic)
+        })
+    }
+
+    /// Tells the others that the next leader need not wait, as soon as that is true (VA3).
+    pub(in crate::agent) fn vacate_address(&mut self) {
+        let led = self.node.is_leader().then(|| self.node.term());
+        let address = &mut self.peers.address;
+        let is_released = !address.may_hold || !self.rules.hold(Rule::VacatedAfterRelease);
+        let Some(term) = address.cleared.take_if(|term| is_released && Some(*term) != led) else {
+            return;
+        };
+        self.heard_vacated(term);
+        if self.state.level >= ADDRESSES {
+            let tell = |to: &_| ToPeer { to: *to, message: PeerMessage::Vacated { term } };
+            self.effects.sends.extend(self.peers.connected.iter().map(tell));
+        }
+    }
+
+    pub(in crate::agent) fn heard_vacated(&mut self, term: Term) {
+        self.peers.address.vacated = self.peers.address.vacated.max(Some(term));
+    }
+
+    /// Returns why this member could not serve at the virtual addresses.
+    pub(in crate::agent) fn attend_trouble(&self) -> Option<AttendTrouble> {
+        let report = self.peers.address.report.as_ref();
+        let trouble = report.map_or(Some(AttendTrouble::Absent), |report| report.trouble);
+        trouble.filter(|_| self.parameters.is_attended)
+    }
+
+    /// Returns the addresses that are set on this machine, as a text for people.
+    pub(in crate::agent) fn held_addresses(&self) -> Option<String> {
+        self.peers.address.report.as_ref()?.held.clone().filter(|held| !held.is_empty())
+    }
+}

@@ -1,0 +1,86 @@
+//! The requests of sessions that have a candidate of their own, as those of the command line have.
+
+use crate::agent::asked::{RequestContent, RequestedChange};
+use crate::agent::event::{Answer, ReplyTo, Sender};
+use crate::agent::session::pending::{Order, Pending};
+use crate::agent::{Agent, fault};
+use crate::base::ids::{Revision, SessionKey};
+use crate::base::time::Now;
+use crate::management::request::{
+    RevisionName, SHELL_PERSIST_PREFIX, Transaction, TransactionKind,
+};
+use crate::replication::confirmed::CommitParameters;
+
+impl Agent {
+    /// Checks or commits a candidate. For the leader, this is like a commit of the shared one.
+    pub(super) fn transact(&mut self, now: Now, from: Sender, transaction: Transaction) {
+        let Transaction { candidate, kind, comment, random } = transaction;
+        let has_edits = kind != TransactionKind::Cancel && !candidate.footprint().is_empty();
+        let persist_id = self.persist_id_for(from.session, has_edits);
+        let confirms = persist_id.is_some();
+        // The change may cut the connection, so the confirmed commit must not end with the session.
+        let persist = (!confirms)
+            .then(|| format!("{SHELL_PERSIST_PREFIX}{:032x}", u128::from_le_bytes(random)));
+        let confirmed = if let TransactionKind::Confirmed { timeout_s } = kind {
+            Some((timeout_s, persist))
+        } else {
+            None
+        };
+        let change = if kind == TransactionKind::Cancel {
+            RequestedChange::Cancel { persist_id }
+        } else {
+            let parameters = CommitParameters { confirmed, persist_id };
+            RequestedChange::Candidate { candidate: Box::new(candidate), parameters, confirms }
+        };
+        let order = Order::of_session(self, now, from, RequestContent::of(change));
+        self.order(now, Order { comment, test_only: kind == TransactionKind::Check, ..order });
+    }
+
+    /// Returns the persist-id of a pending commit of the command line, if this session may end it. A
+    /// commit with edits never confirms that of another user by accident.
+    fn persist_id_for(&self, session: SessionKey, has_edits: bool) -> Option<String> {
+        let (pending, client) =
+            (self.state.confirmed.as_ref()?, &self.session.open.get(&session.id)?.client);
+        let is_own = pending.holder.as_ref().is_some_and(|(user, _)| *user == client.identity.user);
+        let id = pending.persist_id.clone().filter(|id| id.starts_with(SHELL_PERSIST_PREFIX));
+        id.filter(|_| is_own || client.admin && !has_edits)
+    }
+
+    /// Returns the answer to a successful commit of the command line: the `revision` after it, if it is
+    /// in the log, and `confirms` if another commit was pending.
+    pub(super) fn transaction_answer(
+        &self,
+        Pending { asked, confirms, .. }: &Pending,
+    ) -> Option<Answer> {
+        let confirms = (*confirms)?;
+        self.session
+            .open
+            .get(&asked.session()?.id)
+            .filter(|open| open.client.transport.is_shell())?;
+        let revision =
+            self.state.outcomes.get(&asked.txid()).map(|it| ("revision", it.to_string()));
+        Some(Answer::Output(
+            revision.into_iter().chain(confirms.then(|| ("confirms", String::new()))).collect(),
+        ))
+    }
+
+    /// Answers with running as this member had it at an earlier revision.
+    pub(in crate::agent) fn tell_earlier(&mut self, reply: ReplyTo, name: RevisionName) {
+        let kept = &self.state.kept;
+        let revision = match name {
+            RevisionName::Number(number) => Some(Revision(number)),
+            RevisionName::Back(commits) => {
+                kept.len().checked_sub(commits).and_then(|at| kept.get(at)).map(|it| it.revision)
+            }
+        };
+        let found = revision.and_then(|it| {
+            Some(Answer::Earlier(it, self.state.running_at(it)?.view(self.own_name())))
+        });
+        let (oldest, newest) =
+            (kept.front().map_or(self.state.revision, |it| it.revision), self.state.revision);
+        let error = fault::invalid_value(format!(
+            "this node keeps only the revisions from {oldest} to {newest}"
+        ));
+        self.answer(reply, found.unwrap_or_else(|| Answer::Errors(vec![error])));
+    }
+}

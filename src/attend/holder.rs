@@ -1,0 +1,122 @@
+//! Decides when the virtual addresses are set, announced and removed (PROTOCOL VA4).
+
+use crate::base::limits::ADDRESS_RENEWAL_MS;
+use crate::base::time::Timestamp;
+
+/// Milliseconds from each of the first announcements to the next one. A switch may lose the first.
+const FIRST_PAUSES_MS: [u64; 2] = [1_000, 4_000];
+
+/// Milliseconds between the later announcements.
+const LATER_PAUSE_MS: u64 = 60_000;
+
+/// A change of the network of this machine.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum AddressStep {
+    /// Sets the addresses, or begins their lifetime anew.
+    Set,
+    Announce,
+    Remove,
+}
+
+/// The state of the virtual addresses on one machine.
+#[derive(Debug, Default)]
+pub(crate) struct AddressHolder {
+    permitted_until: Timestamp,
+    held: Option<HeldAddresses>,
+}
+
+#[derive(Debug)]
+struct HeldAddresses {
+    renew_at: Timestamp,
+    announce_at: Timestamp,
+    announcements: usize,
+}
+
+impl AddressHolder {
+    pub(crate) fn holds(&self) -> bool {
+        self.held.is_some()
+    }
+
+    /// Returns for a report whether the addresses are set. If not, an earlier permit no longer counts.
+    pub(crate) fn report(&mut self) -> bool {
+        if !self.holds() {
+            self.revoke();
+        }
+        self.holds()
+    }
+
+    /// Takes the answer to the report that was sent at the time `sent`.
+    pub(crate) fn permit(&mut self, sent: Timestamp, permit_ms: u64) {
+        self.permitted_until = sent.plus_ms(permit_ms);
+    }
+
+    /// Ends the permit.
+    pub(crate) fn revoke(&mut self) {
+        self.permitted_until = Timestamp::default();
+    }
+
+    /// Returns the step that is due. Call it again with the current time after each step, because the
+    /// process may have been paused in between.
+    pub(crate) fn next_step(&mut self, now: Timestamp) -> Option<AddressStep> {
+        if now >= self.permitted_until {
+            return self.held.take().map(|_| AddressStep::Remove);
+        }
+        let new = HeldAddresses { renew_at: now, announce_at: now, announcements: 0 };
+        let held = self.held.get_or_insert(new);
+        if now >= held.renew_at {
+            held.renew_at = now.plus_ms(ADDRESS_RENEWAL_MS);
+            return Some(AddressStep::Set);
+        }
+        (now >= held.announce_at).then(|| {
+            let pause = FIRST_PAUSES_MS.get(held.announcements).unwrap_or(&LATER_PAUSE_MS);
+            held.announce_at = now.plus_ms(*pause);
+            held.announcements = held.announcements.saturating_add(1);
+            AddressStep::Announce
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::AddressStep::{Announce, Remove, Set};
+    use super::*;
+
+    fn steps(holder: &mut AddressHolder, ms: u64) -> Vec<AddressStep> {
+        std::iter::from_fn(|| holder.next_step(Timestamp(ms))).collect()
+    }
+
+    #[test]
+    fn an_address_is_renewed_until_the_permit_ends() {
+        let mut holder = AddressHolder::default();
+        assert_eq!(steps(&mut holder, 10), []);
+        holder.permit(Timestamp(10), 700);
+        assert_eq!(steps(&mut holder, 20), [Set, Announce]);
+        assert_eq!(steps(&mut holder, 219), []);
+        assert_eq!(steps(&mut holder, 220), [Set]);
+        assert_eq!(steps(&mut holder, 710), [Remove]);
+    }
+
+    #[test]
+    fn announcements_become_rare() {
+        let mut holder = AddressHolder::default();
+        holder.permit(Timestamp(0), u64::MAX);
+        let seconds = (0..130).filter(|s| steps(&mut holder, s * 1000).contains(&Announce));
+        assert_eq!(seconds.collect::<Vec<_>>(), [0, 1, 5, 65, 125]);
+    }
+
+    #[test]
+    fn a_process_that_was_paused_after_a_renewal_removes_the_address_unannounced() {
+        let mut holder = AddressHolder::default();
+        holder.permit(Timestamp(0), 700);
+        assert_eq!(holder.next_step(Timestamp(1)), Some(Set));
+        assert_eq!(steps(&mut holder, 5_000), [Remove]);
+    }
+
+    #[test]
+    fn a_report_without_an_address_ends_the_permit() {
+        let mut holder = AddressHolder::default();
+        holder.permit(Timestamp(0), 700);
+        assert!(!holder.report());
+        assert_eq!(steps(&mut holder, 1), []);
+    }
+}

@@ -1,0 +1,42 @@
+//! Virtual addresses and hooks (PROTOCOL VA). The process `quorate attend` runs beside the agent. It
+//! sends reports to the agent, and each answer says for how long it may set the addresses.
+//!
+//! This module has the messages and the decisions of that process. `io::attend` carries them out.
+
+pub(crate) mod holder;
+pub(crate) mod hooks;
+pub(crate) mod packets;
+
+use serde::{Deserialize, Serialize};
+
+/// A message of `quorate attend` to its agent. The next one follows only after the answer.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct AttendReport {
+    /// The addresses with their interfaces, as a text for people. `None` promises that none of them is
+    /// set, and that none will be set unless a later answer permits it.
+    pub(crate) held: Option<String>,
+    pub(crate) trouble: Option<AttendTrouble>,
+}
+
+/// A reason why a member should not lead.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum AttendTrouble {
+    /// `quorate attend` does not run, or is about to end.
+    Absent,
+    CheckFails,
+    /// An interface is missing or has no link, or the kernel refuses an address.
+    NoInterface,
+}
+
+/// The answer of the agent to a report.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Standing {
+    /// Milliseconds from the sending of the report in which the addresses may be set.
+    pub(crate) permit_ms: u64,
+    /// True if the node has started and has data.
+    pub(crate) serves: bool,
+    pub(crate) node: String,
+    pub(crate) leader: Option<String>,
+    pub(crate) term: u64,
+    pub(crate) revision: u64,
+}

@@ -1,0 +1,130 @@
+//! `quorate cli`: connects this terminal to the command line of the agent.
+
+use crate::daemon::configuration::{DEFAULT_SOCKET, socket_beside};
+use crate::io::service::{ShellEnd, ShellRequest};
+use crate::shell::keys::ScreenSize;
+use anyhow::Context;
+use clap::Args;
+use rustix::termios::{OptionalActions, Termios, isatty, tcgetattr, tcgetwinsize, tcsetattr};
+use std::io::{self, Read, Write};
+use std::net::Shutdown;
+use std::os::unix::net::UnixStream;
+use std::path::PathBuf;
+use std::process::ExitCode;
+use std::thread;
+use tokio::signal::unix::{SignalKind, signal};
+
+const AFTER_HELP: &str = "\
+Examples:
+  quorate cli
+  quorate cli 'show configuration | display json'
+  quorate cli 'configure; load merge; commit' < changes.txt";
+
+/// Open the command line of the agent, as the account that runs this command.
+///
+/// Without a terminal, the commands are read from standard input. The first error then ends them with
+/// the exit status 1, and changes that are not committed are discarded.
+#[derive(Debug, Args)]
+#[command(after_long_help = AFTER_HELP)]
+pub(super) struct ShellArguments {
+    /// The agent's local socket.
+    #[arg(long, value_name = "PATH", env = "QUORATE_UNIX", hide_env_values = true, default_value = DEFAULT_SOCKET)]
+    socket: PathBuf,
+    /// Commands to carry out, separated by semicolons. OpenSSH sets the variable for a ForceCommand.
+    #[arg(value_name = "COMMANDS", env = "SSH_ORIGINAL_COMMAND", hide_env_values = true)]
+    commands: Vec<String>,
+}
+
+/// Passes all keys to the agent, until this value is dropped.
+struct RawTerminal(Termios);
+
+impl RawTerminal {
+    fn begin() -> io::Result<Self> {
+        let usual = tcgetattr(io::stdin())?;
+        let mut raw = usual.clone();
+        raw.make_raw();
+        tcsetattr(io::stdin(), OptionalActions::Now, &raw)?;
+        Ok(Self(usual))
+    }
+}
+
+impl Drop for RawTerminal {
+    fn drop(&mut self) {
+        // A terminal that has gone needs no settings.
+        tcsetattr(io::stdin(), OptionalActions::Now, &self.0).ok();
+    }
+}
+
+impl ShellArguments {
+    pub(super) fn run(self) -> anyhow::Result<ExitCode> {
+        let path = socket_beside(&self.socket, "cli");
+        let mut socket = UnixStream::connect(&path)
+            .with_context(|| format!("cannot reach an agent at {}", path.display()))?;
+        let screen = (isatty(io::stdin()) && isatty(io::stdout())).then(screen_size);
+        let command = (!self.commands.is_empty()).then(|| self.commands.join(" "));
+        let request = serde_json::to_string(&ShellRequest { screen, command, end: None })? + "\n";
+        // If the agent refuses the session, the missing end says so.
+        socket.write_all(request.as_bytes()).ok();
+        let terminal = screen.map(|_| RawTerminal::begin()).transpose()?;
+        if terminal.is_some() {
+            report_new_sizes(socket.try_clone()?)?;
+        }
+        let mut to_agent = socket.try_clone()?;
+        // This thread is not joined, because it may wait for input for ever.
+        thread::spawn(move || {
+            drop(super::netconf::copy(&mut io::stdin(), &mut to_agent));
+            drop(to_agent.shutdown(Shutdown::Write));
+        });
+        let trailer = copy_output(socket);
+        drop(terminal);
+        let trailer = match trailer {
+            Err(error) if error.kind() == io::ErrorKind::BrokenPipe => {
+                return Ok(ExitCode::FAILURE);
+            }
+            other => other.context("cannot write to standard output")?,
+        };
+        let ended: Option<ShellEnd> = serde_json::from_slice(&trailer).ok();
+        let ShellEnd { status, complaints } = ended.context("the agent has refused or ended the session: see its log. A commit without an answer may have taken effect")?;
+        io::stderr().write_all(complaints.as_bytes())?;
+        Ok(ExitCode::from(status))
+    }
+}
+
+fn screen_size() -> ScreenSize {
+    let size = tcgetwinsize(io::stdout());
+    size.map_or(ScreenSize::new(0, 0), |size| {
+        ScreenSize::new(size.ws_row.into(), size.ws_col.into())
+    })
+}
+
+/// Starts a thread that tells the agent of each new size of the terminal.
+fn report_new_sizes(mut socket: UnixStream) -> io::Result<()> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let mut changes = runtime.block_on(async { signal(SignalKind::window_change()) })?;
+    thread::spawn(move || {
+        while runtime.block_on(changes.recv()).is_some()
+            && socket.write_all(screen_size().sequence().as_bytes()).is_ok()
+        {}
+    });
+    Ok(())
+}
+
+/// Copies the output of the agent up to its zero byte, and returns the bytes after it.
+fn copy_output(mut socket: UnixStream) -> io::Result<Vec<u8>> {
+    let (mut buffer, mut output) = (vec![0; 64 << 10], io::stdout());
+    loop {
+        let bytes = match socket.read(&mut buffer) {
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
+            Ok(0) | Err(_) => return Ok(Vec::new()),
+            Ok(count) => buffer.get(..count).unwrap_or_default(),
+        };
+        let mut parts = bytes.splitn(2, |byte| *byte == 0);
+        output.write_all(parts.next().unwrap_or_default())?;
+        output.flush()?;
+        if let Some(mut trailer) = parts.next().map(<[u8]>::to_vec) {
+            // The connection is reset if the agent has not read all input.
+            drop(socket.read_to_end(&mut trailer));
+            return Ok(trailer);
+        }
+    }
+}

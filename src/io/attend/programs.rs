@@ -1,0 +1,174 @@
+//! Runs the programs of the operator: the hooks and the health check.
+
+use super::{Attending, REPORT_PAUSE};
+use crate::base::limits::{CHECK_FAILURES, CHECK_INTERVAL_S, HOOK_TIMEOUT_S};
+use rustix::process::{Pid, Signal, geteuid, kill_process_group};
+use std::fs;
+use std::io;
+use std::os::unix::fs::MetadataExt;
+use std::os::unix::process::CommandExt;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+use std::time::Duration;
+use tokio::time::{sleep, timeout};
+
+/// Runs the hooks for each event, one after the other, until the process has ended.
+pub(super) async fn run_hooks(directory: &Path, shared: &Attending) {
+    loop {
+        let next = shared.hooks.borrow_mut().take();
+        let Some((event, environment)) = next else {
+            if shared.has_ended.get() {
+                return;
+            }
+            sleep(REPORT_PAUSE).await;
+            continue;
+        };
+        let event = event.name();
+        tracing::info!(event, "the state of the node has changed");
+        for hook in hooks_in(directory) {
+            if let Err(error) = run(&hook, &environment, Duration::from_secs(HOOK_TIMEOUT_S)).await
+            {
+                tracing::warn!(event, hook = %hook.display(), %error, "a hook has failed");
+            }
+        }
+    }
+}
+
+/// Returns the executable files in the order of their names, without those that editors and package
+/// managers leave behind.
+fn hooks_in(directory: &Path) -> Vec<PathBuf> {
+    let files = fs::read_dir(directory).inspect_err(|error| {
+        if error.kind() != io::ErrorKind::NotFound {
+            tracing::warn!(directory = %directory.display(), %error, "could not list the hooks");
+        }
+    });
+    let is_hook = |path: &PathBuf| {
+        let name = path.file_name().unwrap_or_default().to_string_lossy();
+        let is_leftover = name.starts_with('.') || name.ends_with('~') || name.contains(".dpkg-");
+        !is_leftover && path.metadata().is_ok_and(|file| file.is_file() && file.mode() & 0o111 != 0)
+    };
+    let paths = files.into_iter().flatten().flatten().map(|file| file.path());
+    let mut hooks: Vec<PathBuf> = paths.filter(is_hook).collect();
+    hooks.sort();
+    hooks
+}
+
+/// Runs the check again and again. This never ends.
+pub(super) async fn check_health(check: Option<&Path>, shared: &Attending) {
+    let Some(check) = check else { return std::future::pending().await };
+    let interval = Duration::from_secs(CHECK_INTERVAL_S);
+    let mut failures = 0_u32;
+    loop {
+        let next = sleep(interval);
+        let result = run(check, &[], interval).await;
+        failures = if result.is_ok() { 0 } else { failures.saturating_add(1) };
+        match (shared.check_fails.replace(failures >= CHECK_FAILURES), result) {
+            (false, Err(error)) => tracing::warn!(%error, failures, "the health check has failed"),
+            (true, Ok(())) => tracing::info!("the health check succeeds again"),
+            (true, Err(_)) | (false, Ok(())) => {}
+        }
+        next.await;
+    }
+}
+
+/// A program that is killed, with the processes that it has started, unless it has ended by itself.
+struct RunningProgram(Child);
+
+impl Drop for RunningProgram {
+    fn drop(&mut self) {
+        if matches!(self.0.try_wait(), Ok(None)) {
+            let pid = Pid::from_child(&self.0);
+            // It has not been waited for, so no other group can have its id.
+            kill_process_group(pid, Signal::KILL).ok();
+            // A process that hangs in the kernel must not delay the renewal of the addresses.
+            let wait =
+                move || rustix::process::waitpid(Some(pid), rustix::process::WaitOptions::empty());
+            drop(std::thread::Builder::new().spawn(wait));
+        }
+    }
+}
+
+async fn run(program: &Path, environment: &[(&str, String)], limit: Duration) -> io::Result<()> {
+    check_owner(program)?;
+    let mut command = Command::new(std::path::absolute(program)?);
+    command.envs(environment.iter().cloned()).stdin(Stdio::null()).process_group(0);
+    let mut running = RunningProgram(command.spawn()?);
+    let ended = async {
+        loop {
+            match running.0.try_wait().transpose() {
+                Some(status) => return status,
+                None => sleep(REPORT_PAUSE).await,
+            }
+        }
+    };
+    match timeout(limit, ended).await {
+        Ok(Ok(status)) if status.success() => Ok(()),
+        Ok(status) => Err(io::Error::other(format!("it ended with {}", status?))),
+        Err(_) => Err(io::Error::other(format!("it was killed after {} s", limit.as_secs()))),
+    }
+}
+
+/// Checks that only root and the account of this process can replace a program. Otherwise, others
+/// could use the capabilities of this process.
+pub(super) fn check_owner(program: &Path) -> io::Result<()> {
+    let named =
+        |error: io::Error| io::Error::new(error.kind(), format!("{}: {error}", program.display()));
+    let (given, real) = (std::path::absolute(program)?, program.canonicalize().map_err(named)?);
+    for path in real.ancestors().chain(given.ancestors()) {
+        let file = path.metadata().map_err(named)?;
+        let is_sticky = file.is_dir() && file.mode() & 0o1000 != 0 && Some(path) != given.parent();
+        if ![0, geteuid().as_raw()].contains(&file.uid()) || file.mode() & 0o022 != 0 && !is_sticky
+        {
+            return Err(io::Error::other(format!(
+                "{} is not run, because others than root can change {}",
+                program.display(),
+                path.display()
+            )));
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::os::unix::fs::PermissionsExt;
+
+    fn script(directory: &Path, name: &str, mode: u32, text: &str) -> PathBuf {
+        let path = directory.join(name);
+        // Another test may start a process while this one has the file open, so a shell writes it.
+        let write = "printf '#!/bin/sh\\n%s\\n' \"$1\" > \"$0\"";
+        assert!(
+            Command::new("sh").args(["-c", write]).arg(&path).arg(text).status().unwrap().success()
+        );
+        fs::set_permissions(&path, fs::Permissions::from_mode(mode)).unwrap();
+        path
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_hook_that_takes_too_long_is_killed() {
+        let directory = tempfile::tempdir().unwrap();
+        let hook = script(directory.path(), "slow", 0o755, "sleep 1000");
+        let error = run(&hook, &[], Duration::from_secs(HOOK_TIMEOUT_S)).await.unwrap_err();
+        assert_eq!(error.to_string(), "it was killed after 30 s");
+    }
+
+    #[test]
+    fn a_program_that_others_can_change_is_refused() {
+        let directory = tempfile::tempdir().unwrap();
+        assert!(check_owner(&script(directory.path(), "open", 0o775, "")).is_err());
+        let closed = script(directory.path(), "closed", 0o755, "");
+        assert!(check_owner(&closed).is_ok());
+        fs::set_permissions(directory.path(), fs::Permissions::from_mode(0o1777)).unwrap();
+        assert!(check_owner(&closed).is_err());
+    }
+
+    #[test]
+    fn hooks_are_the_executable_files_in_the_order_of_their_names() {
+        let directory = tempfile::tempdir().unwrap();
+        for (name, mode) in [("b", 0o700), ("a.sh", 0o755), ("b~", 0o755), ("notes", 0o644)] {
+            script(directory.path(), name, mode, "");
+        }
+        assert_eq!(hooks_in(directory.path()), ["a.sh", "b"].map(|it| directory.path().join(it)));
+    }
+}

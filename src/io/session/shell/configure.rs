@@ -1,0 +1,341 @@
+//! The configuration mode. The session has a candidate of its own, which the agent sees only when it is
+//! checked or committed.
+
+use super::console::Typed;
+use super::{ShellResult, ShellSession, ShellStop};
+use crate::application::edits::PathEdit;
+use crate::base::ids::Revision;
+use crate::base::limits::{SHELL_EDITS_BYTES_MAX, SHELL_LOAD_BYTES_MAX, SHORT_EDIT_NODES};
+use crate::base::time::WallTime;
+use crate::datastore::candidate::Candidate;
+use crate::datastore::edit::Edit;
+use crate::io::session::Ending;
+use crate::io::{clock, random};
+use crate::management::access::conceal;
+use crate::management::error::{ErrorTag, RequestError};
+use crate::management::request::{Datastore, Request, RevisionName, Transaction, TransactionKind};
+use crate::management::view::{PendingCommit, View};
+use crate::nacm::rights::Rights;
+use crate::shell::command::LoadMode;
+use crate::shell::editing::{clears_list, edit_back, edit_of, edited, updated};
+use crate::shell::{ShellFault, load};
+use crate::yang::path::InstancePath;
+use crate::yang::tree::Tree;
+use std::sync::Arc;
+
+/// The state of the configuration mode.
+pub(super) struct Configuring {
+    pub(super) candidate: Candidate,
+    /// The place at which the paths of commands begin.
+    pub(super) level: InstancePath,
+    is_exclusive: bool,
+    /// The size of the edits in the candidate.
+    bytes: usize,
+}
+
+impl Configuring {
+    pub(super) fn has_changes(&self) -> bool {
+        self.candidate.is_modified()
+    }
+
+    /// Takes the newest revision as the base, unless there are edits.
+    pub(super) fn follow(&mut self, view: &View) -> Result<(), ShellFault> {
+        if self.candidate.footprint().is_empty() {
+            self.candidate = unedited(view)?;
+        }
+        Ok(())
+    }
+}
+
+/// Returns a candidate that equals running.
+fn unedited(view: &View) -> Result<Candidate, ShellFault> {
+    // The view then has the content of another revision, which a commit would bring back.
+    if view.cluster.before_unconfirmed.is_some() {
+        return Err(ShellFault::new(
+            "this node uses an earlier revision for now: see `show cluster`",
+        ));
+    }
+    Ok(Candidate::new(Revision(view.cluster.revision), &view.running))
+}
+
+/// Removes from an error what the user may not read. A rollback can name such data, too.
+fn shown(mut error: RequestError, rights: Option<&Rights>) -> RequestError {
+    let Some(rights) = rights else { return error };
+    if error.tag == ErrorTag::AccessDenied {
+        error.path.iter_mut().for_each(|path| path.0.truncate(rights.readable_steps(path)));
+    }
+    conceal(&mut error, rights);
+    error
+}
+
+impl ShellSession<'_> {
+    pub(super) fn configuring(&mut self) -> ShellResult<&mut Configuring> {
+        self.configuring.as_mut().ok_or_else(|| ShellFault::new("enter `configure` first").into())
+    }
+
+    pub(super) async fn configure(&mut self, is_exclusive: bool) -> ShellResult {
+        self.begin("edit-config").await?;
+        if is_exclusive {
+            self.request(Request::Lock { target: Datastore::Running }).await?;
+        }
+        let (candidate, level) = Default::default();
+        self.configuring = Some(Configuring { candidate, level, is_exclusive, bytes: 0 });
+        if self.console.screen.is_some() {
+            self.tell_of_pending_commit();
+        }
+        Ok(())
+    }
+
+    pub(super) async fn exit(&mut self) -> ShellResult {
+        let Some(configuring) = &self.configuring else { return Err(ShellStop::Exit) };
+        let is_exclusive = configuring.is_exclusive;
+        if configuring.has_changes() {
+            if self.console.screen.is_none() {
+                return Err(
+                    ShellFault::new("there are changes: commit or discard them first").into()
+                );
+            }
+            let answer = self.console.read_line("Discard the changes? [yes/no] ", false).await?;
+            if !matches!(answer, Typed::Line(word) if matches!(word.trim(), "y" | "yes")) {
+                return Ok(());
+            }
+        }
+        self.discard()?;
+        self.configuring = None;
+        if is_exclusive {
+            self.request(Request::Unlock { target: Datastore::Running }).await?;
+        }
+        Ok(())
+    }
+
+    /// Removes all edits. The next command makes the candidate follow running.
+    pub(super) fn discard(&mut self) -> ShellResult {
+        self.keep(Candidate::default(), 0)
+    }
+
+    fn keep(&mut self, candidate: Candidate, bytes: usize) -> ShellResult {
+        let configuring = self.configuring()?;
+        (configuring.candidate, configuring.bytes) = (candidate, bytes);
+        self.console.memory.hold(bytes, false);
+        Ok(())
+    }
+
+    pub(super) async fn change(&mut self, edits: Vec<PathEdit>) -> ShellResult {
+        let (view, rights) = self.begin("edit-config").await?;
+        let (candidate, schema) = (self.configuring()?.candidate.clone(), Arc::clone(self.schema));
+        let clears = edits.iter().any(|edit| clears_list(&schema, edit));
+        let visible = if clears {
+            self.readable(&view, rights.as_ref(), candidate.tree().clone()).await?
+        } else {
+            Tree::default()
+        };
+        let is_short =
+            !clears && edits.len() <= SHORT_EDIT_NODES && edits.iter().all(PathEdit::is_short);
+        let combine = move || edit_of(&schema, &visible, edits);
+        let edit = if is_short {
+            combine()
+        } else {
+            self.sessions.work(self.access.client(), combine).await
+        };
+        let earlier_bytes = self.configuring()?.bytes;
+        self.apply(candidate, earlier_bytes, edit?, rights).await
+    }
+
+    /// Makes the result of an edit the candidate of the session.
+    async fn apply(
+        &mut self,
+        candidate: Candidate,
+        earlier_bytes: usize,
+        edit: Edit,
+        rights: Option<Arc<Rights>>,
+    ) -> ShellResult {
+        let user = Arc::from(&*self.access.client().identity.user);
+        let request = Request::EditData { target: Datastore::Candidate, edit };
+        let edit = self
+            .sessions
+            .hash_passwords(&user, request)
+            .await?
+            .edit_mut()
+            .map(std::mem::take)
+            .unwrap_or_default();
+        let limits = rights.clone();
+        let done = self.access.compute(move |sessions, steps| {
+            let result =
+                edited(&sessions.server.schema, &candidate, &edit, limits.as_deref(), steps)?;
+            Ok(result.map(|candidate| (candidate, earlier_bytes + edit.bytes())))
+        });
+        let done = done.await;
+        let (candidate, bytes) =
+            self.noted(done).map_err(|error| shown(error, rights.as_deref()))?;
+        if bytes > SHELL_EDITS_BYTES_MAX {
+            let limit = SHELL_EDITS_BYTES_MAX >> 20;
+            return Err(ShellFault::new(format!(
+                "the changes would take more than {limit} MiB: commit them in parts, or use NETCONF"
+            ))
+            .into());
+        }
+        self.keep(candidate, bytes)
+    }
+
+    pub(super) async fn update(&mut self) -> ShellResult {
+        let (view, rights) = self.begin("edit-config").await?;
+        let (newest, schema) = (unedited(&view)?, Arc::clone(self.schema));
+        let Configuring { candidate, bytes, .. } = self.configuring()?;
+        let (own, bytes, revision) = (candidate.clone(), *bytes, newest.base_revision());
+        let update = move || updated(&schema, &own, revision, newest.tree());
+        let candidate = self
+            .sessions
+            .work(self.access.client(), update)
+            .await
+            .map_err(|error| shown(error, rights.as_deref()))?;
+        self.console.print(&format!("The changes are based on revision {revision} now."));
+        self.keep(candidate, bytes)
+    }
+
+    pub(super) async fn rollback(&mut self, name: RevisionName) -> ShellResult {
+        let (revision, earlier) = self.earlier(name).await?;
+        let (view, rights) = self.begin("edit-config").await?;
+        let (newest, schema) = (unedited(&view)?, Arc::clone(self.schema));
+        let edit = self
+            .sessions
+            .work(self.access.client(), move || edit_back(&schema, &view.running, earlier))
+            .await;
+        let edit = edit.map_err(|error| shown(error, rights.as_deref()))?;
+        self.apply(newest, 0, edit, rights).await?;
+        self.console.print(&format!(
+            "The changes lead back to revision {revision}: see `compare`, then `commit`."
+        ));
+        Ok(())
+    }
+
+    pub(super) async fn load(&mut self, mode: LoadMode) -> ShellResult {
+        if self.console.screen.is_some() {
+            self.console
+                .print("Enter the text. End it with Ctrl-D, or with a line that has only a dot.");
+        }
+        let text = self.read_text().await;
+        let Configuring { level, bytes, .. } = self.configuring()?;
+        let (level, bytes, schema) = (level.clone(), *bytes, Arc::clone(self.schema));
+        self.console.memory.hold(bytes, false);
+        let text = text?;
+        let parse = move || load::parse(&schema, &level, mode, &text);
+        let edits = self.sessions.work(self.access.client(), parse).await?;
+        self.change(edits).await
+    }
+
+    /// Reads the text of a `load`. A wrong text is read to its end, so that no line of it becomes a command.
+    async fn read_text(&mut self) -> ShellResult<String> {
+        let (mut text, mut fault, bytes) = (String::new(), None, self.configuring()?.bytes);
+        while fault.is_none() || self.console.screen.is_some() {
+            match self.console.read_line("", false).await? {
+                Typed::End => break,
+                Typed::Line(line) if line == "." => break,
+                Typed::Line(line) if text.len() + line.len() < SHELL_LOAD_BYTES_MAX => {
+                    text.extend([&line, "\n"])
+                }
+                Typed::Line(_) => {
+                    fault = Some(format!(
+                        "a text can have at most {} MiB: load it in parts, or use NETCONF",
+                        SHELL_LOAD_BYTES_MAX >> 20
+                    ))
+                }
+                Typed::Unusable(reason) => fault = Some(reason),
+                Typed::Cancel | Typed::Tab | Typed::Help => {
+                    return Err(ShellFault::new("cancelled: nothing was loaded").into());
+                }
+            }
+            self.console.memory.hold(bytes + text.len(), false);
+        }
+        fault.map_or(Ok(text), |reason| Err(ShellFault::new(reason).into()))
+    }
+
+    pub(super) async fn commit(
+        &mut self,
+        kind: TransactionKind,
+        comment: Option<String>,
+    ) -> ShellResult {
+        let (view, _) = self.begin(kind.operation()).await?;
+        // Otherwise, the user would believe that this commit has confirmed the earlier one.
+        if view.cluster.confirmed.is_none() && std::mem::take(&mut self.awaits_confirmation) {
+            let message = "the last commit of this session does not wait for confirmation any more: `show history` says whether it was rolled back";
+            return Err(ShellFault::new(message).into());
+        }
+        let candidate = self.configuring()?.candidate.clone();
+        let (base, random) = (candidate.base_revision(), random::bytes().map_err(Ending::from)?);
+        let transaction = Transaction { candidate, kind, comment, random };
+        let output = match self.request(Request::Transact(Box::new(transaction))).await {
+            Err(ShellStop::Refused(errors)) => {
+                return Err(ShellStop::Refused(
+                    errors.into_iter().map(|it| self.reworded(it, base)).collect(),
+                ));
+            }
+            result => result?,
+        };
+        let value =
+            |wanted| output.iter().find(|(name, _)| *name == wanted).map(|(_, value)| value);
+        let (revision, confirms) = (
+            value("revision")
+                .filter(|_| self.configuring.as_ref().is_some_and(Configuring::has_changes)),
+            value("confirms").is_some(),
+        );
+        let committed = revision.map(|revision| format!("Committed as revision {revision}."));
+        let outcome = match kind {
+            TransactionKind::Check => Some("The changes are valid.".to_owned()),
+            TransactionKind::Cancel => Some("The commit is rolled back.".to_owned()),
+            TransactionKind::Confirmed { timeout_s } => {
+                let at = WallTime(clock::wall().0.saturating_add(u64::from(timeout_s) * 1000))
+                    .date_and_time();
+                Some(format!(
+                    "All that is not confirmed will be rolled back at {at}.\nTo confirm it, enter `commit` here or on any other member."
+                ))
+            }
+            TransactionKind::Commit if confirms => {
+                Some("The commit that waited for confirmation is confirmed.".to_owned())
+            }
+            TransactionKind::Commit => {
+                committed.is_none().then(|| "There is nothing to commit or to confirm.".to_owned())
+            }
+        };
+        committed
+            .iter()
+            .chain(&outcome)
+            .flat_map(|text| text.lines())
+            .for_each(|line| self.console.print(line));
+        if kind != TransactionKind::Check {
+            self.awaits_confirmation = matches!(kind, TransactionKind::Confirmed { .. });
+        }
+        if matches!(kind, TransactionKind::Check | TransactionKind::Cancel) {
+            Ok(())
+        } else {
+            self.discard()
+        }
+    }
+
+    /// Replaces advice for NETCONF clients by advice for this command line.
+    fn reworded(&self, error: RequestError, base: Revision) -> RequestError {
+        let pending = self.sessions.agent.view().cluster.confirmed.clone();
+        let message = match (error.app_tag.as_deref(), pending) {
+            (Some("quorate:conflict"), _) => format!(
+                "somebody else has changed this since revision {base}: `update` keeps your values, and `discard` drops them"
+            ),
+            (Some("quorate:confirmed-commit-pending"), Some(pending)) => pending_text(&pending),
+            _ => return error,
+        };
+        RequestError { message, ..error }
+    }
+
+    pub(super) fn tell_of_pending_commit(&mut self) {
+        if let Some(pending) = &self.sessions.agent.view().cluster.confirmed {
+            self.console.print(&format!("Note: {}.", pending_text(pending)));
+        }
+    }
+}
+
+fn pending_text(PendingCommit { owner, is_of_shell, .. }: &PendingCommit) -> String {
+    let way = if *is_of_shell {
+        "This user, or an administrator without changes, ends it with `commit` or `commit cancel`"
+    } else {
+        "Its client must end it, or it is rolled back at its timeout"
+    };
+    format!("a commit of {owner} waits for confirmation. {way}")
+}

@@ -1,0 +1,302 @@
+//! The input and the output of a command line, with or without a terminal.
+
+use crate::base::limits::{REPLY_CHUNK_BYTES, SHELL_LINE_BYTES_MAX};
+use crate::io::doors::MemoryAccount;
+use crate::io::session::{Ending, SessionService, write_all};
+use crate::shell::keys::{KeyDecoder, ScreenSize, TerminalKey};
+use crate::shell::line::{LineEditor, width};
+use crate::shell::pipes::Pipes;
+use crate::shell::show::Lines;
+use crate::shell::words::printable;
+use std::collections::VecDeque;
+use std::time::Duration;
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio::task::yield_now;
+use tokio::time::timeout;
+
+/// Bytes that are read at once.
+const READ_BYTES: usize = 4 << 10;
+
+/// Bytes of lines that are made and filtered before other sessions get a turn.
+const TURN_BYTES: usize = 8 << 10;
+
+const CTRL_C: u8 = 3;
+
+/// The sequences that switch on and off that a terminal marks pasted text.
+const PASTE_MARKS_ON: &str = "\x1b[?2004h";
+const PASTE_MARKS_OFF: &str = "\x1b[?2004l";
+
+/// The connection of a command line.
+pub(super) struct Console<'a> {
+    sessions: &'a SessionService,
+    reader: Box<dyn AsyncRead + Unpin + Send>,
+    writer: Box<dyn AsyncWrite + Unpin + Send>,
+    /// The account for the edits of the session, and for the text of a `load`.
+    pub(super) memory: MemoryAccount,
+    input: VecDeque<u8>,
+    /// True if the client has stopped sending.
+    pub(super) has_ended: bool,
+    output: String,
+    /// `None` for a script.
+    pub(super) screen: Option<ScreenSize>,
+    keys: KeyDecoder,
+    pub(super) editor: LineEditor,
+}
+
+/// The end of the wait for a line.
+pub(super) enum Typed {
+    Line(String),
+    /// The line is too long, or not in UTF-8. This is the reason.
+    Unusable(String),
+    Tab,
+    Help,
+    Cancel,
+    End,
+}
+
+impl<'a> Console<'a> {
+    pub(super) fn new(
+        sessions: &'a SessionService,
+        reader: Box<dyn AsyncRead + Unpin + Send>,
+        writer: Box<dyn AsyncWrite + Unpin + Send>,
+        memory: MemoryAccount,
+        screen: Option<ScreenSize>,
+    ) -> Self {
+        let (input, keys, editor) = Default::default();
+        let output = screen.map_or("", |_| PASTE_MARKS_ON).to_owned();
+        Self {
+            sessions,
+            reader,
+            writer,
+            memory,
+            input,
+            has_ended: false,
+            output,
+            screen,
+            keys,
+            editor,
+        }
+    }
+
+    /// Adds a line to the output. No character of it can control the terminal.
+    pub(super) fn print(&mut self, line: &str) {
+        self.output += &printable(line);
+        self.output += if self.screen.is_some() { "\r\n" } else { "\n" };
+    }
+
+    /// Gives the terminal its usual state back, and sends the last output, followed by `trailer`.
+    pub(super) async fn close(&mut self, trailer: &str) -> Result<(), Ending> {
+        self.output.extend([self.screen.map_or("", |_| PASTE_MARKS_OFF), trailer]);
+        self.flush().await
+    }
+
+    pub(super) async fn flush(&mut self) -> Result<(), Ending> {
+        let (output, limit) =
+            (std::mem::take(&mut self.output), self.sessions.limits.write_stall_timeout);
+        write_all(&mut self.writer, output.as_bytes(), limit).await?;
+        Ok(timeout(limit, self.writer.flush()).await.map_err(|_elapsed| Ending::WriteStall)??)
+    }
+
+    /// Waits for more input. Dropping the future loses nothing.
+    async fn receive(&mut self) -> Result<(), Ending> {
+        let mut buffer = Vec::with_capacity(READ_BYTES);
+        self.has_ended = self.reader.read_buf(&mut buffer).await? == 0;
+        self.input.extend(buffer);
+        Ok(())
+    }
+
+    /// Returns the next byte, or `None` at the end of the input.
+    async fn next_byte(&mut self) -> Result<Option<u8>, Ending> {
+        if self.input.is_empty() && !self.has_ended {
+            self.flush().await?;
+            yield_now().await;
+            let (mut shutdown, shortage) = (self.sessions.shutdown.clone(), self.memory.shortage());
+            let limit = self.sessions.limits.idle_timeout.unwrap_or(Duration::MAX);
+            tokio::select! {
+                biased;
+                () = shutdown.requested() => return Err(Ending::Shutdown),
+                () = shortage.wait() => return Err(Ending::Memory),
+                received = timeout(limit, self.receive()) => received.map_err(|_elapsed| Ending::IdleTimeout)??,
+            }
+        }
+        Ok(self.input.pop_front())
+    }
+
+    /// Returns the key that a byte completes, and notes a new size of the terminal.
+    fn decode(&mut self, byte: u8) -> Option<TerminalKey> {
+        let key = self.keys.push(byte)?;
+        if let TerminalKey::Resize(size) = key {
+            self.screen = Some(size);
+        }
+        Some(key)
+    }
+
+    /// Waits for a line. Tab and `?` are special only if `completes` is true.
+    pub(super) async fn read_line(
+        &mut self,
+        prompt: &str,
+        completes: bool,
+    ) -> Result<Typed, Ending> {
+        if self.output.len() >= REPLY_CHUNK_BYTES {
+            self.flush().await?;
+        }
+        let too_long =
+            || Typed::Unusable(format!("a line can have at most {SHELL_LINE_BYTES_MAX} bytes"));
+        if self.screen.is_some() {
+            return Ok(self.edit_line(prompt, completes).await?.unwrap_or_else(too_long));
+        }
+        let mut line = Vec::new();
+        loop {
+            match self.next_byte().await? {
+                None if line.is_empty() => return Ok(Typed::End),
+                None | Some(b'\n') => break,
+                Some(_) if line.len() == SHELL_LINE_BYTES_MAX => return Ok(too_long()),
+                Some(byte) => line.push(byte),
+            }
+        }
+        line.pop_if(|last| *last == b'\r');
+        Ok(String::from_utf8(line)
+            .map_or_else(|_| Typed::Unusable("the line is not in UTF-8".to_owned()), Typed::Line))
+    }
+
+    /// Does the same on a terminal. Returns `None` if the line is too long.
+    async fn edit_line(&mut self, prompt: &str, completes: bool) -> Result<Option<Typed>, Ending> {
+        loop {
+            let columns = self.columns();
+            if self.input.is_empty() {
+                self.editor.draw(prompt, columns, &mut self.output);
+            }
+            let Some(byte) = self.next_byte().await? else { return Ok(Some(Typed::End)) };
+            let Some(key) = self.decode(byte) else { continue };
+            let asks = completes && !self.keys.is_pasting;
+            if asks && key == TerminalKey::Tab {
+                return Ok(Some(Typed::Tab));
+            } else if asks && key == TerminalKey::Character('?') && self.editor.takes_help() {
+                return Ok(Some(Typed::Help));
+            } else if key == TerminalKey::Enter {
+                self.leave_row(prompt);
+                return Ok(self.editor.take().map(Typed::Line));
+            }
+            let is_end = key == TerminalKey::EndOrDelete && self.editor.is_empty();
+            if !is_end && key != TerminalKey::Cancel {
+                self.edit(key);
+                continue;
+            }
+            self.leave_row(prompt);
+            self.editor.take();
+            self.keys.is_pasting = false;
+            return Ok(Some(if is_end { Typed::End } else { Typed::Cancel }));
+        }
+    }
+
+    fn edit(&mut self, key: TerminalKey) {
+        if let TerminalKey::Resize(size) = key {
+            self.editor.erase_row(size.columns(), &mut self.output);
+        } else if key == TerminalKey::ClearScreen {
+            self.output += "\x1b[H\x1b[2J";
+            self.editor.forget_row();
+        } else {
+            self.editor.edit(if key == TerminalKey::Tab {
+                TerminalKey::Character('\t')
+            } else {
+                key
+            });
+        }
+    }
+
+    /// Lets further output begin below the line that is being typed.
+    pub(super) fn leave_row(&mut self, prompt: &str) {
+        self.editor.leave_row(prompt, &mut self.output);
+    }
+
+    pub(super) fn columns(&self) -> usize {
+        self.screen.map_or(usize::from(u16::MAX), ScreenSize::columns)
+    }
+
+    /// Drops the rest of pasted text, and returns whether it had a command.
+    pub(super) async fn skip_paste(&mut self) -> Result<bool, Ending> {
+        let mut had_text = false;
+        while self.keys.is_pasting
+            && let Some(byte) = self.next_byte().await?
+        {
+            let key = self.decode(byte);
+            had_text |= matches!(key, Some(TerminalKey::Character(it)) if !it.is_whitespace());
+            self.keys.is_pasting &= key != Some(TerminalKey::Cancel);
+        }
+        Ok(had_text)
+    }
+
+    /// Completes when the user has pressed Ctrl-C, and drops the input up to there.
+    pub(super) async fn cancelled(&mut self) -> Result<(), Ending> {
+        while self.screen.is_some() {
+            if let Some(at) = self.input.iter().position(|byte| *byte == CTRL_C) {
+                self.input.drain(..=at);
+                return Ok(());
+            }
+            if self.has_ended || self.input.len() >= READ_BYTES {
+                break;
+            }
+            self.receive().await?;
+        }
+        std::future::pending().await
+    }
+
+    /// Prints the lines that pass the pipes, page by page. The user can end this at any time.
+    pub(super) async fn page(&mut self, mut lines: Lines, mut pipes: Pipes) -> Result<(), Ending> {
+        let (mut rows, mut bytes) = (0, 0);
+        loop {
+            let Some(line) = lines.next() else {
+                let Some(held) = pipes.end_first() else { return Ok(()) };
+                lines = Box::new(held.into_iter());
+                continue;
+            };
+            bytes += line.len() + 1;
+            if let Some(line) = pipes.pass(line) {
+                if !pipes.is_unpaged && !self.make_room(&line, &mut rows).await? {
+                    return Ok(());
+                }
+                self.print(&line);
+            }
+            if bytes >= TURN_BYTES {
+                bytes = 0;
+                self.flush().await?;
+                tokio::select! {
+                    biased;
+                    cancelled = self.cancelled() => return cancelled,
+                    () = yield_now() => {}
+                }
+            }
+        }
+    }
+
+    /// Waits for a key if the line does not fit below the `rows` that are new on the screen. Returns
+    /// false if the user wants no more.
+    async fn make_room(&mut self, line: &str, rows: &mut usize) -> Result<bool, Ending> {
+        let Some(page) = self.screen.and_then(ScreenSize::rows) else { return Ok(true) };
+        let needed = width(&printable(line)).div_ceil(self.columns()).max(1);
+        // Commands that were pasted or typed ahead must not be taken for answers.
+        let is_ahead = self.keys.is_pasting
+            || self.input.iter().skip(1).any(|byte| matches!(byte, b'\r' | b'\n'));
+        if *rows > 0 && *rows + needed >= page && !is_ahead {
+            self.output += "--More--".get(..self.columns() - 1).unwrap_or("--More--");
+            let answer = loop {
+                let Some(byte) = self.next_byte().await? else { break None };
+                match self.decode(byte) {
+                    Some(TerminalKey::Character(' ')) => break Some(0),
+                    Some(TerminalKey::Enter | TerminalKey::Newer) => break Some(page),
+                    Some(
+                        TerminalKey::Character('q' | 'Q')
+                        | TerminalKey::Cancel
+                        | TerminalKey::EndOrDelete,
+                    ) => break None,
+                    Some(_) | None => {}
+                }
+            };
+            self.output += "\r\x1b[K";
+            let Some(used) = answer else { return Ok(false) };
+            *rows = used;
+        }
+        *rows += needed;
+        Ok(true)
+    }
+}

@@ -1,0 +1,447 @@
+//! The grammar of the commands.
+
+use super::names::Reach;
+use super::parser::{Keyword, Parsed, WordParser, creation};
+use super::pipes::{DataFormat, LineFilter, Pipes};
+use super::reports::Report;
+use super::words::{Word, is_dangerous};
+use crate::application::edits::{PathEdit, key_of};
+use crate::base::limits::{COMMIT_COMMENT_CHARS_MAX, SHELL_LAST_LINES_MAX, SHELL_PIPES_MAX};
+use crate::datastore::edit::{EditOperation, Insert};
+use crate::management::request::{RevisionName, TransactionKind};
+use crate::yang::build::order;
+use crate::yang::path::{InstancePath, InstanceStep, Selector};
+use crate::yang::schema::{NodeId, OrderedBy, Schema};
+
+/// The time of `commit confirmed` without one, as in RFC 6241, 8.4.5.1.
+const CONFIRM_TIMEOUT_S: u32 = 600;
+
+/// A command of the user.
+#[derive(Debug)]
+pub(crate) enum ShellCommand {
+    Print(Printed, Pipes),
+    Configure {
+        is_exclusive: bool,
+    },
+    /// Ends the configuration mode, or else the session.
+    Exit,
+    Help,
+    Change(Vec<PathEdit>),
+    /// Makes later paths begin here.
+    Level(InstancePath),
+    Update,
+    Discard,
+    Rollback(RevisionName),
+    Load(LoadMode),
+    Commit(TransactionKind, Option<String>),
+}
+
+/// The source of the lines that a command prints.
+#[derive(Debug)]
+pub(crate) enum Printed {
+    Running(InstancePath),
+    Candidate(InstancePath),
+    State(InstancePath),
+    Schema(Option<NodeId>),
+    Report(Report),
+    /// The differences of the candidate from its base, or from this revision.
+    Changes(Option<u64>),
+    /// The output of the operation at this path, with this input.
+    Request(InstancePath, Vec<PathEdit>),
+}
+
+/// The effect of the text of a `load`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum LoadMode {
+    Merge,
+    Replace,
+    /// The text consists of `set`, `delete` and `insert` commands.
+    Commands,
+}
+
+/// Reads the rest of a command. The path is the level of the configuration mode.
+type Rest<T> = fn(&mut WordParser<'_>, &InstancePath) -> Parsed<T>;
+
+const SET: Keyword<Rest<ShellCommand>> = Keyword("set", "Set a value, or create an entry.", set);
+const DELETE: Keyword<Rest<ShellCommand>> =
+    Keyword("delete", "Delete a value or a subtree.", delete);
+const INSERT: Keyword<Rest<ShellCommand>> =
+    Keyword("insert", "Move an entry of a list that the user orders.", insert);
+const REQUEST: Keyword<Rest<ShellCommand>> =
+    Keyword("request", "Carry out an operation of the models.", request);
+const SHOW: Keyword<Rest<ShellCommand>> =
+    Keyword("show", "Show the configuration, the state or the cluster.", show);
+const HELP: Keyword<Rest<ShellCommand>> =
+    Keyword("help", "List the commands.", |_, _| Ok(ShellCommand::Help));
+
+const OPERATIONAL: &[Keyword<Rest<ShellCommand>>] = &[
+    Keyword("configure", "Begin to change the configuration.", configure),
+    Keyword("exit", "End the session.", |_, _| Ok(ShellCommand::Exit)),
+    HELP,
+    Keyword("quit", "The same as exit.", |_, _| Ok(ShellCommand::Exit)),
+    REQUEST,
+    SHOW,
+];
+
+const CONFIGURING: &[Keyword<Rest<ShellCommand>>] = &[
+    Keyword("commit", "Make the changes take effect on all members.", commit),
+    Keyword("compare", "Show the changes.", compare),
+    DELETE,
+    Keyword("discard", "Throw the changes away.", |_, _| Ok(ShellCommand::Discard)),
+    Keyword("edit", "Let later paths begin here.", edit),
+    Keyword("exit", "Leave the configuration mode.", |_, _| Ok(ShellCommand::Exit)),
+    HELP,
+    INSERT,
+    Keyword("load", "Read changes from the following lines.", load),
+    Keyword("quit", "The same as exit.", |_, _| Ok(ShellCommand::Exit)),
+    Keyword("rollback", "Prepare the return to an earlier configuration.", rollback),
+    Keyword("run", "Carry out a command of the other mode.", |parser, _| {
+        parser.keyword(&[REQUEST, SHOW])?(parser, &InstancePath::default())
+    }),
+    SET,
+    Keyword("show", "Show the configuration with the changes.", show_candidate),
+    Keyword("top", "Let later paths begin at the top.", |_, _| {
+        Ok(ShellCommand::Level(InstancePath::default()))
+    }),
+    Keyword("up", "Let later paths begin one level higher.", up),
+    Keyword("update", "Take in the commits of others, and keep the changes.", |_, _| {
+        Ok(ShellCommand::Update)
+    }),
+];
+
+/// Parses the words of one command. `level` is `None` outside the configuration mode.
+pub(crate) fn parse(
+    schema: &Schema,
+    level: Option<&InstancePath>,
+    words: &[Word],
+) -> Parsed<ShellCommand> {
+    read(&mut WordParser::new(schema, words), level)
+}
+
+pub(super) fn read(
+    parser: &mut WordParser<'_>,
+    level: Option<&InstancePath>,
+) -> Parsed<ShellCommand> {
+    let rest = parser.keyword(if level.is_some() { CONFIGURING } else { OPERATIONAL })?;
+    let command = rest(parser, level.unwrap_or(&InstancePath::default()))?;
+    parser.finish().map(|()| command)
+}
+
+/// Parses a command of `load set`.
+pub(super) fn parse_change(
+    schema: &Schema,
+    level: &InstancePath,
+    words: &[Word],
+) -> Parsed<Vec<PathEdit>> {
+    let parser = &mut WordParser::new(schema, words);
+    let command = parser.keyword(&[DELETE, INSERT, SET])?(parser, level)?;
+    parser.finish()?;
+    Ok(if let ShellCommand::Change(edits) = command { edits } else { Vec::new() })
+}
+
+fn configure(parser: &mut WordParser<'_>, _: &InstancePath) -> Parsed<ShellCommand> {
+    let keywords = [Keyword("exclusive", "Also keep all others from committing.", ())];
+    Ok(ShellCommand::Configure { is_exclusive: parser.maybe_keyword(&keywords)?.is_some() })
+}
+
+fn show(parser: &mut WordParser<'_>, top: &InstancePath) -> Parsed<ShellCommand> {
+    let keywords: [Keyword<Rest<Printed>>; 6] = [
+        Keyword("cluster", "The members, the leader and the alarms.", |_, _| {
+            Ok(Printed::Report(Report::Cluster))
+        }),
+        Keyword("configuration", "The running configuration.", |parser, top| {
+            parser.path(top, Reach::Configuration).map(Printed::Running)
+        }),
+        Keyword("history", "The last commits.", |_, _| Ok(Printed::Report(Report::History))),
+        Keyword("schema", "The nodes of the models.", schema_node),
+        Keyword("sessions", "The sessions of this node.", |_, _| {
+            Ok(Printed::Report(Report::Sessions))
+        }),
+        Keyword("state", "The state, together with the configuration.", |parser, top| {
+            parser.path(top, Reach::Everything).map(Printed::State)
+        }),
+    ];
+    let printed = parser.keyword(&keywords)?(parser, top)?;
+    piped(parser, printed)
+}
+
+fn schema_node(parser: &mut WordParser<'_>, _: &InstancePath) -> Parsed<Printed> {
+    let mut node = None;
+    while let Some(child) = parser.node(node, Reach::Everything)? {
+        node = Some(child);
+    }
+    Ok(Printed::Schema(node))
+}
+
+fn show_candidate(parser: &mut WordParser<'_>, level: &InstancePath) -> Parsed<ShellCommand> {
+    let path = parser.path(level, Reach::Configuration)?;
+    piped(parser, Printed::Candidate(path))
+}
+
+fn compare(parser: &mut WordParser<'_>, _: &InstancePath) -> Parsed<ShellCommand> {
+    let revision =
+        parser.maybe_free("<revision>", "Compare with this revision.", |it| it.parse().ok());
+    piped(parser, Printed::Changes(revision))
+}
+
+fn request(parser: &mut WordParser<'_>, _: &InstancePath) -> Parsed<ShellCommand> {
+    let operation = parser.operation()?;
+    let input = parser.assignments(&operation, Reach::Everything)?;
+    piped(parser, Printed::Request(operation, input))
+}
+
+/// The word after a `|`.
+#[derive(Clone, Copy)]
+enum PipeName {
+    Compare,
+    Count,
+    Display,
+    Last,
+    Match { keeps: bool },
+    NoMore,
+}
+
+fn piped(parser: &mut WordParser<'_>, mut printed: Printed) -> Parsed<ShellCommand> {
+    let mut pipes = Pipes::default();
+    let is_whole_candidate = matches!(&printed, Printed::Candidate(path) if path.0.is_empty());
+    while parser.sign("|", "Filter or convert the output.") {
+        if pipes.filters.len() == SHELL_PIPES_MAX {
+            return Err(
+                parser.fault(format!("a command can have at most {SHELL_PIPES_MAX} filters"))
+            );
+        }
+        let mut keywords = vec![
+            Keyword("count", "Count the lines.", PipeName::Count),
+            Keyword(
+                "except",
+                "Leave out the lines that match a pattern.",
+                PipeName::Match { keeps: false },
+            ),
+            Keyword("last", "Show only the last lines.", PipeName::Last),
+            Keyword(
+                "match",
+                "Show only the lines that match a pattern.",
+                PipeName::Match { keeps: true },
+            ),
+            Keyword("no-more", "Do not wait after each page.", PipeName::NoMore),
+        ];
+        let has_data =
+            !matches!(printed, Printed::Schema(_) | Printed::Report(_) | Printed::Request(..));
+        keywords.extend(has_data.then_some(Keyword(
+            "display",
+            "Use another format.",
+            PipeName::Display,
+        )));
+        let may_compare = is_whole_candidate && pipes.format == DataFormat::Braces;
+        keywords.extend(may_compare.then_some(Keyword(
+            "compare",
+            "Show only the changes.",
+            PipeName::Compare,
+        )));
+        match parser.keyword(&keywords)? {
+            PipeName::Compare => printed = Printed::Changes(None),
+            PipeName::Count => pipes.filters.push(LineFilter::count()),
+            PipeName::Display => pipes.format = format(parser, &printed)?,
+            PipeName::Last => {
+                let is_allowed = |lines: &usize| (1..=SHELL_LAST_LINES_MAX).contains(lines);
+                let lines = parser.free("<lines>", "A number from 1 to 10000.", |it| {
+                    it.parse().ok().filter(is_allowed)
+                })?;
+                pipes.filters.push(LineFilter::last(lines));
+            }
+            PipeName::Match { keeps } => {
+                let help = "A regular expression of moderate size.";
+                pipes
+                    .filters
+                    .push(parser.free("<pattern>", help, |it| LineFilter::matching(it, keeps))?);
+            }
+            PipeName::NoMore => pipes.is_unpaged = true,
+        }
+    }
+    Ok(ShellCommand::Print(printed, pipes))
+}
+
+fn format(parser: &mut WordParser<'_>, printed: &Printed) -> Parsed<DataFormat> {
+    let keywords = [
+        Keyword("set", "Commands that create these data.", DataFormat::Commands),
+        Keyword("json", "JSON, as in RFC 7951.", DataFormat::Json),
+        Keyword("xml", "XML, as in NETCONF.", DataFormat::Xml),
+    ];
+    let [commands, ..] = &keywords;
+    parser.keyword(if let Printed::Changes(_) = printed {
+        std::slice::from_ref(commands)
+    } else {
+        &keywords
+    })
+}
+
+fn set(parser: &mut WordParser<'_>, level: &InstancePath) -> Parsed<ShellCommand> {
+    let edits = parser.assignments(level, Reach::Configuration)?;
+    let schema = parser.schema;
+    if edits.last().is_none_or(|edit| schema.node(edit.target.node).is_non_presence_container()) {
+        return Err(parser.fault("the path must end with a value or an entry"));
+    }
+    Ok(ShellCommand::Change(edits))
+}
+
+fn delete(parser: &mut WordParser<'_>, level: &InstancePath) -> Parsed<ShellCommand> {
+    let path = parser.longer_path(level)?;
+    Ok(ShellCommand::Change(PathEdit::at(path, EditOperation::Delete, None).into_iter().collect()))
+}
+
+fn insert(parser: &mut WordParser<'_>, level: &InstancePath) -> Parsed<ShellCommand> {
+    let (schema, mut path) = (parser.schema, level.clone());
+    while parser.step(&mut path, Reach::Configuration)? {
+        let mut parent = path.clone();
+        let is_movable = |step: &mut InstanceStep| {
+            order(schema, step.node) == OrderedBy::User && step.selector != Selector::None
+        };
+        let Some(InstanceStep { node, .. }) = parent.0.pop_if(is_movable) else { continue };
+        let other = |parser: &mut WordParser<'_>| {
+            // The name of the list may be repeated, as in Junos.
+            parser.skip_before_keys(node);
+            let step = InstanceStep { node, selector: parser.selector(&parent, node)? };
+            key_of(schema, &step).ok_or_else(|| parser.fault("the other entry is missing"))
+        };
+        let insert = if parser.sign("after", "Move it behind another entry.") {
+            Insert::After(other(parser)?)
+        } else if parser.sign("before", "Move it in front of another entry.") {
+            Insert::Before(other(parser)?)
+        } else if parser.sign("first", "Move it to the beginning.") {
+            Insert::First
+        } else if parser.sign("last", "Move it to the end.") {
+            Insert::Last
+        } else {
+            continue;
+        };
+        let edit = creation(schema, path, EditOperation::Merge);
+        return Ok(ShellCommand::Change(
+            edit.map(|edit| PathEdit { insert: Some(insert), ..edit }).into_iter().collect(),
+        ));
+    }
+    Err(parser.fault(
+        "expected an entry of a list that the user orders, and then after, before, first or last",
+    ))
+}
+
+fn edit(parser: &mut WordParser<'_>, level: &InstancePath) -> Parsed<ShellCommand> {
+    let path = parser.longer_path(level)?;
+    if !parser.leads_on(&path) {
+        return Err(parser.fault("the path must end with a container or an entry"));
+    }
+    Ok(ShellCommand::Level(path))
+}
+
+fn up(_: &mut WordParser<'_>, level: &InstancePath) -> Parsed<ShellCommand> {
+    let mut level = level.clone();
+    level.0.pop();
+    Ok(ShellCommand::Level(level))
+}
+
+fn rollback(parser: &mut WordParser<'_>, _: &InstancePath) -> Parsed<ShellCommand> {
+    if parser
+        .maybe_keyword(&[Keyword("revision", "Return to a revision of `show history`.", ())])?
+        .is_some()
+    {
+        let number =
+            parser.free("<revision>", "The number of the revision.", |it| it.parse().ok())?;
+        return Ok(ShellCommand::Rollback(RevisionName::Number(number)));
+    }
+    Ok(
+        match parser.maybe_free(
+            "<commits>",
+            "Go back by so many commits. 0 discards the changes.",
+            |it| it.parse().ok(),
+        ) {
+            None | Some(0) => ShellCommand::Discard,
+            Some(commits) => ShellCommand::Rollback(RevisionName::Back(commits)),
+        },
+    )
+}
+
+fn load(parser: &mut WordParser<'_>, _: &InstancePath) -> Parsed<ShellCommand> {
+    let mode = parser.keyword(&[
+        Keyword("merge", "Add text with braces, JSON or XML.", LoadMode::Merge),
+        Keyword(
+            "replace",
+            "The same, but replace the outermost nodes of the text.",
+            LoadMode::Replace,
+        ),
+        Keyword(
+            "set",
+            "Carry out set, delete and insert commands, all or none.",
+            LoadMode::Commands,
+        ),
+    ])?;
+    parser.maybe_keyword(&[Keyword(
+        "terminal",
+        "Has no effect: the text is always typed or pasted.",
+        (),
+    )])?;
+    Ok(ShellCommand::Load(mode))
+}
+
+fn commit(parser: &mut WordParser<'_>, _: &InstancePath) -> Parsed<ShellCommand> {
+    let (mut kind, mut comment) = (TransactionKind::Commit, None);
+    loop {
+        let is_plain = kind == TransactionKind::Commit;
+        let confirmed = TransactionKind::Confirmed { timeout_s: CONFIRM_TIMEOUT_S };
+        let keywords = [
+            (
+                is_plain && comment.is_none(),
+                Keyword(
+                    "cancel",
+                    "Undo the commit that waits for confirmation.",
+                    Some(TransactionKind::Cancel),
+                ),
+            ),
+            (
+                is_plain && comment.is_none(),
+                Keyword("check", "Only check the changes.", Some(TransactionKind::Check)),
+            ),
+            (comment.is_none(), Keyword("comment", "Add a text to the history.", None)),
+            (
+                is_plain,
+                Keyword(
+                    "confirmed",
+                    "Undo the commit unless another one follows in time.",
+                    Some(confirmed),
+                ),
+            ),
+        ];
+        let keywords: Vec<_> =
+            keywords.into_iter().filter_map(|(fits, it)| fits.then_some(it)).collect();
+        match parser.maybe_keyword(&keywords)? {
+            None => return Ok(ShellCommand::Commit(kind, comment)),
+            Some(None) => {
+                let is_allowed = |text: &&str| {
+                    (1..=COMMIT_COMMENT_CHARS_MAX).contains(&text.chars().count())
+                        && !text.contains(|it| {
+                            is_dangerous(it) || matches!(it, '\u{fffe}' | '\u{ffff}')
+                        })
+                };
+                comment =
+                    Some(parser.free("<text>", "One line with 1 to 256 characters.", |text| {
+                        Some(text).filter(is_allowed).map(str::to_owned)
+                    })?);
+            }
+            Some(Some(TransactionKind::Confirmed { timeout_s })) => {
+                let given = parser.maybe_free(
+                    "<time>",
+                    "Minutes, or a time such as 30s or 2h. Default: 10.",
+                    seconds,
+                );
+                kind = TransactionKind::Confirmed { timeout_s: given.unwrap_or(timeout_s) };
+            }
+            Some(Some(other)) => return Ok(ShellCommand::Commit(other, None)),
+        }
+    }
+}
+
+/// Parses a time that is not 0. Without a unit, it is in minutes.
+fn seconds(text: &str) -> Option<u32> {
+    let units = [("s", 1), ("m", 60), ("h", 3600), ("", 60)];
+    let (number, factor) =
+        units.into_iter().find_map(|(unit, factor)| Some((text.strip_suffix(unit)?, factor)))?;
+    number.parse::<u32>().ok()?.checked_mul(factor).filter(|seconds| *seconds > 0)
+}

@@ -1,0 +1,118 @@
+//! Changes the candidate of one session.
+
+use super::changes::{changes, instance_steps};
+use super::show::{content_at, part_of};
+use crate::application::edits::{PathEdit, combined};
+use crate::base::ids::Revision;
+use crate::base::steps::{Steps, Stopped};
+use crate::datastore::candidate::Candidate;
+use crate::datastore::edit::{Edit, EditOperation};
+use crate::management::error::RequestError;
+use crate::nacm::configuration::{has_rules, with_rules_of};
+use crate::nacm::rights::Rights;
+use crate::yang::path::Selector;
+use crate::yang::schema::Schema;
+use crate::yang::tree::{DiffBase, Tree};
+use crate::yang::validate::check_values;
+
+/// Returns whether an edit deletes a list without naming an entry.
+pub(crate) fn clears_list(schema: &Schema, edit: &PathEdit) -> bool {
+    let is_whole_list =
+        schema.node(edit.target.node).list().is_some() && edit.target.selector == Selector::None;
+    is_whole_list && edit.operation == EditOperation::Delete
+}
+
+/// Returns one edit with the effect of all `edits`. To delete a list means to delete its entries in
+/// `shown`, so that entries which the user cannot see remain.
+///
+/// # Errors
+/// An edit contradicts an earlier one.
+pub(crate) fn edit_of(
+    schema: &Schema,
+    shown: &Tree,
+    edits: Vec<PathEdit>,
+) -> Result<Edit, RequestError> {
+    let mut single = Vec::with_capacity(edits.len());
+    for edit in edits {
+        if !clears_list(schema, &edit) {
+            single.push(edit);
+            continue;
+        }
+        let (parent, node) = (&edit.parent, edit.target.node);
+        let list = content_at(schema, &shown.root, &parent.0)
+            .and_then(|it| part_of(schema, it, node, None));
+        let paths =
+            instance_steps(schema, node, list).map(|step| parent.child(node, step.selector));
+        single.extend(paths.filter_map(|path| PathEdit::at(path, EditOperation::Remove, None)));
+    }
+    combined(schema, single)
+}
+
+/// Returns the candidate after an edit, if `rights` permit it. Constraints wait for the commit.
+///
+/// # Errors
+/// `steps` are used up.
+pub(crate) fn edited(
+    schema: &Schema,
+    candidate: &Candidate,
+    edit: &Edit,
+    rights: Option<&Rights>,
+    steps: &Steps<'_>,
+) -> Result<Result<Candidate, RequestError>, Stopped> {
+    edit.count(steps)?;
+    let (before, mut after) = (DiffBase::new(candidate.tree()), candidate.clone());
+    if let Some(Err(denied)) = rights.map(|it| it.check_edit(&before, edit, steps)).transpose()? {
+        return Ok(Err(denied.into()));
+    }
+    if let Err(error) = after.edit(schema, edit) {
+        return Ok(Err(error.into()));
+    }
+    let checked = rights.map(|it| it.check_change(&before, after.tree(), Some(edit), steps));
+    Ok(checked.transpose()?.unwrap_or(Ok(())).map(|()| after).map_err(RequestError::from))
+}
+
+/// Returns a candidate with the same changes on a newer revision. Where both have changed a value, that
+/// of the candidate counts.
+///
+/// # Errors
+/// A change cannot be made there.
+pub(crate) fn updated(
+    schema: &Schema,
+    candidate: &Candidate,
+    revision: Revision,
+    running: &Tree,
+) -> Result<Candidate, RequestError> {
+    let mut updated = Candidate::new(revision, running);
+    let own = changes(schema, candidate.base(), candidate.tree());
+    for edit in own.into_iter().flat_map(|change| change.edits(schema)) {
+        // Others may have deleted the parent of a removed node, or the neighbour of a moved one.
+        let may_fail = edit.operation == EditOperation::Remove || edit.insert.is_some();
+        if let Err(error) = updated.edit(schema, &combined(schema, vec![edit])?)
+            && !may_fail
+        {
+            return Err(error.into());
+        }
+    }
+    Ok(updated)
+}
+
+/// Returns the edit that gives `running` its earlier content again. Content from before access control
+/// keeps the rules of `running`, so that it does not lock the administrators out.
+///
+/// # Errors
+/// The earlier content does not fit the models any more.
+pub(crate) fn edit_back(
+    schema: &Schema,
+    running: &Tree,
+    earlier: Tree,
+) -> Result<Edit, RequestError> {
+    check_values(schema, &earlier.root, &Steps::only(u64::MAX)).unwrap_or(Ok(()))?;
+    let earlier = if has_rules(schema, &earlier) {
+        earlier
+    } else {
+        with_rules_of(schema, &earlier, running)
+    };
+    let edits =
+        changes(schema, running, &earlier).into_iter().flat_map(|change| change.edits(schema));
+    combined(schema, edits.collect())
+}

@@ -1,0 +1,339 @@
+//! Reads the words of a command one after the other. When they run out, the parser notes what it could
+//! have read. So one grammar serves for commands, completion and help.
+
+use super::ShellFault;
+use super::names::{Reach, children, full_name, is_operation, name, parse_value};
+use super::words::Word;
+use crate::application::edits::PathEdit;
+use crate::datastore::edit::EditOperation;
+use crate::yang::build::{add_entry, add_value};
+use crate::yang::path::{InstancePath, InstanceStep, Selector};
+use crate::yang::schema::{NodeId, NodeKind, Schema, Type};
+use crate::yang::tree::{Child, Container, Seed, Text};
+
+/// A keyword, its help, and its meaning.
+pub(super) struct Keyword<T>(pub(super) &'static str, pub(super) &'static str, pub(super) T);
+
+/// Something that may follow the last word.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Expected {
+    /// A keyword, with its help.
+    Keyword(&'static str, &'static str),
+    /// A text that the user chooses: its name, and its help.
+    Free(&'static str, &'static str),
+    Children(Option<NodeId>, Reach),
+    /// A value of `node`. It is a key, a leaf or a leaf-list at the end of `path`, whose last selector
+    /// has the keys before it.
+    Value {
+        node: NodeId,
+        path: InstancePath,
+    },
+}
+
+pub(super) type Parsed<T> = Result<T, ShellFault>;
+
+/// The words that are left of one command.
+pub(super) struct WordParser<'a> {
+    pub(super) schema: &'a Schema,
+    words: &'a [Word],
+    /// The byte of the line after the last word.
+    end: usize,
+    pub(super) expected: Vec<Expected>,
+}
+
+impl<'a> WordParser<'a> {
+    pub(super) fn new(schema: &'a Schema, words: &'a [Word]) -> Self {
+        Self { schema, words, end: words.last().map_or(0, |last| last.end), expected: Vec::new() }
+    }
+
+    /// Returns an error at the next word.
+    pub(super) fn fault(&self, message: impl Into<String>) -> ShellFault {
+        ShellFault::at(self.words.first().map_or(self.end, |word| word.start), message)
+    }
+
+    /// Returns the next word without taking it, unless it is a separator.
+    fn peek(&mut self, expected: impl FnOnce() -> Expected) -> Option<&'a Word> {
+        self.expected.extend(self.words.is_empty().then(expected));
+        self.words.first().filter(|word| !word.is_separator())
+    }
+
+    fn advance(&mut self) {
+        self.words = self.words.get(1..).unwrap_or_default();
+    }
+
+    /// Takes the next word if it is exactly this sign or keyword.
+    pub(super) fn sign(&mut self, sign: &'static str, help: &'static str) -> bool {
+        self.peek(|| Expected::Keyword(sign, help));
+        let is_next = self.words.first().is_some_and(|word| word.is(sign));
+        is_next.then(|| self.advance()).is_some()
+    }
+
+    /// Checks that no word is left.
+    pub(super) fn finish(&mut self) -> Parsed<()> {
+        self.peek(|| Expected::Free("<Enter>", "Carry out the command."));
+        self.words.first().map_or(Ok(()), |word| {
+            Err(self.fault(format!("\"{}\" is not expected here", word.text)))
+        })
+    }
+
+    /// Takes the next word if it is one of the keywords, or the beginning of only one.
+    pub(super) fn maybe_keyword<T: Copy>(&mut self, keywords: &[Keyword<T>]) -> Parsed<Option<T>> {
+        for Keyword(name, help, _) in keywords {
+            self.peek(|| Expected::Keyword(name, help));
+        }
+        let Some(word) = self.words.first().filter(|word| !word.is_quoted) else { return Ok(None) };
+        let found = matching(keywords, &word.text, |keyword| keyword.0);
+        match *found {
+            [] => Ok(None),
+            [Keyword(_, _, meaning)] => {
+                self.advance();
+                Ok(Some(*meaning))
+            }
+            _ => Err(self.ambiguous(word, found.iter().map(|keyword| keyword.0.to_owned()))),
+        }
+    }
+
+    pub(super) fn keyword<T: Copy>(&mut self, keywords: &[Keyword<T>]) -> Parsed<T> {
+        self.maybe_keyword(keywords)?.ok_or_else(|| {
+            let names: Vec<&str> = keywords.iter().map(|keyword| keyword.0).collect();
+            self.fault(format!("expected one of: {}", names.join(", ")))
+        })
+    }
+
+    fn ambiguous(&self, word: &Word, meanings: impl Iterator<Item = String>) -> ShellFault {
+        self.fault(format!(
+            "\"{}\" can mean {}",
+            word.text,
+            meanings.collect::<Vec<_>>().join(" or ")
+        ))
+    }
+
+    /// Takes the next word if `convert` accepts it.
+    pub(super) fn maybe_free<T>(
+        &mut self,
+        name: &'static str,
+        help: &'static str,
+        convert: impl FnOnce(&str) -> Option<T>,
+    ) -> Option<T> {
+        let value = convert(&self.peek(|| Expected::Free(name, help))?.text)?;
+        self.advance();
+        Some(value)
+    }
+
+    pub(super) fn free<T>(
+        &mut self,
+        name: &'static str,
+        help: &'static str,
+        convert: impl FnOnce(&str) -> Option<T>,
+    ) -> Parsed<T> {
+        self.maybe_free(name, help, convert)
+            .ok_or_else(|| self.fault(format!("expected {name}. {help}")))
+    }
+
+    /// Takes the name of a child of `parent`, if there is a word.
+    pub(super) fn node(&mut self, parent: Option<NodeId>, reach: Reach) -> Parsed<Option<NodeId>> {
+        let Some(word) = self.peek(|| Expected::Children(parent, reach)) else { return Ok(None) };
+        let schema = self.schema;
+        let (module, wanted) = word.text.split_once(':').unwrap_or(("", &word.text));
+        let mut nodes = children(schema, parent, reach);
+        nodes.retain(|id| module.is_empty() || *schema.module_of(*id).name == *module);
+        // The name of a key or of state must not count as the abbreviation of something else.
+        let excluded = schema.children_named(parent, wanted).first().filter(|_| module.is_empty());
+        nodes.retain(|id| excluded.is_none() || *schema.node(*id).name == *wanted);
+        let found = matching(&nodes, wanted, |id| &schema.node(*id).name);
+        let reason = match (&*found, excluded.map(|id| schema.node(*id))) {
+            ([id], _) => {
+                self.advance();
+                return Ok(Some(**id));
+            }
+            ([_, ..], _) => {
+                let meaning = |id: &&NodeId| {
+                    if *schema.node(**id).name == *wanted {
+                        full_name(schema, **id)
+                    } else {
+                        name(schema, **id).into_owned()
+                    }
+                };
+                return Err(self.ambiguous(word, found.iter().map(meaning)));
+            }
+            ([], Some(node)) if node.is_key() => "is a key: its value follows the name of the list",
+            ([], Some(_)) if reach == Reach::Configuration => "is state: see `show state`",
+            ([], _) => "is not known here",
+        };
+        Err(self.fault(format!("\"{}\" {reason}", word.text)))
+    }
+
+    /// Takes a value of `node`, if there is a word.
+    fn value(&mut self, node: NodeId, path: &InstancePath) -> Parsed<Option<Text>> {
+        let Some(word) = self.peek(|| Expected::Value { node, path: path.clone() }) else {
+            return Ok(None);
+        };
+        let value =
+            parse_value(self.schema, node, &word.text).map_err(|it| self.fault(it.message))?;
+        self.advance();
+        Ok(Some(value))
+    }
+
+    /// Takes the keys or the value that select an entry of `node`, if there are words.
+    pub(super) fn selector(&mut self, parent: &InstancePath, node: NodeId) -> Parsed<Selector> {
+        let schema = self.schema;
+        if matches!(schema.node(node).kind, NodeKind::LeafList(_)) {
+            let value = self.value(node, &parent.child(node, Selector::None))?;
+            return Ok(value.map_or(Selector::None, Selector::Value));
+        }
+        let mut values = Vec::new();
+        for key in schema.keys(node) {
+            match self.value(*key, &parent.child(node, Selector::Keys(values.clone())))? {
+                Some(value) => values.push(value),
+                None if values.is_empty() => break,
+                None => return Err(self.missing(*key)),
+            }
+        }
+        Ok(if values.is_empty() { Selector::None } else { Selector::Keys(values) })
+    }
+
+    /// Skips the name of a list if all its keys follow it.
+    pub(super) fn skip_before_keys(&mut self, list: NodeId) {
+        let is_named = self.words.first().is_some_and(|word| word.is(&name(self.schema, list)));
+        if is_named && self.words.len() > self.schema.keys(list).len().max(1) {
+            self.advance();
+        }
+    }
+
+    fn missing(&self, node: NodeId) -> ShellFault {
+        self.fault(format!("the value of {} is missing", self.schema.node(node).name))
+    }
+
+    /// Returns whether the last step of a path has children that a path can name.
+    pub(super) fn leads_on(&self, path: &InstancePath) -> bool {
+        path.0.last().is_none_or(|InstanceStep { node, selector }| {
+            matches!(selector, Selector::Keys(_))
+                || matches!(self.schema.node(*node).kind, NodeKind::Container { .. })
+        })
+    }
+
+    /// Takes one more step of a path. Returns false if there is none.
+    pub(super) fn step(&mut self, path: &mut InstancePath, reach: Reach) -> Parsed<bool> {
+        if !self.leads_on(path) {
+            return Ok(false);
+        }
+        let Some(node) = self.node(last_node(path), reach)? else { return Ok(false) };
+        let selector = self.selector(path, node)?;
+        path.0.push(InstanceStep { node, selector });
+        Ok(true)
+    }
+
+    /// Takes a path below `level`, which may be empty.
+    pub(super) fn path(&mut self, level: &InstancePath, reach: Reach) -> Parsed<InstancePath> {
+        let mut path = level.clone();
+        while self.step(&mut path, reach)? {}
+        Ok(path)
+    }
+
+    /// Takes a path that goes beyond `level`.
+    pub(super) fn longer_path(&mut self, level: &InstancePath) -> Parsed<InstancePath> {
+        let path = self.path(level, Reach::Configuration)?;
+        if path == *level { Err(self.fault("a path is missing")) } else { Ok(path) }
+    }
+
+    /// Takes a path below `level` with values. More paths with values can follow a value: they begin at
+    /// its parent. Returns the edits that merge them.
+    pub(super) fn assignments(
+        &mut self,
+        level: &InstancePath,
+        reach: Reach,
+    ) -> Parsed<Vec<PathEdit>> {
+        let (mut parent, mut edits) = (level.clone(), Vec::new());
+        let mut ends_with_value = false;
+        while let Some(node) = self.node(last_node(&parent), reach)? {
+            let schema_node = self.schema.node(node);
+            ends_with_value = schema_node.list().is_none()
+                && !matches!(schema_node.kind, NodeKind::Container { .. });
+            if ends_with_value {
+                edits.extend(self.values(&parent, node)?);
+                continue;
+            }
+            let selector = self.selector(&parent, node)?;
+            parent.0.push(InstanceStep { node, selector });
+            if !self.leads_on(&parent) {
+                return Err(
+                    self.fault(format!("the keys of an entry of {} are missing", schema_node.name))
+                );
+            }
+        }
+        if !ends_with_value && parent != *level {
+            edits.extend(creation(self.schema, parent, EditOperation::Merge));
+        }
+        Ok(edits)
+    }
+
+    /// Takes the value of a leaf, or one value of a leaf-list, or several between `[` and `]`.
+    fn values(&mut self, parent: &InstancePath, node: NodeId) -> Parsed<Option<PathEdit>> {
+        let (schema, path) = (self.schema, parent.child(node, Selector::None));
+        let required = |this: &mut Self| this.value(node, &path)?.ok_or_else(|| this.missing(node));
+        let mut data = None;
+        match schema.type_of(node).map(|id| schema.type_facts(id)) {
+            None => return Err(self.fault("anydata and anyxml can only be loaded as XML or JSON")),
+            Some(_) if matches!(schema.node(node).kind, NodeKind::LeafList(_)) => {
+                let are_several = self.sign("[", "Begin several values.");
+                while if are_several { !self.sign("]", "End the values.") } else { data.is_none() }
+                {
+                    let value = required(self)?;
+                    add_value(schema, Seed::default(), node, &mut data, value)
+                        .map_err(|it| self.fault(it.message))?;
+                }
+            }
+            Some(Type::Empty) => data = Some(Child::Leaf(Text::default())),
+            Some(_) => data = Some(Child::Leaf(required(self)?)),
+        }
+        Ok(data.and_then(|data| PathEdit::at(path, EditOperation::Merge, Some(data))))
+    }
+
+    /// Takes the path of an rpc or action.
+    pub(super) fn operation(&mut self) -> Parsed<InstancePath> {
+        let path = self.path(&InstancePath::default(), Reach::Operations)?;
+        let is_complete = last_node(&path).is_some_and(|node| is_operation(self.schema, node));
+        if is_complete { Ok(path) } else { Err(self.fault("the name of an operation is missing")) }
+    }
+}
+
+pub(super) fn last_node(path: &InstancePath) -> Option<NodeId> {
+    path.0.last().map(|step| step.node)
+}
+
+/// Returns the edit that gives the container or the entry at `path` no more content than its keys.
+pub(super) fn creation(
+    schema: &Schema,
+    path: InstancePath,
+    operation: EditOperation,
+) -> Option<PathEdit> {
+    let InstanceStep { node, selector } = path.0.last()?;
+    let mut data = None;
+    match selector {
+        Selector::Keys(values) => {
+            let mut entry = Container::default();
+            schema
+                .keys(*node)
+                .iter()
+                .zip(values)
+                .for_each(|(key, value)| entry.set(*key, Child::Leaf(value.clone())));
+            add_entry(schema, Seed::default(), *node, &mut data, entry).ok()?;
+        }
+        Selector::Value(value) => {
+            add_value(schema, Seed::default(), *node, &mut data, value.clone()).ok()?
+        }
+        Selector::None | Selector::Position(_) => {
+            data = Some(Child::Container(Container::default()))
+        }
+    }
+    PathEdit::at(path, operation, data)
+}
+
+/// Returns the items with exactly this name or, if there are none, those whose names begin with it.
+fn matching<'i, 'n, T>(items: &'i [T], wanted: &str, name: impl Fn(&T) -> &'n str) -> Vec<&'i T> {
+    let is_exact = wanted.is_empty() || items.iter().any(|item| name(item) == wanted);
+    items
+        .iter()
+        .filter(|item| if is_exact { name(item) == wanted } else { name(item).starts_with(wanted) })
+        .collect()
+}

@@ -1,0 +1,204 @@
+//! The output that is not a tree of data: tables, the schema, and help from the models.
+
+use super::names::name;
+use super::show::Lines;
+use super::words::printable;
+use crate::base::table::Table;
+use crate::yang::schema::{NodeId, NodeKind, Schema, Type, TypeId};
+use crate::yang::tree::Container;
+use crate::yang::types::decimal;
+use std::sync::Arc;
+
+/// A table from the operational state of the agent.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Report {
+    Cluster,
+    History,
+    Sessions,
+}
+
+/// A container or an entry, whose children are found by their names.
+#[derive(Clone, Copy)]
+struct NamedData<'a> {
+    schema: &'a Schema,
+    node: Option<NodeId>,
+    content: &'a Container,
+}
+
+impl<'a> NamedData<'a> {
+    /// Returns the children with this name, of any module.
+    fn named(self, name: &str) -> impl Iterator<Item = NodeId> + use<'a> {
+        self.schema.children_named(self.node, name).iter().copied()
+    }
+
+    fn container(self, name: &str) -> Option<Self> {
+        self.named(name).find_map(|id| {
+            Some(Self { node: Some(id), content: self.content.container(id)?, ..self })
+        })
+    }
+
+    fn leaf(self, name: &str) -> Option<&'a str> {
+        self.named(name).find_map(|id| self.content.leaf(id))
+    }
+
+    fn entries(self, name: &str) -> Vec<Self> {
+        let lists = self.named(name).filter_map(|id| Some((id, self.content.list(id)?)));
+        lists
+            .flat_map(|(id, list)| {
+                list.iter().map(move |(_, content)| Self { node: Some(id), content, ..self })
+            })
+            .collect()
+    }
+}
+
+impl Report {
+    /// Returns the path of the state that the report shows.
+    pub(crate) fn path(self) -> &'static str {
+        match self {
+            Self::Cluster => "/quorate-cluster:cluster-state",
+            Self::History => "/quorate-cluster:commit-history",
+            Self::Sessions => "/ietf-netconf-monitoring:netconf-state/sessions",
+        }
+    }
+
+    /// Returns the lines, from the part of that state which the user may read.
+    pub(crate) fn lines(self, schema: &Schema, content: &Container) -> Vec<String> {
+        let root = NamedData { schema, node: None, content };
+        let lines = match self {
+            Self::Cluster => root.container("cluster-state").map(cluster),
+            Self::History => root.container("commit-history").map(|history| {
+                let mut commits = history.entries("commit");
+                commits.reverse();
+                table(&commits, &["revision", "time", "user", "origin", "comment"])
+            }),
+            Self::Sessions => root
+                .container("netconf-state")
+                .and_then(|it| it.container("sessions"))
+                .map(|sessions| {
+                    table(
+                        &sessions.entries("session"),
+                        &["session-id", "username", "source-host", "transport", "login-time"],
+                    )
+                }),
+        };
+        lines.unwrap_or_default()
+    }
+}
+
+fn cluster(state: NamedData<'_>) -> Vec<String> {
+    let heading = [
+        ("Cluster", &["cluster-name"][..]),
+        ("Policy", &["policy"]),
+        ("Leader", &["leader"]),
+        ("Revision", &["revision"]),
+        ("This node", &["member-name", "role", "phase"]),
+        ("Address", &["virtual-addresses"]),
+    ];
+    let mut lines = Vec::new();
+    for (label, leafs) in heading {
+        let values: Vec<&str> = leafs.iter().filter_map(|leaf| state.leaf(leaf)).collect();
+        lines.extend((!values.is_empty()).then(|| format!("{label:11}{}", values.join(", "))));
+    }
+    lines.push(String::new());
+    lines.extend(table(&state.entries("member"), &["name", "address", "voting", "active"]));
+    for alarm in state.entries("alarm") {
+        lines.extend([String::new(), format!("! {}", alarm.leaf("cause").unwrap_or_default())]);
+        lines.extend(
+            alarm.leaf("remedy").into_iter().flat_map(str::lines).map(|line| format!("  {line}")),
+        );
+    }
+    lines
+}
+
+fn table(entries: &[NamedData<'_>], leafs: &[&str]) -> Vec<String> {
+    let heading: Vec<String> = leafs.iter().map(|leaf| leaf.to_uppercase()).collect();
+    let mut table = Table::new(&heading.iter().map(String::as_str).collect::<Vec<_>>());
+    for entry in entries {
+        let cell = |leaf: &&str| {
+            let value = entry.leaf(leaf).unwrap_or_default();
+            let identity = value.split_once(':').filter(|_| *leaf == "transport");
+            printable(identity.map_or(value, |(_, name)| name)).into_owned()
+        };
+        table.line(leafs.iter().map(cell).collect::<Vec<_>>());
+    }
+    table.to_string().lines().map(str::to_owned).collect()
+}
+
+/// Returns the description of a node, and then one line for it and for each node below it.
+pub(crate) fn schema_lines(schema: &Arc<Schema>, node: Option<NodeId>) -> Lines {
+    let description = node.map(|id| schema.libyang.description(id)).unwrap_or_default();
+    let description: Vec<String> =
+        description.lines().map(|line| format!("# {line}").trim_end().to_owned()).collect();
+    let first = node.map_or_else(|| schema.top.clone(), |id| vec![id]);
+    let mut pending: Vec<(usize, NodeId)> = first.into_iter().rev().map(|id| (0, id)).collect();
+    let schema = Arc::clone(schema);
+    Box::new(description.into_iter().chain(std::iter::from_fn(move || {
+        let (depth, id) = pending.pop()?;
+        let node = schema.node(id);
+        let children = node.children.iter().filter(|child| !schema.node(**child).is_key());
+        pending.extend(children.rev().map(|child| (depth + 1, *child)));
+        let keys: String =
+            schema.keys(id).iter().map(|key| format!(" <{}>", schema.node(*key).name)).collect();
+        let facts = [
+            node.type_id().map(|it| type_text(&schema, it)),
+            matches!(node.kind, NodeKind::LeafList(_)).then(|| "several".to_owned()),
+            matches!(&node.kind, NodeKind::Leaf(leaf) if leaf.mandatory)
+                .then(|| "mandatory".to_owned()),
+            node.defaults().first().map(|default| format!("default {default}")),
+            (!node.config).then(|| "state".to_owned()),
+        ];
+        let facts = facts.into_iter().flatten().collect::<Vec<_>>().join(", ");
+        Some(
+            format!("{}{}{keys}   {facts}", "    ".repeat(depth), name(&schema, id))
+                .trim_end()
+                .to_owned(),
+        )
+    })))
+}
+
+/// Returns the first sentence of the description of a node, and its default.
+pub(super) fn summary(schema: &Schema, id: NodeId) -> String {
+    let description = schema.libyang.description(id);
+    let mut words = Vec::new();
+    for word in description.split_whitespace() {
+        words.push(word);
+        if word.ends_with('.') && !["e.g.", "i.e."].iter().any(|short| word.ends_with(short)) {
+            break;
+        }
+    }
+    let default = schema.node(id).defaults().first().map(|default| format!("Default: {default}."));
+    words.into_iter().chain(default.as_deref()).collect::<Vec<_>>().join(" ")
+}
+
+/// Returns a short description of the values of a type. The schema has no circular types.
+pub(super) fn type_text(schema: &Schema, id: TypeId) -> String {
+    fn ranges<T: PartialEq>(ranges: &[(T, T)], text: impl Fn(&T) -> String) -> String {
+        let range = |(from, to): &(T, T)| {
+            if from == to { text(from) } else { format!("{}..{}", text(from), text(to)) }
+        };
+        ranges.iter().map(range).collect::<Vec<_>>().join(" | ")
+    }
+    match schema.type_facts(id) {
+        Type::Boolean => "true | false".to_owned(),
+        Type::Empty => "no value".to_owned(),
+        Type::Int { ranges: all, .. } => ranges(all, i64::to_string),
+        Type::Uint { ranges: all, .. } => ranges(all, u64::to_string),
+        Type::Decimal64 { ranges: all, fraction_digits, .. } => {
+            ranges(all, |it| decimal::canonical(*it, *fraction_digits))
+        }
+        Type::String { .. } | Type::Foreign { .. } => "text".to_owned(),
+        Type::Binary { .. } => "base64".to_owned(),
+        Type::Enumeration(names) => {
+            names.iter().map(|(name, _)| &**name).collect::<Vec<_>>().join(" | ")
+        }
+        Type::Bits(_) => "bits, in quotes".to_owned(),
+        Type::Identityref(_) => "identity".to_owned(),
+        Type::InstanceIdentifier { .. } => "path".to_owned(),
+        Type::Leafref { target_type, .. } => type_text(schema, *target_type),
+        Type::Union(members) => {
+            let mut texts: Vec<String> = members.iter().map(|it| type_text(schema, *it)).collect();
+            texts.dedup();
+            texts.join(" | ")
+        }
+    }
+}

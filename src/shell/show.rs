@@ -1,0 +1,314 @@
+//! Turns data into lines, one at a time and in any of the formats.
+
+use super::names::{full_name, name, path_text, short_value, step_text};
+use super::pipes::DataFormat;
+use super::words::{escaped, quoted};
+use crate::application::edits::key_of;
+use crate::xml::writer::push_text;
+use crate::yang::build::{add_entry, add_value, rooted};
+use crate::yang::json::print::{push_string, push_value};
+use crate::yang::path::{InstancePath, InstanceStep};
+use crate::yang::print::print_all;
+use crate::yang::schema::{NodeId, Schema, Type};
+use crate::yang::tree::{Child, ChildRef, Container, Key, Seed, Tree};
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+/// The lines that a command prints. They are made only when they are read.
+pub(crate) type Lines = Box<dyn Iterator<Item = String> + Send>;
+
+/// Returns the content of the container or entry at `path`.
+pub(super) fn content_at<'a>(
+    schema: &Schema,
+    root: &'a Container,
+    path: &[InstanceStep],
+) -> Option<&'a Container> {
+    path.iter().try_fold(root, |content, step| match key_of(schema, step) {
+        Some(key) => content.list(step.node)?.get(&key),
+        None => content.container(step.node),
+    })
+}
+
+/// Returns the data of `node`, or only its entry with `key` as a list or leaf-list of its own.
+pub(super) fn part_of(
+    schema: &Schema,
+    parent: &Container,
+    node: NodeId,
+    key: Option<&Key>,
+) -> Option<Child> {
+    let mut part = None;
+    match (parent.get(node)?, key) {
+        (ChildRef::List(list), Some(key)) => {
+            add_entry(schema, Seed::default(), node, &mut part, list.get(key)?.clone()).ok()?
+        }
+        (ChildRef::LeafList(list), Some(key)) => {
+            add_value(schema, Seed::default(), node, &mut part, list.get(key)?.clone()).ok()?
+        }
+        (whole, _) => part = Some(whole.to_owned()),
+    }
+    part
+}
+
+/// Returns the lines for the data at `path`. Braces show the content of a container or entry. The other
+/// formats begin at the top, so that their text can be loaded anywhere.
+pub(crate) fn data_lines(
+    schema: &Arc<Schema>,
+    root: &Container,
+    path: &InstancePath,
+    format: DataFormat,
+) -> Lines {
+    let shown = || {
+        let Some((last, above)) = path.0.split_last() else { return Some(root.clone()) };
+        let is_relative = format == DataFormat::Braces;
+        if let Some(content) = content_at(schema, root, &path.0).filter(|_| is_relative) {
+            return Some(content.clone());
+        }
+        let part = part_of(
+            schema,
+            content_at(schema, root, above)?,
+            last.node,
+            key_of(schema, last).as_ref(),
+        )?;
+        Some(rooted(
+            schema,
+            Seed::default(),
+            if is_relative { &[] } else { above },
+            last.node,
+            part,
+        ))
+    };
+    let (prefix, opening, closing) = match format {
+        DataFormat::Braces => ("", None, None),
+        DataFormat::Commands => ("set ", None, None),
+        DataFormat::Json => ("  ", Some("{"), Some("}")),
+        DataFormat::Xml => ("", None, None),
+    };
+    let lines = DataLines::new(schema, format, prefix.to_owned(), &shown().unwrap_or_default());
+    Box::new(opening.map(str::to_owned).into_iter().chain(lines).chain(closing.map(str::to_owned)))
+}
+
+/// Returns the beginning of a command for a child of `parent`.
+pub(super) fn command_prefix(schema: &Schema, command: &str, parent: &InstancePath) -> String {
+    let space = if parent.0.is_empty() { "" } else { " " };
+    format!("{command} {}{space}", path_text(schema, parent))
+}
+
+/// A leaf, a container, or one entry of a list or leaf-list.
+pub(super) struct Instance {
+    pub(super) node: NodeId,
+    /// An entry of a list is a container here, and one of a leaf-list is a leaf.
+    pub(super) data: Child,
+    /// For an entry: whether it is the first one, and whether it is the last one.
+    ends: Option<(bool, bool)>,
+    /// True if another node follows in the parent.
+    has_sibling: bool,
+}
+
+/// The instances of the children of one container.
+pub(super) struct Instances {
+    children: VecDeque<(NodeId, Child)>,
+    /// The last entry of the first child that was returned.
+    after: Option<Key>,
+}
+
+impl Instances {
+    pub(super) fn of<'a>(children: impl Iterator<Item = (NodeId, ChildRef<'a>)>) -> Self {
+        Self {
+            children: children.map(|(node, child)| (node, child.to_owned())).collect(),
+            after: None,
+        }
+    }
+}
+
+impl Iterator for Instances {
+    type Item = Instance;
+
+    fn next(&mut self) -> Option<Instance> {
+        let (node, child) = self.children.front()?;
+        let (node, has_sibling, after) = (*node, self.children.len() > 1, self.after.take());
+        let (data, entry) = match child {
+            Child::List(list) => {
+                let mut rest =
+                    after.as_ref().map_or_else(|| list.iter(), |key| list.iter_after(key));
+                let (key, entry) = rest.next()?;
+                (Child::Container(entry.clone()), Some((key, rest.next().is_none())))
+            }
+            Child::LeafList(list) => {
+                let mut rest =
+                    after.as_ref().map_or_else(|| list.iter(), |key| list.iter_after(key));
+                let (key, value) = rest.next()?;
+                (Child::Leaf(value.clone()), Some((key, rest.next().is_none())))
+            }
+            Child::Leaf(_) | Child::Container(_) | Child::Any(_) => (child.clone(), None),
+        };
+        let ends = entry.map(|(_, is_last)| (after.is_none(), is_last));
+        self.after = entry.filter(|(_, is_last)| !is_last).map(|(key, _)| key.clone());
+        if self.after.is_none() {
+            self.children.pop_front();
+        }
+        Some(Instance { node, data, ends, has_sibling })
+    }
+}
+
+/// A walk through data that can stop after any line.
+pub(super) struct DataLines {
+    schema: Arc<Schema>,
+    format: DataFormat,
+    /// The containers and entries that are open, the outermost first.
+    levels: Vec<OpenLevel>,
+    ready: VecDeque<String>,
+}
+
+struct OpenLevel {
+    instances: Instances,
+    /// The beginning of each line of its content.
+    prefix: String,
+    /// The lines after its content.
+    closing: Vec<String>,
+}
+
+impl Iterator for DataLines {
+    type Item = String;
+
+    fn next(&mut self) -> Option<String> {
+        while self.ready.is_empty() {
+            let level = self.levels.last_mut()?;
+            let prefix = level.prefix.clone();
+            match (level.instances.next(), self.format) {
+                (None, _) => self.ready.extend(self.levels.pop()?.closing),
+                (Some(instance), DataFormat::Braces | DataFormat::Commands) => {
+                    self.words(&prefix, instance)
+                }
+                (Some(instance), DataFormat::Json) => self.json(&prefix, instance),
+                (Some(instance), DataFormat::Xml) => self.xml(&prefix, instance),
+            }
+        }
+        self.ready.pop_front()
+    }
+}
+
+impl DataLines {
+    /// Begins a walk through the children of `content`. Each line begins with `prefix`.
+    pub(super) fn new(
+        schema: &Arc<Schema>,
+        format: DataFormat,
+        prefix: String,
+        content: &Container,
+    ) -> Self {
+        let mut lines =
+            Self { schema: Arc::clone(schema), format, levels: Vec::new(), ready: VecDeque::new() };
+        lines.open(content, prefix, Vec::new());
+        lines
+    }
+
+    /// Makes the children of `content` the next ones. Returns false if there are none to show.
+    fn open(&mut self, content: &Container, prefix: String, closing: Vec<String>) -> bool {
+        let shows_keys = matches!(self.format, DataFormat::Json | DataFormat::Xml);
+        let instances = Instances::of(
+            content.iter().filter(|(id, _)| shows_keys || !self.schema.node(*id).is_key()),
+        );
+        let has_content = !instances.children.is_empty();
+        self.levels.extend(has_content.then_some(OpenLevel { instances, prefix, closing }));
+        has_content
+    }
+
+    fn words(&mut self, prefix: &str, Instance { node, data, .. }: Instance) {
+        let (schema, has_braces) = (Arc::clone(&self.schema), self.format == DataFormat::Braces);
+        let end = if has_braces { ";" } else { "" };
+        let is_empty =
+            matches!(schema.type_of(node).map(|id| schema.type_facts(id)), Some(Type::Empty));
+        let with = |value: &str| format!("{prefix}{} {}{end}", name(&schema, node), quoted(value));
+        let line = match data {
+            Child::Leaf(_) if is_empty => format!("{prefix}{}{end}", name(&schema, node)),
+            Child::Leaf(value) => with(short_value(&schema, node, &value)),
+            Child::Any(xml) => with(&xml),
+            Child::Container(content) => {
+                let step = InstanceStep { node, selector: schema.selector_of(node, &content) };
+                let head = format!("{prefix}{}", step_text(&schema, &step));
+                match has_braces {
+                    true if self.open(
+                        &content,
+                        format!("{prefix}    "),
+                        vec![format!("{prefix}}}")],
+                    ) =>
+                    {
+                        head + " {"
+                    }
+                    false if self.open(&content, format!("{head} "), Vec::new()) => return,
+                    true | false => head + end,
+                }
+            }
+            Child::List(_) | Child::LeafList(_) => return,
+        };
+        self.ready.push_back(line);
+    }
+
+    fn json(&mut self, prefix: &str, Instance { node, data, ends, has_sibling }: Instance) {
+        let schema = Arc::clone(&self.schema);
+        let member = if begins_module(&schema, node) {
+            full_name(&schema, node)
+        } else {
+            schema.node(node).name.to_string()
+        };
+        let comma = |follows| if follows { "," } else { "" };
+        let (indent, head, end) = match ends {
+            None => (prefix.to_owned(), format!("{prefix}\"{member}\": "), comma(has_sibling)),
+            Some((_, is_last)) => (format!("{prefix}  "), format!("{prefix}  "), comma(!is_last)),
+        };
+        self.ready
+            .extend(matches!(ends, Some((true, _))).then(|| format!("{prefix}\"{member}\": [")));
+        let after =
+            matches!(ends, Some((_, true))).then(|| format!("{prefix}]{}", comma(has_sibling)));
+        let mut value = Vec::new();
+        match data {
+            Child::Leaf(text) => push_value(&mut value, &schema, node, &text),
+            Child::Any(xml) => push_string(&mut value, &xml),
+            Child::Container(content) if !content.is_empty() => {
+                let closing = std::iter::once(format!("{indent}}}{end}")).chain(after).collect();
+                self.open(&content, format!("{indent}  "), closing);
+                return self.ready.push_back(head + "{");
+            }
+            Child::Container(_) | Child::List(_) | Child::LeafList(_) => value.extend(b"{}"),
+        }
+        let value = String::from_utf8_lossy(&value);
+        self.ready
+            .push_back(head + &escaped(&value, |it| format!("\\u{:04x}", u32::from(it))) + end);
+        self.ready.extend(after);
+    }
+
+    fn xml(&mut self, prefix: &str, Instance { node, data, .. }: Instance) {
+        let schema = Arc::clone(&self.schema);
+        let element = &schema.node(node).name;
+        let text = if let Child::Container(content) = data {
+            let mut tag = format!("<{element}").into_bytes();
+            if begins_module(&schema, node) {
+                tag.extend(b" xmlns=\"");
+                push_text(&mut tag, &schema.module_of(node).namespace);
+                tag.push(b'"');
+            }
+            let is_open =
+                self.open(&content, format!("{prefix}  "), vec![format!("{prefix}</{element}>")]);
+            tag.extend(if is_open { &b">"[..] } else { b"/>" });
+            tag
+        } else {
+            print_all(
+                &schema,
+                &Tree {
+                    root: rooted(&schema, Seed::default(), &[], node, data),
+                    ..Tree::default()
+                },
+            )
+        };
+        let text = String::from_utf8_lossy(&text);
+        self.ready.push_back(format!(
+            "{prefix}{}",
+            escaped(&text, |it| format!("&#x{:x};", u32::from(it)))
+        ));
+    }
+}
+
+/// Returns whether a node belongs to another module than its parent.
+fn begins_module(schema: &Schema, id: NodeId) -> bool {
+    let node = schema.node(id);
+    node.parent.is_none_or(|parent| schema.node(parent).module != node.module)
+}

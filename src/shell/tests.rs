@@ -1,0 +1,71 @@
+//! Tests of the parts that need no models. `netconf-tests/shell` has the others.
+
+use super::keys::{KeyDecoder, Motion, TerminalKey};
+use super::line::{LineEditor, width};
+use super::pipes::{LineFilter, Pipes};
+use super::words::{is_dangerous, quoted, split};
+use crate::base::limits::{
+    SHELL_HISTORY_BYTES_MAX, SHELL_HISTORY_LINES_MAX, SHELL_LAST_BYTES_MAX, SHELL_LINE_BYTES_MAX,
+};
+use proptest::prelude::*;
+
+fn keys(bytes: &[u8]) -> Vec<TerminalKey> {
+    let mut decoder = KeyDecoder::default();
+    bytes.iter().filter_map(|byte| decoder.push(*byte)).collect()
+}
+
+proptest! {
+    #[test]
+    fn any_text_can_be_written_as_one_harmless_word(text in r##"([\\"#;|{}? \t\n\x1bu]|.){0,12}"##) {
+        let word = quoted(&text);
+        prop_assert!(!word.contains(is_dangerous));
+        let words = split(&word).unwrap();
+        prop_assert!(words.len() == 1 && words[0].text == text && !words[0].is_separator());
+    }
+
+    #[test]
+    fn no_keys_make_the_line_wider_than_the_screen(typed in "([\x01-\x1b\x7f]|\x1b\\[[A-D]|[ a漢\u{301}\u{9b}]|.){0,80}", columns in 4_usize..30) {
+        let mut editor = LineEditor::default();
+        editor.remember("an earlier line that is wider than any of these screens");
+        for key in keys(typed.as_bytes()) {
+            let mut row = String::new();
+            editor.edit(key);
+            editor.forget_row();
+            editor.draw("admin@node> ", columns, &mut row);
+            let shown = row.split('\x1b').next().unwrap();
+            prop_assert!(width(shown) < columns && !shown.contains(is_dangerous), "{row:?}");
+        }
+    }
+}
+
+#[test]
+fn unknown_sequences_are_dropped_whatever_their_length() {
+    let bytes = format!("\x1b[{}Z\x1b[D\r\n", "1;".repeat(10_000));
+    assert_eq!(keys(bytes.as_bytes()), [TerminalKey::Move(Motion::Left), TerminalKey::Enter]);
+}
+
+#[test]
+fn a_line_that_has_lost_characters_is_not_carried_out() {
+    let mut editor = LineEditor::default();
+    for (bytes, fits) in [(SHELL_LINE_BYTES_MAX + 1, false), (SHELL_LINE_BYTES_MAX, true)] {
+        (0..bytes).for_each(|_| editor.edit(TerminalKey::Character('x')));
+        assert_eq!(editor.take().is_some(), fits);
+    }
+}
+
+#[test]
+fn the_history_forgets_its_oldest_lines() {
+    for (digits, kept) in [(4, SHELL_HISTORY_LINES_MAX), (1024, SHELL_HISTORY_BYTES_MAX / 1024)] {
+        let mut editor = LineEditor::default();
+        (0..2000).for_each(|number| editor.remember(&format!("{number:0digits$}")));
+        (0..2000).for_each(|_| editor.edit(TerminalKey::Older));
+        assert_eq!(editor.before_cursor().parse(), Ok(2000 - kept));
+    }
+}
+
+#[test]
+fn last_keeps_only_so_many_bytes() {
+    let mut pipes = Pipes { filters: vec![LineFilter::last(100)], ..Pipes::default() };
+    (0..100).for_each(|_| assert_eq!(pipes.pass("x".repeat(SHELL_LAST_BYTES_MAX / 4)), None));
+    assert_eq!(pipes.end_first().unwrap().len(), 4);
+}

@@ -7,10 +7,12 @@ use crate::support::cluster::Cluster;
 use crate::support::eventually;
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs;
+use std::io::{BufRead, BufReader, Write};
 use std::os::unix::fs::PermissionsExt;
+use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command};
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 const ATTENDED: &str = "[cluster]\nattended = true\n";
 
@@ -200,6 +202,13 @@ fn the_address_follows_the_leader() {
         status.contains("\nAddress    10.77.0.100/24 on eth0\n") && status.contains(", leader, "),
         "{status}"
     );
+    let other = site.cluster.follower();
+    site.bridge
+        .command(other, "ip")
+        .args(["address", "add", site.address, "dev", "eth0"])
+        .status()
+        .unwrap();
+    await_alarm(&site.cluster.nodes[other].agent, "unattended", "major *: * set and remove *\n*");
 }
 
 #[test]
@@ -214,10 +223,46 @@ fn an_address_that_cannot_be_set_is_reported() {
         .await_output("needs the capabilities");
     bridge.plug(0, false);
     let attend = start("10.77.0.100/24");
-    await_alarm(&agent, "unattended", "major *: *, because it cannot set a virtual address.\n*");
+    await_alarm(
+        &agent,
+        "unattended",
+        "major *: *, because it cannot set and remove a virtual address.\n*",
+    );
+    attend.await_output("event=\"follower\"");
+    assert!(!attend.output().contains("event=\"leader\""));
     bridge.plug(0, true);
     await_no_alarm(&agent, "unattended");
-    attend.await_output("address set");
+    attend.await_output("event=\"leader\"");
+}
+
+#[test]
+fn a_node_without_data_gets_no_address() {
+    let mut cluster = Cluster { nodes: Vec::new(), file: ATTENDED.to_owned() };
+    cluster.add();
+    let node = &mut cluster.nodes[0];
+    node.spawn_with(&[]);
+    let socket =
+        eventually("the socket", || UnixStream::connect(node.agent.path("attend.sock")).ok());
+    let mut answers = BufReader::new(&socket).lines();
+    let mut is_permitted = || {
+        (&socket).write_all(b"{}\n").unwrap();
+        !answers.next().unwrap().unwrap().contains("\"permit_ms\":0,")
+    };
+    let began = Instant::now();
+    eventually("the time after which a leader would set it", || {
+        assert!(!is_permitted());
+        (began.elapsed().as_secs() > 3).then_some(())
+    });
+    node.cluster_command(&["init", "--name", "lab"]);
+    eventually("a permit", || is_permitted().then_some(()));
+}
+
+#[test]
+fn an_endless_answer_ends_the_connection() {
+    let agent = Agent::stopped(Settings::default());
+    let listener = UnixListener::bind(agent.path("attend.sock")).unwrap();
+    let _attend = attend(Command::new(program()), &agent, &[]);
+    listener.accept().unwrap().0.write_all(&vec![b' '; 4 << 20]).unwrap_err();
 }
 
 #[test]
@@ -261,7 +306,7 @@ fn hooks_learn_each_state_and_a_failing_check_hands_over() {
     await_alarm(
         &cluster.nodes[first].agent,
         "unattended",
-        "major *: *, because its health check fails.\n*",
+        "major *: *, because its health check fails, *\n*",
     );
     hears(other, "leader");
     hears(first, "follower");

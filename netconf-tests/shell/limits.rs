@@ -2,9 +2,10 @@
 
 use super::terminal::Terminal;
 use super::{cli, script};
+use crate::support::RandomNumbers;
 use crate::support::access::settings;
 use crate::support::agent::{Agent, Settings};
-use std::io::Write;
+use std::io::{Read, Write};
 use std::process::Stdio;
 
 #[test]
@@ -36,6 +37,32 @@ fn a_client_that_does_not_read_delays_nobody_and_is_disconnected_when_idle() {
     idle.ends_with("status 1");
     sleeper.kill().unwrap();
     sleeper.wait().unwrap();
+}
+
+#[test]
+fn the_output_of_one_line_is_sent_before_the_line_ends() {
+    let agent = Agent::start_with(settings());
+    script(&agent, &format!("configure; set box name {}; commit", "x".repeat(7_000))).ok();
+    let line = format!("configure; {} set box mode on; commit", "show;".repeat(1_000));
+    let mut client = cli(&agent).arg(line).stdout(Stdio::piped()).spawn().unwrap();
+    client.stdout.as_mut().unwrap().read_exact(&mut [0]).unwrap();
+    assert_eq!(script(&agent, "show configuration box mode").ok(), "");
+    assert!(client.wait_with_output().unwrap().status.success());
+}
+
+#[test]
+fn costly_patterns_delay_no_other_session() {
+    let variables = vec![("TOKIO_WORKER_THREADS".to_owned(), "1".to_owned())];
+    let agent = Agent::start_with(Settings { variables, ..settings() });
+    let mut random = RandomNumbers::new(1);
+    let value = String::from_iter((0..60_000).map(|_| ['a', 'b'][random.below(2) as usize]));
+    script(&agent, &format!("configure; set box name {value}; commit")).ok();
+    let line = format!("show configuration{}", " | except \"[ab]*a[ab]{200}c\"".repeat(8));
+    let mut costly = cli(&agent).arg(line).stdout(Stdio::piped()).spawn().unwrap();
+    (0..5).for_each(|_| drop(script(&agent, "help").ok()));
+    assert!(costly.try_wait().unwrap().is_none());
+    costly.kill().unwrap();
+    costly.wait().unwrap();
 }
 
 mod long {

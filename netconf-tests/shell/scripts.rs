@@ -51,7 +51,7 @@ fn the_first_error_ends_a_script_and_commits_nothing() {
     let agent = Agent::start_with(settings());
     let revision = People::at(&agent).revision();
     for (line, reason) in [
-        ("set maze limit 256", "error: line 3: 256 is out of range"),
+        ("set maze limit 256", "error: line 3: 256 is out of range (limit: 0..255)"),
         ("set box colour red", "\"colour\" is not known here"),
         ("set box item 1 id 2", "is a key"),
         ("set box i 1", "\"i\" can mean inner or item"),
@@ -75,10 +75,7 @@ fn the_first_error_ends_a_script_and_commits_nothing() {
         "The changes are valid.\n"
     );
     let left = script(&agent, "configure; set box name a");
-    assert_eq!(
-        (left.status, &*left.errors),
-        (0, "The changes that were not committed are discarded.\n")
-    );
+    assert_eq!((left.status, &*left.errors), (0, "The candidate of this session is discarded.\n"));
     assert_eq!(People::at(&agent).revision(), revision);
 }
 
@@ -105,6 +102,8 @@ fn load_replace_keeps_only_its_text_and_a_wrong_text_changes_nothing() {
     let agent = agent_with_data();
     script(&agent, "configure\nload merge\nbox {\nmode on;\nwrong 1;\n}\n.\ncommit")
         .fails_with("line 3: \"wrong\"");
+    script(&agent, "configure; edit box inner; load replace\n{}\n.\ncommit")
+        .fails_with("enter `top`");
     assert_eq!(commands(&agent), DATA);
     let mut command = cli(&agent);
     command.arg("configure; load replace; commit");
@@ -127,6 +126,26 @@ fn compare_shows_the_changes_and_rollback_undoes_them() {
     script(&agent, "configure; rollback 1; commit").ok();
     assert_eq!(commands(&agent), DATA);
     script(&agent, "configure; rollback 99").fails_with("keeps only the revisions");
+}
+
+#[test]
+fn compare_shows_what_a_when_or_a_choice_removes() {
+    let agent = Agent::start_with(settings());
+    script(&agent, "configure; set box mode on extra e udp u; commit").ok();
+    let changes =
+        script(&agent, "configure; set box mode off tcp t; compare | display set; discard").ok();
+    assert_eq!(changes, "delete box extra\ndelete box udp\nset box mode off\nset box tcp t\n");
+    script(&agent, &format!("configure\n{changes}commit")).ok();
+}
+
+#[test]
+fn only_a_forced_command_obeys_the_client_of_openssh() {
+    let agent = agent_with_data();
+    for (flags, expected) in [(&[][..], "x \"\";\n"), (&["--forced"], "x 1;\n")] {
+        let mut command = cli(&agent);
+        command.args(flags).env("SSH_ORIGINAL_COMMAND", "show configuration box item \"a b\"");
+        assert_eq!(Outcome::of(command, "show configuration box inner").ok(), expected);
+    }
 }
 
 #[test]

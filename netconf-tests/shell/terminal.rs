@@ -184,6 +184,10 @@ fn pasted_text_asks_for_no_help_and_stops_at_an_error() {
     terminal
         .pastes("configure\nset box\tname why?\nset box wrong 1\ncommit\n")
         .shows("was not carried out");
+    terminal.presses("C-l").types("set box wrong 2\rcommit\r");
+    terminal.awaits("no marks", |screen| {
+        !screen.contains("wrong 1") && screen.contains("was not carried out")
+    });
     terminal.types("load merge\r").shows("Ctrl-D");
     terminal.pastes("box {\n\tmode on;\n}\n").presses("C-d");
     terminal.types("compare\r").shows("[box]\n+  name \"why?\";\n+  mode on;\n");

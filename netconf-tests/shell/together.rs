@@ -18,7 +18,7 @@ fn each_session_has_its_own_candidate() {
     script(one, "configure; set box mode on; commit").ok();
     terminal.types("commit; set box name again level high; compare\r").shows("+  level high;");
     script(other, "configure; set box name theirs tag new; commit").ok();
-    terminal.types("commit\r").shows("error: box name: somebody else has changed this");
+    terminal.types("commit\r").shows("error: box name: another commit has changed this");
     terminal
         .types("update; compare; commit; exit; exit\r")
         .shows("-  name theirs;\n+  name again;");
@@ -59,7 +59,11 @@ fn a_confirmed_commit_outlasts_its_session_and_is_confirmed_on_any_member() {
         .types("configure; set box name late; commit confirmed 1s\r")
         .shows("will be rolled back");
     eventually("the rollback", || (name() == "name new;\n").then_some(()));
-    terminal.types("commit\r").shows("does not wait for confirmation any more");
+    script(one, "configure; commit").fails_with("nothing to commit or to confirm");
+    script(one, "configure; set box name later; commit confirmed").ok();
+    terminal.types("commit check; commit\r").shows("does not wait for confirmation any more");
+    script(one, "configure; commit cancel; set box name new; commit").ok();
+    assert_eq!(name(), "name new;\n");
 }
 
 #[test]

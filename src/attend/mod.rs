@@ -6,6 +6,7 @@
 pub(crate) mod holder;
 pub(crate) mod hooks;
 pub(crate) mod packets;
+pub(crate) mod probation;
 
 use serde::{Deserialize, Serialize};
 

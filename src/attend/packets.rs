@@ -60,7 +60,7 @@ impl VirtualAddress {
     }
 
     /// Returns the request to set the address on an interface, or to renew it. The address is never
-    /// preferred, so that the machine does not begin connections from it.
+    /// preferred, so that with IPv6 the machine does not begin connections from it.
     pub(crate) fn set_request(self, interface: u32) -> Vec<u8> {
         let lifetimes = [0, ADDRESS_LIFETIME_S, 0, 0].map(u32::to_ne_bytes).concat();
         let body = [self.request_body(interface), attribute(IFA_CACHEINFO, &lifetimes)].concat();

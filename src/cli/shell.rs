@@ -30,9 +30,12 @@ pub(super) struct ShellArguments {
     /// The agent's local socket.
     #[arg(long, value_name = "PATH", env = "QUORATE_UNIX", hide_env_values = true, default_value = DEFAULT_SOCKET)]
     socket: PathBuf,
-    /// Commands to carry out, separated by semicolons. OpenSSH sets the variable for a ForceCommand.
-    #[arg(value_name = "COMMANDS", env = "SSH_ORIGINAL_COMMAND", hide_env_values = true)]
+    /// Commands to carry out, separated by semicolons.
+    #[arg(value_name = "COMMANDS")]
     commands: Vec<String>,
+    /// For a ForceCommand of OpenSSH: carry out the commands of its client, if there are any.
+    #[arg(long, conflicts_with = "commands")]
+    forced: bool,
 }
 
 /// Passes all keys to the agent, until this value is dropped.
@@ -61,7 +64,12 @@ impl ShellArguments {
         let mut socket = UnixStream::connect(&path)
             .with_context(|| format!("cannot reach an agent at {}", path.display()))?;
         let screen = (isatty(io::stdin()) && isatty(io::stdout())).then(screen_size);
-        let command = (!self.commands.is_empty()).then(|| self.commands.join(" "));
+        let command = match self.forced {
+            true => {
+                std::env::var_os("SSH_ORIGINAL_COMMAND").map(|it| it.to_string_lossy().into_owned())
+            }
+            false => (!self.commands.is_empty()).then(|| self.commands.join(" ")),
+        };
         let request = serde_json::to_string(&ShellRequest { screen, command, end: None })? + "\n";
         // If the agent refuses the session, the missing end says so.
         socket.write_all(request.as_bytes()).ok();

@@ -320,6 +320,7 @@ impl Engine {
                 let index = meta.position.index;
                 self.agent.snapshot_arrived(now, from, SnapshotContent { meta, state }, &frame);
                 self.schedule.received(index, self.log.bytes());
+                self.snapshot_pace.hurry();
             }
             PeerEvent::SnapshotSent { to, delivery } => {
                 self.agent.take_in(now, Input::SnapshotSent(to, delivery));

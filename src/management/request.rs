@@ -99,6 +99,10 @@ impl Request {
     }
 }
 
+/// The messages for a request that wants to end a confirmed commit which is not pending.
+pub(crate) const UNKNOWN_PERSIST_ID: &str = "no pending confirmed commit has this persist-id";
+pub(crate) const NO_PENDING_COMMIT: &str = "no confirmed commit is pending";
+
 /// The beginning of the persist-id of a confirmed commit of the command line.
 pub(crate) const SHELL_PERSIST_PREFIX: &str = "cli-";
 
@@ -110,8 +114,10 @@ pub(crate) struct Transaction {
     pub(crate) candidate: Candidate,
     pub(crate) kind: TransactionKind,
     pub(crate) comment: Option<String>,
-    /// New random bytes, for a persist-id.
-    pub(crate) random: [u8; 16],
+    /// A new persist-id, for a confirmed commit.
+    pub(crate) persist: String,
+    /// The persist-id of the last confirmed commit of this session. Then it can end no other one.
+    pub(crate) awaited: Option<String>,
 }
 
 /// The purpose of a `Transaction`.

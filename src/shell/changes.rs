@@ -50,7 +50,10 @@ struct ChangeWalk<'a> {
 impl ChangeWalk<'_> {
     fn children(&mut self, both: [&Container; 2], diff: &Diff) {
         let (schema, nothing) = (self.schema, Container::default());
-        for (node, change) in &diff.changes {
+        // Removals come first, because a node of another case of a choice would remove them, too.
+        let (removed, others): (Vec<_>, Vec<_>) =
+            diff.changes.iter().partition(|(node, _)| both[1].get(*node).is_none());
+        for (node, change) in removed.into_iter().chain(others) {
             match (change, both.map(|it| it.get(*node))) {
                 (NodeChange::Container { existence, inner }, _)
                     if *existence == ContainerExistence::Kept

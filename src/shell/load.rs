@@ -29,6 +29,11 @@ pub(crate) fn parse(
     text: &str,
 ) -> Result<Vec<PathEdit>, ShellFault> {
     let root = match text.trim_start().chars().next().filter(|_| mode != LoadMode::Commands) {
+        Some('{' | '<') if mode == LoadMode::Replace && !level.0.is_empty() => {
+            return Err(ShellFault::new(
+                "JSON and XML would replace whole nodes at the top: enter `top` if you want that",
+            ));
+        }
         Some('{') => JsonParser::new(schema, Seed::default(), ParsedContent::Configuration)
             .object(None, text),
         Some('<') => {

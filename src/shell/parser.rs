@@ -3,6 +3,7 @@
 
 use super::ShellFault;
 use super::names::{Reach, children, full_name, is_operation, name, parse_value};
+use super::reports::type_text;
 use super::words::Word;
 use crate::application::edits::PathEdit;
 use crate::datastore::edit::EditOperation;
@@ -168,8 +169,16 @@ impl<'a> WordParser<'a> {
         let Some(word) = self.peek(|| Expected::Value { node, path: path.clone() }) else {
             return Ok(None);
         };
-        let value =
-            parse_value(self.schema, node, &word.text).map_err(|it| self.fault(it.message))?;
+        let schema = self.schema;
+        let value = parse_value(schema, node, &word.text).map_err(|error| {
+            let values = schema.type_of(node).map(|it| type_text(schema, it)).unwrap_or_default();
+            let hint = if values.contains("identity") {
+                ", from a module in the setting `modules`"
+            } else {
+                ""
+            };
+            self.fault(format!("{} ({}: {values}{hint})", error.message, schema.node(node).name))
+        })?;
         self.advance();
         Ok(Some(value))
     }

@@ -1,6 +1,9 @@
 //! The filters that follow a `|`. They see one line at a time, so no output is ever held as a whole.
 
-use crate::base::limits::{SHELL_LAST_BYTES_MAX, SHELL_PATTERN_BYTES_MAX};
+use super::show::Lines;
+use crate::base::limits::{
+    SHELL_LAST_BYTES_MAX, SHELL_PATTERN_BYTES_MAX, SHELL_SEARCHED_BYTES_MAX,
+};
 use regex::bytes::{Regex, RegexBuilder};
 use std::collections::VecDeque;
 
@@ -53,7 +56,9 @@ impl LineFilter {
     fn pass(&mut self, line: String) -> Option<String> {
         match self {
             Self::Match { pattern, keeps } => {
-                return (pattern.is_match(line.as_bytes()) == *keeps).then_some(line);
+                let searched =
+                    line.as_bytes().get(..SHELL_SEARCHED_BYTES_MAX).unwrap_or(line.as_bytes());
+                return (pattern.is_match(searched) == *keeps).then_some(line);
             }
             Self::Count(count) => *count += 1,
             Self::Last { limit, lines, bytes } => {
@@ -78,14 +83,27 @@ impl LineFilter {
 }
 
 impl Pipes {
-    /// Returns the line if it is to be printed now.
-    pub(crate) fn pass(&mut self, line: String) -> Option<String> {
-        self.filters.iter_mut().try_fold(line, |line, filter| filter.pass(line))
+    /// Returns whether filtering can take long.
+    pub(crate) fn has_pattern(&self) -> bool {
+        self.filters.iter().any(|filter| matches!(filter, LineFilter::Match { .. }))
     }
 
-    /// Takes the first filter away after its last line, and returns the lines that it has held back.
-    /// They must pass the remaining filters. Returns `None` if no filter is left.
-    pub(crate) fn end_first(&mut self) -> Option<Vec<String>> {
-        (!self.filters.is_empty()).then(|| self.filters.remove(0).finish())
+    /// Filters about so many bytes of lines. Returns those to print now, and whether they are the last ones.
+    pub(crate) fn take(&mut self, lines: &mut Lines, mut bytes: usize) -> (Vec<String>, bool) {
+        let mut passed = Vec::new();
+        while bytes > 0 {
+            match lines.next() {
+                Some(line) => {
+                    bytes = bytes.saturating_sub(line.len() + 1);
+                    passed.extend(
+                        self.filters.iter_mut().try_fold(line, |line, filter| filter.pass(line)),
+                    );
+                }
+                None if self.filters.is_empty() => return (passed, true),
+                // The lines that the first filter has held back must still pass the others.
+                None => *lines = Box::new(self.filters.remove(0).finish().into_iter()),
+            }
+        }
+        (passed, false)
     }
 }

@@ -3,9 +3,11 @@
 use super::keys::{KeyDecoder, Motion, TerminalKey};
 use super::line::{LineEditor, width};
 use super::pipes::{LineFilter, Pipes};
+use super::show::Lines;
 use super::words::{is_dangerous, quoted, split};
 use crate::base::limits::{
     SHELL_HISTORY_BYTES_MAX, SHELL_HISTORY_LINES_MAX, SHELL_LAST_BYTES_MAX, SHELL_LINE_BYTES_MAX,
+    SHELL_SEARCHED_BYTES_MAX,
 };
 use proptest::prelude::*;
 
@@ -63,9 +65,22 @@ fn the_history_forgets_its_oldest_lines() {
     }
 }
 
+fn filtered(filter: LineFilter, lines: Vec<String>) -> Vec<String> {
+    let (mut pipes, mut lines): (_, Lines) =
+        (Pipes { filters: vec![filter], ..Pipes::default() }, Box::new(lines.into_iter()));
+    pipes.take(&mut lines, usize::MAX).0
+}
+
 #[test]
 fn last_keeps_only_so_many_bytes() {
-    let mut pipes = Pipes { filters: vec![LineFilter::last(100)], ..Pipes::default() };
-    (0..100).for_each(|_| assert_eq!(pipes.pass("x".repeat(SHELL_LAST_BYTES_MAX / 4)), None));
-    assert_eq!(pipes.end_first().unwrap().len(), 4);
+    assert_eq!(
+        filtered(LineFilter::last(100), vec!["x".repeat(SHELL_LAST_BYTES_MAX / 4); 10]).len(),
+        4
+    );
+}
+
+#[test]
+fn a_pattern_is_searched_only_at_the_beginning_of_a_long_line() {
+    let lines = [1, 0].map(|less| "x".repeat(SHELL_SEARCHED_BYTES_MAX - less) + "y").to_vec();
+    assert_eq!(filtered(LineFilter::matching("y", true).unwrap(), lines.clone()), lines[..1]);
 }

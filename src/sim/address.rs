@@ -71,7 +71,15 @@ impl World {
         let (kind, until) = (self.chance.below(20), self.time + self.chance.below(4_000 * MS));
         let attendant = &mut self.attendants[holder];
         match kind {
-            0..5 => return self.cause_fault(),
+            0..4 => return self.cause_fault(),
+            4 => {
+                // The agent sleeps through an election, and hears nothing of it afterwards.
+                let others = (0..self.nodes.len()).filter(|other| *other != holder);
+                let ways: Vec<_> =
+                    others.flat_map(|other| [(holder, other), (other, holder)]).collect();
+                self.nodes[holder].paused_until = until + 2_000 * MS;
+                self.cut(&ways, 6_500 * MS, false);
+            }
             5 => attendant.away_until = until,
             6 => {
                 // The process is killed. The next one waits until the address is gone.

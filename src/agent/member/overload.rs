@@ -181,7 +181,7 @@ impl Agent {
         let since = Timestamp(now.monotonic.0.saturating_sub(2 * KEEPALIVE_MS));
         let is_fit =
             |voter| self.peers.is_fit_to_lead(voter, since) && !self.member.has_diverged(voter);
-        let best = self.node.best_voter_of(is_fit);
+        let best = self.node.best_voter_of(is_fit).or_else(|| self.take_last_resort(now));
         let why = self.why_strained().unwrap_or_default();
         if let Some(best) = best
             && self.node.transfer_leader(best).is_ok()

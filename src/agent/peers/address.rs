@@ -1,14 +1,14 @@
 //! Decides when `quorate attend` may set the virtual addresses on this machine (PROTOCOL VA).
 
-use crate::agent::Agent;
 use crate::agent::effects::ToPeer;
 use crate::agent::event::{Answer, ReplyTo};
+use crate::agent::{Agent, Phase};
 use crate::attend::{AttendReport, AttendTrouble};
-use crate::base::ids::Term;
+use crate::base::ids::{Incarnation, Term};
 use crate::base::level::ADDRESSES;
-use crate::base::limits::{ADDRESS_GONE_MS, ADDRESS_PERMIT_MS};
+use crate::base::limits::{ADDRESS_GONE_MS, ADDRESS_MISSED_MS, ADDRESS_PERMIT_MS};
 use crate::base::rules::Rule;
-use crate::base::time::Now;
+use crate::base::time::{Now, Timestamp};
 use crate::replication::message::PeerMessage;
 
 /// Milliseconds after an election until no earlier leader has an address. The clocks may differ by
@@ -26,6 +26,10 @@ pub(super) struct Attendance {
     cleared: Option<Term>,
     /// The latest term whose addresses are gone for good, with those of all earlier terms.
     vacated: Option<Term>,
+    /// The time of the last report that said that the addresses can be set.
+    able_at: Timestamp,
+    /// True if this member has handed over to an unfit one since then.
+    has_passed_on: bool,
 }
 
 impl Agent {
@@ -42,6 +46,9 @@ impl Agent {
         let address = &mut self.peers.address;
         if let Some(report) = &report {
             address.may_hold = permit_ms > 0 || report.held.is_some();
+            if report.trouble.is_none_or(|it| it == AttendTrouble::CheckFails) {
+                (address.able_at, address.has_passed_on) = (now.monotonic, false);
+            }
         }
         self.view_is_stale |= address.report != report;
         address.report = report;
@@ -51,7 +58,9 @@ impl Agent {
 
     /// Returns for how many milliseconds the addresses may be set from now on (VA1, VA2).
     fn address_permit_ms(&mut self, now: Now) -> u64 {
-        let Some(term) = self.leading_term().filter(|_| self.takes_part()) else { return 0 };
+        let Some(term) = self.leading_term().filter(|_| self.phase == Phase::Ready) else {
+            return 0;
+        };
         let is_vacated = self.peers.address.vacated.is_some_and(|vacated| {
             vacated.0.saturating_add(1) >= term.0 || !self.rules.hold(Rule::EachTermVacates)
         });
@@ -91,6 +100,32 @@ impl Agent {
         let report = self.peers.address.report.as_ref();
         let trouble = report.map_or(Some(AttendTrouble::Absent), |report| report.trouble);
         trouble.filter(|_| self.parameters.is_attended)
+    }
+
+    /// Returns the next voter in a circle, once, if this leader cannot hold the addresses. That voter
+    /// is not fit either, but it may be able to hold them (VA5).
+    pub(in crate::agent) fn take_last_resort(&mut self, now: Now) -> Option<Incarnation> {
+        let Attendance { able_at, has_passed_on, .. } = self.peers.address;
+        let missed_ms = now.monotonic.ms_since(able_at.max(self.leader.since()));
+        if self.attend_trouble().is_none() || has_passed_on || missed_ms < ADDRESS_MISSED_MS {
+            return None;
+        }
+        let (own, disks_full) = (self.parameters.incarnation, self.disks_full());
+        let may_lead = |it: &Incarnation| {
+            self.peers.connected.contains(it)
+                && !self.is_witness(*it)
+                && !self.member.has_diverged(*it)
+                && !disks_full.contains(it)
+        };
+        let next = self
+            .node
+            .conf_state()
+            .voters
+            .into_iter()
+            .filter(may_lead)
+            .min_by_key(|it| (*it < own, *it));
+        self.peers.address.has_passed_on = next.is_some();
+        next
     }
 
     /// Returns the addresses that are set on this machine, as a text for people.

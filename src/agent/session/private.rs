@@ -14,15 +14,13 @@ use crate::replication::confirmed::CommitParameters;
 impl Agent {
     /// Checks or commits a candidate. For the leader, this is like a commit of the shared one.
     pub(super) fn transact(&mut self, now: Now, from: Sender, transaction: Transaction) {
-        let Transaction { candidate, kind, comment, random } = transaction;
+        let Transaction { candidate, kind, comment, persist, awaited } = transaction;
         let has_edits = kind != TransactionKind::Cancel && !candidate.footprint().is_empty();
-        let persist_id = self.persist_id_for(from.session, has_edits);
+        let persist_id = awaited.or_else(|| self.persist_id_for(from.session, has_edits));
         let confirms = persist_id.is_some();
         // The change may cut the connection, so the confirmed commit must not end with the session.
-        let persist = (!confirms)
-            .then(|| format!("{SHELL_PERSIST_PREFIX}{:032x}", u128::from_le_bytes(random)));
         let confirmed = if let TransactionKind::Confirmed { timeout_s } = kind {
-            Some((timeout_s, persist))
+            Some((timeout_s, Some(persist)))
         } else {
             None
         };

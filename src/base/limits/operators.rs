@@ -27,7 +27,13 @@ pub(crate) const SHELL_LAST_LINES_MAX: usize = 10_000;
 pub(crate) const SHELL_LAST_BYTES_MAX: usize = 1 << 20;
 
 /// Bytes of a compiled pattern of `match` and `except`.
-pub(crate) const SHELL_PATTERN_BYTES_MAX: usize = 256 << 10;
+pub(crate) const SHELL_PATTERN_BYTES_MAX: usize = 32 << 10;
+
+/// Bytes at the beginning of a line in which they search.
+pub(crate) const SHELL_SEARCHED_BYTES_MAX: usize = 64 << 10;
+
+/// Milliseconds without input after which text has ended that a terminal has pasted without marks.
+pub(crate) const SHELL_PASTE_PAUSE_MS: u64 = 200;
 
 /// Characters of the comment of a commit.
 pub(crate) const COMMIT_COMMENT_CHARS_MAX: usize = 256;
@@ -51,6 +57,9 @@ pub(crate) const ATTEND_REPORT_MS: u64 = 20;
 /// Milliseconds of silence after which the agent and `quorate attend` count each other as gone.
 pub(crate) const ATTEND_SILENCE_MS: u64 = 2_000;
 
+/// Bytes of one message between the agent and `quorate attend`.
+pub(crate) const ATTEND_MESSAGE_BYTES_MAX: u64 = 64 << 10;
+
 /// Seconds that a hook may take.
 pub(crate) const HOOK_TIMEOUT_S: u64 = 30;
 
@@ -59,6 +68,14 @@ pub(crate) const CHECK_INTERVAL_S: u64 = 2;
 
 /// The health checks in a row that must fail before a member avoids to lead.
 pub(crate) const CHECK_FAILURES: u32 = 3;
+
+/// Milliseconds for which a member at least avoids to lead after a failed check or a refused address, and
+/// the most to which repetitions double that.
+pub(crate) const PROBATION_FIRST_MS: u64 = 5_000;
+pub(crate) const PROBATION_MS_MAX: u64 = 600_000;
+
+/// Milliseconds after which a leader that cannot hold the addresses hands over to a member that is not fit.
+pub(crate) const ADDRESS_MISSED_MS: u64 = 3_000;
 
 /// The longest pause between two attempts to call home, in seconds.
 pub(crate) const CALL_HOME_PAUSE_S_MAX: u64 = 60;

@@ -10,14 +10,17 @@ use super::clock;
 use crate::attend::holder::{AddressHolder, AddressStep};
 use crate::attend::hooks::HookQueue;
 use crate::attend::packets::VirtualAddress;
+use crate::attend::probation::Probation;
 use crate::attend::{AttendReport, AttendTrouble, Standing};
-use crate::base::limits::{ADDRESS_RENEWAL_MS, ATTEND_REPORT_MS, ATTEND_SILENCE_MS};
+use crate::base::limits::{
+    ADDRESS_RENEWAL_MS, ATTEND_MESSAGE_BYTES_MAX, ATTEND_REPORT_MS, ATTEND_SILENCE_MS,
+};
 use std::cell::{Cell, RefCell};
 use std::io;
 use std::path::PathBuf;
 use std::pin::pin;
 use std::time::Duration;
-use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::UnixStream;
 use tokio::time::{sleep, timeout};
 
@@ -41,7 +44,7 @@ pub(crate) struct AttendSettings {
 #[derive(Default)]
 struct Attending {
     hooks: RefCell<HookQueue>,
-    check_fails: Cell<bool>,
+    check: Cell<Probation>,
     /// True if the process was asked to end.
     ends: Cell<bool>,
     /// True if no further event will come.
@@ -109,9 +112,10 @@ impl AgentLink<'_> {
     /// Sends reports and follows the answers, until the agent knows that this process ends.
     async fn converse(&mut self, stream: UnixStream, is_reported: &mut bool) -> io::Result<()> {
         let (reader, mut writer) = stream.into_split();
-        let mut answers = BufReader::new(reader).lines();
+        let mut answers = BufReader::new(reader.take(0)).lines();
         let mut standing = None;
         loop {
+            answers.get_mut().get_mut().set_limit(ATTEND_MESSAGE_BYTES_MAX);
             let (report, sent) = (self.report(), clock::now());
             writer.write_all((serde_json::to_string(&report)? + "\n").as_bytes()).await?;
             let line = loop {
@@ -143,7 +147,7 @@ impl AgentLink<'_> {
         let troubles = [
             (self.shared.ends.get(), AttendTrouble::Absent),
             (!self.network.is_usable(), AttendTrouble::NoInterface),
-            (self.shared.check_fails.get(), AttendTrouble::CheckFails),
+            (self.shared.check.get().lasts(clock::now()), AttendTrouble::CheckFails),
         ];
         let trouble = troubles.into_iter().find_map(|(applies, it)| applies.then_some(it));
         let may_hold = self.holder.report() || self.network.may_have_leftovers();
@@ -159,7 +163,8 @@ impl AgentLink<'_> {
                 AddressStep::Remove => self.network.remove(),
             }
         }
-        self.shared.hooks.borrow_mut().observe(clock::now(), standing, self.holder.holds());
+        let holds = self.holder.holds() && self.network.are_all_set();
+        self.shared.hooks.borrow_mut().observe(clock::now(), standing, holds);
     }
 
     fn lose_agent(&mut self) {

@@ -2,6 +2,7 @@
 
 use super::AttendSettings;
 use crate::attend::packets::{VirtualAddress, error_number};
+use crate::attend::probation::Probation;
 use crate::base::limits::{ADDRESS_GONE_MS, ADDRESS_RENEWAL_MS};
 use crate::base::time::Timestamp;
 use crate::io::clock;
@@ -18,9 +19,6 @@ use std::time::Duration;
 /// Milliseconds between two looks at the interfaces.
 const SURVEY_MS: u64 = 500;
 
-/// Milliseconds for which a member avoids to lead after the kernel has refused an address.
-const REFUSAL_COUNTS_MS: u64 = 10_000;
-
 /// The hardware type of Ethernet in packet(7). Other links have no neighbours to tell.
 const ARPHRD_ETHER: u16 = 1;
 
@@ -31,7 +29,7 @@ pub(super) struct AddressedNetwork {
     /// The netlink socket and the packet socket. There are none without addresses.
     sockets: Option<[OwnedFd; 2]>,
     surveyed: Timestamp,
-    refused_until: Timestamp,
+    refusal: Probation,
     /// The time until which an address may exist that could not be removed.
     leftovers_until: Timestamp,
 }
@@ -43,6 +41,8 @@ struct AddressPlace {
     /// The index of the interface on which the address is set.
     set_on: Option<u32>,
     is_reported_missing: bool,
+    /// True if this machine has the address, although this process has not set it.
+    is_foreign: bool,
 }
 
 impl AddressedNetwork {
@@ -53,6 +53,7 @@ impl AddressedNetwork {
             found: None,
             set_on: None,
             is_reported_missing: false,
+            is_foreign: false,
         };
         let sockets = settings.addresses.first().map(|first| open_sockets(*first)).transpose();
         let sockets = sockets.map_err(|error| {
@@ -70,10 +71,10 @@ impl AddressedNetwork {
             }
             tokio::time::sleep(Duration::from_millis(ADDRESS_RENEWAL_MS)).await;
         }
-        let [surveyed, refused_until, leftovers_until] = [Timestamp::default(); 3];
+        let (surveyed, refusal, leftovers_until) = Default::default();
         let (places, interface) =
             (settings.addresses.iter().map(place).collect(), settings.interface.clone());
-        Ok(Self { places, interface, sockets, surveyed, refused_until, leftovers_until })
+        Ok(Self { places, interface, sockets, surveyed, refusal, leftovers_until })
     }
 
     /// Returns whether all addresses can be set.
@@ -84,7 +85,12 @@ impl AddressedNetwork {
             let all: Vec<InterfaceAddress> = getifaddrs().into_iter().flatten().collect();
             self.places.iter_mut().for_each(|place| place.survey(&all, self.interface.as_deref()));
         }
-        now >= self.refused_until && self.places.iter().all(|place| place.found.is_some())
+        !self.refusal.lasts(now)
+            && self.places.iter().all(|place| place.found.is_some() && !place.is_foreign)
+    }
+
+    pub(super) fn are_all_set(&self) -> bool {
+        self.places.iter().all(|place| place.set_on.is_some() && place.found.is_some())
     }
 
     pub(super) fn may_have_leftovers(&self) -> bool {
@@ -106,10 +112,10 @@ impl AddressedNetwork {
             let Some((interface, link)) = &place.found else { continue };
             let (address, index) = (place.address, u32::try_from(link.ifindex()).unwrap_or(0));
             if let Err(error) = request(netlink, &address.set_request(index)) {
-                if clock::now() >= self.refused_until {
+                if !self.refusal.lasts(clock::now()) {
                     tracing::error!(%address, interface, %error, "the kernel refuses the address");
                 }
-                self.refused_until = clock::now().plus_ms(REFUSAL_COUNTS_MS);
+                self.refusal = self.refusal.failed(clock::now());
                 continue;
             }
             match place.set_on.replace(index) {
@@ -153,6 +159,11 @@ impl AddressedNetwork {
 impl AddressPlace {
     /// Finds the interface with this name, or else the one with a neighbour of the address.
     fn survey(&mut self, all: &[InterfaceAddress], named: Option<&str>) {
+        let is_foreign =
+            self.set_on.is_none() && all.iter().any(|it| ip_of(it) == Some(self.address.ip));
+        if !std::mem::replace(&mut self.is_foreign, is_foreign) && is_foreign {
+            tracing::error!(address = %self.address, "this machine has the address without the right to it: remove it");
+        }
         let has_link = InterfaceFlags::IFF_UP | InterfaceFlags::IFF_RUNNING;
         let running = || all.iter().filter(|it| it.flags.contains(has_link));
         let is_neighbour =

@@ -2,6 +2,7 @@
 
 use super::{Attending, REPORT_PAUSE};
 use crate::base::limits::{CHECK_FAILURES, CHECK_INTERVAL_S, HOOK_TIMEOUT_S};
+use crate::io::clock;
 use rustix::process::{Pid, Signal, geteuid, kill_process_group};
 use std::fs;
 use std::io;
@@ -11,6 +12,9 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
+
+/// The symbolic links on the way to a program, as in Linux.
+const LINKS_MAX: u32 = 40;
 
 /// Runs the hooks for each event, one after the other, until the process has ended.
 pub(super) async fn run_hooks(directory: &Path, shared: &Attending) {
@@ -61,11 +65,17 @@ pub(super) async fn check_health(check: Option<&Path>, shared: &Attending) {
     loop {
         let next = sleep(interval);
         let result = run(check, &[], interval).await;
+        let before = failures;
         failures = if result.is_ok() { 0 } else { failures.saturating_add(1) };
-        match (shared.check_fails.replace(failures >= CHECK_FAILURES), result) {
-            (false, Err(error)) => tracing::warn!(%error, failures, "the health check has failed"),
-            (true, Ok(())) => tracing::info!("the health check succeeds again"),
-            (true, Err(_)) | (false, Ok(())) => {}
+        match result {
+            Err(error) if failures <= CHECK_FAILURES => {
+                tracing::warn!(%error, failures, "the health check has failed")
+            }
+            Ok(()) if before >= CHECK_FAILURES => tracing::info!("the health check succeeds again"),
+            Ok(()) | Err(_) => {}
+        }
+        if failures >= CHECK_FAILURES {
+            shared.check.set(shared.check.get().failed(clock::now()));
         }
         next.await;
     }
@@ -108,22 +118,34 @@ async fn run(program: &Path, environment: &[(&str, String)], limit: Duration) ->
     }
 }
 
-/// Checks that only root and the account of this process can replace a program. Otherwise, others
-/// could use the capabilities of this process.
+/// Checks that only root and the account of this process can replace a program, or a link on the way
+/// to it. Otherwise, others could use the capabilities of this process.
 pub(super) fn check_owner(program: &Path) -> io::Result<()> {
     let named =
         |error: io::Error| io::Error::new(error.kind(), format!("{}: {error}", program.display()));
-    let (given, real) = (std::path::absolute(program)?, program.canonicalize().map_err(named)?);
-    for path in real.ancestors().chain(given.ancestors()) {
-        let file = path.metadata().map_err(named)?;
-        let is_sticky = file.is_dir() && file.mode() & 0o1000 != 0 && Some(path) != given.parent();
-        if ![0, geteuid().as_raw()].contains(&file.uid()) || file.mode() & 0o022 != 0 && !is_sticky
-        {
-            return Err(io::Error::other(format!(
-                "{} is not run, because others than root can change {}",
-                program.display(),
-                path.display()
-            )));
+    let (mut pending, mut links) = (vec![std::path::absolute(program)?], 0);
+    while let Some(target) = pending.pop() {
+        for path in target.ancestors() {
+            let (entry, file) =
+                (path.symlink_metadata().map_err(named)?, path.metadata().map_err(named)?);
+            if entry.is_symlink() {
+                links += 1;
+                if links > LINKS_MAX {
+                    return Err(named(rustix::io::Errno::LOOP.into()));
+                }
+                let directory = path.parent().unwrap_or(path).canonicalize().map_err(named)?;
+                pending.push(directory.join(path.read_link()?));
+            }
+            let is_sticky =
+                file.is_dir() && file.mode() & 0o1000 != 0 && Some(path) != target.parent();
+            let is_foreign = |it: &fs::Metadata| ![0, geteuid().as_raw()].contains(&it.uid());
+            if is_foreign(&entry) || is_foreign(&file) || file.mode() & 0o022 != 0 && !is_sticky {
+                return Err(io::Error::other(format!(
+                    "{} is not run, because others than root can change {}",
+                    program.display(),
+                    path.display()
+                )));
+            }
         }
     }
     Ok(())
@@ -132,7 +154,7 @@ pub(super) fn check_owner(program: &Path) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::os::unix::fs::PermissionsExt;
+    use std::os::unix::fs::{PermissionsExt, symlink};
 
     fn script(directory: &Path, name: &str, mode: u32, text: &str) -> PathBuf {
         let path = directory.join(name);
@@ -170,5 +192,27 @@ mod tests {
             script(directory.path(), name, mode, "");
         }
         assert_eq!(hooks_in(directory.path()), ["a.sh", "b"].map(|it| directory.path().join(it)));
+    }
+
+    #[test]
+    fn each_link_on_the_way_to_a_program_is_checked() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = |name: &str| directory.path().join(name);
+        let set_mode =
+            |name, mode| fs::set_permissions(path(name), fs::Permissions::from_mode(mode)).unwrap();
+        fs::create_dir(path("between")).unwrap();
+        fs::write(path("program"), "").unwrap();
+        for (name, mode) in [("", 0o755), ("between", 0o755), ("program", 0o755)] {
+            set_mode(name, mode);
+        }
+        for (target, link) in
+            [("../program", "between/link"), ("between/link", "hook"), ("loop", "loop")]
+        {
+            symlink(target, path(link)).unwrap();
+        }
+        check_owner(&path("hook")).unwrap();
+        check_owner(&path("loop")).unwrap_err();
+        set_mode("between", 0o777);
+        assert!(check_owner(&path("hook")).unwrap_err().to_string().ends_with("/between"));
     }
 }

@@ -3,7 +3,7 @@
 use super::FAREWELL;
 use crate::agent::event::{Answer, EndCause, SessionEvent};
 use crate::attend::{AttendReport, AttendTrouble, Standing};
-use crate::base::limits::{ATTEND_SILENCE_MS, SHORT_MESSAGE_BYTES};
+use crate::base::limits::{ATTEND_MESSAGE_BYTES_MAX, ATTEND_SILENCE_MS};
 use crate::io::service::{Connection, Service, SessionRefusal};
 use crate::io::session::SessionService;
 use crate::io::shutdown::Shutdown;
@@ -34,9 +34,9 @@ impl AttendService {
     async fn converse(&self, Connection { reader, mut writer, .. }: Connection) -> io::Result<()> {
         let mut reader = BufReader::new(reader);
         loop {
-            let limit = u64::try_from(SHORT_MESSAGE_BYTES).unwrap_or(u64::MAX);
             let mut line = String::new();
-            timeout(SILENCE, (&mut reader).take(limit).read_line(&mut line)).await??;
+            timeout(SILENCE, (&mut reader).take(ATTEND_MESSAGE_BYTES_MAX).read_line(&mut line))
+                .await??;
             let mut report: AttendReport = serde_json::from_str(&line)?;
             report
                 .held

@@ -240,12 +240,12 @@ fn unattended(state: &ClusterState) -> Option<NodeAlarm> {
             "Start the service quorate-attend. If it runs, see its log.",
         ),
         AttendTrouble::CheckFails => (
-            "its health check fails",
+            "its health check fails, or has failed a short while ago",
             "Repair the service that is checked. The log of quorate-attend has the result of the check.",
         ),
         AttendTrouble::NoInterface => (
-            "it cannot set a virtual address",
-            "Repair the interface or its link. The log of quorate-attend names the address.",
+            "it cannot set and remove a virtual address",
+            "The log of quorate-attend names the address and the reason.",
         ),
     };
     let cause = format!("This node leads only if no other member can, because {reason}.");

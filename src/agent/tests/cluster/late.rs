@@ -96,15 +96,13 @@ fn if_all_members_are_slow_the_leader_stays_until_one_is_fast() {
 }
 
 #[test]
-fn a_new_leader_stays_if_no_member_can_hold_the_virtual_addresses() {
-    let mut cluster = Cluster::new(5);
+fn if_no_member_can_hold_the_virtual_addresses_each_one_leads_once() {
+    let mut cluster = Cluster::new(3);
+    let first = cluster.leader();
+    let changes_before = cluster.leadership_changes(first);
     cluster.nodes.values_mut().for_each(|node| node.agent.parameters.is_attended = true);
-    cluster.kill(cluster.leader());
-    cluster.wait(2_000);
-    let leader = cluster.leader();
-    let changes_before = cluster.leadership_changes(leader);
-    cluster.wait(2_000);
-    assert_eq!((cluster.leader(), cluster.leadership_changes(leader)), (leader, changes_before));
+    cluster.wait(30_000);
+    assert_eq!((cluster.leader(), cluster.leadership_changes(first)), (first, changes_before + 3));
 }
 
 #[test]

@@ -276,7 +276,7 @@ fn a_takeover_warns_of_members_that_are_too_old_to_stop() {
     assert!(!warns(&mut cluster));
     let state = &mut cluster.nodes.get_mut(&1).unwrap().agent.state;
     let old = |member: &Member| Member { newest_level: level::OLDEST, ..member.clone() };
-    state.members = state.members.iter().map(old).collect::<Vec<_>>().into();
+    state.members = state.members.iter().map(old).collect();
     assert!(warns(&mut cluster));
 }
 

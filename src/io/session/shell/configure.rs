@@ -13,7 +13,10 @@ use crate::io::session::Ending;
 use crate::io::{clock, random};
 use crate::management::access::conceal;
 use crate::management::error::{ErrorTag, RequestError};
-use crate::management::request::{Datastore, Request, RevisionName, Transaction, TransactionKind};
+use crate::management::request::{
+    Datastore, NO_PENDING_COMMIT, Request, RevisionName, SHELL_PERSIST_PREFIX, Transaction,
+    TransactionKind, UNKNOWN_PERSIST_ID,
+};
 use crate::management::view::{PendingCommit, View};
 use crate::nacm::rights::Rights;
 use crate::shell::command::LoadMode;
@@ -254,17 +257,20 @@ impl ShellSession<'_> {
         kind: TransactionKind,
         comment: Option<String>,
     ) -> ShellResult {
-        let (view, _) = self.begin(kind.operation()).await?;
-        // Otherwise, the user would believe that this commit has confirmed the earlier one.
-        if view.cluster.confirmed.is_none() && std::mem::take(&mut self.awaits_confirmation) {
-            let message = "the last commit of this session does not wait for confirmation any more: `show history` says whether it was rolled back";
-            return Err(ShellFault::new(message).into());
-        }
-        let candidate = self.configuring()?.candidate.clone();
-        let (base, random) = (candidate.base_revision(), random::bytes().map_err(Ending::from)?);
-        let transaction = Transaction { candidate, kind, comment, random };
+        self.begin(kind.operation()).await?;
+        let Configuring { candidate, bytes, .. } = self.configuring()?;
+        let (candidate, has_edits) = (candidate.clone(), *bytes > 0);
+        let (base, has_changes) = (candidate.base_revision(), candidate.is_modified());
+        let random = u128::from_le_bytes(random::bytes().map_err(Ending::from)?);
+        let persist = format!("{SHELL_PERSIST_PREFIX}{random:032x}");
+        let awaited = self.awaited.clone().filter(|_| kind != TransactionKind::Check);
+        let transaction =
+            Transaction { candidate, kind, comment, persist: persist.clone(), awaited };
         let output = match self.request(Request::Transact(Box::new(transaction))).await {
             Err(ShellStop::Refused(errors)) => {
+                if errors.iter().any(|it| it.app_tag.as_deref() == Some("quorate:conflict")) {
+                    self.tell_of_pending_commit();
+                }
                 return Err(ShellStop::Refused(
                     errors.into_iter().map(|it| self.reworded(it, base)).collect(),
                 ));
@@ -273,36 +279,34 @@ impl ShellSession<'_> {
         };
         let value =
             |wanted| output.iter().find(|(name, _)| *name == wanted).map(|(_, value)| value);
-        let (revision, confirms) = (
-            value("revision")
-                .filter(|_| self.configuring.as_ref().is_some_and(Configuring::has_changes)),
-            value("confirms").is_some(),
-        );
-        let committed = revision.map(|revision| format!("Committed as revision {revision}."));
-        let outcome = match kind {
-            TransactionKind::Check => Some("The changes are valid.".to_owned()),
-            TransactionKind::Cancel => Some("The commit is rolled back.".to_owned()),
+        let revision = value("revision").filter(|_| has_changes);
+        if let Some(revision) = revision {
+            self.console.print(&format!("Committed as revision {revision}."));
+        }
+        match kind {
+            TransactionKind::Check => self.console.print("The changes are valid."),
+            TransactionKind::Cancel => self.console.print("The commit is rolled back."),
             TransactionKind::Confirmed { timeout_s } => {
                 let at = WallTime(clock::wall().0.saturating_add(u64::from(timeout_s) * 1000))
                     .date_and_time();
-                Some(format!(
-                    "All that is not confirmed will be rolled back at {at}.\nTo confirm it, enter `commit` here or on any other member."
-                ))
+                self.console
+                    .print(&format!("All that is not confirmed will be rolled back at {at}."));
+                self.console.print("To confirm it, enter `commit` here or on any other member.");
             }
-            TransactionKind::Commit if confirms => {
-                Some("The commit that waited for confirmation is confirmed.".to_owned())
+            TransactionKind::Commit if value("confirms").is_some() => {
+                self.console.print("The commit that waited for confirmation is confirmed.");
             }
+            TransactionKind::Commit if revision.is_some() => {}
+            TransactionKind::Commit if has_edits => {
+                self.console.print("The configuration is like this already.")
+            }
+            // A script that confirms too late must not succeed.
             TransactionKind::Commit => {
-                committed.is_none().then(|| "There is nothing to commit or to confirm.".to_owned())
+                return Err(ShellFault::new("there is nothing to commit or to confirm").into());
             }
-        };
-        committed
-            .iter()
-            .chain(&outcome)
-            .flat_map(|text| text.lines())
-            .for_each(|line| self.console.print(line));
+        }
         if kind != TransactionKind::Check {
-            self.awaits_confirmation = matches!(kind, TransactionKind::Confirmed { .. });
+            self.awaited = matches!(kind, TransactionKind::Confirmed { .. }).then_some(persist);
         }
         if matches!(kind, TransactionKind::Check | TransactionKind::Cancel) {
             Ok(())
@@ -312,13 +316,23 @@ impl ShellSession<'_> {
     }
 
     /// Replaces advice for NETCONF clients by advice for this command line.
-    fn reworded(&self, error: RequestError, base: Revision) -> RequestError {
+    fn reworded(&mut self, error: RequestError, base: Revision) -> RequestError {
         let pending = self.sessions.agent.view().cluster.confirmed.clone();
+        let is_late = self.awaited.is_some()
+            && [UNKNOWN_PERSIST_ID, NO_PENDING_COMMIT].contains(&&*error.message);
         let message = match (error.app_tag.as_deref(), pending) {
             (Some("quorate:conflict"), _) => format!(
-                "somebody else has changed this since revision {base}: `update` keeps your values, and `discard` drops them"
+                "another commit has changed this since revision {base}: `update` keeps your values, and `discard` drops them"
             ),
             (Some("quorate:confirmed-commit-pending"), Some(pending)) => pending_text(&pending),
+            (Some("quorate:outcome-unknown"), _) => format!(
+                "{} (`run request get-outcome transaction-id ID`). If it was, `discard` the changes here before you go on",
+                error.message
+            ),
+            _ if is_late => {
+                self.awaited = None;
+                "the last commit of this session does not wait for confirmation any more: `show history` says whether it was rolled back".to_owned()
+            }
             _ => return error,
         };
         RequestError { message, ..error }

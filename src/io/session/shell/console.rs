@@ -1,7 +1,8 @@
 //! The input and the output of a command line, with or without a terminal.
 
-use crate::base::limits::{REPLY_CHUNK_BYTES, SHELL_LINE_BYTES_MAX};
+use crate::base::limits::{REPLY_CHUNK_BYTES, SHELL_LINE_BYTES_MAX, SHELL_PASTE_PAUSE_MS};
 use crate::io::doors::MemoryAccount;
+use crate::io::service::AuthenticatedClient;
 use crate::io::session::{Ending, SessionService, write_all};
 use crate::shell::keys::{KeyDecoder, ScreenSize, TerminalKey};
 use crate::shell::line::{LineEditor, width};
@@ -97,6 +98,10 @@ impl<'a> Console<'a> {
         Ok(timeout(limit, self.writer.flush()).await.map_err(|_elapsed| Ending::WriteStall)??)
     }
 
+    pub(super) async fn flush_if_full(&mut self) -> Result<(), Ending> {
+        if self.output.len() >= REPLY_CHUNK_BYTES { self.flush().await } else { Ok(()) }
+    }
+
     /// Waits for more input. Dropping the future loses nothing.
     async fn receive(&mut self) -> Result<(), Ending> {
         let mut buffer = Vec::with_capacity(READ_BYTES);
@@ -137,9 +142,7 @@ impl<'a> Console<'a> {
         prompt: &str,
         completes: bool,
     ) -> Result<Typed, Ending> {
-        if self.output.len() >= REPLY_CHUNK_BYTES {
-            self.flush().await?;
-        }
+        self.flush_if_full().await?;
         let too_long =
             || Typed::Unusable(format!("a line can have at most {SHELL_LINE_BYTES_MAX} bytes"));
         if self.screen.is_some() {
@@ -213,12 +216,20 @@ impl<'a> Console<'a> {
         self.screen.map_or(usize::from(u16::MAX), ScreenSize::columns)
     }
 
-    /// Drops the rest of pasted text, and returns whether it had a command.
+    /// Drops the rest of pasted text, and returns whether it had a command. Not every terminal marks such
+    /// text, so all input counts that comes without a pause.
     pub(super) async fn skip_paste(&mut self) -> Result<bool, Ending> {
+        self.flush().await?;
         let mut had_text = false;
-        while self.keys.is_pasting
-            && let Some(byte) = self.next_byte().await?
-        {
+        while self.keys.is_pasting || had_text || !self.input.is_empty() {
+            let pause = Duration::from_millis(if self.keys.is_pasting {
+                u64::MAX
+            } else {
+                SHELL_PASTE_PAUSE_MS
+            });
+            let Some(byte) = timeout(pause, self.next_byte()).await.unwrap_or(Ok(None))? else {
+                break;
+            };
             let key = self.decode(byte);
             had_text |= matches!(key, Some(TerminalKey::Character(it)) if !it.is_whitespace());
             self.keys.is_pasting &= key != Some(TerminalKey::Cancel);
@@ -242,29 +253,33 @@ impl<'a> Console<'a> {
     }
 
     /// Prints the lines that pass the pipes, page by page. The user can end this at any time.
-    pub(super) async fn page(&mut self, mut lines: Lines, mut pipes: Pipes) -> Result<(), Ending> {
-        let (mut rows, mut bytes) = (0, 0);
+    pub(super) async fn page(
+        &mut self,
+        client: &AuthenticatedClient,
+        mut lines: Lines,
+        mut pipes: Pipes,
+    ) -> Result<(), Ending> {
+        let mut rows = 0;
         loop {
-            let Some(line) = lines.next() else {
-                let Some(held) = pipes.end_first() else { return Ok(()) };
-                lines = Box::new(held.into_iter());
-                continue;
-            };
-            bytes += line.len() + 1;
-            if let Some(line) = pipes.pass(line) {
+            let is_costly = pipes.has_pattern();
+            let turn = move || (pipes.take(&mut lines, TURN_BYTES), lines, pipes);
+            let (passed, has_ended);
+            ((passed, has_ended), lines, pipes) =
+                if is_costly { self.sessions.work(client, turn).await } else { turn() };
+            for line in passed {
                 if !pipes.is_unpaged && !self.make_room(&line, &mut rows).await? {
                     return Ok(());
                 }
                 self.print(&line);
             }
-            if bytes >= TURN_BYTES {
-                bytes = 0;
-                self.flush().await?;
-                tokio::select! {
-                    biased;
-                    cancelled = self.cancelled() => return cancelled,
-                    () = yield_now() => {}
-                }
+            if has_ended {
+                return Ok(());
+            }
+            self.flush().await?;
+            tokio::select! {
+                biased;
+                cancelled = self.cancelled() => return cancelled,
+                () = yield_now() => {}
             }
         }
     }

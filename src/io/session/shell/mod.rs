@@ -72,8 +72,8 @@ pub(super) struct ShellSession<'a> {
     console: Console<'a>,
     /// `None` outside the configuration mode.
     configuring: Option<Configuring>,
-    /// True if this session has made a commit that it has not confirmed or cancelled.
-    awaits_confirmation: bool,
+    /// The persist-id of a commit that this session has made, and has not confirmed or cancelled.
+    awaited: Option<String>,
     /// The lines for standard error, at the end of a script.
     complaints: Vec<String>,
 }
@@ -95,7 +95,7 @@ impl<'a> ShellSession<'a> {
             key,
             console: Console::new(sessions, reader, writer, memory, screen),
             configuring: None,
-            awaits_confirmation: false,
+            awaited: None,
             complaints: Vec::new(),
         };
         let stop = match command {
@@ -135,7 +135,7 @@ impl<'a> ShellSession<'a> {
             }
         };
         if self.configuring.as_ref().is_some_and(Configuring::has_changes) {
-            self.complain("The changes that were not committed are discarded.".to_owned());
+            self.complain("The candidate of this session is discarded.".to_owned());
         }
         (status, cause)
     }
@@ -258,6 +258,7 @@ impl<'a> ShellSession<'a> {
             for words in split(line)?.split(|word| word.is(";")).filter(|words| !words.is_empty()) {
                 let command = command::parse(self.schema, self.level(), words)?;
                 Box::pin(self.carry_out(command)).await?;
+                self.console.flush_if_full().await?;
                 tokio::task::yield_now().await;
             }
         }
@@ -268,7 +269,7 @@ impl<'a> ShellSession<'a> {
         match command {
             ShellCommand::Print(printed, pipes) => {
                 let lines = self.lines(printed, pipes.format).await?;
-                Ok(self.console.page(lines, pipes).await?)
+                Ok(self.console.page(self.access.client(), lines, pipes).await?)
             }
             ShellCommand::Help => {
                 self.list_words(&Completing::new(self.schema, self.level(), "")?, false, "").await
@@ -317,7 +318,7 @@ impl<'a> ShellSession<'a> {
             self.console.leave_row(prompt);
         }
         let lines = Box::new(found.lines(self.console.columns()).into_iter());
-        Ok(self.console.page(lines, Pipes::default()).await?)
+        Ok(self.console.page(self.access.client(), lines, Pipes::default()).await?)
     }
 
     /// Counts and logs the error if it is a denial.

@@ -21,6 +21,7 @@ use crate::shell::request::{operation_of, output_lines};
 use crate::shell::show::{Lines, data_lines};
 use crate::yang::path_text;
 use crate::yang::tree::{Container, Tree};
+use crate::yang::validate::preview;
 use crate::yang::xpath::RetrievalMode;
 use std::sync::Arc;
 
@@ -115,9 +116,13 @@ impl ShellSession<'_> {
             None => None,
         };
         let (view, rights) = self.begin("get-config").await?;
-        let candidate = &self.configuring()?.candidate;
-        let (old, new) =
-            (earlier.unwrap_or_else(|| candidate.base().clone()), candidate.tree().clone());
+        let (candidate, schema) = (self.configuring()?.candidate.clone(), Arc::clone(self.schema));
+        let old = earlier.unwrap_or_else(|| candidate.base().clone());
+        let settle = move || {
+            preview(&schema, candidate.base(), candidate.tree())
+                .unwrap_or_else(|| candidate.tree().clone())
+        };
+        let new = self.sessions.work(self.access.client(), settle).await;
         let old = self.readable(&view, rights.as_ref(), old).await?;
         let new = self.readable(&view, rights.as_ref(), new).await?;
         let schema = Arc::clone(self.schema);

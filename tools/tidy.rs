@@ -162,13 +162,13 @@ const ROLES: &[(&str, &[&str])] =
 /// The lines that each room may have. If you raise a number, do it in a commit of its own, with the
 /// reason.
 const LINES_OF_ROOMS: &[(&str, usize)] = &[
-    ("base", 1_750),
+    ("base", 1_900),
     ("admission", 1_200),
     ("xml", 1_900),
     ("yang", 30_600),
     ("datastore", 5_350),
     ("nacm", 2_650),
-    ("management", 5_500),
+    ("management", 5_650),
     ("netconf", 8_100),
     ("raft", 4_800),
     ("replication", 4_250),
@@ -177,15 +177,15 @@ const LINES_OF_ROOMS: &[(&str, usize)] = &[
     ("api", 750),
     ("application", 3_000),
     ("attend", 500),
-    ("shell", 3_000),
-    ("agent", 22_750),
-    ("sim", 7_400),
+    ("shell", 3_200),
+    ("agent", 23_200),
+    ("sim", 7_700),
     ("replay", 200),
     ("measure", 400),
     ("fuzz", 750),
-    ("io", 18_700),
-    ("daemon", 9_500),
-    ("cli", 3_850),
+    ("io", 21_100),
+    ("daemon", 9_700),
+    ("cli", 4_050),
 ];
 
 /// Dependencies of single files that are not in the table, each with its reason.

@@ -9,8 +9,8 @@ use std::io::Read;
 use std::net::TcpListener;
 use std::process::Command;
 
-fn calling(manager: &str) -> Settings {
-    let file = format!("{}[call-home]\naddresses = ['{manager}']\n", settings().file);
+fn calling(managers: &[String]) -> Settings {
+    let file = format!("{}[call-home]\naddresses = {managers:?}\n", settings().file);
     Settings { file, ssh: Ssh::Off, ..settings() }
 }
 
@@ -29,9 +29,9 @@ m.close_session()
 #[test]
 fn ncclient_accepts_the_call_of_each_new_leader() {
     let Some(python) = program("python") else { return };
-    let manager = free_address();
-    let mut cluster = Cluster::start_like(3, &calling(&manager));
-    for _ in 0..2 {
+    let managers = [free_address(), free_address()];
+    let mut cluster = Cluster::start_like(3, &calling(&managers));
+    for manager in managers {
         let leader = cluster.leader();
         let output =
             Command::new(&python).args(["-c", MANAGER, &manager, PASSWORD]).output().unwrap();
@@ -47,7 +47,7 @@ fn ncclient_accepts_the_call_of_each_new_leader() {
 #[test]
 fn only_the_leader_calls_and_it_hangs_up_when_it_hands_over() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let cluster = Cluster::start_like(3, &calling(&listener.local_addr().unwrap().to_string()));
+    let cluster = Cluster::start_like(3, &calling(&[listener.local_addr().unwrap().to_string()]));
     let (leader, next) = (cluster.leader(), cluster.follower());
     let calls = |node: usize| cluster.nodes[node].agent.log().matches("called home").count();
     let (mut first, _) = listener.accept().unwrap();
@@ -65,7 +65,7 @@ fn only_the_leader_calls_and_it_hangs_up_when_it_hands_over() {
 
 #[test]
 fn the_pauses_between_calls_grow() {
-    let agent = Agent::start_with(calling(&free_address()));
+    let agent = Agent::start_with(calling(&[free_address()]));
     eventually("three attempts", || agent.log().contains("pause_s=4").then_some(()));
     assert_eq!(agent.log().matches("could not call home").count(), 3);
 }

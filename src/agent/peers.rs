@@ -36,7 +36,7 @@ pub(in crate::agent) struct Peers {
     /// The boot counters of the connected members that have sent their `Hello`.
     boots: BTreeMap<Incarnation, u64>,
     pub(in crate::agent) links: links::KnownLinks,
-    address: address::Attendance,
+    address: address::AddressState,
     /// The ends of the logs that members have reported since this node has last known a leader.
     pub(in crate::agent) logs: BTreeMap<Incarnation, LogPosition>,
     /// Only a leader uses it.
@@ -96,7 +96,7 @@ impl Peers {
             ticked: Timestamp::default(),
             connected: BTreeSet::new(),
             links: links::KnownLinks::default(),
-            address: address::Attendance::default(),
+            address: address::AddressState::default(),
             logs: BTreeMap::new(),
             strangers: false,
             keepalive_at: Timestamp::default(),

@@ -31,7 +31,7 @@ pub(crate) enum AttendTrouble {
 
 /// The answer of the agent to a report.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Standing {
+pub(crate) struct AttendAnswer {
     /// Milliseconds from the sending of the report in which the addresses may be set.
     pub(crate) permit_ms: u64,
     /// True if the node has started and has data.

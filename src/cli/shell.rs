@@ -20,6 +20,9 @@ Examples:
   quorate cli 'show configuration | display json'
   quorate cli 'configure; load merge; commit' < changes.txt";
 
+const NO_END: &str = "the agent has refused or ended the session: see its log. A commit without an \
+    answer may have taken effect";
+
 /// Open the command line of the agent, as the account that runs this command.
 ///
 /// Without a terminal, the commands are read from standard input. The first error then ends them with
@@ -92,7 +95,7 @@ impl ShellArguments {
             other => other.context("cannot write to standard output")?,
         };
         let ended: Option<ShellEnd> = serde_json::from_slice(&trailer).ok();
-        let ShellEnd { status, complaints } = ended.context("the agent has refused or ended the session: see its log. A commit without an answer may have taken effect")?;
+        let ShellEnd { status, complaints } = ended.context(NO_END)?;
         io::stderr().write_all(complaints.as_bytes())?;
         Ok(ExitCode::from(status))
     }

@@ -4,7 +4,7 @@
 use super::names::{name, path_text, step_text};
 use super::parser::creation;
 use super::pipes::DataFormat;
-use super::show::{DataLines, Instance, Instances, Lines, command_prefix, part_of};
+use super::show::{DataInstance, DataLines, Instances, Lines, command_prefix, part_of};
 use crate::application::edits::{PathEdit, key_of};
 use crate::datastore::edit::{EditOperation, Insert};
 use crate::yang::build::rooted;
@@ -153,7 +153,7 @@ pub(super) fn instance_steps(
     instances.map(|instance| step_of(schema, instance))
 }
 
-fn step_of(schema: &Schema, Instance { node, data, .. }: Instance) -> InstanceStep {
+fn step_of(schema: &Schema, DataInstance { node, data, .. }: DataInstance) -> InstanceStep {
     let selector = match data {
         Child::Container(content) => schema.selector_of(node, &content),
         Child::Leaf(value) if schema.node(node).elements().is_some() => Selector::Value(value),

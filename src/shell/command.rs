@@ -1,9 +1,9 @@
 //! The grammar of the commands.
 
 use super::names::Reach;
-use super::parser::{Keyword, Parsed, WordParser, creation};
+use super::parser::{Keyword, WordParser, WordResult, creation};
 use super::pipes::{DataFormat, LineFilter, Pipes};
-use super::reports::Report;
+use super::reports::StateReport;
 use super::words::{Word, is_dangerous};
 use crate::application::edits::{PathEdit, key_of};
 use crate::base::limits::{COMMIT_COMMENT_CHARS_MAX, SHELL_LAST_LINES_MAX, SHELL_PIPES_MAX};
@@ -19,7 +19,7 @@ const CONFIRM_TIMEOUT_S: u32 = 600;
 /// A command of the user.
 #[derive(Debug)]
 pub(crate) enum ShellCommand {
-    Print(Printed, Pipes),
+    Print(OutputSource, Pipes),
     Configure {
         is_exclusive: bool,
     },
@@ -38,12 +38,12 @@ pub(crate) enum ShellCommand {
 
 /// The source of the lines that a command prints.
 #[derive(Debug)]
-pub(crate) enum Printed {
+pub(crate) enum OutputSource {
     Running(InstancePath),
     Candidate(InstancePath),
     State(InstancePath),
     Schema(Option<NodeId>),
-    Report(Report),
+    Report(StateReport),
     /// The differences of the candidate from its base, or from this revision.
     Changes(Option<u64>),
     /// The output of the operation at this path, with this input.
@@ -60,21 +60,22 @@ pub(crate) enum LoadMode {
 }
 
 /// Reads the rest of a command. The path is the level of the configuration mode.
-type Rest<T> = fn(&mut WordParser<'_>, &InstancePath) -> Parsed<T>;
+type ReadRest<T> = fn(&mut WordParser<'_>, &InstancePath) -> WordResult<T>;
 
-const SET: Keyword<Rest<ShellCommand>> = Keyword("set", "Set a value, or create an entry.", set);
-const DELETE: Keyword<Rest<ShellCommand>> =
+const SET: Keyword<ReadRest<ShellCommand>> =
+    Keyword("set", "Set a value, or create an entry.", set);
+const DELETE: Keyword<ReadRest<ShellCommand>> =
     Keyword("delete", "Delete a value or a subtree.", delete);
-const INSERT: Keyword<Rest<ShellCommand>> =
+const INSERT: Keyword<ReadRest<ShellCommand>> =
     Keyword("insert", "Move an entry of a list that the user orders.", insert);
-const REQUEST: Keyword<Rest<ShellCommand>> =
+const REQUEST: Keyword<ReadRest<ShellCommand>> =
     Keyword("request", "Carry out an operation of the models.", request);
-const SHOW: Keyword<Rest<ShellCommand>> =
+const SHOW: Keyword<ReadRest<ShellCommand>> =
     Keyword("show", "Show the configuration, the state or the cluster.", show);
-const HELP: Keyword<Rest<ShellCommand>> =
+const HELP: Keyword<ReadRest<ShellCommand>> =
     Keyword("help", "List the commands.", |_, _| Ok(ShellCommand::Help));
 
-const OPERATIONAL: &[Keyword<Rest<ShellCommand>>] = &[
+const OPERATIONAL: &[Keyword<ReadRest<ShellCommand>>] = &[
     Keyword("configure", "Begin to change the configuration.", configure),
     Keyword("exit", "End the session.", |_, _| Ok(ShellCommand::Exit)),
     HELP,
@@ -83,7 +84,7 @@ const OPERATIONAL: &[Keyword<Rest<ShellCommand>>] = &[
     SHOW,
 ];
 
-const CONFIGURING: &[Keyword<Rest<ShellCommand>>] = &[
+const CONFIGURING: &[Keyword<ReadRest<ShellCommand>>] = &[
     Keyword("commit", "Make the changes take effect on all members.", commit),
     Keyword("compare", "Show the changes.", compare),
     DELETE,
@@ -114,14 +115,14 @@ pub(crate) fn parse(
     schema: &Schema,
     level: Option<&InstancePath>,
     words: &[Word],
-) -> Parsed<ShellCommand> {
+) -> WordResult<ShellCommand> {
     read(&mut WordParser::new(schema, words), level)
 }
 
 pub(super) fn read(
     parser: &mut WordParser<'_>,
     level: Option<&InstancePath>,
-) -> Parsed<ShellCommand> {
+) -> WordResult<ShellCommand> {
     let rest = parser.keyword(if level.is_some() { CONFIGURING } else { OPERATIONAL })?;
     let command = rest(parser, level.unwrap_or(&InstancePath::default()))?;
     parser.finish().map(|()| command)
@@ -132,62 +133,64 @@ pub(super) fn parse_change(
     schema: &Schema,
     level: &InstancePath,
     words: &[Word],
-) -> Parsed<Vec<PathEdit>> {
+) -> WordResult<Vec<PathEdit>> {
     let parser = &mut WordParser::new(schema, words);
     let command = parser.keyword(&[DELETE, INSERT, SET])?(parser, level)?;
     parser.finish()?;
     Ok(if let ShellCommand::Change(edits) = command { edits } else { Vec::new() })
 }
 
-fn configure(parser: &mut WordParser<'_>, _: &InstancePath) -> Parsed<ShellCommand> {
+fn configure(parser: &mut WordParser<'_>, _: &InstancePath) -> WordResult<ShellCommand> {
     let keywords = [Keyword("exclusive", "Also keep all others from committing.", ())];
     Ok(ShellCommand::Configure { is_exclusive: parser.maybe_keyword(&keywords)?.is_some() })
 }
 
-fn show(parser: &mut WordParser<'_>, top: &InstancePath) -> Parsed<ShellCommand> {
-    let keywords: [Keyword<Rest<Printed>>; 6] = [
+fn show(parser: &mut WordParser<'_>, top: &InstancePath) -> WordResult<ShellCommand> {
+    let keywords: [Keyword<ReadRest<OutputSource>>; 6] = [
         Keyword("cluster", "The members, the leader and the alarms.", |_, _| {
-            Ok(Printed::Report(Report::Cluster))
+            Ok(OutputSource::Report(StateReport::Cluster))
         }),
         Keyword("configuration", "The running configuration.", |parser, top| {
-            parser.path(top, Reach::Configuration).map(Printed::Running)
+            parser.path(top, Reach::Configuration).map(OutputSource::Running)
         }),
-        Keyword("history", "The last commits.", |_, _| Ok(Printed::Report(Report::History))),
+        Keyword("history", "The last commits.", |_, _| {
+            Ok(OutputSource::Report(StateReport::History))
+        }),
         Keyword("schema", "The nodes of the models.", schema_node),
         Keyword("sessions", "The sessions of this node.", |_, _| {
-            Ok(Printed::Report(Report::Sessions))
+            Ok(OutputSource::Report(StateReport::Sessions))
         }),
         Keyword("state", "The state, together with the configuration.", |parser, top| {
-            parser.path(top, Reach::Everything).map(Printed::State)
+            parser.path(top, Reach::Everything).map(OutputSource::State)
         }),
     ];
     let printed = parser.keyword(&keywords)?(parser, top)?;
     piped(parser, printed)
 }
 
-fn schema_node(parser: &mut WordParser<'_>, _: &InstancePath) -> Parsed<Printed> {
+fn schema_node(parser: &mut WordParser<'_>, _: &InstancePath) -> WordResult<OutputSource> {
     let mut node = None;
     while let Some(child) = parser.node(node, Reach::Everything)? {
         node = Some(child);
     }
-    Ok(Printed::Schema(node))
+    Ok(OutputSource::Schema(node))
 }
 
-fn show_candidate(parser: &mut WordParser<'_>, level: &InstancePath) -> Parsed<ShellCommand> {
+fn show_candidate(parser: &mut WordParser<'_>, level: &InstancePath) -> WordResult<ShellCommand> {
     let path = parser.path(level, Reach::Configuration)?;
-    piped(parser, Printed::Candidate(path))
+    piped(parser, OutputSource::Candidate(path))
 }
 
-fn compare(parser: &mut WordParser<'_>, _: &InstancePath) -> Parsed<ShellCommand> {
+fn compare(parser: &mut WordParser<'_>, _: &InstancePath) -> WordResult<ShellCommand> {
     let revision =
         parser.maybe_free("<revision>", "Compare with this revision.", |it| it.parse().ok());
-    piped(parser, Printed::Changes(revision))
+    piped(parser, OutputSource::Changes(revision))
 }
 
-fn request(parser: &mut WordParser<'_>, _: &InstancePath) -> Parsed<ShellCommand> {
+fn request(parser: &mut WordParser<'_>, _: &InstancePath) -> WordResult<ShellCommand> {
     let operation = parser.operation()?;
     let input = parser.assignments(&operation, Reach::Everything)?;
-    piped(parser, Printed::Request(operation, input))
+    piped(parser, OutputSource::Request(operation, input))
 }
 
 /// The word after a `|`.
@@ -201,9 +204,9 @@ enum PipeName {
     NoMore,
 }
 
-fn piped(parser: &mut WordParser<'_>, mut printed: Printed) -> Parsed<ShellCommand> {
+fn piped(parser: &mut WordParser<'_>, mut printed: OutputSource) -> WordResult<ShellCommand> {
     let mut pipes = Pipes::default();
-    let is_whole_candidate = matches!(&printed, Printed::Candidate(path) if path.0.is_empty());
+    let is_whole_candidate = matches!(&printed, OutputSource::Candidate(path) if path.0.is_empty());
     while parser.sign("|", "Filter or convert the output.") {
         if pipes.filters.len() == SHELL_PIPES_MAX {
             return Err(
@@ -225,8 +228,10 @@ fn piped(parser: &mut WordParser<'_>, mut printed: Printed) -> Parsed<ShellComma
             ),
             Keyword("no-more", "Do not wait after each page.", PipeName::NoMore),
         ];
-        let has_data =
-            !matches!(printed, Printed::Schema(_) | Printed::Report(_) | Printed::Request(..));
+        let has_data = !matches!(
+            printed,
+            OutputSource::Schema(_) | OutputSource::Report(_) | OutputSource::Request(..)
+        );
         keywords.extend(has_data.then_some(Keyword(
             "display",
             "Use another format.",
@@ -239,7 +244,7 @@ fn piped(parser: &mut WordParser<'_>, mut printed: Printed) -> Parsed<ShellComma
             PipeName::Compare,
         )));
         match parser.keyword(&keywords)? {
-            PipeName::Compare => printed = Printed::Changes(None),
+            PipeName::Compare => printed = OutputSource::Changes(None),
             PipeName::Count => pipes.filters.push(LineFilter::count()),
             PipeName::Display => pipes.format = format(parser, &printed)?,
             PipeName::Last => {
@@ -261,21 +266,21 @@ fn piped(parser: &mut WordParser<'_>, mut printed: Printed) -> Parsed<ShellComma
     Ok(ShellCommand::Print(printed, pipes))
 }
 
-fn format(parser: &mut WordParser<'_>, printed: &Printed) -> Parsed<DataFormat> {
+fn format(parser: &mut WordParser<'_>, printed: &OutputSource) -> WordResult<DataFormat> {
     let keywords = [
         Keyword("set", "Commands that create these data.", DataFormat::Commands),
         Keyword("json", "JSON, as in RFC 7951.", DataFormat::Json),
         Keyword("xml", "XML, as in NETCONF.", DataFormat::Xml),
     ];
     let [commands, ..] = &keywords;
-    parser.keyword(if let Printed::Changes(_) = printed {
+    parser.keyword(if let OutputSource::Changes(_) = printed {
         std::slice::from_ref(commands)
     } else {
         &keywords
     })
 }
 
-fn set(parser: &mut WordParser<'_>, level: &InstancePath) -> Parsed<ShellCommand> {
+fn set(parser: &mut WordParser<'_>, level: &InstancePath) -> WordResult<ShellCommand> {
     let edits = parser.assignments(level, Reach::Configuration)?;
     let schema = parser.schema;
     if edits.last().is_none_or(|edit| schema.node(edit.target.node).is_non_presence_container()) {
@@ -284,12 +289,12 @@ fn set(parser: &mut WordParser<'_>, level: &InstancePath) -> Parsed<ShellCommand
     Ok(ShellCommand::Change(edits))
 }
 
-fn delete(parser: &mut WordParser<'_>, level: &InstancePath) -> Parsed<ShellCommand> {
+fn delete(parser: &mut WordParser<'_>, level: &InstancePath) -> WordResult<ShellCommand> {
     let path = parser.longer_path(level)?;
     Ok(ShellCommand::Change(PathEdit::at(path, EditOperation::Delete, None).into_iter().collect()))
 }
 
-fn insert(parser: &mut WordParser<'_>, level: &InstancePath) -> Parsed<ShellCommand> {
+fn insert(parser: &mut WordParser<'_>, level: &InstancePath) -> WordResult<ShellCommand> {
     let (schema, mut path) = (parser.schema, level.clone());
     while parser.step(&mut path, Reach::Configuration)? {
         let mut parent = path.clone();
@@ -324,7 +329,7 @@ fn insert(parser: &mut WordParser<'_>, level: &InstancePath) -> Parsed<ShellComm
     ))
 }
 
-fn edit(parser: &mut WordParser<'_>, level: &InstancePath) -> Parsed<ShellCommand> {
+fn edit(parser: &mut WordParser<'_>, level: &InstancePath) -> WordResult<ShellCommand> {
     let path = parser.longer_path(level)?;
     if !parser.leads_on(&path) {
         return Err(parser.fault("the path must end with a container or an entry"));
@@ -332,13 +337,13 @@ fn edit(parser: &mut WordParser<'_>, level: &InstancePath) -> Parsed<ShellComman
     Ok(ShellCommand::Level(path))
 }
 
-fn up(_: &mut WordParser<'_>, level: &InstancePath) -> Parsed<ShellCommand> {
+fn up(_: &mut WordParser<'_>, level: &InstancePath) -> WordResult<ShellCommand> {
     let mut level = level.clone();
     level.0.pop();
     Ok(ShellCommand::Level(level))
 }
 
-fn rollback(parser: &mut WordParser<'_>, _: &InstancePath) -> Parsed<ShellCommand> {
+fn rollback(parser: &mut WordParser<'_>, _: &InstancePath) -> WordResult<ShellCommand> {
     if parser
         .maybe_keyword(&[Keyword("revision", "Return to a revision of `show history`.", ())])?
         .is_some()
@@ -359,7 +364,7 @@ fn rollback(parser: &mut WordParser<'_>, _: &InstancePath) -> Parsed<ShellComman
     )
 }
 
-fn load(parser: &mut WordParser<'_>, _: &InstancePath) -> Parsed<ShellCommand> {
+fn load(parser: &mut WordParser<'_>, _: &InstancePath) -> WordResult<ShellCommand> {
     let mode = parser.keyword(&[
         Keyword("merge", "Add text with braces, JSON or XML.", LoadMode::Merge),
         Keyword(
@@ -381,7 +386,7 @@ fn load(parser: &mut WordParser<'_>, _: &InstancePath) -> Parsed<ShellCommand> {
     Ok(ShellCommand::Load(mode))
 }
 
-fn commit(parser: &mut WordParser<'_>, _: &InstancePath) -> Parsed<ShellCommand> {
+fn commit(parser: &mut WordParser<'_>, _: &InstancePath) -> WordResult<ShellCommand> {
     let (mut kind, mut comment) = (TransactionKind::Commit, None);
     loop {
         let is_plain = kind == TransactionKind::Commit;

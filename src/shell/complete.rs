@@ -4,7 +4,7 @@ use super::ShellFault;
 use super::command;
 use super::line::{fitting_bytes, width};
 use super::names::{children, full_name, name, short_value};
-use super::parser::{Expected, WordParser, last_node};
+use super::parser::{NextWord, WordParser, last_node};
 use super::reports::{summary, type_text};
 use super::show::content_at;
 use super::words::{printable, quoted, split_unfinished};
@@ -16,7 +16,7 @@ use crate::yang::tree::{Container, Key, Text};
 /// The place in a line at which the user asks.
 #[derive(Debug)]
 pub(crate) struct Completing {
-    expected: Vec<Expected>,
+    expected: Vec<NextWord>,
     /// The beginning of the last word, and the byte of the line at which it begins.
     typed: String,
     pub(crate) start: usize,
@@ -57,7 +57,7 @@ impl Completing {
 
     /// Returns whether existing entries can be among the words.
     pub(crate) fn needs_data(&self) -> bool {
-        self.expected.iter().any(|expected| matches!(expected, Expected::Value { .. }))
+        self.expected.iter().any(|expected| matches!(expected, NextWord::Value { .. }))
     }
 
     /// Returns the words that begin with the typed text. `root` has the data that the user may read.
@@ -66,14 +66,14 @@ impl Completing {
             WordSearch { schema, root, typed: &self.typed, found: Completions::default() };
         for expected in &self.expected {
             match expected {
-                Expected::Keyword(word, help) => search.offer(word, help),
-                Expected::Free(name, help) => {
+                NextWord::Keyword(word, help) => search.offer(word, help),
+                NextWord::Free(name, help) => {
                     search.found.hints.push(((*name).to_owned(), (*help).to_owned()))
                 }
-                Expected::Children(parent, reach) => {
+                NextWord::Children(parent, reach) => {
                     children(schema, *parent, *reach).into_iter().for_each(|id| search.node(id))
                 }
-                Expected::Value { node, path } => search.value(*node, path),
+                NextWord::Value { node, path } => search.value(*node, path),
             }
         }
         search.found.hints.retain(|(name, _)| name != "<Enter>" || self.typed.is_empty());

@@ -4,7 +4,7 @@ use super::ShellFault;
 use super::changes::instance_steps;
 use super::command::{LoadMode, parse_change};
 use super::names::{Reach, fault_of};
-use super::parser::{Parsed, WordParser, creation};
+use super::parser::{WordParser, WordResult, creation};
 use super::show::part_of;
 use super::words::{Word, split};
 use crate::application::edits::{PathEdit, key_of};
@@ -75,7 +75,7 @@ fn parse_lines(
     level: &InstancePath,
     mode: LoadMode,
     text: &str,
-) -> Parsed<Vec<PathEdit>> {
+) -> WordResult<Vec<PathEdit>> {
     let mut reader = StatementReader {
         schema,
         mode,
@@ -109,7 +109,7 @@ struct StatementReader<'a> {
 }
 
 impl StatementReader<'_> {
-    fn line(&mut self, line: &str) -> Parsed<()> {
+    fn line(&mut self, line: &str) -> WordResult<()> {
         let words = split(line)?;
         if self.mode == LoadMode::Commands {
             for command in words.split(|word| word.is(";")).filter(|words| !words.is_empty()) {
@@ -130,7 +130,7 @@ impl StatementReader<'_> {
         Ok(())
     }
 
-    fn assignments(&mut self, words: &[Word]) -> Parsed<()> {
+    fn assignments(&mut self, words: &[Word]) -> WordResult<()> {
         let level = self.blocks.last().unwrap_or(self.level);
         for edit in WordParser::new(self.schema, words).assignments(level, Reach::Configuration)? {
             self.add(edit);
@@ -138,7 +138,7 @@ impl StatementReader<'_> {
         Ok(())
     }
 
-    fn open(&mut self, words: &[Word]) -> Parsed<()> {
+    fn open(&mut self, words: &[Word]) -> WordResult<()> {
         let mut parser = WordParser::new(self.schema, words);
         let path = parser.longer_path(self.blocks.last().unwrap_or(self.level))?;
         if !parser.leads_on(&path) {

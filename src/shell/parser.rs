@@ -17,7 +17,7 @@ pub(super) struct Keyword<T>(pub(super) &'static str, pub(super) &'static str, p
 
 /// Something that may follow the last word.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Expected {
+pub(super) enum NextWord {
     /// A keyword, with its help.
     Keyword(&'static str, &'static str),
     /// A text that the user chooses: its name, and its help.
@@ -31,7 +31,7 @@ pub(super) enum Expected {
     },
 }
 
-pub(super) type Parsed<T> = Result<T, ShellFault>;
+pub(super) type WordResult<T> = Result<T, ShellFault>;
 
 /// The words that are left of one command.
 pub(super) struct WordParser<'a> {
@@ -39,7 +39,7 @@ pub(super) struct WordParser<'a> {
     words: &'a [Word],
     /// The byte of the line after the last word.
     end: usize,
-    pub(super) expected: Vec<Expected>,
+    pub(super) expected: Vec<NextWord>,
 }
 
 impl<'a> WordParser<'a> {
@@ -53,7 +53,7 @@ impl<'a> WordParser<'a> {
     }
 
     /// Returns the next word without taking it, unless it is a separator.
-    fn peek(&mut self, expected: impl FnOnce() -> Expected) -> Option<&'a Word> {
+    fn peek(&mut self, expected: impl FnOnce() -> NextWord) -> Option<&'a Word> {
         self.expected.extend(self.words.is_empty().then(expected));
         self.words.first().filter(|word| !word.is_separator())
     }
@@ -64,23 +64,26 @@ impl<'a> WordParser<'a> {
 
     /// Takes the next word if it is exactly this sign or keyword.
     pub(super) fn sign(&mut self, sign: &'static str, help: &'static str) -> bool {
-        self.peek(|| Expected::Keyword(sign, help));
+        self.peek(|| NextWord::Keyword(sign, help));
         let is_next = self.words.first().is_some_and(|word| word.is(sign));
         is_next.then(|| self.advance()).is_some()
     }
 
     /// Checks that no word is left.
-    pub(super) fn finish(&mut self) -> Parsed<()> {
-        self.peek(|| Expected::Free("<Enter>", "Carry out the command."));
+    pub(super) fn finish(&mut self) -> WordResult<()> {
+        self.peek(|| NextWord::Free("<Enter>", "Carry out the command."));
         self.words.first().map_or(Ok(()), |word| {
             Err(self.fault(format!("\"{}\" is not expected here", word.text)))
         })
     }
 
     /// Takes the next word if it is one of the keywords, or the beginning of only one.
-    pub(super) fn maybe_keyword<T: Copy>(&mut self, keywords: &[Keyword<T>]) -> Parsed<Option<T>> {
+    pub(super) fn maybe_keyword<T: Copy>(
+        &mut self,
+        keywords: &[Keyword<T>],
+    ) -> WordResult<Option<T>> {
         for Keyword(name, help, _) in keywords {
-            self.peek(|| Expected::Keyword(name, help));
+            self.peek(|| NextWord::Keyword(name, help));
         }
         let Some(word) = self.words.first().filter(|word| !word.is_quoted) else { return Ok(None) };
         let found = matching(keywords, &word.text, |keyword| keyword.0);
@@ -94,7 +97,7 @@ impl<'a> WordParser<'a> {
         }
     }
 
-    pub(super) fn keyword<T: Copy>(&mut self, keywords: &[Keyword<T>]) -> Parsed<T> {
+    pub(super) fn keyword<T: Copy>(&mut self, keywords: &[Keyword<T>]) -> WordResult<T> {
         self.maybe_keyword(keywords)?.ok_or_else(|| {
             let names: Vec<&str> = keywords.iter().map(|keyword| keyword.0).collect();
             self.fault(format!("expected one of: {}", names.join(", ")))
@@ -116,7 +119,7 @@ impl<'a> WordParser<'a> {
         help: &'static str,
         convert: impl FnOnce(&str) -> Option<T>,
     ) -> Option<T> {
-        let value = convert(&self.peek(|| Expected::Free(name, help))?.text)?;
+        let value = convert(&self.peek(|| NextWord::Free(name, help))?.text)?;
         self.advance();
         Some(value)
     }
@@ -126,14 +129,18 @@ impl<'a> WordParser<'a> {
         name: &'static str,
         help: &'static str,
         convert: impl FnOnce(&str) -> Option<T>,
-    ) -> Parsed<T> {
+    ) -> WordResult<T> {
         self.maybe_free(name, help, convert)
             .ok_or_else(|| self.fault(format!("expected {name}. {help}")))
     }
 
     /// Takes the name of a child of `parent`, if there is a word.
-    pub(super) fn node(&mut self, parent: Option<NodeId>, reach: Reach) -> Parsed<Option<NodeId>> {
-        let Some(word) = self.peek(|| Expected::Children(parent, reach)) else { return Ok(None) };
+    pub(super) fn node(
+        &mut self,
+        parent: Option<NodeId>,
+        reach: Reach,
+    ) -> WordResult<Option<NodeId>> {
+        let Some(word) = self.peek(|| NextWord::Children(parent, reach)) else { return Ok(None) };
         let schema = self.schema;
         let (module, wanted) = word.text.split_once(':').unwrap_or(("", &word.text));
         let mut nodes = children(schema, parent, reach);
@@ -165,8 +172,8 @@ impl<'a> WordParser<'a> {
     }
 
     /// Takes a value of `node`, if there is a word.
-    fn value(&mut self, node: NodeId, path: &InstancePath) -> Parsed<Option<Text>> {
-        let Some(word) = self.peek(|| Expected::Value { node, path: path.clone() }) else {
+    fn value(&mut self, node: NodeId, path: &InstancePath) -> WordResult<Option<Text>> {
+        let Some(word) = self.peek(|| NextWord::Value { node, path: path.clone() }) else {
             return Ok(None);
         };
         let schema = self.schema;
@@ -184,7 +191,7 @@ impl<'a> WordParser<'a> {
     }
 
     /// Takes the keys or the value that select an entry of `node`, if there are words.
-    pub(super) fn selector(&mut self, parent: &InstancePath, node: NodeId) -> Parsed<Selector> {
+    pub(super) fn selector(&mut self, parent: &InstancePath, node: NodeId) -> WordResult<Selector> {
         let schema = self.schema;
         if matches!(schema.node(node).kind, NodeKind::LeafList(_)) {
             let value = self.value(node, &parent.child(node, Selector::None))?;
@@ -222,7 +229,7 @@ impl<'a> WordParser<'a> {
     }
 
     /// Takes one more step of a path. Returns false if there is none.
-    pub(super) fn step(&mut self, path: &mut InstancePath, reach: Reach) -> Parsed<bool> {
+    pub(super) fn step(&mut self, path: &mut InstancePath, reach: Reach) -> WordResult<bool> {
         if !self.leads_on(path) {
             return Ok(false);
         }
@@ -233,14 +240,14 @@ impl<'a> WordParser<'a> {
     }
 
     /// Takes a path below `level`, which may be empty.
-    pub(super) fn path(&mut self, level: &InstancePath, reach: Reach) -> Parsed<InstancePath> {
+    pub(super) fn path(&mut self, level: &InstancePath, reach: Reach) -> WordResult<InstancePath> {
         let mut path = level.clone();
         while self.step(&mut path, reach)? {}
         Ok(path)
     }
 
     /// Takes a path that goes beyond `level`.
-    pub(super) fn longer_path(&mut self, level: &InstancePath) -> Parsed<InstancePath> {
+    pub(super) fn longer_path(&mut self, level: &InstancePath) -> WordResult<InstancePath> {
         let path = self.path(level, Reach::Configuration)?;
         if path == *level { Err(self.fault("a path is missing")) } else { Ok(path) }
     }
@@ -251,7 +258,7 @@ impl<'a> WordParser<'a> {
         &mut self,
         level: &InstancePath,
         reach: Reach,
-    ) -> Parsed<Vec<PathEdit>> {
+    ) -> WordResult<Vec<PathEdit>> {
         let (mut parent, mut edits) = (level.clone(), Vec::new());
         let mut ends_with_value = false;
         while let Some(node) = self.node(last_node(&parent), reach)? {
@@ -277,7 +284,7 @@ impl<'a> WordParser<'a> {
     }
 
     /// Takes the value of a leaf, or one value of a leaf-list, or several between `[` and `]`.
-    fn values(&mut self, parent: &InstancePath, node: NodeId) -> Parsed<Option<PathEdit>> {
+    fn values(&mut self, parent: &InstancePath, node: NodeId) -> WordResult<Option<PathEdit>> {
         let (schema, path) = (self.schema, parent.child(node, Selector::None));
         let required = |this: &mut Self| this.value(node, &path)?.ok_or_else(|| this.missing(node));
         let mut data = None;
@@ -299,7 +306,7 @@ impl<'a> WordParser<'a> {
     }
 
     /// Takes the path of an rpc or action.
-    pub(super) fn operation(&mut self) -> Parsed<InstancePath> {
+    pub(super) fn operation(&mut self) -> WordResult<InstancePath> {
         let path = self.path(&InstancePath::default(), Reach::Operations)?;
         let is_complete = last_node(&path).is_some_and(|node| is_operation(self.schema, node));
         if is_complete { Ok(path) } else { Err(self.fault("the name of an operation is missing")) }

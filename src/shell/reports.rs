@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 /// A table from the operational state of the agent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Report {
+pub(crate) enum StateReport {
     Cluster,
     History,
     Sessions,
@@ -51,7 +51,7 @@ impl<'a> NamedData<'a> {
     }
 }
 
-impl Report {
+impl StateReport {
     /// Returns the path of the state that the report shows.
     pub(crate) fn path(self) -> &'static str {
         match self {

@@ -94,7 +94,7 @@ pub(super) fn command_prefix(schema: &Schema, command: &str, parent: &InstancePa
 }
 
 /// A leaf, a container, or one entry of a list or leaf-list.
-pub(super) struct Instance {
+pub(super) struct DataInstance {
     pub(super) node: NodeId,
     /// An entry of a list is a container here, and one of a leaf-list is a leaf.
     pub(super) data: Child,
@@ -121,9 +121,9 @@ impl Instances {
 }
 
 impl Iterator for Instances {
-    type Item = Instance;
+    type Item = DataInstance;
 
-    fn next(&mut self) -> Option<Instance> {
+    fn next(&mut self) -> Option<DataInstance> {
         let (node, child) = self.children.front()?;
         let (node, has_sibling, after) = (*node, self.children.len() > 1, self.after.take());
         let (data, entry) = match child {
@@ -146,7 +146,7 @@ impl Iterator for Instances {
         if self.after.is_none() {
             self.children.pop_front();
         }
-        Some(Instance { node, data, ends, has_sibling })
+        Some(DataInstance { node, data, ends, has_sibling })
     }
 }
 
@@ -212,7 +212,7 @@ impl DataLines {
         has_content
     }
 
-    fn words(&mut self, prefix: &str, Instance { node, data, .. }: Instance) {
+    fn words(&mut self, prefix: &str, DataInstance { node, data, .. }: DataInstance) {
         let (schema, has_braces) = (Arc::clone(&self.schema), self.format == DataFormat::Braces);
         let end = if has_braces { ";" } else { "" };
         let is_empty =
@@ -243,7 +243,7 @@ impl DataLines {
         self.ready.push_back(line);
     }
 
-    fn json(&mut self, prefix: &str, Instance { node, data, ends, has_sibling }: Instance) {
+    fn json(&mut self, prefix: &str, DataInstance { node, data, ends, has_sibling }: DataInstance) {
         let schema = Arc::clone(&self.schema);
         let member = if begins_module(&schema, node) {
             full_name(&schema, node)
@@ -276,7 +276,7 @@ impl DataLines {
         self.ready.extend(after);
     }
 
-    fn xml(&mut self, prefix: &str, Instance { node, data, .. }: Instance) {
+    fn xml(&mut self, prefix: &str, DataInstance { node, data, .. }: DataInstance) {
         let schema = Arc::clone(&self.schema);
         let element = &schema.node(node).name;
         let text = if let Child::Container(content) = data {

@@ -17,7 +17,7 @@ const EARLIER_HOLDERS_MS: u64 = (ADDRESS_PERMIT_MS + ADDRESS_GONE_MS) * 101 / 10
 
 /// The state of the virtual addresses, as far as this member knows it.
 #[derive(Debug, Default)]
-pub(super) struct Attendance {
+pub(super) struct AddressState {
     /// The last report, or `None` while `quorate attend` is not connected.
     report: Option<AttendReport>,
     /// True if an address may be set here: the last report or its answer said so.
@@ -105,7 +105,7 @@ impl Agent {
     /// Returns the next voter in a circle, once, if this leader cannot hold the addresses. That voter
     /// is not fit either, but it may be able to hold them (VA5).
     pub(in crate::agent) fn take_last_resort(&mut self, now: Now) -> Option<Incarnation> {
-        let Attendance { able_at, has_passed_on, .. } = self.peers.address;
+        let AddressState { able_at, has_passed_on, .. } = self.peers.address;
         let missed_ms = now.monotonic.ms_since(able_at.max(self.leader.since()));
         if self.attend_trouble().is_none() || has_passed_on || missed_ms < ADDRESS_MISSED_MS {
             return None;

@@ -11,7 +11,7 @@ use crate::attend::holder::{AddressHolder, AddressStep};
 use crate::attend::hooks::HookQueue;
 use crate::attend::packets::VirtualAddress;
 use crate::attend::probation::Probation;
-use crate::attend::{AttendReport, AttendTrouble, Standing};
+use crate::attend::{AttendAnswer, AttendReport, AttendTrouble};
 use crate::base::limits::{
     ADDRESS_RENEWAL_MS, ATTEND_MESSAGE_BYTES_MAX, ATTEND_REPORT_MS, ATTEND_SILENCE_MS,
 };
@@ -125,7 +125,7 @@ impl AgentLink<'_> {
                 let is_silent = clock::now().ms_since(sent) >= ATTEND_SILENCE_MS;
                 self.act(standing.as_ref().filter(|_| !is_silent));
             };
-            let answer: Standing = serde_json::from_str(&line)?;
+            let answer: AttendAnswer = serde_json::from_str(&line)?;
             self.holder.permit(sent, answer.permit_ms);
             if standing.replace(answer).is_none() {
                 *is_reported = false;
@@ -155,7 +155,7 @@ impl AgentLink<'_> {
     }
 
     /// Carries out the steps that are due, and tells the hooks.
-    fn act(&mut self, standing: Option<&Standing>) {
+    fn act(&mut self, standing: Option<&AttendAnswer>) {
         while let Some(step) = self.holder.next_step(clock::now()) {
             match step {
                 AddressStep::Set => self.network.set(),

@@ -2,7 +2,7 @@
 
 use super::FAREWELL;
 use crate::agent::event::{Answer, EndCause, SessionEvent};
-use crate::attend::{AttendReport, AttendTrouble, Standing};
+use crate::attend::{AttendAnswer, AttendReport, AttendTrouble};
 use crate::base::limits::{ATTEND_MESSAGE_BYTES_MAX, ATTEND_SILENCE_MS};
 use crate::io::service::{Connection, Service, SessionRefusal};
 use crate::io::session::SessionService;
@@ -55,11 +55,11 @@ impl AttendService {
         }
     }
 
-    fn standing(&self, permit_ms: u64) -> Standing {
+    fn standing(&self, permit_ms: u64) -> AttendAnswer {
         let (serves, view) = (self.sessions.usable_view().is_some(), self.sessions.agent().view());
         let (node, leader) = (view.cluster.node_name.clone(), view.cluster.leader.clone());
         let (term, revision) = (view.cluster.term, view.cluster.revision);
-        Standing { permit_ms, serves, node, leader, term, revision }
+        AttendAnswer { permit_ms, serves, node, leader, term, revision }
     }
 }
 

@@ -14,7 +14,7 @@ use crate::nacm::rights::Rights;
 use crate::netconf::rpc::Operation;
 use crate::shell::ShellFault;
 use crate::shell::changes::{change_lines, changes};
-use crate::shell::command::Printed;
+use crate::shell::command::OutputSource;
 use crate::shell::pipes::DataFormat;
 use crate::shell::reports::schema_lines;
 use crate::shell::request::{operation_of, output_lines};
@@ -28,12 +28,12 @@ use std::sync::Arc;
 impl ShellSession<'_> {
     pub(super) async fn lines(
         &mut self,
-        printed: Printed,
+        printed: OutputSource,
         format: DataFormat,
     ) -> ShellResult<Lines> {
         let schema = self.schema;
         Ok(match printed {
-            Printed::Running(path) => {
+            OutputSource::Running(path) => {
                 let read = Read::GetConfig {
                     source: Datastore::Running,
                     filter: None,
@@ -41,21 +41,21 @@ impl ShellSession<'_> {
                 };
                 data_lines(schema, &self.read(read).await?, &path, format)
             }
-            Printed::Candidate(path) => {
+            OutputSource::Candidate(path) => {
                 data_lines(schema, &self.shown_configuration().await?.root, &path, format)
             }
-            Printed::State(path) => data_lines(
+            OutputSource::State(path) => data_lines(
                 schema,
                 &self.state(&path_text::print(schema, &path)).await?,
                 &path,
                 format,
             ),
-            Printed::Schema(node) => schema_lines(schema, node),
-            Printed::Report(report) => {
+            OutputSource::Schema(node) => schema_lines(schema, node),
+            OutputSource::Report(report) => {
                 Box::new(report.lines(schema, &self.state(report.path()).await?).into_iter())
             }
-            Printed::Changes(revision) => self.compare(revision, format).await?,
-            Printed::Request(path, input) => {
+            OutputSource::Changes(revision) => self.compare(revision, format).await?,
+            OutputSource::Request(path, input) => {
                 self.operate(operation_of(&self.sessions.server, &path, input)?).await?
             }
         })

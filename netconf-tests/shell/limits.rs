@@ -89,7 +89,8 @@ mod long {
         )
         .ok();
         let terminal = Terminal::open(&cli(&agent), 80, 150);
-        terminal.types("show configuration box item ?").shows("… and 49901 more");
+        // The sign of a pipe is among the words.
+        terminal.types("show configuration box item ?").shows("… and 49902 more");
         terminal.types("i5000?").shows("  i5000\n  i50000\n");
         terminal
             .types("\x15show configuration box step s5000?")

@@ -471,6 +471,8 @@ fn the_recording_of_a_real_agent_can_be_repeated() {
     session.edit("candidate", &routes([9000])).ok();
     session.ok("<commit><confirmed/></commit>");
     session.close();
+    let lines = "configure; set routes route 0000001 metric 7; commit; rollback 1; commit";
+    crate::shell::script(&agent, lines).ok();
     assert!(agent.terminate().success());
     let replay = std::process::Command::new(root().join("tools/simulate"))
         .arg("--replay")

@@ -70,6 +70,30 @@ mod long {
 
     #[test]
     #[ignore = "takes long: `tools/check --long` runs it"]
+    fn compare_gives_up_a_costly_when() {
+        let directory = tempfile::tempdir().unwrap();
+        let module = "module costly { namespace urn:costly; prefix c; container top { leaf-list v { type uint16; }
+            leaf extra { when 'not(../v[. = 0]) and count(../v[count(../v) > 0]) >= 0 and not(../off)'; type empty; }
+            leaf off { type empty; } } }";
+        std::fs::write(directory.path().join("costly.yang"), module).unwrap();
+        let agent = Agent::stopped(Settings {
+            modules: Some(vec!["costly".to_owned()]),
+            ..Settings::default()
+        });
+        let mut agent = agent.with_arguments(&["--yang-dir", directory.path().to_str().unwrap()]);
+        agent.run();
+        script(&agent, "configure; set top extra; commit").ok();
+        for (values, is_found) in [(10, true), (5_000, false)] {
+            let values = String::from_iter((1..values).map(|value| format!("{value} ")));
+            let output =
+                script(&agent, &format!("configure; set top off v [ {values}]; compare; discard"))
+                    .ok();
+            assert_eq!(output.contains("-  extra;"), is_found);
+        }
+    }
+
+    #[test]
+    #[ignore = "takes long: `tools/check --long` runs it"]
     fn the_changes_of_a_session_have_a_limit() {
         let agent = Agent::start_with(settings());
         let lines =

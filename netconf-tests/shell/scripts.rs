@@ -234,6 +234,17 @@ fn the_access_rules_apply_to_each_command() {
 }
 
 #[test]
+fn compare_does_not_reveal_what_a_when_finds_in_hidden_data() {
+    let logins = Logins::new();
+    let agent = Agent::start_with(logins.settings());
+    let compare = |data| {
+        People::at(&agent).reset("deny read /a:box/a:mode; permit * /a:box", data);
+        logins.script(&agent, "sam", "configure; set box mode off; compare; discard").ok()
+    };
+    assert_eq!(compare("box{mode=on extra=e}"), compare("box{mode=off}"));
+}
+
+#[test]
 fn a_password_is_hashed_before_it_can_be_shown() {
     let agent = Agent::start_with(settings());
     let output = script(&agent, "configure; set login password $0$sesame; compare; commit").ok();

@@ -74,7 +74,10 @@ impl Terminal {
 
     #[track_caller]
     pub(super) fn shows(&self, expected: &str) -> String {
-        self.awaits(expected, |screen| screen.contains(expected))
+        // Keys that come between an error and the next prompt count as pasted text.
+        let awaits_keys =
+            |screen: &str| screen.lines().last().is_some_and(|it| !it.starts_with("error: "));
+        self.awaits(expected, |screen| screen.contains(expected) && awaits_keys(screen))
     }
 }
 

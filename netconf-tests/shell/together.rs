@@ -61,9 +61,20 @@ fn a_confirmed_commit_outlasts_its_session_and_is_confirmed_on_any_member() {
     eventually("the rollback", || (name() == "name new;\n").then_some(()));
     script(one, "configure; commit").fails_with("nothing to commit or to confirm");
     script(one, "configure; set box name later; commit confirmed").ok();
-    terminal.types("commit check; commit\r").shows("does not wait for confirmation any more");
+    terminal.types("commit check; commit\r").shows("extended or rolled back meanwhile");
     script(one, "configure; commit cancel; set box name new; commit").ok();
     assert_eq!(name(), "name new;\n");
+}
+
+#[test]
+fn a_session_goes_on_after_its_commit_was_confirmed_elsewhere() {
+    let agent = Agent::start_with(settings());
+    let terminal = Terminal::open(&cli(&agent), 200, 40);
+    terminal.types("configure; set box name a; commit confirmed\r").shows("will be rolled back");
+    script(&agent, "configure; commit").ok();
+    terminal.types("set box name b; commit\r").shows("extended or rolled back meanwhile");
+    terminal.types("commit; exit; exit\r").ends_with("status 0");
+    People::at(&agent).check("root read /a:box => box{name=b}");
 }
 
 #[test]

@@ -4,7 +4,7 @@ use crate::agent::leader::head::NotProposed;
 use crate::base::ids::{SessionId, SessionKey, TxId};
 use crate::management::access::operation_denied;
 use crate::management::error::{ErrorInfo, ErrorTag, ErrorType, RequestError};
-use crate::management::request::{NO_PENDING_COMMIT, UNKNOWN_PERSIST_ID};
+use crate::management::request::UNKNOWN_PERSIST_ID;
 use crate::management::view::{Blocker, PendingCommit};
 use crate::replication::confirmed::NotYours;
 use crate::replication::state::State;
@@ -258,7 +258,7 @@ pub(super) fn not_yours(
                 .map_or_else(|| error.to_string(), |pending| pending_commit(pending, asking));
             in_use(message).tagged("quorate:confirmed-commit-pending")
         }
-        NotYours::NonePending => operation_failed(NO_PENDING_COMMIT.to_owned()),
+        NotYours::NonePending => operation_failed(error.to_string()),
     }
 }
 

@@ -99,9 +99,8 @@ impl Request {
     }
 }
 
-/// The messages for a request that wants to end a confirmed commit which is not pending.
+/// The message for a request that wants to end a confirmed commit which is not pending.
 pub(crate) const UNKNOWN_PERSIST_ID: &str = "no pending confirmed commit has this persist-id";
-pub(crate) const NO_PENDING_COMMIT: &str = "no confirmed commit is pending";
 
 /// The beginning of the persist-id of a confirmed commit of the command line.
 pub(crate) const SHELL_PERSIST_PREFIX: &str = "cli-";

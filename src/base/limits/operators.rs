@@ -19,6 +19,9 @@ pub(crate) const SHELL_LOAD_BYTES_MAX: usize = 8 << 20;
 /// Bytes of all edits of a session between two commits.
 pub(crate) const SHELL_EDITS_BYTES_MAX: usize = 32 << 20;
 
+/// The steps in which `compare` looks for the data that a false `when` will remove.
+pub(crate) const SHELL_PREVIEW_STEPS_MAX: u64 = 2_000_000;
+
 /// The pipes of one command.
 pub(crate) const SHELL_PIPES_MAX: usize = 8;
 

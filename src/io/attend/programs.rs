@@ -123,7 +123,8 @@ async fn run(program: &Path, environment: &[(&str, String)], limit: Duration) ->
 pub(super) fn check_owner(program: &Path) -> io::Result<()> {
     let named =
         |error: io::Error| io::Error::new(error.kind(), format!("{}: {error}", program.display()));
-    let (mut pending, mut links) = (vec![std::path::absolute(program)?], 0);
+    let (mut pending, mut links) =
+        (vec![std::path::absolute(program)?, program.canonicalize().map_err(named)?], 0);
     while let Some(target) = pending.pop() {
         for path in target.ancestors() {
             let (entry, file) =
@@ -134,7 +135,8 @@ pub(super) fn check_owner(program: &Path) -> io::Result<()> {
                     return Err(named(rustix::io::Errno::LOOP.into()));
                 }
                 let directory = path.parent().unwrap_or(path).canonicalize().map_err(named)?;
-                pending.push(directory.join(path.read_link()?));
+                // With a slash at its end, the name of another link would stand for its target.
+                pending.push(directory.join(path.read_link()?).components().collect());
             }
             let is_sticky =
                 file.is_dir() && file.mode() & 0o1000 != 0 && Some(path) != target.parent();
@@ -212,7 +214,14 @@ mod tests {
         }
         check_owner(&path("hook")).unwrap();
         check_owner(&path("loop")).unwrap_err();
+        for (target, link) in
+            [("..", "between/up"), ("between/up/", "second"), ("second/", "first")]
+        {
+            symlink(target, path(link)).unwrap();
+        }
+        check_owner(&path("first/program")).unwrap();
         set_mode("between", 0o777);
+        check_owner(&path("first/program")).unwrap_err();
         assert!(check_owner(&path("hook")).unwrap_err().to_string().ends_with("/between"));
     }
 }

@@ -91,15 +91,17 @@ pub(crate) fn settle(
     settle_within(schema, before, after, is_stated, &limit)
 }
 
-/// Returns `after` without the nodes that `settle` would remove, if it would not refuse them.
-pub(crate) fn preview(schema: &Schema, before: &Tree, after: &Tree) -> Option<Tree> {
-    if ValidationRules::of(schema).whens.iter().all(RuleSet::is_empty) {
-        return None;
-    }
-    let (steps, tree) = (Steps::only(u64::MAX), &DiffBase::new(before));
-    let index = &Index::empty(before.seed).at_within(schema, tree, &steps).ok()?;
+/// Returns `after` without the nodes that `settle` would remove, unless it would refuse them or this takes
+/// more than `steps`. No `when` reads the index.
+pub(crate) fn preview(
+    schema: &Schema,
+    before: &Tree,
+    after: &Tree,
+    steps: &Steps<'_>,
+) -> Option<Tree> {
+    let (tree, index) = (&DiffBase::new(before), &Index::empty(before.seed));
     let before = TreeBefore { tree, known: Before::MayLack, index };
-    without_false_whens(schema, before, after, &|_| Ok(false), &Limit::new(&steps, 1)).ok()?.ok()
+    without_false_whens(schema, before, after, &|_| Ok(false), &Limit::new(steps, 1)).ok()?.ok()
 }
 
 /// Does the same as `settle`, but with the limits in `limit`.

@@ -14,8 +14,8 @@ use crate::io::{clock, random};
 use crate::management::access::conceal;
 use crate::management::error::{ErrorTag, RequestError};
 use crate::management::request::{
-    Datastore, NO_PENDING_COMMIT, Request, RevisionName, SHELL_PERSIST_PREFIX, Transaction,
-    TransactionKind, UNKNOWN_PERSIST_ID,
+    Datastore, Request, RevisionName, SHELL_PERSIST_PREFIX, Transaction, TransactionKind,
+    UNKNOWN_PERSIST_ID,
 };
 use crate::management::view::{PendingCommit, View};
 use crate::nacm::rights::Rights;
@@ -25,6 +25,9 @@ use crate::shell::{ShellFault, load};
 use crate::yang::path::InstancePath;
 use crate::yang::tree::Tree;
 use std::sync::Arc;
+
+const TOO_LATE: &str = "the last commit of this session was confirmed, extended or rolled back \
+    meanwhile: see `run show history`";
 
 /// The state of the configuration mode.
 pub(super) struct Configuring {
@@ -257,7 +260,13 @@ impl ShellSession<'_> {
         kind: TransactionKind,
         comment: Option<String>,
     ) -> ShellResult {
-        self.begin(kind.operation()).await?;
+        let (view, _) = self.begin(kind.operation()).await?;
+        if kind != TransactionKind::Check
+            && view.cluster.confirmed.is_none()
+            && self.awaited.take().is_some()
+        {
+            return Err(ShellFault::new(TOO_LATE).into());
+        }
         let Configuring { candidate, bytes, .. } = self.configuring()?;
         let (candidate, has_edits) = (candidate.clone(), *bytes > 0);
         let (base, has_changes) = (candidate.base_revision(), candidate.is_modified());
@@ -268,8 +277,13 @@ impl ShellSession<'_> {
             Transaction { candidate, kind, comment, persist: persist.clone(), awaited };
         let output = match self.request(Request::Transact(Box::new(transaction))).await {
             Err(ShellStop::Refused(errors)) => {
-                if errors.iter().any(|it| it.app_tag.as_deref() == Some("quorate:conflict")) {
+                let has = |tag| errors.iter().any(|it| it.app_tag.as_deref() == Some(tag));
+                if has("quorate:conflict") {
                     self.tell_of_pending_commit();
+                } else if has("quorate:outcome-unknown")
+                    && matches!(kind, TransactionKind::Confirmed { .. })
+                {
+                    self.awaited = Some(persist);
                 }
                 return Err(ShellStop::Refused(
                     errors.into_iter().map(|it| self.reworded(it, base)).collect(),
@@ -318,8 +332,6 @@ impl ShellSession<'_> {
     /// Replaces advice for NETCONF clients by advice for this command line.
     fn reworded(&mut self, error: RequestError, base: Revision) -> RequestError {
         let pending = self.sessions.agent.view().cluster.confirmed.clone();
-        let is_late = self.awaited.is_some()
-            && [UNKNOWN_PERSIST_ID, NO_PENDING_COMMIT].contains(&&*error.message);
         let message = match (error.app_tag.as_deref(), pending) {
             (Some("quorate:conflict"), _) => format!(
                 "another commit has changed this since revision {base}: `update` keeps your values, and `discard` drops them"
@@ -329,9 +341,9 @@ impl ShellSession<'_> {
                 "{} (`run request get-outcome transaction-id ID`). If it was, `discard` the changes here before you go on",
                 error.message
             ),
-            _ if is_late => {
+            _ if error.message.starts_with(UNKNOWN_PERSIST_ID) => {
                 self.awaited = None;
-                "the last commit of this session does not wait for confirmation any more: `show history` says whether it was rolled back".to_owned()
+                TOO_LATE.to_owned()
             }
             _ => return error,
         };

@@ -221,7 +221,7 @@ impl<'a> Console<'a> {
     pub(super) async fn skip_paste(&mut self) -> Result<bool, Ending> {
         self.flush().await?;
         let mut had_text = false;
-        while self.keys.is_pasting || had_text || !self.input.is_empty() {
+        loop {
             let pause = Duration::from_millis(if self.keys.is_pasting {
                 u64::MAX
             } else {

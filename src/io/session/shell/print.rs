@@ -3,6 +3,8 @@
 use super::{ShellResult, ShellSession};
 use crate::agent::event::{Answer, SessionEvent};
 use crate::application::requests::filter;
+use crate::base::limits::SHELL_PREVIEW_STEPS_MAX;
+use crate::base::steps::Steps;
 use crate::io::session::as_user::first_error;
 use crate::management::access::{BASE_MODULE, operation_denied};
 use crate::management::error::RequestError;
@@ -117,16 +119,18 @@ impl ShellSession<'_> {
         };
         let (view, rights) = self.begin("get-config").await?;
         let (candidate, schema) = (self.configuring()?.candidate.clone(), Arc::clone(self.schema));
-        let old = earlier.unwrap_or_else(|| candidate.base().clone());
-        let settle = move || {
-            preview(&schema, candidate.base(), candidate.tree())
-                .unwrap_or_else(|| candidate.tree().clone())
+        let base = self.readable(&view, rights.as_ref(), candidate.base().clone()).await?;
+        let new = self.readable(&view, rights.as_ref(), candidate.tree().clone()).await?;
+        let old = match earlier {
+            Some(earlier) => self.readable(&view, rights.as_ref(), earlier).await?,
+            None => base.clone(),
         };
-        let new = self.sessions.work(self.access.client(), settle).await;
-        let old = self.readable(&view, rights.as_ref(), old).await?;
-        let new = self.readable(&view, rights.as_ref(), new).await?;
-        let schema = Arc::clone(self.schema);
-        let compare = move || change_lines(&schema, changes(&schema, &old, &new), format);
+        let compare = move || {
+            // A `when` sees only readable data here, so that its result reveals no other data.
+            let new =
+                preview(&schema, &base, &new, &Steps::only(SHELL_PREVIEW_STEPS_MAX)).unwrap_or(new);
+            change_lines(&schema, changes(&schema, &old, &new), format)
+        };
         Ok(self.sessions.work(self.access.client(), compare).await)
     }
 

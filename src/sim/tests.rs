@@ -277,10 +277,10 @@ fn a_virtual_address_never_has_two_holders() {
 fn planted_bugs_of_virtual_addresses_are_detected() {
     let model = Model::new();
     for (rule, hint) in [
-        ("address-is-proven", 0),
-        ("address-outlasted", 0),
-        ("each-term-vacates", 0),
-        ("vacated-after-release", 0),
+        ("address-is-proven", 2),
+        ("address-outlasted", 1),
+        ("each-term-vacates", 1),
+        ("vacated-after-release", 1),
     ] {
         let options = attended().planted(rule).expect("the rule exists");
         let found = |seed| simulate(seed, options, &model, None).violation;

@@ -92,16 +92,31 @@ pub(crate) fn settle(
 }
 
 /// Returns `after` without the nodes that `settle` would remove, unless it would refuse them or this takes
-/// more than `steps`. No `when` reads the index.
+/// more than `steps`. If `before` is not known to be valid, it must have no false `when`.
 pub(crate) fn preview(
     schema: &Schema,
     before: &Tree,
+    known: Before,
     after: &Tree,
     steps: &Steps<'_>,
 ) -> Option<Tree> {
+    // No `when` reads the index.
     let (tree, index) = (&DiffBase::new(before), &Index::empty(before.seed));
-    let before = TreeBefore { tree, known: Before::MayLack, index };
-    without_false_whens(schema, before, after, &|_| Ok(false), &Limit::new(steps, 1)).ok()?.ok()
+    let pruned = |known, after| {
+        without_false_whens(
+            schema,
+            TreeBefore { tree, known, index },
+            after,
+            &|_| Ok(false),
+            &Limit::new(steps, 1),
+        )
+        .ok()?
+        .ok()
+    };
+    if known == Before::Unknown && pruned(known, before)? != *before {
+        return None;
+    }
+    pruned(Before::Valid, after)
 }
 
 /// Does the same as `settle`, but with the limits in `limit`.

@@ -27,4 +27,6 @@ mod footprint_tests;
 #[cfg(test)]
 mod laws;
 #[cfg(test)]
+mod rfc_example_tests;
+#[cfg(test)]
 pub(crate) mod testing;

@@ -5,6 +5,7 @@ pub(crate) mod identity;
 pub(crate) mod ids;
 pub(crate) mod level;
 pub(crate) mod limits;
+pub(crate) mod maps;
 pub(crate) mod policy;
 pub(crate) mod rules;
 pub(crate) mod steps;

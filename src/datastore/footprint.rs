@@ -10,7 +10,8 @@ use crate::base::limits::FOOTPRINT_ROOTS_MAX;
 use crate::yang::path::{InstancePath, Selector};
 use crate::yang::schema::{CaseOf, ChoiceId, NodeId, NodeKind, Schema};
 use crate::yang::tree::{ChildRef, Container, Key, KeyPath, Tree};
-use std::collections::{BTreeMap, BTreeSet};
+use imbl::OrdMap;
+use std::collections::BTreeSet;
 use std::ops::Bound;
 
 /// One level of a path. With a key, it is a list or leaf-list entry. Without a key, it is the whole
@@ -30,15 +31,16 @@ pub(super) type KeyStep = (NodeId, Option<Key>);
 #[derive(Debug, Clone, PartialEq, Eq, Default, serde::Serialize, serde::Deserialize)]
 pub(crate) struct Footprint {
     /// The roots. If a root was added because another case of a choice was selected, the value is
-    /// the node that selected the case.
-    roots: BTreeMap<Vec<KeyStep>, Option<NodeId>>,
+    /// the node that selected the case. The map is persistent, because each edit copies its candidate.
+    #[serde(deserialize_with = "crate::base::maps::decode_map")]
+    roots: OrdMap<Vec<KeyStep>, Option<NodeId>>,
 }
 
 impl Footprint {
     /// Returns the footprint of a change of the whole datastore, such as copy-config and the
     /// default operation `replace`.
     pub(crate) fn whole() -> Self {
-        Self { roots: BTreeMap::from([(Vec::new(), None)]) }
+        Self { roots: OrdMap::unit(Vec::new(), None) }
     }
 
     /// Returns whether nothing was touched.
@@ -91,7 +93,7 @@ impl Footprint {
     }
 
     fn insert(&mut self, steps: Vec<KeyStep>, origin: Option<NodeId>) {
-        if let Some((last, _)) = self.roots.last_key_value()
+        if let Some((last, _)) = self.roots.get_max()
             && *last < steps
         {
             // Fast path: most nodes of a large edit come in ascending order. No root can then lie
@@ -144,7 +146,7 @@ impl Footprint {
     fn above(&self, steps: &[KeyStep]) -> Option<(&Vec<KeyStep>, Option<NodeId>)> {
         let (root, origin) = self
             .roots
-            .range::<[KeyStep], _>((Bound::Unbounded, Bound::Included(steps)))
+            .range::<_, [KeyStep]>((Bound::Unbounded, Bound::Included(steps)))
             .next_back()?;
         lies_in(steps, root).then_some((root, *origin))
     }
@@ -155,7 +157,7 @@ impl Footprint {
         steps: &'a [KeyStep],
     ) -> impl Iterator<Item = (&'a Vec<KeyStep>, Option<NodeId>)> + 'a {
         self.roots
-            .range::<[KeyStep], _>((Bound::Included(steps), Bound::Unbounded))
+            .range::<_, [KeyStep]>((Bound::Included(steps), Bound::Unbounded))
             .take_while(|(root, _)| lies_in(root, steps))
             .map(|(root, origin)| (root, *origin))
     }

@@ -128,3 +128,9 @@ fn no_root_contains_another() {
     footprint.union(&Footprint::whole());
     assert_eq!(footprint, Footprint::whole());
 }
+
+#[test]
+fn a_footprint_that_claims_more_roots_than_it_has_is_refused() {
+    let claim = postcard::to_stdvec(&(usize::MAX / 2)).unwrap();
+    assert!(postcard::from_bytes::<Footprint>(&claim).is_err());
+}

@@ -85,6 +85,7 @@ pub(crate) struct Member {
     /// reported the end. A session is forgotten when the floor has passed this number, because all
     /// its requests are closed then. The number is `None` if somebody else ended the session and
     /// its member has not reported the end yet.
+    #[serde(deserialize_with = "crate::base::maps::decode_map")]
     pub(crate) ended: imbl::OrdMap<SessionId, Option<u64>>,
     /// The last block of session-ids of the newest boot.
     pub(crate) session_ids: Range<u32>,

@@ -45,7 +45,6 @@ use crate::base::time::{Now, Timestamp};
 use crate::io::clock;
 use crate::io::events::EventStream;
 use crate::io::handle::{AgentHandle, AgentRequest, Pulse, ReadLease, ReplySender};
-use crate::io::pace::Pace;
 use crate::io::peer::{LargeEntryPermit, PeerEvent, PeerEvents, PeerHandle, ReceivedSnapshot};
 use crate::management::metrics::Durations;
 use crate::management::view::View;
@@ -154,8 +153,6 @@ struct Engine {
     /// The result of the work on snapshots that is being done in the background, if there is one.
     snapshot_work: Option<oneshot::Receiver<SnapshotOutcome>>,
     snapshot_thread: Option<JoinHandle<()>>,
-    /// The speed of that thread.
-    snapshot_pace: Pace,
     /// Files with parts of the configuration that did not fit the models. They are listed until the
     /// operator deletes them.
     set_aside: Vec<String>,
@@ -226,7 +223,6 @@ pub(crate) fn start(parts: Parts) -> std::io::Result<RunningEngine> {
         long_writes: LongWrites::start()?,
         snapshot_work: None,
         snapshot_thread: None,
-        snapshot_pace: Pace::default(),
         set_aside: set_aside.clone(),
         restarts: false,
     };
@@ -320,7 +316,6 @@ impl Engine {
                 let index = meta.position.index;
                 self.agent.snapshot_arrived(now, from, SnapshotContent { meta, state }, &frame);
                 self.schedule.received(index, self.log.bytes());
-                self.snapshot_pace.hurry();
             }
             PeerEvent::SnapshotSent { to, delivery } => {
                 self.agent.take_in(now, Input::SnapshotSent(to, delivery));

@@ -4,6 +4,7 @@ use super::space::Space;
 use crate::base::ids::LogIndex;
 use crate::base::limits::{SNAPSHOT_BYTES_PER_ENTRY, SNAPSHOT_ENTRIES};
 use crate::base::time::Timestamp;
+use crate::io::pace::Pace;
 use crate::io::snapshots::{make_room, write_snapshot};
 use crate::raft::SnapshotMeta;
 use crate::replication::snapshot::forget_revisions_beyond;
@@ -29,6 +30,8 @@ pub(super) struct Schedule {
     next_index: LogIndex,
     /// True if a snapshot is needed now, for a member or to free disk space.
     pub(super) is_wanted: bool,
+    /// The speed of the work on a snapshot.
+    pub(super) pace: Pace,
     /// The time when the last work on a snapshot began.
     pub(super) began: Timestamp,
     /// No snapshot starts before this time, because the last one has failed.
@@ -59,6 +62,7 @@ impl Schedule {
             next_bytes: log_bytes,
             next_index: LogIndex(from.0.saturating_add(SNAPSHOT_ENTRIES)),
             is_wanted: false,
+            pace: Pace::default(),
             began: Timestamp(0),
             not_before: Timestamp(0),
             not_urgent_before: Timestamp(0),
@@ -101,6 +105,7 @@ impl Schedule {
 
     /// Notes that the work on a snapshot has ended.
     pub(super) fn ended(&mut self, now: Timestamp) {
+        self.pace.hurry();
         let pause = now.ms_since(self.began).saturating_mul(URGENT_PAUSE);
         self.not_urgent_before = self.not_urgent_before.max(now.plus_ms(pause));
     }
@@ -116,6 +121,7 @@ impl Schedule {
     pub(super) fn received(&mut self, index: LogIndex, log_bytes: u64) {
         self.snapshot_exists(index, 0, log_bytes);
         self.received = Some(index);
+        self.pace.hurry();
     }
 
     /// Returns the next work on existing files, and removes it from the schedule. `newest` is the
@@ -244,6 +250,18 @@ mod tests {
         assert_eq!(schedule.take_clean_up(newest), Some(CleanUp::Verify(newest)));
         assert_eq!(schedule.take_clean_up(newest), None);
         assert!(!schedule.is_due(NOW, 0, newest, false));
+    }
+
+    #[test]
+    fn a_backup_slows_down_neither_a_received_snapshot_nor_the_next_one() {
+        let mut schedule = Schedule::new(1000, LogIndex(0));
+        schedule.pace.slow_down();
+        assert!(schedule.pace.is_slow());
+        schedule.received(LogIndex(9), 0);
+        assert!(!schedule.pace.is_slow());
+        schedule.pace.slow_down();
+        schedule.ended(NOW);
+        assert!(!schedule.pace.is_slow());
     }
 
     /// A snapshot can arrive after this member has received the same entries in the log. Then

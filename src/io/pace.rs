@@ -37,6 +37,10 @@ impl Pace {
         self.0.store(false, Ordering::Relaxed);
     }
 
+    pub(crate) fn is_slow(&self) -> bool {
+        self.0.load(Ordering::Relaxed)
+    }
+
     /// Lets this switch control the calling thread.
     pub(crate) fn apply(self) {
         PACE.set(Some((self, clock::thread_cpu_time())));
@@ -46,8 +50,7 @@ impl Pace {
 /// Rests if this thread is slowed down and has worked for a while.
 pub(super) fn rest() {
     PACE.with_borrow_mut(|pace| {
-        let Some((_, rested)) = pace.as_mut().filter(|(pace, _)| pace.0.load(Ordering::Relaxed))
-        else {
+        let Some((_, rested)) = pace.as_mut().filter(|(pace, _)| pace.is_slow()) else {
             return;
         };
         let worked = clock::thread_cpu_time().saturating_sub(*rested);

@@ -33,7 +33,7 @@ impl Engine {
     pub(super) fn look_after_snapshots(&mut self) -> Result<(), EngineError> {
         if self.snapshot_work.is_some() {
             if self.agent.room().is_full() {
-                self.snapshot_pace.hurry();
+                self.schedule.pace.hurry();
             }
             return Ok(());
         }
@@ -63,9 +63,9 @@ impl Engine {
     /// Makes a snapshot due. It is written slowly if only a backup waits for it.
     pub(super) fn snapshot_is_wanted(&mut self, purpose: SnapshotPurpose) {
         match purpose {
-            SnapshotPurpose::Member => self.snapshot_pace.hurry(),
+            SnapshotPurpose::Member => self.schedule.pace.hurry(),
             SnapshotPurpose::Backup if self.schedule.is_wanted || self.snapshot_work.is_some() => {}
-            SnapshotPurpose::Backup => self.snapshot_pace.slow_down(),
+            SnapshotPurpose::Backup => self.schedule.pace.slow_down(),
         }
         self.schedule.is_wanted = true;
     }
@@ -129,7 +129,7 @@ impl Engine {
 
     /// Does the work on a thread of its own.
     fn in_background(&mut self, work: impl FnOnce() -> SnapshotOutcome + Send + 'static) {
-        let ((sender, receiver), pace) = (oneshot::channel(), self.snapshot_pace.clone());
+        let ((sender, receiver), pace) = (oneshot::channel(), self.schedule.pace.clone());
         let thread = std::thread::Builder::new().name("snapshot".to_owned()).spawn(move || {
             pace.apply();
             // If the engine has stopped in the meantime, the next start finds the snapshot.
@@ -149,7 +149,7 @@ impl Engine {
 
     /// Waits for the work in the background, if there is any.
     pub(super) fn wait_for_snapshot(&mut self) {
-        self.snapshot_pace.hurry();
+        self.schedule.pace.hurry();
         // With a slow disk, this can take long.
         self.pulse.rests();
         if let Some(thread) = self.snapshot_thread.take()
@@ -165,7 +165,6 @@ impl Engine {
         ended: SnapshotOutcome,
     ) -> Result<(), EngineError> {
         self.snapshot_work = None;
-        self.snapshot_pace.hurry();
         self.schedule.ended(clock::now());
         match ended {
             // A newer one was received in the meantime.

@@ -189,6 +189,19 @@ fn a_token_is_valid_for_one_node_of_one_cluster_and_for_limited_time() {
 }
 
 #[test]
+fn the_supervisor_learns_that_a_node_asks_to_join_and_that_it_has_stopped() {
+    let mut cluster = Cluster::start(1);
+    let (token, address) = (Cluster::start(1).nodes[0].token(), cluster.nodes[0].address.clone());
+    let node = cluster.add();
+    cluster.nodes[node].spawn_with(&["--join", &address, "--token", &token]);
+    for status in [&format!("asking {address} to admit this node"), "STATUS=stopped"] {
+        eventually(status, || {
+            cluster.nodes[node].agent.notification().filter(|it| it.contains(status))
+        });
+    }
+}
+
+#[test]
 fn a_node_with_the_name_of_a_member_is_refused() {
     let mut cluster = Cluster::start(2);
     let token = cluster.nodes[0].token();

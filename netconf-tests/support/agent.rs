@@ -192,18 +192,20 @@ impl Agent {
         self.await_notification(is_ready)
     }
 
+    /// Returns the next notification that the supervisor has not read yet.
+    pub(crate) fn notification(&self) -> Option<String> {
+        let mut message = [0; 4096];
+        let count = self.notify.as_ref().expect("a running agent").recv(&mut message).ok()?;
+        Some(String::from_utf8_lossy(&message[..count]).into_owned())
+    }
+
     /// Waits until the process sends the expected notification to its supervisor.
     fn await_notification(&mut self, is_expected: impl Fn(&str) -> bool) -> Result<(), NotStarted> {
         let deadline = Instant::now() + PATIENCE;
         loop {
-            let mut message = [0; 4096];
-            let notify = self.notify.as_ref().expect("a running agent");
-            if let Ok(count) = notify.recv(&mut message) {
-                let text = String::from_utf8_lossy(&message[..count]);
-                if is_expected(&text) {
-                    self.log.wait_for(text.split("STATUS=").nth(1).unwrap_or_default().trim());
-                    return Ok(());
-                }
+            if let Some(text) = self.notification().filter(|text| is_expected(text)) {
+                self.log.wait_for(text.split("STATUS=").nth(1).unwrap_or_default().trim());
+                return Ok(());
             }
             let ended = self
                 .process

@@ -4,6 +4,7 @@
 use super::configuration::{Join, LocalData, Settings};
 use super::kept_files::FileSeries;
 use super::kept_files::delete_oldest;
+use super::readiness::Supervisor;
 use super::replay::last_state;
 use super::start::FOUNDER;
 use super::{introduction, rejoin};
@@ -171,6 +172,8 @@ impl MembershipSetup<'_> {
         if let (Some(former), LocalData::Keep) = (former, join.local_data) {
             self.ensure_no_configuration(former)?;
         }
+        Supervisor::from_environment()
+            .status(&format!("starting: asking {} to admit this node", join.member));
         let joined = self.request_membership(&join.member, token, JOIN_TIMEOUT)?;
         self.become_member(joined, token, former)
     }

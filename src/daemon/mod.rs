@@ -110,7 +110,10 @@ fn serve_with_restarts(
         again.users = again.read_again().map_or(again.users, |newer| newer.users);
         served = serve(&again, Vec::new(), log, StartSignals::catch()?);
     }
-    served
+    // Every user can read the status, so it does not repeat the error.
+    served.inspect_err(|_| {
+        Supervisor::from_environment().status("stopped: the end of the log says why")
+    })
 }
 
 fn serve(

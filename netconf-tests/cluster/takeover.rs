@@ -40,6 +40,16 @@ fn await_superseded(cluster: &mut Cluster, node: usize) -> String {
 }
 
 #[test]
+fn a_survivor_without_a_configuration_warns_that_its_revision_cannot_jump() {
+    let mut cluster = Cluster::start(3);
+    (1..3).for_each(|node| cluster.nodes[node].agent.kill());
+    eventually("the warning", || {
+        let output = cluster.nodes[0].try_cluster_command(&WITHOUT_OTHERS).stdout;
+        String::from_utf8_lossy(&output).contains("revisions begin at 1").then_some(())
+    });
+}
+
+#[test]
 fn a_survivor_goes_on_and_the_lost_members_join_again() {
     let mut cluster = Cluster::start(3);
     assert!(cluster.nodes[0].refused_command(&WITHOUT_OTHERS).contains("no takeover is needed"));

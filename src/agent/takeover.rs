@@ -8,7 +8,7 @@ use crate::agent::input::SnapshotContent;
 use crate::agent::replay::replay;
 use crate::agent::{Agent, fault};
 use crate::base::advice::superseded;
-use crate::base::ids::{Incarnation, LogIndex, Term};
+use crate::base::ids::{Incarnation, LogIndex, Revision, Term};
 use crate::base::level::ROLES;
 use crate::base::limits::TAKEOVER_WAIT_MS;
 use crate::base::rules::{Rule, Rules};
@@ -160,6 +160,11 @@ impl Agent {
         });
         let is_old = |member: &Member| !member.has_not_started() && member.newest_level < ROLES;
         let others = [
+            (
+                self.state.revision == Revision(0),
+                "This node has no configuration yet. Unless its log has one, revisions begin at 1, and \
+                 the lost members may have used these numbers.",
+            ),
             (
                 self.own_data.is_provisional(),
                 "The provisional change or `fall-back` of this node is taken back.",

@@ -7,6 +7,7 @@ use crate::support::cluster::Cluster;
 use crate::support::eventually;
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs;
+use std::io::Read;
 use std::io::{BufRead, BufReader, Write};
 use std::os::unix::fs::PermissionsExt;
 use std::os::unix::net::{UnixListener, UnixStream};
@@ -266,6 +267,14 @@ fn an_endless_answer_ends_the_connection() {
 }
 
 #[test]
+fn an_endless_report_or_silence_ends_the_connection() {
+    let agent = Agent::start_with(Settings { file: ATTENDED.to_owned(), ..Settings::default() });
+    let connect = || UnixStream::connect(agent.path("attend.sock")).unwrap();
+    assert_eq!(connect().read(&mut [0]).unwrap(), 0);
+    connect().write_all(&vec![b' '; 4 << 20]).unwrap_err();
+}
+
+#[test]
 fn hooks_learn_each_state_and_a_failing_check_hands_over() {
     let mut cluster = Cluster::start_with(3, ATTENDED);
     let (first, other) = (cluster.leader(), cluster.follower());
@@ -314,7 +323,8 @@ fn hooks_learn_each_state_and_a_failing_check_hands_over() {
     attend_of_first.await_output("others than root can change");
     fs::remove_file(&broken[first]).unwrap();
     await_no_alarm(&cluster.nodes[first].agent, "unattended");
-    [other, 3 - first - other].into_iter().for_each(|node| cluster.nodes[node].agent.kill());
+    cluster.nodes[3 - first - other].agent.kill();
+    cluster.nodes[other].pause();
     hears(other, "stopped");
     hears(first, "no-majority");
     attend_of_first.signal(Signal::TERM);

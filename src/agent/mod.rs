@@ -83,7 +83,7 @@ pub(crate) struct Parameters {
     pub(crate) listens: bool,
     /// False for a witness, which leads only if no other voter can (PROTOCOL W5).
     pub(crate) leads: bool,
-    /// True if this member should lead only while `quorate attend` runs and is content (PROTOCOL VA5).
+    /// True if this member should lead only while `quorate attend` reports no problem (PROTOCOL VA5).
     pub(crate) is_attended: bool,
     /// The absolute path of the data directory, for backups.
     pub(crate) data_directory: String,

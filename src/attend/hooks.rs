@@ -31,7 +31,7 @@ impl HookEvent {
 /// The events whose hooks have not run yet.
 ///
 /// Invariant: at most `Ready` and one other event wait. A later state replaces a waiting one, so that
-/// slow hooks never work off a past that no longer matters.
+/// slow hooks never run for outdated states.
 #[derive(Debug, Default)]
 pub(crate) struct HookQueue {
     state: Option<HookEvent>,

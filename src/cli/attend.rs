@@ -34,7 +34,7 @@ pub(super) struct AttendArguments {
     #[arg(long, value_name = "NAME", env = "QUORATE_INTERFACE", hide_env_values = true)]
     interface: Option<String>,
     /// A program that checks the service every 2 seconds. After 3 failures in a row, this member avoids
-    /// to lead until the check succeeds.
+    /// leading until the check succeeds.
     #[arg(long, value_name = "PROGRAM", env = "QUORATE_CHECK", hide_env_values = true)]
     check: Option<PathBuf>,
     /// The programs in this directory run when the state changes, with QUORATE_EVENT set to ready,

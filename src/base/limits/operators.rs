@@ -32,10 +32,10 @@ pub(crate) const SHELL_LAST_BYTES_MAX: usize = 1 << 20;
 /// Bytes of a compiled pattern of `match` and `except`.
 pub(crate) const SHELL_PATTERN_BYTES_MAX: usize = 32 << 10;
 
-/// Bytes at the beginning of a line in which they search.
+/// Bytes at the beginning of a line in which `match` and `except` search.
 pub(crate) const SHELL_SEARCHED_BYTES_MAX: usize = 64 << 10;
 
-/// Milliseconds without input after which text has ended that a terminal has pasted without marks.
+/// Milliseconds of a pause that ends pasted text, if the terminal does not mark it.
 pub(crate) const SHELL_PASTE_PAUSE_MS: u64 = 200;
 
 /// Characters of the comment of a commit.
@@ -69,10 +69,10 @@ pub(crate) const HOOK_TIMEOUT_S: u64 = 30;
 /// Seconds between two health checks. A check may take as long.
 pub(crate) const CHECK_INTERVAL_S: u64 = 2;
 
-/// The health checks in a row that must fail before a member avoids to lead.
+/// The health checks in a row that must fail before a member avoids leading.
 pub(crate) const CHECK_FAILURES: u32 = 3;
 
-/// Milliseconds for which a member at least avoids to lead after a failed check or a refused address, and
+/// Milliseconds for which a member at least avoids leading after a failed check or a refused address, and
 /// the most to which repetitions double that.
 pub(crate) const PROBATION_FIRST_MS: u64 = 5_000;
 pub(crate) const PROBATION_MS_MAX: u64 = 600_000;

@@ -101,8 +101,8 @@ impl AgentLink<'_> {
                 tracing::warn!(
                     socket = %settings.socket.display(),
                     %error,
-                    "no contact with the agent, trying again: it must run with `attended = true` \
-                     under [cluster], and have no other `quorate attend`"
+                    "no contact with the agent, trying again. If it runs, it needs `attended = true` \
+                     under [cluster], and must have no other `quorate attend`"
                 );
             }
             sleep(Duration::from_millis(ADDRESS_RENEWAL_MS)).await;
@@ -113,7 +113,7 @@ impl AgentLink<'_> {
     async fn converse(&mut self, stream: UnixStream, is_reported: &mut bool) -> io::Result<()> {
         let (reader, mut writer) = stream.into_split();
         let mut answers = BufReader::new(reader.take(0)).lines();
-        let mut standing = None;
+        let mut last_answer = None;
         loop {
             answers.get_mut().get_mut().set_limit(ATTEND_MESSAGE_BYTES_MAX);
             let (report, sent) = (self.report(), clock::now());
@@ -123,16 +123,16 @@ impl AgentLink<'_> {
                     break line?.ok_or(io::ErrorKind::UnexpectedEof)?;
                 }
                 let is_silent = clock::now().ms_since(sent) >= ATTEND_SILENCE_MS;
-                self.act(standing.as_ref().filter(|_| !is_silent));
+                self.act(last_answer.as_ref().filter(|_| !is_silent));
             };
             let answer: AttendAnswer = serde_json::from_str(&line)?;
             self.holder.permit(sent, answer.permit_ms);
-            if standing.replace(answer).is_none() {
+            if last_answer.replace(answer).is_none() {
                 *is_reported = false;
                 tracing::info!("connected to the agent");
             }
             let held = self.holder.holds();
-            self.act(standing.as_ref());
+            self.act(last_answer.as_ref());
             if report.trouble == Some(AttendTrouble::Absent) && report.held.is_none() {
                 return Ok(());
             }
@@ -155,7 +155,7 @@ impl AgentLink<'_> {
     }
 
     /// Carries out the steps that are due, and tells the hooks.
-    fn act(&mut self, standing: Option<&AttendAnswer>) {
+    fn act(&mut self, last_answer: Option<&AttendAnswer>) {
         while let Some(step) = self.holder.next_step(clock::now()) {
             match step {
                 AddressStep::Set => self.network.set(),
@@ -164,7 +164,7 @@ impl AgentLink<'_> {
             }
         }
         let holds = self.holder.holds() && self.network.are_all_set();
-        self.shared.hooks.borrow_mut().observe(clock::now(), standing, holds);
+        self.shared.hooks.borrow_mut().observe(clock::now(), last_answer, holds);
     }
 
     fn lose_agent(&mut self) {

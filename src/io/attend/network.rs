@@ -162,7 +162,7 @@ impl AddressPlace {
         let is_foreign =
             self.set_on.is_none() && all.iter().any(|it| ip_of(it) == Some(self.address.ip));
         if !std::mem::replace(&mut self.is_foreign, is_foreign) && is_foreign {
-            tracing::error!(address = %self.address, "this machine has the address without the right to it: remove it");
+            tracing::error!(address = %self.address, "the address is set here, but not by `quorate attend`: remove it");
         }
         let has_link = InterfaceFlags::IFF_UP | InterfaceFlags::IFF_RUNNING;
         let running = || all.iter().filter(|it| it.flags.contains(has_link));

@@ -13,7 +13,8 @@ use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
-/// The symbolic links on the way to a program, as in Linux.
+/// The symbolic links on the way to a program. Linux follows no more, so this only ends a check during
+/// which the links are changed.
 const LINKS_MAX: u32 = 40;
 
 /// Runs the hooks for each event, one after the other, until the process has ended.
@@ -126,6 +127,8 @@ pub(super) fn check_owner(program: &Path) -> io::Result<()> {
     let (mut pending, mut links) =
         (vec![std::path::absolute(program)?, program.canonicalize().map_err(named)?], 0);
     while let Some(target) = pending.pop() {
+        // Others can move a file or a link of root into a sticky directory, but not a directory.
+        let mut child_is_directory = true;
         for path in target.ancestors() {
             let (entry, file) =
                 (path.symlink_metadata().map_err(named)?, path.metadata().map_err(named)?);
@@ -138,8 +141,8 @@ pub(super) fn check_owner(program: &Path) -> io::Result<()> {
                 // With a slash at its end, the name of another link would stand for its target.
                 pending.push(directory.join(path.read_link()?).components().collect());
             }
-            let is_sticky =
-                file.is_dir() && file.mode() & 0o1000 != 0 && Some(path) != target.parent();
+            let is_sticky = file.is_dir() && file.mode() & 0o1000 != 0 && child_is_directory;
+            child_is_directory = entry.is_dir();
             let is_foreign = |it: &fs::Metadata| ![0, geteuid().as_raw()].contains(&it.uid());
             if is_foreign(&entry) || is_foreign(&file) || file.mode() & 0o022 != 0 && !is_sticky {
                 return Err(io::Error::other(format!(
@@ -220,6 +223,8 @@ mod tests {
             symlink(target, path(link)).unwrap();
         }
         check_owner(&path("first/program")).unwrap();
+        set_mode("between", 0o1777);
+        check_owner(&path("between/up/program")).unwrap_err();
         set_mode("between", 0o777);
         check_owner(&path("first/program")).unwrap_err();
         assert!(check_owner(&path("hook")).unwrap_err().to_string().ends_with("/between"));

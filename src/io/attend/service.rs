@@ -47,7 +47,7 @@ impl AttendService {
             let is_last = is_stopping && report.held.is_none();
             let answer = self.sessions.agent().ask(SessionEvent::Attend(Some(report))).await;
             let Some(Answer::Permit(permit_ms)) = answer else { return Ok(()) };
-            let line = serde_json::to_string(&self.standing(permit_ms))? + "\n";
+            let line = serde_json::to_string(&self.answer(permit_ms))? + "\n";
             timeout(SILENCE, writer.write_all(line.as_bytes())).await??;
             if is_last {
                 return Ok(());
@@ -55,7 +55,7 @@ impl AttendService {
         }
     }
 
-    fn standing(&self, permit_ms: u64) -> AttendAnswer {
+    fn answer(&self, permit_ms: u64) -> AttendAnswer {
         let (serves, view) = (self.sessions.usable_view().is_some(), self.sessions.agent().view());
         let (node, leader) = (view.cluster.node_name.clone(), view.cluster.leader.clone());
         let (term, revision) = (view.cluster.term, view.cluster.revision);

@@ -232,7 +232,7 @@ fn own_data(state: &ClusterState) -> impl Iterator<Item = NodeAlarm> {
     [provisional, refusal, invalid].into_iter().flatten()
 }
 
-/// Reports why this node avoids to hold the virtual addresses (PROTOCOL VA5).
+/// Reports why this node avoids holding the virtual addresses (PROTOCOL VA5).
 fn unattended(state: &ClusterState) -> Option<NodeAlarm> {
     let (reason, remedy) = match state.attend_trouble? {
         AttendTrouble::Absent => (
@@ -263,7 +263,7 @@ fn clock(state: &ClusterState) -> Option<NodeAlarm> {
     Some(Minor.alarm("clock-jumped", &state.node_name, cause, remedy))
 }
 
-/// Reports the delays because of which a node avoids to lead (PROTOCOL L10).
+/// Reports the delays because of which a node avoids leading (PROTOCOL L10).
 fn slowness(state: &ClusterState) -> impl Iterator<Item = NodeAlarm> {
     let disk = state.is_disk_slow.then(|| {
         let cause = format!(

@@ -6,7 +6,7 @@ use crate::support::agent::{Agent, PASSWORD, Settings, Ssh};
 use crate::support::cluster::{Cluster, free_address};
 use crate::support::eventually;
 use std::io::Read;
-use std::net::TcpListener;
+use std::net::{TcpListener, TcpStream};
 use std::process::Command;
 
 fn calling(managers: &[String]) -> Settings {
@@ -68,4 +68,19 @@ fn the_pauses_between_calls_grow() {
     let agent = Agent::start_with(calling(&[free_address()]));
     eventually("three attempts", || agent.log().contains("pause_s=4").then_some(()));
     assert_eq!(agent.log().matches("could not call home").count(), 3);
+}
+
+#[test]
+fn a_manager_that_hangs_up_or_does_not_answer_is_reported() {
+    let [rude, silent] = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
+    // The kernel ignores further calls while the queue of a listener is full.
+    rustix::net::listen(&silent, 0).unwrap();
+    let _waiting = TcpStream::connect(silent.local_addr().unwrap()).unwrap();
+    let agent = Agent::start_with(calling(
+        &[&rude, &silent].map(|it| it.local_addr().unwrap().to_string()),
+    ));
+    drop(rude.accept());
+    for line in ["the call has ended", "timed out"] {
+        eventually(line, || agent.log().contains(line).then_some(()));
+    }
 }

@@ -60,6 +60,15 @@ impl<S: Service> HomeCall<S> {
                 Err(error) if pause != last_pause => {
                     tracing::warn!(manager, %error, pause_s = pause.as_secs(), "could not call home, trying again")
                 }
+                Ok(()) if pause != last_pause => {
+                    let seconds = lasted().as_secs();
+                    tracing::info!(
+                        manager,
+                        seconds,
+                        pause_s = pause.as_secs(),
+                        "the call has ended"
+                    )
+                }
                 Ok(()) | Err(_) => tracing::debug!(manager, "the call has ended"),
             }
         }

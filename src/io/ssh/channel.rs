@@ -42,13 +42,7 @@ pub(super) async fn serve<S: Service>(
     let (is_shell, (end, mut ended)) = (shell.is_some(), oneshot::channel());
     let shell = shell.map(|request| ShellRequest { end: Some(end), ..request });
     let served = service.serve(Connection { shell, ..connection }).await;
-    let failure = |reason: &str| ShellEnd {
-        status: 1,
-        complaints: format!(
-            "quorate: {reason}
-"
-        ),
-    };
+    let failure = |reason: &str| ShellEnd { status: 1, complaints: format!("quorate: {reason}\n") };
     let ShellEnd { status, complaints } = ended.try_recv().unwrap_or_else(|_| match served {
         Err(SessionRefusal(reason)) => failure(&reason),
         Ok(_) if is_shell => {

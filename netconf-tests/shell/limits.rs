@@ -1,11 +1,12 @@
 //! The limits of the command line.
 
 use super::terminal::Terminal;
-use super::{cli, script};
+use super::{Logins, Outcome, cli, script};
 use crate::support::RandomNumbers;
 use crate::support::access::settings;
 use crate::support::agent::{Agent, Settings};
 use std::io::{Read, Write};
+use std::os::unix::net::UnixStream;
 use std::process::Stdio;
 
 #[test]
@@ -24,6 +25,20 @@ fn each_size_has_a_limit() {
     script(&agent, "show cluster | match \"(a{999}){999}\"").fails_with("of moderate size");
     let text = format!("#{}\n", "x".repeat(65_000)).repeat(130);
     script(&agent, &format!("configure\nload merge\n{text}")).fails_with("at most 8 MiB");
+}
+
+#[test]
+fn the_request_for_a_command_line_has_a_limit() {
+    let logins = Logins::new();
+    let agent = Agent::start_with(logins.settings());
+    // OpenSSH ends with 255 if its request is refused.
+    for (bytes, status) in [(65_536, 0), (65_537, 255)] {
+        let mut command = logins.ssh(&agent, "olga", "-T");
+        command.arg(format!("show{}cluster", " ".repeat(bytes - 11)));
+        assert_eq!(Outcome::of(command, "").status, status);
+    }
+    let mut socket = UnixStream::connect(agent.path("cli.sock")).unwrap();
+    socket.write_all(&vec![b' '; 4 << 20]).unwrap_err();
 }
 
 #[test]

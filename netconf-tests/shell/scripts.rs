@@ -3,8 +3,11 @@
 use super::{Logins, Outcome, cli, script};
 use crate::support::access::{People, settings};
 use crate::support::agent::{Agent, Settings};
+use crate::support::eventually;
 use crate::support::socket::Socket;
 use serde_json::json;
+use std::io::{Read, Write};
+use std::os::unix::net::UnixStream;
 
 /// Data of each kind, as `show configuration box | display set` prints them.
 const DATA: &str = r#"set box name "two words; \"quoted\" | \\ \n\t\u{9b}\u{202e} é"
@@ -135,7 +138,54 @@ fn compare_shows_what_a_when_or_a_choice_removes() {
     let changes =
         script(&agent, "configure; set box mode off tcp t; compare | display set; discard").ok();
     assert_eq!(changes, "delete box extra\ndelete box udp\nset box mode off\nset box tcp t\n");
+    // The commit would refuse this value, and not remove it.
+    assert_eq!(
+        script(&agent, "configure; set box extra f mode off; compare | display set; discard").ok(),
+        "set box mode off\nset box extra f\n"
+    );
     script(&agent, &format!("configure\n{changes}commit")).ok();
+}
+
+#[test]
+fn compare_shows_a_removal_only_if_no_hidden_data_can_prevent_it() {
+    let logins = Logins::new();
+    let module = "module w { namespace urn:w; prefix w; import ietf-netconf-acm { prefix n; } container top {
+        leaf open { type empty; } leaf hidden { n:default-deny-all; type empty; }
+        leaf goes { when ../open; type empty; } leaf other { when ../hidden; type empty; }
+        leaf stays { when '../open or ../hidden'; type empty; } } }";
+    std::fs::write(logins.0.path().join("w.yang"), module).unwrap();
+    let settings = Settings { modules: Some(vec!["w".to_owned()]), ..logins.settings() };
+    let mut agent =
+        Agent::stopped(settings).with_arguments(&["--yang-dir", logins.0.path().to_str().unwrap()]);
+    agent.run();
+    script(
+        &agent,
+        "configure; set top open hidden goes other stays; set nacm write-default permit; commit",
+    )
+    .ok();
+    for user in ["sam", "olga"] {
+        let changes = logins.script(
+            &agent,
+            user,
+            "configure; delete top open; compare | display set; discard",
+        );
+        assert_eq!(changes.ok(), "delete top open\ndelete top goes\n");
+    }
+}
+
+/// The line may have been `commit confirmed`.
+#[test]
+fn the_unfinished_line_of_a_killed_client_is_not_carried_out() {
+    let agent = Agent::start_with(settings());
+    for _ in 0..20 {
+        let mut socket = UnixStream::connect(agent.path("cli.sock")).unwrap();
+        socket.write_all(b"{}\nconfigure\nset box name cut\nrun show cluster\ncommit").unwrap();
+        assert!(socket.read(&mut [0; 1000]).unwrap() > 0);
+    }
+    eventually("the end of the sessions", || {
+        (script(&agent, "show sessions").ok().matches("command-line").count() == 1).then_some(())
+    });
+    assert_eq!(commands(&agent), "");
 }
 
 #[test]

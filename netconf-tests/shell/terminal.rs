@@ -1,7 +1,7 @@
 //! OpenSSH and `quorate cli` in tmux: keys go in, and the screen comes out.
 
 use super::{Logins, cli, script};
-use crate::support::access::People;
+use crate::support::access::{People, settings};
 use crate::support::agent::{Agent, Settings};
 use crate::support::{RandomNumbers, eventually};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -210,4 +210,14 @@ fn completion_offers_only_the_entries_that_the_user_may_read() {
             .contains("ethereal")
     );
     terminal.presses("C-u").types("set maze entries entry 1 target \t").ends_with("target north");
+}
+
+#[test]
+fn a_pasted_exit_that_asks_a_question_stops_the_text() {
+    let agent = Agent::start_with(settings());
+    let terminal = Terminal::open(&cli(&agent), 100, 30);
+    terminal
+        .pastes("configure\nset box name a\nexit\nset box mode on\ncommit\n")
+        .shows("was not carried out");
+    assert_eq!(script(&agent, "show configuration | match name.a").ok(), "");
 }

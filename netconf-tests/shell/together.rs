@@ -4,7 +4,7 @@ use super::terminal::Terminal;
 use super::{Logins, cli, script};
 use crate::support::access::{People, settings};
 use crate::support::agent::Agent;
-use crate::support::cluster::Cluster;
+use crate::support::cluster::{Cluster, Node};
 use crate::support::eventually;
 
 #[test]
@@ -60,8 +60,12 @@ fn a_confirmed_commit_outlasts_its_session_and_is_confirmed_on_any_member() {
         .shows("will be rolled back");
     eventually("the rollback", || (name() == "name new;\n").then_some(()));
     script(one, "configure; commit").fails_with("nothing to commit or to confirm");
+    script(one, "configure; commit confirmed").fails_with("nothing to commit or to extend");
     script(one, "configure; set box name later; commit confirmed").ok();
-    terminal.types("commit check; commit\r").shows("extended or rolled back meanwhile");
+    script(one, "configure exclusive").fails_with("`commit cancel`");
+    terminal
+        .types("commit check; commit\r")
+        .shows("meanwhile: see `run show history`. Now a commit of");
     script(one, "configure; commit cancel; set box name new; commit").ok();
     assert_eq!(name(), "name new;\n");
 }
@@ -75,6 +79,39 @@ fn a_session_goes_on_after_its_commit_was_confirmed_elsewhere() {
     terminal.types("set box name b; commit\r").shows("extended or rolled back meanwhile");
     terminal.types("commit; exit; exit\r").ends_with("status 0");
     People::at(&agent).check("root read /a:box => box{name=b}");
+}
+
+/// A second `commit` must not make a change final that was meant to need confirmation.
+#[test]
+fn a_confirmed_commit_with_an_unknown_outcome_is_not_repeated_without_its_timeout() {
+    let cluster = Cluster::start_like(3, &settings());
+    // On a busy machine, the leader can notice that it is alone before the commit.
+    let (terminal, leader) = loop {
+        let leader = &cluster.nodes[cluster.leader()];
+        let others = || cluster.nodes.iter().filter(|node| node.name != leader.name);
+        let terminal = Terminal::open(&cli(&leader.agent), 250, 40);
+        terminal.types("configure; set box name a; compare\r").shows("name a;");
+        others().for_each(Node::pause);
+        let screen = terminal.types("commit confirmed 1s\r").shows("error: ");
+        others().for_each(Node::resume);
+        if screen.contains("it is unknown whether") {
+            break (terminal, leader);
+        }
+    };
+    let screen = terminal.shows("`run request get-outcome transaction-id ID`");
+    let id = screen.split("whether transaction ").nth(1).unwrap().split(' ').next().unwrap();
+    eventually("the end of the transaction", || {
+        let outcome = script(&leader.agent, &format!("request get-outcome transaction-id {id}"));
+        // Only a later entry of the same member closes a request that has never reached the log.
+        script(&leader.agent, "request create-join-token");
+        let data = script(&leader.agent, "show configuration | match name.a");
+        (outcome.status == 0
+            && !outcome.output.contains("open")
+            && data.status == 0
+            && data.output.is_empty())
+        .then_some(())
+    });
+    terminal.types("commit\r").shows("extended or rolled back meanwhile");
 }
 
 #[test]

@@ -218,6 +218,14 @@ impl Rights {
         self.always == Some(true)
     }
 
+    /// Returns true if every instance of a node may be read. Its descendants do not count.
+    pub(crate) fn reads_each(&self, node: NodeId) -> bool {
+        std::iter::once(node).chain(self.schema.ancestors(node)).all(|id| {
+            let NodeRights { own, whole, .. } = self.on_node(Access::Read, id);
+            whole.unwrap_or(own.permits() && !self.entry_rules.contains_key(&id))
+        })
+    }
+
     /// Returns true if nothing permits any change of data.
     pub(crate) fn are_read_only(&self) -> bool {
         self.always.map_or(self.is_read_only, |permits| !permits)

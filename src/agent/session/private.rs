@@ -16,6 +16,14 @@ impl Agent {
     pub(super) fn transact(&mut self, now: Now, from: Sender, transaction: Transaction) {
         let Transaction { candidate, kind, comment, persist, awaited } = transaction;
         let has_edits = kind != TransactionKind::Cancel && !candidate.footprint().is_empty();
+        // A script that extends its commit too late must not begin an empty one.
+        if matches!(kind, TransactionKind::Confirmed { .. })
+            && !has_edits
+            && self.state.confirmed.is_none()
+        {
+            let error = fault::operation_failed("there is nothing to commit or to extend");
+            return self.answer(from.reply, Answer::Errors(vec![error]));
+        }
         let persist_id = awaited.or_else(|| self.persist_id_for(from.session, has_edits));
         let confirms = persist_id.is_some();
         // The change may cut the connection, so the confirmed commit must not end with the session.

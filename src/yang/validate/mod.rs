@@ -37,8 +37,9 @@ use super::schema::{NodeId, NodeKind, Schema};
 use super::tree::{Child, ChildRef, Container, DiffBase, Key, KeyPath, Tree};
 use crate::base::limits::{VALIDATION_ERRORS_MAX, VALIDATION_STEPS_MAX};
 use crate::base::steps::{Steps, Stopped};
+use crate::yang::xpath::ReadSet;
 use std::cell::Cell;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The validity of the tree before a change, as far as it is known.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -91,32 +92,38 @@ pub(crate) fn settle(
     settle_within(schema, before, after, is_stated, &limit)
 }
 
-/// Returns `after` without the nodes that `settle` would remove, unless it would refuse them or this takes
-/// more than `steps`. If `before` is not known to be valid, it must have no false `when`.
+/// Returns `after` without the nodes that `settle` would remove. Both trees may lack instances of nodes that
+/// are not `is_complete`, so a `when` that reads such a node removes nothing.
+///
+/// # Errors
+/// `steps` are used up.
 pub(crate) fn preview(
     schema: &Schema,
-    before: &Tree,
-    known: Before,
-    after: &Tree,
+    [before, after]: [&Tree; 2],
+    is_stated: &IsStated<'_>,
+    is_complete: &dyn Fn(NodeId) -> bool,
     steps: &Steps<'_>,
-) -> Option<Tree> {
+) -> Result<Tree, Stopped> {
     // No `when` reads the index.
     let (tree, index) = (&DiffBase::new(before), &Index::empty(before.seed));
-    let pruned = |known, after| {
-        without_false_whens(
-            schema,
-            TreeBefore { tree, known, index },
-            after,
-            &|_| Ok(false),
-            &Limit::new(steps, 1),
-        )
-        .ok()?
-        .ok()
+    let (mut settled, mut certain) = (after.clone(), BTreeMap::new());
+    let mut is_certain = |node| {
+        *certain.entry(node).or_insert_with(|| {
+            ReadSet::of_whens(schema, node).is_some_and(|it| it.nodes.into_keys().all(is_complete))
+        })
     };
-    if known == Before::Unknown && pruned(known, before)? != *before {
-        return None;
+    for set in &ValidationRules::of(schema).whens {
+        let known = TreeBefore { tree, known: Before::Valid, index };
+        let touched = touched_by(schema, set, known, &settled, steps)?;
+        let data = CheckedTree { schema, tree: &settled, index };
+        for (place, _) in check(set, data, &touched, &Limit::new(steps, 1))?.under_false_when {
+            let is_false = place.0.last().is_some_and(|(node, _)| is_certain(*node));
+            if is_false && before.has(&place) && !is_stated(&place)? {
+                remove(schema, &mut settled.root, &place.0);
+            }
+        }
     }
-    pruned(Before::Valid, after)
+    Ok(settled)
 }
 
 /// Does the same as `settle`, but with the limits in `limit`.

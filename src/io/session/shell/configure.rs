@@ -80,8 +80,12 @@ impl ShellSession<'_> {
     }
 
     pub(super) async fn configure(&mut self, is_exclusive: bool) -> ShellResult {
-        self.begin("edit-config").await?;
+        let (view, _) = self.begin("edit-config").await?;
         if is_exclusive {
+            let pending = view.cluster.confirmed.as_ref();
+            if let Some(pending) = pending.filter(|it| it.owner.session != self.key.id) {
+                return Err(ShellFault::new(pending_text(pending)).into());
+            }
             self.request(Request::Lock { target: Datastore::Running }).await?;
         }
         let (candidate, level) = Default::default();
@@ -102,8 +106,12 @@ impl ShellSession<'_> {
                 );
             }
             let answer = self.console.read_line("Discard the changes? [yes/no] ", false).await?;
-            if !matches!(answer, Typed::Line(word) if matches!(word.trim(), "y" | "yes")) {
-                return Ok(());
+            let Typed::Line(word) = answer else { return Ok(()) };
+            match word.trim() {
+                "y" | "yes" => {}
+                "n" | "no" => return Ok(()),
+                // The error stops pasted text, whose next line was taken for the answer.
+                _ => return Err(ShellFault::new("the answer must be yes or no").into()),
             }
         }
         self.discard()?;
@@ -303,8 +311,7 @@ impl ShellSession<'_> {
             TransactionKind::Confirmed { timeout_s } => {
                 let at = WallTime(clock::wall().0.saturating_add(u64::from(timeout_s) * 1000))
                     .date_and_time();
-                self.console
-                    .print(&format!("All that is not confirmed will be rolled back at {at}."));
+                self.console.print(&format!("Unconfirmed changes will be rolled back at {at}."));
                 self.console.print("To confirm it, enter `commit` here or on any other member.");
             }
             TransactionKind::Commit if value("confirms").is_some() => {
@@ -312,7 +319,7 @@ impl ShellSession<'_> {
             }
             TransactionKind::Commit if revision.is_some() => {}
             TransactionKind::Commit if has_edits => {
-                self.console.print("The configuration is like this already.")
+                self.console.print("The changes have no effect.")
             }
             // A script that confirms too late must not succeed.
             TransactionKind::Commit => {
@@ -341,9 +348,11 @@ impl ShellSession<'_> {
                 "{} (`run request get-outcome transaction-id ID`). If it was, `discard` the changes here before you go on",
                 error.message
             ),
-            _ if error.message.starts_with(UNKNOWN_PERSIST_ID) => {
+            (_, pending) if error.message.starts_with(UNKNOWN_PERSIST_ID) => {
                 self.awaited = None;
-                TOO_LATE.to_owned()
+                pending.map_or(TOO_LATE.to_owned(), |it| {
+                    format!("{TOO_LATE}. Now {}", pending_text(&it))
+                })
             }
             _ => return error,
         };

@@ -10,6 +10,7 @@ use crate::shell::pipes::Pipes;
 use crate::shell::show::Lines;
 use crate::shell::words::printable;
 use std::collections::VecDeque;
+use std::io;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::task::yield_now;
@@ -23,7 +24,7 @@ const TURN_BYTES: usize = 8 << 10;
 
 const CTRL_C: u8 = 3;
 
-/// The sequences that switch on and off that a terminal marks pasted text.
+/// The sequences that enable and disable bracketed paste.
 const PASTE_MARKS_ON: &str = "\x1b[?2004h";
 const PASTE_MARKS_OFF: &str = "\x1b[?2004l";
 
@@ -107,6 +108,14 @@ impl<'a> Console<'a> {
         let mut buffer = Vec::with_capacity(READ_BYTES);
         self.has_ended = self.reader.read_buf(&mut buffer).await? == 0;
         self.input.extend(buffer);
+        // The input of a killed client may be cut. Only an empty write tells at once whether a local one
+        // is still there. SSH has different messages for the two cases.
+        if self.has_ended
+            && let Err(error) = self.writer.write(&[]).await
+            && error.kind() == io::ErrorKind::BrokenPipe
+        {
+            return Err(error.into());
+        }
         Ok(())
     }
 

@@ -23,7 +23,7 @@ use crate::shell::request::{operation_of, output_lines};
 use crate::shell::show::{Lines, data_lines};
 use crate::yang::path_text;
 use crate::yang::tree::{Container, Tree};
-use crate::yang::validate::{Before, preview};
+use crate::yang::validate::preview;
 use crate::yang::xpath::RetrievalMode;
 use std::sync::Arc;
 
@@ -127,9 +127,11 @@ impl ShellSession<'_> {
         };
         let compare = move || {
             // A `when` sees only readable data here, so that its result reveals no other data.
-            let known = if base == *candidate.base() { Before::Valid } else { Before::Unknown };
+            let is_complete = |node| rights.as_ref().is_none_or(|it| it.reads_each(node));
+            let is_stated = |path: &_| Ok(candidate.stated().has(path));
             let steps = Steps::only(SHELL_PREVIEW_STEPS_MAX);
-            let new = preview(&schema, &base, known, &new, &steps).unwrap_or(new);
+            let new =
+                preview(&schema, [&base, &new], &is_stated, &is_complete, &steps).unwrap_or(new);
             change_lines(&schema, changes(&schema, &old, &new), format)
         };
         Ok(self.sessions.work(self.access.client(), compare).await)

@@ -8,6 +8,7 @@ use crate::support::socket::Socket;
 use serde_json::json;
 use std::io::{Read, Write};
 use std::os::unix::net::UnixStream;
+use std::process::Stdio;
 
 /// Data of each kind, as `show configuration box | display set` prints them.
 const DATA: &str = r#"set box name "two words; \"quoted\" | \\ \n\t\u{9b}\u{202e} é"
@@ -152,25 +153,33 @@ fn compare_shows_a_removal_only_if_no_hidden_data_can_prevent_it() {
     let module = "module w { namespace urn:w; prefix w; import ietf-netconf-acm { prefix n; } container top {
         leaf open { type empty; } leaf hidden { n:default-deny-all; type empty; }
         leaf goes { when ../open; type empty; } leaf other { when ../hidden; type empty; }
-        leaf stays { when '../open or ../hidden'; type empty; } } }";
+        leaf stays { when '../open or ../hidden'; type empty; }
+        leaf first { when '../open and not(../hidden)'; type empty; } leaf second { when '../open or not(../first)'; type empty; }
+        list row { key k; leaf k { n:default-deny-all; type string; } leaf v { type empty; } }
+        leaf keyed { when '../open or ../row/v'; type empty; }
+        leaf target { type instance-identifier; } leaf pointing { when '../open and deref(../target)'; type empty; } } }";
     std::fs::write(logins.0.path().join("w.yang"), module).unwrap();
     let settings = Settings { modules: Some(vec!["w".to_owned()]), ..logins.settings() };
     let mut agent =
         Agent::stopped(settings).with_arguments(&["--yang-dir", logins.0.path().to_str().unwrap()]);
     agent.run();
-    script(
-        &agent,
-        "configure; set top open hidden goes other stays; set nacm write-default permit; commit",
-    )
-    .ok();
-    for user in ["sam", "olga"] {
-        let changes = logins.script(
-            &agent,
-            user,
-            "configure; delete top open; compare | display set; discard",
-        );
-        assert_eq!(changes.ok(), "delete top open\ndelete top goes\n");
-    }
+    let data = "open hidden goes other stays second keyed target /w:top/other pointing row a v";
+    script(&agent, &format!("configure; set top {data}; set nacm write-default permit; commit"))
+        .ok();
+    let lines = "configure; delete top open; compare | display set; discard";
+    assert_eq!(
+        logins.script(&agent, "sam", lines).ok(),
+        "delete top open
+delete top goes
+"
+    );
+    assert_eq!(
+        logins.script(&agent, "olga", lines).ok(),
+        "delete top open
+delete top goes
+delete top pointing
+"
+    );
 }
 
 /// The line may have been `commit confirmed`.
@@ -182,6 +191,12 @@ fn the_unfinished_line_of_a_killed_client_is_not_carried_out() {
         socket.write_all(b"{}\nconfigure\nset box name cut\nrun show cluster\ncommit").unwrap();
         assert!(socket.read(&mut [0; 1000]).unwrap() > 0);
     }
+    // OpenSSH only closes the pipes of a forced command.
+    let mut forced =
+        cli(&agent).arg("--forced").stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+    drop(forced.stdout.take());
+    forced.stdin.take().unwrap().write_all(b"configure\nset box name cut\ncommit").unwrap();
+    assert!(!forced.wait().unwrap().success());
     eventually("the end of the sessions", || {
         (script(&agent, "show sessions").ok().matches("command-line").count() == 1).then_some(())
     });

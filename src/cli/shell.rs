@@ -5,6 +5,7 @@ use crate::io::service::{ShellEnd, ShellRequest};
 use crate::shell::keys::ScreenSize;
 use anyhow::Context;
 use clap::Args;
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::termios::{OptionalActions, Termios, isatty, tcgetattr, tcgetwinsize, tcsetattr};
 use std::io::{self, Read, Write};
 use std::net::Shutdown;
@@ -84,7 +85,8 @@ impl ShellArguments {
         // This thread is not joined, because it may wait for input for ever.
         thread::spawn(move || {
             drop(super::netconf::copy(&mut io::stdin(), &mut to_agent));
-            drop(to_agent.shutdown(Shutdown::Write));
+            // The input of a client that was killed behind OpenSSH may be cut, and must not be carried out.
+            drop(to_agent.shutdown(if has_reader() { Shutdown::Write } else { Shutdown::Both }));
         });
         let trailer = copy_output(socket);
         drop(terminal);
@@ -118,6 +120,11 @@ fn report_new_sizes(mut socket: UnixStream) -> io::Result<()> {
         {}
     });
     Ok(())
+}
+
+/// Returns false if the other end of standard output is closed.
+fn has_reader() -> bool {
+    poll(&mut [PollFd::new(&io::stdout(), PollFlags::empty())], Some(&Timespec::default())) != Ok(1)
 }
 
 /// Copies the output of the agent up to its zero byte, and returns the bytes after it.

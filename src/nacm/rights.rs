@@ -7,7 +7,8 @@ use crate::base::identity::Identity;
 use crate::base::steps::{Steps, Stopped};
 use crate::yang::schema::{ModuleId, NacmExtension, NodeId, NodeKind, Schema, SchemaNode};
 use crate::yang::tree::{Container, Text};
-use std::collections::BTreeMap;
+use crate::yang::xpath::ReadSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// The number of computing steps to compile a rule.
@@ -218,12 +219,28 @@ impl Rights {
         self.always == Some(true)
     }
 
-    /// Returns true if every instance of a node may be read. Its descendants do not count.
-    pub(crate) fn reads_each(&self, node: NodeId) -> bool {
-        std::iter::once(node).chain(self.schema.ancestors(node)).all(|id| {
+    /// Returns true if all data may be read that decide whether a `when` removes a node. Such data can
+    /// depend on a `when` themselves, and a list entry is hidden if one of its keys is.
+    pub(crate) fn reads_whens_of(&self, node: NodeId) -> bool {
+        let (mut pending, mut seen) = (vec![node], BTreeSet::new());
+        while let Some(id) = pending.pop().filter(|_| !self.are_unlimited()) {
             let NodeRights { own, whole, .. } = self.on_node(Access::Read, id);
-            whole.unwrap_or(own.permits() && !self.entry_rules.contains_key(&id))
-        })
+            let is_readable = whole.unwrap_or(own.permits() && !self.entry_rules.contains_key(&id));
+            let Some(reads) = ReadSet::of_whens(&self.schema, id).filter(|_| is_readable) else {
+                return false;
+            };
+            let node = self.schema.node(id);
+            let keys = node.list().into_iter().flat_map(|list| list.keys.iter().copied());
+            pending.extend(
+                reads
+                    .nodes
+                    .into_keys()
+                    .chain(node.parent)
+                    .chain(keys)
+                    .filter(|it| seen.insert(*it)),
+            );
+        }
+        true
     }
 
     /// Returns true if nothing permits any change of data.

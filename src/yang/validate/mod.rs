@@ -37,7 +37,6 @@ use super::schema::{NodeId, NodeKind, Schema};
 use super::tree::{Child, ChildRef, Container, DiffBase, Key, KeyPath, Tree};
 use crate::base::limits::{VALIDATION_ERRORS_MAX, VALIDATION_STEPS_MAX};
 use crate::base::steps::{Steps, Stopped};
-use crate::yang::xpath::ReadSet;
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -92,8 +91,8 @@ pub(crate) fn settle(
     settle_within(schema, before, after, is_stated, &limit)
 }
 
-/// Returns `after` without the nodes that `settle` would remove. Both trees may lack instances of nodes that
-/// are not `is_complete`, so a `when` that reads such a node removes nothing.
+/// Returns `after` without the nodes that `settle` would remove. The trees may lack data, so it removes
+/// only nodes for which `is_decided` says that they have all data for the `when`.
 ///
 /// # Errors
 /// `steps` are used up.
@@ -101,23 +100,20 @@ pub(crate) fn preview(
     schema: &Schema,
     [before, after]: [&Tree; 2],
     is_stated: &IsStated<'_>,
-    is_complete: &dyn Fn(NodeId) -> bool,
+    is_decided: &dyn Fn(NodeId) -> bool,
     steps: &Steps<'_>,
 ) -> Result<Tree, Stopped> {
     // No `when` reads the index.
     let (tree, index) = (&DiffBase::new(before), &Index::empty(before.seed));
-    let (mut settled, mut certain) = (after.clone(), BTreeMap::new());
-    let mut is_certain = |node| {
-        *certain.entry(node).or_insert_with(|| {
-            ReadSet::of_whens(schema, node).is_some_and(|it| it.nodes.into_keys().all(is_complete))
-        })
-    };
+    let (mut settled, mut decided) = (after.clone(), BTreeMap::new());
     for set in &ValidationRules::of(schema).whens {
         let known = TreeBefore { tree, known: Before::Valid, index };
         let touched = touched_by(schema, set, known, &settled, steps)?;
         let data = CheckedTree { schema, tree: &settled, index };
         for (place, _) in check(set, data, &touched, &Limit::new(steps, 1))?.under_false_when {
-            let is_false = place.0.last().is_some_and(|(node, _)| is_certain(*node));
+            let is_false = place.0.last().is_some_and(|(node, _)| {
+                *decided.entry(*node).or_insert_with(|| is_decided(*node))
+            });
             if is_false && before.has(&place) && !is_stated(&place)? {
                 remove(schema, &mut settled.root, &place.0);
             }

@@ -127,11 +127,11 @@ impl ShellSession<'_> {
         };
         let compare = move || {
             // A `when` sees only readable data here, so that its result reveals no other data.
-            let is_complete = |node| rights.as_ref().is_none_or(|it| it.reads_each(node));
+            let is_decided = |node| rights.as_ref().is_none_or(|it| it.reads_whens_of(node));
             let is_stated = |path: &_| Ok(candidate.stated().has(path));
             let steps = Steps::only(SHELL_PREVIEW_STEPS_MAX);
             let new =
-                preview(&schema, [&base, &new], &is_stated, &is_complete, &steps).unwrap_or(new);
+                preview(&schema, [&base, &new], &is_stated, &is_decided, &steps).unwrap_or(new);
             change_lines(&schema, changes(&schema, &old, &new), format)
         };
         Ok(self.sessions.work(self.access.client(), compare).await)

@@ -7,13 +7,12 @@ use crate::support::cluster::Cluster;
 use crate::support::eventually;
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs;
-use std::io::Read;
-use std::io::{BufRead, BufReader, Write};
+use std::io::{BufRead, BufReader, Read, Write};
 use std::os::unix::fs::PermissionsExt;
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command};
-use std::time::{Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 const ATTENDED: &str = "[cluster]\nattended = true\n";
 
@@ -158,6 +157,10 @@ impl Site {
             eventually("a healthy cluster", || (node.status_text().0 == 0).then_some(()));
         }
         let (node, _) = self.holder(None);
+        if matches!(loss, Loss::Handover) {
+            // A new leader keeps its role and the address for a moment, also if it is asked to hand over.
+            std::thread::sleep(Duration::from_secs(1));
+        }
         let began = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs_f64();
         let (member, attend) = (&mut self.cluster.nodes[node], &self.attends[node]);
         match loss {

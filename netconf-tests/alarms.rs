@@ -74,12 +74,9 @@ fn an_alarm_is_told_and_logged_when_it_is_raised_and_cleared() {
     socket.accept("commit");
     let flags = [raised, root.notification()].map(|it| it.content.child("cleared").text.clone());
     assert_eq!(flags, ["false", "true"]);
-    let log = agent.log();
-    assert!(
-        log.contains("WARN alarm raised id=\"participant-failed\"")
-            && log.contains("INFO alarm cleared"),
-        "{log}"
-    );
+    for line in ["WARN alarm raised id=\"participant-failed\"", "INFO alarm cleared"] {
+        eventually(line, || agent.log().contains(line).then_some(()));
+    }
 }
 
 #[test]

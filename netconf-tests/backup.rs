@@ -1,6 +1,6 @@
 //! `quorate backup`, `quorate restore`, and `quorate verify` with a backup.
 
-use crate::support::agent::{Agent, Settings};
+use crate::support::agent::{Agent, Settings, program};
 use crate::support::cluster::Cluster;
 use crate::support::routes::{read_ids, routes};
 use crate::support::socket::command;
@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
-use std::process::Output;
+use std::process::{Command, Output};
 
 /// Makes a backup of a running agent. Returns the file, and the output of the command.
 #[track_caller]
@@ -98,6 +98,26 @@ fn a_damaged_backup_is_neither_sound_nor_restored() {
     check(&new.verify(&file, &[]), 1, "the backup is damaged or incomplete");
     check(&new.restore(&file, &[]), 1, "the backup is damaged or incomplete");
     assert!(!new.path("data").exists());
+}
+
+#[test]
+fn an_interrupted_backup_leaves_no_file_with_its_name() {
+    let agent = Agent::start();
+    agent.session().edit("running", &routes([1])).ok();
+    let directory = agent.path("backups");
+    fs::create_dir(&directory).unwrap();
+    let file = directory.join("nightly");
+    // A command that fails removes its file. One that is killed cannot.
+    for (fault, files) in [("error=ENOSPC", 0), ("signal=KILL", 1)] {
+        let mut strace = Command::new("strace");
+        strace.args(["-f", "-o", "/dev/null", "-e", &format!("inject=fdatasync:{fault}")]);
+        strace.arg(program()).arg("backup").arg(&file).arg("--socket").arg(agent.socket());
+        assert!(!strace.output().unwrap().status.success());
+        assert!(!file.exists(), "{fault}");
+        assert_eq!(fs::read_dir(&directory).unwrap().count(), files, "{fault}");
+    }
+    assert_eq!(command(&agent, &["backup", file.to_str().unwrap()]).0, 0);
+    check(&agent.verify(&file, &[]), 0, "No problems found.");
 }
 
 #[test]

@@ -3,6 +3,7 @@
 use super::former;
 use crate::io::disk::backup::BackupWriter;
 use crate::io::disk::read_only::ReadOnlyDisk;
+use crate::io::random;
 use crate::storage::{IDENTITY_FILE, MemberIdentity, empty_log, snapshot_index, verify};
 use anyhow::Context;
 use std::fs::{self, File};
@@ -13,21 +14,25 @@ use std::path::Path;
 /// The number of times that the files are listed. The agent can replace a snapshot in between.
 const ATTEMPTS: usize = 5;
 
-/// Writes a backup of this data directory to a new file, and reads it back.
+/// Writes a backup of this data directory to a new file, and reads it back. The file gets its name last,
+/// so that nobody takes an incomplete file for a backup.
 ///
 /// # Errors
-/// If the file exists, or if something cannot be read or written. Then no backup is left.
+/// If the file exists, or if something cannot be read or written. Then no incomplete file is left.
 pub(crate) fn write_backup(directory: &Path, target: &Path) -> anyhow::Result<()> {
     let opened = (0..ATTEMPTS).map(|_| open_files(directory)).find(Result::is_ok);
     let files = opened.unwrap_or_else(|| open_files(directory));
     let files =
         files.with_context(|| format!("cannot read the data directory {}", directory.display()))?;
     let cannot_write = || format!("cannot write {}", target.display());
-    let file = File::options().write(true).create_new(true).mode(0o600).open(target);
-    let written = copy(files, file.with_context(cannot_write)?, target);
+    let mut part = target.as_os_str().to_owned();
+    part.push(format!(".{:x}.part", random::number()?));
+    let file = File::options().write(true).create_new(true).mode(0o600).open(&part);
+    let written = copy(files, file.with_context(cannot_write)?, part.as_ref())
+        .and_then(|()| rename_durably(part.as_ref(), target));
     if written.is_err() {
         // The first error says more.
-        fs::remove_file(target).ok();
+        fs::remove_file(part).ok();
     }
     written.with_context(cannot_write)
 }
@@ -56,7 +61,6 @@ fn copy(files: Vec<(String, File)>, out: File, target: &Path) -> anyhow::Result<
     let (name, log) = empty_log(1);
     writer.add(&name, u64::try_from(log.len())?, log.as_slice())?;
     writer.finish()?;
-    File::open(std::path::absolute(target)?.parent().unwrap_or(target))?.sync_all()?;
     let backup = ReadOnlyDisk::open(target)?;
     MemberIdentity::read(&backup)?;
     anyhow::ensure!(
@@ -64,4 +68,12 @@ fn copy(files: Vec<(String, File)>, out: File, target: &Path) -> anyhow::Result<
         "the snapshot of the agent is damaged"
     );
     Ok(())
+}
+
+fn rename_durably(part: &Path, target: &Path) -> anyhow::Result<()> {
+    let directory = File::open(std::path::absolute(target)?.parent().unwrap_or(target))?;
+    // NFS cannot refuse this in the rename itself, and FAT has no hard links.
+    anyhow::ensure!(target.symlink_metadata().is_err(), "it exists already");
+    fs::rename(part, target)?;
+    Ok(directory.sync_all()?)
 }

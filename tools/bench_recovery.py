@@ -9,8 +9,8 @@ from bench_members import COMMAND_TIMEOUT_S, Nodes
 from bench_rows import Failed, Rows
 
 TAKEOVER_ENTRIES, BACKUP_ENTRIES, BACKUPS = 100_000, 1_000_000, 5
-# The time for the snapshots that follow the load, and the time in which the usual writes are measured.
-REST_S, USUAL_S = 10, 5
+# The time for the snapshots that follow the load, and for the deletions that follow a backup.
+REST_S, CLEAN_UP_S = 10, 1
 
 
 class RecoveryBench(Rows):
@@ -44,26 +44,32 @@ class RecoveryBench(Rows):
         self.row(TAKEOVER_ENTRIES, "takeover, until the first write", time.monotonic() - began, "s", 3)
 
     def backup(self, nodes):
-        """Compares the writes during each backup with those before the first one."""
-        leader, times = nodes.leader(), []
+        """Compares the writes during each backup with those in an equally long pause after it."""
+        leader, times, pauses = nodes.leader(), [], []
         time.sleep(REST_S)
         with Trace(self.options, [leader], BACKUP_ENTRIES) as trace:
-            time.sleep(USUAL_S)
             for number in range(BACKUPS):
                 began = time.monotonic()
                 done = run(leader, "backup", leader.directory / f"backup-{number}")
                 if done.returncode != 0:
                     raise Failed(done.stderr)
-                times.append((began, time.monotonic()))
+                ended = time.monotonic()
+                time.sleep(CLEAN_UP_S + ended - began)
+                times.append((began, ended))
+                pauses.append((ended + CLEAN_UP_S, time.monotonic()))
 
         def durations(spans):
             return sorted(1e3 * (ended - began) for _, began, ended, _ in trace.writes
                           if any(since <= began < until for since, until in spans))
 
-        during, usual = durations(times), durations([(0, times[0][0])])
+        during, usual = durations(times), durations(pauses)
+        limit = 1.5 * p99(usual)
         self.row(BACKUP_ENTRIES, "backup, median", statistics.median(it[1] - it[0] for it in times), "s")
-        self.row(BACKUP_ENTRIES, "writes during a backup, p99", p99(during), "ms", 1.5 * p99(usual),
-                 note=f"longest {during[-1]:.1f} ms; usually p99 {p99(usual):.2f} ms, longest {usual[-1]:.1f} ms")
+        self.row(BACKUP_ENTRIES, "writes during a backup, p99", p99(during), "ms", limit,
+                 note=f"usually {p99(usual):.2f} ms")
+        for name, writes in (("during a backup", during), ("without a backup", usual)):
+            self.row(BACKUP_ENTRIES, f"longest write {name}", writes[-1], "ms",
+                     note=f"{sum(it > limit for it in writes)} of {len(writes)} above {limit:.1f} ms")
 
 
 def p99(ascending):

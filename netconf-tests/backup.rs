@@ -2,13 +2,14 @@
 
 use crate::support::agent::{Agent, Settings, program};
 use crate::support::cluster::Cluster;
+use crate::support::eventually;
 use crate::support::routes::{read_ids, routes};
 use crate::support::socket::command;
 use std::collections::BTreeSet;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
-use std::path::PathBuf;
-use std::process::{Command, Output};
+use std::path::{Path, PathBuf};
+use std::process::{Command, Output, Stdio};
 
 /// Makes a backup of a running agent. Returns the file, and the output of the command.
 #[track_caller]
@@ -100,24 +101,48 @@ fn a_damaged_backup_is_neither_sound_nor_restored() {
     assert!(!new.path("data").exists());
 }
 
+/// Prepares a backup in which strace injects this fault.
+fn disturbed_backup(agent: &Agent, file: &Path, fault: &str) -> Command {
+    let mut strace = Command::new("strace");
+    strace.args(["-f", "-o", "/dev/null", "-e", &format!("inject={fault}")]);
+    strace.arg(program()).arg("backup").arg(file).arg("--socket").arg(agent.socket());
+    strace
+}
+
 #[test]
 fn an_interrupted_backup_leaves_no_file_with_its_name() {
     let agent = Agent::start();
     agent.session().edit("running", &routes([1])).ok();
     let directory = agent.path("backups");
     fs::create_dir(&directory).unwrap();
-    let file = directory.join("nightly");
+    let file = directory.join("n".repeat(255));
     // A command that fails removes its file. One that is killed cannot.
-    for (fault, files) in [("error=ENOSPC", 0), ("signal=KILL", 1)] {
-        let mut strace = Command::new("strace");
-        strace.args(["-f", "-o", "/dev/null", "-e", &format!("inject=fdatasync:{fault}")]);
-        strace.arg(program()).arg("backup").arg(&file).arg("--socket").arg(agent.socket());
-        assert!(!strace.output().unwrap().status.success());
+    for (fault, files) in
+        [("fdatasync:error=ENOSPC", 0), ("fsync:error=EIO:when=2", 0), ("fdatasync:signal=KILL", 1)]
+    {
+        assert!(!disturbed_backup(&agent, &file, fault).output().unwrap().status.success());
         assert!(!file.exists(), "{fault}");
         assert_eq!(fs::read_dir(&directory).unwrap().count(), files, "{fault}");
     }
-    assert_eq!(command(&agent, &["backup", file.to_str().unwrap()]).0, 0);
+    let like_nfs = disturbed_backup(&agent, &file, "renameat2:error=EINVAL:when=1").output();
+    check(&like_nfs.unwrap(), 0, "Wrote");
     check(&agent.verify(&file, &[]), 0, "No problems found.");
+}
+
+#[test]
+fn a_backup_does_not_replace_a_file_that_appears_meanwhile() {
+    let agent = Agent::start();
+    agent.session().edit("running", &routes([1])).ok();
+    let directory = agent.path("backups");
+    fs::create_dir(&directory).unwrap();
+    let file = directory.join("nightly");
+    let mut slow = disturbed_backup(&agent, &file, "/rename:delay_enter=3000000");
+    let slow = slow.stderr(Stdio::piped()).spawn().unwrap();
+    eventually("the backup has begun", || fs::read_dir(&directory).unwrap().next()?.ok());
+    fs::write(&file, "precious").unwrap();
+    check(&slow.wait_with_output().unwrap(), 1, "File exists");
+    assert_eq!(fs::read_to_string(&file).unwrap(), "precious");
+    assert_eq!(fs::read_dir(&directory).unwrap().count(), 1);
 }
 
 #[test]

@@ -6,6 +6,8 @@ use crate::io::disk::read_only::ReadOnlyDisk;
 use crate::io::random;
 use crate::storage::{IDENTITY_FILE, MemberIdentity, empty_log, snapshot_index, verify};
 use anyhow::Context;
+use rustix::fs::{CWD, RenameFlags, renameat_with};
+use rustix::io::Errno;
 use std::fs::{self, File};
 use std::io;
 use std::os::unix::fs::OpenOptionsExt;
@@ -18,18 +20,17 @@ const ATTEMPTS: usize = 5;
 /// so that nobody takes an incomplete file for a backup.
 ///
 /// # Errors
-/// If the file exists, or if something cannot be read or written. Then no incomplete file is left.
+/// If the file exists, or if something cannot be read or written. Then no backup is left.
 pub(crate) fn write_backup(directory: &Path, target: &Path) -> anyhow::Result<()> {
     let opened = (0..ATTEMPTS).map(|_| open_files(directory)).find(Result::is_ok);
     let files = opened.unwrap_or_else(|| open_files(directory));
     let files =
         files.with_context(|| format!("cannot read the data directory {}", directory.display()))?;
     let cannot_write = || format!("cannot write {}", target.display());
-    let mut part = target.as_os_str().to_owned();
-    part.push(format!(".{:x}.part", random::number()?));
+    let part = target.with_file_name(format!("quorate-backup-{:x}.part", random::number()?));
     let file = File::options().write(true).create_new(true).mode(0o600).open(&part);
-    let written = copy(files, file.with_context(cannot_write)?, part.as_ref())
-        .and_then(|()| rename_durably(part.as_ref(), target));
+    let written = copy(files, file.with_context(cannot_write)?, &part)
+        .and_then(|()| Ok(rename_durably(&part, target)?));
     if written.is_err() {
         // The first error says more.
         fs::remove_file(part).ok();
@@ -53,7 +54,7 @@ fn open_files(directory: &Path) -> io::Result<Vec<(String, File)>> {
         .collect()
 }
 
-fn copy(files: Vec<(String, File)>, out: File, target: &Path) -> anyhow::Result<()> {
+fn copy(files: Vec<(String, File)>, out: File, path: &Path) -> anyhow::Result<()> {
     let mut writer = BackupWriter::begin(out)?;
     for (name, file) in files {
         writer.add(&name, file.metadata()?.len(), file)?;
@@ -61,7 +62,7 @@ fn copy(files: Vec<(String, File)>, out: File, target: &Path) -> anyhow::Result<
     let (name, log) = empty_log(1);
     writer.add(&name, u64::try_from(log.len())?, log.as_slice())?;
     writer.finish()?;
-    let backup = ReadOnlyDisk::open(target)?;
+    let backup = ReadOnlyDisk::open(path)?;
     MemberIdentity::read(&backup)?;
     anyhow::ensure!(
         verify(&backup)?.raft.snapshot.is_some(),
@@ -70,10 +71,14 @@ fn copy(files: Vec<(String, File)>, out: File, target: &Path) -> anyhow::Result<
     Ok(())
 }
 
-fn rename_durably(part: &Path, target: &Path) -> anyhow::Result<()> {
+fn rename_durably(part: &Path, target: &Path) -> io::Result<()> {
     let directory = File::open(std::path::absolute(target)?.parent().unwrap_or(target))?;
-    // NFS cannot refuse this in the rename itself, and FAT has no hard links.
-    anyhow::ensure!(target.symlink_metadata().is_err(), "it exists already");
-    fs::rename(part, target)?;
-    Ok(directory.sync_all()?)
+    match renameat_with(CWD, part, CWD, target, RenameFlags::NOREPLACE) {
+        // Some file systems do not know the flag, for example NFS.
+        Err(Errno::INVAL | Errno::NOSYS) if target.symlink_metadata().is_err() => {
+            fs::rename(part, target)?
+        }
+        renamed => renamed?,
+    }
+    directory.sync_all().inspect_err(|_| drop(fs::remove_file(target)))
 }

@@ -192,11 +192,13 @@ fn the_unfinished_line_of_a_killed_client_is_not_carried_out() {
         assert!(socket.read(&mut [0; 1000]).unwrap() > 0);
     }
     // OpenSSH only closes the pipes of a forced command.
-    let mut forced =
-        cli(&agent).arg("--forced").stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+    let mut forced = cli(&agent);
+    forced.arg("--forced").stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    let mut forced = forced.spawn().unwrap();
     drop(forced.stdout.take());
     forced.stdin.take().unwrap().write_all(b"configure\nset box name cut\ncommit").unwrap();
-    assert!(!forced.wait().unwrap().success());
+    let ended = forced.wait_with_output().unwrap();
+    assert!(!ended.status.success() && ended.stderr.is_empty(), "{ended:?}");
     eventually("the end of the sessions", || {
         (script(&agent, "show sessions").ok().matches("command-line").count() == 1).then_some(())
     });

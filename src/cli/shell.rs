@@ -94,6 +94,8 @@ impl ShellArguments {
             Err(error) if error.kind() == io::ErrorKind::BrokenPipe => {
                 return Ok(ExitCode::FAILURE);
             }
+            // The thread above has ended the session, not the agent.
+            Ok(trailer) if trailer.is_empty() && !has_reader() => return Ok(ExitCode::FAILURE),
             other => other.context("cannot write to standard output")?,
         };
         let ended: Option<ShellEnd> = serde_json::from_slice(&trailer).ok();

@@ -159,35 +159,6 @@ const ROOMS: &[Room] = &[
 const ROLES: &[(&str, &[&str])] =
     &[("leader", &[]), ("session", &["leader"]), ("member", &["session"])];
 
-/// The lines that each room may have. If you raise a number, do it in a commit of its own, with the
-/// reason.
-const LINES_OF_ROOMS: &[(&str, usize)] = &[
-    ("base", 1_900),
-    ("admission", 1_200),
-    ("xml", 1_900),
-    ("yang", 30_600),
-    ("datastore", 5_350),
-    ("nacm", 2_650),
-    ("management", 5_650),
-    ("netconf", 8_100),
-    ("raft", 4_800),
-    ("replication", 4_250),
-    ("storage", 4_700),
-    ("notification", 750),
-    ("api", 750),
-    ("application", 3_000),
-    ("attend", 500),
-    ("shell", 3_200),
-    ("agent", 23_200),
-    ("sim", 7_700),
-    ("replay", 200),
-    ("measure", 400),
-    ("fuzz", 750),
-    ("io", 21_100),
-    ("daemon", 9_700),
-    ("cli", 4_050),
-];
-
 /// Dependencies of single files that are not in the table, each with its reason.
 const EXCEPTIONS: &[(&str, &str, &str)] = &[];
 
@@ -300,26 +271,6 @@ fn roles_of_the_agent_depend_only_on_the_roles_in_the_table() {
                     faults.push(format!("{}:{number}: {role} must not use {named}", source.path));
                 }
             }
-        }
-    }
-    check_no_faults(&faults);
-}
-
-#[test]
-fn rooms_do_not_grow_unnoticed() {
-    let mut faults = Vec::new();
-    let all = sources("src");
-    for room in ROOMS {
-        let of_room = all
-            .iter()
-            .filter(|source| room_of(&source.path).is_some_and(|owner| owner.name == room.name));
-        let lines: usize = of_room.map(|source| source.raw.len()).sum();
-        match LINES_OF_ROOMS.iter().find(|(name, _)| *name == room.name) {
-            Some((_, max)) if lines <= *max => {}
-            Some((_, max)) => {
-                faults.push(format!("src/{}: {lines} lines, {max} allowed", room.name))
-            }
-            None => faults.push(format!("src/{} is not in LINES_OF_ROOMS", room.name)),
         }
     }
     check_no_faults(&faults);

@@ -10,6 +10,7 @@ pub(crate) mod policy;
 pub(crate) mod rules;
 pub(crate) mod steps;
 pub(crate) mod table;
+pub(crate) mod text;
 pub(crate) mod time;
 pub(crate) mod timing;
 pub(crate) mod token;

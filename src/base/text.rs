@@ -17,8 +17,12 @@ const WINDOWS: &str = "€\u{81}‚ƒ„…†‡ˆ‰Š‹Œ\u{8d}Ž\u{8f}\u{90
 /// are not valid UTF-8 count as Latin-1, with the additions of Windows.
 pub(crate) fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, NotText> {
     let text = match bytes {
-        [0xff, 0xfe, rest @ ..] | rest @ [1.., 0, ..] => utf16(rest, u16::from_le_bytes)?.into(),
-        [0xfe, 0xff, rest @ ..] | rest @ [0, 1.., ..] => utf16(rest, u16::from_be_bytes)?.into(),
+        [0xff, 0xfe, rest @ ..] | rest @ [1..=255, 0, ..] => {
+            utf16(rest, u16::from_le_bytes)?.into()
+        }
+        [0xfe, 0xff, rest @ ..] | rest @ [0, 1..=255, ..] => {
+            utf16(rest, u16::from_be_bytes)?.into()
+        }
         [0xef, 0xbb, 0xbf, rest @ ..] | rest => utf8_or_latin1(rest),
     };
     match text.find('\0') {

@@ -297,25 +297,24 @@ fn report(source: SocketAddr, result: Result<(), russh::Error>) {
 /// differs from the default.
 fn config(host_keys: Vec<PrivateKey>, attempts_max: usize) -> server::Config {
     let id = concat!("SSH-2.0-Quorate_", env!("CARGO_PKG_VERSION"));
-    server::Config {
-        server_id: SshId::Standard(Cow::Borrowed(id)),
-        // The default also offers `hostbased`.
-        methods: MethodSet::from(METHODS.as_slice()),
-        // `Backoff` delays failed attempts. A delay here would apply to each key that a client
-        // offers.
-        auth_rejection_time: Duration::ZERO,
-        auth_rejection_time_initial: Some(Duration::ZERO),
-        // The library also counts the request with the method `none`, which is not an attempt.
-        max_auth_attempts: attempts_max.saturating_add(1),
-        keys: host_keys,
-        preferred: preferred(),
-        // An idle session stays open as long as its client answers.
-        inactivity_timeout: Some(Duration::from_secs(SSH_INACTIVITY_TIMEOUT_S)),
-        keepalive_interval: Some(Duration::from_secs(SSH_KEEPALIVE_S)),
-        keepalive_max: SSH_KEEPALIVES_MAX,
-        nodelay: true,
-        ..server::Config::default()
-    }
+    let mut config = server::Config::default();
+    config.server_id = SshId::Standard(Cow::Borrowed(id));
+    // The default also offers `hostbased`.
+    config.methods = MethodSet::from(METHODS.as_slice());
+    // `Backoff` delays failed attempts. A delay here would apply to each key that a client
+    // offers.
+    config.auth_rejection_time = Duration::ZERO;
+    config.auth_rejection_time_initial = Some(Duration::ZERO);
+    // The library also counts the request with the method `none`, which is not an attempt.
+    config.max_auth_attempts = attempts_max.saturating_add(1);
+    config.keys = host_keys;
+    config.preferred = preferred();
+    // An idle session stays open as long as its client answers.
+    config.inactivity_timeout = Some(Duration::from_secs(SSH_INACTIVITY_TIMEOUT_S));
+    config.keepalive_interval = Some(Duration::from_secs(SSH_KEEPALIVE_S));
+    config.keepalive_max = SSH_KEEPALIVES_MAX;
+    config.nodelay = true;
+    config
 }
 
 /// Returns the key algorithms for the host keys and for the keys of users (RFC 8308). RSA with

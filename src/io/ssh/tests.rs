@@ -126,7 +126,8 @@ async fn start_limited(
 impl Server {
     async fn connect(&self) -> Handle<AnyHostKey> {
         // The buffer must hold everything that a test receives before it reads.
-        let config = client::Config { channel_buffer_size: 8192, ..client::Config::default() };
+        let mut config = client::Config::default();
+        config.channel_buffer_size = 8192;
         let config = Arc::new(config);
         client::connect(config, self.settings.listen.unwrap(), AnyHostKey).await.unwrap()
     }

@@ -18,11 +18,10 @@ pub(crate) fn listen(port: u16, hello: String, bytes: usize) {
     let runtime =
         tokio::runtime::Builder::new_multi_thread().enable_all().build().expect("threads");
     let listener = runtime.block_on(TcpListener::bind(("127.0.0.1", port))).expect("a port");
-    let config = Arc::new(Config {
-        keys: vec![PrivateKey::from(Ed25519Keypair::from_seed(&[1; 32]))],
-        nodelay: true,
-        ..Config::default()
-    });
+    let mut config = Config::default();
+    config.keys = vec![PrivateKey::from(Ed25519Keypair::from_seed(&[1; 32]))];
+    config.nodelay = true;
+    let config = Arc::new(config);
     let answers = Answers { hello: hello.into(), message: message(bytes) };
     std::thread::spawn(move || {
         runtime.block_on(async {

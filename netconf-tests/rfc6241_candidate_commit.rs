@@ -300,3 +300,37 @@ fn concurrent_edits_of_running_are_all_applied() {
     let reply = sessions[0].request("<get-config><source><running/></source></get-config>");
     assert_eq!(reply.data().all("server").count(), 160);
 }
+
+#[test]
+fn a_candidate_whose_edits_have_changed_nothing_follows_running() {
+    let agent = Agent::start();
+    let mut session = agent.session();
+    for (options, sizes) in [("", &[1][..]), ("", &[5, 1]), (REPLACE, &[1])] {
+        session.set_running(&top("<size>1</size>"));
+        for size in sizes {
+            session.ok(&edit_config("candidate", options, &top(&format!("<size>{size}</size>"))));
+        }
+        session.edit("running", &top("<size>2</size>")).ok();
+        session.holds("candidate", &top("<size>2</size>"));
+        session.edit("candidate", &top("<name>a</name>")).ok();
+        session.ok("<commit/>");
+        session.holds("running", &top("<name>a</name><size>2</size>"));
+    }
+}
+
+#[test]
+fn the_same_change_in_running_and_in_the_candidate_is_no_conflict() {
+    let agent = Agent::start();
+    let mut session = agent.session();
+    let both = top("<size>2</size>")
+        + &server("s1", "<port>1</port>")
+        + &format!("<hop {NS}><id>h</id></hop><link {NS}><udp-port>7</udp-port></link>");
+    let own = format!("<bounds {NS}><low>1</low></bounds>");
+    for options in ["", REPLACE] {
+        session.set_running(&top("<size>1</size>"));
+        session.ok(&edit_config("candidate", options, &format!("{both}{own}")));
+        session.edit("running", &both).ok();
+        session.ok("<commit/>");
+        session.holds("running", &format!("{both}{own}"));
+    }
+}

@@ -34,6 +34,11 @@ use crate::yang::validate::{
 use std::cell::OnceCell;
 use std::sync::Arc;
 
+/// The memory that a revision may take for itself, and more for each byte of its encoded change.
+/// Beyond this, it is built again from the revision before, with which it then shares the rest.
+const UNSHARED_BYTES_MIN: usize = 8 << 10;
+const UNSHARED_BYTES_PER_CHANGED: usize = 8;
+
 /// The input of an evaluation.
 #[derive(Debug, Clone)]
 pub(crate) struct Evaluation {
@@ -182,13 +187,21 @@ impl Evaluation {
     fn completed(
         &self,
         before: &DiffBase<'_>,
-        ValidChange { after, index, footprint }: ValidChange,
+        ValidChange { mut after, mut index, footprint }: ValidChange,
         rights: Option<Arc<Rights>>,
         steps: &Steps<'_>,
     ) -> Result<Outcome, Stopped> {
         let Self { schema, views, indexes, .. } = self;
         let diff = before.diff_to(&after, steps)?;
         let bytes = encode_diff_within(&diff, &**schema, steps)?;
+        // A request that replaces data builds them anew, even those that stay the same.
+        let fair_bytes = UNSHARED_BYTES_MIN + UNSHARED_BYTES_PER_CHANGED * bytes.len();
+        if after.bytes_beside(before, fair_bytes) > fair_bytes
+            && let Ok(shared) = diff.apply(before)
+        {
+            index = index.for_equal(&shared);
+            after = shared;
+        }
         let others = OtherViews { schema, views, indexes, rules: self.rules };
         let SpreadChange { result, paths, indexes } =
             match others.spread(&after, diff.roots(FOOTPRINT_ROOTS_MAX), steps)? {
@@ -245,7 +258,7 @@ impl Evaluation {
     ) -> Result<Result<Candidate, Vec<RequestError>>, Stopped> {
         edit.count(steps)?;
         let (earlier, mut candidate) = (DiffBase::new(unedited.tree()), (**unedited).clone());
-        // Even an edit without effect makes the candidate stop following running.
+        // Even an edit without effect widens the footprint, and so could cause conflicts.
         let untouched = limits.filter(|rights| rights.are_read_only()).map(|_| candidate.clone());
         if let Some(rights) = limits
             && let Err(denied) = rights.check_edit(&earlier, edit, steps)?
@@ -273,6 +286,7 @@ impl Evaluation {
             check_whens(&self.schema, before, candidate.tree(), &|path| Ok(own.has(path)), steps)?
         };
         Ok(if faults.is_empty() {
+            candidate.forget_idle_edits(&self.schema);
             Ok(untouched.unwrap_or(candidate))
         } else {
             Err(fault::of_data(faults))

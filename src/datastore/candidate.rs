@@ -113,6 +113,14 @@ impl Candidate {
         *self = Self::new(revision, running);
     }
 
+    /// Forgets the edits if they have changed nothing in the end, so that the candidate follows
+    /// running again. The commit needs the same digests, so they cost nothing extra.
+    pub(crate) fn forget_idle_edits(&mut self, schema: &Schema) {
+        if !self.footprint.is_empty() && self.tree.digest(schema) == self.base.digest(schema) {
+            *self = Self::new(self.base_revision, &self.base);
+        }
+    }
+
     /// Takes a newer revision of running as the base, if the candidate has not been edited. So an
     /// unused candidate is never outdated.
     pub(crate) fn follow(&mut self, revision: Revision, running: &Tree) {
@@ -126,8 +134,8 @@ impl Candidate {
     /// Constraints between different paths are checked later, when the result is validated.
     ///
     /// # Errors
-    /// Running has changed since `base_revision`, and the changes touch the same data as the
-    /// candidate. The error contains the paths of the conflicts, at most `VALIDATION_ERRORS_MAX`.
+    /// Running has changed since `base_revision`, and has other values where the candidate touches
+    /// the same data. The error has the paths of the conflicts, at most `VALIDATION_ERRORS_MAX`.
     pub(crate) fn rebase(
         &self,
         schema: &Schema,
@@ -155,7 +163,13 @@ impl Candidate {
         }
         let difference = diff_within(&self.base, head, steps)?;
         let theirs = Footprint::of_diff(schema, &self.base, &difference);
-        let conflicts = self.footprint.conflicts(&theirs, VALIDATION_ERRORS_MAX);
+        let differs = |path: &KeyPath| {
+            steps.take(STEPS_PER_ROOT)?;
+            let mut with_ours = head.clone();
+            Ok(graft(schema, &mut with_ours, &self.tree, path).is_err()
+                || !diff_within(head, &with_ours, steps)?.is_empty())
+        };
+        let conflicts = self.footprint.conflicts_where(&theirs, VALIDATION_ERRORS_MAX, differs)?;
         if !conflicts.is_empty() {
             return Ok(Err(self.instance_paths(schema, &conflicts, head)));
         }

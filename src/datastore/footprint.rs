@@ -7,6 +7,7 @@
 
 use super::choices::cases;
 use crate::base::limits::FOOTPRINT_ROOTS_MAX;
+use crate::base::steps::Stopped;
 use crate::yang::path::{InstancePath, Selector};
 use crate::yang::schema::{CaseOf, ChoiceId, NodeId, NodeKind, Schema};
 use crate::yang::tree::{ChildRef, Container, Key, KeyPath, Tree};
@@ -166,18 +167,32 @@ impl Footprint {
     /// most `limit`. If another case of a choice was selected, the path names the node that
     /// selected it. Otherwise it is the deeper one of the two roots.
     pub(crate) fn conflicts(&self, other: &Footprint, limit: usize) -> Vec<KeyPath> {
+        self.conflicts_where(other, limit, |_| Ok(true)).unwrap_or_default()
+    }
+
+    /// Returns the `conflicts` for which `differs` is true at the deeper one of the two roots.
+    pub(super) fn conflicts_where(
+        &self,
+        other: &Footprint,
+        limit: usize,
+        differs: impl Fn(&KeyPath) -> Result<bool, Stopped>,
+    ) -> Result<Vec<KeyPath>, Stopped> {
         let mut found = BTreeSet::new();
         for (steps, origin) in &self.roots {
             for (theirs, their_origin) in other.above(steps).into_iter().chain(other.below(steps)) {
                 if found.len() >= limit {
-                    return found.into_iter().collect();
+                    return Ok(found.into_iter().collect());
+                }
+                let deeper = if depth(theirs) > depth(steps) { theirs } else { steps };
+                if !differs(&KeyPath(deeper.clone()))? {
+                    continue;
                 }
                 let ours = FootprintRoot { steps, origin: *origin };
                 let theirs = FootprintRoot { steps: theirs, origin: their_origin };
                 found.insert(KeyPath(best_path(ours, theirs)));
             }
         }
-        found.into_iter().collect()
+        Ok(found.into_iter().collect())
     }
 }
 

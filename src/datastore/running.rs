@@ -296,6 +296,14 @@ impl Running {
         Digest(hash.finalize().into())
     }
 
+    /// Returns about how many bytes of memory this holds that `other` does not hold, or any number
+    /// above `limit`.
+    pub(crate) fn bytes_beside(&self, other: &Self, limit: usize) -> usize {
+        let local =
+            self.owners().map(|name| self.local(name).bytes_beside(&other.local(name), limit));
+        self.shared.bytes_beside(&other.shared, limit) + local.sum::<usize>()
+    }
+
     /// Returns how the node-local data of `other` differ from these.
     pub(crate) fn local_difference(&self, other: &Self, schema: &Schema) -> LocalDifference {
         let is_changed = |(name, part): &(&SmolStr, &LocalPart)| {

@@ -66,7 +66,7 @@ pub(super) fn rename(state: &mut State, old: &str, new: &str) -> Effect {
     let mut running = state.running.clone();
     running.rename(old, new);
     let effect = set_running(state, running);
-    (state.kept, state.kept_bytes) = Default::default();
+    state.set_kept(imbl::Vector::new());
     state.record(Committed {
         number: 0,
         revision: state.revision,

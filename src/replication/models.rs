@@ -80,8 +80,7 @@ fn take_data(state: &mut State, data: &NewData, schema: &Schema) -> Result<Runni
     let read = decoder.push(&data.tree).and_then(|()| decoder.finish());
     state.running = data.local.beside(read.map_err(|error| error.to_string())?, schema)?;
     state.take_back();
-    state.kept = imbl::Vector::new();
-    state.kept_bytes = 0;
+    state.set_kept(imbl::Vector::new());
     state.revision = Revision(state.revision.0.saturating_add(1));
     state.record(Committed {
         number: 0,
@@ -117,8 +116,7 @@ fn renumber(state: &mut State, from: &Schema, to: &Schema) -> Result<(), String>
         (newer, newer_now) = (&revision.running, older.clone());
         kept.push_front(PastRevision { running: older, ..revision.clone() });
     }
-    state.kept_bytes = kept.iter().map(|kept| kept.cost).fold(0, u64::saturating_add);
-    state.kept = kept;
+    state.set_kept(kept);
     state.running = running;
     Ok(())
 }

@@ -209,7 +209,7 @@ pub(crate) fn forget_revisions_beyond(state: &mut State, schema: &Schema, bytes_
         fitting += 1;
         newer = &kept.running;
     }
-    state.kept = state.kept.skip(state.kept.len().saturating_sub(fitting));
+    state.set_kept(state.kept.skip(state.kept.len().saturating_sub(fitting)));
 }
 
 fn write_diff(from: &Tree, to: &Tree, schema: &Schema, write: &mut dyn FnMut(&[u8])) {
@@ -358,9 +358,11 @@ impl<'a> SnapshotDecoder<'a> {
             let newer = kept.front().map_or(&running, |newer| &newer.running);
             let local = self.local.kept.get(&revision).unwrap_or(&same);
             let running = newer.with_difference(shared, local, self.schema).map_err(error)?;
-            kept.push_front(PastRevision { revision, running, cost });
+            let past = PastRevision::new(revision, running, cost, newer);
+            kept.push_front(past);
         }
         let kept_bytes = kept.iter().map(|kept| kept.cost).fold(0, u64::saturating_add);
+        let kept_memory = kept.iter().map(|kept| kept.memory).sum();
         Ok(State {
             level: head.level,
             schema_id: head.schema_id,
@@ -374,6 +376,7 @@ impl<'a> SnapshotDecoder<'a> {
             applied_requests: head.applied_requests.into_iter().collect(),
             kept,
             kept_bytes,
+            kept_memory,
             history: head.history.into_iter().collect(),
             names: Names::restore(head.names.0, head.names.1),
             time: head.time,

@@ -178,9 +178,21 @@ pub(crate) struct Committed {
 pub(crate) struct PastRevision {
     pub(crate) revision: Revision,
     pub(crate) running: Running,
-    /// The size in bytes of the change that replaced this revision. The revision needs about this
-    /// much memory that it does not share with later ones.
+    /// The size in bytes of the change that replaced this revision.
     pub(crate) cost: u64,
+    /// The bytes of memory that it does not share with the next revision on this member.
+    pub(super) memory: usize,
+}
+
+/// Bytes of memory for the earlier revisions. The newest one is kept even if it takes more, so that
+/// the deletion of a large configuration can be undone. Members need not agree on this value.
+const KEPT_MEMORY_MAX: usize = 64 << 20;
+
+impl PastRevision {
+    /// Creates the revision before the one with the content `newer`.
+    pub(crate) fn new(revision: Revision, running: Running, cost: u64, newer: &Running) -> Self {
+        Self { revision, memory: running.bytes_beside(newer, KEPT_MEMORY_MAX), running, cost }
+    }
 }
 
 /// The replicated state.
@@ -208,10 +220,12 @@ pub(crate) struct State {
     /// The ids of requests that took effect and are not closed by the floor of their origin yet.
     pub(crate) applied_requests: imbl::OrdSet<TxId>,
     /// The earlier revisions, oldest first: at most `HISTORY_MAX`, with at most `KEPT_BYTES_MAX`
-    /// bytes together.
+    /// bytes of changes and `KEPT_MEMORY_MAX` bytes of memory together.
     pub(crate) kept: imbl::Vector<PastRevision>,
     /// The sum of the costs of `kept`.
     pub(crate) kept_bytes: u64,
+    /// The sum of their memory.
+    pub(crate) kept_memory: usize,
     /// The newest `HISTORY_MAX` commits, oldest first.
     pub(crate) history: imbl::Vector<Arc<Committed>>,
     /// The changes that clients gave a name.
@@ -326,6 +340,7 @@ impl State {
             applied_requests: imbl::OrdSet::new(),
             kept: imbl::Vector::new(),
             kept_bytes: 0,
+            kept_memory: 0,
             history: imbl::Vector::new(),
             names: Names::default(),
             time: LogTime::default(),
@@ -383,11 +398,9 @@ impl State {
     /// revision, and the configuration before it.
     pub(crate) fn next_revision(&mut self, running: Running, cost: u64) -> (Revision, Running) {
         let before = std::mem::replace(&mut self.running, running);
-        self.kept.push_back(PastRevision {
-            revision: self.revision,
-            running: before.clone(),
-            cost,
-        });
+        let past = PastRevision::new(self.revision, before.clone(), cost, &self.running);
+        self.kept_memory += past.memory;
+        self.kept.push_back(past);
         self.kept_bytes = self.kept_bytes.saturating_add(cost);
         self.forget_revisions_beyond(KEPT_BYTES_MAX);
         self.revision = Revision(self.revision.0.saturating_add(1));
@@ -398,11 +411,21 @@ impl State {
     /// need earlier revisions. Only a leader uses them, to restore a revision and to rebase
     /// candidates.
     pub(crate) fn forget_revisions_beyond(&mut self, bytes: u64) {
-        while (self.kept.len() > HISTORY_MAX || self.kept_bytes > bytes)
+        while (self.kept.len() > HISTORY_MAX
+            || self.kept_bytes > bytes
+            || self.kept_memory > KEPT_MEMORY_MAX && self.kept.len() > 1)
             && let Some(oldest) = self.kept.pop_front()
         {
+            self.kept_memory -= oldest.memory;
             self.kept_bytes = self.kept_bytes.saturating_sub(oldest.cost);
         }
+    }
+
+    /// Replaces the earlier revisions.
+    pub(crate) fn set_kept(&mut self, kept: imbl::Vector<PastRevision>) {
+        self.kept_bytes = kept.iter().map(|kept| kept.cost).fold(0, u64::saturating_add);
+        self.kept_memory = kept.iter().map(|kept| kept.memory).sum();
+        self.kept = kept;
     }
 
     /// Returns whether the rules in `/nacm` apply.

@@ -157,6 +157,8 @@ impl Agent {
                 }
                 if let Some(own) = self.session.candidate.as_mut().filter(|_| is_kept) {
                     own.candidate = *edited;
+                    // Running may have changed during a long evaluation.
+                    self.candidate_follows(false);
                     self.view_is_stale = true;
                 }
                 Answer::Ok

@@ -63,14 +63,16 @@ impl fmt::Debug for Container {
 }
 
 impl Container {
-    fn leafs(&self) -> &Arc<str> {
+    /// Returns the packed leafs.
+    pub(super) fn leafs(&self) -> &Arc<str> {
         match &self.0 {
             ContainerRepr::Leafs(leafs) => leafs,
             ContainerRepr::Mixed(mixed) => &mixed.leafs,
         }
     }
 
-    fn inner(&self) -> &[(NodeId, Child)] {
+    /// Returns the children that are not leafs.
+    pub(super) fn inner(&self) -> &[(NodeId, Child)] {
         match &self.0 {
             ContainerRepr::Leafs(_) => &[],
             ContainerRepr::Mixed(mixed) => &mixed.inner,

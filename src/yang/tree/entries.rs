@@ -172,6 +172,11 @@ impl<V> Entries<V> {
         &self.pages
     }
 
+    /// Returns the rows that find the keys of a user-ordered list.
+    pub(super) fn anchor_pages(&self) -> &Pages<Option<Key>> {
+        &self.anchors.by_key
+    }
+
     /// Returns the anchor of each key.
     #[cfg(test)]
     pub(super) fn anchors_for_test(&self) -> Vec<(Key, Option<Key>)> {

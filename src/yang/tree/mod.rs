@@ -24,6 +24,7 @@ mod laws;
 mod leafs;
 #[cfg(test)]
 mod limits_tests;
+mod memory;
 #[cfg(test)]
 mod model_tests;
 pub(crate) mod names;

@@ -16,7 +16,7 @@ pub(super) struct Anchors {
     /// The seed as bytes, because these need no alignment.
     seed: [u8; 16],
     /// The anchor of every key of the sequence. `None` stands for the first key of the sequence.
-    by_key: Pages<Option<Key>>,
+    pub(super) by_key: Pages<Option<Key>>,
 }
 
 impl Anchors {

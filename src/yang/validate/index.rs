@@ -47,6 +47,11 @@ impl Index {
         Self { of: Tree::empty(seed), rows: Entries::new(OrderedBy::System, seed) }
     }
 
+    /// Returns this index for another tree with the same content.
+    pub(crate) fn for_equal(self, tree: &Tree) -> Self {
+        Self { of: tree.clone(), ..self }
+    }
+
     /// Returns the index of another tree. The cost depends on the size of the difference.
     pub(crate) fn at(&self, schema: &Schema, tree: &Tree) -> Self {
         // This number of steps is never used up.

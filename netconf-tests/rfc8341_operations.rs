@@ -58,7 +58,7 @@ fn operations_of_the_cluster_need_an_administrator_and_no_denying_rule() {
          boss c:remove-member{name=nobody} => invalid-value
          with enable-nacm=false
          ann c:remove-member{name=nobody} => forbidden
-         with nothing
+         with permit read /
          boss c:remove-member{name=nobody} => invalid-value
          boss c:rollback-to-revision{revision=1} => denied
          with for *; deny exec module-name=quorate-cluster; permit *

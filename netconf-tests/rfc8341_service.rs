@@ -73,7 +73,7 @@ fn rules_in_the_initial_configuration_replace_the_first_rules() {
 #[test]
 fn a_lockout_is_logged_and_lasts_until_a_recovery_session_repairs_it() {
     let mut agent = Agent::start_with(settings());
-    People::at(&agent).check("boss edit box{name=n} n:nacm@delete => ok");
+    People::at(&agent).check("boss edit box{name=n} n:nacm@replace{rule-list{name=empty}} => ok");
     eventually("a warning", || lines(&agent, &["WARN", "recovery session"]).pop());
     agent.crash();
     People::at(&agent).check(

@@ -144,12 +144,15 @@ fn the_rules_from_before_a_message_apply_to_all_of_it() {
 
 /// 3.4.1.
 #[test]
-fn without_rules_only_a_recovery_session_writes() {
+fn without_rules_only_administrators_write() {
     check(
         "with nothing
          ann edit box{name=n} => denied
-         boss edit box{name=n} => denied
-         boss stage n:nacm{enable-nacm=false} => denied
+         boss copy box{vault{x=1}} => ok
+         boss read /* => box{vault{x=1}}
+         boss edit n:nacm{enable-external-groups=false} => ok
+         boss stage box{name=b} => ok
+         guest stage n:nacm{enable-nacm=false} => denied
          root edit box{name=n} => ok
          ann read /* => box{name=n}",
     );

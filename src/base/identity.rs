@@ -15,6 +15,10 @@ pub(crate) struct Identity {
     pub(crate) recovery: bool,
 }
 
+/// The group that marks a user with `admin = true`. No rule-list can name it, because the name of a
+/// group cannot begin with `*` (RFC 8341, 3.5.2).
+pub(crate) const ADMINISTRATOR_MARK: &str = "*administrator";
+
 impl Identity {
     /// Returns the identity of a user without groups.
     pub(crate) fn of_user(user: impl Into<SmolStr>) -> Self {

@@ -1,6 +1,6 @@
 //! The container `/nacm`: reads it, and creates the content that the agent itself adds.
 
-use crate::base::identity::Identity;
+use crate::base::identity::{ADMINISTRATOR_MARK, Identity};
 use crate::base::steps::{Steps, Stopped};
 use crate::datastore::edit::Edit;
 use crate::yang::schema::{ACCESS_CONTROL, NodeId, OrderedBy, Schema};
@@ -150,6 +150,16 @@ impl<'a> Nacm<'a> {
         self.list("rule-list").is_some_and(|(node, lists)| {
             lists.get(&self.schema.list_key(node, &[Text::new_static(NEEDS_REPAIR)])).is_some()
         })
+    }
+
+    /// Returns whether there is a rule-list.
+    pub(crate) fn has_rule_lists(self) -> bool {
+        self.list("rule-list").is_some()
+    }
+
+    /// Returns whether this is an administrator, who may do everything while there is no rule-list.
+    pub(super) fn is_open_to(self, identity: &Identity) -> bool {
+        !self.has_rule_lists() && identity.groups.iter().any(|group| group == ADMINISTRATOR_MARK)
     }
 
     /// Returns the number of all rules and rule-lists.

@@ -70,6 +70,8 @@ pub(crate) struct UserClass {
     rule_lists: Vec<Text>,
     /// The name of the user, if a rule depends on it.
     user: Option<Text>,
+    /// True for administrators while there is no rule-list.
+    is_exempt: bool,
 }
 
 impl UserClass {
@@ -82,7 +84,8 @@ impl UserClass {
         identity: &Identity,
         steps: &Steps<'_>,
     ) -> Result<Self, Stopped> {
-        let mut class = Self { rule_lists: Vec::new(), user: None };
+        let mut class =
+            Self { rule_lists: Vec::new(), user: None, is_exempt: nacm.is_open_to(identity) };
         for list in nacm.rule_lists_of(identity, steps)? {
             class.rule_lists.extend(list.leaf("name").map(Text::new));
             for rule in list.entries("rule") {
@@ -121,7 +124,7 @@ impl Rights {
             is_read_only: nacm.leaf("write-default") != Some("permit"),
             bytes: 0,
         };
-        if nacm.needs_repair() || !nacm.is_enabled() {
+        if nacm.needs_repair() || !nacm.is_enabled() || nacm.is_open_to(identity) {
             return Ok(Self { always: Some(!nacm.needs_repair()), ..rights });
         }
         let mut first = FirstRules::new();

@@ -133,7 +133,9 @@ fn covers(rule: Nacm<'_>, operation: &str) -> bool {
 /// Returns true if no rule permits any user to change `/nacm`, so that only recovery sessions can.
 /// Returns false if the first `LOCKOUT_NAMES_MAX` rules and groups do not show that.
 pub(crate) fn locks_everybody_out(nacm: Nacm<'_>) -> bool {
-    nacm.is_enabled() && lets_somebody_in(nacm, &Steps::only(LOCKOUT_NAMES_MAX)) == Ok(false)
+    nacm.is_enabled()
+        && nacm.has_rule_lists()
+        && lets_somebody_in(nacm, &Steps::only(LOCKOUT_NAMES_MAX)) == Ok(false)
 }
 
 fn lets_somebody_in(nacm: Nacm<'_>, steps: &Steps<'_>) -> Result<bool, Stopped> {

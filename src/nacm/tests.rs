@@ -258,7 +258,7 @@ fn the_first_rules_permit_everything_to_administrators_until_a_repair_is_needed(
     );
     let is_locked = |tree: &Tree| locks_everybody_out(Nacm::of(&SCHEMA, tree).unwrap());
     assert!(!is_locked(&first) && !is_locked(&rules(&["permit update /"])));
-    assert!(is_locked(&tree("")) && is_locked(&rules(&["permit read /", "permit * /m:c"])));
+    assert!(!is_locked(&tree("")) && is_locked(&rules(&["permit read /", "permit * /m:c"])));
 }
 
 /// Otherwise, members of versions with and without access control would refuse each other.

@@ -2,7 +2,7 @@
 
 use super::authorized_keys::{AuthorizedKey, AuthorizedKeys};
 use super::system_users::SystemUsers;
-use crate::base::identity::Identity;
+use crate::base::identity::{ADMINISTRATOR_MARK, Identity};
 use crate::base::limits::OPERATOR_FILE_BYTES_MAX;
 use crate::io::clock;
 use crate::io::password::{PasswordEffort, PasswordHash};
@@ -123,6 +123,7 @@ impl Accounts {
             (DefinedIn::File, Some(account)) => {
                 identity.groups.extend(account.groups.iter().map(Into::into));
                 identity.groups.extend(account.admin.then(|| ADMIN_GROUP.into()));
+                identity.groups.extend(account.admin.then(|| ADMINISTRATOR_MARK.into()));
                 account.admin
             }
             (DefinedIn::Running, None) if self.system_users.get()?.has(user) => false,
@@ -246,9 +247,11 @@ mod tests {
             Account { groups: vec!["admin".to_owned()], ..account("deputy") },
             account("robot"),
         ]);
-        for (user, admin, groups) in
-            [("boss", true, "staff admin"), ("deputy", false, "admin"), ("robot", false, "")]
-        {
+        for (user, admin, groups) in [
+            ("boss", true, "staff admin *administrator"),
+            ("deputy", false, "admin"),
+            ("robot", false, ""),
+        ] {
             let client = accounts.client(user, DefinedIn::File).unwrap();
             assert_eq!((client.admin, &*client.identity.groups.join(" ")), (admin, groups));
             assert!(!client.identity.recovery);

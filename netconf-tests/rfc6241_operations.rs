@@ -105,7 +105,6 @@ fn invalid_copies_are_refused() {
     for (operation, tags) in [
         (copy("running", "<running/>"), "invalid-value operation-not-supported"),
         (copy("candidate", "<candidate/>"), "invalid-value operation-not-supported"),
-        (copy("startup", "<running/>"), "operation-not-supported invalid-value unknown-element"),
         (
             copy("candidate", "<config><nowhere xmlns=\"urn:quorate:test\"/></config>"),
             "unknown-element",

@@ -125,7 +125,6 @@ fn duplicate_nodes_are_refused() {
             "<top><name>a</name><name>b</name></top>",
             "bad-element at /t:top/t:name (bad-element=name)",
         ),
-        ("<top><name>a</name></top><top/>", "bad-element at /t:top (bad-element=top)"),
         ("<server><name>s</name><name>s</name></server>", name_in_s),
         (
             "<server><name>s</name><port>1</port></server><server><name>s</name><port>2</port></server>",

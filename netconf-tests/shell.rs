@@ -1,5 +1,7 @@
 //! The command line, through OpenSSH and `quorate cli`.
 
+mod chores;
+mod files;
 mod limits;
 mod scripts;
 mod terminal;
@@ -40,7 +42,7 @@ impl Outcome {
     }
 
     #[track_caller]
-    fn fails_with(self, reason: &str) {
+    pub(crate) fn fails_with(self, reason: &str) {
         assert!(self.status == 1 && self.errors.contains(reason), "expected {reason:?}: {self:?}");
     }
 }
@@ -49,6 +51,16 @@ fn cli(agent: &Agent) -> Command {
     let mut command = Command::new(program());
     command.arg("cli").arg("--socket").arg(agent.socket());
     command
+}
+
+/// Runs a command of the program as root, in the directory of the agent.
+fn quorate(agent: &Agent, arguments: &str) -> Outcome {
+    let mut command = Command::new(program());
+    command
+        .args(arguments.split(' '))
+        .env("QUORATE_UNIX", agent.socket())
+        .current_dir(agent.path(""));
+    Outcome::of(command, "")
 }
 
 /// Runs a script as root.

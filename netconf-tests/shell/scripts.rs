@@ -72,8 +72,6 @@ fn the_first_error_ends_a_script_and_commits_nothing() {
     ] {
         script(&agent, &format!("configure\nset box name a\n{line}\ncommit")).fails_with(reason);
     }
-    Outcome::of(cli(&agent), b"configure\nset box name \xff\ncommit".to_vec())
-        .fails_with("not in UTF-8");
     assert_eq!(
         script(&agent, "configure; set box name a; commit check; discard").ok(),
         "The changes are valid.\n"

@@ -1,11 +1,12 @@
 //! The messages about state: `read` with its answer, and `state` (APPLICATIONS P13 to P16).
 
-use super::edits::{PathEdit, key_of, parse_edits, removes};
+use super::edits::parse_edits;
 use super::message::{invalid, parameters, printable};
 use super::state_tree::StateTree;
 use crate::datastore::edit::EditOperation;
 use crate::management::error::{ErrorInfo, ErrorTag, ErrorType, RequestError};
 use crate::management::filter::demand::{KeyValues, is_inside};
+use crate::management::path_edit::{PathEdit, key_of, removes};
 use crate::yang::build::rooted;
 use crate::yang::build::{ParsedContent, ParsedNode};
 use crate::yang::error::{DataError, DataErrorKind};

@@ -1,7 +1,7 @@
 //! A tree with state of the device, which knows its size.
 
-use super::edits::key_of;
 use crate::datastore::choices::exclude_each_other;
+use crate::management::path_edit::key_of;
 use crate::yang::path::InstanceStep;
 use crate::yang::schema::{NodeId, Schema};
 use crate::yang::tree::{Child, ChildRef, Container};

@@ -31,6 +31,11 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, NotText> {
     }
 }
 
+/// Returns whether `decode` takes a file that begins with these two bytes for UTF-16.
+pub(crate) fn is_utf16(beginning: &[u8]) -> bool {
+    matches!(beginning, [0xff, 0xfe] | [0xfe, 0xff] | [1..=255, 0] | [0, 1..=255])
+}
+
 /// Returns the number of the line that contains the byte `offset`. The first line is 1.
 pub(crate) fn line_at(text: &str, offset: usize) -> usize {
     1 + text.bytes().take(offset).filter(|byte| *byte == b'\n').count()

@@ -4,15 +4,19 @@ mod attend;
 mod backup;
 mod client;
 mod cluster;
+mod export;
 mod factory_reset;
+mod file;
 mod hash_password;
 mod health;
+mod import;
 mod netconf;
 mod run;
 mod shell;
 mod verify;
 
 use crate::daemon;
+use crate::shell::words::printable;
 use clap::{CommandFactory, Parser, Subcommand};
 use std::io::{self, Write};
 use std::process::ExitCode;
@@ -36,6 +40,8 @@ Examples:
   quorate applications
   quorate health
   quorate verify --config /etc/quorate/quorate.toml /var/lib/quorate
+  quorate export lab.json
+  quorate import --dry-run lab.json
   quorate backup /mnt/backup/lab.quorate
   quorate netconf --socket /run/quorate/netconf.sock
   quorate hash-password
@@ -65,6 +71,8 @@ enum Command {
     Health(health::HealthArguments),
     Netconf(netconf::NetconfArguments),
     Verify(verify::VerifyArguments),
+    Export(export::ExportArguments),
+    Import(import::ImportArguments),
     Backup(backup::BackupArguments),
     Restore(backup::RestoreArguments),
     FactoryReset(factory_reset::FactoryResetArguments),
@@ -93,6 +101,8 @@ pub fn main() -> ExitCode {
         Command::Health(arguments) => arguments.run(),
         Command::Netconf(arguments) => arguments.run(),
         Command::Verify(arguments) => arguments.run(),
+        Command::Export(arguments) => arguments.run(),
+        Command::Import(arguments) => arguments.run(),
         Command::Backup(arguments) => arguments.run(),
         Command::Restore(arguments) => arguments.run(),
         Command::FactoryReset(arguments) => arguments.run(),
@@ -107,7 +117,7 @@ pub fn main() -> ExitCode {
 
 /// Prints an error in one line on standard error.
 fn report(error: &anyhow::Error) {
-    let line = format!("quorate: {}\n", one_line(&with_causes(error)));
+    let line = format!("quorate: {}\n", printable(&one_line(&with_causes(error))));
     // If standard error is closed, the error cannot be reported.
     drop(io::stderr().write_all(line.as_bytes()));
 }

@@ -13,11 +13,12 @@ use clap::builder::TypedValueParser;
 use clap::error::ErrorKind;
 use clap::{Arg, Args, Command, FromArgMatches};
 use std::ffi::{OsStr, OsString};
+use std::io::{self, Write};
 use std::path::PathBuf;
 use std::process::ExitCode;
 
 const AFTER_HELP: &str = "\
-Every flag can also be set as an environment variable, and most of them in the configuration file.
+Every flag but --check can also be an environment variable, and most can be in the configuration file.
 A flag has priority over the variable, the variable over the file, and the file over the default. In
 a variable, separate the items of a list with commas. The sample file conf/quorate.toml explains all
 settings.
@@ -109,6 +110,13 @@ pub(super) struct RunArguments {
     #[command(flatten)]
     models: ModelArguments,
 
+    /// Only check the settings, the models, the keys and the data, and change nothing.
+    ///
+    /// An agent may be running meanwhile. The exit status is 1 if a start would fail, or would set
+    /// stored data aside. Addresses are not tried.
+    #[arg(long)]
+    check: bool,
+
     /// The data directory, with the datastores and the log of changes.
     ///
     /// Only one running agent can use it. It is created if it does not exist. The default is
@@ -183,10 +191,10 @@ pub(super) struct RunArguments {
 
     /// The initial configuration, for an empty datastore.
     ///
-    /// This is an XML file with a <config> element, or with the content of one. If it is not valid,
+    /// This is an XML or JSON file, for example an export or a saved reply. If it is not valid,
     /// the agent does not start and reports the reason. The file is ignored if the datastore is not
     /// empty.
-    #[arg(long, value_name = "FILE.xml", env = "QUORATE_INITIAL_CONFIG", hide_env_values = true)]
+    #[arg(long, value_name = "FILE", env = "QUORATE_INITIAL_CONFIG", hide_env_values = true)]
     initial_config: Option<PathBuf>,
 
     /// Record all requests and messages in a new file, so that developers can repeat a fault.
@@ -241,13 +249,28 @@ impl Agent {
         let command = RunArguments::augment_args(Command::new("run").no_binary_name(true));
         let matches = command.try_get_matches_from(arguments)?;
         let arguments = RunArguments::from_arg_matches(&matches)?;
+        anyhow::ensure!(!arguments.check, "only `quorate run` has the flag --check");
         Ok(Self::new(Settings::load(arguments.overrides())?))
     }
 }
 
+fn check(settings: &Settings) -> anyhow::Result<ExitCode> {
+    let problems = daemon::check::problems(settings)?;
+    problems.iter().for_each(super::report);
+    if !problems.is_empty() {
+        return Ok(ExitCode::FAILURE);
+    }
+    writeln!(io::stdout(), "The settings, the models and the data are valid.")?;
+    Ok(ExitCode::SUCCESS)
+}
+
 impl RunArguments {
     pub(super) fn run(self) -> anyhow::Result<ExitCode> {
+        let only_checks = self.check;
         let settings = Settings::load(self.overrides())?;
+        if only_checks {
+            return check(&settings);
+        }
         let done = daemon::run_program(&settings);
         match done {
             // The log is read by a program that expects only JSON objects on standard error.

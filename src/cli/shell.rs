@@ -10,7 +10,7 @@ use rustix::termios::{OptionalActions, Termios, isatty, tcgetattr, tcgetwinsize,
 use std::io::{self, Read, Write};
 use std::net::Shutdown;
 use std::os::unix::net::UnixStream;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::thread;
 use tokio::signal::unix::{SignalKind, signal};
@@ -64,9 +64,6 @@ impl Drop for RawTerminal {
 
 impl ShellArguments {
     pub(super) fn run(self) -> anyhow::Result<ExitCode> {
-        let path = socket_beside(&self.socket, "cli");
-        let mut socket = UnixStream::connect(&path)
-            .with_context(|| format!("cannot reach an agent at {}", path.display()))?;
         let screen = (isatty(io::stdin()) && isatty(io::stdout())).then(screen_size);
         let command = match self.forced {
             true => {
@@ -74,9 +71,7 @@ impl ShellArguments {
             }
             false => (!self.commands.is_empty()).then(|| self.commands.join(" ")),
         };
-        let request = serde_json::to_string(&ShellRequest { screen, command, end: None })? + "\n";
-        // If the agent refuses the session, the missing end says so.
-        socket.write_all(request.as_bytes()).ok();
+        let socket = connect(&self.socket, &ShellRequest { screen, command, end: None })?;
         let terminal = screen.map(|_| RawTerminal::begin()).transpose()?;
         if terminal.is_some() {
             report_new_sizes(socket.try_clone()?)?;
@@ -88,7 +83,7 @@ impl ShellArguments {
             // The input of a client that was killed behind OpenSSH may be cut, and must not be carried out.
             drop(to_agent.shutdown(if has_reader() { Shutdown::Write } else { Shutdown::Both }));
         });
-        let trailer = copy_output(socket);
+        let trailer = copy_output(socket, &mut io::stdout());
         drop(terminal);
         let trailer = match trailer {
             Err(error) if error.kind() == io::ErrorKind::BrokenPipe => {
@@ -103,6 +98,31 @@ impl ShellArguments {
         io::stderr().write_all(complaints.as_bytes())?;
         Ok(ExitCode::from(status))
     }
+}
+
+/// Opens a session of the command line at the agent with this local socket.
+fn connect(socket: &Path, request: &ShellRequest) -> anyhow::Result<UnixStream> {
+    let path = socket_beside(socket, "cli");
+    let mut socket = UnixStream::connect(&path)
+        .with_context(|| format!("cannot reach an agent at {}", path.display()))?;
+    // If the agent refuses the session, the missing end says so.
+    socket.write_all((serde_json::to_string(request)? + "\n").as_bytes()).ok();
+    Ok(socket)
+}
+
+/// Carries out commands that read all of `input` before they print anything.
+pub(super) fn run_script(
+    socket: &Path,
+    commands: String,
+    input: &str,
+    output: &mut dyn Write,
+) -> anyhow::Result<ShellEnd> {
+    let mut socket =
+        connect(socket, &ShellRequest { screen: None, command: Some(commands), end: None })?;
+    // If the agent refuses the input, the end says why.
+    socket.write_all(input.as_bytes()).ok();
+    let trailer = copy_output(socket, output).context("cannot write the output")?;
+    serde_json::from_slice(&trailer).ok().context(NO_END)
 }
 
 fn screen_size() -> ScreenSize {
@@ -130,8 +150,8 @@ fn has_reader() -> bool {
 }
 
 /// Copies the output of the agent up to its zero byte, and returns the bytes after it.
-fn copy_output(mut socket: UnixStream) -> io::Result<Vec<u8>> {
-    let (mut buffer, mut output) = (vec![0; 64 << 10], io::stdout());
+fn copy_output(mut socket: UnixStream, output: &mut dyn Write) -> io::Result<Vec<u8>> {
+    let mut buffer = vec![0; 64 << 10];
     loop {
         let bytes = match socket.read(&mut buffer) {
             Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
@@ -139,8 +159,10 @@ fn copy_output(mut socket: UnixStream) -> io::Result<Vec<u8>> {
             Ok(count) => buffer.get(..count).unwrap_or_default(),
         };
         let mut parts = bytes.splitn(2, |byte| *byte == 0);
-        output.write_all(parts.next().unwrap_or_default())?;
-        output.flush()?;
+        if let Some(text) = parts.next().filter(|text| !text.is_empty()) {
+            output.write_all(text)?;
+            output.flush()?;
+        }
         if let Some(mut trailer) = parts.next().map(<[u8]>::to_vec) {
             // The connection is reset if the agent has not read all input.
             drop(socket.read_to_end(&mut trailer));

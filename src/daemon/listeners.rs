@@ -87,6 +87,13 @@ pub(crate) fn reserve_ssh(
     Ok(Some((ReservedSsh::reserve(ssh)?, Arc::new(accounts))))
 }
 
+/// Reads the keys that SSH needs, without reserving an address or creating a host key.
+pub(super) fn check_ssh(settings: &Settings) -> anyhow::Result<()> {
+    let Some(_ssh) = ssh_settings(settings) else { return Ok(()) };
+    users::accounts(&settings.users)?;
+    Ok(())
+}
+
 /// Opens SSH, if it is configured. Clients can connect from now on, but are only served when the
 /// server runs.
 ///

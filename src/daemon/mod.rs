@@ -1,6 +1,7 @@
 //! The agent as a process: its configuration, log output, listeners, start and shutdown.
 
 pub(crate) mod backup;
+pub(crate) mod check;
 mod commit_index;
 pub(crate) mod configuration;
 mod conversion;

@@ -79,10 +79,7 @@ pub(crate) fn start(
     participants: Vec<Registered>,
     runtime: &Runtime,
 ) -> anyhow::Result<Started> {
-    anyhow::ensure!(
-        !settings.applications.first_configuration || settings.initial_config.is_none(),
-        "initial-config and first-configuration in [applications] exclude each other"
-    );
+    check_first_configuration(settings)?;
     let initial = read_initial(settings, schema);
     let registrations = register(schema, &participants)?;
     let required = settings.applications.required_in(schema)?;
@@ -370,8 +367,17 @@ fn view_of(state: &State, own: Incarnation, datastores: Datastores) -> View {
     }
 }
 
+/// Checks that the first configuration has only one source.
+pub(super) fn check_first_configuration(settings: &Settings) -> anyhow::Result<()> {
+    anyhow::ensure!(
+        !settings.applications.first_configuration || settings.initial_config.is_none(),
+        "initial-config and first-configuration in [applications] exclude each other"
+    );
+    Ok(())
+}
+
 /// Reads the file of `--initial-config`.
-fn read_initial(settings: &Settings, schema: &Schema) -> anyhow::Result<Option<Edit>> {
+pub(super) fn read_initial(settings: &Settings, schema: &Schema) -> anyhow::Result<Option<Edit>> {
     let Some(path) = &settings.initial_config else { return Ok(None) };
     let text = std::fs::read(path)
         .with_context(|| format!("cannot read the initial configuration {}", path.display()))?;

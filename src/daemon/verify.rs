@@ -147,6 +147,25 @@ pub(crate) fn verify(
     Ok(report)
 }
 
+/// Checks a data directory that is open already.
+pub(super) fn verify_disk(
+    directory: &Path,
+    disk: Arc<dyn Disk>,
+    schema: Arc<Schema>,
+) -> anyhow::Result<VerificationReport> {
+    let mut verification =
+        Verification { directory, disk, schema, save: None, report: VerificationReport::default() };
+    verification.check_all()?;
+    Ok(verification.report)
+}
+
+impl VerificationReport {
+    /// Returns the notes about data that a start would set aside.
+    pub(super) fn misfits(&self) -> impl Iterator<Item = &String> {
+        self.notes.iter().filter(|note| note.contains("does not fit the models"))
+    }
+}
+
 struct Verification<'a> {
     directory: &'a Path,
     disk: Arc<dyn Disk>,
@@ -339,11 +358,10 @@ impl Verification<'_> {
             ));
             self.datastore("running before the confirmed commit", state, &pending.base, same);
         }
-        let fits = |note: &String| !note.contains("does not fit the models");
         if is_known
             && !same
             && self.report.findings.is_empty()
-            && self.report.notes.iter().all(fits)
+            && self.report.misfits().next().is_none()
         {
             self.report.notes.push(
                 "the models have changed since the last start, and the stored configuration fits \

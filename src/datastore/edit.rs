@@ -2,8 +2,8 @@
 
 use crate::base::steps::{Steps, Stopped};
 use crate::yang::path::Selector;
-use crate::yang::schema::NodeId;
-use crate::yang::tree::{Key, Text};
+use crate::yang::schema::{NodeId, Schema};
+use crate::yang::tree::{ChildRef, Container, Key, Text};
 use serde::{Deserialize, Serialize};
 
 /// The number of computing steps that one node of an edit counts as. Applying the node takes about
@@ -70,6 +70,15 @@ pub(crate) struct EditItem {
 }
 
 impl Edit {
+    /// Returns the edit that contains these top-level data, without any operation of their own.
+    pub(crate) fn of_data(
+        schema: &Schema,
+        root: &Container,
+        default_operation: DefaultOperation,
+    ) -> Self {
+        Self { default_operation, nodes: nodes_of(schema, root, default_operation.into()) }
+    }
+
     /// Returns roughly how many bytes the data of this edit take.
     pub(crate) fn bytes(&self) -> usize {
         let (mut bytes, mut pending) = (0, self.nodes.iter().collect::<Vec<_>>());
@@ -97,6 +106,40 @@ impl Edit {
         }
         Ok(())
     }
+}
+
+/// The recursion is as deep as the schema.
+fn nodes_of(schema: &Schema, content: &Container, operation: EditOperation) -> Vec<EditNode> {
+    let children = |content: &Container| nodes_of(schema, content, operation).into();
+    let mut nodes = Vec::new();
+    for (node, child) in content.iter() {
+        let mut add = |value| nodes.push(EditNode { node, operation, value });
+        match child {
+            ChildRef::Leaf(text) => add(EditValue::Leaf(text.into())),
+            ChildRef::Any(xml) => add(EditValue::Any((**xml).into())),
+            ChildRef::Container(inner) => add(EditValue::Container(children(inner))),
+            ChildRef::List(list) => {
+                for (key, entry) in list.iter() {
+                    let values = schema.keys(node).iter().filter_map(|key| entry.leaf(*key));
+                    let values = values.map(Text::new).collect();
+                    let entry = EditEntry {
+                        key: key.clone(),
+                        values,
+                        children: children(entry),
+                        insert: None,
+                    };
+                    add(EditValue::Entry(Box::new(entry)));
+                }
+            }
+            ChildRef::LeafList(list) => {
+                for (key, value) in list.iter() {
+                    let item = EditItem { key: key.clone(), value: value.clone(), insert: None };
+                    add(EditValue::Item(Box::new(item)));
+                }
+            }
+        }
+    }
+    nodes
 }
 
 impl EditNode {
@@ -184,6 +227,16 @@ pub(crate) enum DefaultOperation {
     Merge,
     Replace,
     None,
+}
+
+impl From<DefaultOperation> for EditOperation {
+    fn from(operation: DefaultOperation) -> Self {
+        match operation {
+            DefaultOperation::Merge => Self::Merge,
+            DefaultOperation::Replace => Self::Replace,
+            DefaultOperation::None => Self::None,
+        }
+    }
 }
 
 /// The position of a user-ordered entry.

@@ -7,6 +7,7 @@
 #![allow(clippy::disallowed_methods, reason = "the duration of a run is measured in real time")]
 
 mod edit;
+mod file;
 mod framing;
 mod json;
 mod xpath;

@@ -13,6 +13,7 @@ pub(crate) mod metrics;
 pub(crate) mod notification;
 pub(crate) mod operational;
 pub(crate) mod passwords;
+pub(crate) mod path_edit;
 pub(crate) mod read;
 pub(crate) mod request;
 pub(crate) mod server;

@@ -156,7 +156,7 @@ impl RpcInput<'_, '_> {
         if let ElementContent::Element = self.reader.content()? {
             return Err(unknown_element(self.reader.name()).into());
         }
-        let value = self.schema.canonical(id, self.reader.text(), self.reader.scope());
+        let value = self.schema.canonical_in_xml(id, self.reader.text(), self.reader.scope());
         value.map_err(|error| DataError::from(error).at(path.child(id, Selector::None)).into())
     }
 }

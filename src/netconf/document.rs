@@ -1,60 +1,96 @@
-//! Configuration in a document instead of a request.
+//! The reader for configuration in a file: XML or JSON, alone or inside the wrappers that other tools
+//! save.
+
+mod json;
+mod xml;
 
 use super::BASE_NAMESPACE;
-pub(crate) use super::payload::Misfit;
-use super::payload::{Operations, PayloadError, read_config, read_fitting_config};
+pub(crate) use super::payload::{Misfit, Operations};
+use super::payload::{read_config, read_fitting_config};
+use crate::base::text::{NotText, decode, line_at};
 use crate::datastore::edit::{DefaultOperation, Edit};
-use crate::xml::{Event, Reader};
+use crate::yang::error::DataError;
+use crate::yang::path_text;
 use crate::yang::schema::Schema;
 use crate::yang::tree::Tree;
-use std::borrow::Cow;
 use std::sync::Arc;
 
-/// The reason why a document is not a configuration.
+/// The wrapper of RFC 9195. Its child `CONTENT_DATA` has the data, and the others describe them.
+const INSTANCE_DATA_SET: &str = "instance-data-set";
+const CONTENT_DATA: &str = "content-data";
+/// The names around the data in files of NETCONF, RESTCONF and ConfD.
+const WRAPPERS: [&str; 4] = ["config", "data", "rpc-reply", INSTANCE_DATA_SET];
+/// The number of wrappers inside each other.
+const WRAPPERS_MAX: usize = 3;
+
+/// The reason why a document is not a configuration. It begins with the line.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub(crate) struct DocumentError(String);
 
-/// Parses a file with configuration. It contains the top-level elements, or a `<config>` or
-/// `<data>` element around them. Operation attributes are not allowed.
-pub(crate) fn read_document(text: &[u8], schema: &Schema) -> Result<Edit, DocumentError> {
-    let text = with_root(text)?;
-    read(&text, schema, |reader| read_config(reader, schema, Operations::Forbidden))
+impl DocumentError {
+    fn at(text: &str, offset: usize, reason: &str) -> Self {
+        Self(format!("line {}: {reason}", line_at(text, offset)))
+    }
+
+    fn of_data(text: &str, offset: usize, schema: &Schema, error: &DataError) -> Self {
+        let place = error.path.as_ref().map(|path| path_text::print(schema, path) + ": ");
+        Self::at(text, offset, &(place.unwrap_or_default() + &error.message))
+    }
 }
 
-/// Parses the parts of a configuration file that fit the YANG modules. Returns the other parts
-/// separately.
+impl From<NotText> for DocumentError {
+    fn from(error: NotText) -> Self {
+        Self(error.to_string())
+    }
+}
+
+/// Parses a file with a whole configuration. Operation attributes are not allowed.
+pub(crate) fn read_document(bytes: &[u8], schema: &Schema) -> Result<Edit, DocumentError> {
+    read_text(&decode(bytes)?, schema, Operations::Forbidden)
+}
+
+/// Parses the decoded text of a file.
+pub(crate) fn read_text(
+    text: &str,
+    schema: &Schema,
+    operations: Operations,
+) -> Result<Edit, DocumentError> {
+    let content = text.trim_start();
+    match content.chars().next() {
+        Some('{') => {
+            Ok(Edit::of_data(schema, &json::read(text, schema)?, operations.default_operation()))
+        }
+        Some('<') | None => {
+            xml::read(text, schema, |reader, _| read_config(reader, schema, operations))
+        }
+        Some(_) => Err(DocumentError::at(
+            text,
+            text.len() - content.len(),
+            "this is neither XML nor a JSON object",
+        )),
+    }
+}
+
+/// Parses the parts of an XML file that fit the YANG modules. Returns the other parts separately.
 ///
 /// # Errors
 /// The document is not well-formed.
 pub(crate) fn read_fitting(
-    text: &[u8],
+    bytes: &[u8],
     schema: &Schema,
 ) -> Result<(Edit, Vec<Misfit>), DocumentError> {
-    let text = with_root(text)?;
-    read(&text, schema, |reader| read_fitting_config(reader, &text, schema))
-}
-
-/// Adds a root element to the text if it has none.
-pub(crate) fn with_root(text: &[u8]) -> Result<Cow<'_, [u8]>, DocumentError> {
-    let is_wrapped = Reader::new(text).is_ok_and(|mut reader| {
-        matches!(reader.next(), Ok(Event::Start)) && matches!(reader.name(), "config" | "data")
-    });
-    if is_wrapped {
-        return Ok(Cow::Borrowed(text));
-    }
-    let text = std::str::from_utf8(text).map_err(|error| DocumentError(error.to_string()))?;
-    let content = match text.trim_start().strip_prefix("<?xml") {
-        Some(declared) => declared.split_once("?>").map_or("", |(_, content)| content),
-        None => text,
-    };
-    Ok(Cow::Owned(wrapped(content).into_bytes()))
+    xml::read(&decode(bytes)?, schema, |reader, text| read_fitting_config(reader, text, schema))
 }
 
 /// Parses the content of a `<config>` element. Operation attributes are allowed.
 pub(crate) fn read_fragment(xml: &str, schema: &Schema) -> Result<Edit, DocumentError> {
     let operations = Operations::Allowed(DefaultOperation::Merge);
-    read(wrapped(xml).as_bytes(), schema, |reader| read_config(reader, schema, operations))
+    let read = xml::read(xml, schema, |reader, _| read_config(reader, schema, operations));
+    // No user sees this text, so its lines mean nothing.
+    read.map_err(|DocumentError(it)| {
+        DocumentError(it.split_once(": ").unwrap_or_default().1.to_owned())
+    })
 }
 
 /// Returns `tree` as a configuration file that `read_document` can read.
@@ -63,40 +99,6 @@ pub(crate) fn write_document(schema: &Arc<Schema>, tree: &Tree) -> Vec<u8> {
     text.extend_from_slice(&crate::yang::print::print_all(schema, tree));
     text.extend_from_slice(b"</config>\n");
     text
-}
-
-fn wrapped(content: &str) -> String {
-    format!("<config xmlns=\"{BASE_NAMESPACE}\">{content}</config>")
-}
-
-fn read<T>(
-    text: &[u8],
-    schema: &Schema,
-    content: impl FnOnce(&mut Reader<'_>) -> Result<T, PayloadError>,
-) -> Result<T, DocumentError> {
-    let malformed = |error: crate::xml::XmlError| DocumentError(error.to_string());
-    let invalid = |reason: &str| DocumentError(reason.to_owned());
-    let mut reader = Reader::new(text).map_err(malformed)?;
-    match reader.next().map_err(malformed)? {
-        Event::Start if matches!(reader.name(), "config" | "data") => {}
-        Event::Start | Event::Text | Event::End | Event::Eof => {
-            return Err(invalid("the root element must be <config> or <data>"));
-        }
-    }
-    let edit = content(&mut reader).map_err(|error| match error {
-        PayloadError::Xml(error) => malformed(error),
-        PayloadError::Data(error) => {
-            let place = error.path.as_ref().map(|path| crate::yang::path_text::print(schema, path));
-            let place = place.map_or_else(String::new, |place| format!("{place}: "));
-            DocumentError(format!("{place}{}", error.message))
-        }
-    })?;
-    match reader.next().map_err(malformed)? {
-        Event::Eof => Ok(edit),
-        Event::Start | Event::Text | Event::End => {
-            Err(invalid("there is more content after the root element"))
-        }
-    }
 }
 
 #[cfg(test)]

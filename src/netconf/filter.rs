@@ -114,7 +114,7 @@ fn canonical(
 ) -> Vec<(NodeId, Text)> {
     let has_values =
         |id: &&NodeId| matches!(schema.node(**id).kind, NodeKind::Leaf(_) | NodeKind::LeafList(_));
-    let value = |id: &NodeId| Some((*id, schema.canonical(*id, text, scope).ok()?));
+    let value = |id: &NodeId| Some((*id, schema.canonical_in_xml(*id, text, scope).ok()?));
     nodes.iter().filter(has_values).filter_map(value).collect()
 }
 
@@ -122,7 +122,7 @@ fn canonical(
 ///
 /// Prefixes are resolved by the declarations in scope at `<filter>`. As in other servers, two
 /// extensions of the RFC are allowed: a name without a prefix matches nodes of any module, and an
-/// undeclared prefix is the name of a module.
+/// undeclared prefix is the name of a module, or its own prefix.
 ///
 /// # Errors
 /// The text is not an XPath expression.

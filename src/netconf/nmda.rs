@@ -208,7 +208,7 @@ impl RpcInput<'_, '_> {
         let Some(leaf) = self.parameter_path(path).and_then(|mut path| path.0.pop()) else {
             return Err(unknown_element(name).into());
         };
-        let value = self.schema.canonical(leaf.node, trim(&text), self.reader.scope());
+        let value = self.schema.canonical_in_xml(leaf.node, trim(&text), self.reader.scope());
         value.map_err(|error| self.refused_parameter(path, &error.message).into())
     }
 

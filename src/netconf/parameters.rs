@@ -17,7 +17,7 @@
 use super::filter::FilterTarget;
 use super::payload::{self, Operations};
 use super::rpc::{RpcFault, RpcInput};
-use super::{BASE_NAMESPACE, filter, nmda, stated_namespace, with_defaults};
+use super::{BASE_NAMESPACE, document, filter, nmda, stated_namespace, with_defaults};
 use crate::base::ids::SessionId;
 use crate::base::limits::PERSIST_ID_BYTES_MAX;
 use crate::datastore::edit::{DefaultOperation, Edit};
@@ -25,7 +25,7 @@ use crate::management::error::{ErrorInfo, ErrorTag, ErrorType, RequestError};
 use crate::management::filter::Filter;
 use crate::management::filter::xpath::Xpath;
 use crate::management::notification;
-use crate::management::operational::monitoring;
+use crate::management::operational::{cluster, monitoring};
 use crate::management::read::{Read, SchemaFormat};
 use crate::management::request::{Commit, ConfigSource, Confirmed, Datastore, Request, TestOption};
 use crate::xml::{Attribute, ElementContent, is_white_space, trim};
@@ -50,10 +50,16 @@ struct Stores {
     refused: &'static [&'static str],
     /// The operation, if it also accepts the leaf `datastore` (RFC 8526, 3.2).
     nmda_operation: Option<&'static str>,
+    /// True if startup can be named although it does not exist.
+    saves: bool,
 }
 
-const ALL: Stores =
-    Stores { names: &["running", "candidate", "startup"], refused: &[], nmda_operation: None };
+const ALL: Stores = Stores {
+    names: &["running", "candidate", "startup"],
+    refused: &[],
+    nmda_operation: None,
+    saves: false,
+};
 const ALL_AND_CONFIG: Stores =
     Stores { names: &["running", "candidate", "startup", "config"], ..ALL };
 const LOCK: Stores = Stores { nmda_operation: Some("lock"), ..ALL };
@@ -139,7 +145,11 @@ impl RpcInput<'_, '_> {
         let text = trim(&text);
         let (prefix, name) = text.split_once(':').unwrap_or(("", text));
         let of_rfc_6022 = prefix.is_empty()
-            || self.reader.scope().namespace(prefix) == Some(monitoring::NAMESPACE);
+            || self
+                .reader
+                .scope()
+                .namespace(prefix)
+                .map_or(prefix == "ncm", |it| it == monitoring::NAMESPACE);
         match name {
             "yang" if of_rfc_6022 => Ok(SchemaFormat::Yang),
             "yin" | "xsd" | "rng" | "rnc" if of_rfc_6022 => Ok(SchemaFormat::Other),
@@ -188,7 +198,7 @@ impl RpcInput<'_, '_> {
 
     fn copy_config(&mut self) -> Result<Request, RpcFault> {
         let (mut source, mut target) = (None, None);
-        let stores = self.written(ALL);
+        let stores = self.written(Stores { saves: true, ..ALL });
         self.parameters("copy-config", BASE_NAMESPACE, &mut |input, name| {
             match name {
                 "target" => target = Some(input.datastore(name, stores)?),
@@ -393,7 +403,10 @@ impl RpcInput<'_, '_> {
         if name == "config" {
             return self.config(Operations::Forbidden).map(ConfigSource::Inline);
         }
-        let mut datastores = self.features.datastores();
+        let mut datastores = self
+            .features
+            .datastores()
+            .chain(stores.saves.then_some((Datastore::Startup, "startup")));
         let (datastore, _) =
             datastores.find(|(_, other)| *other == name).ok_or_else(|| unknown_element(name))?;
         self.empty(name)?;
@@ -404,7 +417,8 @@ impl RpcInput<'_, '_> {
     /// gets the default operation.
     pub(super) fn config(&mut self, operations: Operations) -> Result<Edit, RpcFault> {
         let is_operation = |attribute: &Attribute<'_>| {
-            attribute.namespace == Some(BASE_NAMESPACE) && attribute.name == "operation"
+            attribute.namespace.is_none_or(|it| it == BASE_NAMESPACE)
+                && attribute.name == "operation"
         };
         if self.reader.attributes().any(|attribute| is_operation(&attribute)) {
             let message = "the attribute operation belongs on data nodes. For all of <config>, use \
@@ -417,6 +431,15 @@ impl RpcInput<'_, '_> {
             .with(ErrorInfo::BadAttribute("operation".to_owned()))
             .with(ErrorInfo::BadElement("config".to_owned()))
             .into());
+        }
+        // `quorate cluster local --edit` knows no models, so it sends the text of its file.
+        let file = self
+            .reader
+            .attributes()
+            .find(|it| (it.namespace, it.name) == (Some(cluster::NAMESPACE), "file"));
+        if let Some(file) = file.map(|it| it.value.to_owned()) {
+            let edit = document::read_text(&self.text("config")?, self.schema, operations);
+            return edit.map_err(|error| invalid_value(format!("{file}: {error}")).into());
         }
         Ok(payload::read_config(self.reader, self.schema, operations)?)
     }

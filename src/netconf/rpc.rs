@@ -394,7 +394,7 @@ impl RpcInput<'_, '_> {
                 return self.get_config().map(Operation::Read);
             }
             (None | Some(BASE_NAMESPACE), _) => self.request(name)?.map(Operation::Request),
-            (Some(cluster::NAMESPACE), _) if self.has_cluster() => {
+            (Some(cluster::NAMESPACE), _) if self.has_cluster() && name != "get-changes" => {
                 self.cluster(name)?.map(Operation::Cluster)
             }
             (Some(nmda::NAMESPACE), "get-data") if self.has_nmda() => {

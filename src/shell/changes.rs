@@ -5,8 +5,8 @@ use super::names::{name, path_text, step_text};
 use super::parser::creation;
 use super::pipes::DataFormat;
 use super::show::{DataInstance, DataLines, Instances, Lines, command_prefix, part_of};
-use crate::application::edits::{PathEdit, key_of};
 use crate::datastore::edit::{EditOperation, Insert};
+use crate::management::path_edit::{PathEdit, key_of};
 use crate::yang::build::rooted;
 use crate::yang::path::{InstancePath, InstanceStep, Selector};
 use crate::yang::schema::{NodeId, Schema};
@@ -20,13 +20,13 @@ use std::sync::Arc;
 /// A change of a child of `parent`.
 #[derive(Debug)]
 pub(crate) struct TreeChange {
-    parent: InstancePath,
-    node: NodeId,
-    kind: ChangeKind,
+    pub(super) parent: InstancePath,
+    pub(super) node: NodeId,
+    pub(super) kind: ChangeKind,
 }
 
 #[derive(Debug)]
-enum ChangeKind {
+pub(super) enum ChangeKind {
     /// For a list or leaf-list, both parts have only the entries that are removed or added.
     Data { old: Option<Child>, new: Option<Child> },
     /// An entry has a new place: behind another one, or at the beginning.

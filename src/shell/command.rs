@@ -1,13 +1,14 @@
 //! The grammar of the commands.
 
+use super::junos::{self, TerminalSetting};
 use super::names::Reach;
 use super::parser::{Keyword, WordParser, WordResult, creation};
 use super::pipes::{DataFormat, LineFilter, Pipes};
 use super::reports::StateReport;
 use super::words::{Word, is_dangerous};
-use crate::application::edits::{PathEdit, key_of};
 use crate::base::limits::{COMMIT_COMMENT_CHARS_MAX, SHELL_LAST_LINES_MAX, SHELL_PIPES_MAX};
 use crate::datastore::edit::{EditOperation, Insert};
+use crate::management::path_edit::{PathEdit, key_of};
 use crate::management::request::{RevisionName, TransactionKind};
 use crate::yang::build::order;
 use crate::yang::path::{InstancePath, InstanceStep, Selector};
@@ -32,8 +33,14 @@ pub(crate) enum ShellCommand {
     Update,
     Discard,
     Rollback(RevisionName),
-    Load(LoadMode),
+    /// Loads the following text, which has so many bytes, or else ends with a dot.
+    Load(LoadMode, Option<usize>),
     Commit(TransactionKind, Option<String>),
+    /// Leaves the configuration mode after this commit.
+    AndQuit(Box<ShellCommand>),
+    /// Leaves the configuration mode, and keeps the changes for the next `configure`.
+    Suspend,
+    Terminal(TerminalSetting),
 }
 
 /// The source of the lines that a command prints.
@@ -46,6 +53,8 @@ pub(crate) enum OutputSource {
     Report(StateReport),
     /// The differences of the candidate from its base, or from this revision.
     Changes(Option<u64>),
+    /// The changes that made this revision.
+    Revision(u64),
     /// The output of the operation at this path, with this input.
     Request(InstancePath, Vec<PathEdit>),
 }
@@ -55,6 +64,8 @@ pub(crate) enum OutputSource {
 pub(crate) enum LoadMode {
     Merge,
     Replace,
+    /// The text is the whole configuration.
+    Override,
     /// The text consists of `set`, `delete` and `insert` commands.
     Commands,
 }
@@ -90,7 +101,13 @@ const CONFIGURING: &[Keyword<ReadRest<ShellCommand>>] = &[
     DELETE,
     Keyword("discard", "Throw the changes away.", |_, _| Ok(ShellCommand::Discard)),
     Keyword("edit", "Let later paths begin here.", edit),
-    Keyword("exit", "Leave the configuration mode.", |_, _| Ok(ShellCommand::Exit)),
+    Keyword("exit", "Leave the configuration mode.", |parser, _| {
+        Ok(if parser.unlisted("configuration-mode") {
+            ShellCommand::Suspend
+        } else {
+            ShellCommand::Exit
+        })
+    }),
     HELP,
     INSERT,
     Keyword("load", "Read changes from the following lines.", load),
@@ -123,8 +140,14 @@ pub(super) fn read(
     parser: &mut WordParser<'_>,
     level: Option<&InstancePath>,
 ) -> WordResult<ShellCommand> {
+    if level.is_none() && parser.unlisted("set") {
+        return junos::setting(parser).map(ShellCommand::Terminal);
+    }
     let rest = parser.keyword(if level.is_some() { CONFIGURING } else { OPERATIONAL })?;
-    let command = rest(parser, level.unwrap_or(&InstancePath::default()))?;
+    let mut command = rest(parser, level.unwrap_or(&InstancePath::default()))?;
+    if matches!(command, ShellCommand::Commit(..)) && parser.unlisted("and-quit") {
+        command = ShellCommand::AndQuit(Box::new(command));
+    }
     parser.finish().map(|()| command)
 }
 
@@ -141,6 +164,8 @@ pub(super) fn parse_change(
 }
 
 fn configure(parser: &mut WordParser<'_>, _: &InstancePath) -> WordResult<ShellCommand> {
+    // Every candidate is private.
+    parser.unlisted("private");
     let keywords = [Keyword("exclusive", "Also keep all others from committing.", ())];
     Ok(ShellCommand::Configure { is_exclusive: parser.maybe_keyword(&keywords)?.is_some() })
 }
@@ -153,8 +178,12 @@ fn show(parser: &mut WordParser<'_>, top: &InstancePath) -> WordResult<ShellComm
         Keyword("configuration", "The running configuration.", |parser, top| {
             parser.path(top, Reach::Configuration).map(OutputSource::Running)
         }),
-        Keyword("history", "The last commits.", |_, _| {
-            Ok(OutputSource::Report(StateReport::History))
+        Keyword("history", "The last commits.", |parser, _| {
+            let revision =
+                parser.maybe_free("<revision>", "Show what this commit changed.", |it| {
+                    it.parse().ok()
+                });
+            Ok(revision.map_or(OutputSource::Report(StateReport::History), OutputSource::Revision))
         }),
         Keyword("schema", "The nodes of the models.", schema_node),
         Keyword("sessions", "The sessions of this node.", |_, _| {
@@ -273,7 +302,7 @@ fn format(parser: &mut WordParser<'_>, printed: &OutputSource) -> WordResult<Dat
         Keyword("xml", "XML, as in NETCONF.", DataFormat::Xml),
     ];
     let [commands, ..] = &keywords;
-    parser.keyword(if let OutputSource::Changes(_) = printed {
+    parser.keyword(if let OutputSource::Changes(_) | OutputSource::Revision(_) = printed {
         std::slice::from_ref(commands)
     } else {
         &keywords
@@ -367,11 +396,8 @@ fn rollback(parser: &mut WordParser<'_>, _: &InstancePath) -> WordResult<ShellCo
 fn load(parser: &mut WordParser<'_>, _: &InstancePath) -> WordResult<ShellCommand> {
     let mode = parser.keyword(&[
         Keyword("merge", "Add text with braces, JSON or XML.", LoadMode::Merge),
-        Keyword(
-            "replace",
-            "The same, but replace the outermost nodes of the text.",
-            LoadMode::Replace,
-        ),
+        Keyword("override", "Replace the whole configuration by such text.", LoadMode::Override),
+        Keyword("replace", "Replace only the outermost nodes of the text.", LoadMode::Replace),
         Keyword(
             "set",
             "Carry out set, delete and insert commands, all or none.",
@@ -383,7 +409,10 @@ fn load(parser: &mut WordParser<'_>, _: &InstancePath) -> WordResult<ShellComman
         "Has no effect: the text is always typed or pasted.",
         (),
     )])?;
-    Ok(ShellCommand::Load(mode))
+    let bytes = parser
+        .unlisted("bytes")
+        .then(|| parser.free("<count>", "The length of the text.", |it| it.parse().ok()));
+    Ok(ShellCommand::Load(mode, bytes.transpose()?))
 }
 
 fn commit(parser: &mut WordParser<'_>, _: &InstancePath) -> WordResult<ShellCommand> {

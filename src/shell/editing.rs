@@ -2,12 +2,12 @@
 
 use super::changes::{changes, instance_steps};
 use super::show::{content_at, part_of};
-use crate::application::edits::{PathEdit, combined};
 use crate::base::ids::Revision;
 use crate::base::steps::{Steps, Stopped};
 use crate::datastore::candidate::Candidate;
 use crate::datastore::edit::{Edit, EditOperation};
 use crate::management::error::RequestError;
+use crate::management::path_edit::{PathEdit, combined};
 use crate::nacm::configuration::{has_rules, with_rules_of};
 use crate::nacm::rights::Rights;
 use crate::yang::path::Selector;
@@ -112,7 +112,11 @@ pub(crate) fn edit_back(
     } else {
         with_rules_of(schema, &earlier, running)
     };
-    let edits =
-        changes(schema, running, &earlier).into_iter().flat_map(|change| change.edits(schema));
+    edit_between(schema, running, &earlier)
+}
+
+/// Returns the edit that turns `old` into `new`, and touches nothing else.
+pub(crate) fn edit_between(schema: &Schema, old: &Tree, new: &Tree) -> Result<Edit, RequestError> {
+    let edits = changes(schema, old, new).into_iter().flat_map(|change| change.edits(schema));
     combined(schema, edits.collect())
 }

@@ -11,8 +11,8 @@ const SEQUENCE_BYTES_MAX: usize = 24;
 /// The size of a terminal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ScreenSize {
-    rows: u16,
-    columns: u16,
+    pub(super) rows: u16,
+    pub(super) columns: u16,
 }
 
 impl ScreenSize {

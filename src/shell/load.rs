@@ -4,19 +4,28 @@ use super::ShellFault;
 use super::changes::instance_steps;
 use super::command::{LoadMode, parse_change};
 use super::names::{Reach, fault_of};
-use super::parser::{WordParser, WordResult, creation};
+use super::parser::{WordParser, WordResult, creation, last_node};
 use super::show::part_of;
 use super::words::{Word, split};
-use crate::application::edits::{PathEdit, key_of};
-use crate::datastore::apply::tree_of;
-use crate::datastore::edit::EditOperation;
-use crate::netconf::document::read_document;
-use crate::yang::build::ParsedContent;
-use crate::yang::json::parse::JsonParser;
+use crate::datastore::apply::{apply_edit, tree_of};
+use crate::datastore::edit::{DefaultOperation, Edit, EditOperation};
+use crate::management::path_edit::{PathEdit, combined, key_of};
+use crate::netconf::document::{Operations, read_text};
 use crate::yang::path::{InstancePath, Selector};
 use crate::yang::schema::Schema;
-use crate::yang::tree::{Child, Container, Seed};
+use crate::yang::tree::{Child, Container, Seed, Tree};
 use std::collections::BTreeSet;
+
+/// The edits of a whole configuration that are kept before they are applied, to bound their memory.
+const EDITS_AT_ONCE: usize = 10_000;
+
+/// The content of a text.
+#[derive(Debug)]
+pub(crate) enum Loaded {
+    Sequence(Vec<PathEdit>),
+    /// For `load override`, this edit replaces everything.
+    Edit(Edit),
+}
 
 /// Returns the edits of a text. Commands and braces begin at `level`, JSON and XML at the top.
 ///
@@ -27,34 +36,42 @@ pub(crate) fn parse(
     level: &InstancePath,
     mode: LoadMode,
     text: &str,
-) -> Result<Vec<PathEdit>, ShellFault> {
-    let root = match text.trim_start().chars().next().filter(|_| mode != LoadMode::Commands) {
-        Some('{' | '<') if mode == LoadMode::Replace && !level.0.is_empty() => {
-            return Err(ShellFault::new(
-                "JSON and XML would replace whole nodes at the top: enter `top` if you want that",
-            ));
-        }
-        Some('{') => JsonParser::new(schema, Seed::default(), ParsedContent::Configuration)
-            .object(None, text),
-        Some('<') => {
-            let edit = read_document(text.as_bytes(), schema)
-                .map_err(|it| ShellFault::new(it.to_string()))?;
-            tree_of(schema, Seed::default(), &edit).map(|tree| tree.root)
-        }
-        Some(_) | None => return parse_lines(schema, level, mode, text),
+) -> Result<Loaded, ShellFault> {
+    let is_document = text.trim_start().starts_with(['{', '<']);
+    let document = |operations| {
+        read_text(text, schema, operations).map_err(|it| ShellFault::new(it.to_string()))
     };
-    Ok(edits_of_tree(schema, mode, &root.map_err(|error| fault_of(schema, &[error.into()]))?))
+    let refuse = |reason| Err(ShellFault::new(reason));
+    match (mode, is_document) {
+        (LoadMode::Override, _) if !level.0.is_empty() => {
+            refuse("this would replace the whole configuration: enter `top` if you want that")
+        }
+        (LoadMode::Override, _) if text.trim().is_empty() => {
+            refuse("the text is empty: to delete the whole configuration, load {}")
+        }
+        (LoadMode::Replace, true) if !level.0.is_empty() => refuse(
+            "JSON and XML would replace whole nodes at the top: enter `top` if you want that",
+        ),
+        (LoadMode::Merge, true) => {
+            document(Operations::Allowed(DefaultOperation::Merge)).map(Loaded::Edit)
+        }
+        (LoadMode::Override, true) => document(Operations::Forbidden).map(Loaded::Edit),
+        (LoadMode::Replace, true) => {
+            let tree = tree_of(schema, Seed::default(), &document(Operations::Forbidden)?);
+            let tree = tree.map_err(|error| fault_of(schema, &[error.into()]))?;
+            Ok(Loaded::Sequence(replacements(schema, &tree.root)))
+        }
+        (LoadMode::Commands, _) | (_, false) => parse_lines(schema, level, mode, text),
+    }
 }
 
-fn edits_of_tree(schema: &Schema, mode: LoadMode, root: &Container) -> Vec<PathEdit> {
-    let operation =
-        if mode == LoadMode::Replace { EditOperation::Replace } else { EditOperation::Merge };
+fn replacements(schema: &Schema, root: &Container) -> Vec<PathEdit> {
     let mut edits = Vec::new();
     for (node, data) in root.iter().map(|(node, data)| (node, data.to_owned())) {
         let mut add = |selector, data| {
             edits.extend(PathEdit::at(
                 InstancePath::default().child(node, selector),
-                operation,
+                EditOperation::Replace,
                 data,
             ))
         };
@@ -75,7 +92,8 @@ fn parse_lines(
     level: &InstancePath,
     mode: LoadMode,
     text: &str,
-) -> WordResult<Vec<PathEdit>> {
+) -> WordResult<Loaded> {
+    let mut whole = Tree::default();
     let mut reader = StatementReader {
         schema,
         mode,
@@ -88,12 +106,22 @@ fn parse_lines(
         reader.line(line).map_err(|fault| {
             ShellFault::new(format!("line {number}: {}", fault.messages.concat()))
         })?;
+        if mode == LoadMode::Override && reader.edits.len() >= EDITS_AT_ONCE {
+            whole = reader.apply_to(&whole)?;
+        }
     }
-    if reader.blocks.is_empty() {
-        Ok(reader.edits)
+    if !reader.blocks.is_empty() {
+        return Err(ShellFault::new("a } is missing at the end"));
+    }
+    Ok(if mode == LoadMode::Override {
+        Loaded::Edit(Edit::of_data(
+            schema,
+            &reader.apply_to(&whole)?.root,
+            DefaultOperation::Replace,
+        ))
     } else {
-        Err(ShellFault::new("a } is missing at the end"))
-    }
+        Loaded::Sequence(reader.edits)
+    })
 }
 
 /// The state between two statements.
@@ -109,9 +137,29 @@ struct StatementReader<'a> {
 }
 
 impl StatementReader<'_> {
+    /// Takes the edits so far, and returns `tree` after them.
+    fn apply_to(&mut self, tree: &Tree) -> WordResult<Tree> {
+        let edit = combined(self.schema, std::mem::take(&mut self.edits));
+        let edited = edit.and_then(|edit| Ok(apply_edit(self.schema, tree, &edit)?.tree));
+        edited.map_err(|error| fault_of(self.schema, &[error]))
+    }
+
+    /// Returns whether a line has commands. A node can be called `set`, too, but then a sign follows.
+    fn has_commands(&self, words: &[Word]) -> bool {
+        let [first, .., last] = words else { return false };
+        let is_node = || {
+            last.is_separator()
+                && !self.schema.children_named(last_node(self.level), &first.text).is_empty()
+        };
+        self.mode != LoadMode::Replace
+            && self.blocks.is_empty()
+            && ["set", "delete", "insert"].iter().any(|it| first.is(it))
+            && !is_node()
+    }
+
     fn line(&mut self, line: &str) -> WordResult<()> {
         let words = split(line)?;
-        if self.mode == LoadMode::Commands {
+        if self.mode == LoadMode::Commands || self.has_commands(&words) {
             for command in words.split(|word| word.is(";")).filter(|words| !words.is_empty()) {
                 self.edits.extend(parse_change(self.schema, self.level, command)?);
             }

@@ -5,8 +5,9 @@ use super::ShellFault;
 use super::names::{Reach, children, full_name, is_operation, name, parse_value};
 use super::reports::type_text;
 use super::words::Word;
-use crate::application::edits::PathEdit;
 use crate::datastore::edit::EditOperation;
+use crate::management::path_edit::PathEdit;
+use crate::xml::{Event, Reader};
 use crate::yang::build::{add_entry, add_value};
 use crate::yang::path::{InstancePath, InstanceStep, Selector};
 use crate::yang::schema::{NodeId, NodeKind, Schema, Type};
@@ -67,6 +68,11 @@ impl<'a> WordParser<'a> {
         self.peek(|| NextWord::Keyword(sign, help));
         let is_next = self.words.first().is_some_and(|word| word.is(sign));
         is_next.then(|| self.advance()).is_some()
+    }
+
+    /// Takes the next word if it is exactly this one, which completion and help do not offer.
+    pub(super) fn unlisted(&mut self, keyword: &str) -> bool {
+        self.words.first().is_some_and(|word| word.is(keyword)).then(|| self.advance()).is_some()
     }
 
     /// Checks that no word is left.
@@ -176,8 +182,13 @@ impl<'a> WordParser<'a> {
         let Some(word) = self.peek(|| NextWord::Value { node, path: path.clone() }) else {
             return Ok(None);
         };
+        self.value_in_word(node, &word.text).map(Some)
+    }
+
+    /// Takes the next word, which has this text for a value of `node`.
+    fn value_in_word(&mut self, node: NodeId, text: &str) -> WordResult<Text> {
         let schema = self.schema;
-        let value = parse_value(schema, node, &word.text).map_err(|error| {
+        let value = parse_value(schema, node, text).map_err(|error| {
             let values = schema.type_of(node).map(|it| type_text(schema, it)).unwrap_or_default();
             let hint = if values.contains("identity") {
                 ", from a module in the setting `modules`"
@@ -187,7 +198,7 @@ impl<'a> WordParser<'a> {
             self.fault(format!("{} ({}: {values}{hint})", error.message, schema.node(node).name))
         })?;
         self.advance();
-        Ok(Some(value))
+        Ok(value)
     }
 
     /// Takes the keys or the value that select an entry of `node`, if there are words.
@@ -289,12 +300,17 @@ impl<'a> WordParser<'a> {
         let required = |this: &mut Self| this.value(node, &path)?.ok_or_else(|| this.missing(node));
         let mut data = None;
         match schema.type_of(node).map(|id| schema.type_facts(id)) {
-            None => return Err(self.fault("anydata and anyxml can only be loaded as XML or JSON")),
+            None => {
+                let xml =
+                    self.free("<xml>", "The content as XML, in double quotes.", any_content)?;
+                data = Some(Child::Any(xml.into()));
+            }
             Some(_) if matches!(schema.node(node).kind, NodeKind::LeafList(_)) => {
-                let are_several = self.sign("[", "Begin several values.");
-                while if are_several { !self.sign("]", "End the values.") } else { data.is_none() }
-                {
-                    let value = required(self)?;
+                let values = match self.bracketed_values(node, &path)? {
+                    Some(values) => values,
+                    None => vec![required(self)?],
+                };
+                for value in values {
                     add_value(schema, Seed::default(), node, &mut data, value)
                         .map_err(|it| self.fault(it.message))?;
                 }
@@ -305,12 +321,53 @@ impl<'a> WordParser<'a> {
         Ok(data.and_then(|data| PathEdit::at(path, EditOperation::Merge, Some(data))))
     }
 
+    /// Takes the values between `[` and `]`, if they follow. The brackets need no spaces. A word with
+    /// further brackets, such as `[::1]:80`, is a value as a whole.
+    fn bracketed_values(
+        &mut self,
+        node: NodeId,
+        path: &InstancePath,
+    ) -> WordResult<Option<Vec<Text>>> {
+        let is_plain = |text: &str| !text.strip_suffix(']').unwrap_or(text).contains(['[', ']']);
+        let mut first = None;
+        if !self.sign("[", "Begin several values.") {
+            let word = self.words.first().filter(|word| !word.is_quoted);
+            first = word.and_then(|word| word.text.strip_prefix('[')).filter(|it| is_plain(it));
+            if first.is_none() {
+                return Ok(None);
+            }
+        }
+        let mut values = Vec::new();
+        while !self.sign("]", "End the values.") {
+            let word = self.peek(|| NextWord::Value { node, path: path.clone() });
+            let word = word.ok_or_else(|| self.fault("the closing ] is missing"))?;
+            let text = first.take().unwrap_or(&word.text);
+            let last = text.strip_suffix(']').filter(|_| !word.is_quoted && is_plain(text));
+            match last {
+                Some("") => self.advance(),
+                _ => values.push(self.value_in_word(node, last.unwrap_or(text))?),
+            }
+            if last.is_some() {
+                break;
+            }
+        }
+        Ok(Some(values))
+    }
+
     /// Takes the path of an rpc or action.
     pub(super) fn operation(&mut self) -> WordResult<InstancePath> {
         let path = self.path(&InstancePath::default(), Reach::Operations)?;
         let is_complete = last_node(&path).is_some_and(|node| is_operation(self.schema, node));
         if is_complete { Ok(path) } else { Err(self.fault("the name of an operation is missing")) }
     }
+}
+
+/// Returns the content of an anydata or anyxml node, if `xml` is well-formed.
+fn any_content(xml: &str) -> Option<String> {
+    let element = format!("<any>{xml}</any>");
+    let mut reader = Reader::new(element.as_bytes()).ok()?;
+    reader.next().ok()?;
+    reader.copy_content().ok().filter(|_| reader.next() == Ok(Event::Eof))
 }
 
 pub(super) fn last_node(path: &InstancePath) -> Option<NodeId> {

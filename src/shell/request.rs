@@ -3,9 +3,9 @@
 use super::names::is_operation;
 use super::pipes::DataFormat;
 use super::show::{DataLines, Lines};
-use crate::application::edits::PathEdit;
 use crate::base::steps::Steps;
 use crate::management::error::{ErrorTag, ErrorType, RequestError};
+use crate::management::path_edit::PathEdit;
 use crate::management::server::Server;
 use crate::netconf::BASE_NAMESPACE;
 use crate::netconf::rpc::{self, Operation};

@@ -2,8 +2,8 @@
 
 use super::names::{full_name, name, path_text, short_value, step_text};
 use super::pipes::DataFormat;
-use super::words::{escaped, quoted};
-use crate::application::edits::key_of;
+use super::words::{escaped, printable_xml, quoted};
+use crate::management::path_edit::key_of;
 use crate::xml::writer::push_text;
 use crate::yang::build::{add_entry, add_value, rooted};
 use crate::yang::json::print::{push_string, push_value};
@@ -300,10 +300,7 @@ impl DataLines {
             )
         };
         let text = String::from_utf8_lossy(&text);
-        self.ready.push_back(format!(
-            "{prefix}{}",
-            escaped(&text, |it| format!("&#x{:x};", u32::from(it)))
-        ));
+        self.ready.push_back(format!("{prefix}{}", printable_xml(&text)));
     }
 }
 

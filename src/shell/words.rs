@@ -54,6 +54,7 @@ pub(super) fn split_unfinished(line: &str) -> Result<Vec<Word>, ShellFault> {
             '#' if words.is_empty() => break,
             ' ' | '\t' => continue,
             '"' => read_quoted(&mut characters, &mut word)?,
+            '[' if characters.peek().is_some_and(|(_, it)| *it == '"') => word.text.push(first),
             _ if SEPARATORS.contains(&first) => word.text.push(first),
             _ => {
                 word.text.push(first);
@@ -63,7 +64,8 @@ pub(super) fn split_unfinished(line: &str) -> Result<Vec<Word>, ShellFault> {
             }
         }
         word.end = characters.peek().map_or(line.len(), |(at, _)| *at);
-        if !word.is_separator() && characters.peek().is_some_and(|(_, it)| !ends_word(*it)) {
+        if word.is_quoted && characters.peek().is_some_and(|(_, it)| !ends_word(*it) && *it != ']')
+        {
             return Err(ShellFault::at(word.end, "a space must follow the closing \""));
         }
         words.push(word);
@@ -130,12 +132,21 @@ pub(crate) fn printable(text: &str) -> Cow<'_, str> {
     escaped(text, |character| character.escape_default().to_string())
 }
 
+/// Returns XML with the same meaning that is safe for a terminal.
+pub(crate) fn printable_xml(xml: &str) -> Cow<'_, str> {
+    escaped(xml, |it| format!("&#x{:x};", u32::from(it)))
+}
+
 /// Returns the word that `split` turns into this text.
 pub(super) fn quoted(text: &str) -> Cow<'_, str> {
     let is_special = |it: char| {
         it.is_whitespace() || ends_word(it) || is_dangerous(it) || matches!(it, '"' | '\\' | '?')
     };
-    if !(text.contains(is_special) || matches!(text, "" | "[" | "]") || text.starts_with('#')) {
+    if !(text.contains(is_special)
+        || text.is_empty()
+        || text.starts_with(['#', '['])
+        || text.ends_with(']'))
+    {
         return Cow::Borrowed(text);
     }
     Cow::Owned(format!("\"{}\"", printable(&text.replace('\\', "\\\\").replace('"', "\\\""))))

@@ -129,7 +129,10 @@ pub(super) fn check_declaration(content: &str) -> Result<(), &'static str> {
         first = false;
         match name {
             "version" if value.strip_prefix("1.").is_some_and(is_number) => {}
-            "encoding" if value.eq_ignore_ascii_case("utf-8") => {}
+            "encoding"
+                if ["utf-8", "utf8", "us-ascii", "ascii"]
+                    .iter()
+                    .any(|it| value.eq_ignore_ascii_case(it)) => {}
             "encoding" => return Err("the encoding is not UTF-8"),
             "standalone" if matches!(value, "yes" | "no") => {}
             _ => return Err(MALFORMED),

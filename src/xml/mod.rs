@@ -28,6 +28,11 @@ pub(crate) fn trim(text: &str) -> &str {
     text.trim_ascii()
 }
 
+/// Returns the offset of the first character that XML does not allow (XML 1.0, 2.2).
+pub(crate) fn first_forbidden(text: &str) -> Option<usize> {
+    characters::first_forbidden(text)
+}
+
 /// Returns whether the text is a name without a colon (Namespaces in XML, 3).
 pub(crate) fn is_ncname(text: &str) -> bool {
     characters::is_ncname(text)

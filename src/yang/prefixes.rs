@@ -1,12 +1,67 @@
 //! Prefixes in XML values: resolves them when a value is read, and declares them when a value is
 //! written.
 
-use super::types::{PrefixResolver, PrefixSink};
+use super::schema::{ModuleId, NodeId, Schema, Type};
+use super::tree::Text;
+use super::types::{PrefixResolver, PrefixSink, ValueError};
 use crate::xml::{Scope, Writer};
 
 impl PrefixResolver for Scope<'_> {
     fn namespace(&self, prefix: &str) -> Option<&str> {
         Scope::namespace(self, prefix)
+    }
+}
+
+/// Resolves also the prefixes that a document does not declare.
+struct LenientPrefixes<'a> {
+    scope: &'a Scope<'a>,
+    schema: &'a Schema,
+}
+
+impl PrefixResolver for LenientPrefixes<'_> {
+    fn namespace(&self, prefix: &str) -> Option<&str> {
+        let own =
+            || Some(&*self.schema.module(self.schema.module_of_undeclared(prefix)?).namespace);
+        self.scope.namespace(prefix).or_else(own)
+    }
+}
+
+impl Schema {
+    /// Returns the implemented module that has this name, or the only one that has this prefix.
+    pub(crate) fn module_of_undeclared(&self, prefix: &str) -> Option<ModuleId> {
+        self.module_by_name(prefix).or_else(|| {
+            let mut found =
+                self.modules.iter().filter(|it| it.implemented && *it.prefix == *prefix);
+            self.module_by_name(&found.next().filter(|_| found.next().is_none())?.name)
+        })
+    }
+
+    /// Returns the canonical form of a value in XML. If it is not valid as written, a module's own
+    /// prefix needs no declaration, and an identity needs no prefix if only one of its name fits.
+    ///
+    /// # Errors
+    /// The text is not a value of the type.
+    pub(crate) fn canonical_in_xml(
+        &self,
+        node: NodeId,
+        text: &str,
+        scope: &Scope<'_>,
+    ) -> Result<Text, ValueError> {
+        self.canonical(node, text, scope).or_else(|error| {
+            let lenient = LenientPrefixes { scope, schema: self };
+            if text.contains(':') {
+                return self.canonical(node, text, &lenient);
+            }
+            let name = crate::xml::trim(text);
+            let namesakes = self.identities.iter().filter(|identity| *identity.name == *name);
+            let mut values = namesakes.filter_map(|identity| {
+                let qualified = format!("{}:{name}", self.module(identity.module).name);
+                let value = self.canonical(node, &qualified, &lenient).ok()?;
+                matches!(self.type_facts(self.value_type(node, &value)?), Type::Identityref(_))
+                    .then_some(value)
+            });
+            values.next().filter(|_| values.next().is_none()).ok_or(error)
+        })
     }
 }
 

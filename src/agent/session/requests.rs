@@ -254,6 +254,17 @@ impl Agent {
                 }
                 Ok(())
             }
+            // Scripts save their work in this way. Running is durable, unless it waits for confirmation.
+            Datastore::Startup if source == Datastore::Running => {
+                if self.state.confirmed.is_some() {
+                    let message = "running cannot be saved while a confirmed commit is pending: confirm it, and it is durable";
+                    return Err(vec![
+                        fault::operation_failed(message).tagged("quorate:confirmed-commit-pending"),
+                    ]);
+                }
+                self.answer(from.reply, Answer::Ok);
+                Ok(())
+            }
             // The source or the target is startup.
             Datastore::Candidate | Datastore::Startup => Err(no_startup()),
         }

@@ -16,6 +16,12 @@ pub(crate) const SHELL_SEARCH_ENTRIES_MAX: usize = 50_000;
 /// Bytes of the text of one `load`.
 pub(crate) const SHELL_LOAD_BYTES_MAX: usize = 8 << 20;
 
+/// Bytes of a file that an administrator imports.
+pub(crate) const IMPORT_BYTES_MAX: usize = 256 << 20;
+
+/// The changes that `get-changes` returns.
+pub(crate) const LISTED_CHANGES_MAX: usize = 100_000;
+
 /// Bytes of all edits of a session between two commits.
 pub(crate) const SHELL_EDITS_BYTES_MAX: usize = 32 << 20;
 

@@ -4,11 +4,11 @@ use super::advice::{Line, Severity};
 use super::state::{self, ClusterStatus};
 use super::{CommandOutput, call};
 use crate::cli::client::{NetconfClient, XmlElement};
+use crate::cli::file::read_text;
 use crate::management::operational::cluster::NAMESPACE;
 use crate::netconf::BASE_NAMESPACE;
-use crate::netconf::document::with_root;
+use crate::shell::words::{printable, printable_xml};
 use crate::xml::Writer;
-use anyhow::Context;
 use clap::{Args, Subcommand};
 use serde::Serialize;
 use std::path::PathBuf;
@@ -52,7 +52,7 @@ pub(super) struct LocalArguments {
     /// The name of the member. The default is this node.
     #[arg(value_name = "NAME")]
     member: Option<String>,
-    /// Merge this file into the data, like <edit-config>. Use /dev/stdin for the standard input.
+    /// Merge this XML or JSON file into the data, like <edit-config>. Use - for the standard input.
     #[arg(long, value_name = "FILE")]
     edit: Option<PathBuf>,
 }
@@ -149,13 +149,12 @@ impl LocalArguments {
                 status: 0,
             });
         };
-        let text =
-            std::fs::read(file).with_context(|| format!("cannot read {}", file.display()))?;
-        let config = with_root(&text).with_context(|| format!("cannot use {}", file.display()))?;
+        let text = read_text(file)?;
         let reply = client.request(|writer| {
             scope(writer);
             writer.start("edit-config").start("target").empty("running").end("target");
-            writer.content().extend_from_slice(without_declaration(&config));
+            writer.start("config").attribute("qc:file", &printable(&file.to_string_lossy()));
+            writer.text(&text).end("config");
             writer.end("edit-config");
         })?;
         let name = member.or(state.member_name.as_deref()).unwrap_or_default();
@@ -173,11 +172,6 @@ impl LocalArguments {
     }
 }
 
-fn without_declaration(xml: &[u8]) -> &[u8] {
-    let end = xml.windows(2).position(|pair| pair == b"?>").filter(|_| xml.starts_with(b"<?xml"));
-    end.and_then(|end| xml.get(end + 2..)).unwrap_or(xml)
-}
-
 /// Returns the data in a reply as a file for `--edit`, with one element in each line.
 fn as_document(reply: &str) -> String {
     let data = reply.split_once("<data>").and_then(|(_, rest)| rest.rsplit_once("</data>"));
@@ -189,7 +183,7 @@ fn as_document(reply: &str) -> String {
         if (!is_end || is_after_end) && text.ends_with('>') {
             text += &format!("\n{}", "  ".repeat(depth));
         }
-        text += &format!("<{piece}");
+        text += &format!("<{}", printable_xml(piece));
         is_after_end = is_end || piece.split_once('>').is_some_and(|(tag, _)| tag.ends_with('/'));
         depth += usize::from(!is_after_end);
     }

@@ -50,6 +50,13 @@ impl ReadOnlyDisk {
         Ok(ReadOnlyDisk { directory: directory.to_owned(), _lock: lock, backup: None })
     }
 
+    /// Opens a directory that an agent may be changing.
+    pub(crate) fn without_lock(directory: &Path) -> Result<ReadOnlyDisk, OpenError> {
+        names(directory)
+            .map_err(|source| OpenError::Failed { directory: directory.to_owned(), source })?;
+        Ok(ReadOnlyDisk { directory: directory.to_owned(), _lock: None, backup: None })
+    }
+
     /// Opens a file. Returns the place of its content.
     fn find(&self, name: &str) -> io::Result<(File, Range<u64>)> {
         if let Some((backup, contents)) = &self.backup {

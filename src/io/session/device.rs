@@ -17,6 +17,7 @@ use crate::management::filter::demand::{Demand, is_inside};
 use crate::management::read::{Consistency, Read, ReadOutput, Reading, joined, operational};
 use crate::management::view::View;
 use crate::nacm::rights::Rights;
+use crate::shell::get_changes;
 use crate::yang::print::print_all;
 use crate::yang::tree::{Container, Tree};
 use crate::yang::validate::operation::parameter_reads;
@@ -101,6 +102,9 @@ impl SessionService {
         let view = self.newest((!access.is_recovery()).then_some(Consistency::Leased)).await?;
         let rights = access.begin_call(&view, &call).await;
         let rights = rights.inspect_err(|error| access.note(std::slice::from_ref(error)))?;
+        if get_changes::is_called(&self.server.schema, &call) {
+            return Box::pin(self.get_changes(&mut access, call)).await;
+        }
         let handler = self.device.handler(call.operation).ok_or_else(no_handler)?;
         call.input.as_ref().map_err(|error| RequestError::clone(error))?;
         let admit = || self.device.admit_call(&client.identity.user);

@@ -47,16 +47,16 @@ impl Payload<'_, '_> {
         let allowed = matches!(self.operations, Operations::Allowed(_));
         for attribute in self.reader.attributes() {
             let known = match (attribute.namespace, attribute.name) {
-                (Some(NETCONF), "operation") if allowed => {
+                (None | Some(NETCONF), "operation") if allowed => {
                     read.operation = operation(attribute.value)
                         .ok_or_else(|| self.bad_attribute(id, node, &attribute))?;
                     true
                 }
-                (Some(YANG), "insert") if allowed && order(node) == OrderedBy::User => {
+                (None | Some(YANG), "insert") if allowed && order(node) == OrderedBy::User => {
                     placement.insert = Some(attribute.value);
                     true
                 }
-                (Some(YANG), name) if allowed && Some(name) == anchor_name(node) => {
+                (None | Some(YANG), name) if allowed && Some(name) == anchor_name(node) => {
                     placement.anchor = Some(attribute.value);
                     true
                 }
@@ -75,7 +75,12 @@ impl Payload<'_, '_> {
                 (Some(_), _) => true,
             };
             if !known {
-                let message = format!("{} cannot have the attribute {}", node.name, attribute.name);
+                let message = match attribute.name {
+                    "operation" if allowed => {
+                        format!("the attribute operation needs the namespace {NETCONF}")
+                    }
+                    name => format!("{} cannot have the attribute {name}", node.name),
+                };
                 let kind = DataErrorKind::UnknownAttribute {
                     attribute: attribute.name.to_owned(),
                     element: node.name.to_string(),
@@ -140,7 +145,7 @@ impl Payload<'_, '_> {
         let scope = self.reader.scope();
         match &node.kind {
             NodeKind::LeafList(_) => {
-                let value = self.schema.canonical(id, written, scope).ok()?;
+                let value = self.schema.canonical_in_xml(id, written, scope).ok()?;
                 Some(self.schema.leaf_list_key(id, &value))
             }
             NodeKind::List(list) => self.list_anchor(id, list, written, scope),
@@ -172,10 +177,14 @@ impl Payload<'_, '_> {
                 match (prefix.is_empty(), scope.namespace(prefix)) {
                     (true, _) => *self.schema.node(*key).name == *name,
                     (false, Some(namespace)) => is_named(self.schema, *key, namespace, name),
-                    (false, None) => false,
+                    (false, None) => {
+                        let key = self.schema.node(*key);
+                        *key.name == *name
+                            && self.schema.module_of_undeclared(prefix) == Some(key.module)
+                    }
                 }
             })?;
-            let canonical = self.schema.canonical(*list.keys.get(at)?, value, scope).ok()?;
+            let canonical = self.schema.canonical_in_xml(*list.keys.get(at)?, value, scope).ok()?;
             if values.get_mut(at)?.replace(canonical).is_some() {
                 return None;
             }

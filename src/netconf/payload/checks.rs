@@ -2,18 +2,22 @@
 
 use super::{Payload, PayloadFault};
 use crate::datastore::edit::{EditNode, EditOperation, EditValue};
+use crate::management::path_edit::in_sequence;
 use crate::yang::error::{DataError, DataErrorKind};
 use crate::yang::path::Selector;
 use crate::yang::schema::{CaseOf, ChoiceId, NodeId, NodeKind, Schema};
 use crate::yang::tree::{Key, Text};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Checks the children of the innermost node: no node is repeated, and each choice has nodes of one
-/// case only.
-pub(super) fn check_siblings(payload: &Payload<'_, '_>) -> Result<(), PayloadFault> {
-    let children = payload.top.children.as_slice();
-    check_unique(payload, children)?;
-    check_cases(payload, children)
+/// Checks the children of the innermost node: each choice has nodes of one case only. Combines
+/// those that may be repeated.
+pub(super) fn check_siblings(payload: &mut Payload<'_, '_>) -> Result<(), PayloadFault> {
+    if has_repetitions(payload, &payload.top.children)? {
+        let combined = in_sequence(payload.schema, &payload.top.children, payload.top.operation);
+        payload.top.children =
+            combined.map_err(|error| payload.fault(error.kind, error.message))?;
+    }
+    check_cases(payload, &payload.top.children)
 }
 
 /// Returns the value that distinguishes a child from its siblings.
@@ -21,17 +25,34 @@ fn identity(child: &EditNode) -> (NodeId, Option<&Key>) {
     (child.node, child.key())
 }
 
-fn check_unique(payload: &Payload<'_, '_>, children: &[EditNode]) -> Result<(), PayloadFault> {
+/// Returns whether a child is repeated, or an error if that is not allowed.
+fn has_repetitions(payload: &Payload<'_, '_>, children: &[EditNode]) -> Result<bool, PayloadFault> {
     if children.is_sorted_by(|a, b| identity(a) < identity(b)) {
-        return Ok(());
+        return Ok(false);
     }
     let mut sorted: Vec<&EditNode> = children.iter().collect();
     sorted.sort_unstable_by_key(|child| identity(child));
-    let pairs = sorted.iter().zip(sorted.iter().skip(1));
-    match pairs.into_iter().find(|(a, b)| identity(a) == identity(b)) {
-        None => Ok(()),
-        Some((child, _)) => Err(repeated(payload, child)),
+    let mut found = false;
+    for same in sorted.chunk_by(|a, b| identity(a) == identity(b)) {
+        let [first, _, ..] = same else { continue };
+        found = matches!(first.value, EditValue::Container(_))
+            || payload.top.node.is_none() && are_parts_of_entry(payload.schema, same);
+        if !found {
+            return Err(repeated(payload, first));
+        }
     }
+    Ok(found)
+}
+
+/// Returns whether each repetition of an entry has more than its keys, and no leaf is given twice.
+fn are_parts_of_entry(schema: &Schema, same: &[&EditNode]) -> bool {
+    let mut leafs = BTreeSet::new();
+    same.iter().all(|entry| {
+        let mut content =
+            entry.children().iter().filter(|it| !schema.node(it.node).is_key()).peekable();
+        content.peek().is_some()
+            && content.all(|it| !matches!(it.value, EditValue::Leaf(_)) || leafs.insert(it.node))
+    })
 }
 
 fn repeated(payload: &Payload<'_, '_>, child: &EditNode) -> PayloadFault {

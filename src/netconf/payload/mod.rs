@@ -4,9 +4,10 @@
 //! The RFCs leave some choices open. This module makes them as follows:
 //! - State data in an edit is an `unknown-element`, because no configuration datastore has such a
 //!   node (RFC 7950, 7.21.1).
-//! - A repeated list entry or leaf-list value is `operation-failed` with `data-not-unique`. A
-//!   repeated leaf or container is a `bad-element`. The RFCs do not say which of the two would
-//!   apply.
+//! - A repeated container applies after the earlier one. So does a top-level list entry with other
+//!   leafs: scripts repeat the whole path for each leaf. Any other repeated entry is
+//!   `operation-failed` with `data-not-unique`, and a repeated leaf is a `bad-element`.
+//! - An element without a namespace, or in that of NETCONF, is the only node with its name.
 //! - A node that is deleted or removed does not count as data of its case. So a request can remove
 //!   one case of a choice and add another.
 //! - Attributes in unknown namespaces are metadata (RFC 7952) and are ignored. Attributes in the
@@ -17,6 +18,7 @@
 
 mod attributes;
 mod checks;
+mod names;
 #[cfg(test)]
 mod tests;
 
@@ -26,7 +28,7 @@ use crate::datastore::edit::{
 use crate::xml::{ElementContent, Event, Reader, XmlError};
 use crate::yang::error::{DataError, DataErrorKind};
 use crate::yang::path::{InstancePath, Selector};
-use crate::yang::schema::{List, Lookup, NodeId, NodeKind, Schema};
+use crate::yang::schema::{List, NodeId, NodeKind, Schema};
 use crate::yang::tree::{Key, Text};
 use crate::yang::types::ValueError;
 use attributes::EditAttributes;
@@ -37,9 +39,16 @@ use std::ops::Range;
 pub(crate) enum Operations {
     /// Both attributes are allowed, as in `edit-config`. The value is the default operation.
     Allowed(DefaultOperation),
-    /// Both attributes are an `unknown-attribute`, as in `copy-config` and `validate`. The edit
-    /// merges.
+    /// Both attributes are an `unknown-attribute`, as in `copy-config` and `validate`. The content
+    /// is a whole configuration.
     Forbidden,
+}
+
+impl Operations {
+    /// Returns the operation of the nodes that have none of their own.
+    pub(super) fn default_operation(self) -> DefaultOperation {
+        if let Self::Allowed(default) = self { default } else { DefaultOperation::Replace }
+    }
 }
 
 /// The reason why a payload has no edit.
@@ -80,17 +89,8 @@ pub(crate) fn read_config(
     schema: &Schema,
     operations: Operations,
 ) -> Result<Edit, PayloadError> {
-    let default_operation = match operations {
-        Operations::Allowed(default) => default,
-        // Such content is a whole configuration.
-        Operations::Forbidden => DefaultOperation::Replace,
-    };
-    let operation = match default_operation {
-        DefaultOperation::Merge => EditOperation::Merge,
-        DefaultOperation::Replace => EditOperation::Replace,
-        DefaultOperation::None => EditOperation::None,
-    };
-    let top = Frame::new(None, 0, operation, None);
+    let default_operation = operations.default_operation();
+    let top = Frame::new(None, 0, default_operation.into(), None);
     let payload = Payload { reader, schema, operations, open: Vec::new(), top, aside: None };
     let (nodes, _) = payload.read()?;
     Ok(Edit { default_operation, nodes })
@@ -349,43 +349,6 @@ impl Payload<'_, '_> {
         }
     }
 
-    /// Returns the schema node that the element at the reader names. Siblings are usually in the
-    /// order of the schema, or repeated. So the previous schema node and its successor are tried
-    /// first.
-    fn look_up(&mut self) -> Result<NodeId, PayloadFault> {
-        let (reader, schema) = (&*self.reader, self.schema);
-        let name = reader.name();
-        let Some(namespace) = reader.namespace() else {
-            let kind = unknown_namespace(name, "");
-            return Err(self.fault(kind, format!("{name} has no namespace")));
-        };
-        let siblings = match self.top.node {
-            Some(parent) => &schema.node(parent).children,
-            None => &schema.top,
-        };
-        for at in [self.top.last, self.top.last.saturating_add(1)] {
-            if let Some(id) = siblings.get(at)
-                && is_named(schema, *id, namespace, name)
-            {
-                self.top.last = at;
-                return Ok(*id);
-            }
-        }
-        match schema.child(self.top.node, Some(namespace), name) {
-            Lookup::Found(id) => {
-                self.top.last = siblings.binary_search(&id).unwrap_or(0);
-                Ok(id)
-            }
-            Lookup::UnknownNamespace => {
-                let kind = unknown_namespace(name, namespace);
-                Err(self.fault(kind, format!("no YANG module has the namespace {namespace}")))
-            }
-            Lookup::UnknownElement => {
-                Err(self.fault(unknown_element(name), format!("there is no node {name} here")))
-            }
-        }
-    }
-
     fn leaf(
         &mut self,
         id: NodeId,
@@ -442,7 +405,7 @@ impl Payload<'_, '_> {
 
     /// Returns the canonical form of the last text, as a value of `id`.
     fn canonical(&self, id: NodeId) -> Result<Text, PayloadFault> {
-        self.schema.canonical(id, self.reader.text(), self.reader.scope()).map_err(|error| {
+        self.schema.canonical_in_xml(id, self.reader.text(), self.reader.scope()).map_err(|error| {
             Box::new(invalid_value(error).at(self.path().child(id, Selector::None)))
         })
     }

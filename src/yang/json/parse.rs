@@ -36,13 +36,38 @@ pub(crate) struct JsonParser<'s> {
     pub(crate) allows_null: bool,
     /// The error in the data, while serde returns from the nested calls.
     fault: Cell<Option<DataError>>,
+    /// True if metadata are skipped, and a name needs no module if only one node has it.
+    is_file: bool,
+    /// The address in the text of the last name or value of a leaf-list.
+    last_address: Cell<usize>,
 }
 
 impl<'s> JsonParser<'s> {
     /// Creates a parser for trees with this seed.
     pub(crate) fn new(schema: &'s Schema, seed: Seed, content: ParsedContent) -> Self {
         let allows_null = matches!(content, ParsedContent::State | ParsedContent::Output);
-        Self { schema, seed, content, allows_null, fault: Cell::new(None) }
+        Self {
+            schema,
+            seed,
+            content,
+            allows_null,
+            fault: Cell::new(None),
+            is_file: false,
+            last_address: Cell::new(0),
+        }
+    }
+
+    /// Parses the top-level nodes in a user's file. An error comes with its offset in `text`.
+    pub(crate) fn file(
+        schema: &'s Schema,
+        text: &str,
+    ) -> Result<Container, (usize, Box<DataError>)> {
+        let parser = Self {
+            is_file: true,
+            ..Self::new(schema, Seed::default(), ParsedContent::Configuration)
+        };
+        let offset = || parser.last_address.get().saturating_sub(text.as_ptr().addr());
+        parser.object(None, text).map_err(|error| (offset(), Box::new(error)))
     }
 
     /// Parses an object with the children of `parent`, or with top-level nodes.
@@ -169,6 +194,13 @@ impl Object<'_, '_> {
             self.node.filter(|_| content != ParsedContent::Output).map(|id| schema.node(id));
         let mut following = parent.map_or(&[][..], |parent| &parent.children).iter().copied();
         while let Some(JsonName(name)) = map.next_key()? {
+            if let Cow::Borrowed(name) = name {
+                parser.last_address.set(name.as_ptr().addr());
+            }
+            if parser.is_file && name.starts_with('@') {
+                map.next_value::<de::IgnoredAny>()?;
+                continue;
+            }
             let is_it = |id: &NodeId| {
                 let node = schema.node(*id);
                 *node.name == *name && parent.is_some_and(|it| it.module == node.module)
@@ -188,6 +220,11 @@ impl Object<'_, '_> {
 
     fn look_up(&self, member: &str) -> Result<NodeId, DataError> {
         let JsonParser { schema, content, .. } = *self.parser;
+        if self.parser.is_file
+            && let [only] = *schema.children_named(self.node, member)
+        {
+            return check_content(schema, content, only).map(|()| only);
+        }
         let (module, name) = match member.split_once(':') {
             Some((module, name)) => (schema.module_by_name(module), name),
             None => (self.node.map(|node| schema.node(node).module), member),
@@ -314,7 +351,8 @@ impl<'de> Visitor<'de> for Value<'_, '_> {
                 data.push(schema, node, entry).map_err(|fault| parser.fail(fault))?;
             }
         } else {
-            while let Some(json) = array.next_element()? {
+            while let Some(json) = array.next_element::<&RawValue>()? {
+                parser.last_address.set(json.get().as_ptr().addr());
                 parser
                     .scalar(node, json)
                     .and_then(|value| add_value(schema, seed, node, &mut data.child, value))

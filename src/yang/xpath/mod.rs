@@ -84,8 +84,8 @@ pub(crate) struct NameResolution<'a> {
 pub(crate) enum ExpressionPrefixes<'a> {
     /// The prefixes in a module: its own one and those of its imports.
     Modules(&'a PrefixMap),
-    /// The prefixes that are declared in a document. An undeclared prefix is taken for a module
-    /// name, because some clients use module names as prefixes.
+    /// The prefixes that are declared in a document. An undeclared prefix is taken for the name
+    /// of a module, or for its own prefix, because clients rely on that.
     Declared(&'a xml::Scope<'a>),
 }
 
@@ -110,7 +110,7 @@ impl ExpressionPrefixes<'_> {
             }
             Self::Declared(scope) => match scope.namespace(prefix) {
                 Some(namespace) => Some(schema.module_by_namespace(namespace)),
-                None => schema.module_by_name(prefix).map(Some),
+                None => schema.module_of_undeclared(prefix).map(Some),
             },
         }
     }

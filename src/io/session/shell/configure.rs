@@ -3,9 +3,8 @@
 
 use super::console::Typed;
 use super::{ShellResult, ShellSession, ShellStop};
-use crate::application::edits::PathEdit;
 use crate::base::ids::Revision;
-use crate::base::limits::{SHELL_EDITS_BYTES_MAX, SHELL_LOAD_BYTES_MAX, SHORT_EDIT_NODES};
+use crate::base::limits::{SHELL_EDITS_BYTES_MAX, SHORT_EDIT_NODES};
 use crate::base::time::WallTime;
 use crate::datastore::candidate::Candidate;
 use crate::datastore::edit::Edit;
@@ -13,16 +12,17 @@ use crate::io::session::Ending;
 use crate::io::{clock, random};
 use crate::management::access::conceal;
 use crate::management::error::{ErrorTag, RequestError};
+use crate::management::path_edit::PathEdit;
 use crate::management::request::{
     Datastore, Request, RevisionName, SHELL_PERSIST_PREFIX, Transaction, TransactionKind,
     UNKNOWN_PERSIST_ID,
 };
 use crate::management::view::{PendingCommit, View};
 use crate::nacm::rights::Rights;
-use crate::shell::command::LoadMode;
 use crate::shell::editing::{clears_list, edit_back, edit_of, edited, updated};
-use crate::shell::{ShellFault, load};
+use crate::shell::{ShellFault, junos};
 use crate::yang::path::InstancePath;
+use crate::yang::schema::Schema;
 use crate::yang::tree::Tree;
 use std::sync::Arc;
 
@@ -35,8 +35,9 @@ pub(super) struct Configuring {
     /// The place at which the paths of commands begin.
     pub(super) level: InstancePath,
     is_exclusive: bool,
-    /// The size of the edits in the candidate.
-    bytes: usize,
+    /// The size of the edits in the candidate, and its limit.
+    pub(super) bytes: usize,
+    pub(super) bytes_max: usize,
 }
 
 impl Configuring {
@@ -44,8 +45,11 @@ impl Configuring {
         self.candidate.is_modified()
     }
 
-    /// Takes the newest revision as the base, unless there are edits.
-    pub(super) fn follow(&mut self, view: &View) -> Result<(), ShellFault> {
+    /// Takes the newest revision as the base, unless there are changes.
+    pub(super) fn follow(&mut self, schema: &Schema, view: &View) -> Result<(), ShellFault> {
+        if self.candidate.base_revision() != Revision(view.cluster.revision) {
+            self.candidate.forget_idle_edits(schema);
+        }
         if self.candidate.footprint().is_empty() {
             self.candidate = unedited(view)?;
         }
@@ -88,8 +92,18 @@ impl ShellSession<'_> {
             }
             self.request(Request::Lock { target: Datastore::Running }).await?;
         }
-        let (candidate, level) = Default::default();
-        self.configuring = Some(Configuring { candidate, level, is_exclusive, bytes: 0 });
+        let (candidate, bytes) =
+            self.suspended.take().map(|it| (it.candidate, it.bytes)).unwrap_or_default();
+        self.configuring = Some(Configuring {
+            candidate,
+            level: InstancePath::default(),
+            is_exclusive,
+            bytes,
+            bytes_max: SHELL_EDITS_BYTES_MAX,
+        });
+        if self.speaks_junos {
+            self.console.print(junos::ENTERING);
+        }
         if self.console.screen.is_some() {
             self.tell_of_pending_commit();
         }
@@ -98,7 +112,6 @@ impl ShellSession<'_> {
 
     pub(super) async fn exit(&mut self) -> ShellResult {
         let Some(configuring) = &self.configuring else { return Err(ShellStop::Exit) };
-        let is_exclusive = configuring.is_exclusive;
         if configuring.has_changes() {
             if self.console.screen.is_none() {
                 return Err(
@@ -115,8 +128,18 @@ impl ShellSession<'_> {
             }
         }
         self.discard()?;
-        self.configuring = None;
-        if is_exclusive {
+        self.suspend().await
+    }
+
+    /// Leaves the configuration mode. The next `configure` of this session has the same candidate.
+    pub(super) async fn suspend(&mut self) -> ShellResult {
+        self.suspended = self.configuring.take();
+        if self.suspended.as_ref().is_some_and(Configuring::has_changes) {
+            self.console.print(
+                "The changes are not committed. This session keeps them for its next `configure`.",
+            );
+        }
+        if self.suspended.as_ref().is_some_and(|it| it.is_exclusive) {
             self.request(Request::Unlock { target: Datastore::Running }).await?;
         }
         Ok(())
@@ -156,7 +179,7 @@ impl ShellSession<'_> {
     }
 
     /// Makes the result of an edit the candidate of the session.
-    async fn apply(
+    pub(super) async fn apply(
         &mut self,
         candidate: Candidate,
         earlier_bytes: usize,
@@ -181,8 +204,8 @@ impl ShellSession<'_> {
         let done = done.await;
         let (candidate, bytes) =
             self.noted(done).map_err(|error| shown(error, rights.as_deref()))?;
-        if bytes > SHELL_EDITS_BYTES_MAX {
-            let limit = SHELL_EDITS_BYTES_MAX >> 20;
+        if bytes > self.configuring()?.bytes_max {
+            let limit = self.configuring()?.bytes_max >> 20;
             return Err(ShellFault::new(format!(
                 "the changes would take more than {limit} MiB: commit them in parts, or use NETCONF"
             ))
@@ -207,7 +230,7 @@ impl ShellSession<'_> {
     }
 
     pub(super) async fn rollback(&mut self, name: RevisionName) -> ShellResult {
-        let (revision, earlier) = self.earlier(name).await?;
+        let (revision, earlier) = self.sessions.earlier(&mut self.access, name).await?;
         let (view, rights) = self.begin("edit-config").await?;
         let (newest, schema) = (unedited(&view)?, Arc::clone(self.schema));
         let edit = self
@@ -220,47 +243,6 @@ impl ShellSession<'_> {
             "The changes lead back to revision {revision}: see `compare`, then `commit`."
         ));
         Ok(())
-    }
-
-    pub(super) async fn load(&mut self, mode: LoadMode) -> ShellResult {
-        if self.console.screen.is_some() {
-            self.console
-                .print("Enter the text. End it with Ctrl-D, or with a line that has only a dot.");
-        }
-        let text = self.read_text().await;
-        let Configuring { level, bytes, .. } = self.configuring()?;
-        let (level, bytes, schema) = (level.clone(), *bytes, Arc::clone(self.schema));
-        self.console.memory.hold(bytes, false);
-        let text = text?;
-        let parse = move || load::parse(&schema, &level, mode, &text);
-        let edits = self.sessions.work(self.access.client(), parse).await?;
-        self.change(edits).await
-    }
-
-    /// Reads the text of a `load`. A wrong text is read to its end, so that no line of it becomes a command.
-    async fn read_text(&mut self) -> ShellResult<String> {
-        let (mut text, mut fault, bytes) = (String::new(), None, self.configuring()?.bytes);
-        while fault.is_none() || self.console.screen.is_some() {
-            match self.console.read_line("", false).await? {
-                Typed::End => break,
-                Typed::Line(line) if line == "." => break,
-                Typed::Line(line) if text.len() + line.len() < SHELL_LOAD_BYTES_MAX => {
-                    text.extend([&line, "\n"])
-                }
-                Typed::Line(_) => {
-                    fault = Some(format!(
-                        "a text can have at most {} MiB: load it in parts, or use NETCONF",
-                        SHELL_LOAD_BYTES_MAX >> 20
-                    ))
-                }
-                Typed::Unusable(reason) => fault = Some(reason),
-                Typed::Cancel | Typed::Tab | Typed::Help => {
-                    return Err(ShellFault::new("cancelled: nothing was loaded").into());
-                }
-            }
-            self.console.memory.hold(bytes + text.len(), false);
-        }
-        fault.map_or(Ok(text), |reason| Err(ShellFault::new(reason).into()))
     }
 
     pub(super) async fn commit(

@@ -1,6 +1,9 @@
 //! The input and the output of a command line, with or without a terminal.
 
-use crate::base::limits::{REPLY_CHUNK_BYTES, SHELL_LINE_BYTES_MAX, SHELL_PASTE_PAUSE_MS};
+use crate::base::limits::{
+    REPLY_CHUNK_BYTES, SHELL_LINE_BYTES_MAX, SHELL_LOAD_BYTES_MAX, SHELL_PASTE_PAUSE_MS,
+};
+use crate::base::text::{decode, is_utf16, utf8_or_latin1};
 use crate::io::doors::MemoryAccount;
 use crate::io::service::AuthenticatedClient;
 use crate::io::session::{Ending, SessionService, write_all};
@@ -36,6 +39,8 @@ pub(super) struct Console<'a> {
     /// The account for the edits of the session, and for the text of a `load`.
     pub(super) memory: MemoryAccount,
     input: VecDeque<u8>,
+    /// True if the encoding of a script is known.
+    has_begun: bool,
     /// True if the client has stopped sending.
     pub(super) has_ended: bool,
     output: String,
@@ -48,7 +53,7 @@ pub(super) struct Console<'a> {
 /// The end of the wait for a line.
 pub(super) enum Typed {
     Line(String),
-    /// The line is too long, or not in UTF-8. This is the reason.
+    /// The line is too long, or no text. This is the reason.
     Unusable(String),
     Tab,
     Help,
@@ -72,6 +77,7 @@ impl<'a> Console<'a> {
             writer,
             memory,
             input,
+            has_begun: false,
             has_ended: false,
             output,
             screen,
@@ -152,26 +158,75 @@ impl<'a> Console<'a> {
         completes: bool,
     ) -> Result<Typed, Ending> {
         self.flush_if_full().await?;
-        let too_long =
-            || Typed::Unusable(format!("a line can have at most {SHELL_LINE_BYTES_MAX} bytes"));
-        if self.screen.is_some() {
-            return Ok(self.edit_line(prompt, completes).await?.unwrap_or_else(too_long));
+        if self.screen.is_none() {
+            return self.script_line(SHELL_LINE_BYTES_MAX, 0).await;
         }
+        Ok(self
+            .edit_line(prompt, completes)
+            .await?
+            .unwrap_or_else(|| too_long(SHELL_LINE_BYTES_MAX)))
+    }
+
+    /// Waits for a line of a `load`. A script can have its whole text in one line. The session holds
+    /// `held` bytes already.
+    pub(super) async fn read_text_line(&mut self, held: usize) -> Result<Typed, Ending> {
+        if self.screen.is_some() {
+            self.read_line("", false).await
+        } else {
+            self.script_line(SHELL_LOAD_BYTES_MAX, held).await
+        }
+    }
+
+    async fn script_line(&mut self, limit: usize, held: usize) -> Result<Typed, Ending> {
         let mut line = Vec::new();
         loop {
             match self.next_byte().await? {
                 None if line.is_empty() => return Ok(Typed::End),
                 None | Some(b'\n') => break,
-                Some(_) if line.len() == SHELL_LINE_BYTES_MAX => return Ok(too_long()),
+                Some(_) if line.len() == limit => return Ok(too_long(limit)),
                 Some(byte) => line.push(byte),
             }
+            if line.len() > SHELL_LINE_BYTES_MAX && self.input.is_empty() {
+                self.memory.hold(held + line.len(), false);
+            }
+            if line.len() == 2 && !self.has_begun && is_utf16(&line) {
+                self.has_begun = true;
+                line.extend(self.read_bytes(2 * SHELL_LOAD_BYTES_MAX, held).await?);
+                match decode(&std::mem::take(&mut line)) {
+                    _ if !self.has_ended => {
+                        return Ok(Typed::Unusable(
+                            "the input is too long for UTF-16: save it as UTF-8".to_owned(),
+                        ));
+                    }
+                    Ok(text) => self.input = text.bytes().collect(),
+                    Err(error) => return Ok(Typed::Unusable(error.to_string())),
+                }
+            }
         }
+        self.has_begun = true;
         line.pop_if(|last| *last == b'\r');
-        Ok(String::from_utf8(line)
-            .map_or_else(|_| Typed::Unusable("the line is not in UTF-8".to_owned()), Typed::Line))
+        Ok(Typed::Line(utf8_or_latin1(&line).trim_start_matches('\u{feff}').to_owned()))
     }
 
-    /// Does the same on a terminal. Returns `None` if the line is too long.
+    /// Returns the next `count` bytes, or fewer at the end of the input. The session holds `held` bytes
+    /// already.
+    pub(super) async fn read_bytes(
+        &mut self,
+        count: usize,
+        held: usize,
+    ) -> Result<Vec<u8>, Ending> {
+        let mut bytes = Vec::new();
+        while bytes.len() < count
+            && let Some(first) = self.next_byte().await?
+        {
+            bytes.push(first);
+            bytes.extend(self.input.drain(..self.input.len().min(count - bytes.len())));
+            self.memory.hold(held + bytes.len(), false);
+        }
+        Ok(bytes)
+    }
+
+    /// Waits for a line on a terminal. Returns `None` if the line is too long.
     async fn edit_line(&mut self, prompt: &str, completes: bool) -> Result<Option<Typed>, Ending> {
         loop {
             let columns = self.columns();
@@ -323,4 +378,8 @@ impl<'a> Console<'a> {
         *rows += needed;
         Ok(true)
     }
+}
+
+fn too_long(limit: usize) -> Typed {
+    Typed::Unusable(format!("a line can have at most {limit} bytes"))
 }

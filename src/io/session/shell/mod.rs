@@ -2,6 +2,7 @@
 
 mod configure;
 mod console;
+mod load;
 pub(crate) mod local;
 mod print;
 
@@ -18,6 +19,7 @@ use crate::nacm::rights::Rights;
 use crate::shell::ShellFault;
 use crate::shell::command::{self, ShellCommand};
 use crate::shell::complete::Completing;
+use crate::shell::junos;
 use crate::shell::line::width;
 use crate::shell::names::{fault_of, path_text};
 use crate::shell::pipes::Pipes;
@@ -72,6 +74,10 @@ pub(super) struct ShellSession<'a> {
     console: Console<'a>,
     /// `None` outside the configuration mode.
     configuring: Option<Configuring>,
+    /// The configuration mode as the session has left it.
+    suspended: Option<Configuring>,
+    /// True if the client expects the phrases of Junos.
+    speaks_junos: bool,
     /// The persist-id of a commit that this session has made, and has not confirmed or cancelled.
     awaited: Option<String>,
     /// The lines for standard error, at the end of a script.
@@ -95,6 +101,8 @@ impl<'a> ShellSession<'a> {
             key,
             console: Console::new(sessions, reader, writer, memory, screen),
             configuring: None,
+            suspended: None,
+            speaks_junos: false,
             awaited: None,
             complaints: Vec::new(),
         };
@@ -134,7 +142,7 @@ impl<'a> ShellSession<'a> {
                 (1, ending.cause())
             }
         };
-        if self.configuring.as_ref().is_some_and(Configuring::has_changes) {
+        if self.configuring.iter().chain(&self.suspended).any(Configuring::has_changes) {
             self.complain("The candidate of this session is discarded.".to_owned());
         }
         (status, cause)
@@ -193,6 +201,8 @@ impl<'a> ShellSession<'a> {
             self.level().filter(|it| !it.0.is_empty() && self.console.screen.is_some())
         {
             self.console.print(&format!("[edit {}]", path_text(self.schema, level)));
+        } else if self.speaks_junos && self.configuring.is_some() {
+            self.console.print("[edit]");
         }
         loop {
             match self.console.read_line(prompt, true).await? {
@@ -281,8 +291,25 @@ impl<'a> ShellSession<'a> {
             ShellCommand::Update => self.update().await,
             ShellCommand::Discard => self.discard(),
             ShellCommand::Rollback(revision) => self.rollback(revision).await,
-            ShellCommand::Load(mode) => self.load(mode).await,
-            ShellCommand::Commit(kind, comment) => self.commit(kind, comment).await,
+            ShellCommand::Load(mode, length) => self.load(mode, length).await,
+            ShellCommand::Commit(kind, comment) => {
+                self.commit(kind, comment).await?;
+                if self.speaks_junos {
+                    junos::success(kind).iter().for_each(|line| self.console.print(line));
+                }
+                Ok(())
+            }
+            ShellCommand::AndQuit(commit) => {
+                Box::pin(self.carry_out(*commit)).await?;
+                self.suspend().await
+            }
+            ShellCommand::Suspend => self.suspend().await,
+            ShellCommand::Terminal(setting) => {
+                let answer = setting.apply(&mut self.console.screen);
+                self.console.print(&answer);
+                self.speaks_junos = true;
+                Ok(())
+            }
         }
     }
 

@@ -1,14 +1,12 @@
 //! The commands that print something. They read under the same access rules as NETCONF.
 
 use super::{ShellResult, ShellSession};
-use crate::agent::event::{Answer, SessionEvent};
+use crate::agent::event::SessionEvent;
 use crate::application::requests::filter;
 use crate::base::limits::SHELL_PREVIEW_STEPS_MAX;
 use crate::base::steps::Steps;
-use crate::io::session::as_user::first_error;
-use crate::management::access::{BASE_MODULE, operation_denied};
+use crate::management::access::BASE_MODULE;
 use crate::management::error::RequestError;
-use crate::management::operational::cluster;
 use crate::management::read::{Consistency, Read, ReadOutput};
 use crate::management::request::{Datastore, RevisionName, ViewScope};
 use crate::management::view::View;
@@ -57,6 +55,11 @@ impl ShellSession<'_> {
                 Box::new(report.lines(schema, &self.state(report.path()).await?).into_iter())
             }
             OutputSource::Changes(revision) => self.compare(revision, format).await?,
+            OutputSource::Revision(revision) => change_lines(
+                schema,
+                self.sessions.changes_of(&mut self.access, revision).await?,
+                format,
+            ),
             OutputSource::Request(path, input) => {
                 self.operate(operation_of(&self.sessions.server, &path, input)?).await?
             }
@@ -88,7 +91,10 @@ impl ShellSession<'_> {
         let view = self.sessions.newest(Some(Consistency::Leased)).await?;
         let rights = self.access.begin(&view, BASE_MODULE, operation).await;
         let rights = self.noted(rights)?;
-        self.configuring.as_mut().map(|configuring| configuring.follow(&view)).transpose()?;
+        self.configuring
+            .as_mut()
+            .map(|configuring| configuring.follow(self.schema, &view))
+            .transpose()?;
         Ok((view, rights))
     }
 
@@ -114,7 +120,9 @@ impl ShellSession<'_> {
 
     async fn compare(&mut self, revision: Option<u64>, format: DataFormat) -> ShellResult<Lines> {
         let earlier = match revision {
-            Some(number) => Some(self.earlier(RevisionName::Number(number)).await?.1),
+            Some(number) => {
+                Some(self.sessions.earlier(&mut self.access, RevisionName::Number(number)).await?.1)
+            }
             None => None,
         };
         let (view, rights) = self.begin("get-config").await?;
@@ -135,21 +143,6 @@ impl ShellSession<'_> {
             change_lines(&schema, changes(&schema, &old, &new), format)
         };
         Ok(self.sessions.work(self.access.client(), compare).await)
-    }
-
-    /// Returns an earlier revision, with its number. It can contain data that were deleted for a good
-    /// reason, so only users who may return to it get it.
-    pub(super) async fn earlier(&mut self, name: RevisionName) -> ShellResult<(u64, Tree)> {
-        let view = self.sessions.newest(Some(Consistency::Leased)).await?;
-        let mut rights = self.access.begin(&view, cluster::MODULE, "rollback-to-revision").await;
-        if !self.access.client().admin {
-            rights = Err(operation_denied(None, "only administrators may use earlier revisions"));
-        }
-        self.noted(rights)?;
-        match self.sessions.agent.ask(SessionEvent::Earlier(name)).await {
-            Some(Answer::Earlier(revision, tree)) => Ok((revision.0, tree)),
-            other => Err(first_error(other).into()),
-        }
     }
 
     async fn operate(&mut self, operation: Operation) -> ShellResult<Lines> {

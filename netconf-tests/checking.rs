@@ -1,0 +1,46 @@
+//! `quorate run --check`.
+
+use crate::shell::Outcome;
+use crate::support::agent::{Agent, Settings, program};
+use std::fs::write;
+
+fn set_model(agent: &Agent, leaf_type: &str) {
+    let model = format!(
+        "module m {{ namespace urn:m; prefix m;\nleaf a {{ type {leaf_type}; mandatory true; }} }}"
+    );
+    write(agent.path("m.yang"), model).unwrap();
+}
+
+fn check(agent: &Agent, settings: &str) -> Outcome {
+    write(
+        agent.path("new.toml"),
+        format!("data-dir = 'data'\nyang-dirs = ['.']\nmodules = ['m']\n{settings}"),
+    )
+    .unwrap();
+    let mut command = std::process::Command::new(program());
+    command.args(["run", "--check", "--config"]).arg(agent.path("new.toml"));
+    Outcome::of(command, "")
+}
+
+#[test]
+fn settings_models_and_data_are_checked_beside_a_running_agent() {
+    let mut agent =
+        Agent::stopped(Settings { modules: Some(vec!["m".to_owned()]), ..Settings::default() });
+    agent.add_arguments(&["--yang-dir", agent.path("").to_str().unwrap()]);
+    set_model(&agent, "string");
+    write(agent.path("empty.json"), "{}").unwrap();
+    check(&agent, "initial-config = 'empty.json'").fails_with("empty.json is not valid: Mandatory");
+    check(&agent, "").ok();
+    assert!(!agent.path("data").exists());
+    agent.run();
+    agent.session().edit("running", "<a>text</a>").ok();
+    check(&agent, "").ok();
+    check(&agent, "colour = 1").fails_with("colour");
+    check(&agent, "[[users]]\nname = 'u'\nauthorized-keys-file = 'absent'").fails_with("absent");
+    set_model(&agent, "nothing");
+    check(&agent, "").fails_with("m.yang");
+    set_model(&agent, "uint8");
+    check(&agent, "").fails_with("does not fit the models: /m:a");
+    agent.session().edit("running", "<a>7</a>").ok();
+    check(&agent, "").ok();
+}

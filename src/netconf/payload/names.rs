@@ -1,0 +1,63 @@
+//! Finds the schema node for an element of an edit.
+
+use super::{Payload, PayloadFault, is_named, unknown_element, unknown_namespace};
+use crate::netconf::BASE_NAMESPACE;
+use crate::yang::schema::{Lookup, NodeId};
+
+impl Payload<'_, '_> {
+    /// Returns the schema node that the element at the reader names. Siblings are usually in the
+    /// order of the schema, or repeated. So the previous schema node and its successor are tried
+    /// first.
+    pub(super) fn look_up(&mut self) -> Result<NodeId, PayloadFault> {
+        let (reader, schema) = (&*self.reader, self.schema);
+        let name = reader.name();
+        let Some(namespace) = reader.namespace().filter(|it| *it != BASE_NAMESPACE) else {
+            return self.without_namespace(name);
+        };
+        let siblings = match self.top.node {
+            Some(parent) => &schema.node(parent).children,
+            None => &schema.top,
+        };
+        for at in [self.top.last, self.top.last.saturating_add(1)] {
+            if let Some(id) = siblings.get(at)
+                && is_named(schema, *id, namespace, name)
+            {
+                self.top.last = at;
+                return Ok(*id);
+            }
+        }
+        match schema.child(self.top.node, Some(namespace), name) {
+            Lookup::Found(id) => {
+                self.top.last = siblings.binary_search(&id).unwrap_or(0);
+                Ok(id)
+            }
+            Lookup::UnknownNamespace => {
+                let kind = unknown_namespace(name, namespace);
+                Err(self.fault(kind, format!("no YANG module has the namespace {namespace}")))
+            }
+            Lookup::UnknownElement => {
+                Err(self.fault(unknown_element(name), format!("there is no node {name} here")))
+            }
+        }
+    }
+
+    /// Returns the node with this name in the module of its parent, or the only one in any module.
+    fn without_namespace(&self, name: &str) -> Result<NodeId, PayloadFault> {
+        let schema = self.schema;
+        let mut found = schema.children_named(self.top.node, name).to_vec();
+        let module = self.top.node.map(|parent| schema.node(parent).module);
+        let rank = |id: &NodeId| (schema.node(*id).config, Some(schema.node(*id).module) == module);
+        let best = found.iter().map(rank).max();
+        found.retain(|id| Some(rank(id)) == best);
+        match *found {
+            [id] => Ok(id),
+            [] => Err(self.fault(unknown_element(name), format!("there is no node {name} here"))),
+            _ => {
+                let all: Vec<_> =
+                    found.iter().map(|id| &*schema.module_of(*id).namespace).collect();
+                let message = format!("{name} needs a namespace: {}", all.join(" or "));
+                Err(self.fault(unknown_namespace(name, ""), message))
+            }
+        }
+    }
+}

@@ -1,0 +1,73 @@
+//! The commands and phrases that programs written for Junos rely on, such as netmiko. A session
+//! gets these phrases after its first `set cli`.
+
+use super::ShellFault;
+use super::keys::ScreenSize;
+use super::parser::{Keyword, WordParser, WordResult};
+use crate::management::request::TransactionKind;
+
+/// The answer to `configure`.
+pub(crate) const ENTERING: &str = "Entering configuration mode";
+
+/// A setting of `set cli`.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum TerminalSetting {
+    Columns(u16),
+    /// The rows of a page. With 0, the output does not wait.
+    Rows(u16),
+    /// A space completes no word. That is always so.
+    PlainSpace,
+}
+
+impl TerminalSetting {
+    /// Changes the size of a terminal, and returns the answer.
+    pub(crate) fn apply(self, screen: &mut Option<ScreenSize>) -> String {
+        match self {
+            Self::Columns(columns) => {
+                *screen = screen.map(|size| ScreenSize { columns, ..size });
+                format!("Screen width set to {columns}")
+            }
+            Self::Rows(rows) => {
+                *screen = screen.map(|size| ScreenSize { rows, ..size });
+                format!("Screen length set to {rows}")
+            }
+            Self::PlainSpace => "Disabling complete-on-space".to_owned(),
+        }
+    }
+}
+
+/// Reads the words after `set` outside the configuration mode.
+pub(super) fn setting(parser: &mut WordParser<'_>) -> WordResult<TerminalSetting> {
+    if !parser.unlisted("cli") {
+        return Err(ShellFault::new("enter `configure` first"));
+    }
+    let sized = parser.keyword::<Option<fn(u16) -> TerminalSetting>>(&[
+        Keyword("complete-on-space", "Can only be off.", None),
+        Keyword("screen-length", "The rows of a page, or 0.", Some(TerminalSetting::Rows)),
+        Keyword("screen-width", "The columns.", Some(TerminalSetting::Columns)),
+    ])?;
+    let setting = match sized {
+        Some(sized) => sized(parser.free("<size>", "A number.", |it| it.parse().ok())?),
+        None => {
+            parser.keyword(&[Keyword("off", "Only Tab completes.", TerminalSetting::PlainSpace)])?
+        }
+    };
+    parser.finish().map(|()| setting)
+}
+
+/// Returns the lines after a successful `commit`.
+pub(crate) fn success(kind: TransactionKind) -> Vec<String> {
+    let complete = "commit complete".to_owned();
+    match kind {
+        TransactionKind::Check => vec!["configuration check succeeds".to_owned()],
+        TransactionKind::Commit | TransactionKind::Cancel => vec![complete],
+        TransactionKind::Confirmed { timeout_s } => {
+            vec![
+                format!(
+                    "commit confirmed will be automatically rolled back in {timeout_s} seconds"
+                ),
+                complete,
+            ]
+        }
+    }
+}

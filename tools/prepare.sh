@@ -53,7 +53,7 @@ need_packages() {
 
 # Installs the packages that a build needs.
 build_packages() {
-    need_packages build-essential ca-certificates cmake pkg-config libpcre2-dev protobuf-compiler
+    need_packages build-essential ca-certificates cmake patch pkg-config libpcre2-dev protobuf-compiler
     # tools/yang-modules downloads the standard modules with pip.
     python3 -m pip --version >/dev/null 2>&1 || need_packages python3 python3-pip
 }
@@ -62,6 +62,17 @@ build_packages() {
 cargo_version() {
     [[ -x $1/cargo ]] || return 0
     "$1/cargo" --version 2>/dev/null | cut -d ' ' -f 2
+}
+
+# Makes sure that builds get tools/russh.patch. Another wrapper would replace ours, and cargo would
+# keep a library that was compiled with it.
+need_patched_russh() {
+    local list target=${CARGO_TARGET_DIR:-$root/target}
+    unset RUSTC_WRAPPER CARGO_BUILD_RUSTC_WRAPPER
+    for list in "$target"/{*,*/*}/deps/russh-*.d; do
+        [[ ! -e $list ]] || grep --quiet 'russh\.patch' "$list" ||
+            rm -f "$list" "${list%/*}/lib$(basename "$list" .d)".{rlib,rmeta}
+    done
 }
 
 # Puts a cargo of the required rust-version first in PATH: an installed one if possible, otherwise
@@ -86,6 +97,7 @@ need_cargo() {
             die "cargo $wanted is required, but the packages contain ${version:-none}; see https://rustup.rs"
     fi
     export PATH
+    need_patched_russh
     [[ $# -eq 0 ]] && return 0
     cargo fmt --version >/dev/null 2>&1 && cargo clippy --version >/dev/null 2>&1 && return 0
     if command -v rustup >/dev/null; then

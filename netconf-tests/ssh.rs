@@ -1,6 +1,9 @@
 //! NETCONF over SSH (RFC 6242, RFC 4252 to 4254). Some tests use OpenSSH's client, because its
 //! behaviour matters.
 
+mod keys;
+mod network;
+
 use crate::support::agent::{Agent, PASSWORD, PASSWORD_HASH, Settings, Ssh};
 use crate::support::eventually;
 use crate::support::session::{Session, Speaks};
@@ -73,6 +76,13 @@ pub(crate) fn netconf(agent: &Agent, user: &str, key: &Path) -> Wire {
     let mut command = ssh(agent, user, key);
     command.args(["-s", "127.0.0.1", "netconf"]);
     Wire::command(&mut command).expect("ssh")
+}
+
+/// Waits for a line in the log with all these parts.
+#[track_caller]
+fn logs(agent: &Agent, parts: &[&str]) {
+    let is_it = |line: &str| parts.iter().all(|part| line.contains(part));
+    eventually(&parts.join(" "), || agent.log().lines().any(is_it).then_some(()));
 }
 
 /// Runs a command until it ends.

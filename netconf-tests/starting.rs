@@ -268,7 +268,7 @@ fn an_invalid_host_key_is_reported() {
     std::fs::set_permissions(&none, std::fs::Permissions::from_mode(0o600)).expect("a mode");
     let none = none.to_string_lossy().into_owned();
     let open = key("open", &["-t", "ecdsa", "-N", ""]);
-    std::fs::set_permissions(&open, std::fs::Permissions::from_mode(0o640)).expect("a mode");
+    std::fs::set_permissions(&open, std::fs::Permissions::from_mode(0o644)).expect("a mode");
     let encrypted = key("encrypted", &["-t", "ecdsa", "-N", "secret"]);
     let short = key("short", &["-t", "rsa", "-b", "1024", "-N", ""]);
     let good = key("good", &["-t", "ecdsa", "-N", ""]);

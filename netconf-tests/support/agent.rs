@@ -50,6 +50,7 @@ pub(crate) enum Ssh {
     #[default]
     Off,
     On,
+    AsInFile,
 }
 
 /// The exit status and the log of an agent that did not start.
@@ -289,6 +290,7 @@ impl Agent {
         match self.settings.ssh {
             Ssh::Off => flag("--ssh", OsStr::new("off")),
             Ssh::On => flag("--ssh", OsStr::new("127.0.0.1:0")),
+            Ssh::AsInFile => {}
         }
         self.add_modules(command);
     }

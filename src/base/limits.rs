@@ -94,7 +94,9 @@ pub(crate) const RECEIVED_FREE_BYTES: usize = 64 << 10;
 pub(crate) const RECEIVED_ADMINISTRATORS_PART: usize = 4;
 /// Seconds until the client of a new session must have sent its `<hello>`.
 pub(crate) const HELLO_TIMEOUT_S: u64 = 60;
-/// Authentication attempts on one SSH connection.
+/// Refused keys on one SSH connection. Clients offer all keys that they have.
+pub(crate) const SSH_REFUSED_KEYS_MAX: usize = 64;
+/// Wrong passwords on one SSH connection.
 pub(crate) const SSH_AUTH_ATTEMPTS_MAX: usize = 6;
 /// SSH connections that are not authenticated yet. Beyond this, an older one is closed.
 pub(crate) const SSH_UNAUTHENTICATED_MAX: usize = 64;
@@ -283,13 +285,18 @@ pub(crate) const DRAIN_TIMEOUT_S: u64 = 10;
 /// Seconds that a session waits for the agent to confirm its end, and that a transport waits until
 /// its last bytes are sent.
 pub(crate) const SESSION_END_TIMEOUT_S: u64 = 30;
-/// Seconds without a byte in either direction after which an SSH connection is closed. An idle
-/// client answers keep-alives, so its connection stays open.
-pub(crate) const SSH_INACTIVITY_TIMEOUT_S: u64 = 600;
-/// Seconds of silence after which an SSH client gets a keep-alive.
-pub(crate) const SSH_KEEPALIVE_S: u64 = 60;
-/// Keep-alives without an answer after which an SSH connection is closed.
-pub(crate) const SSH_KEEPALIVES_MAX: usize = 3;
+/// Seconds without an acknowledgement of TCP after which an SSH connection is closed.
+pub(crate) const SSH_DEAD_PEER_S: u32 = 60;
+/// Seconds of silence after which an SSH client gets a keep-alive of TCP, and between two of them.
+pub(crate) const SSH_KEEPALIVE_S: u64 = 15;
+/// Bytes of the identification string of an SSH client (RFC 4253, 4.2).
+pub(crate) const SSH_VERSION_BYTES_MAX: u64 = 255;
+/// Bytes of a client's proposal of algorithms that count for the choice of host keys.
+pub(crate) const SSH_PROPOSAL_BYTES_MAX: u32 = 35_000;
+/// Seconds that the choice of host keys waits for this proposal.
+pub(crate) const SSH_PROPOSAL_WAIT_S: u64 = 5;
+/// Characters of the logged reason for a failed negotiation. It quotes the client.
+pub(crate) const SSH_LOGGED_CHARS_MAX: usize = 1000;
 /// Open channels of one SSH connection.
 pub(crate) const SSH_CHANNELS_MAX: usize = 128;
 /// Packets of one SSH channel that wait for its session. Beyond this, the node stops reading from

@@ -213,9 +213,8 @@ pub(crate) fn reserve_monitor(settings: &Settings) -> anyhow::Result<Option<TcpL
 
 fn ssh_settings(settings: &Settings) -> Option<SshSettings> {
     let ssh = &settings.ssh;
-    let listen = if let ListenChoice::At(listen) = ssh.listen { Some(listen) } else { None };
-    (listen.is_some() || !settings.call_home.is_empty()).then(|| SshSettings {
-        listen,
+    (!ssh.listen.is_empty() || !settings.call_home.is_empty()).then(|| SshSettings {
+        listen: ssh.listen.clone(),
         host_keys: ssh.host_keys.clone(),
         auth_attempts_max: ssh.auth_attempts_max,
         auth_timeout: Duration::from_secs(ssh.auth_timeout_s),

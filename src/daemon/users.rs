@@ -26,10 +26,7 @@ pub(crate) fn accounts(users: &[User]) -> Result<Vec<Account>, UsersError> {
             path: path.clone(),
             source,
         })?;
-        for refused in keys.refused {
-            let (user, line, reason) = (&user.name, refused.line, refused.reason);
-            tracing::warn!(user, path = %path.display(), line, reason, "rejected a public key");
-        }
+        keys.log_refused(&user.name, path);
     }
     let account = |user: &User| Account {
         name: user.name.clone(),

@@ -16,6 +16,7 @@ pub(crate) mod handle;
 pub(crate) mod host;
 mod local_accounts;
 pub(crate) mod monitor;
+pub(crate) mod operator_file;
 pub(crate) mod pace;
 pub(crate) mod password;
 pub(crate) mod peer;

@@ -1,8 +1,8 @@
 //! The configuration file in its TOML form. An unknown key is an error.
 
 use super::value::{
-    Bounded, FeatureChoice, HashValue, HostPort, KeyValue, ListenChoice, LogFormat, LogLevel, Mode,
-    ModuleChoice, NodeName, PeerListen, RunningAccessChoice, UnixListen,
+    Bounded, FeatureChoice, HashValue, HostPort, KeyValue, ListenChoice, ListenList, LogFormat,
+    LogLevel, Mode, ModuleChoice, NodeName, PeerListen, RunningAccessChoice, UnixListen,
 };
 use crate::base::limits::ROUND_TRIP_MS;
 use crate::io::session::MinorityReads;
@@ -52,7 +52,7 @@ pub(super) struct ConfigurationFile {
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 pub(super) struct SshTable {
-    pub(super) listen: Option<ListenChoice>,
+    pub(super) listen: Option<ListenList>,
     pub(super) host_keys: Option<Vec<PathBuf>>,
     pub(super) auth_attempts_max: Option<Bounded<1, 100>>,
     pub(super) auth_timeout_s: Option<Bounded<1, DAY_S>>,

@@ -9,13 +9,13 @@ pub(crate) mod value;
 
 use self::applications::ApplicationSettings;
 use self::value::{
-    FeatureChoice, HostPort, ListenChoice, LogFormat, LogLevel, Mode, ModuleChoice, NodeName,
-    PeerListen, RunningAccessChoice, UnixListen,
+    FeatureChoice, HostPort, ListenChoice, ListenList, LogFormat, LogLevel, Mode, ModuleChoice,
+    NodeName, PeerListen, RunningAccessChoice, UnixListen,
 };
 use crate::base::limits::{
-    DATA_CONVERTER_TIMEOUT_S, FILTER_BUDGET_MS, HELLO_TIMEOUT_S, OPERATOR_FILE_BYTES_MAX,
-    READ_WAIT_MS, RECEIVED_BYTES_MAX, ROUND_TRIP_MS, SESSION_LEASE_S, SESSIONS_MAX,
-    SSH_AUTH_ATTEMPTS_MAX, SSH_AUTH_TIMEOUT_S, SSH_UNAUTHENTICATED_MAX,
+    DATA_CONVERTER_TIMEOUT_S, FILTER_BUDGET_MS, HELLO_TIMEOUT_S, READ_WAIT_MS, RECEIVED_BYTES_MAX,
+    ROUND_TRIP_MS, SESSION_LEASE_S, SESSIONS_MAX, SSH_AUTH_ATTEMPTS_MAX, SSH_AUTH_TIMEOUT_S,
+    SSH_UNAUTHENTICATED_MAX,
 };
 use crate::base::token::JoinToken;
 use crate::io::password::PasswordHash;
@@ -23,7 +23,7 @@ use crate::io::session::MinorityReads;
 use crate::io::ssh::authorized_keys::AuthorizedKey;
 use crate::management::read::Consistency;
 use std::collections::BTreeSet;
-use std::io::{self, Read};
+use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
@@ -74,7 +74,8 @@ pub(crate) struct Settings {
 /// The settings for NETCONF over SSH.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct SshTransportSettings {
-    pub(crate) listen: ListenChoice,
+    /// Empty if the server does not listen.
+    pub(crate) listen: Vec<SocketAddr>,
     // Invariant: contains at least one path.
     pub(crate) host_keys: Vec<PathBuf>,
     pub(crate) auth_attempts_max: usize,
@@ -305,7 +306,7 @@ impl SshTransportSettings {
             );
         }
         Ok(Self {
-            listen: flag.or(file.listen).unwrap_or(ListenChoice::At(any)),
+            listen: flag.map(ListenList::from).or(file.listen).map_or(vec![any], |list| list.0),
             host_keys,
             auth_attempts_max: file
                 .auth_attempts_max
@@ -481,11 +482,5 @@ fn list<T>(flags: Vec<T>, file: Option<Vec<T>>) -> Vec<T> {
 }
 
 fn read(path: &Path) -> io::Result<String> {
-    let mut text = String::new();
-    std::fs::File::open(path)?.take(OPERATOR_FILE_BYTES_MAX + 1).read_to_string(&mut text)?;
-    if u64::try_from(text.len()).is_ok_and(|len| len > OPERATOR_FILE_BYTES_MAX) {
-        let message = format!("longer than {OPERATOR_FILE_BYTES_MAX} bytes");
-        return Err(io::Error::new(io::ErrorKind::FileTooLarge, message));
-    }
-    Ok(text)
+    crate::io::operator_file::read(std::fs::File::open(path)?)
 }

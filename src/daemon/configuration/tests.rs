@@ -2,7 +2,7 @@
 
 use super::file::{self, ConfigurationFile};
 use super::value::{
-    HashValue, KeyValue, ListenChoice, LogFormat, LogLevel, Mode, RunningAccessChoice, UnixListen,
+    HashValue, KeyValue, LogFormat, LogLevel, Mode, RunningAccessChoice, UnixListen,
 };
 use super::{ClusterSettings, Join, LocalData, Overrides, Settings, SettingsError};
 use crate::base::ids::Digest;
@@ -250,7 +250,7 @@ fn every_setting_is_read_from_the_file() {
     assert_eq!(all.initial_config.as_deref(), Some(Path::new("/etc/q/i.xml")));
     assert_eq!(all.data_converter.as_deref(), Some(Path::new("/etc/q/c")));
     assert_eq!(all.data_converter_timeout_s, 9);
-    assert_eq!((all.ssh.listen, all.ssh.auth_attempts_max), (ListenChoice::Off, 3));
+    assert_eq!((all.ssh.listen, all.ssh.auth_attempts_max), (Vec::new(), 3));
     assert_eq!((all.ssh.auth_timeout_s, all.ssh.unauthenticated_max), (5, 7));
     assert_eq!(all.ssh.host_keys, [Path::new("/etc/q/k"), Path::new("/l")]);
     assert_eq!((all.unix.path, all.unix.mode), (UnixListen::from("/etc/q/s"), Mode(0o600)));
@@ -304,7 +304,7 @@ fn a_flag_has_priority_over_the_file() {
     assert_eq!(merged.ssh.host_keys, [Path::new("relative/ssh_host_key")]);
     assert_eq!(merged.modules, ["c".parse().unwrap()]);
     assert_eq!(merged.features, ["a:x".parse().unwrap()]);
-    assert_eq!(merged.ssh.listen, ListenChoice::At("127.0.0.1:1".parse().unwrap()));
+    assert_eq!(merged.ssh.listen, ["127.0.0.1:1".parse().unwrap()]);
     assert_eq!(merged.unix.path, UnixListen::from("sock"));
     assert_eq!((merged.log.level, merged.log.format), (LogLevel::Error, LogFormat::Json));
 }

@@ -35,6 +35,11 @@ pub(crate) enum ListenChoice {
     At(SocketAddr),
 }
 
+/// The addresses of a listener for clients: one address, a list of them, or `off`.
+#[derive(Debug, Deserialize)]
+#[serde(try_from = "toml::Value")]
+pub(super) struct ListenList(pub(super) Vec<SocketAddr>);
+
 /// The address where a node listens for other members.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
@@ -174,6 +179,38 @@ impl fmt::Display for ListenChoice {
             Self::Off => f.write_str("off"),
             Self::At(address) => address.fmt(f),
         }
+    }
+}
+
+impl From<ListenChoice> for ListenList {
+    fn from(choice: ListenChoice) -> Self {
+        match choice {
+            ListenChoice::Off => Self(Vec::new()),
+            ListenChoice::At(address) => Self(vec![address]),
+        }
+    }
+}
+
+impl TryFrom<toml::Value> for ListenList {
+    type Error = String;
+
+    fn try_from(value: toml::Value) -> Result<Self, String> {
+        let items = value.as_array().map_or(std::slice::from_ref(&value), Vec::as_slice);
+        let mut addresses = Vec::new();
+        for item in items {
+            let text =
+                item.as_str().ok_or("expected \"ADDRESS:PORT\", a list of them, or \"off\"")?;
+            match text.parse()? {
+                ListenChoice::Off if items.len() > 1 => {
+                    return Err("`off` cannot be combined with addresses".to_owned());
+                }
+                ListenChoice::At(address) if !addresses.contains(&address) => {
+                    addresses.push(address);
+                }
+                ListenChoice::Off | ListenChoice::At(_) => {}
+            }
+        }
+        Ok(Self(addresses))
     }
 }
 

@@ -3,16 +3,14 @@
 use super::authorized_keys::{AuthorizedKey, AuthorizedKeys};
 use super::system_users::SystemUsers;
 use crate::base::identity::{ADMINISTRATOR_MARK, Identity};
-use crate::base::limits::OPERATOR_FILE_BYTES_MAX;
-use crate::io::clock;
 use crate::io::password::{PasswordEffort, PasswordHash};
 use crate::io::rare_line::RareLine;
 use crate::io::service::AuthenticatedClient;
+use crate::io::{clock, operator_file};
 use crate::management::view::Transport;
-use russh::keys::PublicKey;
 use std::collections::BTreeMap;
 use std::fs::File;
-use std::io::{self, Read};
+use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock, PoisonError, RwLock};
@@ -42,6 +40,7 @@ pub(crate) struct Accounts {
     users: RwLock<Arc<Users>>,
     system_users: OnceLock<SystemUsers>,
     unreadable_keys: RareLine,
+    refused_lines: RareLine,
     defined_twice: RareLine,
 }
 
@@ -64,8 +63,8 @@ impl Accounts {
     /// Creates the table of users. If two users have the same name, the later one counts.
     pub(crate) fn new(accounts: Vec<Account>) -> Self {
         let users = RwLock::new(Arc::new(Users::new(accounts)));
-        let (unreadable_keys, defined_twice) = Default::default();
-        Self { users, system_users: OnceLock::new(), unreadable_keys, defined_twice }
+        let (unreadable_keys, refused_lines, defined_twice) = Default::default();
+        Self { users, system_users: OnceLock::new(), unreadable_keys, refused_lines, defined_twice }
     }
 
     /// Lets the users in running log in, too. Only the first call has an effect.
@@ -132,26 +131,33 @@ impl Accounts {
         Some(AuthenticatedClient { identity, transport: Transport::Ssh, source_host: None, admin })
     }
 
-    /// Returns the key with its options, if it is one of the user. This may read a file, so it must not
-    /// run on an async thread.
-    pub(crate) fn key_of(&self, user: &str, key: &PublicKey) -> Option<AuthorizedKey> {
-        let Account { keys, keys_file, .. } = self.find(user).0?;
-        let is_it = |known: &AuthorizedKey| known.public.key_data() == key.key_data();
-        keys.into_iter().find(is_it).or_else(|| match read_keys_file(keys_file.as_ref()?) {
-            Ok(file) => file.keys.into_iter().find(is_it),
+    /// Returns the keys of a user. This may read a file, so it must not run on an async thread.
+    pub(crate) fn keys_of(&self, user: &str) -> Vec<AuthorizedKey> {
+        let Some(Account { mut keys, keys_file, .. }) = self.find(user).0 else {
+            return Vec::new();
+        };
+        let Some(path) = keys_file else { return keys };
+        match read_keys_file(&path) {
+            Ok(file) => {
+                if !file.refused.is_empty() && self.refused_lines.admit(clock::now()).is_some() {
+                    file.log_refused(user, &path);
+                }
+                keys.extend(file.keys);
+            }
             Err(error) => {
-                let (path, suppressed) =
-                    (keys_file.as_ref()?.display(), self.unreadable_keys.admit(clock::now())?);
+                let Some(suppressed) = self.unreadable_keys.admit(clock::now()) else {
+                    return keys;
+                };
                 tracing::warn!(
                     user,
-                    %path,
+                    path = %path.display(),
                     %error,
                     suppressed,
                     "could not read the authorized keys, so the keys in this file are refused"
                 );
-                None
             }
-        })
+        }
+        keys
     }
 }
 
@@ -166,22 +172,17 @@ impl Users {
 /// Reads the keys in a file in the format of sshd.
 ///
 /// # Errors
-/// If the file cannot be read, is not in UTF-8, or is longer than `OPERATOR_FILE_BYTES_MAX`. Also if
+/// If the file cannot be read, is not text, or is longer than `OPERATOR_FILE_BYTES_MAX`. Also if
 /// all users can change it, because each of them could log in as this user.
 pub(crate) fn read_keys_file(path: &Path) -> io::Result<AuthorizedKeys> {
-    let (file, mut text) = (File::open(path)?, String::new());
+    let file = File::open(path)?;
     let mode = file.metadata()?.mode() & 0o7777;
     if mode & 0o002 != 0 {
         let message =
             format!("all users can change the file (mode {mode:o}): run `chmod o-w` on it");
         return Err(io::Error::new(io::ErrorKind::PermissionDenied, message));
     }
-    file.take(OPERATOR_FILE_BYTES_MAX + 1).read_to_string(&mut text)?;
-    if u64::try_from(text.len()).is_ok_and(|len| len > OPERATOR_FILE_BYTES_MAX) {
-        let message = format!("the file is longer than {OPERATOR_FILE_BYTES_MAX} bytes");
-        return Err(io::Error::new(io::ErrorKind::FileTooLarge, message));
-    }
-    Ok(AuthorizedKeys::parse(&text))
+    Ok(AuthorizedKeys::parse(&operator_file::read(file)?))
 }
 
 #[cfg(test)]
@@ -190,6 +191,12 @@ mod tests {
     use crate::io::password::PasswordHash;
     use russh::keys::PublicKey;
     use russh::keys::ssh_key::private::Ed25519Keypair;
+
+    impl Accounts {
+        fn key_of(&self, user: &str, key: &PublicKey) -> Option<super::AuthorizedKey> {
+            self.keys_of(user).into_iter().find(|known| known.admits(key))
+        }
+    }
 
     fn key(seed: u8) -> PublicKey {
         PublicKey::from(Ed25519Keypair::from_seed(&[seed; 32]).public)

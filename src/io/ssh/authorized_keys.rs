@@ -1,9 +1,9 @@
 //! Parses the public keys of a user. The format is that of sshd(8), `AUTHORIZED_KEYS FILE FORMAT`.
 
 use russh::keys::{Algorithm, PublicKey};
+use std::path::Path;
 
-/// The options that a key may have. They concern a terminal, or functions which this server never
-/// offers.
+/// The options that concern a terminal, or functions which this server never offers.
 const SUPPORTED: [&str; 13] = [
     "agent-forwarding",
     "no-agent-forwarding",
@@ -26,11 +26,29 @@ pub(crate) struct AuthorizedKey {
     pub(crate) public: PublicKey,
     /// False after the options `restrict` and `no-pty`.
     pub(crate) allows_terminal: bool,
+    pub(crate) usage: KeyUse,
+}
+
+/// The purpose of an authorized key.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum KeyUse {
+    Login,
+    /// The key signs certificates. They must name one of `principals`, by default the user.
+    Authority {
+        principals: Option<Vec<String>>,
+    },
+}
+
+impl AuthorizedKey {
+    /// Returns whether this entry lets the owner of `key` log in without a certificate.
+    pub(super) fn admits(&self, key: &PublicKey) -> bool {
+        self.usage == KeyUse::Login && self.public.key_data() == key.key_data()
+    }
 }
 
 impl From<PublicKey> for AuthorizedKey {
     fn from(public: PublicKey) -> Self {
-        Self { public, allows_terminal: true }
+        Self { public, allows_terminal: true, usage: KeyUse::Login }
     }
 }
 
@@ -55,7 +73,8 @@ impl AuthorizedKeys {
     pub(crate) fn parse(text: &str) -> Self {
         let mut all = Self::default();
         for (index, line) in text.lines().enumerate() {
-            let line = line.trim();
+            // Files that were joined have byte order marks in the middle.
+            let line = line.trim_start_matches('\u{feff}').trim();
             if line.is_empty() || line.starts_with('#') {
                 continue;
             }
@@ -66,6 +85,13 @@ impl AuthorizedKeys {
         }
         all
     }
+
+    /// Logs the rejected lines of the file at `path`.
+    pub(crate) fn log_refused(&self, user: &str, path: &Path) {
+        for RefusedLine { line, reason } in &self.refused {
+            tracing::warn!(user, path = %path.display(), line, reason, "rejected a public key");
+        }
+    }
 }
 
 /// Returns the key of one line, if the server can respect all options of the line.
@@ -74,6 +100,8 @@ impl AuthorizedKeys {
 /// The reason, as a text for the operator.
 pub(crate) fn key(line: &str) -> Result<AuthorizedKey, String> {
     let mut allows_terminal = true;
+    let mut is_authority = false;
+    let mut principals = None;
     let (first, rest) = split_word(line);
     let text = if is_key_type(first) {
         line
@@ -82,7 +110,13 @@ pub(crate) fn key(line: &str) -> Result<AuthorizedKey, String> {
             let name = option.split('=').next().unwrap_or_default().to_ascii_lowercase();
             allows_terminal =
                 name == "pty" || allows_terminal && !matches!(&*name, "no-pty" | "restrict");
-            if !SUPPORTED.contains(&name.as_str()) {
+            if option.eq_ignore_ascii_case("cert-authority") {
+                is_authority = true;
+            } else if name == "principals" {
+                if principals.replace(principals_of(option)?).is_some() {
+                    return Err("the option `principals` is given twice".to_owned());
+                }
+            } else if !SUPPORTED.contains(&name.as_str()) {
                 return Err(format!(
                     "the option `{name}` is not supported, so the key is not accepted"
                 ));
@@ -90,12 +124,30 @@ pub(crate) fn key(line: &str) -> Result<AuthorizedKey, String> {
         }
         rest
     };
+    if principals.is_some() && !is_authority {
+        return Err("the option `principals` needs the option `cert-authority`".to_owned());
+    }
+    if split_word(text).0.ends_with("-cert-v01@openssh.com") {
+        return Err(
+            "this is a certificate: give the key that has signed it, after `cert-authority`"
+                .to_owned(),
+        );
+    }
+    let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
     let key =
-        PublicKey::from_openssh(text).map_err(|error| format!("not a public key: {error}"))?;
+        PublicKey::from_openssh(&text).map_err(|error| format!("not a public key: {error}"))?;
     if key.algorithm() == Algorithm::Dsa {
         return Err("DSA keys are not accepted".to_owned());
     }
-    Ok(AuthorizedKey { public: key, allows_terminal })
+    let usage = if is_authority { KeyUse::Authority { principals } } else { KeyUse::Login };
+    Ok(AuthorizedKey { public: key, allows_terminal, usage })
+}
+
+fn principals_of(option: &str) -> Result<Vec<String>, &'static str> {
+    let names = option.split_once("=\"").and_then(|(_, rest)| rest.strip_suffix('"'));
+    let names = names.filter(|names| !names.split(',').any(str::is_empty));
+    let names = names.ok_or("expected principals=\"NAME,NAME\"")?;
+    Ok(names.split(',').map(|name| name.replace("\\\"", "\"")).collect())
 }
 
 /// Splits at the first white space outside of double quotes.
@@ -166,7 +218,9 @@ mod tests {
             "command=\"netconf\"",
             "from=\"192.0.2.0/24\"",
             "expiry-time=\"20300101\"",
-            "cert-authority",
+            "principals=\"a\"",
+            "cert-authority,principals=\"\"",
+            "cert-authority,principals=\"a\",principals=\"b\"",
             "verify-required",
             "environment=\"A=\\\"b c\\\"\"",
             "no-pty,command=\"a, b\"",

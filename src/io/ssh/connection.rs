@@ -2,26 +2,29 @@
 
 use super::SshContext;
 use super::accounts::DefinedIn;
-use super::authorized_keys::AuthorizedKey;
+use super::authorized_keys::{AuthorizedKey, KeyUse};
 use super::backoff::Backoff;
-use super::channel;
-use crate::base::limits::{SHELL_LINE_BYTES_MAX, SSH_CHANNELS_MAX, STRANGER_NAME_CHARS_MAX};
+use super::{certificate, channel, patch};
+use crate::base::limits::{
+    SHELL_LINE_BYTES_MAX, SSH_CHANNELS_MAX, SSH_REFUSED_KEYS_MAX, STRANGER_NAME_CHARS_MAX,
+};
 use crate::io::clock;
 use crate::io::doors::{ConnectionPlace, InSession};
 use crate::io::service::{AuthenticatedClient, Service, ShellRequest};
 use crate::io::tasks::Tasks;
 use crate::management::view::Transport;
 use crate::shell::keys::ScreenSize;
-use russh::keys::{Algorithm, PublicKey};
+use russh::keys::{Algorithm, Certificate, HashAlg, PublicKey};
 use russh::server::{
     Auth, ChannelOpenHandle, Handle, Handler, Msg, PublicKeyOffer, Response, Session,
     VerifiedPublicKey,
 };
-use russh::{Channel, ChannelId, ChannelOpenFailure, MethodKind, MethodSet, Pty};
+use russh::{Channel, ChannelId, ChannelOpenFailure, Disconnect, MethodKind, MethodSet, Pty};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 use tokio::sync::{oneshot, watch};
 use tokio::time::timeout;
@@ -31,6 +34,7 @@ const SUBSYSTEM: &str = "netconf";
 /// The supported authentication methods. `hostbased` and `none` are never accepted.
 pub(super) const METHODS: [MethodKind; 3] =
     [MethodKind::PublicKey, MethodKind::Password, MethodKind::KeyboardInteractive];
+const UNKNOWN_KEY: &str = "this is not an authorized key of the user";
 const PROMPTS: &[(Cow<'static, str>, bool)] = &[(Cow::Borrowed("Password: "), false)];
 
 /// The state of one connection.
@@ -38,9 +42,12 @@ pub(super) struct SshConnection<S> {
     shared: Arc<SshContext<S>>,
     tasks: Tasks,
     source: SocketAddr,
-    /// Failed attempts. Requests with the method `none` do not count, because clients use them to
-    /// get the list of methods.
+    /// Wrong passwords.
     failures: usize,
+    refused_keys: usize,
+    /// True if the client would wait in vain for the answer to a second attempt.
+    has_one_attempt: bool,
+    link: Arc<ConnectionLink>,
     user: Option<(String, DefinedIn)>,
     place: Arc<ConnectionPlace>,
     /// Notified when the user has authenticated.
@@ -51,6 +58,14 @@ pub(super) struct SshConnection<S> {
     waiting: BTreeMap<ChannelId, (Channel<Msg>, Option<ScreenSize>)>,
     /// The number of running sessions.
     running: Arc<watch::Sender<usize>>,
+}
+
+/// The state that a connection shares with the task that has started it.
+#[derive(Default)]
+pub(super) struct ConnectionLink {
+    pub(super) handle: OnceLock<Handle>,
+    /// True after the first request for authentication.
+    pub(super) has_negotiated: AtomicBool,
 }
 
 /// Tells the task that owns a connection about its progress.
@@ -94,6 +109,9 @@ impl<S: Service> SshConnection<S> {
             tasks,
             source,
             failures: 0,
+            refused_keys: 0,
+            has_one_attempt: false,
+            link: Arc::default(),
             user: None,
             place,
             authenticated: Some(authenticated),
@@ -103,9 +121,49 @@ impl<S: Service> SshConnection<S> {
         }
     }
 
-    /// Counts a failed attempt and returns the answer. The client can try the same methods again.
-    fn reject(&mut self) -> Auth {
+    /// Notes the identification string of the client.
+    pub(super) fn greeted(&mut self, software: &str) -> Arc<ConnectionLink> {
+        self.has_one_attempt = !patch::IS_APPLIED && software.starts_with("SSH-2.0-paramiko");
+        Arc::clone(&self.link)
+    }
+
+    /// Ends the connection after the answer to the current request.
+    async fn dismiss(&self, reason: &str) {
+        if let Some(suppressed) = self.shared.failed_logins.admit(clock::now()) {
+            tracing::warn!(source = %self.source, reason, suppressed, "disconnected an SSH client");
+        }
+        let code = Disconnect::NoMoreAuthMethodsAvailable;
+        if let Some(handle) = self.link.handle.get()
+            && handle.disconnect(code, reason.to_owned(), String::new()).await.is_err()
+        {
+            tracing::debug!(source = %self.source, "the connection was already closed");
+        }
+    }
+
+    async fn reject_password(&mut self) -> Auth {
         self.failures += 1;
+        self.reject().await
+    }
+
+    /// There is no delay for keys. Nobody can guess a key, and clients offer all that they have.
+    async fn reject_key(&mut self, user: &str, key: &PublicKey, reason: &str) -> Auth {
+        self.refused_keys += 1;
+        if let Some(suppressed) = self.shared.refused_keys.admit(clock::now()) {
+            let user: String = user.chars().take(STRANGER_NAME_CHARS_MAX).collect();
+            let fingerprint = key.fingerprint(HashAlg::Sha256);
+            let source = self.source;
+            tracing::info!(user, %source, %fingerprint, reason, suppressed, "refused a key");
+        }
+        self.reject().await
+    }
+
+    /// Returns the answer to a failed attempt. Within its limits, the client can try again.
+    async fn reject(&self) -> Auth {
+        if self.failures >= self.shared.attempts_max || self.refused_keys > SSH_REFUSED_KEYS_MAX {
+            self.dismiss("too many authentication attempts").await;
+        } else if self.has_one_attempt {
+            self.dismiss(patch::REMEDY).await;
+        }
         // By default, the library no longer offers the method that failed, so a user could not
         // correct a mistyped password.
         let methods = MethodSet::from(METHODS.as_slice());
@@ -120,7 +178,7 @@ impl<S: Service> SshConnection<S> {
 
     async fn check_password(&mut self, user: &str, password: &str, method: &str) -> Auth {
         if self.failures >= self.shared.attempts_max {
-            return self.reject();
+            return self.reject_password().await;
         }
         self.place.keys_exchanged();
         let source = self.source.ip();
@@ -128,9 +186,11 @@ impl<S: Service> SshConnection<S> {
         let turn = |backoff: &mut Backoff| backoff.turn(clock::now(), source, &short);
         while let delay_ms @ 1.. = self.with_backoff(turn) {
             // Nobody waits for the authentication any more if the server has closed the connection.
-            let Some(authenticated) = &mut self.authenticated else { return self.reject() };
+            let Some(authenticated) = &mut self.authenticated else {
+                return self.reject_password().await;
+            };
             if timeout(Duration::from_millis(delay_ms), authenticated.closed()).await.is_ok() {
-                return self.reject();
+                return self.reject_password().await;
             }
         }
         let (accounts, backoff) =
@@ -154,25 +214,14 @@ impl<S: Service> SshConnection<S> {
             let source = self.source;
             tracing::warn!(user = short, %source, method, suppressed, "authentication failed");
         }
-        self.reject()
+        self.reject_password().await
     }
 
-    async fn key_of(
-        &self,
-        user: &str,
-        key: &PublicKey,
-        algorithm: &Algorithm,
-    ) -> Option<AuthorizedKey> {
-        // Signatures with SHA-1 are no longer secure.
-        if self.failures >= self.shared.attempts_max
-            || *algorithm == (Algorithm::Rsa { hash: None })
-        {
-            return None;
-        }
+    async fn keys_of(&self, user: &str) -> Vec<AuthorizedKey> {
         self.place.keys_exchanged();
         let accounts = Arc::clone(&self.shared.accounts);
-        let (user, key) = (user.to_owned(), key.clone());
-        tokio::task::spawn_blocking(move || accounts.key_of(&user, &key)).await.ok()?
+        let user = user.to_owned();
+        tokio::task::spawn_blocking(move || accounts.keys_of(&user)).await.unwrap_or_default()
     }
 
     /// Begins the session of a channel. `shell` gets its terminal, and returns `None` for NETCONF.
@@ -214,6 +263,15 @@ impl<S: Service> SshConnection<S> {
 impl<S: Service> Handler for SshConnection<S> {
     type Error = russh::Error;
 
+    async fn authentication_banner(&mut self) -> Result<Option<String>, russh::Error> {
+        self.link.has_negotiated.store(true, Ordering::Relaxed);
+        Ok(None)
+    }
+
+    async fn auth_none(&mut self, _user: &str) -> Result<Auth, russh::Error> {
+        Ok(self.reject().await)
+    }
+
     async fn auth_password(&mut self, user: &str, password: &str) -> Result<Auth, russh::Error> {
         Ok(self.check_password(user, password, "password").await)
     }
@@ -237,7 +295,7 @@ impl<S: Service> Handler for SshConnection<S> {
                 let password = password.to_owned();
                 Ok(self.check_password(user, &password, "keyboard-interactive").await)
             }
-            Some(Err(_)) | None => Ok(self.reject()),
+            Some(Err(_)) | None => Ok(self.reject_password().await),
         }
     }
 
@@ -246,13 +304,19 @@ impl<S: Service> Handler for SshConnection<S> {
         user: &str,
         offer: PublicKeyOffer<'_>,
     ) -> Result<Auth, russh::Error> {
-        if self.key_of(user, offer.public_key, offer.algorithm).await.is_some() {
+        // The library asks this before it checks any signature, also that of a certified key.
+        if *offer.algorithm == (Algorithm::Rsa { hash: None }) {
+            let reason = "the client signs with SHA-1 (ssh-rsa); use rsa-sha2-256 or an ECDSA key";
+            return Ok(self.reject_key(user, offer.public_key, reason).await);
+        }
+        let keys = self.keys_of(user).await;
+        // The library shows a certificate only after the client has signed.
+        let may_be_certificate = patch::is_certificate(&offer)
+            .unwrap_or_else(|| keys.iter().any(|key| key.usage != KeyUse::Login));
+        if may_be_certificate || keys.iter().any(|key| key.admits(offer.public_key)) {
             return Ok(Auth::Accept);
         }
-        // There is no delay for keys. Nobody can guess a key, and clients offer all the keys that
-        // they have.
-        tracing::debug!(user, source = %self.source, "unknown public key");
-        Ok(self.reject())
+        Ok(self.reject_key(user, offer.public_key, UNKNOWN_KEY).await)
     }
 
     async fn auth_publickey(
@@ -260,11 +324,30 @@ impl<S: Service> Handler for SshConnection<S> {
         user: &str,
         key: VerifiedPublicKey<'_>,
     ) -> Result<Auth, russh::Error> {
-        if let Some(key) = self.key_of(user, key.public_key, key.algorithm).await {
+        let keys = self.keys_of(user).await;
+        if let Some(key) = keys.iter().find(|known| known.admits(key.public_key)) {
             self.allows_terminal = key.allows_terminal;
             return Ok(self.accept(user, "publickey"));
         }
-        Ok(self.reject())
+        Ok(self.reject_key(user, key.public_key, UNKNOWN_KEY).await)
+    }
+
+    async fn auth_openssh_certificate(
+        &mut self,
+        user: &str,
+        certificate: &Certificate,
+    ) -> Result<Auth, russh::Error> {
+        match certificate::check(certificate, user, &self.keys_of(user).await) {
+            Ok(key) => {
+                let id = certificate.key_id();
+                tracing::info!(user, id, serial = certificate.serial(), "accepted a certificate");
+                self.allows_terminal = key.allows_terminal;
+                Ok(self.accept(user, "certificate"))
+            }
+            Err(reason) => {
+                Ok(self.reject_key(user, &certificate.public_key().clone().into(), reason).await)
+            }
+        }
     }
 
     async fn auth_succeeded(&mut self, session: &mut Session) -> Result<(), russh::Error> {

@@ -1,19 +1,19 @@
 //! The host keys, by which clients identify this node. Each of them has a different type.
 
 use super::host_algorithms;
-use crate::base::limits::{OPERATOR_FILE_BYTES_MAX, SSH_RSA_BITS_MIN};
-use crate::io::random;
+use crate::base::limits::SSH_RSA_BITS_MIN;
+use crate::io::{operator_file, random};
 use russh::keys::ssh_key::LineEnding;
-use russh::keys::ssh_key::private::Ed25519Keypair;
+use russh::keys::ssh_key::private::{EcdsaKeypair, Ed25519Keypair};
 use russh::keys::ssh_key::public::RsaPublicKey;
-use russh::keys::{Algorithm, HashAlg, PrivateKey};
+use russh::keys::{Algorithm, HashAlg, PrivateKey, decode_secret_key};
+use sha2::{Digest, Sha256};
 use std::fs::{DirBuilder, File, OpenOptions, Permissions};
-use std::io::{self, Read, Write};
+use std::io::{self, Write};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
-/// The file mode of a new host key. Other users must not have access to an existing host key
-/// either.
+/// The file mode of a new host key.
 const MODE: u32 = 0o600;
 
 /// The reason why there is no host key. Nothing was changed, except that a directory or the first
@@ -33,8 +33,8 @@ pub(crate) enum HostKeyError {
         path.display()
     )]
     Encrypted { path: PathBuf },
-    #[error("{} is not a private key in the format of OpenSSH: {reason}", path.display())]
-    NotAKey { path: PathBuf, reason: String },
+    #[error("{}: line {line}: not a private key in the format of OpenSSH or in PEM: {reason}", path.display())]
+    NotAKey { path: PathBuf, line: usize, reason: String },
     #[error(
         "the host key {} has the type {kind}, but must be ed25519, ecdsa or rsa: create one with \
          `ssh-keygen -t`",
@@ -86,6 +86,24 @@ pub(crate) fn load_all(paths: &[PathBuf]) -> Result<Vec<PrivateKey>, HostKeyErro
     Ok(keys)
 }
 
+/// Returns an ECDSA key if the only stored key is ed25519, which many clients in Java cannot use.
+///
+/// Its secret is a hash of the stored secret. So nodes with the same file have the same two keys,
+/// and a new file replaces both. The computation must never change, because clients know the key.
+pub(super) fn derive(stored: &[PrivateKey]) -> Option<PrivateKey> {
+    let [only] = stored else { return None };
+    let seed = only.key_data().ed25519()?.private.to_bytes();
+    // One hash in four billion is too large for the curve.
+    let secret = (0..=u8::MAX).find_map(|round| {
+        let hash = Sha256::new_with_prefix("quorate host key ecdsa-sha2-nistp256");
+        p256::SecretKey::from_slice(&hash.chain_update([round]).chain_update(seed).finalize()).ok()
+    })?;
+    let public = secret.public_key().into();
+    let key = PrivateKey::from(EcdsaKeypair::NistP256 { public, private: secret.into() });
+    tracing::info!(fingerprint = %key.fingerprint(HashAlg::Sha256), "derived the ECDSA host key");
+    Some(key)
+}
+
 /// Returns the host key at `path`. If there is none, creates an ed25519 key with mode 0600.
 fn load_or_make(path: &Path) -> Result<PrivateKey, HostKeyError> {
     match File::open(path) {
@@ -105,18 +123,22 @@ fn load(path: &Path, file: File) -> Result<PrivateKey, HostKeyError> {
     let unreadable = |source| HostKeyError::Unreadable { path: path.to_owned(), source };
     let metadata = file.metadata().map_err(unreadable)?;
     let mode = metadata.mode() & 0o7777;
-    if mode & 0o077 != 0 {
+    let is_own_group = metadata.gid() == rustix::process::getegid().as_raw();
+    let forbidden = if is_own_group { 0o037 } else { 0o077 };
+    if mode & forbidden != 0 {
         return Err(HostKeyError::TooOpen { path: path.to_owned(), mode });
     }
-    let mut text = String::new();
-    file.take(OPERATOR_FILE_BYTES_MAX).read_to_string(&mut text).map_err(unreadable)?;
-    let key = PrivateKey::from_openssh(text.trim_end()).map_err(|error| HostKeyError::NotAKey {
-        path: path.to_owned(),
-        reason: error.to_string(),
+    let text = operator_file::read(file).map_err(unreadable)?;
+    // The library would skip lines with white space around them.
+    let lines: Vec<_> = text.lines().map(str::trim).collect();
+    let key = decode_secret_key(&lines.join("\n"), None).map_err(|error| {
+        let path = path.to_owned();
+        if matches!(error, russh::keys::Error::KeyIsEncrypted) || text.contains("ENCRYPTED") {
+            return HostKeyError::Encrypted { path };
+        }
+        let begin = lines.iter().position(|line| line.ends_with("PRIVATE KEY-----"));
+        HostKeyError::NotAKey { path, line: begin.unwrap_or(0) + 1, reason: error.to_string() }
     })?;
-    if key.is_encrypted() {
-        return Err(HostKeyError::Encrypted { path: path.to_owned() });
-    }
     check(path, &key)?;
     Ok(key)
 }
@@ -248,9 +270,9 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("key");
         load_or_make(&path).unwrap();
-        fs::set_permissions(&path, Permissions::from_mode(0o640)).unwrap();
+        fs::set_permissions(&path, Permissions::from_mode(0o644)).unwrap();
         let error = load_or_make(&path).unwrap_err();
-        assert!(matches!(error, HostKeyError::TooOpen { mode: 0o640, .. }), "{error}");
+        assert!(matches!(error, HostKeyError::TooOpen { mode: 0o644, .. }), "{error}");
     }
 
     #[test]

@@ -4,9 +4,12 @@ pub(crate) mod accounts;
 pub(crate) mod authorized_keys;
 pub(crate) mod backoff;
 pub(crate) mod call_home;
+mod certificate;
 mod channel;
 mod connection;
+mod greeting;
 pub(crate) mod host_key;
+mod patch;
 mod stream;
 pub(crate) mod system_users;
 #[cfg(test)]
@@ -15,18 +18,18 @@ mod tests;
 use self::accounts::Accounts;
 use self::call_home::{HomeCall, IsCaller};
 use self::connection::{METHODS, SharedBackoff, SshConnection};
+use self::greeting::Greeting;
 use self::host_key::HostKeyError;
 use self::stream::{READ_AHEAD_BYTES, Stream};
+use super::clock;
 use super::doors::{AdmissionControl, ConnectionPlace};
-use super::peer::bind;
 use super::rare_line::RareLine;
 use super::service::Service;
 use super::shutdown::Shutdown;
 use super::tasks::{self, Tasks};
 use crate::admission::connections::Listener;
 use crate::base::limits::{
-    FAILED_LOGINS_LOGGED, SESSION_END_TIMEOUT_S, SSH_INACTIVITY_TIMEOUT_S, SSH_KEEPALIVE_S,
-    SSH_KEEPALIVES_MAX,
+    FAILED_LOGINS_LOGGED, SESSION_END_TIMEOUT_S, SSH_LOGGED_CHARS_MAX, SSH_REFUSED_KEYS_MAX,
 };
 use connection::ConnectionSignals;
 use russh::keys::{Algorithm, EcdsaCurve, HashAlg, PrivateKey};
@@ -36,23 +39,28 @@ use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::task::Poll;
 use std::time::Duration;
-use tokio::io::BufReader;
-use tokio::net::{TcpListener, TcpSocket};
+use tokio::io::{AsyncReadExt, BufReader};
+use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::sync::{oneshot, watch};
 use tokio::time::timeout;
 
 /// Connections that the system accepts while the server is busy.
 const BACKLOG: u32 = 1024;
 
+/// The identification string of the server (RFC 4253, 4.2).
+const SOFTWARE: &str = concat!("SSH-2.0-Quorate_", env!("CARGO_PKG_VERSION"));
+
 /// The settings of the SSH server.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct SshSettings {
-    /// `None` if the server only calls home.
-    pub(crate) listen: Option<SocketAddr>,
+    /// Empty if the server only calls home.
+    pub(crate) listen: Vec<SocketAddr>,
     /// The files of the host keys, at least one. The first file is created if it does not exist.
     pub(crate) host_keys: Vec<PathBuf>,
-    /// Authentication attempts of one connection, at least 1.
+    /// Wrong passwords of one connection, at least 1.
     pub(crate) auth_attempts_max: usize,
     pub(crate) auth_timeout: Duration,
 }
@@ -70,7 +78,7 @@ pub(crate) enum SshError {
 /// before it joins a cluster, because a member without its SSH server would be useless to the
 /// cluster.
 pub(crate) struct ReservedSsh {
-    socket: Option<(TcpSocket, SocketAddr)>,
+    sockets: Vec<(TcpSocket, SocketAddr)>,
     host_keys: Vec<PrivateKey>,
     settings: SshSettings,
 }
@@ -83,16 +91,44 @@ impl ReservedSsh {
     /// If a host key cannot be used, or if the address is in use. A new host key is kept.
     pub(crate) fn reserve(settings: SshSettings) -> Result<Self, SshError> {
         let host_keys = host_key::load_all(&settings.host_keys)?;
-        let reserve =
-            |address| bind(address).map_err(|source| SshError::Listen { address, source });
-        let socket = settings.listen.map(reserve).transpose()?.zip(settings.listen);
-        Ok(Self { socket, host_keys, settings })
+        let reserve = |&address| match bind(address, &settings.listen) {
+            Ok(socket) => Ok((socket, address)),
+            Err(source) => Err(SshError::Listen { address, source }),
+        };
+        let sockets = settings.listen.iter().map(reserve).collect::<Result<_, _>>()?;
+        Ok(Self { sockets, host_keys, settings })
     }
+}
+
+/// Reserves one of `all` addresses.
+fn bind(address: SocketAddr, all: &[SocketAddr]) -> io::Result<TcpSocket> {
+    let shares_port = |other: &SocketAddr| other.is_ipv4() && other.port() == address.port();
+    if address.is_ipv4() || !all.iter().any(shares_port) {
+        return super::peer::bind(address);
+    }
+    // `[::]` would also occupy the port for IPv4.
+    let socket = TcpSocket::new_v6()?;
+    rustix::net::sockopt::set_ipv6_v6only(&socket, true)?;
+    socket.set_reuseaddr(true)?;
+    socket.bind(address)?;
+    Ok(socket)
+}
+
+/// Accepts the next connection. The listeners take turns, so that a busy one blocks no other.
+async fn accept_any(
+    listeners: &mut [(TcpListener, SocketAddr)],
+) -> io::Result<(TcpStream, SocketAddr)> {
+    listeners.rotate_left(1);
+    std::future::poll_fn(|context| {
+        let mut polls = listeners.iter().map(|(listener, _)| listener.poll_accept(context));
+        polls.find(Poll::is_ready).unwrap_or(Poll::Pending)
+    })
+    .await
 }
 
 /// An SSH server that accepts connections.
 pub(crate) struct SshServer<S> {
-    listener: Option<(TcpListener, SocketAddr)>,
+    listeners: Vec<(TcpListener, SocketAddr)>,
     /// The managers that this node calls, each with the test whether it is its turn.
     managers: Vec<(String, IsCaller)>,
     acceptor: Acceptor<S>,
@@ -109,9 +145,13 @@ struct Acceptor<S> {
 /// The data that all connections share.
 struct SshContext<S> {
     config: Arc<server::Config>,
+    /// The same without the derived host key.
+    config_with_stored_keys: Arc<server::Config>,
     accounts: Arc<Accounts>,
     backoff: SharedBackoff,
     failed_logins: RareLine,
+    refused_keys: RareLine,
+    failed_negotiations: RareLine,
     attempts_max: usize,
     service: S,
 }
@@ -127,27 +167,32 @@ impl<S: Service> SshServer<S> {
         service: S,
         admission: AdmissionControl,
     ) -> Result<Self, SshError> {
-        let ReservedSsh { socket, host_keys, settings } = reserved;
-        let listener = match socket {
-            Some((socket, address)) => {
-                let fail = |source| SshError::Listen { address, source };
-                let listener = socket.listen(BACKLOG).map_err(fail)?;
-                let address = listener.local_addr().map_err(fail)?;
-                Some((listener, address))
+        let ReservedSsh { sockets, host_keys, settings } = reserved;
+        let mut listeners = Vec::new();
+        for (socket, address) in sockets {
+            let fail = |source| SshError::Listen { address, source };
+            let listener = socket.listen(BACKLOG).map_err(fail)?;
+            let address = listener.local_addr().map_err(fail)?;
+            if !listeners.is_empty() {
+                tracing::info!(%address, "listening for SSH at a further address");
             }
-            None => None,
-        };
+            listeners.push((listener, address));
+        }
+        let all_keys = host_keys.iter().cloned().chain(host_key::derive(&host_keys)).collect();
         let shared = SshContext {
-            config: Arc::new(config(host_keys, settings.auth_attempts_max)),
+            config: Arc::new(config(all_keys, settings.auth_attempts_max)),
+            config_with_stored_keys: Arc::new(config(host_keys, settings.auth_attempts_max)),
             accounts,
             backoff: SharedBackoff::default(),
             failed_logins: RareLine::up_to(FAILED_LOGINS_LOGGED),
+            refused_keys: RareLine::up_to(FAILED_LOGINS_LOGGED),
+            failed_negotiations: RareLine::up_to(FAILED_LOGINS_LOGGED),
             attempts_max: settings.auth_attempts_max,
             service,
         };
         let auth_timeout = settings.auth_timeout;
         let acceptor = Acceptor { auth_timeout, admission, shared: Arc::new(shared) };
-        Ok(Self { listener, managers: Vec::new(), acceptor })
+        Ok(Self { listeners, managers: Vec::new(), acceptor })
     }
 
     /// Lets the server call the manager at `host:port` whenever `is_caller` says so.
@@ -155,26 +200,26 @@ impl<S: Service> SshServer<S> {
         self.managers.push((manager, is_caller));
     }
 
-    /// Returns the address on which the server listens. If port 0 is configured, the system has
+    /// Returns the first address on which the server listens. If port 0 is configured, the system has
     /// chosen the port.
     pub(crate) fn address(&self) -> Option<SocketAddr> {
-        self.listener.as_ref().map(|(_, address)| *address)
+        self.listeners.first().map(|(_, address)| *address)
     }
 
     /// Serves clients until the shutdown signal. Then waits for the sessions to end, and closes the
     /// connections.
     pub(crate) async fn serve(self, mut shutdown: Shutdown) {
         let (tasks, running) = tasks::channel();
-        let Self { listener, managers, acceptor } = self;
+        let Self { mut listeners, managers, acceptor } = self;
         for (manager, is_caller) in managers {
             let call =
                 HomeCall { manager, is_caller, acceptor: acceptor.clone(), tasks: tasks.clone() };
             tasks.spawn(call.run(shutdown.clone()));
         }
-        while let Some((listener, _)) = &listener {
+        while !listeners.is_empty() {
             let accept = async {
                 acceptor.admission.ready(Listener::Ssh).await;
-                listener.accept().await
+                accept_any(&mut listeners).await
             };
             let accepted = tokio::select! {
                 () = shutdown.requested() => break,
@@ -195,7 +240,7 @@ impl<S: Service> SshServer<S> {
                 Err(error) => acceptor.admission.accept_failed("SSH", &error).await,
             }
         }
-        drop((listener, acceptor, tasks));
+        drop((listeners, acceptor, tasks));
         running.ended().await;
     }
 }
@@ -236,17 +281,10 @@ impl<S: Service> Accepted<S> {
         let (tell_authenticated, authenticated) = oneshot::channel();
         let running = Arc::new(watch::Sender::new(0));
         let mut sessions = running.subscribe();
-        let config = Arc::clone(&shared.config);
         let signals = ConnectionSignals { authenticated: tell_authenticated, running };
-        let handler = SshConnection::new(shared, tasks, source, Arc::clone(&place), signals);
-        let in_russh = BufReader::with_capacity(READ_AHEAD_BYTES, stream.clone());
-        let connection = async move {
-            match server::run_stream(config, in_russh, handler).await {
-                Ok(session) => session.await,
-                Err(error) => Err(error),
-            }
-        };
-        tokio::pin!(connection);
+        let handler =
+            SshConnection::new(Arc::clone(&shared), tasks, source, Arc::clone(&place), signals);
+        let mut connection = Box::pin(shared.run(stream.clone(), source, handler));
         let speaking = async {
             stream.first_input().await;
             place.received_data();
@@ -269,6 +307,7 @@ impl<S: Service> Accepted<S> {
         tokio::select! {
             result = &mut connection => return report(source, result),
             () = place.closed() => return stream.close(),
+            () = stream.lingered() => return stream.close(),
             () = shutdown.requested() => {}
         }
         let farewell = async {
@@ -285,6 +324,45 @@ impl<S: Service> Accepted<S> {
     }
 }
 
+impl<S: Service> SshContext<S> {
+    /// Speaks SSH on a connection until it ends.
+    async fn run(
+        &self,
+        mut stream: Stream,
+        source: SocketAddr,
+        mut handler: SshConnection<S>,
+    ) -> Result<(), russh::Error> {
+        let mut input = BufReader::with_capacity(READ_AHEAD_BYTES, stream.clone());
+        stream.send_ahead(format!("{SOFTWARE}\r\n").as_bytes()).await?;
+        let greeting = Greeting::read(&mut input).await?;
+        let config = if greeting.would_abandon_ed25519() {
+            &self.config_with_stored_keys
+        } else {
+            &self.config
+        };
+        let Greeting { bytes, software } = greeting;
+        let link = handler.greeted(&software);
+        let stream = tokio::io::join(io::Cursor::new(bytes).chain(input), stream);
+        let result = match server::run_stream(Arc::clone(config), stream, handler).await {
+            Ok(session) => {
+                link.handle.get_or_init(|| session.handle());
+                session.await
+            }
+            Err(error) => Err(error),
+        };
+        // A check of the port sends nothing, and is no failure.
+        if let Err(error) = &result
+            && !software.is_empty()
+            && !link.has_negotiated.load(Ordering::Relaxed)
+            && let Some(suppressed) = self.failed_negotiations.admit(clock::now())
+        {
+            let reason: String = error.to_string().chars().take(SSH_LOGGED_CHARS_MAX).collect();
+            tracing::info!(%source, software, reason, suppressed, "SSH negotiation failed");
+        }
+        result
+    }
+}
+
 /// Logs the end of a connection.
 fn report(source: SocketAddr, result: Result<(), russh::Error>) {
     match result {
@@ -296,23 +374,22 @@ fn report(source: SocketAddr, result: Result<(), russh::Error>) {
 /// Returns the settings of the SSH library. A comment gives the reason for each setting that
 /// differs from the default.
 fn config(host_keys: Vec<PrivateKey>, attempts_max: usize) -> server::Config {
-    let id = concat!("SSH-2.0-Quorate_", env!("CARGO_PKG_VERSION"));
     let mut config = server::Config::default();
-    config.server_id = SshId::Standard(Cow::Borrowed(id));
+    config.server_id = SshId::Standard(Cow::Borrowed(SOFTWARE));
     // The default also offers `hostbased`.
     config.methods = MethodSet::from(METHODS.as_slice());
     // `Backoff` delays failed attempts. A delay here would apply to each key that a client
     // offers.
     config.auth_rejection_time = Duration::ZERO;
     config.auth_rejection_time_initial = Some(Duration::ZERO);
-    // The library also counts the request with the method `none`, which is not an attempt.
-    config.max_auth_attempts = attempts_max.saturating_add(1);
+    // The library also counts refused keys, and the request with the method `none`.
+    config.max_auth_attempts = attempts_max.saturating_add(SSH_REFUSED_KEYS_MAX + 1);
     config.keys = host_keys;
     config.preferred = preferred();
-    // An idle session stays open as long as its client answers.
-    config.inactivity_timeout = Some(Duration::from_secs(SSH_INACTIVITY_TIMEOUT_S));
-    config.keepalive_interval = Some(Duration::from_secs(SSH_KEEPALIVE_S));
-    config.keepalive_max = SSH_KEEPALIVES_MAX;
+    // Clients on libssh or libssh2 read nothing between two calls, so they answer neither a
+    // keep-alive nor a key exchange. TCP detects dead peers, and keys are renewed by volume.
+    config.inactivity_timeout = None;
+    config.limits.rekey_time_limit = Duration::MAX;
     config.nodelay = true;
     config
 }

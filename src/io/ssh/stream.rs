@@ -1,13 +1,15 @@
 //! A TCP connection that can be closed while another task reads and writes it.
 
-use rustix::net::sockopt::set_tcp_quickack;
+use crate::base::limits::{SESSION_END_TIMEOUT_S, SSH_DEAD_PEER_S, SSH_KEEPALIVE_S};
+use rustix::net::sockopt::{self, set_tcp_quickack};
 use rustix::net::{Shutdown, shutdown};
 use std::io::{self, IoSlice};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, ready};
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use std::time::Duration;
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::sync::Notify;
 
@@ -19,13 +21,28 @@ pub(super) const READ_AHEAD_BYTES: usize = 4 << 10;
 
 /// A connection that several tasks share.
 #[derive(Debug, Clone)]
-pub(super) struct Stream(Arc<TcpStream>, Arc<FirstInput>);
+pub(super) struct Stream {
+    socket: Arc<TcpStream>,
+    signals: Arc<StreamSignals>,
+    /// The number of bytes that `poll_write` omits, because `send_ahead` has sent them.
+    sent_ahead: usize,
+}
 
-/// Notifies a task of the first input.
+/// Notifies a task of the first input, and of the end of the output.
 #[derive(Debug, Default)]
-struct FirstInput {
+struct StreamSignals {
     has_arrived: AtomicBool,
     arrived: Notify,
+    output_ended: Notify,
+}
+
+/// Lets the kernel detect a dead peer. The kernel of a client answers even if its program is idle.
+fn detect_dead_peer(socket: &TcpStream) -> rustix::io::Result<()> {
+    sockopt::set_socket_keepalive(socket, true)?;
+    sockopt::set_tcp_keepidle(socket, Duration::from_secs(SSH_KEEPALIVE_S))?;
+    sockopt::set_tcp_keepintvl(socket, Duration::from_secs(SSH_KEEPALIVE_S))?;
+    // This also applies while data are on their way, when TCP sends no keep-alives.
+    sockopt::set_tcp_user_timeout(socket, SSH_DEAD_PEER_S * 1000)
 }
 
 impl Stream {
@@ -33,19 +50,35 @@ impl Stream {
         if let Err(error) = stream.set_nodelay(true) {
             tracing::debug!(%error, "could not disable Nagle's algorithm");
         }
-        Self(Arc::new(stream), Arc::default())
+        if let Err(error) = detect_dead_peer(&stream) {
+            tracing::debug!(%error, "could not enable the keep-alives of TCP");
+        }
+        Self { socket: Arc::new(stream), signals: Arc::default(), sent_ahead: 0 }
+    }
+
+    /// Sends the bytes now that the SSH library will write first.
+    pub(super) async fn send_ahead(&mut self, bytes: &[u8]) -> io::Result<()> {
+        self.write_all(bytes).await?;
+        self.sent_ahead = bytes.len();
+        Ok(())
+    }
+
+    /// Waits until the server has closed its side, and the client has had time to do the same.
+    pub(super) async fn lingered(&self) {
+        self.signals.output_ended.notified().await;
+        tokio::time::sleep(Duration::from_secs(SESSION_END_TIMEOUT_S)).await;
     }
 
     /// Ends reading and writing for all tasks.
     pub(super) fn close(&self) {
-        if let Err(error) = shutdown(&*self.0, Shutdown::Both) {
+        if let Err(error) = shutdown(&*self.socket, Shutdown::Both) {
             tracing::debug!(%error, "the connection was already closed");
         }
     }
 
     /// Waits until the client has sent data. Only one task can wait.
     pub(super) async fn first_input(&self) {
-        self.1.arrived.notified().await;
+        self.signals.arrived.notified().await;
     }
 
     /// Acknowledges received data immediately, and not together with a reply.
@@ -54,7 +87,7 @@ impl Stream {
     /// acknowledgement. The client of OpenSSH does so for subsystems. Without this function, it
     /// would wait for 40 ms in the key exchange, and after each short packet that has no reply.
     fn acknowledge(&self) {
-        if let Err(error) = set_tcp_quickack(&*self.0, true) {
+        if let Err(error) = set_tcp_quickack(&*self.socket, true) {
             tracing::trace!(%error, "could not acknowledge received data immediately");
         }
     }
@@ -67,13 +100,13 @@ impl AsyncRead for Stream {
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         loop {
-            ready!(self.0.poll_read_ready(context))?;
-            match self.0.try_read_buf(buffer) {
+            ready!(self.socket.poll_read_ready(context))?;
+            match self.socket.try_read_buf(buffer) {
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
                 Err(error) => return Poll::Ready(Err(error)),
                 Ok(len) => {
-                    if len > 0 && !self.1.has_arrived.swap(true, Ordering::Relaxed) {
-                        self.1.arrived.notify_one();
+                    if len > 0 && !self.signals.has_arrived.swap(true, Ordering::Relaxed) {
+                        self.signals.arrived.notify_one();
                     }
                     if len <= READ_AHEAD_BYTES {
                         self.acknowledge();
@@ -87,13 +120,17 @@ impl AsyncRead for Stream {
 
 impl AsyncWrite for Stream {
     fn poll_write(
-        self: Pin<&mut Self>,
+        mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
+        if let omitted @ 1.. = self.sent_ahead.min(bytes.len()) {
+            self.sent_ahead -= omitted;
+            return Poll::Ready(Ok(omitted));
+        }
         loop {
-            ready!(self.0.poll_write_ready(context))?;
-            match self.0.try_write(bytes) {
+            ready!(self.socket.poll_write_ready(context))?;
+            match self.socket.try_write(bytes) {
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
                 result => return Poll::Ready(result),
             }
@@ -106,8 +143,8 @@ impl AsyncWrite for Stream {
         slices: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
         loop {
-            ready!(self.0.poll_write_ready(context))?;
-            match self.0.try_write_vectored(slices) {
+            ready!(self.socket.poll_write_ready(context))?;
+            match self.socket.try_write_vectored(slices) {
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
                 result => return Poll::Ready(result),
             }
@@ -123,6 +160,7 @@ impl AsyncWrite for Stream {
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, _context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Poll::Ready(shutdown(&*self.0, Shutdown::Write).map_err(io::Error::from))
+        self.signals.output_ended.notify_one();
+        Poll::Ready(shutdown(&*self.socket, Shutdown::Write).map_err(io::Error::from))
     }
 }

@@ -82,7 +82,7 @@ fn key(seed: u8) -> PrivateKey {
 
 fn settings(directory: &TempDir) -> SshSettings {
     SshSettings {
-        listen: "127.0.0.1:0".parse().ok(),
+        listen: vec!["127.0.0.1:0".parse().unwrap()],
         host_keys: vec![directory.path().join("host_key")],
         auth_attempts_max: 2,
         auth_timeout: Duration::from_secs(60),
@@ -117,7 +117,7 @@ async fn start_limited(
         admission,
     )
     .unwrap();
-    settings.listen = server.address();
+    settings.listen = Vec::from_iter(server.address());
     let (stop, shutdown) = shutdown::channel();
     let task = tokio::spawn(server.serve(shutdown));
     Server { settings, service, accounts, stop, task, _directory: directory }
@@ -129,7 +129,7 @@ impl Server {
         let mut config = client::Config::default();
         config.channel_buffer_size = 8192;
         let config = Arc::new(config);
-        client::connect(config, self.settings.listen.unwrap(), AnyHostKey).await.unwrap()
+        client::connect(config, self.settings.listen[0], AnyHostKey).await.unwrap()
     }
 
     async fn login(&self) -> Handle<AnyHostKey> {
@@ -390,7 +390,7 @@ async fn a_lost_client_ends_a_session_that_writes() {
 async fn a_client_that_does_not_authenticate_in_time_is_disconnected() {
     let server =
         start(Echo::default(), |settings| settings.auth_timeout = Duration::from_millis(20)).await;
-    let mut silent = tokio::net::TcpStream::connect(server.settings.listen.unwrap()).await.unwrap();
+    let mut silent = tokio::net::TcpStream::connect(server.settings.listen[0]).await.unwrap();
     let mut received = Vec::new();
     silent.read_to_end(&mut received).await.unwrap();
     assert!(received.starts_with(b"SSH-2.0-Quorate_"));
@@ -402,7 +402,7 @@ async fn only_unauthenticated_connections_count_for_their_limit() {
     let limits = Limits { connections, ..Limits::default() };
     let server = start_limited(Echo::default(), |_| {}, limits).await;
     let logged_in = server.login().await;
-    let mut silent = tokio::net::TcpStream::connect(server.settings.listen.unwrap()).await.unwrap();
+    let mut silent = tokio::net::TcpStream::connect(server.settings.listen[0]).await.unwrap();
     silent.read_u8().await.unwrap();
     let another = server.login().await;
     let mut rest = Vec::new();
@@ -435,13 +435,13 @@ async fn an_address_in_use_is_reported() {
     let server = start(Echo::default(), |_| {}).await;
     let again = ReservedSsh::reserve(server.settings.clone());
     let Err(error @ SshError::Listen { .. }) = again else { panic!("two servers on one port") };
-    assert!(error.to_string().contains(&server.settings.listen.unwrap().to_string()), "{error}");
+    assert!(error.to_string().contains(&server.settings.listen[0].to_string()), "{error}");
 }
 
 #[tokio::test]
 async fn the_shutdown_signal_ends_connections_in_every_state() {
     let server = start(Echo::default(), |_| {}).await;
-    let mut silent = tokio::net::TcpStream::connect(server.settings.listen.unwrap()).await.unwrap();
+    let mut silent = tokio::net::TcpStream::connect(server.settings.listen[0]).await.unwrap();
     silent.read_u8().await.unwrap();
     let connected = server.connect().await;
     let authenticated = server.login().await;

@@ -1,0 +1,20 @@
+//! Reads the small text files of the operator: settings and keys.
+
+use crate::base::limits::OPERATOR_FILE_BYTES_MAX;
+use crate::base::text;
+use std::fs::File;
+use std::io::{self, Read};
+
+/// Returns the text of a file, in any encoding that `text::decode` knows.
+///
+/// # Errors
+/// If the file cannot be read, is not text, or is longer than `OPERATOR_FILE_BYTES_MAX`.
+pub(crate) fn read(file: File) -> io::Result<String> {
+    let mut bytes = Vec::new();
+    file.take(OPERATOR_FILE_BYTES_MAX + 1).read_to_end(&mut bytes)?;
+    if u64::try_from(bytes.len()).is_ok_and(|len| len > OPERATOR_FILE_BYTES_MAX) {
+        let message = format!("the file is longer than {OPERATOR_FILE_BYTES_MAX} bytes");
+        return Err(io::Error::new(io::ErrorKind::FileTooLarge, message));
+    }
+    Ok(text::decode(&bytes).map_err(io::Error::other)?.into_owned())
+}

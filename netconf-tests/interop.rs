@@ -6,10 +6,12 @@
 //! If there is no Python, `QUORATE_INTEROP=skip` omits these tests, and they print a line that says
 //! so.
 
+mod defaults;
+
 use crate::support::access::{self, People};
 use crate::support::agent::{Agent, PASSWORD, PASSWORD_HASH, Settings, Ssh, root};
 use crate::support::wire::Wire;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 
 const USER: &str = "admin";
@@ -30,6 +32,13 @@ pub(crate) fn program(name: &str) -> Option<PathBuf> {
     Some(path)
 }
 
+/// Returns the command for a client that does not find the SSH keys of the developer.
+pub(crate) fn without_keys(program: &Path) -> Command {
+    let mut command = Command::new(program);
+    command.env("HOME", env!("CARGO_TARGET_TMPDIR")).env_remove("SSH_AUTH_SOCK");
+    command
+}
+
 fn agent() -> Agent {
     let file =
         format!("[[users]]\nname = {USER:?}\npassword-hash = {PASSWORD_HASH:?}\nadmin = true\n");
@@ -40,7 +49,7 @@ fn agent() -> Agent {
 fn ncclient_works() {
     let Some(python) = program("python") else { return };
     let agent = agent();
-    let output = Command::new(python)
+    let output = without_keys(&python)
         .arg(root().join("netconf-tests/interop/with_ncclient.py"))
         .args([&agent.ssh_port().to_string(), USER, PASSWORD])
         .output()
@@ -53,7 +62,7 @@ fn check_roles(python: PathBuf, client: &str) {
     let agent = Agent::start_with(access::settings());
     let mut people = People::at(&agent);
     people.reset("permit * /a:interfaces", "box{name=public vault{x=classified}}");
-    let output = Command::new(python)
+    let output = without_keys(&python)
         .arg(root().join("netconf-tests/interop/with_roles.py"))
         .args([client, &agent.ssh_port().to_string(), PASSWORD])
         .output()
@@ -87,7 +96,7 @@ fn output_text(output: &Output) -> String {
 #[track_caller]
 fn console(agent: &Agent, arguments: &[&str]) -> Result<String, String> {
     let program = program("netconf-console2").expect("a program");
-    let output = Command::new(program)
+    let output = without_keys(&program)
         .args(["--host", "127.0.0.1", "--port", &agent.ssh_port().to_string()])
         .args(["-u", USER, "-p", PASSWORD])
         .args(arguments)

@@ -7,7 +7,6 @@ use crate::support::cluster::{Cluster, free_address};
 use crate::support::eventually;
 use std::io::Read;
 use std::net::{TcpListener, TcpStream};
-use std::process::Command;
 
 fn calling(managers: &[String]) -> Settings {
     let file = format!("{}[call-home]\naddresses = {managers:?}\n", settings().file);
@@ -20,7 +19,7 @@ import re, sys
 from ncclient import manager
 host, port = sys.argv[1].split(":")
 m = manager.call_home(host=host, port=int(port), username="boss", password=sys.argv[2], timeout=90,
-                      hostkey_verify=False, allow_agent=False, look_for_keys=False)
+                      hostkey_verify=False)
 state = m.get(("subtree", '<cluster-state xmlns="urn:quorate:cluster"><member-name/><role/></cluster-state>')).data_xml
 print(*(re.search(f"<{leaf}>(.*?)<", state)[1] for leaf in ["member-name", "role"]))
 m.close_session()
@@ -33,8 +32,10 @@ fn ncclient_accepts_the_call_of_each_new_leader() {
     let mut cluster = Cluster::start_like(3, &calling(&managers));
     for manager in managers {
         let leader = cluster.leader();
-        let output =
-            Command::new(&python).args(["-c", MANAGER, &manager, PASSWORD]).output().unwrap();
+        let output = crate::interop::without_keys(&python)
+            .args(["-c", MANAGER, &manager, PASSWORD])
+            .output()
+            .unwrap();
         assert_eq!(
             String::from_utf8_lossy(&output.stdout),
             format!("node-{leader} leader\n"),

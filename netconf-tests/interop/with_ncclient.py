@@ -29,7 +29,7 @@ def connect(handler=None):
     """Opens a session. It uses chunked framing, unless the handler supports only the other one."""
     device = {"handler": handler} if handler else {"name": "default"}
     return manager.connect(host="127.0.0.1", port=PORT, username=USER, password=PASSWORD, hostkey_verify=False,
-                           allow_agent=False, look_for_keys=False, device_params=device, timeout=60)
+                           device_params=device, timeout=60)
 
 
 def top(inner):

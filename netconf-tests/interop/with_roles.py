@@ -38,7 +38,7 @@ def with_ncclient(user, edits):
     from ncclient import manager
     from ncclient.operations import RPCError
     with manager.connect(host="127.0.0.1", port=PORT, username=user, password=PASSWORD, hostkey_verify=False,
-                         allow_agent=False, look_for_keys=False, timeout=60) as session:
+                         timeout=60) as session:
         for target, content, permitted in edits:
             try:
                 with session.locked(target):

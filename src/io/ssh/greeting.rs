@@ -13,14 +13,14 @@ const PREFER_ECDSA: [&str; 4] =
     ["SSH-2.0-libssh2", "SSH-2.0-Go", "SSH-2.0-APACHE-SSHD", "SSH-2.0-SSHD"];
 
 /// The beginning of a connection.
-pub(super) struct Greeting {
+pub(super) struct SshGreeting {
     /// All bytes that were read.
     pub(super) bytes: Vec<u8>,
     /// The identification string of the client.
     pub(super) software: String,
 }
 
-impl Greeting {
+impl SshGreeting {
     /// Reads the identification string. For `PREFER_ECDSA`, also reads the proposed algorithms.
     pub(super) async fn read(input: &mut (impl AsyncBufRead + Unpin)) -> io::Result<Self> {
         let mut bytes = Vec::new();
@@ -48,7 +48,7 @@ impl Greeting {
 
 #[cfg(test)]
 mod fuzz {
-    use super::Greeting;
+    use super::SshGreeting;
     use crate::fuzz::{Chance, FuzzTarget, run};
 
     /// The SSH library gets every byte exactly once.
@@ -57,7 +57,7 @@ mod fuzz {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
         let check = |input: &[u8], _: &mut Chance| {
             let mut rest = input;
-            let greeting = runtime.block_on(Greeting::read(&mut rest)).unwrap();
+            let greeting = runtime.block_on(SshGreeting::read(&mut rest)).unwrap();
             assert_eq!([greeting.bytes.as_slice(), rest].concat(), input);
             greeting.would_abandon_ed25519()
         };

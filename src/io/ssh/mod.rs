@@ -18,7 +18,7 @@ mod tests;
 use self::accounts::Accounts;
 use self::call_home::{HomeCall, IsCaller};
 use self::connection::{METHODS, SharedBackoff, SshConnection};
-use self::greeting::Greeting;
+use self::greeting::SshGreeting;
 use self::host_key::HostKeyError;
 use self::stream::{READ_AHEAD_BYTES, Stream};
 use super::clock;
@@ -334,13 +334,13 @@ impl<S: Service> SshContext<S> {
     ) -> Result<(), russh::Error> {
         let mut input = BufReader::with_capacity(READ_AHEAD_BYTES, stream.clone());
         stream.send_ahead(format!("{SOFTWARE}\r\n").as_bytes()).await?;
-        let greeting = Greeting::read(&mut input).await?;
+        let greeting = SshGreeting::read(&mut input).await?;
         let config = if greeting.would_abandon_ed25519() {
             &self.config_with_stored_keys
         } else {
             &self.config
         };
-        let Greeting { bytes, software } = greeting;
+        let SshGreeting { bytes, software } = greeting;
         let link = handler.greeted(&software);
         let stream = tokio::io::join(io::Cursor::new(bytes).chain(input), stream);
         let result = match server::run_stream(Arc::clone(config), stream, handler).await {

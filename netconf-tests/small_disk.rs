@@ -6,6 +6,7 @@ use crate::support::eventually;
 use crate::support::session::{Session, edit_config};
 use crate::support::small_disk::{SmallDisk, disk_usage};
 use std::collections::BTreeSet;
+use std::process::Command;
 
 /// The maximum disk space for a small configuration.
 const NEEDED: u64 = 8 << 20;
@@ -51,6 +52,49 @@ fn a_small_configuration_needs_at_most_8_mib() {
     let used = disk_usage(&agent.path("data"));
     eprintln!("disk: {} KiB when empty, {} KiB after {COMMITS} commits", empty >> 10, used >> 10);
     assert!(used <= NEEDED, "after {COMMITS} commits, the agent uses {used} bytes");
+}
+
+/// Like squashfs, procfs cannot sync a directory.
+#[test]
+fn the_file_system_around_the_data_directory_need_not_sync() {
+    let directory = tempfile::tempdir().unwrap();
+    let runner = ["env", "-C", directory.path().to_str().unwrap()].map(str::to_owned).to_vec();
+    let mut agent = Agent::stopped(Settings { runner, ..Settings::default() })
+        .with_arguments(&["--data-dir", "/proc/self/cwd"]);
+    agent.run();
+    agent.session().ok(&set("stored"));
+    assert!(directory.path().join("identity").exists());
+}
+
+#[test]
+fn the_reserve_cannot_be_compressed_even_if_it_had_zeros() {
+    let mut agent = Agent::start();
+    let reserve = agent.path("data/reserve");
+    let size = std::fs::read(&reserve).unwrap().len();
+    let compressed = || Command::new("gzip").arg("-c").arg(&reserve).output().unwrap().stdout.len();
+    assert!(compressed() >= size);
+    agent.kill();
+    std::fs::write(&reserve, vec![0; size]).unwrap();
+    agent.run();
+    assert!(compressed() >= size);
+}
+
+/// On flash, a full disk also refuses to overwrite. strace fails the first write to one file.
+#[test]
+fn a_start_survives_if_there_is_no_space_to_overwrite() {
+    let mut agent = Agent::start();
+    agent.session().ok(&set("stored"));
+    for prefix in ["lock", "identity", "log-"] {
+        agent.kill();
+        let files = std::fs::read_dir(agent.path("data")).unwrap().map(Result::unwrap);
+        let files = files.filter(|it| it.file_name().to_string_lossy().starts_with(prefix));
+        let file = files.map(|it| it.path().display().to_string()).max().unwrap();
+        let strace = "strace -D -e inject=write,pwrite64:error=ENOSPC:when=1 -P";
+        agent.settings().runner = strace.split(' ').map(str::to_owned).chain([file]).collect();
+        agent.run();
+        assert!(agent.log().contains("INJECTED"), "{prefix}");
+        agent.session().holds("running", &named("stored"));
+    }
 }
 
 /// Returns an edit that needs this much space.

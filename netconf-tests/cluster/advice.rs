@@ -42,6 +42,28 @@ pub(super) fn follow(node: &Node, page: &str, words: &str) {
 }
 
 #[test]
+fn a_shell_takes_any_name_in_the_advice_as_text() {
+    let mut cluster = Cluster::start(2);
+    for name in ["x;$(id)'", "-x"] {
+        let lost = cluster.add();
+        cluster.nodes[lost].name = name.to_owned();
+        let arguments = &mut cluster.nodes[lost].agent.settings().arguments;
+        arguments.splice(..2, [format!("--node-name={name}")]);
+        cluster.start_node(lost);
+        cluster.await_role(lost, "voter");
+        cluster.nodes[lost].agent.kill();
+        let leader = &cluster.nodes[cluster.leader()];
+        let page = await_status(leader, DEGRADED, &["is lost: quorate "]);
+        let words = page.split("is lost: quorate ").nth(1).unwrap().lines().next().unwrap();
+        let mut shell = std::process::Command::new("sh");
+        shell.args(["-c", &format!("\"$0\" {words}")]).arg(crate::support::agent::program());
+        let output = shell.env("QUORATE_UNIX", leader.agent.socket()).output().unwrap();
+        let note = String::from_utf8_lossy(&output.stderr);
+        assert!(note.contains(&format!("Removed {name} from")), "{words}: {note}");
+    }
+}
+
+#[test]
 fn the_advice_helps_to_remove_a_lost_member() {
     let mut cluster = Cluster::start(3);
     let leader = cluster.leader();

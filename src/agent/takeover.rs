@@ -7,6 +7,7 @@ use crate::agent::event::Answer;
 use crate::agent::input::SnapshotContent;
 use crate::agent::replay::replay;
 use crate::agent::{Agent, fault};
+use crate::base::advice::shell_flag;
 use crate::base::advice::superseded;
 use crate::base::ids::{Incarnation, LogIndex, Revision, Term};
 use crate::base::level::ROLES;
@@ -115,6 +116,7 @@ impl Agent {
     /// Checks that a member is named as lost if and only if there is no sign of it (T1).
     fn check_naming(&self, now: Now, member: &Member, is_lost: bool) -> Result<(), String> {
         let (name, member) = (&member.name, member.incarnation);
+        let flag = shell_flag("--lost", name);
         match (self.reaches(member), is_lost, self.peers.links.reacher_of(member)) {
             (true, false, _) => Ok(()),
             (true, true, _) => {
@@ -126,10 +128,10 @@ impl Agent {
             )),
             (false, false, None) => Err(match self.facts.refusal_of(member, now.monotonic) {
                 Some(why) => format!(
-                    "{name} runs, but is not connected: {why}. To go on without it, add --lost {name}"
+                    "{name} runs, but is not connected: {why}. To go on without it, add {flag}"
                 ),
                 None => format!(
-                    "{name} is neither connected nor named as lost: start it, or add --lost {name}"
+                    "{name} is neither connected nor named as lost: start it, or add {flag}"
                 ),
             }),
             (false, true, None) => Ok(()),

@@ -26,10 +26,30 @@ pub(crate) const EVENTS_UNREADABLE: &str = "Check the owner and the mode of the 
 
 /// Returns the advice for a member of a lineage that the member `by`, at `address`, has ended.
 pub(crate) fn superseded(by: &str, address: &str) -> String {
+    let address = shell_word(address);
     format!(
         "{by} has taken over the cluster without this node, so this node serves nobody. To add it \
          again, run `quorate cluster token` on {by}, and start this node with --join {address} \
          --token TOKEN --discard-local-data. It then saves its configuration, with the changes that \
          only it has, to a file. See `man quorate-lost-majority`"
     )
+}
+
+/// Returns a text as one word for a POSIX shell. It is quoted only if that is necessary.
+pub(crate) fn shell_word(text: &str) -> String {
+    let is_plain = |it: char| it.is_alphanumeric() || "-_.,:/@+".contains(it);
+    if !text.is_empty() && text.chars().all(is_plain) {
+        return text.to_owned();
+    }
+    format!("'{}'", text.replace('\'', "'\\''"))
+}
+
+/// Returns a text as the last argument of a command, which must not take it for a flag.
+pub(crate) fn shell_operand(text: &str) -> String {
+    format!("{}{}", if text.starts_with('-') { "-- " } else { "" }, shell_word(text))
+}
+
+/// Returns a flag with its value, for a command.
+pub(crate) fn shell_flag(flag: &str, value: &str) -> String {
+    format!("{flag}{}{}", if value.starts_with('-') { '=' } else { ' ' }, shell_word(value))
 }

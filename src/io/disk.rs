@@ -3,6 +3,7 @@
 pub(crate) mod backup;
 pub(crate) mod read_only;
 
+use crate::base::advice::shell_operand;
 use crate::io::pace;
 use crate::storage::{Disk, DiskError};
 use rustix::fs::{FallocateFlags, FlockOperation, OFlags};
@@ -40,7 +41,8 @@ pub(crate) enum OpenError {
     /// Another user could replace the files in the directory.
     #[error(
         "all users can change files in the data directory {directory} (mode {mode:o}): run `chmod \
-         o-w {directory}`, or use a directory inside it"
+         o-w {}`, or use a directory inside it",
+        shell_operand(&directory.to_string_lossy())
     )]
     TooOpen { directory: PathBuf, mode: u32 },
     /// The file is not a backup, or cannot be read.
@@ -74,7 +76,7 @@ impl RealDisk {
         let failed = |source| OpenError::Failed { directory: directory.to_owned(), source };
         DirBuilder::new().recursive(true).mode(DIRECTORY_MODE).create(directory).map_err(failed)?;
         if let Some(parent) = directory.parent().filter(|parent| !parent.as_os_str().is_empty()) {
-            File::open(parent).and_then(|parent| parent.sync_all()).map_err(failed)?;
+            sync_parent(parent, directory).map_err(failed)?;
         }
         let handle = File::open(directory).map_err(failed)?;
         let mode = handle.metadata().map_err(failed)?.mode() & 0o7777;
@@ -92,7 +94,8 @@ impl RealDisk {
             .open(directory.join(LOCK))
             .map_err(failed)?;
         take_lock(directory, &mut lock, FlockOperation::NonBlockingLockExclusive)?;
-        write_holder(&mut lock).map_err(failed)?;
+        // The ID only serves an error message. On flash, a full disk has no space even to overwrite it.
+        write_holder(&mut lock).unwrap_or_default();
         let files = Mutex::new(BTreeMap::new());
         Ok(RealDisk { directory: directory.to_owned(), handle, files, _lock: lock })
     }
@@ -230,6 +233,15 @@ impl Disk for RealDisk {
             .map(|system| system.f_bavail.saturating_mul(system.f_frsize));
         free.map_err(|error| DiskError::of("reading the free space", ".", error.into()))
     }
+}
+
+/// Makes the creation of a directory durable. The agent has not created a mount point, and the file
+/// system around one may be unable to sync, as squashfs is.
+fn sync_parent(parent: &Path, directory: &Path) -> io::Result<()> {
+    if parent.metadata()?.dev() != directory.metadata()?.dev() {
+        return Ok(());
+    }
+    File::open(parent)?.sync_all()
 }
 
 /// Returns the names of the files in a directory, without the lock file.

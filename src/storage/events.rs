@@ -7,6 +7,7 @@
 //! short, it deletes its oldest records. If it cannot write, the records wait in memory, up to a limit. A reader
 //! sees from the numbers whether records are missing.
 
+use super::reserve::Reserve;
 use super::{Disk, DiskError, is_zero, take_u32, take_u64, u64_of, usize_of};
 use crate::base::limits::{
     EVENT_LOG_BYTES_MAX, EVENT_LOG_PART, EVENT_READ_BYTES, EVENT_RING_BYTES_MAX,
@@ -96,7 +97,7 @@ impl EventLog {
             }
         }
         let (used, last) = match segments.last() {
-            Some(segment) => segment.recover(&*disk)?,
+            Some(segment) => Reserve::use_for(&*disk, || segment.recover(&*disk))?,
             None => (0, None),
         };
         let log = Self {

@@ -6,6 +6,7 @@ use super::disk::{Disk, DiskError, replace_file};
 use super::identity;
 use super::log::{Log, LogEnd, LogOptions, LogState, SPARE, Segment};
 use super::record::{FoundRecord, RecordId, find};
+use super::reserve::Reserve;
 use super::segment::{SEGMENT_HEAD_BYTES, SegmentHead, segment_file, segment_number};
 use super::snapshot::{SnapshotFileError, snapshot_index, verify_snapshot};
 use super::{u64_of, usize_of};
@@ -124,7 +125,7 @@ pub(crate) fn recover(
     for number in &scan.superfluous {
         disk.remove(&segment_file(*number))?;
     }
-    let cut = scan.repair(&*disk)?;
+    let cut = Reserve::use_for(&*disk, || scan.repair(&*disk))?;
     // An earlier process may have been killed between a rename and the sync that makes it durable.
     disk.sync_directory()?;
 
@@ -373,7 +374,7 @@ impl Scan {
     /// Repairs the end of the log: writes zeros over a torn record, and writes the last complete
     /// record again. If the process was killed or a sync failed, the complete record may only be in
     /// the page cache.
-    fn repair(&self, disk: &dyn Disk) -> Result<Option<TornRecord>, RecoveryError> {
+    fn repair(&self, disk: &dyn Disk) -> Result<Option<TornRecord>, DiskError> {
         let Some(last) = self.segments.back() else { return Ok(None) };
         let file = segment_file(last.number);
         if let Some(until) = self.torn_until {

@@ -6,6 +6,7 @@ use crate::agent::evaluated::{ReadEntry, Successor};
 use crate::agent::member::start::unreadable;
 use crate::agent::{Agent, Phase};
 use crate::api::hook::Proposed;
+use crate::base::advice::shell_operand;
 use crate::base::ids::{LogIndex, Revision, TxId};
 use crate::base::rules::Rule;
 use crate::base::time::Now;
@@ -388,7 +389,8 @@ impl Agent {
         self.give_up(format!(
             "this node was removed from its cluster. To add it again, start it with --join, \
              --token and --discard-local-data. If the cluster still has a member {name}, first run \
-             `quorate cluster remove {name}` there"
+             `quorate cluster remove {}` there",
+            shell_operand(name)
         ));
     }
 

@@ -13,6 +13,7 @@ use crate::agent::effects::{Rejoin, ToPeer};
 use crate::agent::event::{Answer, ReplyTo, SessionEvent};
 use crate::agent::session::pending::Order;
 use crate::agent::{Agent, Phase, fault};
+use crate::base::advice::shell_operand;
 use crate::base::ids::{Digest, Incarnation};
 use crate::base::limits::{JOIN_TOKEN_MAX_S, QUARANTINED_AGAIN_MS, REJOIN_PAUSE_MS};
 use crate::base::time::{Now, Timestamp, WallTime};
@@ -58,8 +59,9 @@ impl Agent {
             tracing::error!(
                 "quarantined: {why}. When a majority of the other voters has agreed to remove this \
                  node, it ends, and joins again by itself at its next start. If that does not \
-                 happen, run `quorate cluster remove {name}` and `quorate cluster token` on another \
-                 member, then start this node with --join, --token and --discard-local-data"
+                 happen, run `quorate cluster remove {}` and `quorate cluster token` on another \
+                 member, then start this node with --join, --token and --discard-local-data",
+                shell_operand(name)
             );
         }
         let authority =

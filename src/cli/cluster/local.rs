@@ -3,6 +3,7 @@
 use super::advice::{Line, Severity};
 use super::state::{self, ClusterStatus};
 use super::{CommandOutput, call};
+use crate::base::advice::shell_operand;
 use crate::cli::client::{NetconfClient, XmlElement};
 use crate::cli::file::read_text;
 use crate::management::operational::cluster::NAMESPACE;
@@ -199,7 +200,10 @@ pub(super) fn advice(state: &ClusterStatus) -> Vec<Line> {
             state.leader.is_some() && state.locks.is_empty() && state.confirmed_commit.is_none();
         let line = Line::new(Severity::Hint, text);
         if may_forget {
-            line.remedy(format!("To delete them: quorate cluster remove --forget {name}"))
+            line.remedy(format!(
+                "To delete them: quorate cluster remove --forget {}",
+                shell_operand(name)
+            ))
         } else {
             line
         }

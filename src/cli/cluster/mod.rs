@@ -13,6 +13,7 @@ mod status;
 pub(super) use self::recovery::{MAY_BE_STORED, await_restart, wait_for};
 use self::state::ClusterStatus;
 use super::client::{NetconfClient, XmlElement};
+use crate::base::advice::{shell_operand, shell_word};
 use crate::base::limits::{JOIN_TOKEN_DEFAULT_S, JOIN_TOKEN_MAX_S};
 use crate::base::policy::Policy;
 use crate::daemon::configuration::DEFAULT_SOCKET;
@@ -436,7 +437,8 @@ fn replace(client: &mut NetconfClient, name: &str) -> anyhow::Result<CommandOutp
     })?;
     anyhow::ensure!(
         !member.connected && member.refused.is_none() && member.broken_links.is_empty(),
-        "{name} is still running. To remove it anyway: quorate cluster remove {name}"
+        "{name} is still running. To remove it anyway: quorate cluster remove {}",
+        shell_operand(name)
     );
     call(client, "remove-member", vec![("name", name)])?;
     let output = token(client, JOIN_TOKEN_DEFAULT_S)?;
@@ -451,6 +453,7 @@ fn token(client: &mut NetconfClient, valid_for_s: u32) -> anyhow::Result<Command
     let token = reply.value("token").context("the agent did not return a token")?;
     let state = state::read(client, "")?.map(|state| ClusterStatus::of(&state));
     let member = state.as_ref().and_then(ClusterStatus::own_address).unwrap_or("HOST:PORT");
+    let member = shell_word(member);
     let note = format!(
         "This token lets one node join within {}. The node needs the same YANG models, and the \
          line `listen = \"0.0.0.0:8830\"` under [cluster] in its configuration file. Run there:\n  \

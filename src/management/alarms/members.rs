@@ -2,6 +2,7 @@
 
 use super::AlarmSeverity::{Critical, Info, Major, Minor};
 use super::{CLUSTER, NodeAlarm, POLICY_NEEDS_MEMBER, duration};
+use crate::base::advice::{shell_flag, shell_operand};
 use crate::base::limits::ALARM_LAG_ENTRIES;
 use crate::base::policy::Policy;
 use crate::management::view::{ClusterState, MemberState, NodePhase};
@@ -127,7 +128,7 @@ fn leader(state: &ClusterState) -> Option<NodeAlarm> {
     let takeover = if lost.clone().any(runs) {
         String::new()
     } else {
-        let lost: String = lost.map(|member| format!(" --lost {}", member.name)).collect();
+        let lost: String = lost.map(|member| shell_flag(" --lost", &member.name)).collect();
         format!("\nIf the missing members are lost for good: quorate cluster takeover{lost}")
     };
     let remedy = format!(
@@ -217,7 +218,10 @@ fn silent(state: &ClusterState, member: &MemberState) -> NodeAlarm {
     let mut remedy = format!("Is it running, and can it be reached{at}{}?", member.address);
     // The removal of a member is a change, too, so a majority must be able to store it.
     if is_leader(state) && majority_stores(state) {
-        remedy += &format!("\nIf its machine or disk is lost: quorate cluster replace {name}");
+        remedy += &format!(
+            "\nIf its machine or disk is lost: quorate cluster replace {}",
+            shell_operand(name)
+        );
     }
     Major.alarm("member-silent", name, cause, remedy)
 }

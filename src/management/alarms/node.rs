@@ -4,6 +4,7 @@ use super::AlarmSeverity::{Critical, Major, Minor};
 use super::members::{is_this_node, names};
 use super::{CLUSTER, NodeAlarm};
 use crate::attend::AttendTrouble;
+use crate::base::advice::shell_operand;
 use crate::base::limits::{SLOW_DISK_MS, SLOW_THREAD_MS};
 use crate::management::access::Enforcement;
 use crate::management::view::{ClusterState, NodePhase, OwnDataState};
@@ -92,9 +93,10 @@ fn outdated(state: &ClusterState) -> NodeAlarm {
          accept their connections. It can receive these keys only from {known}, which it cannot \
          reach."
     );
+    let operand = shell_operand(name);
     let remedy = format!(
         "If no connection is possible any more, this node must join again. Run on a member: \
-         quorate cluster remove {name}\n\
+         quorate cluster remove {operand}\n\
          Then run there: quorate cluster token\n\
          Then stop this node, and start it with --join HOST:PORT --token TOKEN \
          --discard-local-data"

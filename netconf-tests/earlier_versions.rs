@@ -3,6 +3,8 @@
 //!
 //! After a change of the formats, add one: `cargo test --test netconf -- --ignored write_data`.
 
+mod format2;
+
 use crate::support::agent::{Agent, Settings, program, root};
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -43,6 +45,9 @@ fn data_of_earlier_versions_can_be_opened() {
     let mut opened = 0;
     for directory in fs::read_dir(directories()).expect("a directory") {
         let directory = directory.expect("a directory").path();
+        if !directory.file_name().expect("a name").to_string_lossy().starts_with("level-") {
+            continue;
+        }
         let mut agent = agent();
         copy(&directory, &agent.path("data"));
         agent.run();

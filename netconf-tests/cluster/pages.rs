@@ -5,6 +5,7 @@
 //! The test plays the parts of `systemctl`, `journalctl` and `apt`. All other commands run in bash,
 //! with the paths and addresses of the test.
 
+use crate::earlier_versions::copy_data;
 use crate::support::agent::{program, root};
 use crate::support::cluster::{Cluster, free_address};
 use crate::support::eventually;
@@ -53,6 +54,14 @@ impl Site {
                 fs::remove_dir_all(agent.path("data")).unwrap();
             }
             [name, "starts"] => self.cluster.nodes[number(name)].spawn_with(&[]),
+            ["all", "have", "format", "2"] => {
+                for node in &mut self.cluster.nodes {
+                    node.agent.kill();
+                    fs::remove_dir_all(node.agent.path("data")).unwrap();
+                    copy_data(&format!("format-2/{}", node.name), &node.agent);
+                    fs::write(node.agent.path("data/ssh_host_key"), "").unwrap();
+                }
+            }
             ["a", "change"] => self.cluster.session(0).edit("running", &routes([2])).ok(),
             ["all", "get", "new", "addresses", "and", "contacts"] => {
                 let addresses = [(); 3].map(|()| free_address());
@@ -218,4 +227,9 @@ fn the_page_about_a_move_is_true() {
 #[test]
 fn the_page_about_an_upgrade_is_true() {
     check("upgrade");
+}
+
+#[test]
+fn the_page_about_format_2_is_true() {
+    check("migrate");
 }

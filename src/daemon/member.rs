@@ -294,6 +294,12 @@ impl MembershipSetup<'_> {
     }
 }
 
+/// Returns whether the operator wants the node to join, and to give up its own data for that.
+pub(super) fn replaces_data(disk: &dyn Disk, join: Option<&Join>) -> anyhow::Result<bool> {
+    let Some(join) = join.filter(|it| it.local_data != LocalData::Keep) else { return Ok(false) };
+    read_credentials(disk)?.map_or(Ok(true), |it| Ok(!is_joined(disk, &it, join)?))
+}
+
 /// Returns whether the directory belongs to a member of the cluster that the node is to join. If
 /// the operator allows to discard local data and gives a new token, the answer is no: the member
 /// was removed and is to join again.

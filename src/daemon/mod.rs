@@ -17,6 +17,7 @@ mod kept_files;
 mod listeners;
 pub(crate) mod logging;
 mod member;
+mod migration;
 pub(crate) mod misfits;
 mod models;
 mod next_start;

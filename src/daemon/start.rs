@@ -10,7 +10,7 @@ use super::participants::ParticipantThreads;
 use super::recorder::RecordedAgent;
 use super::replay::recovered_state;
 use super::space::Space;
-use super::{conversion, former, models, snapshots, takeover};
+use super::{conversion, former, migration, models, snapshots, takeover};
 use crate::agent::Parameters;
 use crate::agent::effects::MemberList;
 use crate::agent::input::AgentStart;
@@ -87,6 +87,7 @@ pub(crate) fn start(
     let total_bytes = disk.total_bytes();
     let disk: Arc<dyn Disk> = Arc::new(disk);
     former::save_and_load(&*disk, schema)?;
+    migration::migrate(&disk, schema, settings.cluster.join.as_ref())?;
     takeover::complete(&disk, schema)?;
     let socket = bind(settings, &*disk)?;
     let address = address(settings, socket.as_ref());

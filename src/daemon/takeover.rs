@@ -7,7 +7,7 @@ use super::member::name_of;
 use super::replay::recovered_state;
 use super::start::datastores;
 use super::trial::{self, Remember};
-use super::{former, models, next_start};
+use super::{former, migration, models, next_start};
 use crate::agent::effects::NextStart;
 use crate::agent::input::SnapshotContent;
 use crate::agent::replay::replay;
@@ -21,6 +21,8 @@ use crate::io::peer::authority::MemberKey;
 use crate::io::peer::{read_credentials, write_credentials};
 use crate::io::snapshots::{make_room, write_snapshot};
 use crate::io::{clock, random};
+use crate::raft::{RecoveredLog, SnapshotMeta};
+use crate::replication::state::State;
 use crate::replication::takeover::Takeover;
 use crate::storage::{
     Disk, LogOptions, MemberIdentity, erase, recover, snapshot_index, verify, verify_snapshot,
@@ -98,10 +100,7 @@ pub(crate) fn restore(source: &Path, settings: &Settings) -> anyhow::Result<Rest
     let schema = models::load(settings, datastores(settings)?)?;
     let from: Arc<dyn Disk> = Arc::new(ReadOnlyDisk::open(source)?);
     schema.set_earlier_models(former::load(&*from, schema.schema_id)?);
-    let former =
-        MemberIdentity::read(&*from)?.context("the directory to restore from has no data")?;
-    let log = verify(&*from)?.raft;
-    let state = recovered_state(&from, &log, &schema, &former)?;
+    let (former, state, log) = read_source(&from, &schema)?;
     let last = replay(state.clone(), &log.entries, &schema).map_err(anyhow::Error::msg)?;
     anyhow::ensure!(last.revision != Revision(0), "{} contains no configuration", source.display());
     // A member with the name of this node may have node-local data.
@@ -126,6 +125,23 @@ pub(crate) fn restore(source: &Path, settings: &Settings) -> anyhow::Result<Rest
     let before_unconfirmed = last.confirmed.as_ref().map(|pending| pending.base_revision);
     let (name, revision) = (takeover.name.to_string(), first.state.revision);
     written.map(|()| RestoredNode { name, revision, before_unconfirmed })
+}
+
+/// Returns the identity in the source of a restore, a state, and the log that follows this state.
+fn read_source(
+    from: &Arc<dyn Disk>,
+    schema: &Arc<Schema>,
+) -> anyhow::Result<(MemberIdentity, State, RecoveredLog)> {
+    if let Some(identity) = migration::old_identity(&**from)? {
+        let log = verify(&**from)?.raft;
+        let state = migration::old_state(from, &log, schema, &identity)?;
+        let snapshot = Some(SnapshotMeta { position: log.last(), conf_state: Default::default() });
+        return Ok((identity, state, RecoveredLog { snapshot, entries: Vec::new(), ..log }));
+    }
+    let identity =
+        MemberIdentity::read(&**from)?.context("the directory to restore from has no data")?;
+    let log = verify(&**from)?.raft;
+    Ok((identity, recovered_state(from, &log, schema, &identity)?, log))
 }
 
 fn fill(
@@ -154,7 +170,8 @@ fn fill(
     Ok(identity.write(&*disk)?)
 }
 
-fn write_first(
+/// Writes the snapshot with which a new log begins, and deletes all others.
+pub(super) fn write_first(
     disk: &Arc<dyn Disk>,
     first: &SnapshotContent,
     schema: &Schema,

@@ -4,6 +4,7 @@
 use super::configuration::{Overrides, Settings};
 use super::former;
 use super::member::name_of;
+use super::migration;
 use super::misfits::misfits;
 use super::models;
 use super::next_start;
@@ -201,6 +202,9 @@ impl Verification<'_> {
             self.credentials(&identity, &stored);
             self.next_start(&identity);
         }
+        if migration::old_identity(&*self.disk)?.is_some() {
+            return self.old_format(&identity, &stored);
+        }
         match last_state(&self.disk, &stored.raft, &self.schema, &identity) {
             Ok(state) => {
                 self.save(&state, identity.incarnation)?;
@@ -208,6 +212,31 @@ impl Verification<'_> {
             }
             Err(error) => self.add_finding(error),
         }
+        Ok(())
+    }
+
+    /// Checks the data of format 2 as their migration would find them.
+    fn old_format(&mut self, identity: &MemberIdentity, stored: &Verified) -> anyhow::Result<()> {
+        let mut state = match migration::old_state(&self.disk, &stored.raft, &self.schema, identity)
+        {
+            Ok(state) => state,
+            Err(error) => {
+                self.add_finding(error);
+                return Ok(());
+            }
+        };
+        if migration::members(&state) == [identity.incarnation] {
+            let note = "the directory has format 2. The next start converts it, and then the earlier \
+                        version cannot read it";
+            self.report.notes.push(note.to_owned());
+        } else {
+            self.add_finding(migration::HAS_OTHER_MEMBERS);
+        }
+        // Format 2 stores no models. Parts that do not fit are set aside, as after a change of models.
+        state.schema_id = Digest::default();
+        state.former = Some(Arc::clone(&self.schema));
+        self.save(&state, identity.incarnation)?;
+        self.state(&state);
         Ok(())
     }
 
@@ -236,7 +265,11 @@ impl Verification<'_> {
     }
 
     fn identity(&mut self) -> Option<MemberIdentity> {
-        match MemberIdentity::read(&*self.disk) {
+        let identity = match migration::old_identity(&*self.disk) {
+            Ok(None) => MemberIdentity::read(&*self.disk),
+            old => old,
+        };
+        match identity {
             Ok(Some(identity)) => {
                 self.report.member = Some(MemberReport {
                     cluster: format!("{:032x}", identity.cluster.0),

@@ -20,7 +20,7 @@ use serde::{Deserialize, Serialize};
 /// The name of the file in the data directory.
 pub(crate) const FILE: &str = "identity";
 const MAGIC: [u8; 8] = *b"QUORATE\n";
-/// The version of the format of the whole data directory. A program rejects every other version.
+/// The version of the format of the whole data directory. `daemon::migration` converts format 2.
 const FORMAT: u32 = 5;
 const SLOT_BYTES: u64 = 4096;
 
@@ -51,9 +51,9 @@ pub(crate) enum IdentityError {
         /// The format of the data directory.
         found: u32,
     },
-    /// A version from before the first release wrote it.
+    /// An earlier version of the program wrote it.
     #[error(
-        "the data directory has format {found}, but this program only reads format {FORMAT}: \
+        "the data directory has format {found}, but this program only reads formats 2 and {FORMAT}: \
          export the configuration with the version that wrote it, and start with an empty data \
          directory"
     )]
@@ -135,6 +135,17 @@ impl MemberIdentity {
             disk.write(FILE, other, &self.encode(number.saturating_add(1)))?;
             return Ok(disk.sync(FILE)?);
         }
+        self.write_new_file(disk)
+    }
+
+    /// Replaces the log of an older format with an empty one, and then the identity. A snapshot in the
+    /// current format must contain all data.
+    pub(crate) fn replace_older_format(&self, disk: &dyn Disk) -> Result<(), IdentityError> {
+        begin_log(disk)?;
+        self.write_new_file(disk)
+    }
+
+    fn write_new_file(&self, disk: &dyn Disk) -> Result<(), IdentityError> {
         let file = temporary(FILE);
         disk.create(&file, 2 * SLOT_BYTES)?;
         disk.write(&file, 0, &self.encode(1))?;
@@ -177,7 +188,7 @@ fn read_newest(disk: &dyn Disk) -> Result<Option<IdentitySlot>, IdentityError> {
     let (mut newest, mut unreadable) = (None, None);
     for offset in [0, SLOT_BYTES] {
         let length = size.saturating_sub(offset).min(SLOT_BYTES);
-        match decode(&disk.read(FILE, offset, usize_of(length))?) {
+        match decode(&disk.read(FILE, offset.min(size), usize_of(length))?) {
             Ok((number, identity)) => {
                 newest = newest.max(Some(IdentitySlot { number, offset, identity }))
             }

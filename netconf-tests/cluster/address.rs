@@ -240,6 +240,38 @@ fn an_address_that_cannot_be_set_is_reported() {
 }
 
 #[test]
+fn the_own_address_and_its_routes_outlive_the_virtual_one() {
+    let Some(bridge) = Bridge::new(1) else { return };
+    let ip = |words: &str| {
+        let output = bridge.command(0, "ip").args(words.split(' ')).output().unwrap();
+        String::from_utf8(output.stdout).unwrap()
+    };
+    let setting = "for it in /proc/sys/net/ipv4/conf/*/promote_secondaries; do echo 0 >$it; done";
+    assert!(bridge.command(0, "sh").args(["-c", setting]).status().unwrap().success());
+    let has_source = |address: &str| ip("route get 10.77.0.2").contains(&format!("src {address} "));
+    ip("route add default via 10.77.0.2");
+    let routes = ip("route");
+    for signal in [Signal::TERM, Signal::KILL] {
+        let agent =
+            Agent::start_with(Settings { file: ATTENDED.to_owned(), ..Settings::default() });
+        let flags = ["--address", "10.77.0.100/24", "--interface", "eth0"];
+        let attend = attend(bridge.command(0, program()), &agent, &flags);
+        attend.await_output("address set");
+        ip("addr del 10.77.0.1/24 dev eth0");
+        eventually("a route to the neighbours", || has_source("10.77.0.100").then_some(()));
+        ip("addr add 10.77.0.1/24 dev eth0");
+        ip("route add default via 10.77.0.2");
+        assert!(has_source("10.77.0.1"));
+        attend.signal(signal);
+        eventually("the end of the address", || {
+            (!ip("addr").contains("10.77.0.100")).then_some(())
+        });
+        assert!(ip("addr").contains("10.77.0.1/24"));
+        assert_eq!(ip("route"), routes);
+    }
+}
+
+#[test]
 fn a_node_without_data_gets_no_address() {
     let mut cluster = Cluster { nodes: Vec::new(), file: ATTENDED.to_owned() };
     cluster.add();

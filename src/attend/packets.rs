@@ -8,14 +8,24 @@ use std::str::FromStr;
 
 const RTM_NEWADDR: u16 = 20;
 const RTM_DELADDR: u16 = 21;
+const RTM_NEWROUTE: u16 = 24;
 const NLM_F_REQUEST_AND_ACK: u16 = 0x5;
 const NLM_F_CREATE_OR_REPLACE: u16 = 0x500;
+const NLM_F_CREATE_OR_APPEND: u16 = 0xc00;
 const AF_INET: u8 = 2;
 const AF_INET6: u8 = 10;
 const IFA_F_NODAD: u8 = 2;
 const IFA_ADDRESS: u16 = 1;
 const IFA_LOCAL: u16 = 2;
 const IFA_CACHEINFO: u16 = 6;
+const RT_TABLE_MAIN: u8 = 254;
+const RTPROT_KERNEL: u8 = 2;
+const RT_SCOPE_LINK: u8 = 253;
+const RTN_UNICAST: u8 = 1;
+const RTA_DST: u16 = 1;
+const RTA_OIF: u16 = 4;
+const RTA_PRIORITY: u16 = 6;
+const RTA_PREFSRC: u16 = 7;
 const NETLINK_HEADER_BYTES: usize = 16;
 const ICMPV6: u8 = 58;
 
@@ -72,13 +82,33 @@ impl VirtualAddress {
         netlink_message(RTM_DELADDR, NLM_F_REQUEST_AND_ACK, &self.request_body(interface))
     }
 
+    /// Returns the request for a route to the neighbours, unless the address brings its own. Every
+    /// other route to them is preferred. The kernel deletes the route together with the address.
+    pub(crate) fn route_request(self, interface: u32) -> Option<Vec<u8>> {
+        let IpAddr::V4(ip) = self.ip else { return None };
+        let network = ip.to_bits() & !u32::MAX.checked_shr(self.prefix.into())?;
+        // Network managers leave routes of this protocol alone.
+        let kind = [RT_TABLE_MAIN, RTPROT_KERNEL, RT_SCOPE_LINK, RTN_UNICAST];
+        let body = [
+            [[AF_INET, self.prefix, 0, 0], kind, [0; 4]].concat(),
+            attribute(RTA_DST, &network.to_be_bytes()),
+            attribute(RTA_OIF, &interface.to_ne_bytes()),
+            attribute(RTA_PRIORITY, &i32::MAX.to_ne_bytes()),
+            attribute(RTA_PREFSRC, &ip.octets()),
+        ];
+        let flags = NLM_F_REQUEST_AND_ACK | NLM_F_CREATE_OR_APPEND;
+        Some(netlink_message(RTM_NEWROUTE, flags, &body.concat()))
+    }
+
     fn request_body(self, interface: u32) -> Vec<u8> {
-        let (family, flags, octets) = match self.ip {
-            IpAddr::V4(ip) => (AF_INET, 0, ip.octets().to_vec()),
+        let (family, prefix, flags, octets) = match self.ip {
+            // With its prefix, it could become the primary address of the subnet. Linux deletes all
+            // other addresses of a subnet together with that one.
+            IpAddr::V4(ip) => (AF_INET, 32, 0, ip.octets().to_vec()),
             // Duplicate address detection would delay the address for longer than its lifetime.
-            IpAddr::V6(ip) => (AF_INET6, IFA_F_NODAD, ip.octets().to_vec()),
+            IpAddr::V6(ip) => (AF_INET6, self.prefix, IFA_F_NODAD, ip.octets().to_vec()),
         };
-        let head = [[family, self.prefix, flags, 0], interface.to_ne_bytes()].concat();
+        let head = [[family, prefix, flags, 0], interface.to_ne_bytes()].concat();
         [head, attribute(IFA_LOCAL, &octets), attribute(IFA_ADDRESS, &octets)].concat()
     }
 

@@ -118,10 +118,18 @@ impl AddressedNetwork {
                 self.refusal = self.refusal.failed(clock::now());
                 continue;
             }
+            let is_new = place.set_on != Some(index);
             match place.set_on.replace(index) {
                 None => tracing::info!(%address, interface, "address set"),
                 Some(earlier) if earlier == index => {}
                 Some(_) => self.leftovers_until = clock::now().plus_ms(ADDRESS_GONE_MS),
+            }
+            let routed = address.route_request(index).map(|route| request(netlink, &route));
+            if let Some(Err(error)) = routed
+                && error != Errno::EXIST
+                && is_new
+            {
+                tracing::warn!(%address, interface, %error, "could not add the route to the subnet");
             }
         }
     }

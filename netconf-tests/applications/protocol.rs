@@ -64,6 +64,22 @@ fn a_line_that_is_no_message_or_too_long_closes_its_connection() {
 }
 
 #[test]
+fn invalid_json_has_another_code_than_an_invalid_request() {
+    let agent = Agent::start();
+    for (line, code) in [
+        (&b"hello\n"[..], -32700),
+        (b"{\"jsonrpc\":2,\n", -32700),
+        (b"{\"jsonrpc\":\"\xff\"}\n", -32700),
+        (b"{\"jsonrpc\":2}\n", -32600),
+        (b"[]\n", -32600),
+    ] {
+        let mut socket = Socket::connect(&agent);
+        socket.send_bytes(line);
+        assert_eq!(socket.next().unwrap()["error"]["code"], code);
+    }
+}
+
+#[test]
 fn a_connection_without_attach_is_closed() {
     if crate::support::may_take(Duration::from_secs(10)) {
         let agent = Agent::start();

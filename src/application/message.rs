@@ -10,6 +10,8 @@ use serde_json::{Value, json};
 
 /// The error code with which the agent refuses a request.
 const REFUSED: i64 = 3;
+/// The error code for a line that is not JSON (JSON-RPC 2.0, 5.1).
+const PARSE_ERROR: i64 = -32700;
 /// The error code for a line that is no message (JSON-RPC 2.0, 5.1).
 const INVALID_REQUEST: i64 = -32600;
 /// The error code for an unknown method.
@@ -58,6 +60,20 @@ pub(crate) struct ApplicationError {
     pub(crate) path: Option<String>,
 }
 
+/// The reason why the agent closes the connection of an application.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{reason}")]
+pub(crate) struct ConnectionFault {
+    code: i64,
+    pub(crate) reason: String,
+}
+
+impl From<String> for ConnectionFault {
+    fn from(reason: String) -> Self {
+        Self { code: INVALID_REQUEST, reason }
+    }
+}
+
 #[derive(Deserialize)]
 struct Envelope<'a> {
     jsonrpc: String,
@@ -99,7 +115,14 @@ fn even_if_null<'a, D: Deserializer<'a>>(from: D) -> Result<Option<&'a RawValue>
 ///
 /// # Errors
 /// The line is not a message. The text says why.
-pub(crate) fn parse(line: &[u8]) -> Result<ReceivedMessage, String> {
+pub(crate) fn parse(line: &[u8]) -> Result<ReceivedMessage, ConnectionFault> {
+    parse_message(line).map_err(|reason| {
+        let is_json = serde_json::from_slice::<&RawValue>(line).is_ok();
+        ConnectionFault { code: if is_json { INVALID_REQUEST } else { PARSE_ERROR }, reason }
+    })
+}
+
+fn parse_message(line: &[u8]) -> Result<ReceivedMessage, String> {
     if !line.trim_ascii_start().starts_with(b"{") {
         return Err("a line must contain one JSON object".to_owned());
     }
@@ -233,8 +256,8 @@ pub(crate) fn unknown_method(id: &str) -> Vec<u8> {
 }
 
 /// Returns the last line before the agent closes a connection because of a fault of the application.
-pub(crate) fn farewell(reason: &str) -> Vec<u8> {
-    error_line("null", &json!({ "code": INVALID_REQUEST, "message": reason }))
+pub(crate) fn farewell(fault: &ConnectionFault) -> Vec<u8> {
+    error_line("null", &json!({ "code": fault.code, "message": fault.reason }))
 }
 
 fn error_line(id: &str, error: &Value) -> Vec<u8> {

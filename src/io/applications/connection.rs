@@ -55,7 +55,7 @@ pub(super) enum Parting {
     EndOfInput,
     /// The application has broken the protocol or a limit.
     #[error("{0}")]
-    Fault(String),
+    Fault(message::ConnectionFault),
     #[error("its session has ended")]
     SessionEnded,
     #[error("the node is shutting down")]
@@ -84,7 +84,8 @@ impl ApplicationConnection<'_> {
                 Ok(Ok(attached)) => attached,
                 Ok(Err(parting)) => return parting,
                 Err(_) => {
-                    return Parting::Fault(format!("no attach within {APPLICATION_ATTACH_TIMEOUT_S} s"));
+                    let reason = format!("no attach within {APPLICATION_ATTACH_TIMEOUT_S} s");
+                    return Parting::Fault(reason.into());
                 }
             },
         };

@@ -1,6 +1,6 @@
 //! Reads the messages of an application.
 
-use crate::application::message::{self, ReceivedMessage};
+use crate::application::message::{self, ConnectionFault, ReceivedMessage};
 use crate::base::limits::{APPLICATION_LINE_BYTES_MAX, APPLICATION_PART_BYTES};
 use crate::io::computations::Computations;
 use crate::io::doors::MemoryAccount;
@@ -39,12 +39,12 @@ impl MessageReader {
     ///
     /// # Errors
     /// The line is too long or no message. The text says why the connection must be closed.
-    pub(super) async fn next(&mut self) -> Result<Option<ReceivedMessage>, String> {
+    pub(super) async fn next(&mut self) -> Result<Option<ReceivedMessage>, ConnectionFault> {
         loop {
             let bytes = tokio::select! {
                 biased;
                 () = self.memory.refused() => {
-                    return Err("there is too little memory for unfinished messages".to_owned());
+                    return Err("there is too little memory for unfinished messages".to_owned().into());
                 }
                 bytes = self.reader.fill_buf() => bytes.unwrap_or_default(),
             };
@@ -56,7 +56,9 @@ impl MessageReader {
             self.line.extend_from_slice(bytes.get(..taken).unwrap_or_default());
             self.reader.consume(taken);
             if self.line.len() > APPLICATION_LINE_BYTES_MAX {
-                return Err(format!("a line is longer than {APPLICATION_LINE_BYTES_MAX} bytes"));
+                return Err(
+                    format!("a line is longer than {APPLICATION_LINE_BYTES_MAX} bytes").into()
+                );
             }
             let line = end.map(|_| std::mem::take(&mut self.line));
             self.memory.hold(self.line.len(), false);
@@ -67,7 +69,7 @@ impl MessageReader {
     }
 
     /// Parses a line. A long one would delay the sessions on this thread.
-    async fn parse(&mut self, line: Vec<u8>) -> Result<ReceivedMessage, String> {
+    async fn parse(&mut self, line: Vec<u8>) -> Result<ReceivedMessage, ConnectionFault> {
         if line.len() <= SHORT_LINE_BYTES {
             return message::parse(&line);
         }

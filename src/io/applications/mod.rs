@@ -93,8 +93,9 @@ impl Service for ApplicationService {
         let Some(_place) = self.place_for(&peer.identity) else {
             let reason = "too many applications are connected";
             tracing::warn!(account, process, "refused an application: {reason}");
+            let farewell = message::farewell(&reason.to_owned().into());
             // The connection is closed in any case.
-            drop(timeout(last_words, writer.write_all(&message::farewell(reason))).await);
+            drop(timeout(last_words, writer.write_all(&farewell)).await);
             return Err(SessionRefusal(reason.to_owned()));
         };
         let (outbox, mut outgoing) = mpsc::channel(APPLICATION_REQUESTS_MAX);
@@ -109,7 +110,7 @@ impl Service for ApplicationService {
             tokio::select! {
                 () = stopped_reading => Parting::Closed,
                 error = failure => match error {
-                    Ok(error) if error.raw_os_error().is_none() => Parting::Fault(error.to_string()),
+                    Ok(error) if error.raw_os_error().is_none() => Parting::Fault(error.to_string().into()),
                     Ok(_) | Err(_) => Parting::Closed,
                 },
             }
@@ -120,14 +121,14 @@ impl Service for ApplicationService {
             let mut reader = MessageReader::new(reader, memory, threads, Arc::from(account));
             let connection =
                 ApplicationConnection { service: self, client: &peer, process, outbox };
-            if let Parting::Fault(reason) = connection.serve(&mut reader, gone).await {
+            if let Parting::Fault(fault) = connection.serve(&mut reader, gone).await {
                 tracing::warn!(
                     account,
                     process,
-                    reason,
+                    reason = fault.reason,
                     "closing the connection of an application"
                 );
-                drop(connection.outbox.try_send(QueuedMessage::Line(message::farewell(&reason))));
+                drop(connection.outbox.try_send(QueuedMessage::Line(message::farewell(&fault))));
             }
             // If the application does not read, the writer ends after its time limit.
             connection.outbox.send(QueuedMessage::End).await.unwrap_or_default();

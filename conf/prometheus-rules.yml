@@ -4,6 +4,17 @@
 groups:
   - name: quorate
     rules:
+      - alert: QuorateDown
+        # A dead agent has no metrics, so no other rule notices it. A target counts as an agent if
+        # "quorate" is in the name of its job, or if it had the metrics of one within a week.
+        expr: |
+          up{job=~".*quorate.*"} == 0
+            or (up == 0 and on (job, instance) last_over_time(quorate_ready[1w]))
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} does not answer"
+          action: "Run there: systemctl status quorate"
       - alert: QuorateNotServing
         expr: quorate_ready == 0
         for: 1m

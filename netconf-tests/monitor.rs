@@ -5,10 +5,11 @@ use crate::support::agent::{Agent, Settings, program};
 use crate::support::cluster::Cluster;
 use crate::support::eventually;
 use crate::support::routes::routes;
+use crate::support::session::edit_config;
 use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::process::Command;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 const LISTEN: &str = "[monitor]\nlisten = \"127.0.0.1:0\"\n";
 
@@ -152,4 +153,53 @@ fn a_node_that_cannot_join_yet_is_alive_but_not_ready() {
     }
     // The first process of a container gets only signals that it catches.
     assert!(cluster.nodes[node].agent.terminate().success());
+}
+
+#[test]
+fn the_parameter_writes_can_have_a_value() {
+    let mut cluster = Cluster::start_with(3, LISTEN);
+    let (leader, lost) = (cluster.leader(), cluster.follower());
+    cluster.nodes[leader].cluster_command(&["policy", "fully-synchronous"]);
+    assert_eq!(get(&cluster.nodes[leader].agent, "/readyz?writes=1").0, 200);
+    cluster.nodes[lost].agent.kill();
+    let node = &cluster.nodes[leader];
+    eventually("an error", || (get(&node.agent, "/readyz?writes").0 == 503).then_some(()));
+    for (path, status) in [
+        ("/readyz?writes=1", 503),
+        ("/readyz?probe=a&writes=true", 503),
+        ("/readyz?writes=0", 200),
+        ("/readyz?writes=perhaps", 400),
+        ("/livez?probe=a", 200),
+    ] {
+        assert_eq!(get(&node.agent, path).0, status, "{path}");
+    }
+}
+
+#[test]
+fn the_watchdog_hears_nothing_while_the_agent_hangs() {
+    let limit = Duration::from_secs(1);
+    let variables = [("WATCHDOG_USEC", limit.as_micros().to_string())];
+    let mut agent = Agent::stopped(Settings::default()).with_variables(&variables);
+    agent.run();
+    let is_heard = || {
+        let began = Instant::now();
+        let mut attempts =
+            std::iter::repeat_with(|| agent.notification()).take_while(|_| began.elapsed() < limit);
+        attempts.any(|it| it.as_deref() == Some("WATCHDOG=1"))
+    };
+    for _ in 0..4 {
+        eventually("a sign of life", || is_heard().then_some(()));
+    }
+    let mut session = agent.session();
+    let mut strace = Command::new("strace");
+    strace.args(["-qfo", "/dev/null", "-e", "inject=fdatasync:delay_exit=60s", "-p"]);
+    let mut strace = strace.arg(agent.pid().to_string()).spawn().expect("strace");
+    let mut numbers = 1..;
+    eventually("silence", || {
+        session.send(&edit_config("running", "", &routes(numbers.next())));
+        (!is_heard()).then_some(())
+    });
+    strace.kill().unwrap();
+    strace.wait().unwrap();
+    eventually("a sign of life", || is_heard().then_some(()));
 }

@@ -69,3 +69,22 @@ tests:
             exp_annotations:
               summary: a has the alarm member-silent for b
               action: "See the cause and the remedy there: quorate cluster status"
+  - interval: 1m
+    input_series:
+      - {series: 'up{job="devices",instance="a"}', values: '1x4 0x60'}
+      - {series: 'quorate_ready{job="devices",instance="a"}', values: '1x4 stale'}
+      - {series: 'up{job="quorate",instance="b"}', values: '1x4 0x60'}
+      - {series: 'up{job="printers",instance="c"}', values: '0x64'}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: QuorateDown, exp_alerts: []}
+      - eval_time: 1h
+        alertname: QuorateDown
+        exp_alerts:
+          - exp_labels: {severity: critical, job: devices, instance: a}
+            exp_annotations:
+              summary: a does not answer
+              action: "Run there: systemctl status quorate"
+          - exp_labels: {severity: critical, job: quorate, instance: b}
+            exp_annotations:
+              summary: b does not answer
+              action: "Run there: systemctl status quorate"

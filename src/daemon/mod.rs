@@ -37,6 +37,7 @@ pub(crate) mod takeover;
 pub(crate) mod trial;
 pub(crate) mod users;
 pub(crate) mod verify;
+mod watchdog;
 
 use self::configuration::Settings;
 use self::engine::EngineError;
@@ -130,7 +131,11 @@ fn serve(
     }
     let supervisor = Supervisor::from_environment();
     supervisor.status("starting: reading the models, the log and the configuration");
+    let watchdog = watchdog::Watchdog::start(supervisor.clone())?;
     let mut node = RunningNode::start(settings, participants)?;
+    if let Some(watchdog) = &watchdog {
+        watchdog.watch(node.agent.clone());
+    }
     let mut signals = node.catch_signals()?;
     drop(during_start);
     let mut opening_timeout = OPENING_TIMEOUT;

@@ -10,7 +10,7 @@ use super::{models, start, users};
 use crate::datastore::store::Datastores;
 use crate::io::alarms::report_alarms;
 use crate::io::doors::AdmissionControl;
-use crate::io::handle::report_hangs;
+use crate::io::handle::{AgentHandle, report_hangs};
 use crate::io::monitor::Monitor;
 use crate::io::session::SessionService;
 use crate::io::shutdown::{Shutdown, ShutdownSender};
@@ -41,6 +41,7 @@ const FINISH_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A node whose agent is running.
 pub(crate) struct RunningNode {
+    pub(super) agent: AgentHandle,
     runtime: Runtime,
     /// Runs the connections to other members.
     transport: Runtime,
@@ -281,7 +282,7 @@ impl RunningNode {
         let computations = computations::threads()?;
         let threads = computations.handle().clone();
         let sessions =
-            listeners::sessions(settings, handle, server, threads, shutdown_signal.clone())
+            listeners::sessions(settings, handle.clone(), server, threads, shutdown_signal.clone())
                 .limited_by(admission.clone())
                 .with_applications(applications)
                 .with_events(events);
@@ -307,6 +308,7 @@ impl RunningNode {
         };
         serving.push(runtime.spawn(ssh_opener.run(shutdown_signal)));
         Ok(Self {
+            agent: handle,
             runtime,
             transport,
             computations,

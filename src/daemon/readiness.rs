@@ -44,6 +44,11 @@ impl Supervisor {
         self.notify(&format!("EXTEND_TIMEOUT_USEC={until}"));
     }
 
+    /// Resets the watchdog of the supervisor.
+    pub(crate) fn alive(&self) {
+        self.notify("WATCHDOG=1");
+    }
+
     /// Reports that the agent is stopping.
     pub(crate) fn stopping(&self) {
         self.notify("STOPPING=1\nSTATUS=stopping");

@@ -180,17 +180,19 @@ impl MonitorPage {
 }
 
 async fn page(path: &str, node: Option<&Monitored>) -> MonitorPage {
-    // Some collectors add parameters.
-    let path = if path.starts_with("/metrics?") { "/metrics" } else { path };
+    let (path, query) = path.split_once('?').unwrap_or((path, ""));
     match (path, node) {
         // A start can take very long, for example until another member can be reached.
         ("/livez", None) => MonitorPage::check(Ok(())),
-        ("/readyz" | "/readyz?writes" | "/metrics", None) => {
+        ("/readyz" | "/metrics", None) => {
             MonitorPage::check(Err("the node is starting".to_owned()))
         }
         ("/livez", Some(node)) => MonitorPage::check(is_alive(node)),
-        ("/readyz", Some(node)) => MonitorPage::check(answers_reads(node).await.map(drop)),
-        ("/readyz?writes", Some(node)) => MonitorPage::check(accepts_changes(node).await),
+        ("/readyz", Some(node)) => match asks_for_writes(query) {
+            Some(false) => MonitorPage::check(answers_reads(node).await.map(drop)),
+            Some(true) => MonitorPage::check(accepts_changes(node).await),
+            None => MonitorPage::text("400 Bad Request", "writes must be 1, true, 0 or false"),
+        },
         ("/metrics", Some(node)) => {
             MonitorPage { status: "200 OK", media_type: METRICS_TYPE, text: metrics(node).await }
         }
@@ -198,6 +200,18 @@ async fn page(path: &str, node: Option<&Monitored>) -> MonitorPage {
             "404 Not Found",
             "the pages are /livez, /readyz, /readyz?writes and /metrics",
         ),
+    }
+}
+
+/// Returns the value of the parameter `writes`, or `None` if it is not valid. Other parameters are
+/// ignored, because some probes and collectors add their own.
+fn asks_for_writes(query: &str) -> Option<bool> {
+    let mut parameters = query.split('&').map(|it| it.split_once('=').unwrap_or((it, "")));
+    let value = parameters.find(|(name, _)| *name == "writes").map_or("0", |(_, value)| value);
+    match &*value.to_ascii_lowercase() {
+        "" | "1" | "true" | "yes" | "on" => Some(true),
+        "0" | "false" | "no" | "off" => Some(false),
+        _ => None,
     }
 }
 

@@ -225,6 +225,18 @@ fn one_unfinished_message_is_refused_so_that_others_fit() {
     assert_eq!(agent.log().matches("use too much memory").count(), 1, "{}", agent.log());
 }
 
+#[test]
+fn a_message_that_can_never_fit_is_told_its_limit() {
+    let agent = agent(&["fred"], "[sessions]\nreceived-mib = 4\n");
+    let error = Unfinished::new(agent.session(), 70, 5).finish().unwrap().fails_with("too-big");
+    assert!(
+        error.message.contains("longer than 4194304 bytes") && !error.message.contains("later")
+    );
+    let user = Session::open(login(agent.ssh_port(), "fred").netconf(), Speaks::Base11);
+    let error = Unfinished::new(user, 70, 5).finish().unwrap().fails_with("too-big");
+    assert!(error.message.contains("longer than 3145728 bytes"), "{}", error.message);
+}
+
 /// Three users with long unfinished messages, who send a byte from time to time.
 struct SlowSenders {
     agent: Agent,

@@ -82,6 +82,10 @@ struct Holder {
     since: Timestamp,
     /// True if the holder was told to free its memory, which takes a moment.
     is_refused: bool,
+    /// True for the queue of an SSH channel. Its bytes are on their way to a session.
+    is_queue: bool,
+    /// True if no other message used memory when the last one was refused.
+    was_alone: bool,
 }
 
 impl Holder {
@@ -120,7 +124,17 @@ impl MemoryBudget {
         let id = HolderId(self.next);
         self.next = self.next.saturating_add(1);
         let received = Received::default();
-        self.holders.insert(id, Holder { owner, received, since: Timestamp(0), is_refused: false });
+        self.holders.insert(
+            id,
+            Holder {
+                owner,
+                received,
+                since: Timestamp(0),
+                is_refused: false,
+                is_queue: false,
+                was_alone: false,
+            },
+        );
         id
     }
 
@@ -149,8 +163,7 @@ impl MemoryBudget {
     /// refused.
     pub(crate) fn next_refusal(&mut self, now: Timestamp) -> Option<Refuse> {
         let is_full = self.used.all > self.limit;
-        let for_users = self.limit.saturating_sub(self.limit / RECEIVED_ADMINISTRATORS_PART);
-        if !is_full && self.used.by_users <= for_users {
+        if !is_full && self.used.by_users <= self.limit_for_users() {
             return None;
         }
         let unfinished = || self.holders.iter().filter(|(_, holder)| holder.can_be_refused());
@@ -166,8 +179,28 @@ impl MemoryBudget {
                 (holder.is_of_user(), of_owner, holder.burden(now), **id)
             })?;
         let (id, owner, bytes) = (*id, holder.owner.clone(), holder.counted());
-        self.change(id, |holder| holder.is_refused = true);
+        let was_alone = self.holders.iter().all(|(other, it)| {
+            *other == id || it.counted() == 0 || it.is_queue && it.owner == owner
+        });
+        self.change(id, |holder| (holder.is_refused, holder.was_alone) = (true, was_alone));
         Some(Refuse { id, owner, bytes, is_first: self.episode.begins(now) })
+    }
+
+    fn limit_for_users(&self) -> usize {
+        self.limit.saturating_sub(self.limit / RECEIVED_ADMINISTRATORS_PART)
+    }
+
+    /// Notes that a holder is the queue of an SSH channel.
+    pub(crate) fn set_queue(&mut self, id: HolderId) {
+        self.change(id, |holder| holder.is_queue = true);
+    }
+
+    /// Returns the limit that the refused message of a holder has exceeded by itself, or `None` if
+    /// it may fit at another time.
+    pub(crate) fn exceeded_limit(&self, id: HolderId) -> Option<usize> {
+        let holder = self.holders.get(&id)?;
+        let limit = if holder.is_of_user() { self.limit_for_users() } else { self.limit };
+        (holder.was_alone || holder.received.bytes > limit).then_some(limit)
     }
 
     /// Returns whether a holder must drop its message.

@@ -285,6 +285,12 @@ impl MemoryAccount {
         self.reservation.0.wait().await;
     }
 
+    /// Returns the limit that the refused message has exceeded by itself, if it has.
+    pub(crate) fn exceeded_limit(&self) -> Option<usize> {
+        let Shortage { admission, id, .. } = &self.reservation.0;
+        admission.lock().memory.exceeded_limit(*id)
+    }
+
     /// Returns the notification about missing memory. It can be used without this account.
     pub(crate) fn shortage(&self) -> Shortage {
         self.reservation.0.clone()
@@ -321,7 +327,9 @@ impl Drop for MemoryReservation {
 impl ConnectionPlace {
     /// Returns a memory account for a channel of this connection.
     pub(crate) fn account(&self, owner: Owner) -> MemoryAccount {
-        self.admission.account(owner)
+        let account = self.admission.account(owner);
+        self.admission.lock().memory.set_queue(account.reservation.0.id);
+        account
     }
 
     /// Waits until this connection must be closed to make room for others.

@@ -343,7 +343,7 @@ impl Conversation<'_> {
                     self.machine.input_came(came);
                     self.read_at = now;
                     if let InputOutcome::Refused = input {
-                        let reply = self.machine.refuse_message();
+                        let reply = self.machine.refuse_message(self.memory.exceeded_limit());
                         self.write(&reply).await?;
                         continue;
                     }

@@ -203,18 +203,24 @@ impl Session {
 
     /// Refuses the unfinished message, because there is no memory for it, and drops the rest of it
     /// when it arrives. Returns the reply. If the message-id is not known, the next step closes the
-    /// session.
-    pub(crate) fn refuse_message(&mut self) -> Vec<u8> {
+    /// session. `exceeded` is the limit in bytes, if the message exceeds it by itself.
+    pub(crate) fn refuse_message(&mut self, exceeded: Option<usize>) -> Vec<u8> {
         let attributes = rpc::attributes_at_start(&self.decoder.refuse_message());
         if !self.hello_done() || attributes.message_id().is_none() {
             self.closing = Some(Closing::NoMemory);
             return Vec::new();
         }
         self.count(|counters| &counters.in_rpcs);
-        let message = "there is too little memory for all messages that clients send at the same \
-                       time, and the messages of this user have used the most for the longest \
-                       time: send the message again later, or in smaller parts, or raise \
-                       received-mib";
+        let message = if let Some(bytes_max) = exceeded {
+            format!(
+                "the message is longer than {bytes_max} bytes, which is all that received-mib \
+                 allows this user: send it in smaller parts, or raise received-mib"
+            )
+        } else {
+            "there is too little memory for all messages that clients send at the same time, and the \
+             messages of this user have used the most for the longest time: send the message again \
+             later, or in smaller parts, or raise received-mib".to_owned()
+        };
         let error = RequestError::new(ErrorType::Transport, ErrorTag::TooBig, message);
         self.errors(&attributes, &[error])
     }

@@ -380,7 +380,7 @@ fn refused_between(hello: &str, message: &str, rest: &str) -> Done {
         run(&mut session, &mut done);
     }
     assert!(session.held_bytes() > 0);
-    done.sent.push_str(std::str::from_utf8(&session.refuse_message()).unwrap());
+    done.sent.push_str(std::str::from_utf8(&session.refuse_message(None)).unwrap());
     assert_eq!(session.held_bytes(), 0);
     session.received(rest.as_bytes());
     run(&mut session, &mut done);

@@ -414,7 +414,7 @@ fn a_damaged_identity_or_another_format_is_rejected() {
     assert!(error.to_string().contains("only supports formats up to 5"));
     let error = of_format(1);
     assert!(matches!(error, IdentityError::Older { found: 1 }));
-    assert!(error.to_string().contains("only reads format 5"));
+    assert!(error.to_string().contains("only reads formats 2 and 5"));
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use super::tests::{fixture, schema};
 use super::{format2, snapshot_content};
 use crate::fuzz::{Chance, FuzzTarget, run};
-use crate::raft::LogEntry;
+use crate::raft::{EntryKind, LogEntry};
 use crate::replication::snapshot::encode;
 use crate::storage::{Disk, verify};
 use std::sync::Arc;
@@ -15,7 +15,8 @@ fn migration() {
     let log = verify(&*disk).unwrap().raft;
     let snapshot = snapshot_content(&disk, log.base().index).unwrap();
     let base = format2::snapshot(&snapshot, &schema).unwrap();
-    let corpus = log.entries.iter().map(|entry| entry.data.to_vec()).chain([snapshot]).collect();
+    let entries = log.entries.iter().filter(|entry| entry.kind == EntryKind::Normal);
+    let corpus = entries.map(|entry| entry.data.to_vec()).chain([snapshot]).collect();
     let check = |input: &[u8], _: &mut Chance| {
         let entry = LogEntry { data: input.to_vec().into(), ..log.entries[0].clone() };
         let state = format2::snapshot(input, &schema)

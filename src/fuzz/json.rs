@@ -6,10 +6,11 @@ use crate::datastore::apply::tree_of;
 use crate::datastore::testing::schema;
 use crate::netconf::document::read_fragment;
 use crate::yang::build::ParsedContent;
+use crate::yang::json::any_object::push_any;
 use crate::yang::json::parse::JsonParser;
 use crate::yang::json::print::object_text;
 use crate::yang::print::print_all;
-use crate::yang::tree::{Seed, Tree};
+use crate::yang::tree::{Child, ChildRef, Seed, Tree};
 
 const CORPUS: [&str; 4] = [
     r#"{"t:c":{"x":"a\n\u00e4<","d":7,"ll":[3,1],"ul":["b","a"],"p":{}},"t:top":""}"#,
@@ -44,6 +45,16 @@ fn check(input: &[u8], _: &mut Chance) -> bool {
     };
     let json = object_text(&schema, None, &root);
     assert_eq!(parser.object(None, &json).as_ref(), Ok(&root), "{json}");
+    for (node, child) in
+        root.iter().filter_map(|(id, _)| root.container(id)).flat_map(|it| it.iter())
+    {
+        if let ChildRef::Any(xml) = child {
+            let mut json = Vec::new();
+            push_any(&mut json, &schema, node, xml);
+            let loaded = parser.value(node, str::from_utf8(&json).unwrap());
+            assert!(matches!(loaded, Ok(Some(Child::Any(it))) if *it == **xml), "{xml}");
+        }
+    }
     let tree = Tree { root, seed: Seed(1) };
     let xml = String::from_utf8(print_all(&schema, &tree)).unwrap();
     assert!(

@@ -6,7 +6,8 @@ use super::words::{escaped, printable_xml, quoted};
 use crate::management::path_edit::key_of;
 use crate::xml::writer::push_text;
 use crate::yang::build::{add_entry, add_value, rooted};
-use crate::yang::json::print::{push_string, push_value};
+use crate::yang::json::any_object::push_any;
+use crate::yang::json::print::push_value;
 use crate::yang::path::{InstancePath, InstanceStep};
 use crate::yang::print::print_all;
 use crate::yang::schema::{NodeId, Schema, Type};
@@ -262,7 +263,7 @@ impl DataLines {
         let mut value = Vec::new();
         match data {
             Child::Leaf(text) => push_value(&mut value, &schema, node, &text),
-            Child::Any(xml) => push_string(&mut value, &xml),
+            Child::Any(xml) => push_any(&mut value, &schema, node, &xml),
             Child::Container(content) if !content.is_empty() => {
                 let closing = std::iter::once(format!("{indent}}}{end}")).chain(after).collect();
                 self.open(&content, format!("{indent}  "), closing);

@@ -1,5 +1,6 @@
 //! YANG: the compiled schema, typed data, and the encodings of data.
 
+pub(crate) mod any_content;
 pub(crate) mod build;
 pub(crate) mod error;
 pub(crate) mod json;

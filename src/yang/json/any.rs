@@ -1,13 +1,26 @@
 //! Converts the content of anydata and anyxml nodes from JSON to XML, in which trees store it.
 
+use super::any_object::original;
+use super::parse::canonical;
 use crate::base::limits::COPY_GROWTH_MAX;
 use crate::xml::{Reader, Writer, XmlError, is_ncname};
 use crate::yang::error::{DataError, DataErrorKind};
+use crate::yang::prefixes::Declarations;
 use crate::yang::schema::{ModuleId, NodeId, Schema};
 use serde_json::Value;
 
 /// The elements of a request around a top-level node: `rpc`, `edit-config` and `config`.
 const REQUEST_LEVELS: usize = 3;
+
+/// The element whose content is written.
+#[derive(Clone, Copy)]
+struct ContentPlace {
+    module: ModuleId,
+    /// The schema node, if the content is top-level data of a module of the agent.
+    node: Option<NodeId>,
+    /// True for the anydata or anyxml node itself.
+    is_top: bool,
+}
 
 /// Returns the content of `node` as XML. A string is XML already, as the printer writes it. In an
 /// object, a member becomes an element, and an array repeats it.
@@ -18,11 +31,12 @@ pub(super) fn xml_of(schema: &Schema, node: NodeId, value: &Value) -> Result<Str
     let mut document = Vec::new();
     let mut writer = Writer::new(&mut document);
     writer.start("any");
-    match value.as_str() {
+    match value.as_str().or_else(|| original(schema, node, value)) {
         Some(xml) => writer.content().extend_from_slice(xml.as_bytes()),
         None => {
             let len_max = value.to_string().len().saturating_mul(COPY_GROWTH_MAX);
-            content(schema, schema.node(node).module, value, len_max, &mut writer)?;
+            let top = ContentPlace { module: schema.node(node).module, node: None, is_top: true };
+            content(schema, top, value, len_max, &mut writer)?;
         }
     }
     writer.end("any");
@@ -47,7 +61,7 @@ fn copy_of(document: &[u8]) -> Result<String, XmlError> {
 /// short value could take all memory without `len_max`.
 fn content(
     schema: &Schema,
-    module: ModuleId,
+    place: ContentPlace,
     value: &Value,
     len_max: usize,
     writer: &mut Writer<'_>,
@@ -57,26 +71,47 @@ fn content(
         Value::String(text) if text.contains(is_forbidden) => {
             return Err(invalid("XML cannot express a character of this content".into()));
         }
-        Value::String(text) => _ = writer.text(text),
+        Value::String(text) => {
+            let mut prefixes = Declarations::default();
+            let node = place
+                .node
+                .filter(|it| schema.type_of(*it).is_some_and(|it| schema.needs_prefixes(it)));
+            let value = node.and_then(|node| canonical(schema, node, text).ok());
+            let named =
+                node.zip(value.as_ref()).map(|(node, it)| schema.lexical(node, it, &mut prefixes));
+            prefixes.declare(writer);
+            writer.text(named.as_deref().unwrap_or(text));
+        }
         Value::Bool(_) | Value::Number(_) => _ = writer.text(&value.to_string()),
         Value::Array(_) => return Err(invalid("an array must be the value of a member".into())),
         Value::Object(members) => {
-            for (member, value) in members {
+            let mut children = Vec::new();
+            for (member, value) in members.iter().filter(|(name, _)| !name.starts_with('@')) {
                 let (module, name) = match member.split_once(':') {
                     Some((module, name)) => (schema.module_by_name(module), name),
-                    None => (Some(module), member.as_str()),
+                    None => (Some(place.module), member.as_str()),
                 };
                 let module = module.filter(|_| is_ncname(name)).ok_or_else(|| {
                     invalid(format!("{member} is not a name in a module of this agent"))
                 })?;
+                let node = schema.child_in_module(place.node, &schema.module(module).name, name);
+                let node = node.found().filter(|_| place.is_top || place.node.is_some());
+                children.push((ContentPlace { module, node, is_top: false }, name, value));
+            }
+            // The order of the schema puts keys first.
+            children.sort_by_key(|(inner, ..)| (inner.node.is_none(), inner.node));
+            for (inner, name, value) in children {
                 for value in value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice) {
                     if writer.content().len() > len_max {
                         let message =
                             format!("its XML is more than {COPY_GROWTH_MAX} times as long");
                         return Err(invalid(format!("the content is too big: {message}")));
                     }
-                    writer.start(name).default_namespace(&schema.module(module).namespace);
-                    content(schema, module, value, len_max, writer)?;
+                    writer.start(name);
+                    if place.is_top || inner.module != place.module {
+                        writer.default_namespace(&schema.module(inner.module).namespace);
+                    }
+                    content(schema, inner, value, len_max, writer)?;
                     writer.end(name);
                 }
             }

@@ -1,7 +1,7 @@
 //! Writes data as JSON (RFC 7951).
 //!
-//! The content of anydata and anyxml is a string with its XML, because no schema says how to
-//! convert it.
+//! The content of anydata and anyxml is a string with its XML, as the protocol for applications
+//! documents it. `any_object.rs` has the form for people and files.
 
 use crate::base::steps::Stopped;
 use crate::yang::print::LateDefaults;

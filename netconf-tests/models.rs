@@ -1,14 +1,66 @@
 //! Valid YANG modules that an unmodified libyang refuses, or that make it crash
-//! (`src/yang/libyang/reader.rs`).
+//! (`src/yang/libyang/reader.rs`). The submodules test what other modules mean.
 
-use crate::support::agent::{Agent, Settings, root};
-use crate::support::session::Session;
+mod anydata;
+mod statements;
+mod stored_values;
+mod values;
+
+use crate::support::access;
+use crate::support::agent::{Agent, NotStarted, Settings, root};
+use crate::support::reply::Reply;
+use crate::support::session::{Session, get_config};
 
 const FORMS: &str = "quorate-test-forms";
 
 fn agent(modules: &[&str]) -> Agent {
     let modules = Some(modules.iter().map(|&module| module.to_owned()).collect());
     Agent::start_with(Settings { modules, ..Settings::default() })
+}
+
+/// Starts an agent with these files of modules, and with the users of `access`.
+fn start(files: &[(&str, &[u8])]) -> Result<Agent, NotStarted> {
+    let names = files.iter().map(|(name, _)| (*name).to_owned()).filter(|it| !it.contains('@'));
+    let mut agent =
+        Agent::stopped(Settings { modules: Some(names.collect()), ..access::settings() });
+    for (name, bytes) in files {
+        std::fs::write(agent.path(&format!("{name}.yang")), bytes).unwrap();
+    }
+    agent.add_arguments(&["--yang-dir", agent.path("").to_str().unwrap()]);
+    agent.try_run().map(|()| agent)
+}
+
+fn serve(texts: &[(&str, &str)]) -> Agent {
+    start(&texts.iter().map(|(name, text)| (*name, text.as_bytes())).collect::<Vec<_>>()).unwrap()
+}
+
+fn module(name: &str, body: &str) -> String {
+    format!("module {name} {{ yang-version 1.1; namespace urn:{name}; prefix {name}; {body} }}")
+}
+
+/// Starts an agent whose container `c` has these statements.
+fn with_content(statements: &str) -> Agent {
+    serve(&[("m", &module("m", &format!("container c {{ {statements} }}")))])
+}
+
+fn c(content: &str) -> String {
+    format!(
+        "<c xmlns='urn:m' xmlns:m='urn:m' xmlns:nc='urn:ietf:params:xml:ns:netconf:base:1.0'>{content}</c>"
+    )
+}
+
+fn edit(agent: &Agent, content: &str) -> Reply {
+    agent.session().edit("running", &c(content))
+}
+
+#[track_caller]
+fn refused(agent: &Agent, content: &str, reason: &str) {
+    let message = edit(agent, content).error().message;
+    assert!(message.contains(reason), "{content}: {message}");
+}
+
+fn read(agent: &Agent, filter: &str) -> String {
+    agent.session().request(&get_config("running", &c(filter))).raw
 }
 
 /// Returns the text of a module or submodule from get-schema.

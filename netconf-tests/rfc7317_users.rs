@@ -57,10 +57,7 @@ fn only_strong_and_affordable_hashes_are_used() {
         ("clear", &*format!("$0${PASSWORD}"), true),
         ("sha-512", PASSWORD_HASH, true),
         ("sha-256", SHA_256, true),
-        ("md5", MD5, false),
         ("most", MOST_ROUNDS, true),
-        ("more", TOO_MANY_ROUNDS, false),
-        ("absurd", &MOST_ROUNDS.replace("100000", "999999999"), false),
         ("two\nlines", PASSWORD_HASH, false),
     ] {
         set(&agent, &user(name, hash, ""));
@@ -69,6 +66,20 @@ fn only_strong_and_affordable_hashes_are_used() {
     }
     eventually("a warning", || agent.log().find("ignored credentials of a user"));
     assert!(!agent.log().contains("$salt$"));
+}
+
+#[test]
+fn a_new_hash_with_which_nobody_could_log_in_is_refused() {
+    let agent = Agent::start_with(settings());
+    let rounds = |count| MOST_ROUNDS.replace("100000", count);
+    for hash in [MD5, TOO_MANY_ROUNDS, &rounds("999"), &rounds("99999999999")] {
+        let system = format!(
+            "<system xmlns='urn:ietf:params:xml:ns:yang:ietf-system'><authentication>{}</authentication></system>",
+            user("u", hash, "")
+        );
+        let message = agent.session().edit("running", &system).fails_with("invalid-value").message;
+        assert!(message.contains("nobody could log in") && !message.contains("salt"), "{message}");
+    }
 }
 
 /// The reader has as many requests as there are threads for them.

@@ -9,6 +9,7 @@ use crate::base::time::Now;
 use crate::datastore::apply::tree_of;
 use crate::datastore::candidate::Candidate;
 use crate::datastore::edit::Edit;
+use crate::datastore::new_values::with_final_values;
 use crate::datastore::stated::Stated;
 use crate::management::error::RequestError;
 use crate::replication::confirmed::{CommitParameters, ConfirmedStep};
@@ -136,14 +137,16 @@ impl ValidatedContent {
     pub(super) fn tree(
         &self,
         schema: &Schema,
-        seed: Seed,
+        running: &Tree,
         steps: &Steps<'_>,
     ) -> Result<Result<Tree, Vec<RequestError>>, Stopped> {
         Ok(match self {
             Self::Tree(tree, _) => Ok(tree.clone()),
             Self::Inline(edit) => {
                 edit.count(steps)?;
-                tree_of(schema, seed, edit).map_err(|error| fault::of_data(vec![error]))
+                with_final_values(schema, running, edit)
+                    .and_then(|edit| tree_of(schema, running.seed, &edit))
+                    .map_err(|error| fault::of_data(vec![error]))
             }
         })
     }
@@ -381,7 +384,7 @@ fn change_to_wire(
             encode_tree_within(tree, schema, steps)?,
             encode_stated(stated, schema, steps)?,
         ),
-        RequestedChange::Validate(content) => match content.tree(schema, running.seed, steps)? {
+        RequestedChange::Validate(content) => match content.tree(schema, running, steps)? {
             Ok(tree) => RequestBody::Validate(
                 encode_tree_within(&tree, schema, steps)?,
                 encode_stated(&content.stated(), schema, steps)?,

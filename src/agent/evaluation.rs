@@ -356,7 +356,7 @@ impl Evaluation {
                 }
             }
             RequestedChange::Replace(tree, _) => (tree.clone(), Some(Footprint::whole())),
-            RequestedChange::Validate(content) => match content.tree(schema, before.seed, steps)? {
+            RequestedChange::Validate(content) => match content.tree(schema, before, steps)? {
                 Ok(tree) => (tree, Some(Footprint::whole())),
                 Err(errors) => return Ok(Err(errors)),
             },

@@ -18,6 +18,7 @@
 use super::apply_entries::OpenList;
 use super::edit::{DefaultOperation, Edit, EditNode, EditOperation, EditValue};
 use super::footprint::Footprint;
+use super::new_values::with_final_values;
 use super::operation::{Existence, NodeAction, OperationError, states_data};
 use crate::base::limits::LIST_KEYS_BYTES_MAX;
 use crate::yang::error::{DataError, DataErrorKind};
@@ -45,6 +46,15 @@ pub(crate) struct Edited {
 /// `bad-element` (8.3.1) if a key leaf is deleted from an entry that remains, or if two cases of a
 /// choice have data.
 pub(crate) fn apply_edit(schema: &Schema, tree: &Tree, edit: &Edit) -> Result<Edited, DataError> {
+    apply_as_written(schema, tree, &*with_final_values(schema, tree, edit)?)
+}
+
+/// Does the same as `apply_edit`, without the rules for new values.
+pub(super) fn apply_as_written(
+    schema: &Schema,
+    tree: &Tree,
+    edit: &Edit,
+) -> Result<Edited, DataError> {
     let mut applier = Applier::new(schema, tree.seed);
     applier.keys_bytes_max = LIST_KEYS_BYTES_MAX;
     let start = match edit.default_operation {

@@ -54,7 +54,13 @@ impl Rights {
         let mut keys = Vec::new();
         for step in &instance.0 {
             if let Selector::Keys(values) = &step.selector {
-                keys.extend(schema.keys(step.node).iter().copied().zip(values.iter().cloned()));
+                keys.extend(
+                    schema
+                        .keys(step.node)
+                        .iter()
+                        .zip(values)
+                        .map(|(key, value)| (*key, schema.folded(*key, value))),
+                );
             }
         }
         let way = || schema.ancestors(action).chain([action]);

@@ -59,7 +59,9 @@ impl<'r> RulePlace<'r> {
             return outside;
         }
         let leafs = self.rights.schema.keys(list).iter().copied().chain([list]);
-        self.keys.extend(leafs.zip(values.into_iter().map(Text::new)));
+        self.keys.extend(
+            leafs.zip(values).map(|(leaf, value)| (leaf, self.rights.schema.folded(leaf, value))),
+        );
         for (leafs, by_values) in self.rights.entry_rules.get(&list).into_iter().flatten() {
             let named = self.keys.iter().filter(|(leaf, _)| leafs.contains(leaf));
             self.values.clear();

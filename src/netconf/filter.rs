@@ -4,6 +4,7 @@ use super::BASE_NAMESPACE;
 use crate::management::filter::subtree::{Subtree, SubtreeBuilder};
 use crate::management::notification;
 use crate::xml::{Event, Reader, Scope, XmlError, trim};
+use crate::yang::any_content::AnyElement;
 use crate::yang::schema::{NodeId, NodeKind, Schema};
 use crate::yang::tree::Text;
 use crate::yang::xpath::{
@@ -35,8 +36,16 @@ pub(super) fn subtree(
         match reader.next()? {
             Event::Start => {
                 let nodes = candidates(reader, schema, filter.parents(), target);
+                let is_opaque = |id: &NodeId| {
+                    matches!(
+                        schema.node(*id).kind,
+                        NodeKind::Anydata { .. } | NodeKind::Anyxml { .. }
+                    )
+                };
                 if nodes.is_empty() {
                     filter.unknown(has_value(reader)?);
+                } else if nodes.iter().all(is_opaque) {
+                    filter.opaque(nodes, &AnyElement::read(schema, reader)?);
                 } else {
                     filter.start(nodes);
                 }

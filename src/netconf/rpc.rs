@@ -412,7 +412,11 @@ impl RpcInput<'_, '_> {
                 None => None,
             },
         };
-        let message = || format!("the operation {name} is not supported");
+        let message = || {
+            self.schema
+                .why_no_node(None, name)
+                .unwrap_or_else(|| format!("the operation {name} is not supported"))
+        };
         operation.ok_or_else(|| RequestError::not_supported(message()).into())
     }
 

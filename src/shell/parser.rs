@@ -172,6 +172,10 @@ impl<'a> WordParser<'a> {
             }
             ([], Some(node)) if node.is_key() => "is a key: its value follows the name of the list",
             ([], Some(_)) if reach == Reach::Configuration => "is state: see `show state`",
+            ([], None) => {
+                let hint = schema.why_no_node(parent, wanted).map(|why| format!(": {why}"));
+                &format!("is not known here{}", hint.unwrap_or_default())
+            }
             ([], _) => "is not known here",
         };
         Err(self.fault(format!("\"{}\" {reason}", word.text)))

@@ -121,7 +121,7 @@ pub(crate) fn find_child(
     };
     match candidates.iter().find(is_it) {
         Some(id) => check_content(schema, content, *id).map(|()| *id),
-        None => Err(unknown(name, format!("there is no node {name} of this module here"))),
+        None => Err(unknown(name, schema.no_node(parent, name))),
     }
 }
 

@@ -147,6 +147,27 @@ impl Schema {
             )
     }
 
+    /// Returns the message for a child of `parent` that a look-up has not found.
+    pub(crate) fn no_node(&self, parent: Option<NodeId>, name: &str) -> String {
+        self.why_no_node(parent, name).unwrap_or_else(|| format!("there is no node {name} here"))
+    }
+
+    /// Returns why a look-up has not found a child of `parent`, if the modules define its name there.
+    pub(crate) fn why_no_node(&self, parent: Option<NodeId>, name: &str) -> Option<String> {
+        let removed = self.removed.get(&(parent, name.into())).map(|conditions| {
+            match conditions.is_empty() {
+                true => "is removed by a deviation".to_owned(),
+                false => format!("is disabled: it needs the feature {}", conditions.join(", and ")),
+            }
+        });
+        let others = self.children_named(parent, name).iter().map(|id| {
+            let Module { name, namespace, .. } = self.module_of(*id);
+            format!("belongs to module {name}, with the namespace {namespace}")
+        });
+        let reasons: Vec<String> = others.chain(removed).collect();
+        (!reasons.is_empty()).then(|| format!("{name} {}", reasons.join("; another one ")))
+    }
+
     /// Returns the operation with this name.
     pub(crate) fn rpc(&self, namespace: Option<&str>, name: &str) -> Lookup {
         self.in_namespace_or_any(&self.names.rpcs, namespace, name)
@@ -268,6 +289,25 @@ impl Schema {
         let mut builder = KeyBuilder::default();
         self.push_key(&mut builder, self.type_of(node), value);
         builder.finish()
+    }
+
+    /// Returns a key of the values of `leafs` with each value as `folded` returns it.
+    pub(crate) fn folded_key(&self, leafs: &[NodeId], key: &Key) -> Option<Key> {
+        let mut rest = key.as_bytes();
+        let mut bytes = Vec::new();
+        for leaf in leafs {
+            let is_number = self.leaf_list_key(*leaf, "0").as_bytes().len() == size_of::<u64>();
+            let len = if is_number {
+                bytes.extend(rest.get(..size_of::<u64>())?);
+                size_of::<u64>()
+            } else {
+                let text = str::from_utf8(rest.split(|byte| *byte == 0).next()?).ok()?;
+                bytes.extend(self.leaf_list_key(*leaf, &self.folded(*leaf, text)).as_bytes());
+                self.leaf_list_key(*leaf, text).as_bytes().len()
+            };
+            rest = rest.get(len..)?;
+        }
+        Some(bytes.into())
     }
 
     fn push_key(&self, builder: &mut KeyBuilder, type_id: Option<TypeId>, value: &str) {

@@ -7,6 +7,7 @@
 //! are in schema order, which is also the order of output.
 
 use crate::base::ids::Digest;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// The name of the module for access control (RFC 8341).
@@ -40,6 +41,12 @@ pub(crate) struct Schema {
     pub(crate) top: Vec<NodeId>,
     /// Types by number.
     pub(crate) types: Vec<Type>,
+    /// The names of the types that are typedefs.
+    pub(crate) type_names: BTreeMap<TypeId, Box<str>>,
+    /// The nodes that the modules define, but a feature or a deviation removes.
+    pub(crate) removed: RemovedNodes,
+    /// The nodes for which `has_rules_for_new` is true. They are found at the first use.
+    pub(crate) with_rules_for_new: std::sync::OnceLock<BTreeSet<NodeId>>,
     /// Identities by number.
     pub(crate) identities: Vec<SchemaIdentity>,
     /// Choices by number.
@@ -63,6 +70,9 @@ pub(crate) struct Schema {
     /// The other schemas under which stored data may have been written.
     pub(crate) earlier: std::sync::OnceLock<Vec<Arc<Schema>>>,
 }
+
+/// The `if-feature` conditions of nodes that may be false, by the parent and name of the node.
+pub(crate) type RemovedNodes = BTreeMap<(Option<NodeId>, Box<str>), Vec<String>>;
 
 /// A YANG module with the data that yang-library and netconf-state show.
 pub(crate) struct Module {
@@ -264,8 +274,8 @@ pub(crate) enum OrderedBy {
     User,
 }
 
-/// The access control extension on a node itself (RFC 8341).
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+/// The access control extension on a node itself (RFC 8341). The stricter one is greater.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum NacmExtension {
     None,
     DefaultDenyWrite,
@@ -362,6 +372,8 @@ pub(crate) enum Type {
         lengths: Vec<(u64, u64)>,
         length_error: Restriction,
         patterns: Vec<Pattern>,
+        /// The same type in libyang, if stored values may have passed only its check.
+        stored: Option<super::libyang::TypeHandle>,
     },
     /// The lengths are in octets.
     Binary {
@@ -393,6 +405,8 @@ pub(crate) enum Type {
     Foreign {
         handle: super::libyang::TypeHandle,
         text: ForeignText,
+        /// The patterns that libyang does not check as XML Schema defines them.
+        patterns: Vec<Pattern>,
     },
 }
 
@@ -417,9 +431,7 @@ pub(crate) struct Pattern {
     pub(crate) source: Box<str>,
     pub(crate) invert: bool,
     pub(crate) error: Restriction,
-    /// The translated expression, anchored at both ends. `None` if only libyang can check the
-    /// pattern.
-    pub(crate) regex: Option<regex::Regex>,
+    pub(super) matcher: super::matcher::PatternMatcher,
 }
 
 /// The `error-message` and `error-app-tag` of a restriction (RFC 7950, 8.3.1).

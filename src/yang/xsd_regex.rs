@@ -109,9 +109,17 @@ const BLOCKS: &[(&str, u32, u32)] = &[
 /// Returns an anchored `Regex` that accepts the same texts. Returns `None` if this is not certain
 /// or if the expression is too large.
 pub(crate) fn translate(source: &str) -> Option<Regex> {
+    Regex::new(&translate_atoms(source, &mut |atom| atom)?).ok()
+}
+
+/// Returns the translation as a text. Each part that matches one character passes through `atom`.
+pub(super) fn translate_atoms(
+    source: &str,
+    atom: &mut dyn FnMut(String) -> String,
+) -> Option<String> {
     let mut translator = Translator { rest: source.chars().peekable(), out: String::new() };
-    translator.expression()?;
-    Regex::new(&format!(r"\A(?:{})\z", translator.out)).ok()
+    translator.expression(atom)?;
+    Some(format!(r"\A(?:{})\z", translator.out))
 }
 
 struct Translator<'a> {
@@ -121,11 +129,12 @@ struct Translator<'a> {
 
 impl Translator<'_> {
     /// Translates the whole expression. Counts the open groups instead of using recursion.
-    fn expression(&mut self) -> Option<()> {
+    fn expression(&mut self, atom: &mut dyn FnMut(String) -> String) -> Option<()> {
         let mut depth = 0_usize;
         // True if a quantifier may follow.
         let mut quantifiable = false;
         while let Some(character) = self.rest.next() {
+            let start = self.out.len();
             match character {
                 '(' => {
                     depth += 1;
@@ -163,6 +172,10 @@ impl Translator<'_> {
                     self.literal(character);
                     quantifiable = true;
                 }
+            }
+            if quantifiable && character != ')' {
+                let written = self.out.split_off(start);
+                self.out.push_str(&atom(written));
             }
         }
         (depth == 0).then_some(())

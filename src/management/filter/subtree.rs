@@ -6,13 +6,14 @@
 //! the RFC leaves a choice:
 //! - A content match that no instance can satisfy (an unknown name, or a value that the type does
 //!   not allow) is false. Any other unknown name selects nothing and does not affect its siblings.
-//! - The content of anydata and anyxml is selected as a whole or not at all.
 //! - A list entry of which something is selected contains its keys.
 
+mod any;
 mod events;
 
 use super::demand::{Demand, KeyValues};
 use crate::base::steps::Stopped;
+use crate::yang::any_content::AnyElement;
 use crate::yang::schema::{NodeId, NodeKind, OrderedBy, Schema};
 use crate::yang::tree::container::ContainerBuilder;
 use crate::yang::tree::entries::EntriesBuilder;
@@ -42,6 +43,8 @@ struct Siblings {
     selected: Vec<NodeId>,
     /// Containment nodes.
     contained: Vec<Containment>,
+    /// Containment nodes for anydata and anyxml.
+    opaque: Vec<(NodeId, AnyElement)>,
     /// True if there are other elements, which select nothing: unknown names, attribute matches or
     /// mixed content.
     idle: bool,
@@ -62,6 +65,8 @@ enum Wanted {
     Leaf(Text),
     /// The key of a leaf-list entry.
     Item(Key),
+    /// The text in anyxml, with the escapes of XML.
+    Xml(Vec<u8>),
 }
 
 /// A containment node.
@@ -88,7 +93,8 @@ impl Subtree {
             demand.selected.extend(siblings.whole.then_some(parent));
             // An element can name nodes of several modules, each with children of its own.
             let is_child = |id: &NodeId| schema.node(*id).parent == parent;
-            for id in siblings.selected.iter().copied().filter(is_child) {
+            let opaque = siblings.opaque.iter().map(|(id, _)| id);
+            for id in siblings.selected.iter().chain(opaque).copied().filter(is_child) {
                 demand.selected.insert(Some(id));
                 demand.visit(id, KeyValues::new());
             }
@@ -163,6 +169,25 @@ impl<'s> SubtreeBuilder<'s> {
         self.open.push(std::mem::replace(&mut self.current, element));
     }
 
+    /// Adds a complete element that can mean any of `nodes`, which are anydata or anyxml.
+    pub(crate) fn opaque(&mut self, nodes: Vec<NodeId>, element: &AnyElement) {
+        self.child_seen();
+        self.count = self.count.saturating_add(element.count());
+        let (inside, nodes) = (&mut self.current.inside, nodes.into_iter());
+        match (element.children.is_empty(), element.has_text()) {
+            (true, false) => inside.selected.extend(nodes),
+            (true, true) => {
+                let mut xml = Vec::new();
+                crate::xml::writer::push_text(&mut xml, crate::xml::trim(&element.text));
+                inside
+                    .matches
+                    .push(Match(nodes.map(|id| (id, Wanted::Xml(xml.clone()))).collect()));
+            }
+            (false, false) => inside.opaque.extend(nodes.map(|id| (id, element.clone()))),
+            (false, true) => inside.idle = true,
+        }
+    }
+
     /// Adds an element that names no schema node. If it has a value, it is a content match that
     /// never holds. Otherwise, it selects nothing.
     pub(crate) fn unknown(&mut self, has_value: bool) {
@@ -177,7 +202,12 @@ impl<'s> SubtreeBuilder<'s> {
     /// Sets the value of the open element: its canonical form for each node that can have it.
     pub(crate) fn value(&mut self, values: Vec<(NodeId, Text)>) {
         let schema = self.schema;
-        let wanted = values.into_iter().map(|(id, value)| {
+        // The value may be stored as it is written, or in the form of a new value.
+        let values = values.into_iter().flat_map(|(id, value)| {
+            let other = schema.new_value(id, &value).ok().filter(|it| *it != value);
+            [value].into_iter().chain(other).map(move |value| (id, value))
+        });
+        let wanted = values.map(|(id, value)| {
             let is_leaf_list = matches!(schema.node(id).kind, NodeKind::LeafList(_));
             let item = || Wanted::Item(schema.leaf_list_key(id, &value));
             (id, if is_leaf_list { item() } else { Wanted::Leaf(value) })
@@ -199,6 +229,7 @@ impl<'s> SubtreeBuilder<'s> {
         top.whole &= has_elements;
         let matched = top.matches.iter().flat_map(|part| part.0.iter().map(|(id, _)| *id));
         let around = top.contained.iter().flat_map(|part| part.nodes.iter().map(|(id, _)| *id));
+        let around = around.chain(top.opaque.iter().map(|(id, _)| *id));
         let named = matched.chain(around).chain(top.selected.iter().copied()).collect();
         Subtree { top, named, count: self.count }
     }
@@ -229,7 +260,10 @@ impl Siblings {
 
     /// Completes the siblings after their last element.
     fn finish(&mut self) {
-        self.whole = self.selected.is_empty() && self.contained.is_empty() && !self.idle;
+        self.whole = self.selected.is_empty()
+            && self.contained.is_empty()
+            && self.opaque.is_empty()
+            && !self.idle;
         self.selected.sort_unstable();
         self.selected.dedup();
     }
@@ -255,7 +289,7 @@ impl Siblings {
 
     /// Returns the number of elements that can select something.
     fn count(&self) -> usize {
-        self.matches.len() + self.selected.len() + self.contained.len()
+        self.matches.len() + self.selected.len() + self.contained.len() + self.opaque.len()
     }
 
     /// Returns whether every content match holds among the children of `node`.
@@ -285,6 +319,7 @@ impl Wanted {
     ) -> Result<bool, EvaluationError> {
         Ok(match self {
             Self::Leaf(wanted) => tree.leaf(parent, id)? == Some(wanted.as_str()),
+            Self::Xml(wanted) => any::has_text(tree.stored(parent), id, wanted),
             Self::Item(key) => {
                 let child = tree.child(parent, id)?;
                 matches!(child, Some(Child::LeafList(items)) if items.get(key).is_some())
@@ -345,6 +380,7 @@ impl<'s> Selection<'_, 's> {
             }
         }
         self.matched(node, live, &mut out)?;
+        self.opaque(node, live, &mut out)?;
         let mut inside: BTreeMap<NodeId, Vec<(Option<&Key>, &Siblings)>> = BTreeMap::new();
         for containment in live.iter().flat_map(|filter| &filter.contained) {
             for (id, key) in &containment.nodes {
@@ -380,6 +416,27 @@ impl<'s> Selection<'_, 's> {
         Ok(Some(container.finish()))
     }
 
+    /// Adds the selected parts of anydata and anyxml.
+    fn opaque(
+        &mut self,
+        node: XpathNode,
+        live: &[&Siblings],
+        out: &mut Selected,
+    ) -> Result<(), EvaluationError> {
+        let mut by_node: BTreeMap<NodeId, Vec<&AnyElement>> = BTreeMap::new();
+        for (id, filter) in live.iter().flat_map(|filter| &filter.opaque) {
+            by_node.entry(*id).or_default().push(filter);
+        }
+        by_node.retain(|id, _| !out.contains_key(id));
+        for (id, filters) in by_node {
+            if let Some(Child::Any(xml)) = self.tree.select_child(node, id)? {
+                let some = any::select(self.tree.schema, &xml, &filters, self.tree.steps)?;
+                out.extend(some.map(|xml| (id, Child::Any(xml.into()))));
+            }
+        }
+        Ok(())
+    }
+
     /// Adds the content match nodes themselves, because they are part of the selection.
     fn matched(
         &mut self,
@@ -391,7 +448,7 @@ impl<'s> Selection<'_, 's> {
         for (id, wanted) in live.iter().flat_map(|filter| &filter.matches).flat_map(|m| &m.0) {
             match wanted {
                 _ if out.contains_key(id) || !wanted.is_in(self.tree, node, *id)? => {}
-                Wanted::Leaf(_) => {
+                Wanted::Leaf(_) | Wanted::Xml(_) => {
                     out.extend(self.tree.select_child(node, *id)?.map(|leaf| (*id, leaf)))
                 }
                 Wanted::Item(key) => {

@@ -267,11 +267,16 @@ fn prefixes_in_values_are_those_of_the_filter() {
 }
 
 #[test]
-fn anydata_is_selected_completely_or_not_at_all() {
+fn anydata_is_filtered_like_other_elements() {
     let data = boxed("<blob><a xmlns=\"urn:q\"><b/></a></blob><raw>x</raw><lid></lid>");
     selects(&data, "<m:box><m:blob/></m:box>", &boxed("<blob><a xmlns=\"urn:q\"><b/></a></blob>"));
-    selects(&data, "<m:box><m:blob><a xmlns='urn:q'/></m:blob></m:box>", "");
-    selects(&data, "<m:box><m:raw>x</m:raw></m:box>", "");
+    selects(
+        &data,
+        "<m:box><m:blob><a xmlns='urn:q'/></m:blob></m:box>",
+        &boxed("<blob><a xmlns=\"urn:q\"><b/></a></blob>"),
+    );
+    selects(&data, "<m:box><m:raw>y</m:raw></m:box>", "");
+    selects(&data, "<m:box><m:raw>x</m:raw></m:box>", &data);
     selects(&data, "<m:box><m:lid/></m:box>", &boxed("<lid></lid>"));
     selects(&data, "<m:box><m:lid><m:color/></m:lid></m:box>", "");
 }

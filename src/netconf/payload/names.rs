@@ -33,10 +33,14 @@ impl Payload<'_, '_> {
             }
             Lookup::UnknownNamespace => {
                 let kind = unknown_namespace(name, namespace);
-                Err(self.fault(kind, format!("no YANG module has the namespace {namespace}")))
+                let hint = schema
+                    .why_no_node(self.top.node, name)
+                    .map(|why| format!(": {why}"))
+                    .unwrap_or_default();
+                Err(self.fault(kind, format!("no YANG module has the namespace {namespace}{hint}")))
             }
             Lookup::UnknownElement => {
-                Err(self.fault(unknown_element(name), format!("there is no node {name} here")))
+                Err(self.fault(unknown_element(name), schema.no_node(self.top.node, name)))
             }
         }
     }
@@ -51,7 +55,7 @@ impl Payload<'_, '_> {
         found.retain(|id| Some(rank(id)) == best);
         match *found {
             [id] => Ok(id),
-            [] => Err(self.fault(unknown_element(name), format!("there is no node {name} here"))),
+            [] => Err(self.fault(unknown_element(name), schema.no_node(self.top.node, name))),
             _ => {
                 let all: Vec<_> =
                     found.iter().map(|id| &*schema.module_of(*id).namespace).collect();

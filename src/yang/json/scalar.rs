@@ -36,7 +36,7 @@ pub(super) fn scalar_of(schema: &Schema, node: NodeId, json: &str) -> Result<Tex
     let is_other = |id| json_type(schema.type_facts(id)) != JsonType::String;
     if given == JsonType::String
         && value != *text
-        && schema.value_type(node, &text).is_some_and(is_other)
+        && schema.value_type(node, &value).is_some_and(is_other)
         && accepts(given)
     {
         return Err(invalid("the union would store this string as a number with another text"));

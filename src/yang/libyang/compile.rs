@@ -8,6 +8,7 @@ use super::derived::{
     configuration_modules, digest, mark_nodes_with_defaults, name_index, set_defaults,
     set_digest_ranks,
 };
+use super::expansion::Expansion;
 use super::modules::modules_to_implement;
 use super::sources::Sources;
 use super::view::{ConditionView, ModuleView, NodeView, StatementKind};
@@ -15,8 +16,8 @@ use super::{CompileError, CompileOptions};
 use crate::base::limits::DEPTH_MAX;
 use crate::yang::schema::{
     ACCESS_CONTROL, CaseOf, Choice, ChoiceId, Leaf, LeafList, List, Module, ModuleId, Must,
-    NacmExtension, NodeId, NodeKind, OrderedBy, Schema, SchemaIdentity, SchemaNode, Submodule,
-    Type, When,
+    NacmExtension, NodeId, NodeKind, OrderedBy, RemovedNodes, Schema, SchemaIdentity, SchemaNode,
+    Submodule, Type, TypeId, When,
 };
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -41,6 +42,9 @@ pub(super) fn schema(
         nodes: draft.nodes,
         top: draft.top,
         types: draft.types,
+        type_names: draft.type_names,
+        removed: draft.removed,
+        with_rules_for_new: std::sync::OnceLock::new(),
         identities: draft.identities,
         choices: draft.choices,
         libyang: Arc::new(CompiledContext::new(context, draft.foreign_types, draft.descriptions)),
@@ -63,6 +67,8 @@ pub(super) struct Draft {
     pub(super) rpcs: Vec<NodeId>,
     pub(super) notifications: Vec<NodeId>,
     types: Vec<Type>,
+    type_names: BTreeMap<TypeId, Box<str>>,
+    removed: RemovedNodes,
     foreign_types: Vec<ForeignType>,
     descriptions: Vec<Description>,
     pub(super) identities: Vec<SchemaIdentity>,
@@ -84,7 +90,10 @@ impl Draft {
         let views = reached_modules(context, options);
         let by_address: BTreeMap<usize, ModuleId> =
             (0..).zip(&views).map(|(number, view)| (view.address(), ModuleId(number))).collect();
+        let modules: Vec<_> = views.iter().map(|view| module(context, *view, sources)).collect();
+        let Expansion { protected, removed } = Expansion::of(&views, &modules)?;
         let mut converter = SchemaConverter {
+            protected,
             types: Types::new(&views, &by_address),
             modules: &by_address,
             nodes: Vec::new(),
@@ -111,9 +120,12 @@ impl Draft {
             rpcs.extend(converter.siblings(None, view.rpcs())?);
             notifications.extend(converter.siblings(None, view.notifications())?);
         }
+        let id = |address| converter.by_address.get(&address).copied();
+        let removed =
+            removed.into_iter().map(|((at, name), why)| ((at.and_then(id), name), why)).collect();
+        let type_names = std::mem::take(&mut converter.types.names);
         let SchemaConverter { types, nodes, descriptions, choices, .. } = converter;
         let (types, identities, foreign_types) = types.finish();
-        let modules = views.iter().map(|view| module(context, *view, sources)).collect();
         let number = |view: ModuleView<'_>| by_address.get(&view.address()).copied();
         let imports =
             views.iter().map(|view| view.imports().into_iter().filter_map(number).collect());
@@ -124,6 +136,8 @@ impl Draft {
             rpcs,
             notifications,
             types,
+            type_names,
+            removed,
             foreign_types,
             descriptions,
             identities,
@@ -215,6 +229,8 @@ struct SchemaConverter<'a, 'c> {
     descriptions: Vec<Description>,
     choices: Vec<Choice>,
     by_address: BTreeMap<usize, NodeId>,
+    /// The extensions of RFC 8341 that nodes get from other statements, by address.
+    protected: BTreeMap<usize, NacmExtension>,
 }
 
 /// The properties that a schema node gets from the nodes above it.
@@ -308,7 +324,7 @@ impl<'c> SchemaConverter<'_, 'c> {
             let expression = when.expression;
             above.whens.push(When { expression, module, prefixes, context_up: 1 });
         }
-        above.nacm = nacm(view).or(above.nacm);
+        above.nacm = self.protection(view, above);
     }
 
     fn node(&mut self, view: NodeView<'c>, above: &ParentContext) -> Result<NodeId, CompileError> {
@@ -328,7 +344,7 @@ impl<'c> SchemaConverter<'_, 'c> {
             has_defaults: false,
             musts: self.musts(view),
             whens: self.whens(view, above),
-            nacm: nacm(view).or(above.nacm).unwrap_or(NacmExtension::None),
+            nacm: self.protection(view, above).unwrap_or(NacmExtension::None),
             is_node_local: view.has_extension("quorate-extensions", "node-local"),
             actions: Vec::new(),
             notifications: Vec::new(),
@@ -465,6 +481,10 @@ impl<'c> SchemaConverter<'_, 'c> {
         own.chain(above.whens.iter().cloned()).collect()
     }
 
+    fn protection(&self, view: NodeView<'c>, above: &ParentContext) -> Option<NacmExtension> {
+        nacm(view).max(self.protected.get(&view.address()).copied()).max(above.nacm)
+    }
+
     fn module_of(&self, view: NodeView<'c>) -> ModuleId {
         // `self.modules` contains the module of every node. This is also true for a node that an
         // `augment` adds: the module with the `augment` was requested, or a requested module
@@ -483,11 +503,10 @@ fn bounded(max_elements: u32) -> Option<u32> {
 
 /// Returns the extension of RFC 8341 on this node.
 fn nacm(view: NodeView<'_>) -> Option<NacmExtension> {
-    // `reader.rs` changes the names in `refine`.
     let has = |name| view.has_extension(ACCESS_CONTROL, name);
-    if has("default-deny-all") || has("default-deny-all-refined") {
+    if has("default-deny-all") {
         Some(NacmExtension::DefaultDenyAll)
-    } else if has("default-deny-write") || has("default-deny-write-refined") {
+    } else if has("default-deny-write") {
         Some(NacmExtension::DefaultDenyWrite)
     } else {
         None

@@ -7,24 +7,25 @@ use super::compiled_context::ForeignType;
 use super::patterns;
 use super::view::{ModuleView, NodeView, PrefixModules};
 use super::view_types::{IdentityView, PatternView, RangeView, TypeFacts, TypeView};
+use crate::yang::matcher::PatternMatcher;
 use crate::yang::schema::{
     ForeignText, IdentityId, ModuleId, Pattern, PrefixMap, Restriction, SchemaIdentity, Type,
     TypeId,
 };
-use crate::yang::xsd_regex;
-use regex::Regex;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The types and identities that have been converted so far.
 pub(super) struct Types<'a, 'c> {
     modules: &'a BTreeMap<usize, ModuleId>,
     types: Vec<Type>,
+    /// The names of the types that are typedefs.
+    pub(super) names: BTreeMap<TypeId, Box<str>>,
     /// The converted types by their address in libyang and by the module that uses them, because
     /// names without a prefix belong to that module.
     by_address: BTreeMap<(usize, ModuleId), TypeId>,
     foreign_types: Vec<ForeignType>,
     /// The translated patterns by their source, because many types have the same pattern.
-    regexes: BTreeMap<Box<str>, Option<Regex>>,
+    regexes: BTreeMap<Box<str>, Option<PatternMatcher>>,
     identities: Vec<SchemaIdentity>,
     identity_by_address: BTreeMap<usize, IdentityId>,
     lifetime: std::marker::PhantomData<&'c ()>,
@@ -51,6 +52,7 @@ impl<'a, 'c> Types<'a, 'c> {
         Self {
             modules,
             types: Vec::new(),
+            names: BTreeMap::new(),
             by_address: BTreeMap::new(),
             foreign_types: Vec::new(),
             regexes: BTreeMap::new(),
@@ -100,6 +102,7 @@ impl<'a, 'c> Types<'a, 'c> {
         let type_ = self.convert(view, node, module)?;
         let id = TypeId(number(self.types.len())?);
         self.types.push(type_);
+        self.names.extend(view.name().map(|name| (id, name)));
         self.by_address.insert((view.address(), module), id);
         Ok(id)
     }
@@ -128,7 +131,9 @@ impl<'a, 'c> Types<'a, 'c> {
                 let patterns: Option<Vec<Pattern>> =
                     patterns.into_iter().map(|view| self.pattern(view)).collect();
                 let Some(patterns) = patterns else { return self.foreign(view, node) };
+                let is_large = patterns.iter().any(|pattern| pattern.matcher.is_reduced());
                 Type::String {
+                    stored: is_large.then(|| self.handle(view, node)).transpose()?,
                     lengths: length.map_or_else(Vec::new, RangeView::unsigned),
                     length_error: restriction(length),
                     patterns,
@@ -173,27 +178,46 @@ impl<'a, 'c> Types<'a, 'c> {
     /// Returns a pattern with its translation, or `None` if it cannot be translated.
     fn pattern(&mut self, view: PatternView<'_>) -> Option<Pattern> {
         let source = patterns::original(view.source());
-        let translate = || xsd_regex::translate(&source);
-        let regex = self.regexes.entry(source.clone()).or_insert_with(translate).clone()?;
+        let translate = || PatternMatcher::new(&source);
+        let matcher = self.regexes.entry(source.clone()).or_insert_with(translate).clone()?;
         Some(Pattern {
             source,
             invert: view.inverted(),
             error: Restriction { message: view.error_message(), app_tag: view.error_app_tag() },
-            regex: Some(regex),
+            matcher,
         })
     }
 
     /// Returns a type whose values only libyang can interpret.
     fn foreign(&mut self, view: TypeView<'c>, node: NodeView<'c>) -> Result<Type, CompileError> {
-        let handle = TypeHandle(number(self.foreign_types.len())?);
-        self.foreign_types.push(ForeignType::new(view, node));
+        let handle = self.handle(view, node)?;
         let text = match &*view.plugin() {
             "date-and-time" => ForeignText::DateAndTime,
             "xpath1.0" => ForeignText::Xpath,
             "node-instance-identifier" => ForeignText::NodeInstanceIdentifier,
             _ => ForeignText::Plain,
         };
-        Ok(Type::Foreign { handle, text })
+        let mut patterns = Vec::new();
+        if let TypeFacts::String { patterns: all, .. } = view.facts() {
+            let is_unchecked = |pattern: &PatternView<'_>| {
+                let source = pattern.source();
+                text == ForeignText::NodeInstanceIdentifier
+                    || [r"\w", r"\W", r"\s"].iter().any(|class| source.contains(class))
+                    || patterns::original(source.clone()) != source
+            };
+            patterns.extend(all.into_iter().filter(is_unchecked).filter_map(|it| self.pattern(it)));
+        }
+        Ok(Type::Foreign { handle, text, patterns })
+    }
+
+    fn handle(
+        &mut self,
+        view: TypeView<'c>,
+        node: NodeView<'c>,
+    ) -> Result<TypeHandle, CompileError> {
+        let handle = TypeHandle(number(self.foreign_types.len())?);
+        self.foreign_types.push(ForeignType::new(view, node));
+        Ok(handle)
     }
 }
 

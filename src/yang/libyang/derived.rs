@@ -126,7 +126,7 @@ pub(super) fn set_defaults(schema: &mut Schema) {
     for (node, id) in schema.nodes.iter().zip((0..).map(NodeId)) {
         let names = ModuleNames { schema, default: node.module };
         let canonical = |value: &str| match schema.canonical(id, value, &names) {
-            Ok(text) => text.as_str().into(),
+            Ok(text) => schema.folded(id, &text).as_str().into(),
             // libyang has accepted the value. If our types reject it, keep libyang's form.
             Err(_) => value.into(),
         };

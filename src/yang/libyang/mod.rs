@@ -10,11 +10,13 @@ mod compile_types;
 mod compiled_context;
 mod context;
 mod derived;
+mod expansion;
 #[cfg(test)]
 mod faults;
 #[cfg(test)]
 mod locate;
 mod modules;
+mod outline;
 mod patterns;
 mod plugin;
 mod reader;
@@ -134,7 +136,8 @@ pub(crate) fn compile_and_record(
     options: &CompileOptions,
 ) -> Result<(Schema, CompilationRecord), CompileError> {
     let mut sources = sources::Sources::new(options);
-    let context = modules::load(options, &mut sources)?;
+    let loaded = modules::load(options, &mut sources);
+    let context = sources.unreadable().map_or(loaded, Err)?;
     let schema = compile::schema(context, &sources, options)?;
     match schema.expressions().refused().first() {
         None => Ok((schema, CompilationRecord::new(options, &sources))),

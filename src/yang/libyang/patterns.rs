@@ -5,7 +5,7 @@
 //! module. It also contains the original pattern, so that this can be restored. Characters that
 //! have a meaning in patterns are written as other characters there.
 
-use crate::yang::xsd_regex;
+use crate::yang::matcher::PatternMatcher;
 
 /// The characters after this one stand for those in `REPLACED`. They are for private use, in the
 /// last plane of Unicode, so no module is expected to contain them.
@@ -21,7 +21,7 @@ pub(super) fn stand_in(pattern: &str) -> Option<String> {
     let is_special = ["\\i", "\\I", "\\c", "\\C", "{Is", "-[", "\\$"];
     let is_special = is_special.iter().any(|part| pattern.contains(part));
     // libyang reports the errors in patterns that are not valid.
-    (is_special && xsd_regex::translate(pattern).is_some())
+    (is_special && PatternMatcher::new(pattern).is_some())
         .then(|| ANY.chars().chain(pattern.chars().map(replaced)).collect())
 }
 

@@ -8,7 +8,8 @@
 //! - In YANG version 1, a backslash in double quotes that does not begin an escape sequence stands
 //!   for itself. Such a backslash is doubled.
 //! - In `key "prefix:name"`, the prefix of the module itself is removed.
-//! - The extensions of RFC 8341 get other names in `refine`, because libyang drops them there.
+//! - The extensions of RFC 8341 are removed from `grouping` and `uses`, because libyang crashes on
+//!   them at the top level. `expansion.rs` reads them from the original text.
 //! - Some patterns are replaced (`patterns.rs`).
 //! - `include` statements of submodules are removed. Instead, the module includes all submodules,
 //!   also those that only another submodule includes (YANG version 1). libyang searches for
@@ -78,25 +79,24 @@ impl<'t> ModuleText<'t> {
             edits: Vec::new(),
             after_include: None,
         };
-        let mut lexer = Lexer { text, at: 0, after_string: false };
+        let mut lexer = Lexer::new(text);
         // The keyword and the start position of each open statement.
         let mut open: Vec<(&str, usize)> = Vec::new();
         while let Some(token) = module.next(&mut lexer)? {
             if token.kind == TokenKind::Close {
                 let (keyword, start) = open.pop()?;
-                module.end_statement(keyword, open.len(), start..token.range.end);
+                module.end_statement(keyword, &open, start..token.range.end);
                 continue;
             }
             let keyword =
                 text.get(token.range.clone()).filter(|_| token.kind == TokenKind::Word)?;
             let (argument, end) = module.argument(&mut lexer)?;
             module.statement(keyword, &open, &argument);
-            module.keep_protection(token.range.clone(), open.last().map(|it| it.0), &argument);
             let statement = token.range.start..end.range.end;
             if end.kind == TokenKind::Open {
                 open.push((keyword, statement.start));
             } else {
-                module.end_statement(keyword, open.len(), statement);
+                module.end_statement(keyword, &open, statement);
             }
         }
         open.is_empty().then_some(module)
@@ -186,35 +186,14 @@ impl<'t> ModuleText<'t> {
         }
     }
 
-    /// Handles the definitions and uses of `default-deny-all` and `default-deny-write`.
-    fn keep_protection(
-        &mut self,
-        word: Range<usize>,
-        around: Option<&str>,
-        argument: &[Range<usize>],
-    ) {
-        let protects = |name: &str| matches!(name, "default-deny-all" | "default-deny-write");
-        let keyword = self.text.get(word.clone()).unwrap_or_default();
-        let text = match around {
-            _ if keyword == "extension" && protects(&self.value(argument)) => {
-                format!("extension {}-refined; extension", self.value(argument))
-            }
-            _ if !keyword.split_once(':').is_some_and(|(_, name)| protects(name)) => return,
-            Some("refine") => format!("{keyword}-refined"),
-            Some(around @ ("uses" | "augment" | "grouping" | "deviate")) => {
-                return tracing::warn!(
-                    module_prefix = self.prefix,
-                    "{keyword} has no effect in `{around}`: put it into the data nodes, or add a rule"
-                );
-            }
-            Some(_) | None => return,
-        };
-        self.edits.push(TextEdit { range: word, replacement: Replacement::Text(text) });
-    }
-
-    /// Records the end of a statement with this range at this depth.
-    fn end_statement(&mut self, keyword: &str, depth: usize, range: Range<usize>) {
-        if keyword != "include" || depth != 1 {
+    /// Records the end of a statement with this range inside the statements `open`.
+    fn end_statement(&mut self, keyword: &str, open: &[(&str, usize)], range: Range<usize>) {
+        if keyword.contains(":default-deny-")
+            && matches!(open.last(), Some(("grouping" | "uses", _)))
+        {
+            return self.edits.push(TextEdit { range, replacement: Replacement::Blank });
+        }
+        if keyword != "include" || open.len() != 1 {
             return;
         }
         self.after_include = Some(range.end);
@@ -358,12 +337,14 @@ fn quoted(text: &str) -> String {
 /// Returns a text as libyang receives it, or `None` if it is not well-formed.
 #[cfg(test)]
 pub(crate) fn rewritten(text: &str) -> Option<String> {
+    // The fuzz target covers both readers of modules.
+    drop(super::outline::OutlineStatement::of(text));
     ModuleText::read(text).map(|module| module.write(&[]))
 }
 
 /// The kind of a token (RFC 7950, 6.1).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum TokenKind {
+pub(super) enum TokenKind {
     Word,
     SingleQuoted,
     DoubleQuoted,
@@ -374,14 +355,14 @@ enum TokenKind {
     Close,
 }
 
-struct YangToken {
-    kind: TokenKind,
+pub(super) struct YangToken {
+    pub(super) kind: TokenKind,
     /// The range in the text, including quotes.
-    range: Range<usize>,
+    pub(super) range: Range<usize>,
 }
 
 /// Splits a text into tokens and comments.
-struct Lexer<'t> {
+pub(super) struct Lexer<'t> {
     text: &'t str,
     at: usize,
     /// True if the last token was a quoted string, so that `+` may follow.
@@ -389,6 +370,10 @@ struct Lexer<'t> {
 }
 
 impl<'t> Lexer<'t> {
+    pub(super) fn new(text: &'t str) -> Self {
+        Self { text, at: 0, after_string: false }
+    }
+
     fn rest(&self) -> &'t str {
         self.text.get(self.at..).unwrap_or_default()
     }
@@ -402,7 +387,7 @@ impl<'t> Lexer<'t> {
 
     /// Skips white space and at most one comment, and returns the range of the comment. Returns
     /// `None` if the comment has no end.
-    fn skip_to_token(&mut self) -> Option<Option<Range<usize>>> {
+    pub(super) fn skip_to_token(&mut self) -> Option<Option<Range<usize>>> {
         let rest = self.rest();
         self.take(rest.len() - rest.trim_start().len());
         let rest = self.rest();
@@ -417,7 +402,7 @@ impl<'t> Lexer<'t> {
 
     /// Returns the token that begins here, or `Some(None)` at the end of the text. Returns `None`
     /// if a string has no end.
-    fn token(&mut self) -> Option<Option<YangToken>> {
+    pub(super) fn token(&mut self) -> Option<Option<YangToken>> {
         let rest = self.rest();
         let Some(first) = rest.chars().next() else { return Some(None) };
         let (kind, length) = match first {

@@ -1,9 +1,10 @@
 //! Finds the texts of YANG modules: first among the given texts, then in the directories.
 
-use super::CompileOptions;
 use super::reader::{Include, ModuleText};
+use super::{CompileError, CompileOptions};
 use crate::base::ids::Digest;
 use sha2::{Digest as _, Sha256};
+use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::CString;
 use std::path::{Path, PathBuf};
@@ -20,6 +21,8 @@ pub(super) struct Sources {
     asked: Vec<(String, Option<String>)>,
     /// The requested modules that were not found.
     missing: Vec<(String, Option<String>)>,
+    /// The first directory, or file of a requested module, that could not be read.
+    unreadable: OnceCell<CompileError>,
 }
 
 /// A text that was given to libyang.
@@ -53,6 +56,7 @@ impl Sources {
             served: Vec::new(),
             asked: Vec::new(),
             missing: Vec::new(),
+            unreadable: OnceCell::new(),
         }
     }
 
@@ -117,6 +121,11 @@ impl Sources {
         more
     }
 
+    /// Returns an error if a file could not be read. It may have the newest revision of its module.
+    pub(super) fn unreadable(&self) -> Option<CompileError> {
+        self.unreadable.get().cloned()
+    }
+
     /// Returns all modules that libyang has requested.
     pub(super) fn asked(&self) -> &[(String, Option<String>)] {
         &self.asked
@@ -142,7 +151,12 @@ impl Sources {
                 text: Arc::clone(text),
             },
         );
-        let in_files = self.dirs.iter().flat_map(|dir| files(dir, name));
+        let in_files = self.dirs.iter().flat_map(|dir| {
+            files(dir, name).unwrap_or_else(|error| {
+                self.unreadable.get_or_init(|| error);
+                Vec::new()
+            })
+        });
         in_memory.chain(in_files).collect()
     }
 
@@ -204,10 +218,14 @@ impl Sources {
 
 /// Returns the texts of all files in `dir` for module or submodule `name`: `name.yang` and
 /// `name@revision.yang`.
-fn files(dir: &Path, name: &str) -> Vec<CandidateText> {
-    let Ok(entries) = std::fs::read_dir(dir) else { return Vec::new() };
+fn files(dir: &Path, name: &str) -> Result<Vec<CandidateText>, CompileError> {
+    let failed = |path: &Path, error: &dyn std::fmt::Display| CompileError {
+        file: Some(path.display().to_string()),
+        ..CompileError::without_location(&format!("cannot be read: {error}"))
+    };
     let mut by_path = BTreeMap::new();
-    for path in entries.flatten().map(|entry| entry.path()) {
+    for entry in std::fs::read_dir(dir).map_err(|error| failed(dir, &error))? {
+        let path = entry.map_err(|error| failed(dir, &error))?.path();
         let stem = path
             .file_name()
             .and_then(|file_name| file_name.to_str())
@@ -216,17 +234,18 @@ fn files(dir: &Path, name: &str) -> Vec<CandidateText> {
         if stem.split_once('@').map_or(stem, |(before, _)| before) != name {
             continue;
         }
-        let Ok(text) = std::fs::read_to_string(&path) else { continue };
-        by_path.insert(path, text);
+        let bytes = std::fs::read(&path).map_err(|error| failed(&path, &error))?;
+        let text = crate::base::text::decode(&bytes).map_err(|error| failed(&path, &error))?;
+        by_path.insert(path, text.into_owned());
     }
-    by_path
+    Ok(by_path
         .into_iter()
         .map(|(path, text)| CandidateText {
             revision: newest_revision(&text),
             origin: path.display().to_string(),
             text: text.into(),
         })
-        .collect()
+        .collect())
 }
 
 /// Returns the newest revision in the text of a module, or an empty text if there is none.

@@ -357,7 +357,7 @@ impl<'c> NodeView<'c> {
             .iter()
             .map(|must| ConditionView {
                 expression: expression(self.context, must.cond),
-                prefixes: prefixes(self.context, must.prefixes),
+                prefixes: condition_prefixes(self.context, must.cond, must.prefixes),
                 error_message: optional(self.context, must.emsg),
                 error_app_tag: optional(self.context, must.eapptag),
                 on_itself: true,
@@ -375,7 +375,7 @@ impl<'c> NodeView<'c> {
             .filter_map(|when| unsafe { when.as_ref() })
             .map(|when| ConditionView {
                 expression: expression(self.context, when.cond),
-                prefixes: prefixes(self.context, when.prefixes),
+                prefixes: condition_prefixes(self.context, when.cond, when.prefixes),
                 error_message: None,
                 error_app_tag: None,
                 on_itself: ptr::eq(when.context, self.raw),
@@ -488,6 +488,33 @@ pub(super) fn prefixes<'c>(
             Some((text(context, entry.prefix).into(), module))
         })
         .collect()
+}
+
+/// Returns the prefixes in a condition. If it may read values as strings, adds the other prefixes of
+/// the module that defines it, because identities are written with them (RFC 7950, 9.10.3).
+fn condition_prefixes<'c>(
+    context: &'c Context,
+    condition: *const ffi::lyxp_expr,
+    used: *const ffi::lysc_prefix,
+) -> PrefixModules<'c> {
+    const FUNCTIONS: [&str; 7] =
+        ["string", "starts-with", "contains", "concat", "translate", "re-match", "normalize"];
+    let mut all = prefixes(context, used);
+    let condition = expression(context, condition);
+    let own = array(context, used).iter().find(|entry| entry.prefix.is_null());
+    let own = own.filter(|_| FUNCTIONS.iter().any(|name| condition.contains(name)));
+    let Some(own) = own.and_then(|entry| ModuleView::new(context, entry.mod_)) else { return all };
+    let imports = own.parsed().map(|it| it.imports).into_iter();
+    let imports = imports.chain(own.submodules().into_iter().map(|it| it.raw.imports));
+    let imports = imports.flat_map(|it| array(context, it.cast_const())).filter_map(|import| {
+        Some((text(context, import.prefix).into(), ModuleView::new(context, import.module)?))
+    });
+    for (prefix, module) in [(own.prefix(), own)].into_iter().chain(imports) {
+        if all.iter().all(|known| known.0 != prefix && known.1.address() != module.address()) {
+            all.push((prefix, module));
+        }
+    }
+    all
 }
 
 /// Returns a string, or `None` for a null pointer.

@@ -94,6 +94,11 @@ impl<'c> TypeView<'c> {
         self.raw
     }
 
+    /// Returns the name of the typedef, unless the type is built in or restricted in its leaf.
+    pub(super) fn name(self) -> Option<Box<str>> {
+        optional(self.context, self.header().name)
+    }
+
     /// Returns the name of the type's plugin, such as `string` or `ipv4-address`.
     pub(super) fn plugin(self) -> Box<str> {
         let Some(plugin) = super::plugin::of(self.header()) else { return Box::default() };

@@ -1,6 +1,6 @@
 //! Values of type instance-identifier (RFC 7950, 9.13) and node-instance-identifier (RFC 8341).
 
-use super::{ModuleNames, ValueError, ValueScope};
+use super::{ModuleNames, Strictness, ValueError, ValueScope};
 use crate::base::limits::DEPTH_MAX;
 use crate::yang::path::{InstancePath, InstanceStep, Selector};
 use crate::yang::schema::{Lookup, NodeId, NodeKind, Schema};
@@ -92,7 +92,7 @@ impl Schema {
     pub(crate) fn instance_path(&self, leaf: NodeId, value: &str) -> Option<InstancePath> {
         let module = self.node(leaf).module;
         let prefixes = ModuleNames { schema: self, default: module };
-        let scope = ValueScope { prefixes: &prefixes, module };
+        let scope = ValueScope { prefixes: &prefixes, module, strictness: Strictness::Written };
         let steps = self.instance_steps(value, KeyPredicates::Required, scope).ok()?;
         let steps = steps.into_iter().map(|IdentifierStep { node, predicates }| {
             let mut keys = Vec::new();
@@ -121,7 +121,7 @@ impl Schema {
         }
         let module = self.node(leaf).module;
         let prefixes = ModuleNames { schema: self, default: module };
-        let scope = ValueScope { prefixes: &prefixes, module };
+        let scope = ValueScope { prefixes: &prefixes, module, strictness: Strictness::Written };
         for step in self.instance_steps(value, KeyPredicates::Optional, scope).ok()? {
             path.nodes.push(step.node);
             for predicate in step.predicates {
@@ -130,7 +130,7 @@ impl Schema {
                     IdentifierPredicate::Value(value) => (step.node, value),
                     IdentifierPredicate::Position(at) => (step.node, at.to_string().into()),
                 };
-                path.keys.push((key, if value == USER { Text::new(user) } else { value }));
+                path.keys.push((key, self.folded(key, if value == USER { user } else { &value })));
                 path.last_list = Some(step.node);
             }
         }
@@ -259,7 +259,7 @@ impl<'a> InstanceParser<'a> {
             ],
         };
         let found = lookups.into_iter().find_map(Lookup::found);
-        found.ok_or_else(|| self.error(&format!("there is no node \"{name}\"")))
+        found.ok_or_else(|| self.error(&schema.no_node(parent, name)))
     }
 
     /// Parses `[key = 'value']`, `[. = 'value']` or `[position]`.
@@ -312,7 +312,10 @@ impl<'a> InstanceParser<'a> {
             return Err(self.error("a quote is not closed"));
         };
         self.rest = rest;
-        self.schema.canonical(node, value, self.scope.prefixes)
+        let type_id =
+            self.schema.type_of(node).ok_or_else(|| self.error("the node has no value"))?;
+        let scope = ValueScope { module: self.schema.node(node).module, ..self.scope };
+        self.schema.possibly_stored(type_id, value, scope)
     }
 
     fn expect(&mut self, character: char) -> Result<(), ValueError> {

@@ -2,7 +2,7 @@
 
 use super::instance::{IdentifierPredicate, KeyPredicates, push_name, push_position, push_value};
 use super::xpath_names::{PrefixedName, rename};
-use super::{ModuleNames, PrefixSink, ValueScope};
+use super::{ModuleNames, PrefixSink, Strictness, ValueScope};
 use crate::yang::schema::{ForeignText, ModuleId, NodeId, Schema, Type, TypeId};
 use std::borrow::Cow;
 
@@ -46,7 +46,8 @@ impl Schema {
             }
             Type::Union(members) => {
                 let names = ModuleNames { schema: self, default: module };
-                let scope = ValueScope { prefixes: &names, module };
+                let scope =
+                    ValueScope { prefixes: &names, module, strictness: Strictness::Written };
                 let member = members.iter().find(|member| {
                     self.canonical_value(**member, canonical, scope)
                         .is_ok_and(|value| value == canonical)
@@ -102,7 +103,7 @@ impl Schema {
         out: &mut dyn PrefixSink,
     ) -> Cow<'a, str> {
         let names = ModuleNames { schema: self, default: module };
-        let scope = ValueScope { prefixes: &names, module };
+        let scope = ValueScope { prefixes: &names, module, strictness: Strictness::Written };
         let Ok(steps) = self.instance_steps(canonical, keys, scope) else {
             return Cow::Borrowed(canonical);
         };

@@ -9,6 +9,7 @@ pub(crate) mod decimal;
 mod identity;
 mod instance;
 mod lexical;
+mod new_values;
 mod number;
 mod text;
 mod xpath_names;
@@ -19,7 +20,8 @@ mod tests;
 pub(crate) use instance::RulePath;
 pub(crate) use xpath_names::rename_prefixes;
 
-use super::schema::{ForeignText, ModuleId, NodeId, Restriction, Schema, Type, TypeId};
+use super::libyang::TypeHandle;
+use super::schema::{ForeignText, ModuleId, NodeId, Pattern, Restriction, Schema, Type, TypeId};
 use super::tree::Text;
 
 /// Resolves the prefixes in a value.
@@ -95,12 +97,26 @@ struct ValueScope<'a> {
     /// The module of the leaf. Names without a prefix belong to it if there is no default
     /// namespace.
     module: ModuleId,
+    strictness: Strictness,
+}
+
+/// The rules by which a value is read (see `new_values.rs`).
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Strictness {
+    /// All patterns apply, and the result is the final form.
+    New,
+    /// All patterns apply, but a spelling remains if the data decide about it.
+    Written,
+    /// The same, but only with the patterns that all stored values match.
+    Stored,
 }
 
 impl Schema {
     /// Returns the canonical form of `text` as a value of `node`, which is a leaf or leaf-list.
     ///
-    /// Only numbers and bits may be surrounded by white space, as in libyang. Integers must be
+    /// Values of the configuration and references are not final yet: see `new_values.rs`.
+    ///
+    /// In XML, white space may surround all values except strings. Integers must be
     /// decimal: the hexadecimal and octal forms are only for defaults in modules (RFC 7950, 9.2.1).
     /// This function does not check whether a leafref or instance-identifier refers to an existing
     /// instance.
@@ -116,8 +132,42 @@ impl Schema {
         let Some(type_id) = self.type_of(node) else {
             return Err(ValueError::new("the node is neither a leaf nor a leaf-list"));
         };
-        let scope = ValueScope { prefixes, module: self.node(node).module };
-        self.canonical_value(type_id, text, scope)
+        let facts = self.node(node);
+        let is_final = !facts.config && !self.is_reference(type_id);
+        let strictness = if is_final { Strictness::New } else { Strictness::Written };
+        let scope = ValueScope { prefixes, module: facts.module, strictness };
+        self.possibly_stored(type_id, text, scope).or_else(|error| {
+            let trimmed = text.trim_ascii();
+            let is_string =
+                |id| matches!(self.type_facts(id), Type::String { .. } | Type::Foreign { .. });
+            if trimmed == text || prefixes.names_inherit() || is_string(type_id) {
+                return Err(error);
+            }
+            let value = self.possibly_stored(type_id, trimmed, scope)?;
+            if self.value_type(node, &value).is_some_and(is_string) {
+                Err(error)
+            } else {
+                Ok(value)
+            }
+        })
+    }
+
+    /// Reads a value. Unless it must be a new one, it may also be one that only stored data can have.
+    fn possibly_stored(
+        &self,
+        type_id: TypeId,
+        text: &str,
+        scope: ValueScope<'_>,
+    ) -> Result<Text, ValueError> {
+        self.canonical_value(type_id, text, scope).or_else(|error| {
+            if scope.strictness != Strictness::Written {
+                return Err(error);
+            }
+            let lenient = ValueScope { strictness: Strictness::Stored, ..scope };
+            let stored = self.canonical_value(type_id, text, lenient).ok();
+            // The check of a new value must still find the violation in the canonical form.
+            stored.filter(|value| self.canonical_value(type_id, value, scope).is_err()).ok_or(error)
+        })
     }
 
     /// Returns the type that defines the meaning of a canonical value. For a leafref this is the
@@ -128,9 +178,7 @@ impl Schema {
         loop {
             type_id = match self.type_facts(type_id) {
                 Type::Leafref { target_type, .. } => *target_type,
-                Type::Union(members) => {
-                    *members.iter().find(|member| self.is_value(node, **member, value))?
-                }
+                Type::Union(members) => self.member_of(node, members, value)?,
                 Type::Boolean
                 | Type::Empty
                 | Type::Int { .. }
@@ -147,11 +195,23 @@ impl Schema {
         }
     }
 
+    /// Returns the member of a union to which a canonical value of `node` belongs.
+    pub(crate) fn member_of(
+        &self,
+        node: NodeId,
+        members: &[TypeId],
+        value: &str,
+    ) -> Option<TypeId> {
+        let is_exact = |id: &&TypeId| {
+            self.read_as(node, **id, value, Strictness::Written).is_ok_and(|it| it == value)
+        };
+        let accepting = || members.iter().find(|id| self.is_value(node, **id, value));
+        members.iter().find(is_exact).or_else(accepting).copied()
+    }
+
     /// Returns whether `value` is a canonical value of the type in an instance of `node`.
     pub(crate) fn is_value(&self, node: NodeId, type_id: TypeId, value: &str) -> bool {
-        let module = self.node(node).module;
-        let prefixes = ModuleNames { schema: self, default: module };
-        self.canonical_value(type_id, value, ValueScope { prefixes: &prefixes, module }).is_ok()
+        self.read_as(node, type_id, value, Strictness::Stored).is_ok()
     }
 
     /// Returns whether the values of the type can be passwords in clear text (`crypt-hash` of RFC
@@ -181,8 +241,19 @@ impl Schema {
             Type::Decimal64 { fraction_digits, ranges, error } => {
                 number::decimal64(text, *fraction_digits, ranges, error)
             }
-            Type::String { lengths, length_error, patterns } => {
-                text::string(text, lengths, length_error, patterns)
+            Type::String { lengths, length_error, patterns, stored } => {
+                let check = |text: &str| {
+                    text::string(text, lengths, length_error, patterns, self.type_name(type_id))
+                };
+                match (check(text), scope.strictness, stored) {
+                    (Ok(value), Strictness::New, _) if text::are_of_domains(patterns) => {
+                        Ok(check(&text.to_ascii_lowercase()).unwrap_or(value))
+                    }
+                    (Err(_), Strictness::Stored, Some(handle)) => {
+                        self.libyang.canonical(*handle, text).map(Text::from)
+                    }
+                    (result, ..) => result,
+                }
             }
             Type::Binary { lengths, error } => text::binary(text, lengths, error),
             Type::Enumeration(names) => match names.iter().any(|(name, _)| **name == *text) {
@@ -195,35 +266,86 @@ impl Schema {
                 self.instance_value(text, instance::KeyPredicates::Required, scope)
             }
             Type::Leafref { target_type, .. } => self.canonical_value(*target_type, text, scope),
-            Type::Union(members) => members
-                .iter()
-                .find_map(|member| self.canonical_value(*member, text, scope).ok())
-                .ok_or_else(|| {
-                    let value = match self.may_hold_passwords(type_id) {
-                        true => "the value".to_owned(),
-                        false => format!("\"{text}\""),
-                    };
-                    ValueError::new(format!("no member type of the union accepts {value}"))
-                }),
-            Type::Foreign { handle, text: holds } => match holds {
-                ForeignText::Plain => self.libyang.canonical(*handle, text).map(Text::from),
-                ForeignText::Xpath => {
-                    let named = self.xpath_with_modules(text, scope)?;
-                    self.libyang.canonical(*handle, &named).map(Text::from)
-                }
-                ForeignText::DateAndTime => {
-                    // Only check the value with libyang, because its canonical form depends on the
-                    // time zone of the machine.
-                    self.libyang.canonical(*handle, text)?;
-                    date_time::canonical(text).map(Text::from).ok_or_else(|| {
-                        ValueError::new(format!("\"{text}\" is not a date and time"))
-                    })
-                }
-                ForeignText::NodeInstanceIdentifier => {
-                    // It is an XPath expression, so white space may surround it.
-                    self.instance_value(text.trim_ascii(), instance::KeyPredicates::Optional, scope)
-                }
-            },
+            Type::Union(members) => self.union_value(type_id, members, text, scope),
+            Type::Foreign { handle, text: holds, patterns } => {
+                let name = self.type_name(type_id);
+                let patterns: &[Pattern] =
+                    if scope.strictness == Strictness::Stored { &[] } else { patterns };
+                text::check_patterns(text, patterns, name)?;
+                let value =
+                    self.foreign_value(*handle, *holds, text, scope).map_err(|mut error| {
+                        if let Some(name) =
+                            name.filter(|_| error.message.starts_with("Unsatisfied pattern"))
+                        {
+                            error.message = format!("\"{text}\" is not a valid {name}");
+                        }
+                        error
+                    })?;
+                // Patterns apply to the text as written, so the check of a new value needs it.
+                let keeps_text = scope.strictness == Strictness::Written
+                    && value != text
+                    && !self.needs_prefixes(type_id)
+                    && text::check_patterns(&value, patterns, name).is_err();
+                Ok(if keeps_text { Text::new(text) } else { value })
+            }
+        }
+    }
+
+    fn type_name(&self, type_id: TypeId) -> Option<&str> {
+        self.type_names.get(&type_id).map(|name| &**name)
+    }
+
+    fn union_value(
+        &self,
+        type_id: TypeId,
+        members: &[TypeId],
+        text: &str,
+        scope: ValueScope<'_>,
+    ) -> Result<Text, ValueError> {
+        let mut forms = members
+            .iter()
+            .filter_map(|id| Some((*id, self.canonical_value(*id, text, scope).ok()?)));
+        let Some((first, value)) = forms.next() else {
+            return Err(ValueError::new(match self.type_name(type_id) {
+                _ if self.may_hold_passwords(type_id) => text::NOT_A_PASSWORD.to_owned(),
+                Some(name) => format!("\"{text}\" is not a valid {name}"),
+                None => format!("no member type of the union accepts \"{text}\""),
+            }));
+        };
+        // If the reference has no instance, a later member gets the text as it is written.
+        let is_open = scope.strictness != Strictness::New
+            && value != text
+            && matches!(self.type_facts(first), Type::Leafref { require_instance: true, .. })
+            && !self.needs_prefixes(first)
+            && forms.any(|(_, form)| form == text);
+        Ok(if is_open { Text::new(text) } else { value })
+    }
+
+    fn foreign_value(
+        &self,
+        handle: TypeHandle,
+        holds: ForeignText,
+        text: &str,
+        scope: ValueScope<'_>,
+    ) -> Result<Text, ValueError> {
+        match holds {
+            ForeignText::Plain => self.libyang.canonical(handle, text).map(Text::from),
+            ForeignText::Xpath => {
+                let named = self.xpath_with_modules(text, scope)?;
+                self.libyang.canonical(handle, &named).map(Text::from)
+            }
+            ForeignText::DateAndTime => {
+                // Only check the value with libyang, because its canonical form depends on the
+                // time zone of the machine.
+                self.libyang.canonical(handle, text)?;
+                date_time::canonical(text)
+                    .map(Text::from)
+                    .ok_or_else(|| ValueError::new(format!("\"{text}\" is not a date and time")))
+            }
+            ForeignText::NodeInstanceIdentifier => {
+                // It is an XPath expression, so white space may surround it.
+                self.instance_value(text.trim_ascii(), instance::KeyPredicates::Optional, scope)
+            }
         }
     }
 

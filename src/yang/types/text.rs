@@ -15,12 +15,19 @@ const BASE64: GeneralPurpose = GeneralPurpose::new(
         .with_decode_allow_trailing_bits(true),
 );
 
+/// An error names the type instead of a longer pattern.
+const SHOWN_PATTERN_BYTES_MAX: usize = 40;
+/// The error for a value of the type `crypt-hash`.
+pub(super) const NOT_A_PASSWORD: &str =
+    "the value is not a password hash: write $0$ in front of a password in clear text";
+
 /// Checks a string. Lengths are in characters.
 pub(super) fn string(
     text: &str,
     lengths: &[(u64, u64)],
     length_error: &Restriction,
     patterns: &[Pattern],
+    type_name: Option<&str>,
 ) -> Result<Text, ValueError> {
     if let Some(character) = text.chars().find(|character| !is_yang_character(*character)) {
         let code = u32::from(character);
@@ -30,24 +37,40 @@ pub(super) fn string(
         let length = u64::try_from(text.chars().count()).unwrap_or(u64::MAX);
         check_length(length, lengths, length_error)?;
     }
-    for pattern in patterns {
-        // If a pattern has no translation, the string type was compiled to a foreign type, so there
-        // always is a regex here.
-        let matches = pattern.regex.as_ref().is_some_and(|regex| regex.is_match(text));
-        if matches == pattern.invert {
-            return Err(ValueError::restricted(&pattern.error, || {
-                let verb = if pattern.invert { "matches inverted" } else { "does not match" };
-                // Clients write errors to their logs.
-                let value = if are_of_passwords(patterns) {
-                    "the value".to_owned()
-                } else {
-                    format!("\"{text}\"")
-                };
-                format!("{value} {verb} pattern \"{}\"", pattern.source)
-            }));
+    check_patterns(text, patterns, type_name).map(|()| Text::new(text))
+}
+
+/// Checks the patterns of a type.
+pub(super) fn check_patterns(
+    text: &str,
+    patterns: &[Pattern],
+    type_name: Option<&str>,
+) -> Result<(), ValueError> {
+    let is_violated = |pattern: &&Pattern| pattern.matcher.matches(text) != Some(!pattern.invert);
+    let Some(pattern) = patterns.iter().find(is_violated) else { return Ok(()) };
+    Err(ValueError::restricted(&pattern.error, || {
+        let alone = std::slice::from_ref(pattern);
+        let type_name = type_name.or(are_of_domains(alone).then_some("domain-name"));
+        let verb = if pattern.invert { "matches inverted" } else { "does not match" };
+        // Clients write errors to their logs.
+        let value =
+            if are_of_passwords(patterns) { "the value".to_owned() } else { format!("\"{text}\"") };
+        match type_name.filter(|_| pattern.source.len() > SHOWN_PATTERN_BYTES_MAX) {
+            _ if are_of_passwords(alone) => NOT_A_PASSWORD.to_owned(),
+            Some(name) => format!("{value} is not a valid {name}"),
+            None => format!("{value} {verb} pattern \"{}\"", pattern.source),
         }
-    }
-    Ok(Text::new(text))
+    }))
+}
+
+/// Returns whether the type with these patterns is `inet:domain-name`, or derived from it. The
+/// compiled types do not say from which typedefs they are derived.
+pub(super) fn are_of_domains(patterns: &[Pattern]) -> bool {
+    const DOMAIN_NAME: &str = concat!(
+        r"((([a-zA-Z0-9_]([a-zA-Z0-9\-_]){0,61})?[a-zA-Z0-9]\.)*",
+        r"([a-zA-Z0-9_]([a-zA-Z0-9\-_]){0,61})?[a-zA-Z0-9]\.?)|\."
+    );
+    patterns.iter().any(|pattern| !pattern.invert && *pattern.source == *DOMAIN_NAME)
 }
 
 /// Returns whether these patterns allow passwords in clear text, as those of `crypt-hash` do (RFC

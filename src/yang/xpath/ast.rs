@@ -1,6 +1,7 @@
 //! The syntax tree of an expression.
 
-use crate::yang::schema::ModuleId;
+use crate::yang::schema::{ModuleId, PrefixMap};
+use std::sync::Arc;
 
 /// A parsed expression. It can only be used with the schema with which it was parsed.
 #[derive(Debug, Clone, PartialEq)]
@@ -10,6 +11,8 @@ pub(crate) struct CompiledExpression {
     pub(super) steps: usize,
     /// The module of names without a prefix. `None` if they belong to any module.
     pub(super) module: Option<ModuleId>,
+    /// The prefixes of the module that contains the expression.
+    pub(super) prefixes: Option<Arc<PrefixMap>>,
 }
 
 impl CompiledExpression {

@@ -91,7 +91,8 @@ impl<'a> Evaluator<'a> {
                     how.of_equality(self.is_literal(frame, *node, &text, literal))
                 }
                 (XpathValue::Text(other), _) if how.is_equality() => {
-                    how.of_equality(text == *other)
+                    let identity = self.identity_text(frame, *node, &text);
+                    how.of_equality(identity.as_deref().unwrap_or(&text) == other)
                 }
                 (other, _) => how.of_numbers(numbers::from_text(&text), value_number(other)),
             };

@@ -12,12 +12,13 @@ use crate::base::limits::{
     XPATH_DEPTH_MAX, XPATH_NODES_MAX, XPATH_STEPS_MAX, XPATH_TEXT_BYTES_MAX,
 };
 use crate::base::steps::{Steps, Stopped};
-use crate::yang::schema::{ModuleId, NodeId, Schema};
+use crate::yang::schema::{ModuleId, NodeId, PrefixMap, Schema};
 use crate::yang::tree::Container;
 use crate::yang::visibility::Visibility;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::rc::Rc;
+use std::sync::Arc;
 
 /// The number of nodes that are sorted at once, before the limit of steps is checked again.
 const SORTED_AT_ONCE: usize = 1024;
@@ -76,6 +77,8 @@ pub(super) struct EvaluationFrame {
     pub(super) current: XpathNode,
     /// The module of names without a prefix.
     pub(super) module: Option<ModuleId>,
+    /// The prefixes of the module that contains the expression.
+    pub(super) prefixes: Option<Arc<PrefixMap>>,
     /// For each location step: the schema node at which its name was last resolved, and the
     /// matching children.
     pub(super) found: Vec<Option<(Option<NodeId>, MatchingChildren)>>,
@@ -110,7 +113,7 @@ impl EvaluationFrame {
     pub(super) fn new(compiled: &CompiledExpression, current: XpathNode) -> Self {
         let found = vec![None; compiled.steps];
         let below = vec![None; compiled.steps];
-        Self { current, module: compiled.module, found, below }
+        Self { current, module: compiled.module, prefixes: compiled.prefixes.clone(), found, below }
     }
 }
 

@@ -20,7 +20,7 @@ pub(crate) type InstanceVisitor<'v, 'a> =
 impl EvaluationFrame {
     /// Returns a frame for work outside of an expression.
     fn none() -> Self {
-        Self { current: ROOT, module: None, found: Vec::new(), below: Vec::new() }
+        Self { current: ROOT, module: None, prefixes: None, found: Vec::new(), below: Vec::new() }
     }
 }
 
@@ -195,6 +195,17 @@ impl<'a> Evaluator<'a> {
             | Type::Identityref(_)
             | Type::Foreign { .. } => Ok(true),
         }
+    }
+
+    /// Gives the node another value, and does the same as `refers_to_something`.
+    pub(crate) fn would_refer(
+        &mut self,
+        node: XpathNode,
+        type_id: TypeId,
+        value: &'a str,
+    ) -> Result<bool, EvaluationError> {
+        self.arena.set_value(node, value);
+        self.refers_to_something(node, type_id)
     }
 
     /// Runs a computation within the limits for one expression, and then removes the nodes that it

@@ -135,6 +135,7 @@ impl<'a> Evaluator<'a> {
                 values.push(Text::new(&literal.text));
                 values.extend(literal.with_modules.as_deref().map(Text::new));
             }
+            (XpathValue::Text(_), _) if has_names && frame.prefixes.is_some() => return Ok(None),
             (XpathValue::Text(text), _) => values.push(Text::new(text)),
             (XpathValue::Number(number), _) => {
                 let exact = number.abs() < EXACT_MAX && number.fract() == 0.0;

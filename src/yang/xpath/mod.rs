@@ -10,7 +10,7 @@
 //! - A leaf has one text node, unless its value is empty. There is no white space between elements.
 //! - Values are canonical, so names in them have module names as prefixes. If such a value is
 //!   compared with a literal, for example in `type = 'ianaift:tunnel'`, the prefix in the literal
-//!   is resolved first.
+//!   is resolved first. In a module, string functions see identities with the prefixes of that module.
 //! - `name()` returns the same as `local-name()`, because our documents only have default
 //!   namespaces.
 //! - Entries that are ordered by the system stand in the order of their keys.

@@ -83,6 +83,12 @@ impl<'a> Arena<'a> {
         }
     }
 
+    pub(super) fn set_value(&mut self, node: XpathNode, value: &'a str) {
+        if let Some(facts) = usize::try_from(node.0).ok().and_then(|at| self.0.get_mut(at)) {
+            facts.data = Data::Value(value);
+        }
+    }
+
     pub(super) fn len(&self) -> usize {
         self.0.len()
     }

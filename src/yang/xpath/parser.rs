@@ -5,7 +5,7 @@ use super::ast::{
     LocationPath, LocationStep, NodeTest, Operands, Predicate, Start, ValueType,
 };
 use super::lexer::{XpathLexer, XpathToken};
-use super::{NameResolution, SyntaxError, Unprefixed};
+use super::{ExpressionPrefixes, NameResolution, SyntaxError, Unprefixed};
 use crate::base::limits::{XPATH_BYTES_MAX, XPATH_DEPTH_MAX};
 use crate::yang::schema::{ModuleId, Schema};
 use crate::yang::xsd_regex;
@@ -37,7 +37,11 @@ impl CompiledExpression {
             Unprefixed::Of(module) => Some(module),
             Unprefixed::OfAny => None,
         };
-        Ok(Self { root, steps: parser.steps, module })
+        let prefixes = match names.prefixes {
+            ExpressionPrefixes::Modules(map) if !map.is_empty() => Some(map.clone().into()),
+            ExpressionPrefixes::Modules(_) | ExpressionPrefixes::Declared(_) => None,
+        };
+        Ok(Self { root, steps: parser.steps, module, prefixes })
     }
 }
 

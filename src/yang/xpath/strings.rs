@@ -9,6 +9,7 @@ use super::lexer::is_space;
 use super::nodes::{Data, XpathNode};
 use super::{axes::StepWithNext, numbers};
 use crate::base::limits::XPATH_TEXT_BYTES_MAX;
+use crate::yang::schema::Type;
 use std::borrow::Cow;
 
 /// Bytes of text that count as one step.
@@ -60,9 +61,28 @@ impl<'a> Evaluator<'a> {
         nodes: &[XpathNode],
     ) -> Result<Cow<'a, str>, EvaluationError> {
         match Self::first(nodes) {
-            Some(node) => self.node_text(frame, node),
+            Some(node) => {
+                let text = self.node_text(frame, node)?;
+                Ok(self.identity_text(frame, node, &text).map_or(text, Cow::Owned))
+            }
             None => Ok(Cow::Borrowed("")),
         }
+    }
+
+    /// Returns the identity in a node with the prefix that its module has in the module of the
+    /// expression (RFC 7950, 9.10.3). Returns `None` for other values.
+    pub(super) fn identity_text(
+        &self,
+        frame: &EvaluationFrame,
+        node: XpathNode,
+        value: &str,
+    ) -> Option<String> {
+        let mut prefixes = frame.prefixes.as_ref()?.iter();
+        let (module, name) = value.split_once(':')?;
+        let (prefix, _) = prefixes.find(|(_, id)| *self.schema.module(*id).name == *module)?;
+        let type_id = self.schema.value_type(self.arena.get(node).schema?, value)?;
+        matches!(self.schema.type_facts(type_id), Type::Identityref(_))
+            .then(|| format!("{prefix}:{name}"))
     }
 
     /// Returns the string-value of a node (XPath 1.0, 5). If the node is not a leaf, this is the

@@ -8,7 +8,7 @@ use super::nodes::ChildPlace;
 use super::nodes::{Data, ROOT, XpathNode};
 use super::strings::FunctionCall;
 use crate::yang::path::{InstanceStep, Selector};
-use crate::yang::schema::{IdentityId, NodeId, Type, TypeId};
+use crate::yang::schema::{IdentityId, NodeId, Type};
 use crate::yang::xsd_regex;
 
 /// The number of translated patterns that an evaluator keeps. If there are more, all are removed.
@@ -57,11 +57,7 @@ impl FunctionCall<'_, '_> {
                         .into_iter()
                         .collect());
                 }
-                Type::Union(members) => {
-                    let accepts =
-                        |member: &&TypeId| self.evaluator.schema.is_value(id, **member, value);
-                    members.iter().find(accepts).copied()
-                }
+                Type::Union(members) => self.evaluator.schema.member_of(id, members, value),
                 Type::Boolean
                 | Type::Empty
                 | Type::Int { .. }
@@ -112,7 +108,10 @@ impl FunctionCall<'_, '_> {
             let own = self.frame.module;
             return Ok(own.and_then(|module| schema.find_identity(module, text)));
         };
-        Ok(schema.identity_of(module, name))
+        let is_computed = !matches!(self.arguments.get(1), Some(Expr::Literal(_)));
+        let mut prefixes = self.frame.prefixes.iter().flat_map(|map| map.iter());
+        let imported = prefixes.find(|(prefix, _)| is_computed && **prefix == *module);
+        Ok(schema.identity_of(imported.map_or(module, |(_, id)| &schema.module(*id).name), name))
     }
 
     /// Evaluates `enum-value()` (10.5.1): returns the integer that the enumeration assigns to the

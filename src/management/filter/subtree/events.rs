@@ -3,10 +3,11 @@
 //! Unlike in a read, all content matches inside the notification must hold, also those in different
 //! containers. Elements with the same name are alternatives. The recursion is as deep as the schema.
 
+use super::any::{has_text, names_values, select};
 use super::{Containment, Match, Siblings, Subtree, Wanted};
 use crate::base::steps::{Steps, Stopped};
-use crate::yang::schema::NodeId;
-use crate::yang::tree::Container;
+use crate::yang::schema::{NodeId, Schema};
+use crate::yang::tree::{ChildRef, Container};
 use std::collections::BTreeMap;
 
 impl Subtree {
@@ -16,17 +17,24 @@ impl Subtree {
     /// `steps` are used up.
     pub(crate) fn passes(
         &self,
+        schema: &Schema,
         root: &Container,
         node: NodeId,
         steps: &Steps<'_>,
     ) -> Result<bool, Stopped> {
-        self.top.reach(root, node, steps)
+        self.top.reach(schema, root, node, steps)
     }
 }
 
 impl Siblings {
     /// Returns whether these elements select the notification `node` in or below `data`.
-    fn reach(&self, data: &Container, node: NodeId, steps: &Steps<'_>) -> Result<bool, Stopped> {
+    fn reach(
+        &self,
+        schema: &Schema,
+        data: &Container,
+        node: NodeId,
+        steps: &Steps<'_>,
+    ) -> Result<bool, Stopped> {
         steps.take_count(self.count())?;
         if !self.match_in(data) {
             return Ok(false);
@@ -36,22 +44,32 @@ impl Siblings {
         }
         any(&self.contained, |part| {
             part.holds(data, |id, inner| match id == node {
-                true => part.inside.accept(inner, steps),
-                false => part.inside.reach(inner, node, steps),
+                true => part.inside.accept(schema, inner, steps),
+                false => part.inside.reach(schema, inner, node, steps),
             })
         })
     }
 
     /// Returns whether `data`, which is a notification or a part of it, has all values that these elements
     /// name. If they name none, it must have one of their nodes.
-    fn accept(&self, data: &Container, steps: &Steps<'_>) -> Result<bool, Stopped> {
+    fn accept(
+        &self,
+        schema: &Schema,
+        data: &Container,
+        steps: &Steps<'_>,
+    ) -> Result<bool, Stopped> {
         steps.take_count(self.count().max(1))?;
         let (mut conditions, mut has_node) = (BTreeMap::new(), false);
         for part in &self.contained {
-            let holds = part.holds(data, |_, inner| part.inside.accept(inner, steps))?;
+            let holds = part.holds(data, |_, inner| part.inside.accept(schema, inner, steps))?;
             has_node |= holds;
             let name = part.nodes.first().map(|(id, _)| *id);
             *conditions.entry(name).or_insert(false) |= holds || !part.inside.name_values();
+        }
+        for (id, filter) in &self.opaque {
+            let holds = matches!(data.get(*id), Some(ChildRef::Any(xml)) if select(schema, xml, &[filter], steps)?.is_some());
+            has_node |= holds;
+            *conditions.entry(Some(*id)).or_insert(false) |= holds || !names_values(filter);
         }
         has_node |=
             !self.matches.is_empty() || self.selected.iter().any(|id| data.get(*id).is_some());
@@ -60,6 +78,7 @@ impl Siblings {
 
     fn name_values(&self) -> bool {
         self.never
+            || self.opaque.iter().any(|(_, filter)| names_values(filter))
             || !self.matches.is_empty()
             || self.contained.iter().any(|it| it.inside.name_values())
     }
@@ -67,6 +86,7 @@ impl Siblings {
     fn match_in(&self, data: &Container) -> bool {
         let holds = |(id, wanted): &(NodeId, Wanted)| match wanted {
             Wanted::Leaf(value) => data.leaf(*id) == Some(value.as_str()),
+            Wanted::Xml(text) => has_text(data, *id, text),
             Wanted::Item(key) => data.leaf_list(*id).is_some_and(|items| items.get(key).is_some()),
         };
         let mut names = BTreeMap::new();

@@ -1,0 +1,274 @@
+//! Finds what libyang drops when it compiles: the extensions of RFC 8341 on statements that are not
+//! schema nodes, and the nodes that a feature or a deviation removes.
+//!
+//! The statements of the modules are followed beside the compiled tree. libyang has accepted them,
+//! so groupings are not circular, and the recursion is as deep as its own.
+
+use super::CompileError;
+use super::outline::{OutlineStatement, defines_node};
+use super::view::{ModuleView, NodeView, StatementKind};
+use crate::yang::schema::{ACCESS_CONTROL, Module, NacmExtension};
+use std::collections::BTreeMap;
+
+/// The findings. Nodes are identified by their addresses.
+#[derive(Default)]
+pub(super) struct Expansion {
+    pub(super) protected: BTreeMap<usize, NacmExtension>,
+    /// The `if-feature` conditions of each removed node, by its parent in the data and its name.
+    pub(super) removed: BTreeMap<(Option<usize>, Box<str>), Vec<String>>,
+}
+
+/// A module with the outlines of its text and of its submodules.
+struct OutlinedModule<'a> {
+    view: ModuleView<'a>,
+    facts: &'a Module,
+    texts: Vec<OutlineStatement>,
+}
+
+/// A statement with those around it, in which its names are resolved.
+#[derive(Clone, Copy)]
+struct LexicalScope<'a> {
+    module: &'a OutlinedModule<'a>,
+    statement: &'a OutlineStatement,
+    outer: Option<&'a LexicalScope<'a>>,
+}
+
+/// A place in the compiled tree.
+#[derive(Default)]
+struct CompiledPlace<'a> {
+    /// `None` at the top, and in a choice or case that was removed.
+    node: Option<NodeView<'a>>,
+    /// The nearest node that is neither a choice nor a case.
+    parent: Option<usize>,
+    /// The children by their module and name.
+    children: BTreeMap<(usize, Box<str>), NodeView<'a>>,
+}
+
+/// The properties that statements pass on to the nodes which they bring.
+#[derive(Clone, Default)]
+struct PassedOn {
+    nacm: Option<NacmExtension>,
+    conditions: Vec<String>,
+}
+
+struct Expander<'a> {
+    modules: &'a [OutlinedModule<'a>],
+    /// The module to which the new nodes belong.
+    owner: &'a OutlinedModule<'a>,
+    found: &'a mut Expansion,
+}
+
+impl Expansion {
+    /// Examines the modules. Both arguments have them in the same order.
+    pub(super) fn of(views: &[ModuleView<'_>], facts: &[Module]) -> Result<Self, CompileError> {
+        let mut modules = Vec::new();
+        for (view, facts) in views.iter().zip(facts) {
+            let sources = facts.submodules.iter().map(|it| &it.source).chain([&facts.source]);
+            let texts: Option<_> = sources.map(|text| OutlineStatement::of(text)).collect();
+            let reason = || format!("module \"{}\" is malformed or nested too deeply", facts.name);
+            let texts = texts.ok_or_else(|| CompileError::without_location(&reason()))?;
+            modules.push(OutlinedModule { view: *view, facts, texts });
+        }
+        let top = views.iter().flat_map(|it| [it.data(), it.rpcs(), it.notifications()].concat());
+        let top = CompiledPlace::default().with(top.collect());
+        let mut found = Self::default();
+        for owner in modules.iter().filter(|module| module.facts.implemented) {
+            let mut expander = Expander { modules: &modules, owner, found: &mut found };
+            for scope in owner.scopes() {
+                expander.body(&scope, &top, &PassedOn::default());
+            }
+        }
+        Ok(found)
+    }
+}
+
+impl OutlinedModule<'_> {
+    fn scopes(&self) -> impl Iterator<Item = LexicalScope<'_>> {
+        self.texts.iter().map(|statement| LexicalScope { module: self, statement, outer: None })
+    }
+}
+
+impl<'a> LexicalScope<'a> {
+    fn enter(&'a self, statement: &'a OutlineStatement) -> Self {
+        Self { module: self.module, statement, outer: Some(self) }
+    }
+
+    fn outwards(self) -> impl Iterator<Item = Self> {
+        std::iter::successors(Some(self), |scope| scope.outer.copied())
+    }
+}
+
+impl<'a> CompiledPlace<'a> {
+    /// Returns the same place with other children.
+    fn with(&self, children: Vec<NodeView<'a>>) -> Self {
+        let named = |it: NodeView<'a>| Some(((it.module()?.address(), it.name()), it));
+        Self { children: children.into_iter().filter_map(named).collect(), ..*self }
+    }
+
+    fn child(&self, module: &OutlinedModule<'_>, name: &str) -> Option<Self> {
+        if let Some(node) = self.node
+            && matches!(node.kind(), StatementKind::Rpc | StatementKind::Action)
+            && self.children.is_empty()
+            && matches!(name, "input" | "output")
+        {
+            return Some(self.with(if name == "input" { node.children() } else { node.output() }));
+        }
+        let node = *self.children.get(&(module.view.address(), name.into()))?;
+        let is_data = !matches!(node.kind(), StatementKind::Choice | StatementKind::Case);
+        let parent = if is_data { Some(node.address()) } else { self.parent };
+        let place = Self { node: Some(node), parent, children: BTreeMap::new() };
+        if matches!(node.kind(), StatementKind::Rpc | StatementKind::Action) {
+            return Some(place);
+        }
+        Some(place.with([node.children(), node.actions(), node.notifications()].concat()))
+    }
+}
+
+impl<'a> Expander<'a> {
+    /// Follows the substatements of `scope`, whose nodes are children of `place`.
+    fn body(&mut self, scope: &LexicalScope<'_>, place: &CompiledPlace<'_>, passed: &PassedOn) {
+        for statement in &scope.statement.children {
+            let scope = scope.enter(statement);
+            match &*statement.keyword {
+                "uses" => self.uses(&scope, place, &self.added(&scope, passed)),
+                "augment" | "refine" | "deviation" => self.amend(&scope, place),
+                side @ ("input" | "output") => {
+                    if let Some(inner) = place.child(self.owner, side) {
+                        self.body(&scope, &inner, &self.added(&scope, passed));
+                    }
+                }
+                keyword if defines_node(keyword) => {
+                    self.node(&scope, place, self.added(&scope, passed));
+                }
+                _ => {}
+            }
+        }
+    }
+
+    fn node(&mut self, scope: &LexicalScope<'_>, place: &CompiledPlace<'_>, passed: PassedOn) {
+        let OutlineStatement { keyword, argument: name, .. } = scope.statement;
+        let mut inner = place.child(self.owner, name);
+        // A node directly in a choice has an implicit case with its name (RFC 7950, 7.9.2).
+        if keyword != "case" && place.node.is_some_and(|it| it.kind() == StatementKind::Choice) {
+            inner = inner.and_then(|case| case.child(self.owner, name));
+        }
+        if let Some(inner) = inner {
+            self.protect(&inner, &passed);
+            self.body(scope, &inner, &PassedOn::default());
+        } else if matches!(&**keyword, "choice" | "case") {
+            let removed = CompiledPlace { parent: place.parent, ..CompiledPlace::default() };
+            self.body(scope, &removed, &passed);
+        } else {
+            self.found.removed.insert((place.parent, name.as_str().into()), passed.conditions);
+        }
+    }
+
+    fn uses(&mut self, scope: &LexicalScope<'_>, place: &CompiledPlace<'_>, passed: &PassedOn) {
+        let (imported, name) = self.resolve(scope, &scope.statement.argument);
+        let around = scope.outwards().filter(|_| imported.is_none());
+        let found = around.chain(imported.unwrap_or(scope.module).scopes()).find_map(|outer| {
+            Some((outer, outer.statement.all("grouping").find(|it| it.argument == name)?))
+        });
+        if let Some((outer, grouping)) = found {
+            let grouping = outer.enter(grouping);
+            self.body(&grouping, place, &self.added(&grouping, passed));
+        }
+        self.body(scope, place, passed);
+    }
+
+    /// Follows a statement whose argument is a path from `start`.
+    fn amend(&mut self, scope: &LexicalScope<'_>, start: &CompiledPlace<'_>) {
+        let mut passed = self.added(scope, &PassedOn::default());
+        for deviate in scope.statement.all("deviate").filter(|it| it.argument != "delete") {
+            passed = self.added(&scope.enter(deviate), &passed);
+        }
+        let mut target = None;
+        let steps = scope.statement.argument.split('/').map(str::trim);
+        let mut steps = steps.filter(|step| !step.is_empty()).peekable();
+        while let Some(step) = steps.next() {
+            let place = target.as_ref().unwrap_or(start);
+            let (imported, name) = self.resolve(scope, step);
+            let Some(inner) = place.child(imported.unwrap_or(self.owner), name) else {
+                if scope.statement.keyword == "refine"
+                    && steps.peek().is_none()
+                    && let Some(known) = self.found.removed.get_mut(&(place.parent, name.into()))
+                {
+                    known.extend(passed.conditions);
+                }
+                return;
+            };
+            target = Some(inner);
+        }
+        match target {
+            Some(target) if scope.statement.keyword == "augment" => {
+                self.body(scope, &target, &passed)
+            }
+            Some(target) => self.protect(&target, &passed),
+            None => {}
+        }
+    }
+
+    fn protect(&mut self, place: &CompiledPlace<'_>, passed: &PassedOn) {
+        if let Some((node, nacm)) = place.node.zip(passed.nacm) {
+            let known = self.found.protected.entry(node.address()).or_insert(nacm);
+            *known = nacm.max(*known);
+        }
+    }
+
+    /// Returns `passed` with the properties of the statement itself.
+    fn added(&self, scope: &LexicalScope<'_>, passed: &PassedOn) -> PassedOn {
+        let mut passed = passed.clone();
+        for child in &scope.statement.children {
+            let (module, keyword) = self.resolve(scope, &child.keyword);
+            let is_nacm = module.is_some_and(|it| *it.facts.name == *ACCESS_CONTROL);
+            match keyword {
+                "default-deny-all" if is_nacm => passed.nacm = Some(NacmExtension::DefaultDenyAll),
+                "default-deny-write" if is_nacm => {
+                    passed.nacm = passed.nacm.or(Some(NacmExtension::DefaultDenyWrite));
+                }
+                "if-feature" => passed.conditions.extend(self.condition(scope, &child.argument)),
+                _ => {}
+            }
+        }
+        passed
+    }
+
+    /// Returns the argument of `if-feature` with module names, unless it is an enabled feature.
+    fn condition(&self, scope: &LexicalScope<'_>, argument: &str) -> Option<String> {
+        let spaced = argument.replace('(', " ( ").replace(')', " ) ");
+        let words = spaced.split_whitespace().map(|word| {
+            if matches!(word, "and" | "or" | "not" | "(" | ")") {
+                return Some(word.to_owned());
+            }
+            let (imported, name) = self.resolve(scope, word);
+            let module = imported.unwrap_or(scope.module).facts;
+            let holds = word == argument && module.features.iter().any(|it| **it == *name);
+            (!holds).then(|| format!("{}:{name}", module.name))
+        });
+        Some(words.collect::<Option<Vec<_>>>()?.join(" "))
+    }
+
+    /// Splits a name into the module of its prefix, if that is an imported one, and the rest.
+    fn resolve<'n>(
+        &self,
+        scope: &LexicalScope<'_>,
+        name: &'n str,
+    ) -> (Option<&'a OutlinedModule<'a>>, &'n str) {
+        let Some((prefix, name)) = name.split_once(':') else { return (None, name) };
+        let imported = || {
+            let mut imports = scope.outwards().last()?.statement.all("import");
+            let import = imports.find(|it| it.all("prefix").any(|it| it.argument == prefix))?;
+            self.modules.iter().rfind(|module| {
+                *module.facts.name == *import.argument
+                    && import.all("revision-date").all(|it| *it.argument == *module.facts.revision)
+                    && scope
+                        .module
+                        .view
+                        .imports()
+                        .iter()
+                        .any(|it| it.address() == module.view.address())
+            })
+        };
+        (imported(), name)
+    }
+}

@@ -37,6 +37,7 @@ fn settings_models_and_data_are_checked_beside_a_running_agent() {
     check(&agent, "").ok();
     check(&agent, "colour = 1").fails_with("colour");
     check(&agent, "[[users]]\nname = 'u'\nauthorized-keys-file = 'absent'").fails_with("absent");
+    check(&agent, "[ssh]\nhost-keys = ['empty.json']").fails_with("empty.json");
     set_model(&agent, "nothing");
     check(&agent, "").fails_with("m.yang");
     set_model(&agent, "uint8");

@@ -47,6 +47,8 @@ fn a_failed_import_or_export_loses_nothing() {
     std::fs::write(agent.path("empty"), "\n").unwrap();
     quorate(&agent, "import empty").fails_with("the text is empty");
     script(&agent, "configure; load override bytes 99; commit\nset tag b").fails_with("too early");
+    std::fs::write(agent.path("returns"), "# note\rset tag a\r").unwrap();
+    assert_eq!(quorate(&agent, "import --merge returns").ok(), "The changes have no effect.\n");
     script(&agent, "configure; set tag b; commit confirmed").ok();
     quorate(&agent, "import good").fails_with("waits for confirmation");
     agent.kill();
@@ -80,14 +82,16 @@ fn brackets_need_no_spaces() {
 fn administrators_see_what_a_revision_has_changed() {
     let agent = Agent::start_with(settings());
     let mut people = People::at(&agent);
-    people.reset("for *; deny read /a:box/a:secret; permit *", "box{name=a tag=t}");
-    people.check("root edit box{name=b secret=s tag@delete=t} => ok\nroot edit box{mode=m} => ok");
+    people.reset("for *; deny read /a:box/a:secret; permit *", "box{name=a inner{x=t}}");
+    people
+        .check("root edit box{name=b secret=s inner{x@delete}} => ok\nroot edit box{mode=m} => ok");
     assert_eq!(
         script(&agent, "show history 2 | display set").ok(),
-        "delete box tag t\nset box name b\nset box secret s\n"
+        "delete box inner x\nset box name b\nset box secret s\n"
     );
     let reply = people.ask("boss", "c:get-changes{revision=2}");
     let [deleted, replaced] = &reply.element.children[..] else { panic!("{}", reply.raw) };
+    assert!(reply.raw.contains("<name xmlns=\"urn:quorate:test:access\">b<"), "{}", reply.raw);
     assert_eq!(deleted.child("operation").text, "delete");
     assert_eq!(replaced.child("target").text, "/quorate-test-access:box/name");
     assert_eq!(["before", "after"].map(|it| &replaced.child(it).child("name").text), ["a", "b"]);

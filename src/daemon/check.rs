@@ -7,11 +7,11 @@ use super::misfits::misfits;
 use super::trial::{self, Remember};
 use super::verify::{VerificationReport, verify_disk};
 use super::{former, listeners, logging, models, start};
-use crate::datastore::apply::tree_of;
+use crate::datastore::apply::apply_edit;
 use crate::io::disk::read_only::ReadOnlyDisk;
 use crate::storage::{Disk, IDENTITY_FILE};
 use crate::yang::schema::Schema;
-use crate::yang::tree::Seed;
+use crate::yang::tree::Tree;
 use anyhow::{anyhow, ensure};
 use std::sync::Arc;
 
@@ -66,8 +66,8 @@ fn check_initial(settings: &Settings, schema: &Arc<Schema>) -> anyhow::Result<()
     else {
         return Ok(());
     };
-    let faults = tree_of(schema, Seed::default(), &edit)
-        .map_or_else(|error| vec![error.message], |tree| misfits(schema, &tree));
+    let faults = apply_edit(schema, &Tree::default(), &edit)
+        .map_or_else(|error| vec![error.message], |edited| misfits(schema, &edited.tree));
     ensure!(
         faults.is_empty(),
         "the initial configuration {} is not valid: {}",

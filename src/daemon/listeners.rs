@@ -89,8 +89,15 @@ pub(crate) fn reserve_ssh(
 
 /// Reads the keys that SSH needs, without reserving an address or creating a host key.
 pub(super) fn check_ssh(settings: &Settings) -> anyhow::Result<()> {
-    let Some(_ssh) = ssh_settings(settings) else { return Ok(()) };
+    let Some(ssh) = ssh_settings(settings) else { return Ok(()) };
     users::accounts(&settings.users)?;
+    // A start creates the first key.
+    let is_new = ssh.host_keys.first().is_some_and(|first| matches!(first.try_exists(), Ok(false)));
+    let stored = ssh.host_keys.get(usize::from(is_new)..).unwrap_or_default();
+    if let Some(missing) = stored.iter().find(|key| !key.exists()) {
+        anyhow::bail!("cannot read the host key {}", missing.display());
+    }
+    crate::io::ssh::host_key::load_all(stored)?;
     Ok(())
 }
 

@@ -1,13 +1,14 @@
 //! The input and output of the operation `get-changes`, which shows what `show history REVISION` shows.
 
 use super::changes::{ChangeKind, TreeChange, instance_steps};
-use super::show::part_of;
+use super::show::{begins_module, part_of};
 use crate::base::limits::LISTED_CHANGES_MAX;
 use crate::management::access::operation_node;
 use crate::management::call::Call;
 use crate::management::error::{ErrorInfo, ErrorTag, ErrorType, RequestError};
 use crate::management::operational::cluster;
 use crate::management::path_edit::key_of;
+use crate::xml::writer::push_text;
 use crate::yang::build::{ParsedNode, rooted};
 use crate::yang::path_text;
 use crate::yang::print::print_all;
@@ -80,9 +81,7 @@ pub(crate) fn output(
             let [before, after] = both.each_ref().map(|data| {
                 let root =
                     alone(part_of(schema, data.as_ref()?, node, key_of(schema, &step).as_ref())?);
-                Some(Child::Any(
-                    String::from_utf8_lossy(&print_all(schema, &Tree { root, seed })).into(),
-                ))
+                Some(Child::Any(element(schema, node, &Tree { root, seed }).into()))
             });
             add(
                 operation,
@@ -92,4 +91,16 @@ pub(crate) fn output(
     }
     let rows = rows.finish(schema, seed, list)?;
     Ok(rows.map(|rows| rooted(schema, seed, &[], list, rows)).unwrap_or_default())
+}
+
+/// Returns the only instance in `tree` as XML. The printer omits a namespace that the parent has.
+fn element(schema: &Arc<Schema>, node: NodeId, tree: &Tree) -> String {
+    let mut xml = print_all(schema, tree);
+    if !begins_module(schema, node) {
+        let (mut declaration, at) = (b" xmlns=\"".to_vec(), 1 + schema.node(node).name.len());
+        push_text(&mut declaration, &schema.module_of(node).namespace);
+        declaration.push(b'"');
+        xml.splice(at..at, declaration);
+    }
+    String::from_utf8_lossy(&xml).into_owned()
 }

@@ -102,7 +102,8 @@ fn parse_lines(
         replaced: BTreeSet::new(),
         edits: Vec::new(),
     };
-    for (number, line) in (1..).zip(text.lines()) {
+    // A carriage return alone ends a line, too. Otherwise a comment would hide the rest of the text.
+    for (number, line) in (1..).zip(text.lines().flat_map(|line| line.split('\r'))) {
         reader.line(line).map_err(|fault| {
             ShellFault::new(format!("line {number}: {}", fault.messages.concat()))
         })?;

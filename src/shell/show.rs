@@ -306,7 +306,7 @@ impl DataLines {
 }
 
 /// Returns whether a node belongs to another module than its parent.
-fn begins_module(schema: &Schema, id: NodeId) -> bool {
+pub(super) fn begins_module(schema: &Schema, id: NodeId) -> bool {
     let node = schema.node(id);
     node.parent.is_none_or(|parent| schema.node(parent).module != node.module)
 }

@@ -172,12 +172,15 @@ pub(super) fn snapshot(bytes: &[u8], schema: &Schema) -> anyhow::Result<State> {
             alive: pending.alive,
         });
     }
-    let mut tree = state.running.shared.clone();
+    let mut kept = imbl::Vector::<PastRevision>::new();
     for (revision, cost) in old.kept.into_iter().rev() {
-        tree = decode_diff(&take_pieces(&mut rest)?.concat(), schema, old.seed)?.apply(&tree)?;
-        state.kept.push_front(PastRevision { revision, running: tree.clone().into(), cost });
-        state.kept_bytes = state.kept_bytes.saturating_add(cost);
+        let newer = kept.front().map_or(&state.running, |newer| &newer.running);
+        let tree = decode_diff(&take_pieces(&mut rest)?.concat(), schema, old.seed)?
+            .apply(&newer.shared)?;
+        let past = PastRevision::new(revision, tree.into(), cost, newer);
+        kept.push_front(past);
     }
+    state.set_kept(kept);
     anyhow::ensure!(rest.is_empty(), "there are bytes after its end");
     for (line, name) in old.history {
         if let Some(name) = name {

@@ -269,7 +269,10 @@ async fn a_session_gets_the_identity_of_the_client_and_ends_with_a_status() {
         channel.eof().await.unwrap();
         assert_eq!(rest(&mut channel).await, (5, Some(status)));
         let expected = AuthenticatedClient {
-            identity: Identity { groups: vec!["admin".into()], ..Identity::of_user("admin") },
+            identity: Identity {
+                groups: vec!["admin".into(), "*administrator".into()],
+                ..Identity::of_user("admin")
+            },
             transport: Transport::Ssh,
             admin: true,
             source_host: Some("127.0.0.1".to_owned()),

@@ -37,7 +37,7 @@ impl ShellSession<'_> {
             Loaded::Edit(edit) => {
                 let (_, rights) = self.begin("edit-config").await?;
                 let candidate = self.configuring()?.candidate.clone();
-                self.apply(candidate, held, edit, rights).await
+                self.apply(candidate, held + 1, edit, rights).await
             }
         }
     }

@@ -34,6 +34,7 @@ fn names_and_operations_need_no_namespace() {
                 "<tag operation='delete'>a</tag><order>a</order><order insert='first'>b</order>",
                 "order b; order a",
             ),
+            ("<data><tag>saved</tag></data>", "order b; order a; tag saved"),
             // Two modules have this name.
             ("<top/>", "unknown-namespace"),
             ("<nowhere/>", "unknown-element"),

@@ -44,8 +44,10 @@ fn a_failed_import_or_export_loses_nothing() {
     let mut agent = Agent::start();
     script(&agent, "configure; set tag a; commit").ok();
     quorate(&agent, "export good").ok();
-    std::fs::write(agent.path("empty"), "\n").unwrap();
-    quorate(&agent, "import empty").fails_with("the text is empty");
+    for text in ["\n", "# nothing", "<?xml version='1.0'?><!-- <tag/> -->"] {
+        std::fs::write(agent.path("empty"), text).unwrap();
+        quorate(&agent, "import empty").fails_with("the text is empty");
+    }
     script(&agent, "configure; load override bytes 99; commit\nset tag b").fails_with("too early");
     std::fs::write(agent.path("returns"), "# note\rset tag a\r").unwrap();
     assert_eq!(quorate(&agent, "import --merge returns").ok(), "The changes have no effect.\n");

@@ -4,6 +4,7 @@ use super::shell::run_script;
 use crate::daemon::configuration::DEFAULT_SOCKET;
 use crate::io::random;
 use crate::netconf::BASE_NAMESPACE;
+use crate::shell::load::EXPORT_HEADING;
 use anyhow::{Context, ensure};
 use clap::{Args, ValueEnum};
 use std::fs::{self, File};
@@ -84,7 +85,7 @@ impl ExportArguments {
                 }
                 Some(ExportFormat::Json) => ("json", String::new(), ""),
                 // An import refuses an empty file.
-                Some(ExportFormat::Set) => ("set", "# quorate export\n".to_owned(), ""),
+                Some(ExportFormat::Set) => ("set", format!("{EXPORT_HEADING}\n"), ""),
             };
         let mut output = BufWriter::new(output);
         output.write_all(head.as_bytes())?;

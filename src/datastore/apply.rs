@@ -50,7 +50,7 @@ pub(crate) fn apply_edit(schema: &Schema, tree: &Tree, edit: &Edit) -> Result<Ed
 }
 
 /// Does the same as `apply_edit`, without the rules for new values.
-pub(super) fn apply_as_written(
+pub(crate) fn apply_as_written(
     schema: &Schema,
     tree: &Tree,
     edit: &Edit,

@@ -1,6 +1,6 @@
 //! The candidate configuration (RFC 6241, 8.3): a revision of running and the edits on top of it.
 
-use super::apply::{Edited, apply_edit};
+use super::apply::{Edited, apply_as_written, apply_edit};
 use super::edit::Edit;
 use super::footprint::{Footprint, instance_path};
 use super::graft::graft;
@@ -100,11 +100,18 @@ impl Candidate {
 
     /// Applies an edit. After an error, the candidate is unchanged.
     pub(crate) fn edit(&mut self, schema: &Schema, edit: &Edit) -> Result<(), DataError> {
-        let Edited { tree, footprint, .. } = apply_edit(schema, &self.tree, edit)?;
+        apply_edit(schema, &self.tree, edit).map(|edited| self.take(schema, edit, edited))
+    }
+
+    /// Applies an edit with values that were stored before, so that they keep their spelling.
+    pub(crate) fn restore(&mut self, schema: &Schema, edit: &Edit) -> Result<(), DataError> {
+        apply_as_written(schema, &self.tree, edit).map(|edited| self.take(schema, edit, edited))
+    }
+
+    fn take(&mut self, schema: &Schema, edit: &Edit, Edited { tree, footprint, .. }: Edited) {
         self.tree = tree;
         self.footprint.union(&footprint);
         self.stated.add(schema, edit);
-        Ok(())
     }
 
     /// Resets the candidate to `running`: for discard-changes, after a commit, and for a

@@ -44,6 +44,9 @@ pub(crate) fn why_no_changes(cluster: &ClusterState) -> Option<String> {
     let Some(leader) = &cluster.leader else {
         return Some("there is no leader: start the missing members".to_owned());
     };
+    if cluster.is_read_only {
+        return Some("the cluster is read-only: run `quorate cluster read-only off`".to_owned());
+    }
     let names = |members: Vec<&MemberState>| {
         members.iter().map(|member| member.name.as_str()).collect::<Vec<_>>().join(", ")
     };
@@ -105,5 +108,11 @@ mod tests {
             assert_eq!(why_no_changes(&apart).is_some(), is_refused);
         }
         assert!(why_no_changes(&ClusterState::default()).is_some());
+        let read_only = ClusterState {
+            leader: Some("n1".into()),
+            is_read_only: true,
+            ..ClusterState::default()
+        };
+        assert!(why_no_changes(&read_only).unwrap().contains("read-only"));
     }
 }

@@ -407,8 +407,12 @@ impl RpcInput<'_, '_> {
             .features
             .datastores()
             .chain(stores.saves.then_some((Datastore::Startup, "startup")));
-        let (datastore, _) =
-            datastores.find(|(_, other)| *other == name).ok_or_else(|| unknown_element(name))?;
+        let (datastore, _) = datastores.find(|(_, other)| *other == name).ok_or_else(|| {
+            unknown(
+                name,
+                format!("this agent has no {name} datastore: use running, which is durable"),
+            )
+        })?;
         self.empty(name)?;
         Ok(ConfigSource::Datastore(datastore))
     }

@@ -10,6 +10,7 @@ use crate::management::error::RequestError;
 use crate::management::path_edit::{PathEdit, combined};
 use crate::nacm::configuration::{has_rules, with_rules_of};
 use crate::nacm::rights::Rights;
+use crate::yang::error::DataError;
 use crate::yang::path::Selector;
 use crate::yang::schema::Schema;
 use crate::yang::tree::{DiffBase, Tree};
@@ -48,12 +49,13 @@ pub(crate) fn edit_of(
     combined(schema, single)
 }
 
-/// Returns the candidate after an edit, if `rights` permit it. Constraints wait for the commit.
+/// Returns the candidate after `apply` has made an edit, if `rights` permit it. Constraints
+/// wait for the commit.
 ///
 /// # Errors
 /// `steps` are used up.
 pub(crate) fn edited(
-    schema: &Schema,
+    apply: impl FnOnce(&mut Candidate) -> Result<(), DataError>,
     candidate: &Candidate,
     edit: &Edit,
     rights: Option<&Rights>,
@@ -64,7 +66,7 @@ pub(crate) fn edited(
     if let Some(Err(denied)) = rights.map(|it| it.check_edit(&before, edit, steps)).transpose()? {
         return Ok(Err(denied.into()));
     }
-    if let Err(error) = after.edit(schema, edit) {
+    if let Err(error) = apply(&mut after) {
         return Ok(Err(error.into()));
     }
     let checked = rights.map(|it| it.check_change(&before, after.tree(), Some(edit), steps));

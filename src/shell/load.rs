@@ -7,7 +7,7 @@ use super::names::{Reach, fault_of};
 use super::parser::{WordParser, WordResult, creation, last_node};
 use super::show::part_of;
 use super::words::{Word, split};
-use crate::datastore::apply::{apply_edit, tree_of};
+use crate::datastore::apply::{apply_as_written, tree_of};
 use crate::datastore::edit::{DefaultOperation, Edit, EditOperation};
 use crate::management::path_edit::{PathEdit, combined, key_of};
 use crate::netconf::document::{Operations, read_text};
@@ -18,6 +18,9 @@ use std::collections::BTreeSet;
 
 /// The edits of a whole configuration that are kept before they are applied, to bound their memory.
 const EDITS_AT_ONCE: usize = 10_000;
+
+/// The first line of exported commands.
+pub(crate) const EXPORT_HEADING: &str = "# quorate export";
 
 /// The content of a text.
 #[derive(Debug)]
@@ -46,7 +49,7 @@ pub(crate) fn parse(
         (LoadMode::Override, _) if !level.0.is_empty() => {
             refuse("this would replace the whole configuration: enter `top` if you want that")
         }
-        (LoadMode::Override, _) if text.trim().is_empty() => {
+        (LoadMode::Override, _) if has_only_comments(text) => {
             refuse("the text is empty: to delete the whole configuration, load {}")
         }
         (LoadMode::Replace, true) if !level.0.is_empty() => refuse(
@@ -63,6 +66,23 @@ pub(crate) fn parse(
         }
         (LoadMode::Commands, _) | (_, false) => parse_lines(schema, level, mode, text),
     }
+}
+
+/// Returns whether a text has no content, and is not the export of an empty configuration.
+fn has_only_comments(text: &str) -> bool {
+    let mut rest = text.trim();
+    while let Some((_, after)) = match rest.get(..2) {
+        Some("<?") => rest.split_once("?>"),
+        Some("<!") => rest.split_once("-->"),
+        _ => None,
+    } {
+        rest = after.trim_start();
+    }
+    rest != EXPORT_HEADING
+        && rest
+            .split(['\n', '\r'])
+            .map(str::trim)
+            .all(|line| line.is_empty() || line.starts_with('#'))
 }
 
 fn replacements(schema: &Schema, root: &Container) -> Vec<PathEdit> {
@@ -141,7 +161,7 @@ impl StatementReader<'_> {
     /// Takes the edits so far, and returns `tree` after them.
     fn apply_to(&mut self, tree: &Tree) -> WordResult<Tree> {
         let edit = combined(self.schema, std::mem::take(&mut self.edits));
-        let edited = edit.and_then(|edit| Ok(apply_edit(self.schema, tree, &edit)?.tree));
+        let edited = edit.and_then(|edit| Ok(apply_as_written(self.schema, tree, &edit)?.tree));
         edited.map_err(|error| fault_of(self.schema, &[error]))
     }
 
@@ -173,7 +193,11 @@ impl StatementReader<'_> {
                 [last] if last.is("}") => {
                     drop(self.blocks.pop().ok_or_else(|| ShellFault::new("this } has no {"))?)
                 }
-                _ => return Err(ShellFault::new("a statement must end with ; or {")),
+                _ => {
+                    return Err(ShellFault::new(
+                        "a statement must end with ; or {, and a command must be set, delete or insert",
+                    ));
+                }
             }
         }
         Ok(())

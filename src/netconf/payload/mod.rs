@@ -314,6 +314,10 @@ impl Payload<'_, '_> {
     }
 
     fn start(&mut self, from: usize) -> Result<(), PayloadError> {
+        if self.is_saved_wrapper() {
+            self.top.children = read_config(self.reader, self.schema, self.operations)?.nodes;
+            return Ok(());
+        }
         let id = self.look_up()?;
         let schema = self.schema;
         let node = schema.node(id);

@@ -4,6 +4,10 @@ use super::{Payload, PayloadFault, is_named, unknown_element, unknown_namespace}
 use crate::netconf::BASE_NAMESPACE;
 use crate::yang::schema::{Lookup, NodeId};
 
+const CONFD_NAMESPACE: &str = "http://tail-f.com/ns/config/1.0";
+/// The depth of the content of `<config>` in a `<copy-config>`.
+const WRAPPER_DEPTH_MAX: usize = 5;
+
 impl Payload<'_, '_> {
     /// Returns the schema node that the element at the reader names. Siblings are usually in the
     /// order of the schema, or repeated. So the previous schema node and its successor are tried
@@ -43,6 +47,19 @@ impl Payload<'_, '_> {
                 Err(self.fault(unknown_element(name), schema.no_node(self.top.node, name)))
             }
         }
+    }
+
+    /// Returns whether the element is the root of a saved file, which a client has put into `<config>`.
+    pub(super) fn is_saved_wrapper(&self) -> bool {
+        let reader = &*self.reader;
+        self.top.node.is_none()
+            && self.top.children.is_empty()
+            && self.aside.is_none()
+            && reader.depth() <= WRAPPER_DEPTH_MAX
+            && !reader.has_attributes()
+            && matches!(reader.name(), "data" | "config")
+            && reader.namespace().is_some_and(|it| [BASE_NAMESPACE, CONFD_NAMESPACE].contains(&it))
+            && self.schema.children_named(None, reader.name()).is_empty()
     }
 
     /// Returns the node with this name in the module of its parent, or the only one in any module.

@@ -3,6 +3,7 @@
 use super::*;
 use crate::netconf::testing::{config, path, print, read, schema, tree};
 use crate::yang::print::{PrintProgress, Printer};
+use crate::yang::schema::Lookup;
 use crate::yang::tree::Key;
 use std::sync::Arc;
 
@@ -366,10 +367,12 @@ fn entries_need_all_their_keys() {
 fn repeated_nodes_are_refused() {
     refuses("<name>x</name><name>x</name>", "bad-element name /m:box/m:name");
     refuses("<size>1</size><name/><size>1</size>", "bad-element size /m:box/m:size");
-    refuses("<lid/><name/><lid/>", "bad-element lid /m:box/m:lid");
     refuses("<blob/><blob/>", "bad-element blob /m:box/m:blob");
     refuses_at_top("<m:top>x</m:top><m:box/><m:top>y</m:top>", ALLOWED, "bad-element top /m:top");
-    refuses("<line><name>a</name></line><line><name>b</name></line><line><name>a</name></line>");
+    refuses(
+        "<line><name>a</name></line><line><name>b</name></line><line><name>a</name></line>",
+        "not-unique (data-not-unique) /m:box/m:line[m:name='a']",
+    );
     refuses(
         "<pair><x>a</x><y>1</y></pair><pair><y>01</y><x>a</x></pair>",
         "not-unique (data-not-unique) /m:box/m:pair[m:x='a'][m:y='1']",

@@ -197,11 +197,25 @@ impl ShellSession<'_> {
             .unwrap_or_default();
         let limits = rights.clone();
         let done = self.access.compute(move |sessions, steps| {
-            let result =
-                edited(&sessions.server.schema, &candidate, &edit, limits.as_deref(), steps)?;
+            let result = edited(
+                |it| it.edit(&sessions.server.schema, &edit),
+                &candidate,
+                &edit,
+                limits.as_deref(),
+                steps,
+            )?;
             Ok(result.map(|candidate| (candidate, earlier_bytes + edit.bytes())))
         });
         let done = done.await;
+        self.accept(done, rights)
+    }
+
+    /// Keeps an edited candidate, unless its edits take too many bytes.
+    fn accept(
+        &mut self,
+        done: Result<(Candidate, usize), RequestError>,
+        rights: Option<Arc<Rights>>,
+    ) -> ShellResult {
         let (candidate, bytes) =
             self.noted(done).map_err(|error| shown(error, rights.as_deref()))?;
         if bytes > self.configuring()?.bytes_max {
@@ -238,7 +252,19 @@ impl ShellSession<'_> {
             .work(self.access.client(), move || edit_back(&schema, &view.running, earlier))
             .await;
         let edit = edit.map_err(|error| shown(error, rights.as_deref()))?;
-        self.apply(newest, 0, edit, rights).await?;
+        let limits = rights.clone();
+        let done = self.access.compute(move |sessions, steps| {
+            let result = edited(
+                |it| it.restore(&sessions.server.schema, &edit),
+                &newest,
+                &edit,
+                limits.as_deref(),
+                steps,
+            )?;
+            Ok(result.map(|candidate| (candidate, edit.bytes())))
+        });
+        let done = done.await;
+        self.accept(done, rights)?;
         self.console.print(&format!(
             "The changes lead back to revision {revision}: see `compare`, then `commit`."
         ));

@@ -153,7 +153,9 @@ mod tests {
     fn every_flag_of_run_has_an_environment_variable() {
         let command = Arguments::command();
         let run = command.find_subcommand("run").unwrap();
-        for argument in run.get_arguments().filter(|argument| argument.get_id() != "help") {
+        // A variable for `--check` would keep a service from running.
+        let actions = ["help", "check"];
+        for argument in run.get_arguments().filter(|it| !actions.contains(&it.get_id().as_str())) {
             let flag = argument.get_long().unwrap();
             let variable = format!("QUORATE_{}", flag.to_uppercase().replace('-', "_"));
             assert_eq!(argument.get_env().unwrap(), &*variable, "--{flag}");

@@ -473,6 +473,7 @@ fn data_of_the_maximum_depth_can_be_edited() {
     assert!(candidate.tree().root.is_empty());
     let rebased = candidate.rebase(&schema, Revision(2), &edited.tree).unwrap();
     assert!(rebased.root.is_empty());
+    candidate.edit(&schema, &edit).unwrap();
     let conflicts = candidate.rebase(&schema, Revision(2), &rebased).unwrap_err();
     assert_eq!(conflicts[0].0.len(), crate::base::limits::DEPTH_MAX);
 }

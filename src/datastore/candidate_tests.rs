@@ -59,7 +59,7 @@ fn changes_of_different_nodes_are_both_kept() {
 #[test]
 fn two_changes_of_the_same_node_conflict() {
     check("c{x=1}", "c{x=2}", "c{x=3}", "conflict /c/x");
-    check("c{x=1}", "c{x=2}", "c{x=2}", "conflict /c/x");
+    check("c{x=1}", "c{x=2}", "c{x=2}", "c{x=2}");
     // Data in the request count, even if they did not change.
     check("c{x=1}", "c{x=1}", "c{x=2}", "conflict /c/x");
     check("", "c{x:remove}", "c{x=2}", "conflict /c/x");
@@ -72,7 +72,7 @@ fn deleting_and_editing_the_same_node_conflict() {
     check("c{l[a]{v=1}}", "c{l[a]{v=2}}", "c{l[a]:delete}", "conflict /c/l[a]/v");
     check("c{l[a]}", "c{l[a]}", "c{l[a]:delete}", "conflict /c/l[a]");
     check("q{p{}}", "q{p}", "q{p:delete}", "conflict /q/p");
-    check("c{l[a]}", "c{l[a]:delete}", "c{l[a]:delete}", "conflict /c/l[a]");
+    check("c{l[a]}", "c{l[a]:delete}", "c{l[a]:delete}", "");
     check("", "c{l[a]{v=1}}", "c{l[a]{in{b=1}}}", "conflict /c/l[a]");
     check("", "q{x=1}", "q{d=1}", "conflict /q");
 }

@@ -25,6 +25,13 @@ pub(crate) struct AnyElement {
 }
 
 impl AnyElement {
+    /// Returns its text without the white space around it, as anyxml stores it.
+    pub(crate) fn stored_text(&self) -> Vec<u8> {
+        let mut xml = Vec::new();
+        crate::xml::writer::push_text(&mut xml, crate::xml::trim(&self.text));
+        xml
+    }
+
     /// Parses stored content. Also returns the document to which `tags` refer.
     pub(crate) fn of_stored(schema: &Schema, xml: &str) -> Option<(Self, String)> {
         let document = format!("<any>{xml}</any>");

@@ -177,8 +177,7 @@ impl<'s> SubtreeBuilder<'s> {
         match (element.children.is_empty(), element.has_text()) {
             (true, false) => inside.selected.extend(nodes),
             (true, true) => {
-                let mut xml = Vec::new();
-                crate::xml::writer::push_text(&mut xml, crate::xml::trim(&element.text));
+                let xml = element.stored_text();
                 inside
                     .matches
                     .push(Match(nodes.map(|id| (id, Wanted::Xml(xml.clone()))).collect()));

@@ -2,7 +2,6 @@
 //! recursions.
 
 use crate::base::steps::{Steps, Stopped};
-use crate::xml::trim;
 use crate::yang::any_content::AnyElement;
 use crate::yang::schema::{NodeId, Schema};
 use crate::yang::tree::{ChildRef, Container};
@@ -63,7 +62,7 @@ fn select_in(
 
 /// Returns whether the child `id` contains only this text.
 pub(super) fn has_text(parent: &Container, id: NodeId, wanted: &[u8]) -> bool {
-    matches!(parent.get(id), Some(ChildRef::Any(xml)) if trim(xml).as_bytes() == wanted)
+    matches!(parent.get(id), Some(ChildRef::Any(xml)) if str::trim_ascii(xml).as_bytes() == wanted)
 }
 
 fn is_content_match(filter: &AnyElement) -> bool {
@@ -73,7 +72,7 @@ fn is_content_match(filter: &AnyElement) -> bool {
 /// Returns whether an element has the name, the attributes and the value of a filter element.
 fn matches(filter: &AnyElement, data: &AnyElement) -> bool {
     let has_value = || {
-        trim(&filter.text) == trim(&data.text)
+        str::trim_ascii(&filter.text) == str::trim_ascii(&data.text)
             || filter.value.is_some() && filter.value == data.value
     };
     filter.name == data.name

@@ -227,7 +227,7 @@ fn nodes_know_the_choices_that_contain_them() {
     assert_eq!(whens("on"), []);
     let nacm = |leaf: &str| find(&schema, &format!("a:c/{leaf}")).1.nacm;
     assert_eq!(nacm("d"), NacmExtension::DefaultDenyAll);
-    assert_eq!(nacm("f"), NacmExtension::DefaultDenyWrite);
+    assert_eq!(nacm("f"), NacmExtension::DefaultDenyAll);
     assert_eq!(nacm("a"), NacmExtension::None);
 }
 

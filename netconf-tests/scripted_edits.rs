@@ -55,10 +55,7 @@ fn repeated_containers_apply_in_order() {
                 "<bounds operation='delete'/><bounds><even operation='create'>4</even></bounds>",
                 "bounds even 4",
             ),
-            (
-                "<bounds operation='delete'/><bounds><even operation='delete'/></bounds>",
-                "data-missing",
-            ),
+            ("<bounds operation='delete'/><bounds><even operation='delete'/></bounds>", ""),
             (
                 "<bounds><low>1</low></bounds><bounds><low operation='create'>2</low></bounds>",
                 "data-exists",

@@ -82,3 +82,13 @@ fn stored_values_can_be_changed_deleted_and_restored() {
     agent.session().ok("<rollback-to-revision xmlns='urn:quorate:cluster'><revision>1</revision></rollback-to-revision>");
     assert_eq!(commands(&agent), before);
 }
+
+#[test]
+fn stored_values_survive_an_import_of_commands_and_a_rollback_on_the_command_line() {
+    let agent = agent();
+    let before = commands(&agent);
+    script(&agent, &format!("configure\nload override\n{before}.\ncommit")).ok();
+    assert_eq!(commands(&agent), before);
+    script(&agent, "configure; delete c; commit; rollback 1; commit").ok();
+    assert_eq!(commands(&agent), before);
+}

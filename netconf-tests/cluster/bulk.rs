@@ -57,8 +57,10 @@ fn pause(ms: u64) {
 }
 
 /// On a busy machine, the members themselves may get too little processor time, and an election is
-/// right. If a member at work counted as dead, there would be one at each attempt.
+/// right. If a member at work counted as dead, there would be one at each attempt. Long messages are
+/// parsed at a low priority, so other tests can delay this one for minutes.
 #[test]
+#[ignore = "needs the processors for itself: `tools/check` runs it after the others"]
 fn a_long_transaction_causes_no_election_and_does_not_block_others() {
     let has_no_election = || {
         let mut cluster = Cluster::start(3);

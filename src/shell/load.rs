@@ -7,6 +7,7 @@ use super::names::{Reach, fault_of};
 use super::parser::{WordParser, WordResult, creation, last_node};
 use super::show::part_of;
 use super::words::{Word, split};
+use crate::base::text::line_at;
 use crate::datastore::apply::{apply_as_written, tree_of};
 use crate::datastore::edit::{DefaultOperation, Edit, EditOperation};
 use crate::management::path_edit::{PathEdit, combined, key_of};
@@ -14,6 +15,7 @@ use crate::netconf::document::{Operations, read_text};
 use crate::yang::path::{InstancePath, Selector};
 use crate::yang::schema::Schema;
 use crate::yang::tree::{Child, Container, Seed, Tree};
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 
 /// The edits of a whole configuration that are kept before they are applied, to bound their memory.
@@ -41,6 +43,8 @@ pub(crate) fn parse(
     text: &str,
 ) -> Result<Loaded, ShellFault> {
     let is_document = text.trim_start().starts_with(['{', '<']);
+    let text = if is_document { Cow::Borrowed(text) } else { without_block_comments(text)? };
+    let text = &*text;
     let document = |operations| {
         read_text(text, schema, operations).map_err(|it| ShellFault::new(it.to_string()))
     };
@@ -66,6 +70,31 @@ pub(crate) fn parse(
         }
         (LoadMode::Commands, _) | (_, false) => parse_lines(schema, level, mode, text),
     }
+}
+
+/// Removes the comments `/* */` of ConfD and Junos, but not their line ends. They must begin a line,
+/// because a value such as a path can begin with the same signs.
+fn without_block_comments(text: &str) -> WordResult<Cow<'_, str>> {
+    if !text.contains("/*") {
+        return Ok(Cow::Borrowed(text));
+    }
+    let (mut kept, mut rest) = (String::new(), text);
+    while !rest.is_empty() {
+        if let Some(open) = rest.trim_start_matches([' ', '\t']).strip_prefix("/*") {
+            let (comment, after) = open.split_once("*/").ok_or_else(|| {
+                let line = line_at(text, text.len() - open.len());
+                ShellFault::new(format!("line {line}: this comment has no */"))
+            })?;
+            kept.extend(comment.matches(['\n', '\r']));
+            rest = after;
+        } else {
+            let (line, after) =
+                rest.split_at(rest.find(['\n', '\r']).map_or(rest.len(), |at| at + 1));
+            kept.push_str(line);
+            rest = after;
+        }
+    }
+    Ok(Cow::Owned(kept))
 }
 
 /// Returns whether a text has no content, and is not the export of an empty configuration.

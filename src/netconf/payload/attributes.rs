@@ -68,6 +68,8 @@ impl Payload<'_, '_> {
                         .ok_or_else(|| self.bad_attribute(id, node, &attribute))?;
                     true
                 }
+                // ConfD saves the remarks of operators so. They are metadata without a namespace.
+                (None, "annotation" | "tags") => true,
                 (None | Some(NETCONF | YANG | WITH_DEFAULTS), _) => false,
                 // Somebody has misspelt the namespace. Without the operation, the node would be created
                 // instead of deleted.
@@ -79,6 +81,10 @@ impl Payload<'_, '_> {
                     "operation" if allowed => {
                         format!("the attribute operation needs the namespace {NETCONF}")
                     }
+                    "inactive" => format!(
+                        "{} cannot be inactive: remove the element, or the attribute to make it active",
+                        node.name
+                    ),
                     name => format!("{} cannot have the attribute {name}", node.name),
                 };
                 let kind = DataErrorKind::UnknownAttribute {

@@ -312,6 +312,9 @@ fn compare_does_not_reveal_what_a_when_finds_in_hidden_data() {
 #[test]
 fn a_password_is_hashed_before_it_can_be_shown() {
     let agent = Agent::start_with(settings());
+    let unquoted = script(&agent, "configure; set login password $0$open sesame");
+    assert!(!unquoted.errors.contains("sesame"), "{unquoted:?}");
+    unquoted.fails_with("needs double quotes");
     let output = script(&agent, "configure; set login password $0$sesame; compare; commit").ok();
     assert!(output.contains("password $6$") && !output.contains("sesame"), "{output}");
 }

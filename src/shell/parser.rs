@@ -275,9 +275,17 @@ impl<'a> WordParser<'a> {
         reach: Reach,
     ) -> WordResult<Vec<PathEdit>> {
         let (mut parent, mut edits) = (level.clone(), Vec::new());
-        let mut ends_with_value = false;
-        while let Some(node) = self.node(last_node(&parent), reach)? {
+        let (mut ends_with_value, mut follows_password) = (false, false);
+        while let Some(node) =
+            self.node(last_node(&parent), reach).map_err(|fault| match follows_password {
+                // The usual error would repeat the second word of the password.
+                true => self.fault("a password with spaces needs double quotes"),
+                false => fault,
+            })?
+        {
             let schema_node = self.schema.node(node);
+            follows_password =
+                schema_node.type_id().is_some_and(|it| self.schema.may_hold_passwords(it));
             ends_with_value = schema_node.list().is_none()
                 && !matches!(schema_node.kind, NodeKind::Container { .. });
             if ends_with_value {

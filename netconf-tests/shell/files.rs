@@ -2,6 +2,7 @@
 
 use super::{Outcome, cli, quorate, script};
 use crate::support::agent::{Agent, Settings};
+use crate::support::eventually;
 use std::fs::write;
 
 const MODEL: &str = "module m { namespace urn:m; prefix m;
@@ -125,4 +126,43 @@ fn node_local_data_cannot_control_the_terminal() {
     quorate(&agent, "cluster layout local /m:config").ok();
     script(&agent, r#"configure; set config name "\u{9b}2J"; commit"#).ok();
     assert!(quorate(&agent, "cluster local").ok().contains("<name>&#x9b;2J</name>"));
+}
+
+#[test]
+fn the_remarks_in_files_of_confd_are_ignored() {
+    check(&[XML.replace("<name>", "<name annotation='why' tags=' a b '>").into_bytes()], Ok(()));
+    let mut agent = stopped();
+    agent.run();
+    agent.session().set_running(XML);
+    let import = |text: &str| {
+        write(agent.path("saved"), text).unwrap();
+        quorate(&agent, "import saved")
+    };
+    import("/* \"a\r\n b } */\r\nconfig {\r\n  /* c */ name /*;\r\n}").ok();
+    import("/* only\nthis */\n").fails_with("the text is empty");
+    import("\n/* open\nconfig { name n; }").fails_with("line 2: this comment has no */");
+    import("/*\n*/\nconfig { port 300; }").fails_with("line 3: ");
+    assert_eq!(script(&agent, "configure; show config").ok(), "name /*;\n");
+    import("<aaa xmlns='http://tail-f.com/ns/aaa/1.1'/>").fails_with("ConfD itself, so remove it");
+    import("<config xmlns='urn:m' inactive='inactive'/>").fails_with("remove the element");
+}
+
+#[test]
+fn a_file_that_deletes_the_access_rules_causes_a_warning() {
+    let mut agent = stopped();
+    agent.run();
+    script(&agent, "configure; set nacm rule-list staff group staff; commit").ok();
+    assert!(!agent.log().contains("deleted the access rules"));
+    agent.session().set_running(XML);
+    eventually("the warning", || agent.log().find("deleted the access rules"));
+}
+
+#[test]
+fn verify_says_that_it_has_no_models() {
+    let mut agent = stopped();
+    agent.run();
+    script(&agent, "configure; set config name n; commit").ok();
+    agent.kill();
+    assert!(quorate(&agent, "verify data").output.contains("no modules were given"));
+    assert!(!quorate(&agent, "verify --yang-dir . --module m data").output.contains("no modules"));
 }

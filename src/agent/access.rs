@@ -11,7 +11,7 @@ use crate::datastore::edit::DefaultOperation;
 use crate::management::access::{BASE_MODULE, Enforcement, check_operation};
 use crate::management::error::RequestError;
 use crate::management::operational::cluster;
-use crate::nacm::configuration::{Nacm, changed_rules};
+use crate::nacm::configuration::{Nacm, changed_rules, has_rules};
 use crate::nacm::rights::Rights;
 use crate::nacm::rule::locks_everybody_out;
 use crate::replication::entry::Body;
@@ -154,6 +154,11 @@ impl Agent {
             tracing::warn!(
                 "access control is in force now: users without `admin = true` can read, but cannot \
                  change the configuration until rules in /nacm permit it"
+            );
+        }
+        if has_rules(&self.schema, before) && !has_rules(&self.schema, &self.state.running.shared) {
+            tracing::warn!(
+                "a commit has deleted the access rules: only administrators can write now"
             );
         }
         if changed_rules(&self.schema, before, &self.state.running.shared)

@@ -144,6 +144,11 @@ pub(crate) fn verify(
     let mut verification = Verification { directory, disk, schema, save, report };
     verification.check_all()?;
     let mut report = verification.report;
+    if settings.modules.is_empty() && report.misfits().next().is_some() {
+        let note =
+            "no modules were given, so nothing fits: add --config with the settings of the agent";
+        report.notes.insert(0, note.to_owned());
+    }
     report.sound = report.findings.is_empty();
     Ok(report)
 }

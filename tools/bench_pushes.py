@@ -18,6 +18,9 @@ REQUESTS = {
 class PushBench(Rows):
     """The rows of --pushes. Each push differs from the one before in one leaf."""
 
+    def floor(self) -> None:
+        """Does nothing, because no time is measured."""
+
     def run(self) -> None:
         for name, request in REQUESTS.items():
             agent = Agent(self.options.agent, self.options.work / name)

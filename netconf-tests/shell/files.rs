@@ -144,6 +144,7 @@ fn the_remarks_in_files_of_confd_are_ignored() {
     import("/*\n*/\nconfig { port 300; }").fails_with("line 3: ");
     assert_eq!(script(&agent, "configure; show config").ok(), "name /*;\n");
     import("<aaa xmlns='http://tail-f.com/ns/aaa/1.1'/>").fails_with("ConfD itself, so remove it");
+    import("<dhcp xmlns='http://tail-f.com/ns/example/dhcpd'/>").fails_with("example/dhcpd\n");
     import("<config xmlns='urn:m' inactive='inactive'/>").fails_with("remove the element");
 }
 

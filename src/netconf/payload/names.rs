@@ -6,8 +6,8 @@ use crate::yang::schema::{Lookup, NodeId};
 
 const CONFD_NAMESPACE: &str = "http://tail-f.com/ns/config/1.0";
 
-/// The beginnings of the namespaces of the modules that configure ConfD itself.
-const CONFD_MODULES: [&str; 2] = ["http://tail-f.com/ns/", "http://tail-f.com/yang/"];
+/// The beginnings of the namespaces of the modules for the users and rules of ConfD itself.
+const CONFD_MODULES: [&str; 2] = ["http://tail-f.com/ns/aaa/", "http://tail-f.com/yang/acm"];
 const CONFD_ADVICE: &str = "this element configures ConfD itself, so remove it. Its users belong \
     into [[users]] of the settings, or into /system/authentication";
 /// The depth of the content of `<config>` in a `<copy-config>`.
@@ -42,8 +42,7 @@ impl Payload<'_, '_> {
             }
             Lookup::UnknownNamespace => {
                 let kind = unknown_namespace(name, namespace);
-                let is_of_confd = namespace != CONFD_NAMESPACE
-                    && CONFD_MODULES.iter().any(|it| namespace.starts_with(it));
+                let is_of_confd = CONFD_MODULES.iter().any(|it| namespace.starts_with(it));
                 let hint = schema
                     .why_no_node(self.top.node, name)
                     .or_else(|| is_of_confd.then(|| CONFD_ADVICE.to_owned()))

@@ -9,6 +9,7 @@ pub(crate) mod base;
 pub mod cli;
 pub(crate) mod daemon;
 pub(crate) mod datastore;
+pub(crate) mod document;
 #[cfg(test)]
 mod fuzz;
 pub(crate) mod io;

@@ -149,7 +149,7 @@ impl AgentStart {
             state: State::new(Tree::empty(Seed(1))),
             room: Room::ENOUGH,
             conversion: None,
-            misfits: crate::daemon::misfits::misfits,
+            misfits: crate::daemon::migration::misfits::misfits,
             rules: Rules::default(),
         }
     }

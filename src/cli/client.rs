@@ -1,7 +1,7 @@
 //! A NETCONF client for the agent's local socket. The `quorate cluster` commands use it.
 
+use crate::base::BASE_NAMESPACE;
 use crate::base::limits::MESSAGE_BYTES_MAX;
-use crate::netconf::BASE_NAMESPACE;
 use crate::netconf::framing::{Decoder, Encoder, Framing};
 use crate::netconf::hello::BASE_1_1;
 use crate::xml::{Event, Reader, Writer, XmlError};

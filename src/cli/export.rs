@@ -1,9 +1,9 @@
 //! `quorate export`: writes the running configuration to a file.
 
 use super::shell::run_script;
+use crate::base::BASE_NAMESPACE;
 use crate::daemon::configuration::DEFAULT_SOCKET;
 use crate::io::random;
-use crate::netconf::BASE_NAMESPACE;
 use crate::shell::load::EXPORT_HEADING;
 use anyhow::{Context, ensure};
 use clap::{Args, ValueEnum};

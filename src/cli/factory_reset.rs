@@ -5,7 +5,7 @@ use super::cluster::state::status;
 use super::cluster::{MAY_BE_STORED, await_restart, call};
 use crate::daemon::configuration::value::UnixListen;
 use crate::daemon::configuration::{Overrides, Settings};
-use crate::daemon::factory_reset::reset;
+use crate::daemon::recovery::factory_reset::reset;
 use clap::Args;
 use std::io::{self, Write as _};
 use std::os::unix::net::UnixStream;

@@ -78,7 +78,7 @@ enum Command {
     FactoryReset(factory_reset::FactoryResetArguments),
     HashPassword(hash_password::HashPasswordArguments),
     /// Compile the models on standard input. `run` and `verify` start this command themselves.
-    #[command(name = daemon::trial::COMMAND, hide = true)]
+    #[command(name = daemon::startup::trial::COMMAND, hide = true)]
     TryModels,
 }
 
@@ -107,7 +107,7 @@ pub fn main() -> ExitCode {
         Command::Restore(arguments) => arguments.run(),
         Command::FactoryReset(arguments) => arguments.run(),
         Command::HashPassword(arguments) => arguments.run(),
-        Command::TryModels => daemon::trial::run_child().map(|()| ExitCode::SUCCESS),
+        Command::TryModels => daemon::startup::trial::run_child().map(|()| ExitCode::SUCCESS),
     };
     done.unwrap_or_else(|error| {
         report(&error);

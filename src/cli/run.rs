@@ -255,7 +255,7 @@ impl Agent {
 }
 
 fn check(settings: &Settings) -> anyhow::Result<ExitCode> {
-    let problems = daemon::check::problems(settings)?;
+    let problems = daemon::startup::check::problems(settings)?;
     problems.iter().for_each(super::report);
     if !problems.is_empty() {
         return Ok(ExitCode::FAILURE);

@@ -2,7 +2,7 @@
 
 use super::run::ModelArguments;
 use crate::daemon::configuration::Overrides;
-use crate::daemon::verify::{SnapshotReport, VerificationReport, verify};
+use crate::daemon::recovery::verify::{SnapshotReport, VerificationReport, verify};
 use clap::Args;
 use std::fmt::Write as _;
 use std::io::{self, Write as _};

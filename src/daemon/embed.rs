@@ -2,7 +2,7 @@
 
 use super::configuration::{Overrides, Settings};
 use super::node::{RunningNode, StartupStage};
-use super::start::Registered;
+use super::startup::start::Registered;
 use crate::api::participant::{Participant, Registration};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};

@@ -17,12 +17,12 @@ use self::snapshot_work::SnapshotOutcome;
 use self::waiting::{finished_snapshot, sleep_until, snapshot_result, take_more};
 use super::commit_index::CommitIndexWriter;
 use super::configuration::StorageSettings;
-use super::diverged;
 use super::evaluations::{Ended, EvaluationThreads};
+use super::migration::set_aside::{forget_served_again, set_aside_files};
 use super::participants::ParticipantThreads;
 use super::recorder::RecordedAgent;
-use super::rejoin;
-use super::set_aside::{forget_served_again, set_aside_files};
+use super::recovery::diverged;
+use super::recovery::rejoin;
 use super::snapshots::Schedule;
 use super::space::Space;
 use super::spare::SpareSegments;
@@ -451,7 +451,7 @@ impl Environment for Engine {
 
     fn plan_start(&mut self, next: NextStart) -> Result<(), EngineError> {
         self.restarts = true;
-        Ok(super::next_start::write(&*self.disk, &next)?)
+        Ok(super::recovery::next_start::write(&*self.disk, &next)?)
     }
 
     fn publish(&mut self, view: Arc<View>) -> Result<(), EngineError> {

@@ -2,11 +2,12 @@
 
 use super::configuration::{Settings, User};
 use super::engine::{self, EngineError};
-use super::listeners::{self, Addresses};
 use super::readiness::Signals;
-use super::start::{Registered, Started};
-use super::users::UsersError;
-use super::{models, start, users};
+use super::startup::listeners;
+use super::startup::listeners::Addresses;
+use super::startup::start::{Registered, Started};
+use super::startup::users::UsersError;
+use super::startup::{models, start, users};
 use crate::datastore::store::Datastores;
 use crate::io::alarms::report_alarms;
 use crate::io::doors::AdmissionControl;
@@ -257,7 +258,7 @@ impl RunningNode {
         participants: Vec<Registered>,
     ) -> anyhow::Result<Self> {
         // This comes first, because it also deletes the host key.
-        super::factory_reset::complete(&settings.data_dir)?;
+        super::recovery::factory_reset::complete(&settings.data_dir)?;
         let datastores = start::datastores(settings)?;
         let schema = models::load(settings, datastores)?;
         let server = server(&schema, datastores);

@@ -1,17 +1,17 @@
 //! Runs the participants of this process, each on a thread of its own. So a slow participant delays
 //! only its own answers.
 
-use super::start::Registered;
+use super::startup::start::Registered;
 use crate::agent::input::Input;
 use crate::api::change::{Change, Configuration};
 use crate::api::hook::{CallId, Hook, HookAnswer, HookCall, ParticipantId, Proposed};
 use crate::api::participant::{Alarm, Participant, Refusal};
 use crate::base::ids::Revision;
 use crate::base::limits::{PARTICIPANT_CALLS_MAX, PARTICIPANT_STOP_TIMEOUT_S};
+use crate::document::read_fragment;
 use crate::io::applications::record::{ApplicationRecord, CommitOutcome};
 use crate::io::applications::registry::Registry;
 use crate::io::clock;
-use crate::netconf::document::read_fragment;
 use crate::yang::schema::Schema;
 use crate::yang::tree::Tree;
 use std::collections::{BTreeMap, VecDeque};

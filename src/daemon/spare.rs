@@ -1,7 +1,7 @@
 //! Creates files on a thread of its own: the next log segment, and files that could not be written
 //! while the disk was full.
 
-use super::former;
+use super::migration::former;
 use crate::storage::{Disk, LogOptions, Reserve, prepare_spare};
 use crate::yang::schema::Schema;
 use std::sync::Arc;

@@ -3,8 +3,8 @@
 
 use super::{Chance, FuzzTarget, run};
 use crate::datastore::apply::{apply_edit, tree_of};
+use crate::document::{read_document, read_fragment};
 use crate::management::test_server::ALL_FEATURES;
-use crate::netconf::document::{read_document, read_fragment};
 use crate::netconf::rpc;
 use crate::yang::libyang::compile_for_test;
 use crate::yang::print::print_all;

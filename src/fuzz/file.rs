@@ -3,7 +3,7 @@
 use super::{Chance, FuzzTarget, run};
 use crate::base::text::decode;
 use crate::datastore::testing::schema;
-use crate::netconf::document::read_document;
+use crate::document::read_document;
 use crate::shell::command::LoadMode;
 use crate::shell::load;
 use crate::yang::path::InstancePath;

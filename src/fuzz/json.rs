@@ -4,7 +4,7 @@
 use super::{Chance, FuzzTarget, run};
 use crate::datastore::apply::tree_of;
 use crate::datastore::testing::schema;
-use crate::netconf::document::read_fragment;
+use crate::document::read_fragment;
 use crate::yang::build::ParsedContent;
 use crate::yang::json::any_object::push_any;
 use crate::yang::json::parse::JsonParser;

@@ -3,7 +3,7 @@
 
 use super::{Chance, FuzzTarget, run};
 use crate::datastore::apply::tree_of;
-use crate::netconf::document::read_fragment;
+use crate::document::read_fragment;
 use crate::yang::libyang::compile_for_test;
 use crate::yang::schema::{PrefixMap, Schema};
 use crate::yang::tree::{Seed, Tree};

@@ -14,7 +14,7 @@ use crate::base::time::Timestamp;
 use crate::datastore::apply::{apply_edit, tree_of};
 use crate::datastore::store::Datastore::{Candidate, Running};
 use crate::datastore::testing::{edit_of, show, show_path};
-use crate::netconf::document::read_fragment;
+use crate::document::read_fragment;
 use crate::yang::libyang::compile_for_test;
 use crate::yang::path_text;
 use crate::yang::schema::Schema;

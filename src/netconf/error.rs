@@ -1,6 +1,6 @@
 //! The `<rpc-error>` element (RFC 6241, 4.3 and appendix A).
 
-use super::BASE_NAMESPACE;
+use crate::base::BASE_NAMESPACE;
 use crate::management::error::{ErrorInfo, RequestError};
 use crate::xml::Writer;
 use crate::yang::path::InstancePath;

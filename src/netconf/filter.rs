@@ -1,6 +1,6 @@
 //! The content of `<filter>` (RFC 6241, 6 and 8.9).
 
-use super::BASE_NAMESPACE;
+use crate::base::BASE_NAMESPACE;
 use crate::management::filter::subtree::{Subtree, SubtreeBuilder};
 use crate::management::notification;
 use crate::xml::{Event, Reader, Scope, XmlError, trim};

@@ -2,7 +2,8 @@
 //! server.
 
 use super::framing::Framing;
-use super::{BASE_NAMESPACE, is_base_element, with_defaults};
+use super::{is_base_element, with_defaults};
+use crate::base::BASE_NAMESPACE;
 use crate::base::ids::SessionId;
 use crate::management::access::NMDA_MODULE;
 use crate::management::notification;

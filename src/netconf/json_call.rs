@@ -1,8 +1,8 @@
 //! The operations of NETCONF for clients that send JSON. They are converted to XML, so that the
 //! same code checks their parameters.
 
-use super::BASE_NAMESPACE;
 use super::rpc::{self, Operation};
+use crate::base::BASE_NAMESPACE;
 use crate::base::limits::SHORT_MESSAGE_BYTES;
 use crate::management::error::{ErrorTag, ErrorType, RequestError};
 use crate::management::request::Request;

@@ -3,7 +3,6 @@
 mod arrival;
 mod call;
 mod cluster_request;
-pub(crate) mod document;
 pub(crate) mod error;
 mod filter;
 pub(crate) mod framing;
@@ -11,18 +10,14 @@ pub(crate) mod hello;
 pub(crate) mod json_call;
 mod nmda;
 mod parameters;
-pub(crate) mod payload;
 pub(crate) mod reply;
 mod request_digest;
 pub(crate) mod rpc;
 pub(crate) mod session;
 mod subscription;
-#[cfg(test)]
-mod testing;
 mod with_defaults;
 
-/// The namespace of all elements of the protocol (RFC 6241, 3.1).
-pub(crate) const BASE_NAMESPACE: &str = "urn:ietf:params:xml:ns:netconf:base:1.0";
+use crate::base::BASE_NAMESPACE;
 
 /// Returns the namespace of the element at the reader, or `None` if no default namespace is
 /// declared.

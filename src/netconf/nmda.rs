@@ -7,9 +7,9 @@ use super::filter::FilterTarget;
 use super::parameters::{
     DEFAULT_OPERATIONS, bad_element, invalid_value, required, unknown_element,
 };
-use super::payload::Operations;
 use super::rpc::{RpcFault, RpcInput};
 use super::{filter, with_defaults};
+use crate::document::payload::Operations;
 use crate::management::access::{BASE_MODULE, NMDA_MODULE, operation_node};
 use crate::management::error::RequestError;
 use crate::management::filter::Filter;
@@ -234,9 +234,10 @@ impl RpcInput<'_, '_> {
 #[cfg(test)]
 mod tests {
     use super::NAMESPACE;
+    use crate::base::BASE_NAMESPACE;
     use crate::management::error::ErrorTag;
     use crate::management::test_server::ALL_FEATURES;
-    use crate::netconf::{BASE_NAMESPACE, rpc};
+    use crate::netconf::rpc;
     use crate::yang::libyang::compile_for_test;
 
     #[test]

@@ -15,12 +15,15 @@
 //!   each of its values allows that.
 
 use super::filter::FilterTarget;
-use super::payload::{self, Operations};
 use super::rpc::{RpcFault, RpcInput};
-use super::{BASE_NAMESPACE, document, filter, nmda, stated_namespace, with_defaults};
+use super::{filter, nmda, stated_namespace, with_defaults};
+use crate::base::BASE_NAMESPACE;
 use crate::base::ids::SessionId;
 use crate::base::limits::PERSIST_ID_BYTES_MAX;
 use crate::datastore::edit::{DefaultOperation, Edit};
+use crate::document;
+use crate::document::payload;
+use crate::document::payload::Operations;
 use crate::management::error::{ErrorInfo, ErrorTag, ErrorType, RequestError};
 use crate::management::filter::Filter;
 use crate::management::filter::xpath::Xpath;

@@ -2,7 +2,8 @@
 
 use super::framing::Encoder;
 use super::rpc::RpcAttributes;
-use super::{BASE_NAMESPACE, error, nmda};
+use super::{error, nmda};
+use crate::base::BASE_NAMESPACE;
 use crate::base::limits::REPLY_CHUNK_BYTES;
 use crate::management::error::RequestError;
 use crate::management::operational::monitoring;

@@ -2,13 +2,14 @@
 
 use super::arrival::Arrival;
 use super::error::{QUORATE_NAMESPACE, YANG_NAMESPACE};
-use super::payload::PayloadError;
 use super::request_digest::request_digest;
-use super::{BASE_NAMESPACE, is_base_element, nmda, parameters, stated_namespace};
+use super::{is_base_element, nmda, parameters, stated_namespace};
+use crate::base::BASE_NAMESPACE;
 use crate::base::ids::RequestDigest;
 use crate::base::limits::NODE_NAME_BYTES_MAX;
 use crate::base::limits::TRANSACTION_ID_CHARS_MAX;
 use crate::datastore::edit::DefaultOperation;
+use crate::document::payload::PayloadError;
 use crate::management::call::Call;
 use crate::management::error::{ErrorInfo, ErrorTag, ErrorType, RequestError};
 use crate::management::notification::{self, Subscribe};

@@ -1,7 +1,7 @@
 //! The capability and the parameter `with-defaults` (RFC 6243, 4).
 
-use super::BASE_NAMESPACE;
 use super::rpc::{RpcFault, RpcInput};
+use crate::base::BASE_NAMESPACE;
 use crate::yang::path::{InstancePath, Selector};
 use crate::yang::xpath::RetrievalMode;
 

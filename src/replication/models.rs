@@ -149,7 +149,7 @@ mod tests {
         let [a, b] = ["a", "b"].map(|name| format!("leaf {name} {{ type string; }}"));
         let (from, to) = (model(&a), model(&format!("{b}{a}")));
         let tree = |schema, text: &str| -> Tree {
-            let edit = crate::netconf::document::read_fragment(text, schema).unwrap();
+            let edit = crate::document::read_fragment(text, schema).unwrap();
             crate::datastore::apply::tree_of(schema, Seed(1), &edit).unwrap()
         };
         let text = "<a xmlns=\"urn:m\">1</a>";

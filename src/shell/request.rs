@@ -3,11 +3,11 @@
 use super::names::is_operation;
 use super::pipes::DataFormat;
 use super::show::{DataLines, Lines};
+use crate::base::BASE_NAMESPACE;
 use crate::base::steps::Steps;
 use crate::management::error::{ErrorTag, ErrorType, RequestError};
 use crate::management::path_edit::PathEdit;
 use crate::management::server::Server;
-use crate::netconf::BASE_NAMESPACE;
 use crate::netconf::rpc::{self, Operation};
 use crate::yang::build::rooted;
 use crate::yang::path::InstancePath;

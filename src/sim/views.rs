@@ -13,11 +13,11 @@ use crate::base::ids::{LogIndex, Revision, SessionKey};
 use crate::datastore::apply::apply_edit;
 use crate::datastore::edit::Edit;
 use crate::datastore::layout::DataClass;
+use crate::document::read_fragment;
 use crate::management::error::ErrorInfo;
 use crate::management::request::{
     ClusterRequest, Commit, Datastore, Request, TestOption, ViewScope,
 };
-use crate::netconf::document::read_fragment;
 use crate::replication::entry::{Body, Decision, LayoutChange};
 use crate::replication::state::State;
 use crate::yang::tree::{ChildRef, Tree};
@@ -85,7 +85,7 @@ pub(super) fn has_views(seed: u64) -> bool {
 fn remove(name: &str, value: &str) -> String {
     format!(
         "<{name} xmlns:n='{}' n:operation='remove'>{value}</{name}>",
-        crate::netconf::BASE_NAMESPACE
+        crate::base::BASE_NAMESPACE
     )
 }
 

@@ -3,11 +3,11 @@
 use super::advice::{Line, Severity};
 use super::state::{self, ClusterStatus};
 use super::{CommandOutput, call};
+use crate::base::BASE_NAMESPACE;
 use crate::base::advice::shell_operand;
 use crate::cli::client::{NetconfClient, XmlElement};
 use crate::cli::file::read_text;
 use crate::management::operational::cluster::NAMESPACE;
-use crate::netconf::BASE_NAMESPACE;
 use crate::shell::words::{printable, printable_xml};
 use crate::xml::Writer;
 use clap::{Args, Subcommand};

@@ -3,9 +3,9 @@
 use crate::base::limits::DEPTH_MAX;
 use crate::base::steps::{Steps, Stopped};
 use crate::datastore::apply::tree_of;
+use crate::document::read_fragment;
 use crate::management::filter::Filter;
 use crate::management::filter::xpath::Xpath;
-use crate::netconf::document::read_fragment;
 use crate::xml::Reader;
 use crate::yang::libyang::compile_for_test;
 use crate::yang::print::{DEFAULT_ATTRIBUTE_NAMESPACE, PrintProgress, Printer};

@@ -1,6 +1,6 @@
 use super::*;
 use crate::base::steps::Steps;
-use crate::netconf::testing::{print, schema, tree};
+use crate::document::testing::{print, schema, tree};
 use crate::yang::libyang::compile_for_test;
 use crate::yang::print::print_all;
 use crate::yang::tree::{ChildRef, Tree};

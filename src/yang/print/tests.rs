@@ -14,7 +14,7 @@ fn long_lists_are_written_in_pieces_of_the_requested_length() {
     for (before, after) in [("<item>", "</item>"), ("<entry><k>", "</k></entry>")] {
         let content: String = (10_000..12_000).map(|k| format!("{before}{k}{after}")).collect();
         let text = format!("<data xmlns=\"urn:p\">{content}</data>");
-        let edit = crate::netconf::document::read_document(text.as_bytes(), &schema).unwrap();
+        let edit = crate::document::read_document(text.as_bytes(), &schema).unwrap();
         let tree: Tree = crate::datastore::apply::tree_of(&schema, Seed(1), &edit).unwrap();
         let mut printer = Printer::new(schema.clone(), &tree);
         let mut pieces = 0;

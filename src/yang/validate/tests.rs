@@ -71,7 +71,7 @@ fn schema() -> Arc<Schema> {
 fn tree(schema: &Schema, content: &str) -> Tree {
     let text = format!("<data>{content}</data>").replace("><", " ><").replace(" >", ">");
     let text = text.replace("<data>", "<data xmlns=\"urn:w\">");
-    let edit = crate::netconf::document::read_document(text.as_bytes(), schema).unwrap();
+    let edit = crate::document::read_document(text.as_bytes(), schema).unwrap();
     crate::datastore::apply::tree_of(schema, Seed(1), &edit).unwrap()
 }
 
@@ -234,8 +234,7 @@ fn a_default_is_checked_when_it_replaces_a_value() {
              {leaf} must \". < 3\"; }} }}"
         );
         let schema = compile_for_test(&[("s", &model)]);
-        let edit =
-            crate::netconf::document::read_fragment("<cap xmlns='urn:s'>2</cap>", &schema).unwrap();
+        let edit = crate::document::read_fragment("<cap xmlns='urn:s'>2</cap>", &schema).unwrap();
         let two = crate::datastore::apply::tree_of(&schema, Seed(1), &edit).unwrap();
         let none = Tree::empty(Seed(1));
         assert!(settle_indexed(&schema, &none, Before::Unknown, &two).is_ok());
@@ -259,7 +258,7 @@ fn an_expression_beyond_the_step_limit_is_an_error_and_ends_the_check() {
         must "count(/e[k > current()/k]) >= 0"; } }"#;
     let schema = compile_for_test(&[("s", model)]);
     let entries: String = (0..300).map(|k| format!("<e xmlns='urn:s'><k>{k}</k></e>")).collect();
-    let edit = crate::netconf::document::read_fragment(&entries, &schema).unwrap();
+    let edit = crate::document::read_fragment(&entries, &schema).unwrap();
     let tree = crate::datastore::apply::tree_of(&schema, Seed(1), &edit).unwrap();
     let set = &ValidationRules::of(&schema).constraints;
     let index = Index::empty(Seed(1));
@@ -308,7 +307,7 @@ fn a_change_of_one_entry_is_checked_in_one_entry() {
         };
         let target = |k| format!("<t xmlns='urn:s'><k>{k}</k><v>{k}</v></t>");
         let xml: String = (0..ENTRIES).map(entry).chain(targets.map(target)).collect();
-        let edit = crate::netconf::document::read_fragment(&xml, &schema).unwrap();
+        let edit = crate::document::read_fragment(&xml, &schema).unwrap();
         crate::datastore::apply::tree_of(&schema, Seed(1), &edit).unwrap()
     };
     let before = tree((100, "<low>3</low>"), 0..ENTRIES);
@@ -353,7 +352,7 @@ fn a_leafref_value_exists_while_one_target_has_it() {
         let net =
             |(n, content): &(&str, &str)| format!("<net xmlns='urn:s'><n>{n}</n>{content}</net>");
         let xml: String = nets.iter().map(net).collect();
-        let edit = crate::netconf::document::read_fragment(&xml, &schema).unwrap();
+        let edit = crate::document::read_fragment(&xml, &schema).unwrap();
         crate::datastore::apply::tree_of(&schema, Seed(1), &edit).unwrap()
     };
     let t = |k: u8| format!("<t><k>{k}</k><v>x</v></t>");
@@ -383,7 +382,7 @@ fn all_referrers_of_a_union_type_are_checked() {
             format!("<e xmlns='urn:s'><k>{k}</k><own>{own}</own><to>x</to></e>")
         };
         let xml: String = std::iter::once(top.to_owned()).chain((0..=last).map(entry)).collect();
-        let edit = crate::netconf::document::read_fragment(&xml, &schema).unwrap();
+        let edit = crate::document::read_fragment(&xml, &schema).unwrap();
         crate::datastore::apply::tree_of(&schema, Seed(1), &edit).unwrap()
     };
     let with = tree("<t xmlns='urn:s'>x</t>");
@@ -410,7 +409,7 @@ fn the_deepest_models_are_validated_on_the_stack_of_the_agent() {
         let schema = compile_for_test(&[("d", &model)]);
         let text = format!("{}<x>1</x>{}", "<c>".repeat(depth), "</c>".repeat(depth));
         let text = text.replacen("<c>", "<c xmlns='urn:d'>", 1);
-        let edit = crate::netconf::document::read_fragment(&text, &schema).unwrap();
+        let edit = crate::document::read_fragment(&text, &schema).unwrap();
         let tree = crate::datastore::apply::tree_of(&schema, Seed(1), &edit).unwrap();
         (schema, tree)
     });

@@ -97,7 +97,7 @@ fn nodes_of(tree: &Tree) -> BTreeSet<String> {
 
 fn tree(schema: &Schema, content: &str) -> Tree {
     let text = format!("<data xmlns=\"urn:v\">{content}</data>");
-    let edit = crate::netconf::document::read_document(text.as_bytes(), schema).unwrap();
+    let edit = crate::document::read_document(text.as_bytes(), schema).unwrap();
     crate::datastore::apply::tree_of(schema, Seed(1), &edit).unwrap()
 }
 

@@ -44,7 +44,7 @@ const SYSTEM: &str = "<system><host>h</host><clock><ntp>n</ntp></clock></system>
 
 fn tree(schema: &Schema, content: &str) -> Tree {
     let text = format!("<data xmlns=\"urn:v\">{content}</data>");
-    let edit = crate::netconf::document::read_document(text.as_bytes(), schema).unwrap();
+    let edit = crate::document::read_document(text.as_bytes(), schema).unwrap();
     crate::datastore::apply::tree_of(schema, Seed(1), &edit).unwrap()
 }
 

@@ -107,7 +107,7 @@ mod tests {
     fn check(before: &str, after: &str, steps: u64) -> Result<bool, Stopped> {
         let text = "<data xmlns='urn:t'><a>7</a><l>5</l><e><k>1</k><v>2</v></e><u>07</u></data>";
         let earlier = schema(NODES);
-        let edit = crate::netconf::document::read_document(text.as_bytes(), &earlier).unwrap();
+        let edit = crate::document::read_document(text.as_bytes(), &earlier).unwrap();
         let tree: Tree = crate::datastore::apply::tree_of(&earlier, Seed(1), &edit).unwrap();
         let now = schema(&NODES.replacen(before, after, 1));
         Ok(check_values(&now, &tree.root, &Steps::only(steps))?.is_ok())

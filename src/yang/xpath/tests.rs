@@ -6,7 +6,7 @@ use super::{
     Unprefixed, ValueType, XpathNode, select,
 };
 use crate::datastore::apply::apply_edit;
-use crate::netconf::document::read_fragment;
+use crate::document::read_fragment;
 use crate::yang::libyang::compile_for_test;
 use crate::yang::print::print_all;
 use crate::yang::schema::{ModuleId, PrefixMap, Schema};

@@ -258,7 +258,7 @@ fn a_required_application_blocks_neither_the_initial_configuration_nor_a_rollbac
 }
 
 fn tree_of_xml(schema: &crate::yang::schema::Schema, xml: &str) -> Tree {
-    let edit = crate::netconf::document::read_fragment(xml, schema).unwrap();
+    let edit = crate::document::read_fragment(xml, schema).unwrap();
     crate::datastore::apply::tree_of(schema, crate::yang::tree::Seed(1), &edit).unwrap()
 }
 

@@ -24,7 +24,7 @@ use super::Before;
 use super::tests::settle_indexed;
 use crate::base::limits::VALIDATION_STEPS_MAX;
 use crate::datastore::apply::apply_edit;
-use crate::netconf::document::read_fragment;
+use crate::document::read_fragment;
 use crate::yang::error::{DataError, DataErrorKind};
 use crate::yang::libyang::{CompileOptions, compile};
 use crate::yang::path::{InstancePath, InstanceStep, Selector};

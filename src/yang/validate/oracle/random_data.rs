@@ -1,7 +1,7 @@
 //! Random edits of the data of any schema.
 
 use super::random_models::RandomNumbers;
-use crate::netconf::BASE_NAMESPACE;
+use crate::base::BASE_NAMESPACE;
 use crate::yang::schema::{
     ChoiceId, ForeignText, NodeId, NodeKind, Schema, SchemaNode, Type, TypeId,
 };

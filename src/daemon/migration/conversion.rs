@@ -1,0 +1,568 @@
+//! Converts stored data that were written under other models, before the agent starts.
+//!
+//! New models prevent a start only if the data directory cannot be read or written, or if a full disk
+//! has no space to save the parts of the data that do not fit them, which would be lost, or for the
+//! converted data. The operator can provide a program that converts the data. The parts that still
+//! do not fit the models are saved to a file with their paths, and the rest is served. These parts
+//! are as small as possible. If no valid rest is found, the node serves the initial configuration,
+//! or nothing.
+//!
+//! Before that, all data are saved to `former-REVISION-MODELS.xml`. If the earlier models return
+//! and there was no commit in the meantime, the node restores these data. Running must still have
+//! the same revision, not only the same content. Otherwise, data could return that were deleted
+//! since then.
+//!
+//! All files are written before anything is proposed, so a crash cannot lose them. The leader
+//! proposes its result as the log entry `Schema`, and all members apply it.
+
+mod views;
+
+use self::views::ConvertedViews;
+use super::converter::{Bounds, convert};
+use super::former;
+use super::misfits::misfits;
+use super::set_aside::{SET_ASIDE, first_line_for, set_aside, set_aside_file, short};
+use crate::agent::member::start::Conversion;
+use crate::agent::replay::replay;
+use crate::base::ids::{Digest, Lineage, Revision};
+use crate::base::limits::{
+    CONVERTED_BYTES_MAX, FITTING_STEPS_MAX, FORMER_FILES_MAX, LOG_ENTRY_BYTES_MAX,
+    SET_ASIDE_FILES_MAX,
+};
+use crate::base::steps::Steps;
+use crate::daemon::configuration::Settings;
+use crate::daemon::kept_files::FileSeries;
+use crate::daemon::kept_files::{backup, content_of_backup, delete_oldest, kept_files};
+use crate::daemon::readiness::Supervisor;
+use crate::datastore::apply::tree_of;
+use crate::datastore::edit::Edit;
+use crate::datastore::footprint::instance_path;
+use crate::datastore::running::{LocalDifference, Running};
+use crate::document::{Misfit, read_fitting, write_document};
+use crate::io::password::PasswordHash;
+use crate::management::passwords::PasswordLeafs;
+use crate::nacm::configuration::{
+    NEEDS_REPAIR, Nacm, closed_for_repair, has_rules, with_rules_of, without_rules,
+};
+use crate::nacm::rule::denies_renamed_module;
+use crate::raft::RecoveredLog;
+use crate::replication::entry::{Body, Entry};
+use crate::replication::models::renumbered;
+use crate::replication::state::State;
+use crate::storage::{Disk, DiskError, Reserve, replace_file};
+use crate::yang::path::InstancePath;
+use crate::yang::path_text;
+use crate::yang::print::print_all;
+use crate::yang::schema::{ACCESS_CONTROL, Schema};
+use crate::yang::tree::{Tree, encode_tree};
+use crate::yang::validate::{Removed, ValidPart, valid_part};
+use std::process::Command;
+use std::sync::Arc;
+use std::time::Duration;
+
+const FORMER: &str = "former-";
+const FORMER_FILES: FileSeries = FileSeries { prefix: FORMER, max: FORMER_FILES_MAX };
+/// The maximum size of converted data. They must fit into one log entry, together with its comment.
+const DATA_BYTES_MAX: usize = LOG_ENTRY_BYTES_MAX - (64 << 10);
+/// The space that the log needs in addition to the converted data.
+const LOG_ROOM_BYTES: u64 = 64 << 10;
+
+/// Everything that is needed to convert the data of this node.
+pub(in crate::daemon) struct ModelChange<'a> {
+    pub(in crate::daemon) settings: &'a Settings,
+    pub(in crate::daemon) disk: &'a Arc<dyn Disk>,
+    pub(in crate::daemon) schema: &'a Arc<Schema>,
+    pub(in crate::daemon) lineage: Lineage,
+}
+
+/// The part of a configuration that fits the models of this node, and the parts that do not.
+struct FittedConfiguration {
+    tree: Tree,
+    misfits: Vec<Misfit>,
+    /// False if no data are left except `/nacm`. The tree may still contain nodes of the initial
+    /// configuration.
+    has_data: bool,
+}
+
+/// How a configuration was brought into the form for the current models.
+enum Method {
+    /// This file contained the data that the node had under these models.
+    Restored(String),
+    /// The operator's program converted it.
+    Program,
+    /// Only the parts that do not fit were removed.
+    Fitted,
+}
+
+impl std::fmt::Display for Method {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Self::Restored(file) => write!(f, "restored the configuration from {file}"),
+            Self::Program | Self::Fitted => f.write_str("converted the configuration"),
+        }
+    }
+}
+
+/// The initial configuration, or an empty tree if there is no valid one.
+struct Initial {
+    is_given: bool,
+    tree: Tree,
+}
+
+impl ModelChange<'_> {
+    /// Converts data that were written under earlier models. Returns the initial configuration as
+    /// well. If there are stored data, an error in it does not prevent the start: it may fit only
+    /// earlier models.
+    ///
+    /// # Errors
+    /// If the data directory cannot be read or written, or if there are no stored data and the
+    /// initial configuration is not valid.
+    pub(in crate::daemon) fn prepare(
+        &self,
+        raft: &RecoveredLog,
+        snapshot: &State,
+        initial: anyhow::Result<Option<Edit>>,
+    ) -> anyhow::Result<(Option<Conversion>, Option<Edit>)> {
+        let earlier = self.state_of_earlier_models(raft, snapshot)?;
+        let initial = match initial {
+            // The node does not need the initial configuration any more.
+            Err(error) if earlier.is_some() || has_data(raft, snapshot) => {
+                tracing::warn!("not using the initial configuration: {error:#}");
+                None
+            }
+            initial => initial?,
+        };
+        let Some(state) = earlier else { return Ok((None, initial)) };
+        let conversion = self.convert(&state, initial.as_ref())?;
+        Ok((Some(conversion), initial))
+    }
+
+    /// Returns the stored state if it contains data that were written under other models. If a full
+    /// disk prevented saving the texts of those models, the data have been read with the models of
+    /// this node.
+    fn state_of_earlier_models(
+        &self,
+        raft: &RecoveredLog,
+        snapshot: &State,
+    ) -> anyhow::Result<Option<State>> {
+        let own = self.schema.schema_id;
+        let disk = &**self.disk;
+        let models = models_of(snapshot, raft, own);
+        former::forget_others(disk, &models)?;
+        if models.iter().all(|schema_id| [own, Digest::default()].contains(schema_id)) {
+            return Ok(None);
+        }
+        let state = match replay(snapshot.clone(), &raft.entries, self.schema) {
+            Ok(state) => state,
+            // The last entries of a member's log may not be committed, so an error in them must not
+            // prevent the start.
+            Err(error) => {
+                tracing::error!(
+                    "could not read the stored data to convert them to the new models: {error:#}"
+                );
+                return Ok(None);
+            }
+        };
+        Ok(Some(state).filter(|state| state.schema_id != own && state.revision != Revision(0)))
+    }
+
+    fn convert(&self, state: &State, initial: Option<&Edit>) -> anyhow::Result<Conversion> {
+        let from = state.shared_models(self.schema);
+        let of = state.running.digest(&from);
+        let (source, revision) = data_to_convert(state);
+        // A backup does not contain the layout.
+        let earlier = match source.layout() {
+            None => self.earlier_data(&self.first_line(revision, source.digest(&from)))?,
+            Some(_) => None,
+        };
+        let fits = [source, &state.running].into_iter().all(|it| self.all_fits(state, it));
+        if earlier.is_none() && self.settings.data_converter.is_none() && fits {
+            tracing::info!("the models have changed, the stored configuration fits them");
+            return Ok(Conversion { of, data: None });
+        }
+        let converted = self.converted_views(state, earlier, initial);
+        let comment = self.save(state, &converted)?;
+        Ok(Conversion { of, data: Some((converted.running, comment)) })
+    }
+
+    /// Saves everything that the conversion leaves out. Returns the comment for the history.
+    fn save(&self, state: &State, converted: &ConvertedViews) -> anyhow::Result<String> {
+        let ConvertedViews { running, misfits, method, stored } = converted;
+        let (disk, from, (source, _)) =
+            (&**self.disk, state.shared_models(self.schema), data_to_convert(state));
+        let bytes =
+            self.encoded_bytes(&running.shared) + LocalDifference::of(running, self.schema).bytes();
+        anyhow::ensure!(
+            bytes <= DATA_BYTES_MAX,
+            "the configuration of all members has {bytes} bytes, but the limit for a conversion is {DATA_BYTES_MAX}: \
+             start with the modules that were used last, and delete some data"
+        );
+        let for_log = u64::try_from(bytes)?.saturating_add(LOG_ROOM_BYTES);
+        let missing = for_log.saturating_sub(disk.free_bytes()?);
+        anyhow::ensure!(
+            Reserve::make_room(disk, for_log)?,
+            "disk full: there is no space for the configuration under these YANG modules. Free {} \
+             KiB and start again, or start with the modules that were used last",
+            (missing >> 10).saturating_add(1)
+        );
+        let revision = state.revision;
+        let left = running.digest(self.schema);
+        let former = format!("{FORMER}{revision}-{}.xml", short(state.schema_id));
+        let next = Revision(revision.0.saturating_add(1));
+        let text = backup(&self.first_line(next, left), stored);
+        // If earlier data are restored, the current data are only a converted form of them, perhaps
+        // without some parts. Do not save the current data: if they were restored later, nobody
+        // would notice that parts are missing.
+        let has_former = matches!(method, Method::Restored(_))
+            || write(disk, &former, &text, FORMER_FILES, for_log)?;
+        // Nobody knows what a program leaves out.
+        anyhow::ensure!(
+            has_former || !matches!(method, Method::Program),
+            "disk full: there is no space to save the configuration from before the conversion. \
+             Free {} KiB and start again, or start with the modules that were used last",
+            (text.len() >> 10).saturating_add(1)
+        );
+        let mut comment = format!("models changed: {method}");
+        if state.confirmed.is_some() {
+            comment.push_str(", without the commit that was not confirmed yet");
+        }
+        if let Some(first) = misfits.first() {
+            let (parts, file) = (misfits.len(), set_aside_file(revision.0));
+            let (path, reason) = (&first.path, &first.reason);
+            let text = [first_line_for(source, &from).as_bytes(), &set_aside(misfits)].concat();
+            let kept = FileSeries { prefix: SET_ASIDE, max: SET_ASIDE_FILES_MAX };
+            let is_saved = write(disk, &file, &text, kept, for_log)?;
+            if !is_saved && has_former {
+                // The status names this file, and there is always space for a few bytes.
+                let head = first_line_for(source, &from);
+                let text = format!("{head}<!-- disk full: the parts are only in {former} -->\n");
+                write(disk, &file, text.as_bytes(), kept, 0)?;
+            }
+            let file = if is_saved { file } else { former };
+            anyhow::ensure!(
+                has_former || is_saved,
+                "disk full: {parts} parts of the stored configuration do not fit the YANG modules, \
+                 and there is no space to save them. Free {} KiB and start again, or start with \
+                 the modules that were used last. The first part is {path}: {reason}",
+                (text.len() >> 10).saturating_add(1)
+            );
+            tracing::error!(
+                file,
+                parts,
+                path,
+                reason,
+                "parts of the stored configuration do not fit the models, and were saved to a file"
+            );
+            comment.push_str(&format!("; {parts} parts that do not fit are in {file}"));
+        }
+        Ok(comment)
+    }
+
+    /// Keeps the stored access rules, even if all other data are replaced. If parts of them do not fit,
+    /// users could have more rights than before, so only recovery sessions are served.
+    fn with_access_rules(
+        &self,
+        mut fitted: FittedConfiguration,
+        state: &State,
+    ) -> FittedConfiguration {
+        let (schema, nothing) = (&**self.schema, Tree::empty(fitted.tree.seed));
+        if !state.has_access_control() {
+            return FittedConfiguration { tree: without_rules(schema, &fitted.tree), ..fitted };
+        }
+        let is_in_rules = |misfit: &Misfit| misfit.path.starts_with(&format!("/{ACCESS_CONTROL}:"));
+        let (from, stored) = (state.shared_models(self.schema), &data_to_convert(state).0.shared);
+        let mut is_damaged = fitted.misfits.iter().any(is_in_rules);
+        if !is_damaged && !has_rules(schema, &fitted.tree) {
+            let rules = with_rules_of(&from, &nothing, stored);
+            let read = self
+                .read(&write_document(&from, &rules), &Initial { is_given: false, tree: nothing });
+            is_damaged = read.as_ref().map_or(true, |rules| rules.misfits.iter().any(is_in_rules));
+            if let Ok(rules) = read {
+                fitted.tree = with_rules_of(schema, &fitted.tree, &rules.tree);
+                fitted.misfits.extend(rules.misfits.into_iter().filter(is_in_rules));
+            }
+        }
+        is_damaged |= self.loses_denial(&from, stored);
+        if is_damaged
+            && let Some(closed) = closed_for_repair(schema, &fitted.tree, Nacm::of(&from, stored))
+        {
+            tracing::error!(
+                "access rules do not fit the models, so only root is served, on the local socket: \
+                 repair /nacm there, and delete its rule-list {NEEDS_REPAIR}"
+            );
+            fitted.tree = closed;
+        }
+        fitted
+    }
+
+    fn loses_denial(&self, from: &Schema, stored: &Tree) -> bool {
+        Nacm::of(from, stored).is_some_and(|nacm| denies_renamed_module(nacm, self.schema))
+    }
+
+    /// Returns whether the data fit the models without any change.
+    fn fits(&self, from: &Schema, tree: &Tree) -> bool {
+        !self.loses_denial(from, tree)
+            && renumbered(tree, from, self.schema).is_ok_and(|tree| {
+                misfits(self.schema, &tree).is_empty()
+                    && !PasswordLeafs::of(self.schema).are_in(&tree.root)
+            })
+    }
+
+    /// Returns the first line of a file with earlier data. It names the revision that replaced them.
+    fn first_line(&self, revision: Revision, digest: Digest) -> String {
+        let lineage = self.lineage.0;
+        format!("<!-- replaced by revision {revision} of {lineage:032x}, digest {digest} -->")
+    }
+
+    /// Returns the data that this node had when it last used these models, if the data to convert
+    /// are still those that replaced them. In that case, their file begins with `first_line`.
+    fn earlier_data(&self, first_line: &str) -> anyhow::Result<Option<(String, Vec<u8>)>> {
+        let suffix = format!("-{}.xml", short(self.schema.schema_id));
+        let mut files = kept_files(&**self.disk, FORMER)?;
+        files.retain(|file| file.ends_with(&suffix));
+        for file in files.iter().rev() {
+            let length = usize::try_from(self.disk.size(file)?)?;
+            match self.disk.read(file, 0, length) {
+                Ok(text) => {
+                    if let Some(content) = content_of_backup(&text, first_line) {
+                        return Ok(Some((file.clone(), content.to_vec())));
+                    }
+                }
+                // It may be a backup that is not needed.
+                Err(error) => tracing::error!(file, %error, "could not read this backup"),
+            }
+        }
+        if let Some(file) = files.last() {
+            tracing::warn!(
+                file,
+                "not restoring the backup of configuration data for these YANG modules: the file \
+                 is damaged, or the configuration has been changed since then"
+            );
+        }
+        Ok(None)
+    }
+
+    /// Returns the configuration to serve. `earlier` is the file with the data that this node had under
+    /// these models, if they can be restored.
+    fn converted(
+        &self,
+        earlier: Option<(String, Vec<u8>)>,
+        stored: &[u8],
+        initial: &Initial,
+    ) -> (FittedConfiguration, Method) {
+        if let Some((file, text)) = earlier {
+            match self.read(&text, initial) {
+                Ok(fitted) => return (fitted, Method::Restored(file)),
+                Err(reason) => tracing::error!(file, reason, "could not restore this backup"),
+            }
+        }
+        match self.run_converter(stored, initial) {
+            Some(fitted) => (fitted, Method::Program),
+            None => (self.read_or_replace(stored, initial), Method::Fitted),
+        }
+    }
+
+    /// Lets the operator's program convert the stored configuration. Returns `None` if there is no
+    /// such program, or if its result cannot be used.
+    fn run_converter(&self, stored: &[u8], initial: &Initial) -> Option<FittedConfiguration> {
+        let program = self.settings.data_converter.as_ref()?;
+        let time = Duration::from_secs(self.settings.data_converter_timeout_s);
+        let bounds = Bounds { time, bytes: CONVERTED_BYTES_MAX };
+        Supervisor::from_environment().starts_later(time);
+        let converted = convert(Command::new(program), stored.to_vec(), bounds);
+        let fitted = converted.map_err(|error| format!("{error:#}")).and_then(|text| {
+            match self.read(&text, initial) {
+                Ok(fitted) if !fitted.has_data => Err("its output contains no data".to_owned()),
+                read => read.map_err(|reason| format!("cannot use its output: {reason}")),
+            }
+        });
+        fitted
+            .inspect_err(|error| {
+                let program = program.display();
+                tracing::error!(
+                    "the data converter {program} failed, using the data without conversion: \
+                     {error}"
+                );
+            })
+            .ok()
+    }
+
+    /// Returns the initial configuration if it is valid. It is served as a whole or not at all, but its
+    /// access rules never replace the stored ones.
+    fn valid_initial(&self, initial: Option<&Edit>, before: &Tree) -> Initial {
+        let nothing = Tree::empty(before.seed);
+        let fitted = initial.and_then(|edit| self.fit(edit, &nothing).ok());
+        let valid = fitted.filter(|fitted| fitted.misfits.is_empty());
+        Initial {
+            is_given: valid.is_some(),
+            tree: valid.map_or(nothing, |fitted| without_rules(self.schema, &fitted.tree)),
+        }
+    }
+
+    /// Reads a configuration, and returns the part of it that can be served.
+    ///
+    /// # Errors
+    /// Returns the reason why no part of it can be served. Without an initial configuration, an
+    /// empty one is served then.
+    fn read(&self, text: &[u8], initial: &Initial) -> Result<FittedConfiguration, String> {
+        let (mut edit, mut misfits) =
+            read_fitting(text, self.schema).map_err(|error| error.to_string())?;
+        let count = PasswordLeafs::of(self.schema).hash_stored(&mut edit, &PasswordHash::text_of);
+        if count > 0 {
+            tracing::warn!(
+                count,
+                "could not hash stored passwords: they are keys, empty or too long"
+            );
+        }
+        let fitted = self.fit(&edit, &initial.tree)?;
+        misfits.extend(fitted.misfits);
+        match misfits.first() {
+            Some(Misfit { path, reason, .. }) if !fitted.has_data && initial.is_given => {
+                Err(format!("no part of it fits the YANG modules. {path}: {reason}"))
+            }
+            _ => Ok(FittedConfiguration { misfits, ..fitted }),
+        }
+    }
+
+    /// Does the same, but returns the initial configuration if no part can be served.
+    fn read_or_replace(&self, text: &[u8], initial: &Initial) -> FittedConfiguration {
+        self.read(text, initial).unwrap_or_else(|reason| {
+            if initial.is_given {
+                tracing::error!(
+                    reason,
+                    "could not use the stored configuration, serving the initial configuration"
+                );
+            } else {
+                tracing::error!(
+                    reason,
+                    "could not use the stored configuration, and there is no valid initial \
+                     configuration: running is empty"
+                );
+            }
+            let (path, namespace) = ("/".to_owned(), String::new());
+            let xml = String::from_utf8_lossy(text).into_owned();
+            let misfits = vec![Misfit { path, reason, namespace, prefixes: Vec::new(), xml }];
+            FittedConfiguration { tree: initial.tree.clone(), misfits, has_data: false }
+        })
+    }
+
+    /// Returns the number of bytes that the configuration needs in the log.
+    fn encoded_bytes(&self, tree: &Tree) -> usize {
+        let mut bytes: usize = 0;
+        let mut count = |chunk: &[u8]| bytes = bytes.saturating_add(chunk.len());
+        encode_tree(tree, &**self.schema, &mut count);
+        bytes
+    }
+
+    /// Splits a configuration into the valid part and the parts that do not fit. If the models
+    /// require a node in every configuration and `initial` does not have it either, the valid part
+    /// lacks that node.
+    fn fit(&self, edit: &Edit, initial: &Tree) -> Result<FittedConfiguration, String> {
+        let all = tree_of(self.schema, initial.seed, edit).map_err(|fault| fault.message)?;
+        // No clients are served yet, so this may take long.
+        let steps = Steps::only(FITTING_STEPS_MAX);
+        let ValidPart { tree, removed, lacking } = valid_part(self.schema, &all, initial, &steps)?;
+        let bytes = self.encoded_bytes(&tree);
+        if bytes > DATA_BYTES_MAX {
+            return Err(format!(
+                "the configuration has {bytes} bytes, but the limit for a conversion is \
+                 {DATA_BYTES_MAX}"
+            ));
+        }
+        let misfit = |path: Option<&InstancePath>, reason, xml| {
+            // A top-level element declares its namespace itself.
+            let steps = path.map_or(&[][..], |path| &path.0);
+            let nested = steps.get(1..).and_then(<[_]>::last);
+            let namespace =
+                nested.map(|step| self.schema.module_of(step.node).namespace.to_string());
+            Misfit {
+                path: path.map_or("/".to_owned(), |path| path_text::print(self.schema, path)),
+                reason,
+                namespace: namespace.unwrap_or_default(),
+                prefixes: Vec::new(),
+                xml,
+            }
+        };
+        let removed = removed.into_iter().map(|Removed { path, reason, part }| {
+            let path = instance_path(self.schema, &path, &[&all, initial]);
+            let xml = print_all(self.schema, &part);
+            misfit(Some(&path), reason, String::from_utf8_lossy(&xml).into_owned())
+        });
+        let lacking = lacking
+            .into_iter()
+            .map(|fault| misfit(fault.path.as_ref(), fault.message.clone(), String::new()));
+        // The required nodes of the initial configuration are in the tree in any case.
+        let (nothing, steps) = (Tree::empty(initial.seed), Steps::only(FITTING_STEPS_MAX));
+        let required = valid_part(self.schema, &nothing, initial, &steps);
+        let has_data =
+            !required.is_ok_and(|required| required.tree == without_rules(self.schema, &tree));
+        Ok(FittedConfiguration { tree, misfits: removed.chain(lacking).collect(), has_data })
+    }
+}
+
+/// Writes a file, and deletes the oldest files with the same prefix. On a full disk it uses the
+/// reserve. It writes no file if the log would have less than `for_log` bytes then. Returns whether
+/// it has written the file.
+fn write(
+    disk: &dyn Disk,
+    file: &str,
+    text: &[u8],
+    kept: FileSeries,
+    for_log: u64,
+) -> anyhow::Result<bool> {
+    // An earlier start may have saved it.
+    if disk.size(file).is_ok_and(|bytes| usize::try_from(bytes).is_ok_and(|it| it == text.len()))
+        && disk.read(file, 0, text.len())? == text
+    {
+        return Ok(true);
+    }
+    let needed = u64::try_from(text.len())?.saturating_add(for_log);
+    let has_room = Reserve::make_room(disk, needed)?;
+    let written = has_room.then(|| replace_file(disk, file, text));
+    let is_full = |error: &DiskError| error.is_no_space();
+    if written.as_ref().is_none_or(|written| written.as_ref().is_err_and(is_full)) {
+        tracing::error!(
+            file,
+            "disk full: could not save this backup of the configuration from before the change of \
+             the YANG modules"
+        );
+        return Ok(false);
+    }
+    written.transpose()?;
+    tracing::warn!(
+        file,
+        "saved a backup of configuration data before the change of the YANG modules"
+    );
+    delete_oldest(disk, kept, file)?;
+    Ok(true)
+}
+
+/// Returns the data to convert, and their revision. A pending confirmed commit is rolled back unless it
+/// is confirmed, so its base is converted.
+fn data_to_convert(state: &State) -> (&Running, Revision) {
+    match &state.confirmed {
+        Some(pending) => (&pending.base, pending.base_revision),
+        None => (&state.running, state.revision),
+    }
+}
+
+/// Returns whether the directory contains a configuration.
+pub(in crate::daemon) fn has_data(raft: &RecoveredLog, snapshot: &State) -> bool {
+    let is_decision =
+        |data: &[u8]| matches!(Entry::decode(data), Ok(Entry { body: Body::Decision(_), .. }));
+    snapshot.revision != Revision(0) || raft.entries.iter().any(|entry| is_decision(&entry.data))
+}
+
+/// Returns the models that are needed to read the data in the directory.
+fn models_of(snapshot: &State, raft: &RecoveredLog, own: Digest) -> Vec<Digest> {
+    let in_log = raft.entries.iter().filter_map(|entry| {
+        let Body::Schema { schema_id, .. } = Entry::decode(&entry.data).ok()?.body else {
+            return None;
+        };
+        Some(schema_id)
+    });
+    in_log.chain([own, snapshot.schema_id]).collect()
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,84 @@
+//! Converts the view of each member by itself, and divides the results into shared and node-local data.
+
+use super::{FittedConfiguration, Method, ModelChange, data_to_convert};
+use crate::datastore::edit::Edit;
+use crate::datastore::layout::Layout;
+use crate::datastore::running::Running;
+use crate::document::payload::Misfit;
+use crate::document::write_document;
+use crate::replication::models::all_renumbered;
+use crate::replication::state::State;
+use crate::yang::tree::Tree;
+use smol_str::SmolStr;
+
+/// The configuration of all members in the form for the models of this node.
+pub(super) struct ConvertedViews {
+    pub(super) running: Running,
+    pub(super) misfits: Vec<Misfit>,
+    pub(super) method: Method,
+    /// The data before the conversion: a whole view, and then the node-local data of the other members.
+    pub(super) stored: Vec<u8>,
+}
+
+impl ModelChange<'_> {
+    /// Returns whether the layout and all views fit the models without any change.
+    pub(super) fn all_fits(&self, state: &State, running: &Running) -> bool {
+        let from = state.models(self.schema);
+        let keeps_layout = || {
+            let renumbered = all_renumbered(running, from, self.schema);
+            renumbered.is_ok_and(|it| {
+                it.layout().is_none_or(|layout| layout.fault(self.schema).is_none())
+            })
+        };
+        let names = running.view_names(&state.member_names());
+        (running.layout().is_none() || keeps_layout())
+            && names.iter().all(|name| self.fits(from, &running.view(name)))
+    }
+
+    /// Converts all views. The shared data are taken from the first one, which was valid. `earlier` is the
+    /// file with the data that this node had under these models, if they can be restored.
+    pub(super) fn converted_views(
+        &self,
+        state: &State,
+        mut earlier: Option<(String, Vec<u8>)>,
+        initial: Option<&Edit>,
+    ) -> ConvertedViews {
+        let (from, (source, _)) = (state.shared_models(self.schema), data_to_convert(state));
+        let initial = self.valid_initial(initial, &source.shared);
+        let (mut views, mut method) = (Vec::<(SmolStr, Tree)>::new(), Method::Fitted);
+        let (mut stored, mut all_misfits, mut common) = (Vec::new(), Vec::new(), Vec::new());
+        for name in source.view_names(&state.member_names()) {
+            let document = write_document(&from, &source.view(&name));
+            let (fitted, used) = self.converted(earlier.take(), &document, &initial);
+            let FittedConfiguration { tree, mut misfits, .. } =
+                self.with_access_rules(fitted, state);
+            let heading =
+                if name.is_empty() { String::new() } else { format!("<!-- member {name} -->\n") };
+            if views.is_empty() {
+                (stored, method) = ([heading.into_bytes(), document].concat(), used);
+                common.clone_from(&misfits);
+            } else {
+                stored.extend(
+                    [heading.into_bytes(), write_document(&from, &source.local(&name))].concat(),
+                );
+                // A part that is in every view is saved once.
+                misfits.retain(|misfit| !common.contains(misfit));
+            }
+            if !name.is_empty() {
+                misfits
+                    .iter_mut()
+                    .for_each(|it| it.reason += &format!(" (in the view of member {name})"));
+            }
+            all_misfits.extend(misfits);
+            views.push((name, tree));
+        }
+        let first = views.first().map_or(&initial.tree, |(_, view)| view);
+        let running = match source.layout() {
+            Some(layout) => {
+                Running::of_views(Layout::fitted(self.schema, layout.paths()), first, &views)
+            }
+            None => first.clone().into(),
+        };
+        ConvertedViews { running, misfits: all_misfits, method, stored }
+    }
+}

@@ -1,0 +1,107 @@
+//! Keeps the texts of the models in the data directory.
+//!
+//! The log and the snapshots contain names of modules and nodes, and values in the form of their
+//! types. To read them, a node needs the models that they were written under, even if a new image
+//! has replaced the model files. Therefore each start saves the texts of its models beside the
+//! data, and a later start with other models reads the data with them.
+
+use crate::base::ids::Digest;
+use crate::storage::{Disk, DiskError, Reserve, replace_file};
+use crate::yang::libyang::ModelTexts;
+use crate::yang::schema::Schema;
+use std::sync::Arc;
+
+const PREFIX: &str = "models-";
+
+fn file_of(schema_id: Digest) -> String {
+    format!("{PREFIX}{schema_id}")
+}
+
+/// Returns whether this is the name of a complete file with models.
+pub(in crate::daemon) fn is_file(name: &str) -> bool {
+    name.starts_with(PREFIX) && !name.ends_with(".tmp")
+}
+
+/// Saves the texts of these models before any data are written under them, and loads the earlier
+/// models that are needed to read the data. On a full disk it uses the reserve.
+pub(in crate::daemon) fn save_and_load(disk: &dyn Disk, schema: &Schema) -> anyhow::Result<()> {
+    schema.set_earlier_models(load(disk, schema.schema_id)?);
+    save_texts_with(disk, schema, replace_file_with_reserve)
+}
+
+/// Saves the texts, unless they exist already and are not damaged. On a full disk it saves nothing;
+/// call it again when there is space.
+pub(in crate::daemon) fn save_texts(disk: &dyn Disk, schema: &Schema) -> anyhow::Result<()> {
+    save_texts_with(disk, schema, replace_file)
+}
+
+/// Writes a file. On a full disk it uses the reserve, if at least as much space as the file needs
+/// remains for the log.
+pub(in crate::daemon) fn replace_file_with_reserve(
+    disk: &dyn Disk,
+    file: &str,
+    text: &[u8],
+) -> Result<(), DiskError> {
+    let has_room = || -> Result<bool, DiskError> {
+        Reserve::release(disk)?;
+        Ok(usize::try_from(disk.free_bytes()? / 2).is_ok_and(|half| half > text.len()))
+    };
+    match replace_file(disk, file, text) {
+        Err(error) if error.is_no_space() && has_room()? => replace_file(disk, file, text),
+        written => written,
+    }
+}
+
+fn save_texts_with(
+    disk: &dyn Disk,
+    schema: &Schema,
+    write: impl Fn(&dyn Disk, &str, &[u8]) -> Result<(), DiskError>,
+) -> anyhow::Result<()> {
+    let file = file_of(schema.schema_id);
+    let texts = serde_json::to_vec(&ModelTexts::of(schema))?;
+    let exists = disk.list()?.contains(&file);
+    if exists && disk.read(&file, 0, usize::try_from(disk.size(&file)?)?)? == texts {
+        return Ok(());
+    }
+    match write(disk, &file, &texts) {
+        Err(error) if error.is_no_space() => {
+            tracing::error!(
+                "disk full: could not save the models. A later start with other models may not be \
+                 able to read the data"
+            );
+            Ok(())
+        }
+        done => Ok(done?),
+    }
+}
+
+/// Loads the saved models, except the models `own` of this node.
+pub(in crate::daemon) fn load(disk: &dyn Disk, own: Digest) -> anyhow::Result<Vec<Arc<Schema>>> {
+    let mut earlier = Vec::new();
+    for file in disk.list()? {
+        if !is_file(&file) || file == file_of(own) {
+            continue;
+        }
+        let length = usize::try_from(disk.size(&file)?)?;
+        let read = || -> anyhow::Result<Schema> {
+            let texts: ModelTexts = serde_json::from_slice(&disk.read(&file, 0, length)?)?;
+            Ok(texts.compile()?)
+        };
+        match read() {
+            Ok(schema) => earlier.push(Arc::new(schema)),
+            Err(error) => tracing::error!(file, "could not read earlier models: {error:#}"),
+        }
+    }
+    Ok(earlier)
+}
+
+/// Deletes the texts of models that are no longer needed to read the data.
+pub(in crate::daemon) fn forget_others(disk: &dyn Disk, needed: &[Digest]) -> anyhow::Result<()> {
+    let needed: Vec<String> = needed.iter().copied().map(file_of).collect();
+    for file in disk.list()?.iter().filter(|file| file.starts_with(PREFIX)) {
+        if !needed.contains(file) {
+            disk.remove(file)?;
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,8 @@
+//! Converts stored data that were written in an earlier format, or under other models.
+
+pub(super) mod conversion;
+pub(super) mod converter;
+pub(super) mod directory;
+pub(super) mod former;
+pub(crate) mod misfits;
+pub(super) mod set_aside;

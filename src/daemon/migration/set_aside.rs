@@ -1,0 +1,95 @@
+//! The files with the parts of a configuration that did not fit new models.
+
+use crate::base::ids::Digest;
+use crate::daemon::kept_files::kept_files;
+use crate::datastore::running::Running;
+use crate::document::Misfit;
+use crate::storage::{Disk, DiskError};
+use crate::yang::schema::Schema;
+use std::sync::Arc;
+
+/// The beginning of their names.
+pub(in crate::daemon) const SET_ASIDE: &str = "set-aside-";
+
+/// Returns the name of the file for the configuration with this revision.
+pub(in crate::daemon) fn set_aside_file(revision: u64) -> String {
+    format!("{SET_ASIDE}{revision}.xml")
+}
+
+/// Returns the first line of a file with parts of these data. It identifies the data.
+pub(in crate::daemon) fn first_line_for(data: &Running, models: &Schema) -> String {
+    let (digest, models_id) = (data.digest(models), short(models.schema_id));
+    format!("<!-- parts of the data with the digest {digest}, models {models_id} -->\n")
+}
+
+/// Deletes the files with parts of these data, because the complete data are served again: the
+/// earlier models have returned, or the result under other models was never committed.
+pub(in crate::daemon) fn forget_served_again(
+    disk: Arc<dyn Disk>,
+    data: Running,
+    models: Arc<Schema>,
+) {
+    let forget = move || {
+        if let Err(error) = forget_set_aside(&*disk, &data, &models) {
+            tracing::error!(
+                %error,
+                "could not delete a file that is no longer needed, because the configuration \
+                 contains its data again. The next start tries again"
+            );
+        }
+    };
+    // A large configuration takes long. If there is no thread, the next start tries again.
+    if let Err(error) = std::thread::Builder::new().name("set-aside".to_owned()).spawn(forget) {
+        tracing::error!(
+            %error,
+            "could not start a thread to delete files that are no longer needed. The next start \
+             tries again"
+        );
+    }
+}
+
+pub(in crate::daemon) fn forget_set_aside(
+    disk: &dyn Disk,
+    data: &Running,
+    models: &Schema,
+) -> Result<(), DiskError> {
+    let head = first_line_for(data, models);
+    for file in set_aside_files(disk) {
+        let length = usize::try_from(disk.size(&file)?).unwrap_or(usize::MAX).min(head.len());
+        if disk.read(&file, 0, length)? == head.as_bytes() {
+            disk.remove(&file)?;
+        }
+    }
+    Ok(())
+}
+
+/// Returns the files with parts of the configuration that did not fit the models.
+pub(in crate::daemon) fn set_aside_files(disk: &dyn Disk) -> Vec<String> {
+    kept_files(disk, SET_ASIDE).unwrap_or_default()
+}
+
+/// Returns the beginning of a digest. It is long enough to identify the models.
+pub(in crate::daemon) fn short(schema_id: Digest) -> String {
+    schema_id.to_string().chars().take(16).collect()
+}
+
+/// Returns the content of a file with the parts that did not fit, and their paths.
+pub(in crate::daemon) fn set_aside(misfits: &[Misfit]) -> Vec<u8> {
+    let mut text = Vec::new();
+    let mut writer = crate::xml::Writer::new(&mut text);
+    writer.start("set-aside");
+    for Misfit { path, reason, namespace, prefixes, xml } in misfits {
+        writer.text("\n").start("part").attribute("path", path).attribute("reason", reason);
+        if !namespace.is_empty() {
+            writer.default_namespace(namespace);
+        }
+        for (prefix, namespace) in prefixes {
+            writer.declare(prefix, namespace);
+        }
+        writer.content().extend_from_slice(xml.as_bytes());
+        writer.end("part");
+    }
+    writer.text("\n").end("set-aside");
+    text.push(b'\n');
+    text
+}

@@ -1,0 +1,79 @@
+//! Deletes everything that an agent has stored in its data directory.
+
+use super::next_start;
+use crate::agent::effects::NextStart;
+use crate::io::disk::RealDisk;
+use crate::storage::{Disk, Reserve};
+use std::path::Path;
+
+/// The beginnings of the names of the agent's files. Other files are not ours to delete.
+const OWN_FILES: &[&str] = &[
+    "capabilities",
+    "committed",
+    "discarded-",
+    "diverged-",
+    "events-",
+    "former-",
+    "identity",
+    "introduction",
+    "joined-with",
+    "log-",
+    "member.pem",
+    "models-",
+    "provisional",
+    "rejoin",
+    "reserve",
+    "set-aside-",
+    "snapshot-",
+    "spare",
+    "ssh_host_key",
+    "tried-models",
+];
+
+/// Deletes the data of a node that does not run. Returns the files that are left.
+///
+/// # Errors
+/// If the directory is in use, or if the disk fails.
+pub(crate) fn reset(directory: &Path) -> anyhow::Result<Vec<String>> {
+    let disk = RealDisk::open(directory)?;
+    Reserve::release(&disk)?;
+    next_start::write(&disk, &NextStart::FactoryReset)?;
+    erase(&disk)
+}
+
+/// Deletes the data if an earlier process has promised that.
+pub(in crate::daemon) fn complete(directory: &Path) -> anyhow::Result<()> {
+    if !directory.join(next_start::FILE).exists() {
+        return Ok(());
+    }
+    let disk = RealDisk::open(directory)?;
+    if next_start::read(&disk)? == Some(NextStart::FactoryReset) {
+        let left = erase(&disk)?.join(" ");
+        tracing::warn!(left, "factory reset: deleted all files of the agent in the data directory");
+    }
+    Ok(())
+}
+
+fn erase(disk: &dyn Disk) -> anyhow::Result<Vec<String>> {
+    for file in disk.list()?.iter().filter(|file| is_own(file)) {
+        disk.remove(file)?;
+    }
+    disk.sync_directory()?;
+    next_start::forget(disk)?;
+    Ok(disk.list()?)
+}
+
+fn is_own(file: &str) -> bool {
+    let file = file.strip_suffix(".tmp").unwrap_or(file);
+    OWN_FILES.iter().any(|own| match file.strip_prefix(own) {
+        Some(rest) if own.ends_with('-') => {
+            // Numbers or digests follow. Except in the names of XML files, they have a fixed length.
+            let (numbers, digits_min) = rest.strip_suffix(".xml").map_or((rest, 16), |it| (it, 1));
+            numbers
+                .split('-')
+                .all(|it| it.len() >= digits_min && it.bytes().all(|it| it.is_ascii_hexdigit()))
+        }
+        Some(rest) => rest.is_empty(),
+        None => false,
+    })
+}

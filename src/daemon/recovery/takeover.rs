@@ -1,0 +1,251 @@
+//! Begins a new lineage with one member: after a takeover in the data directory of the survivor, and
+//! after a restore in an empty one (PROTOCOL T5).
+
+use super::next_start;
+use crate::agent::effects::NextStart;
+use crate::agent::input::SnapshotContent;
+use crate::agent::replay::replay;
+use crate::agent::takeover::first_snapshot;
+use crate::base::advice::superseded;
+use crate::base::ids::{Boot, Lineage, Revision};
+use crate::base::rules::Rules;
+use crate::daemon::configuration::Settings;
+use crate::daemon::engine::EngineError;
+use crate::daemon::migration::directory;
+use crate::daemon::migration::former;
+use crate::daemon::startup::member::name_of;
+use crate::daemon::startup::models;
+use crate::daemon::startup::replay::recovered_state;
+use crate::daemon::startup::start::datastores;
+use crate::daemon::startup::trial;
+use crate::daemon::startup::trial::Remember;
+use crate::io::disk::RealDisk;
+use crate::io::disk::read_only::ReadOnlyDisk;
+use crate::io::peer::authority::MemberKey;
+use crate::io::peer::{read_credentials, write_credentials};
+use crate::io::snapshots::{make_room, write_snapshot};
+use crate::io::{clock, random};
+use crate::raft::{RecoveredLog, SnapshotMeta};
+use crate::replication::state::State;
+use crate::replication::takeover::Takeover;
+use crate::storage::{
+    Disk, LogOptions, MemberIdentity, erase, recover, snapshot_index, verify, verify_snapshot,
+};
+use crate::yang::schema::Schema;
+use anyhow::Context;
+use std::os::unix::fs::{MetadataExt, lchown};
+use std::path::Path;
+use std::sync::Arc;
+
+/// Completes a takeover of this node.
+///
+/// # Errors
+/// If the disk fails. Then the next start tries again.
+pub(in crate::daemon) fn complete(disk: &Arc<dyn Disk>, schema: &Schema) -> anyhow::Result<()> {
+    match next_start::read(&**disk)? {
+        Some(NextStart::TakeOver(takeover)) => {
+            take_over(disk, schema, &takeover).context("cannot complete the takeover")
+        }
+        Some(NextStart::Superseded { .. } | NextStart::FactoryReset) | None => Ok(()),
+    }
+}
+
+/// Fails if another member has ended the lineage of this identity.
+pub(in crate::daemon) fn ensure_current(
+    disk: &dyn Disk,
+    identity: &MemberIdentity,
+) -> anyhow::Result<()> {
+    match next_start::read(disk)? {
+        Some(NextStart::Superseded { lineage, by, address }) if lineage == identity.lineage => {
+            Err(EngineError::Removed(superseded(&by, &address)).into())
+        }
+        Some(_) | None => Ok(next_start::forget(disk)?),
+    }
+}
+
+/// Each step can be repeated after a crash. Nobody is served before the last one.
+fn take_over(disk: &Arc<dyn Disk>, schema: &Schema, takeover: &Takeover) -> anyhow::Result<()> {
+    let former = MemberIdentity::read(&**disk)?.context("the file identity is missing")?;
+    let log = recover(Arc::clone(disk), LogOptions::default())?.raft;
+    let state = recovered_state(disk, &log, schema, &former)?;
+    let first = first_snapshot(takeover, state, &log, schema, Rules::default()).or_else(|why| {
+        next_start::forget(&**disk)?;
+        anyhow::bail!("{why}. Nothing was changed, and the next start is an ordinary one")
+    })?;
+    let identity = MemberIdentity { lineage: new_lineage()?, ..former };
+    let authority =
+        &first.state.cluster_identity.as_ref().context("the log names no cluster")?.authority;
+    let credentials = read_credentials(&**disk)?.context("the file member.pem is missing")?;
+    let credentials = credentials.taken_over(authority, &name_of(&identity))?;
+    write_first(disk, &first, schema)?;
+    write_credentials(&**disk, &credentials)?;
+    identity.write(&**disk)?;
+    next_start::forget(&**disk)?;
+    tracing::warn!(
+        revision = first.state.revision.0,
+        user = &*takeover.user,
+        "takeover: this node is now the only member of its cluster"
+    );
+    Ok(())
+}
+
+/// The result of `restore`.
+pub(crate) struct RestoredNode {
+    pub(crate) name: String,
+    pub(crate) revision: Revision,
+    /// The revision whose content was restored, if the later ones were not confirmed.
+    pub(crate) before_unconfirmed: Option<Revision>,
+}
+
+/// Fills the empty data directory in the settings from a backup, or from another data directory.
+///
+/// # Errors
+/// If the source cannot be read, or the directory belongs to a node. After any other error, no node
+/// starts with the directory.
+pub(crate) fn restore(source: &Path, settings: &Settings) -> anyhow::Result<RestoredNode> {
+    trial::try_models(settings, Remember::No)?;
+    let schema = models::load(settings, datastores(settings)?)?;
+    let from: Arc<dyn Disk> = Arc::new(ReadOnlyDisk::open(source)?);
+    schema.set_earlier_models(former::load(&*from, schema.schema_id)?);
+    let (former, state, log) = read_source(&from, &schema)?;
+    let last = replay(state.clone(), &log.entries, &schema).map_err(anyhow::Error::msg)?;
+    anyhow::ensure!(last.revision != Revision(0), "{} contains no configuration", source.display());
+    // A member with the name of this node may have node-local data.
+    let name = settings.cluster.name_or_default();
+    let own = last.member_named(&name).or(last.member(former.incarnation));
+    let takeover = Takeover {
+        survivor: own.map_or(former.incarnation, |own| own.incarnation),
+        name: own.map_or_else(|| name.as_str().into(), |own| own.name.clone()),
+        user: Default::default(),
+        at: clock::wall(),
+        comment: format!("restored from a backup of revision {}", last.revision),
+        random: random::number()?,
+    };
+    let first = first_snapshot(&takeover, state, &log, &schema, Rules::default())
+        .map_err(anyhow::Error::msg)?;
+    let counter = own.map_or(0, |own| own.boot.counter).max(former.boot.counter);
+    let boot = Boot { counter, nonce: 0 };
+    let identity =
+        MemberIdentity { lineage: new_lineage()?, incarnation: takeover.survivor, boot, ..former };
+    let written = fill(&settings.data_dir, &identity, &first, &schema);
+    give_to_owner(&settings.data_dir)?;
+    let before_unconfirmed = last.confirmed.as_ref().map(|pending| pending.base_revision);
+    let (name, revision) = (takeover.name.to_string(), first.state.revision);
+    written.map(|()| RestoredNode { name, revision, before_unconfirmed })
+}
+
+/// Returns the identity in the source of a restore, a state, and the log that follows this state.
+fn read_source(
+    from: &Arc<dyn Disk>,
+    schema: &Arc<Schema>,
+) -> anyhow::Result<(MemberIdentity, State, RecoveredLog)> {
+    if let Some(identity) = directory::old_identity(&**from)? {
+        let log = verify(&**from)?.raft;
+        let state = directory::old_state(from, &log, schema, &identity)?;
+        let snapshot = Some(SnapshotMeta { position: log.last(), conf_state: Default::default() });
+        return Ok((identity, state, RecoveredLog { snapshot, entries: Vec::new(), ..log }));
+    }
+    let identity =
+        MemberIdentity::read(&**from)?.context("the directory to restore from has no data")?;
+    let log = verify(&**from)?.raft;
+    Ok((identity, recovered_state(from, &log, schema, &identity)?, log))
+}
+
+fn fill(
+    directory: &Path,
+    identity: &MemberIdentity,
+    first: &SnapshotContent,
+    schema: &Schema,
+) -> anyhow::Result<()> {
+    let disk: Arc<dyn Disk> = Arc::new(RealDisk::open(directory)?);
+    anyhow::ensure!(
+        matches!(MemberIdentity::read(&*disk), Ok(None)),
+        "the data directory {} belongs to a node, or has data: move it away, or empty it with `quorate factory-reset`",
+        directory.display()
+    );
+    next_start::forget(&*disk)?;
+    erase(&*disk)?;
+    former::save_texts(&*disk, first.state.models(schema))?;
+    write_first(&disk, first, schema)?;
+    if let Some(cluster) = &first.state.cluster_identity {
+        write_credentials(
+            &*disk,
+            &MemberKey::generate()?.certified_by(&cluster.authority, &name_of(identity))?,
+        )?;
+    }
+    // Without this file, no node starts with the snapshot.
+    Ok(identity.write(&*disk)?)
+}
+
+/// Writes the snapshot with which a new log begins, and deletes all others.
+pub(in crate::daemon) fn write_first(
+    disk: &Arc<dyn Disk>,
+    first: &SnapshotContent,
+    schema: &Schema,
+) -> anyhow::Result<()> {
+    make_room(&**disk, &first.state, schema)?;
+    write_snapshot(disk, first.meta.clone(), &first.state, schema)?;
+    verify_snapshot(&**disk, first.meta.position.index)?;
+    // The start must not fall back to a snapshot of the former lineage.
+    let is_former =
+        |file: &String| snapshot_index(file).is_some_and(|it| it != first.meta.position.index);
+    disk.list()?.into_iter().filter(is_former).try_for_each(|file| disk.remove(&file))?;
+    Ok(disk.sync_directory()?)
+}
+
+/// Gives the files in a directory to its owner, because root may have written them for the agent.
+fn give_to_owner(directory: &Path) -> anyhow::Result<()> {
+    let Ok(owner) = std::fs::metadata(directory) else { return Ok(()) };
+    for file in std::fs::read_dir(directory)?.filter(|_| rustix::process::geteuid().is_root()) {
+        let file = file?;
+        if file.metadata().is_ok_and(|it| it.is_file() && it.nlink() == 1) {
+            lchown(file.path(), Some(owner.uid()), Some(owner.gid()))?;
+        }
+    }
+    Ok(())
+}
+
+fn new_lineage() -> std::io::Result<Lineage> {
+    random::bytes().map(u128::from_le_bytes).map(Lineage)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::base::ids::{ClusterId, Incarnation, LogIndex, Term};
+    use crate::base::time::WallTime;
+    use crate::raft::{EntryKind, LogEntry, LogWrite};
+    use crate::storage::simulated_disk::SimulatedDisk;
+
+    #[test]
+    fn a_takeover_is_cancelled_if_the_log_cannot_be_applied() {
+        let disk: Arc<dyn Disk> = Arc::new(SimulatedDisk::new());
+        let (survivor, boot) = (Incarnation(1), Boot { counter: 1, nonce: 0 });
+        let identity = MemberIdentity {
+            cluster: ClusterId(1),
+            lineage: Lineage(1),
+            incarnation: survivor,
+            boot,
+            tree_seed: [0; 16],
+        };
+        identity.create(&*disk).unwrap();
+        let mut log = recover(Arc::clone(&disk), LogOptions::default()).unwrap().log;
+        let entry = LogEntry {
+            index: LogIndex(1),
+            term: Term(1),
+            kind: EntryKind::Normal,
+            data: vec![0xff].into(),
+        };
+        log.append(&LogWrite { entries: vec![entry], ..LogWrite::default() }).unwrap();
+        log.flush().unwrap();
+        let (name, user, comment) = Default::default();
+        let takeover = Takeover { survivor, name, user, at: WallTime(0), comment, random: 0 };
+        next_start::write(&*disk, &NextStart::TakeOver(takeover)).unwrap();
+
+        let schema = crate::yang::libyang::compile_for_test(&[]);
+        let error = format!("{:#}", complete(&disk, &schema).unwrap_err());
+        assert!(error.contains("log entry 1") && error.contains("Nothing was changed"), "{error}");
+        complete(&disk, &schema).unwrap();
+        assert_eq!(MemberIdentity::read(&*disk).unwrap(), Some(identity));
+    }
+}

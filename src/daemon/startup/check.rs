@@ -1,0 +1,80 @@
+//! `quorate run --check`: finds out whether a start would succeed. It takes no lock and writes nothing,
+//! so an agent can run or start meanwhile.
+
+use super::trial::{self, Remember};
+use super::{listeners, models, start};
+use crate::daemon::configuration::Settings;
+use crate::daemon::configuration::value::LogLevel;
+use crate::daemon::logging;
+use crate::daemon::migration::former;
+use crate::daemon::migration::misfits::misfits;
+use crate::daemon::recovery::verify::{VerificationReport, verify_disk};
+use crate::datastore::apply::apply_edit;
+use crate::io::disk::read_only::ReadOnlyDisk;
+use crate::storage::{Disk, IDENTITY_FILE};
+use crate::yang::schema::Schema;
+use crate::yang::tree::Tree;
+use anyhow::{anyhow, ensure};
+use std::sync::Arc;
+
+/// How often the data are read. A running agent can replace a file, or write while it is read.
+const ATTEMPTS: usize = 5;
+
+/// Returns all that would keep the agent from starting with its whole configuration.
+///
+/// # Errors
+/// The models do not compile, so nothing else can be checked.
+pub(crate) fn problems(settings: &Settings) -> anyhow::Result<Vec<anyhow::Error>> {
+    logging::start(settings.log)?.set_level(LogLevel::Warn)?;
+    trial::try_models(settings, Remember::No)?;
+    let schema = models::load(settings, start::datastores(settings)?)?;
+    let mut problems = Vec::from_iter(start::check_first_configuration(settings).err());
+    problems.extend(settings.applications.required_in(&schema).err());
+    problems.extend(listeners::check_ssh(settings).err());
+    let is_sound = |it: &anyhow::Result<VerificationReport>| {
+        it.as_ref().is_ok_and(|it| it.findings.is_empty())
+    };
+    let report = (1..ATTEMPTS).map(|_| stored(settings, &schema)).find(is_sound);
+    let report = report.unwrap_or_else(|| stored(settings, &schema)).unwrap_or_else(|error| {
+        problems.push(error);
+        VerificationReport::default()
+    });
+    match check_initial(settings, &schema) {
+        Err(error) if report.revision > Some(0) => {
+            tracing::warn!("not using the initial configuration: {error:#}")
+        }
+        checked => problems.extend(checked.err()),
+    }
+    problems.extend(report.findings.iter().chain(report.misfits()).map(|it| anyhow!(it.clone())));
+    Ok(problems)
+}
+
+fn stored(settings: &Settings, schema: &Arc<Schema>) -> anyhow::Result<VerificationReport> {
+    let (directory, report) = (&settings.data_dir, VerificationReport::default());
+    if matches!(directory.try_exists(), Ok(false)) {
+        return Ok(report);
+    }
+    let disk = ReadOnlyDisk::without_lock(directory)?;
+    if !disk.list()?.iter().any(|file| file == IDENTITY_FILE || file.starts_with("log-")) {
+        return Ok(report);
+    }
+    schema.set_earlier_models(former::load(&disk, schema.schema_id)?);
+    verify_disk(directory, Arc::new(disk), Arc::clone(schema))
+}
+
+fn check_initial(settings: &Settings, schema: &Arc<Schema>) -> anyhow::Result<()> {
+    let Some((edit, path)) =
+        start::read_initial(settings, schema)?.zip(settings.initial_config.as_ref())
+    else {
+        return Ok(());
+    };
+    let faults = apply_edit(schema, &Tree::default(), &edit)
+        .map_or_else(|error| vec![error.message], |edited| misfits(schema, &edited.tree));
+    ensure!(
+        faults.is_empty(),
+        "the initial configuration {} is not valid: {}",
+        path.display(),
+        faults.join("; ")
+    );
+    Ok(())
+}

@@ -1,0 +1,240 @@
+//! Opens the transports for clients: SSH and the local socket.
+
+use super::users;
+use crate::admission::Limits;
+use crate::admission::connections::ConnectionLimits;
+use crate::daemon::configuration::value::{ListenChoice, UnixListen};
+use crate::daemon::configuration::{SessionSettings, Settings, socket_beside};
+use crate::io::applications::ApplicationService;
+use crate::io::attend::service::AttendService;
+use crate::io::computations::Computations;
+use crate::io::descriptors;
+use crate::io::doors::{AdmissionControl, LimitedService};
+use crate::io::handle::AgentHandle;
+use crate::io::session::shell::local::LocalShell;
+use crate::io::session::{ReadPolicy, SessionLimits, SessionService};
+use crate::io::shutdown::Shutdown;
+use crate::io::ssh::accounts::Accounts;
+use crate::io::ssh::call_home::IsCaller;
+use crate::io::ssh::system_users::SystemUsers;
+use crate::io::ssh::{ReservedSsh, SshServer, SshSettings};
+use crate::io::unix::UnixServer;
+use crate::management::server::Server;
+use anyhow::Context;
+use std::net::{SocketAddr, TcpListener};
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::runtime::Handle;
+
+/// The addresses where clients can reach the node.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Addresses {
+    pub(crate) ssh: Option<SocketAddr>,
+    pub(crate) unix: Option<PathBuf>,
+}
+
+/// Creates the session service that all transports use. Long computations run on `threads`.
+pub(crate) fn sessions(
+    settings: &Settings,
+    agent: AgentHandle,
+    server: Arc<Server>,
+    threads: Handle,
+    shutdown: Shutdown,
+) -> SessionService {
+    let SessionSettings { hello_timeout_s, idle_timeout_s, filter_budget_ms, .. } =
+        settings.sessions;
+    let reads = ReadPolicy {
+        wait: Duration::from_millis(settings.cluster.read_wait_ms),
+        without_lease: settings.cluster.minority_reads,
+        consistency: settings.cluster.reads,
+    };
+    let limits = SessionLimits::new(hello_timeout_s, idle_timeout_s, reads);
+    let computations = Computations::new(threads, Duration::from_millis(filter_budget_ms));
+    SessionService::new(agent, server, limits, computations, shutdown)
+}
+
+/// Creates the admission control, with the limits that the configuration and the limit of open
+/// files allow.
+pub(crate) fn admission(settings: &Settings) -> AdmissionControl {
+    let connections =
+        ConnectionLimits { ssh: settings.ssh.unauthenticated_max, ..ConnectionLimits::default() };
+    let SessionSettings { max: sessions, received_bytes, .. } = settings.sessions;
+    let wanted = Limits { connections, sessions, received_bytes };
+    let open_files = descriptors::limit();
+    let limits = wanted.within(open_files);
+    if limits.sessions < wanted.sessions {
+        let (sessions, configured) = (limits.sessions, wanted.sessions);
+        tracing::warn!(
+            open_files,
+            sessions,
+            configured,
+            "the limit of open files allows fewer sessions than configured"
+        );
+    }
+    AdmissionControl::new(limits)
+}
+
+/// If SSH is configured, reserves its address and reads its users.
+///
+/// # Errors
+/// If the address is in use, or if a host key or a file with public keys cannot be read.
+pub(crate) fn reserve_ssh(
+    settings: &Settings,
+) -> anyhow::Result<Option<(ReservedSsh, Arc<Accounts>)>> {
+    let Some(ssh) = ssh_settings(settings) else { return Ok(None) };
+    let accounts = Accounts::new(users::accounts(&settings.users)?);
+    Ok(Some((ReservedSsh::reserve(ssh)?, Arc::new(accounts))))
+}
+
+/// Reads the keys that SSH needs, without reserving an address or creating a host key.
+pub(in crate::daemon) fn check_ssh(settings: &Settings) -> anyhow::Result<()> {
+    let Some(ssh) = ssh_settings(settings) else { return Ok(()) };
+    users::accounts(&settings.users)?;
+    // A start creates the first key.
+    let is_new = ssh.host_keys.first().is_some_and(|first| matches!(first.try_exists(), Ok(false)));
+    let stored = ssh.host_keys.get(usize::from(is_new)..).unwrap_or_default();
+    if let Some(missing) = stored.iter().find(|key| !key.exists()) {
+        anyhow::bail!("cannot read the host key {}", missing.display());
+    }
+    crate::io::ssh::host_key::load_all(stored)?;
+    Ok(())
+}
+
+/// Opens SSH, if it is configured. Clients can connect from now on, but are only served when the
+/// server runs.
+///
+/// # Errors
+/// If another program has begun to listen on the address.
+pub(crate) fn open_ssh(
+    settings: &Settings,
+    reserved: Option<(ReservedSsh, Arc<Accounts>)>,
+    sessions: SessionService,
+    admission: AdmissionControl,
+) -> anyhow::Result<Option<SshServer<LimitedService<SessionService>>>> {
+    let Some((ssh, accounts)) = reserved else { return Ok(None) };
+    if let Some(system_users) = SystemUsers::of(&sessions) {
+        accounts.include(system_users);
+    } else if settings.users.is_empty() {
+        tracing::warn!("no users are configured, so all SSH logins will be refused");
+    }
+    let agent = sessions.agent().clone();
+    let leads: IsCaller = Arc::new(move || agent.view().cluster.role == "leader");
+    let sessions = LimitedService::new(sessions, admission.clone());
+    let mut server = SshServer::open(ssh, accounts, sessions, admission)?;
+    for manager in settings.call_home.iter().filter(|_| settings.cluster.leads) {
+        server.call_home(manager.clone(), Arc::clone(&leads));
+    }
+    Ok(Some(server))
+}
+
+/// Opens the local socket, if it is configured. Clients can connect from now on, but are only
+/// served when the server runs.
+///
+/// # Errors
+/// If another process listens on the socket, or if the socket cannot be created.
+pub(crate) async fn open_unix(
+    settings: &Settings,
+    sessions: SessionService,
+    admission: AdmissionControl,
+) -> anyhow::Result<Option<(UnixServer<LimitedService<SessionService>>, PathBuf)>> {
+    let UnixListen::At(path) = &settings.unix.path else { return Ok(None) };
+    let sessions = LimitedService::new(sessions, admission.clone());
+    let unix = UnixServer::open(path, settings.unix.mode.0, sessions, admission).await?;
+    Ok(Some((unix, path.clone())))
+}
+
+/// Opens the socket for `quorate cli`, beside the local socket. NETCONF also works without it.
+pub(crate) async fn open_shell(
+    settings: &Settings,
+    sessions: SessionService,
+    admission: AdmissionControl,
+) -> Option<UnixServer<LimitedService<LocalShell>>> {
+    let UnixListen::At(path) = &settings.unix.path else { return None };
+    let shell = LimitedService::new(LocalShell(sessions), admission.clone());
+    let opened =
+        UnixServer::open(&socket_beside(path, "cli"), settings.unix.mode.0, shell, admission).await;
+    opened.inspect_err(|error| tracing::warn!(%error, "`quorate cli` will not work")).ok()
+}
+
+/// Opens the socket for `quorate attend`, if this node is attended.
+///
+/// # Errors
+/// If another process listens on the socket, or if it cannot be created.
+pub(crate) async fn open_attend(
+    settings: &Settings,
+    sessions: SessionService,
+    admission: AdmissionControl,
+    shutdown: Shutdown,
+) -> anyhow::Result<Option<UnixServer<AttendService>>> {
+    let (UnixListen::At(path), true) = (&settings.unix.path, settings.cluster.is_attended) else {
+        return Ok(None);
+    };
+    let (path, service) = (socket_beside(path, "attend"), AttendService::new(sessions, shutdown));
+    Ok(Some(UnixServer::open(&path, 0o660, service, admission).await?))
+}
+
+/// Opens the socket for applications, if it is configured.
+///
+/// # Errors
+/// If another process listens on the socket, or if it cannot be created for its group.
+pub(crate) async fn open_applications(
+    settings: &Settings,
+    sessions: SessionService,
+    admission: AdmissionControl,
+    shutdown: Shutdown,
+) -> anyhow::Result<Option<UnixServer<ApplicationService>>> {
+    let UnixListen::At(path) = &settings.applications.path else { return Ok(None) };
+    let (rules, node) = (
+        settings.applications.rules(&sessions.server().schema),
+        settings.cluster.name_or_default(),
+    );
+    let service = ApplicationService::new(sessions, rules, &node, admission.clone(), shutdown);
+    let server = UnixServer::open(path, 0o600, service, admission).await?;
+    if let Some(group) = &settings.applications.group {
+        server.share_with(group).with_context(|| {
+            format!(
+                "cannot give the socket {} to the group {group} of [applications], of which the \
+                 agent must be a member",
+                path.display()
+            )
+        })?;
+    }
+    Ok(Some(server))
+}
+
+/// Opens the port for health checks and metrics, if it is configured. Clients wait until it is
+/// served.
+///
+/// # Errors
+/// If the address cannot be used.
+pub(crate) fn reserve_monitor(settings: &Settings) -> anyhow::Result<Option<TcpListener>> {
+    let ListenChoice::At(address) = settings.monitor else { return Ok(None) };
+    let listener = TcpListener::bind(address);
+    let listener = listener.with_context(|| format!("cannot listen on {address} for [monitor]"))?;
+    listener.set_nonblocking(true)?;
+    let address = listener.local_addr()?;
+    tracing::info!(%address, "listening for health checks and metrics");
+    Ok(Some(listener))
+}
+
+fn ssh_settings(settings: &Settings) -> Option<SshSettings> {
+    let ssh = &settings.ssh;
+    (!ssh.listen.is_empty() || !settings.call_home.is_empty()).then(|| SshSettings {
+        listen: ssh.listen.clone(),
+        host_keys: ssh.host_keys.clone(),
+        auth_attempts_max: ssh.auth_attempts_max,
+        auth_timeout: Duration::from_secs(ssh.auth_timeout_s),
+    })
+}
+
+impl std::fmt::Display for Addresses {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match (&self.ssh, &self.unix) {
+            (Some(ssh), Some(unix)) => write!(f, "SSH on {ssh} and {}", unix.display()),
+            (Some(ssh), None) => write!(f, "SSH on {ssh}"),
+            (None, Some(unix)) => write!(f, "{}", unix.display()),
+            (None, None) => f.write_str("no transport"),
+        }
+    }
+}

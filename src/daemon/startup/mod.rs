@@ -1,0 +1,11 @@
+//! The way from the settings to a running node, and the check whether it would succeed.
+
+pub(crate) mod check;
+pub(super) mod introduction;
+pub(super) mod listeners;
+pub(super) mod member;
+pub(super) mod models;
+pub(super) mod replay;
+pub(crate) mod start;
+pub(crate) mod trial;
+pub(crate) mod users;

@@ -1,0 +1,193 @@
+//! Compiles the models that are served: those of the settings, and those that the agent itself
+//! needs.
+
+use crate::base::limits::VALIDATION_STEPS_MAX;
+use crate::base::steps::Steps;
+use crate::daemon::configuration::Settings;
+use crate::datastore::layout::Layout;
+use crate::datastore::store::Datastores;
+use crate::yang::error::DataError;
+use crate::yang::libyang::{CompileOptions, compile};
+use crate::yang::path_text;
+use crate::yang::schema::Schema;
+use crate::yang::tree::DiffBase;
+use crate::yang::tree::Tree;
+use crate::yang::validate::rules::ValidationRules;
+use crate::yang::validate::{Before, Index, TreeBefore, settle};
+use std::path::PathBuf;
+use std::sync::Arc;
+
+/// The modules that the agent itself implements: NETCONF with access control (RFC 8341), monitoring
+/// (RFC 6022) and default values (RFC 6243), the YANG library (RFC 8525, and RFC 7895 within it), the
+/// datastores of NMDA (RFC 8342 and 8526), notifications (RFC 5277 and 6470), and the cluster.
+const OWN_MODULES: [&str; 14] = [
+    "ietf-datastores",
+    "ietf-netconf",
+    "ietf-netconf-acm",
+    "ietf-netconf-monitoring",
+    "ietf-netconf-nmda",
+    "ietf-netconf-notifications",
+    "ietf-netconf-with-defaults",
+    "ietf-origin",
+    "ietf-yang-library",
+    "nc-notifications",
+    "notifications",
+    "quorate-netconf",
+    "quorate-notifications",
+    "quorate-cluster",
+];
+
+/// The texts of these modules and of everything that they import, so that the program needs no
+/// files. Directories can provide other texts. The newest revision is used; if the revisions are
+/// equal, the text in this list is used.
+const SOURCES: [(&str, &str); 18] = [
+    ("notifications", include_str!("../../../yang/notifications.yang")),
+    ("nc-notifications", include_str!("../../../yang/nc-notifications.yang")),
+    ("quorate-notifications", include_str!("../../../yang/quorate-notifications.yang")),
+    ("quorate-extensions", include_str!("../../../yang/quorate-extensions.yang")),
+    ("quorate-netconf", include_str!("../../../yang/quorate-netconf.yang")),
+    ("quorate-cluster", include_str!("../../../yang/quorate-cluster.yang")),
+    ("ietf-datastores", include_str!("../../../yang/ietf/ietf-datastores.yang")),
+    ("ietf-inet-types", include_str!("../../../yang/ietf/ietf-inet-types.yang")),
+    ("ietf-netconf", include_str!("../../../yang/ietf/ietf-netconf.yang")),
+    ("ietf-netconf-acm", include_str!("../../../yang/ietf/ietf-netconf-acm.yang")),
+    ("ietf-netconf-monitoring", include_str!("../../../yang/ietf/ietf-netconf-monitoring.yang")),
+    ("ietf-netconf-nmda", include_str!("../../../yang/ietf/ietf-netconf-nmda.yang")),
+    (
+        "ietf-netconf-notifications",
+        include_str!("../../../yang/ietf/ietf-netconf-notifications.yang"),
+    ),
+    (
+        "ietf-netconf-with-defaults",
+        include_str!("../../../yang/ietf/ietf-netconf-with-defaults.yang"),
+    ),
+    ("ietf-origin", include_str!("../../../yang/ietf/ietf-origin.yang")),
+    ("ietf-yang-library", include_str!("../../../yang/ietf/ietf-yang-library.yang")),
+    ("ietf-yang-metadata", include_str!("../../../yang/ietf/ietf-yang-metadata.yang")),
+    ("ietf-yang-types", include_str!("../../../yang/ietf/ietf-yang-types.yang")),
+];
+
+/// The directory where a package installs further standard modules.
+const STANDARD_DIR: &str = "/usr/share/quorate/yang";
+
+/// Compiles the models.
+///
+/// # Errors
+/// The first error, in one line with the file, the line and the reason.
+pub(crate) fn load(settings: &Settings, datastores: Datastores) -> anyhow::Result<Arc<Schema>> {
+    let options = options(settings, datastores)?;
+    let names: Vec<&str> = settings.modules.iter().map(|module| &*module.name).collect();
+    tracing::info!(modules = names.join(" "), "compiling the models");
+    let schema = compile(&options)?;
+    if let Err(why) = Layout::changed(&schema, None, &Vec::new()) {
+        anyhow::bail!("the extension node-local is used where it cannot be: {why}");
+    }
+    for constraint in ValidationRules::of(&schema).unbounded(&schema) {
+        tracing::debug!(
+            constraint,
+            "cannot determine which nodes this constraint reads, so it is checked on every change"
+        );
+    }
+    Ok(Arc::new(schema))
+}
+
+/// Warns of the constraints that an empty configuration violates. They can be in a container without
+/// `presence`, because it always exists.
+pub(in crate::daemon) fn warn_of_requirements(schema: &Schema, nothing: &Tree) {
+    let index = Index::empty(nothing.seed);
+    let before =
+        TreeBefore { tree: &DiffBase::new(nothing), known: Before::Unknown, index: &index };
+    let steps = Steps::only(VALIDATION_STEPS_MAX);
+    let Ok(Err(faults)) = settle(schema, before, nothing, &|_| Ok(true), &steps) else { return };
+    for DataError { path, message, .. } in faults {
+        let path = path.map_or("/".to_owned(), |path| path_text::print(schema, &path));
+        tracing::warn!(
+            path,
+            reason = message,
+            "the configuration is empty, and the YANG modules do not allow that: all changes of \
+             running fail until one of them resolves this"
+        );
+    }
+}
+
+/// Returns which models are served, and where their texts are.
+///
+/// # Errors
+/// If a directory does not exist.
+pub(in crate::daemon) fn options(
+    settings: &Settings,
+    datastores: Datastores,
+) -> anyhow::Result<CompileOptions> {
+    let own = OWN_MODULES.iter().map(|name| ((*name).to_owned(), None));
+    let chosen =
+        settings.modules.iter().map(|module| (module.name.clone(), module.revision.clone()));
+    let asked = settings.features.iter().map(|choice| {
+        let feature = choice.feature.clone().unwrap_or_else(|| "*".to_owned());
+        (choice.module.clone(), feature)
+    });
+    let features = netconf_features(datastores)
+        .into_iter()
+        .map(|feature| ("ietf-netconf", feature))
+        .chain([("ietf-netconf-nmda", "origin"), ("ietf-netconf-nmda", "with-defaults")])
+        .map(|(module, feature)| (module.to_owned(), feature.to_owned()))
+        .chain(asked)
+        .collect();
+    let mut dirs = settings.yang_dirs.clone();
+    if let Some(missing) = dirs.iter().find(|dir| !dir.is_dir()) {
+        anyhow::bail!("the directory with YANG modules {} does not exist", missing.display());
+    }
+    dirs.extend(Some(PathBuf::from(STANDARD_DIR)).filter(|dir| dir.is_dir()));
+    let sources = SOURCES.map(|(name, text)| (name.to_owned(), text.to_owned())).to_vec();
+    Ok(CompileOptions { dirs, modules: own.chain(chosen).collect(), features, sources })
+}
+
+/// Returns the features of ietf-netconf that match the capabilities in the hello. Clients compare
+/// the two.
+fn netconf_features(datastores: Datastores) -> Vec<&'static str> {
+    let mut features = vec!["rollback-on-error", "validate", "xpath"];
+    if datastores.may_commit() {
+        features.extend(["candidate", "confirmed-commit"]);
+    }
+    if datastores.writable_running() {
+        features.push("writable-running");
+    }
+    features
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{CompileOptions, OWN_MODULES, SOURCES, compile};
+
+    /// The `schema-id` also covers the numbers of the configuration nodes.
+    #[test]
+    fn the_modules_for_default_values_nmda_and_notifications_do_not_change_the_schema_id() {
+        let model = "module m { namespace urn:m; prefix m; import ietf-netconf { prefix nc; } \
+                     import ietf-origin { prefix or; } leaf o { type or:origin-ref; } \
+                     leaf a { type nc:session-id-type; } }";
+        let [with, without] = [
+            &[][..],
+            &[
+                "ietf-netconf-with-defaults",
+                "ietf-netconf-nmda",
+                "ietf-origin",
+                "ietf-netconf-notifications",
+                "nc-notifications",
+                "notifications",
+                "quorate-notifications",
+            ],
+        ]
+        .map(|left_out| {
+            let modules =
+                OWN_MODULES.into_iter().chain(["m"]).filter(|name| !left_out.contains(name));
+            let sources = SOURCES.into_iter().chain([("m", model)]);
+            let options = CompileOptions {
+                modules: modules.map(|name| (name.to_owned(), None)).collect(),
+                sources: sources.map(|(name, text)| (name.to_owned(), text.to_owned())).collect(),
+                ..CompileOptions::default()
+            };
+            compile(&options).unwrap()
+        });
+        assert_eq!(with.schema_id, without.schema_id);
+        assert_ne!(with.content_id, without.content_id);
+    }
+}

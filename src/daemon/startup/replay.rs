@@ -1,0 +1,56 @@
+//! Computes the replicated state from the snapshot and the log of a data directory.
+
+use crate::agent::member::start::WAY_OUT;
+use crate::agent::replay::replay;
+use crate::raft::RecoveredLog;
+use crate::replication::snapshot::{SnapshotDecoder, SnapshotError};
+use crate::replication::state::State;
+use crate::storage::{Disk, MemberIdentity, SnapshotReader};
+use crate::yang::schema::Schema;
+use crate::yang::tree::{Seed, Tree};
+use std::sync::Arc;
+
+/// Returns the state in the snapshot, or an empty state if there is no snapshot. The log continues
+/// from it.
+///
+/// # Errors
+/// If the snapshot cannot be read, or contains nodes that are not in the models.
+pub(in crate::daemon) fn recovered_state(
+    disk: &Arc<dyn Disk>,
+    raft: &RecoveredLog,
+    schema: &Schema,
+    identity: &MemberIdentity,
+) -> anyhow::Result<State> {
+    let Some(snapshot) = &raft.snapshot else {
+        let seed = Seed(u128::from_le_bytes(identity.tree_seed));
+        return Ok(State::new(Tree::empty(seed)));
+    };
+    let index = snapshot.position.index;
+    let mut reader = SnapshotReader::open(Arc::clone(disk), index)?;
+    let misfit = |error| match error {
+        SnapshotError::TooNew(_) => anyhow::Error::from(error),
+        SnapshotError::Unreadable(_) => anyhow::anyhow!(
+            "the configuration in the snapshot of entry {index} does not fit the models: {error}. \
+             To keep it, {WAY_OUT}"
+        ),
+    };
+    let mut decoder = SnapshotDecoder::new(schema);
+    while let Some(piece) = reader.read()? {
+        decoder.push(&piece).map_err(misfit)?;
+    }
+    decoder.finish().map_err(misfit)
+}
+
+/// Returns the state after all entries of the log, including those that are not known to be committed.
+///
+/// # Errors
+/// As `recovered_state` and `replay`.
+pub(in crate::daemon) fn last_state(
+    disk: &Arc<dyn Disk>,
+    raft: &RecoveredLog,
+    schema: &Schema,
+    identity: &MemberIdentity,
+) -> anyhow::Result<State> {
+    replay(recovered_state(disk, raft, schema, identity)?, &raft.entries, schema)
+        .map_err(anyhow::Error::msg)
+}

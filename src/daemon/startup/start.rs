@@ -1,0 +1,432 @@
+//! Startup: from the settings to a running engine. It opens the data directory and the log, joins a
+//! cluster if it must, and starts the agent. Any error is reported in one line, and nothing is
+//! started.
+
+use super::member::{self, MembershipSetup, name_of, read_identity};
+use super::models;
+use super::replay::recovered_state;
+use crate::agent::Parameters;
+use crate::agent::effects::MemberList;
+use crate::agent::input::AgentStart;
+use crate::agent::member::participants::LocalParticipant;
+use crate::api::hook::ParticipantId;
+use crate::api::participant::{Participant, Registration};
+use crate::base::advice::EVENTS_UNREADABLE;
+use crate::base::advice::{LISTEN_LINE, MEMBER_FILE_MISSING};
+use crate::base::ids::{Incarnation, LogIndex};
+use crate::base::level;
+use crate::base::limits::{EVALUATION_STEPS_AT_ONCE, PARTICIPANTS_MAX};
+use crate::base::rules::Rules;
+use crate::base::timing::Timing;
+use crate::daemon::configuration::{Settings, value};
+use crate::daemon::engine;
+use crate::daemon::engine::{Parts, RunningEngine, Usage};
+use crate::daemon::migration::misfits::misfits;
+use crate::daemon::migration::{conversion, directory, former};
+use crate::daemon::participants::ParticipantThreads;
+use crate::daemon::recorder::RecordedAgent;
+use crate::daemon::recovery::takeover;
+use crate::daemon::snapshots;
+use crate::daemon::space::Space;
+use crate::datastore::edit::Edit;
+use crate::datastore::store::{Datastores, Presence, RunningAccess};
+use crate::io::applications::registry::Registry;
+use crate::io::clock;
+use crate::io::disk::RealDisk;
+use crate::io::events::{EventStream, EventWriter};
+use crate::io::password::PasswordHash;
+use crate::io::peer::authority::{Credentials, MemberKey, Proof};
+use crate::io::peer::{self, LocalMember, PeerServer, PeerSettings};
+use crate::io::random;
+use crate::management::passwords::PasswordLeafs;
+use crate::management::view::View;
+use crate::raft::{EntryKind, RaftConfig, RecoveredLog};
+use crate::replication::message::Room;
+use crate::replication::state::State;
+use crate::storage::EventLog;
+use crate::storage::{Disk, LogOptions, MemberIdentity, Recovered, Reserve, recover};
+use crate::yang::schema::Schema;
+use crate::yang::tree::Tree;
+use anyhow::Context;
+use std::path::Path;
+use std::sync::Arc;
+use tokio::net::TcpSocket;
+use tokio::runtime::Runtime;
+use tokio::sync::mpsc;
+
+/// The first member of every cluster. It starts as the only voter, and its log begins without a
+/// snapshot. The log of any other member begins with a snapshot.
+pub(in crate::daemon) const FOUNDER: Incarnation = Incarnation(1);
+
+/// A participant with its registration.
+pub(crate) type Registered = (Registration, Box<dyn Participant>);
+
+/// The parts of a node whose agent has been started.
+pub(crate) struct Started {
+    pub(crate) running: RunningEngine,
+    /// The listener for other members. The caller must serve it.
+    pub(crate) peers: PeerServer,
+    /// True for a new member that has not received the replicated state yet.
+    pub(crate) joining: bool,
+    pub(crate) applications: Registry,
+    pub(crate) events: EventStream,
+}
+
+/// Opens the data directory, joins a cluster if the settings say so, and starts the agent's thread.
+#[expect(
+    clippy::too_many_lines,
+    reason = "a sequence of steps, each of them one line or one list of fields"
+)]
+pub(crate) fn start(
+    settings: &Settings,
+    schema: &Arc<Schema>,
+    participants: Vec<Registered>,
+    runtime: &Runtime,
+) -> anyhow::Result<Started> {
+    check_first_configuration(settings)?;
+    let initial = read_initial(settings, schema);
+    let registrations = register(schema, &participants)?;
+    let required = settings.applications.required_in(schema)?;
+    let disk = RealDisk::open(&settings.data_dir)?;
+    let total_bytes = disk.total_bytes();
+    let disk: Arc<dyn Disk> = Arc::new(disk);
+    former::save_and_load(&*disk, schema)?;
+    directory::migrate(&disk, schema, settings.cluster.join.as_ref())?;
+    takeover::complete(&disk, schema)?;
+    let socket = bind(settings, &*disk)?;
+    let address = address(settings, socket.as_ref());
+    let listen = socket.as_ref().and_then(|socket| socket.local_addr().ok());
+    let setup = MembershipSetup {
+        settings,
+        disk: &disk,
+        schema,
+        runtime,
+        address: address.clone(),
+        listen,
+    };
+    let member::OwnMembership { identity, credentials, members, rejoin_secret, was_quarantined } =
+        setup.determine()?;
+    takeover::ensure_current(&*disk, &identity)?;
+    let Recovered { log, raft, .. } = recovered(settings, &disk)?;
+    let has_key = credentials.is_some() || is_alone(&identity, &raft);
+    anyhow::ensure!(has_key, without_credentials(&settings.data_dir, &identity));
+    let space = Space::of(&settings.storage, total_bytes, snapshot_bytes(&disk, &raft)?);
+    let model_change =
+        conversion::ModelChange { settings, disk: &disk, schema, lineage: identity.lineage };
+    let state = recovered_state(&disk, &raft, schema, &identity)?;
+    let (conversion, initial) = model_change.prepare(&raft, &state, initial)?;
+    let joining = raft.last().index == LogIndex(0) && identity.incarnation != FOUNDER;
+    if !conversion::has_data(&raft, &state)
+        && initial.is_none()
+        && !joining
+        && !settings.applications.first_configuration
+    {
+        models::warn_of_requirements(schema, &state.running.shared);
+    }
+    // Only after the conversion, which may need the space of the old reserve.
+    let room = hold_reserve(&*disk, space)?;
+    let base = raft.base();
+    let logged = raft.entries.iter().map(|entry| entry.data.len()).sum();
+    let usage = Usage::measure(&*disk, base.index, logged)?;
+    let has_members = !state.members.is_empty();
+    let members = if has_members { MemberList::of(&state, base.index) } else { members };
+    let datastores = datastores(settings)?;
+    let view = Arc::new(view_of(&state, identity.incarnation, datastores));
+    let proof = proof(credentials, settings)?;
+    let writer = event_writer(&disk, schema, &identity, total_bytes, raft.last().index)?;
+    let parameters = Parameters {
+        incarnation: identity.incarnation,
+        boot: identity.boot,
+        newest_level: level::NEWEST,
+        name: settings.cluster.name_or_default(),
+        listens: settings.cluster.listen.is_some(),
+        leads: settings.cluster.leads,
+        is_attended: settings.cluster.is_attended,
+        data_directory: std::path::absolute(&settings.data_dir)?.display().to_string(),
+        address: address.clone(),
+        key: proof.key_digest(),
+        rejoin_secret,
+        was_quarantined,
+        cluster: identity.cluster,
+        lineage: identity.lineage,
+        datastores,
+        session_lease_ms: settings.cluster.session_lease_s.saturating_mul(1000),
+        initial,
+        awaits_configuration: settings.applications.first_configuration,
+        provisional: crate::daemon::provisional::read(&*disk)?,
+        fed_line: writer.fed_line(),
+        participants: registrations,
+        required,
+        steps_at_once: EVALUATION_STEPS_AT_ONCE,
+    };
+    let start = AgentStart {
+        schema: Arc::clone(schema),
+        parameters,
+        raft: node_config(&identity, Timing::new(settings.cluster.round_trip_ms))?,
+        log: raft,
+        state,
+        room,
+        conversion,
+        misfits,
+        rules: Rules::default(),
+    };
+    let agent = RecordedAgent::new(start, settings.record.as_deref())?;
+    let (handle, peer_events, peers) = peer::open(PeerSettings {
+        own: local_member(&identity, schema, &address),
+        tree_seed: identity.tree_seed,
+        proof,
+        socket,
+        listen: settings.cluster.listen_or_default(),
+        members,
+        contacts: settings.cluster.contacts.clone(),
+        disk: Arc::clone(&disk),
+        schema: Arc::clone(schema),
+    });
+    let (answers, hook_answers) = mpsc::channel(PARTICIPANTS_MAX);
+    let applications =
+        Registry::new(answers, settings.applications.required.iter().map(|it| &*it.name));
+    let participants = ParticipantThreads::start(participants, schema, &applications)?;
+    let events = EventStream::start(writer)?;
+    let running = engine::start(Parts {
+        agent,
+        disk,
+        log,
+        schema: Arc::clone(schema),
+        participants,
+        events: events.clone(),
+        hook_answers,
+        peers: handle,
+        peer_events,
+        view,
+        storage: settings.storage,
+        total_bytes,
+        space,
+        usage,
+    })
+    .inspect_err(|_| events.stop())?;
+    Ok(Started { running, peers, joining, applications, events })
+}
+
+/// Opens the event log. A node that joins again begins a new one.
+fn event_writer(
+    disk: &Arc<dyn Disk>,
+    schema: &Arc<Schema>,
+    identity: &MemberIdentity,
+    total_bytes: u64,
+    last_index: LogIndex,
+) -> anyhow::Result<EventWriter> {
+    let lineage = u64::try_from(identity.lineage.0 & u128::from(u64::MAX)).unwrap_or_default();
+    let owner = lineage.wrapping_add(identity.incarnation.0);
+    EventLog::open(Arc::clone(disk), owner, total_bytes, clock::event_time())
+        .and_then(|(log, last)| {
+            EventWriter::new(Arc::clone(disk), Arc::clone(schema), log, last, last_index)
+        })
+        .map_err(|error| anyhow::anyhow!("cannot open the event log: {error}. {EVENTS_UNREADABLE}"))
+}
+
+/// Returns the proof of identity for other members.
+fn proof(credentials: Option<Credentials>, settings: &Settings) -> anyhow::Result<Proof> {
+    if credentials.is_some() && settings.cluster.listen.is_none() {
+        tracing::warn!(
+            "this node is a member of a cluster, but its configuration has no address to listen \
+             for members: {LISTEN_LINE}. Without it, this node would found a cluster of its own if \
+             it lost its data"
+        );
+    }
+    Ok(match credentials {
+        Some(credentials) => Proof::Certified(credentials),
+        None => Proof::Key(Box::new(MemberKey::generate()?)),
+    })
+}
+
+/// Returns what this node says about itself when it connects to other members.
+fn local_member(identity: &MemberIdentity, schema: &Schema, address: &str) -> LocalMember {
+    LocalMember {
+        name: name_of(identity),
+        boot: identity.boot,
+        version: env!("CARGO_PKG_VERSION").to_owned(),
+        schema_id: schema.schema_id,
+        address: address.to_owned(),
+    }
+}
+
+/// Binds the socket for other members if this node is a member, or is configured to become one.
+fn bind(settings: &Settings, disk: &dyn Disk) -> anyhow::Result<Option<TcpSocket>> {
+    let cluster = &settings.cluster;
+    let is_member = read_identity(disk)?.is_some_and(|(_, credentials)| credentials.is_some());
+    if !is_member && cluster.listen.is_none() && cluster.join.is_none() {
+        return Ok(None);
+    }
+    let address = cluster.listen_or_default();
+    let socket = peer::bind(address);
+    Ok(Some(socket.with_context(|| format!("cannot listen for members on {address}"))?))
+}
+
+/// Returns the address where other members reach this node. It is empty if the configuration does
+/// not contain one; then the address in the member list stays as it is.
+fn address(settings: &Settings, socket: Option<&TcpSocket>) -> String {
+    let cluster = &settings.cluster;
+    if cluster.advertise.is_none() && cluster.listen.is_none() && cluster.join.is_none() {
+        return String::new();
+    }
+    let bound = socket.and_then(|socket| socket.local_addr().ok());
+    cluster.advertise_or_default(bound.unwrap_or_else(|| cluster.listen_or_default()))
+}
+
+fn recovered(settings: &Settings, disk: &Arc<dyn Disk>) -> anyhow::Result<Recovered> {
+    let directory = &settings.data_dir;
+    let recovered = recover(Arc::clone(disk), LogOptions::default())
+        .with_context(|| format!("the log in {} cannot be used", directory.display()))?;
+    if let Some(cut) = &recovered.cut {
+        tracing::info!(
+            file = cut.file,
+            offset = cut.offset,
+            "removed an unfinished write from the end of the log"
+        );
+    }
+    for file in &recovered.damaged_snapshots {
+        tracing::warn!(
+            file,
+            "ignored a damaged snapshot; an older snapshot and the log replace it"
+        );
+    }
+    Ok(recovered)
+}
+
+/// Returns whether the node is a cluster of one, according to its log.
+pub(in crate::daemon) fn is_alone(identity: &MemberIdentity, raft: &RecoveredLog) -> bool {
+    let others = raft.snapshot.as_ref().is_some_and(|snapshot| {
+        snapshot.conf_state.voters.len().saturating_add(snapshot.conf_state.learners.len()) > 1
+    });
+    let changes = raft.entries.iter().any(|entry| entry.kind == EntryKind::Membership);
+    identity.incarnation == FOUNDER && !others && !changes
+}
+
+/// Returns the error text for a member whose key and certificate are missing.
+pub(in crate::daemon) fn without_credentials(
+    directory: &Path,
+    identity: &MemberIdentity,
+) -> String {
+    format!(
+        "the data directory {} belongs to member {} of a cluster, but its key and certificate, the \
+         file member.pem, are missing. {MEMBER_FILE_MISSING}",
+        directory.display(),
+        identity.incarnation
+    )
+}
+
+/// Returns the datastores that are configured. There is no startup datastore.
+pub(crate) fn datastores(settings: &Settings) -> anyhow::Result<Datastores> {
+    let running = match settings.datastores.running_access {
+        value::RunningAccessChoice::ReadWrite => RunningAccess::ReadWrite,
+        value::RunningAccessChoice::ThroughCandidate => RunningAccess::ThroughCandidate,
+    };
+    let candidate = if settings.datastores.candidate { Presence::On } else { Presence::Off };
+    Ok(Datastores::new(running, candidate, Presence::Off)?)
+}
+
+/// Returns the size of the newest snapshot in bytes, or 0 if there is none.
+fn snapshot_bytes(disk: &Arc<dyn Disk>, raft: &RecoveredLog) -> anyhow::Result<u64> {
+    raft.snapshot.as_ref().map_or(Ok(0), |it| snapshots::file_bytes(disk, it.position.index))
+}
+
+/// Reserves disk space for the time when the disk is full. If the disk is full already, the node
+/// still serves reads, but accepts no changes.
+fn hold_reserve(disk: &dyn Disk, space: Space) -> anyhow::Result<Room> {
+    match (Reserve { bytes: space.reserve_bytes }).hold(disk) {
+        Ok(()) => Ok(Room::ENOUGH),
+        Err(error) if error.is_no_space() => {
+            tracing::error!("disk full: refusing changes until there is free space");
+            Ok(Room::NONE)
+        }
+        Err(error) => Err(error.into()),
+    }
+}
+
+fn node_config(identity: &MemberIdentity, timing: Timing) -> anyhow::Result<RaftConfig> {
+    Ok(RaftConfig {
+        id: identity.incarnation,
+        // A node that has joined learns the voters from the snapshot that it receives.
+        voters: Some(identity.incarnation)
+            .filter(|local_member| *local_member == FOUNDER)
+            .into_iter()
+            .collect(),
+        seed: random::number()?,
+        election_ticks: timing.election_ticks(),
+        heartbeat_ticks: timing.heartbeat_ticks(),
+    })
+}
+
+fn view_of(state: &State, own: Incarnation, datastores: Datastores) -> View {
+    let running = match state.former {
+        None => state.view(own),
+        Some(_) => Tree::empty(state.running.shared.seed),
+    };
+    View {
+        candidate: datastores.may_commit().then(|| running.clone()),
+        running,
+        provisional: None,
+        members: None,
+        startup: None,
+        has_access_control: state.has_access_control(),
+        sessions: Arc::default(),
+        locks: Vec::new(),
+        cluster: Arc::default(),
+    }
+}
+
+/// Checks that the first configuration has only one source.
+pub(in crate::daemon) fn check_first_configuration(settings: &Settings) -> anyhow::Result<()> {
+    anyhow::ensure!(
+        !settings.applications.first_configuration || settings.initial_config.is_none(),
+        "initial-config and first-configuration in [applications] exclude each other"
+    );
+    Ok(())
+}
+
+/// Reads the file of `--initial-config`.
+pub(in crate::daemon) fn read_initial(
+    settings: &Settings,
+    schema: &Schema,
+) -> anyhow::Result<Option<Edit>> {
+    let Some(path) = &settings.initial_config else { return Ok(None) };
+    let text = std::fs::read(path)
+        .with_context(|| format!("cannot read the initial configuration {}", path.display()))?;
+    let mut edit = crate::document::read_document(&text, schema).map_err(|error| {
+        anyhow::anyhow!("the initial configuration {} is not valid: {error}", path.display())
+    })?;
+    PasswordLeafs::of(schema)
+        .hash_edit(&mut edit, &PasswordHash::text_of)
+        .map_err(|why| anyhow::anyhow!("cannot store a password of {}: {why}", path.display()))?;
+    Ok(Some(edit))
+}
+
+fn register(schema: &Schema, participants: &[Registered]) -> anyhow::Result<Vec<LocalParticipant>> {
+    anyhow::ensure!(
+        participants.len() <= PARTICIPANTS_MAX,
+        "{} participants are registered, but the limit is {PARTICIPANTS_MAX}",
+        participants.len()
+    );
+    let numbered = participants.iter().zip(0..);
+    numbered
+        .map(|((registration, _), number)| {
+            let path = |text: &String| {
+                crate::yang::path_text::parse_schema_path(schema, text).with_context(|| {
+                    let name = &registration.name;
+                    format!(
+                        "participant {name} is registered for {text}, which is not a data node of \
+                         the models"
+                    )
+                })
+            };
+            Ok(LocalParticipant {
+                id: ParticipantId(number),
+                name: registration.name.clone(),
+                paths: registration.paths.iter().map(path).collect::<anyhow::Result<_>>()?,
+                priority: registration.priority,
+                deadline_ms: u64::try_from(registration.deadline.as_millis()).unwrap_or(u64::MAX),
+                rewrites: registration.rewrites,
+            })
+        })
+        .collect()
+}

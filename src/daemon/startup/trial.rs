@@ -1,0 +1,306 @@
+//! Compiles the models in a child process before the agent does.
+//!
+//! libyang is C code, and models that nobody has tested with it can crash it. By compiling them in
+//! a child process first, the program `quorate` can name the module and exit in an orderly way. An
+//! application that links the library has no program that could run as the child. Its developers
+//! should test their models with `quorate run` or `quorate verify`.
+//!
+//! The data directory keeps a record of the last models that have passed. If libyang would be given
+//! the same texts again, no child is started.
+
+use super::{models, start};
+use crate::daemon::configuration::Settings;
+use crate::yang::libyang::{
+    CompilationRecord, CompileOptions, compile, compile_and_record, features_off,
+};
+use anyhow::Context;
+use rustix::process::Signal;
+use std::fs::OpenOptions;
+use std::io::Write;
+use std::os::unix::fs::OpenOptionsExt;
+use std::os::unix::process::ExitStatusExt;
+use std::path::Path;
+use std::process::{Command, ExitStatus, Stdio};
+
+/// The hidden subcommand that the child runs.
+pub(crate) const COMMAND: &str = "try-models";
+
+/// The signals of a crash. Any other signal comes from outside, for example because memory is
+/// short.
+const FAULTS: [Signal; 5] = [Signal::SEGV, Signal::BUS, Signal::ABORT, Signal::ILL, Signal::FPE];
+
+/// The file in the data directory that says which models were compiled without a crash.
+const PASSED: &str = "tried-models";
+
+/// The choice whether models that were compiled without a crash are recorded.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Remember {
+    Yes,
+    No,
+}
+
+/// Compiles the models in a child process, unless the same models have passed before.
+///
+/// # Errors
+/// If libyang crashes or reports an error. If the child process cannot be used, the check is
+/// skipped, and the compilation in this process reports any error.
+pub(crate) fn try_models(settings: &Settings, remember: Remember) -> anyhow::Result<()> {
+    let options = models::options(settings, start::datastores(settings)?)?;
+    let file = settings.data_dir.join(PASSED);
+    let known = std::fs::read(&file).ok().and_then(|text| serde_json::from_slice(&text).ok());
+    if known.is_some_and(|compiled: CompilationRecord| compiled.is_of(&options)) {
+        return Ok(());
+    }
+    let program = match std::env::current_exe() {
+        Ok(program) => program,
+        Err(error) => {
+            tracing::warn!(
+                %error,
+                "could not find the executable file of this process, compiling the models without \
+                 trying them in a child process first"
+            );
+            return Ok(());
+        }
+    };
+    let child = || {
+        let mut command = Command::new(&program);
+        command.arg(COMMAND);
+        command
+    };
+    match compile_in_child(child(), &options) {
+        Ok(TrialOutcome::Passed(compiled)) => {
+            if remember == Remember::Yes {
+                save_record(&file, &compiled);
+            }
+            Ok(())
+        }
+        Ok(TrialOutcome::Refused) => explain(&child, &options),
+        Ok(TrialOutcome::Crashed(status)) => Err(crashing_module(&child, &options, status)),
+        Err(error) => {
+            tracing::warn!(
+                "could not start the child process that tries new models first, compiling them \
+                 without it: {error:#}"
+            );
+            Ok(())
+        }
+    }
+}
+
+/// Saves the record. If that fails, the next start only runs the child process again.
+fn save_record(file: &Path, compiled: &[u8]) {
+    let open = || OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(file);
+    if file.parent().is_some_and(Path::is_dir)
+        && let Err(error) = open().and_then(|mut file| file.write_all(compiled))
+    {
+        tracing::debug!(%error, file = %file.display(), "could not save the record of the models");
+    }
+}
+
+enum TrialOutcome {
+    /// The models are valid. Contains the record to save.
+    Passed(Vec<u8>),
+    /// The models have an error.
+    Refused,
+    /// libyang has crashed.
+    Crashed(ExitStatus),
+}
+
+fn compile_in_child(mut child: Command, options: &CompileOptions) -> anyhow::Result<TrialOutcome> {
+    let mut child = child
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::null())
+        .spawn()
+        .context("cannot start a child process")?;
+    let mut input = child.stdin.take().context("cannot write to its standard input")?;
+    input.write_all(&serde_json::to_vec(options)?).context("cannot write to its standard input")?;
+    drop(input);
+    let output = child.wait_with_output().context("cannot read its output")?;
+    Ok(match output.status {
+        status if status.success() => TrialOutcome::Passed(output.stdout),
+        status if is_fault(status) => TrialOutcome::Crashed(status),
+        status if status.signal().is_some() => {
+            anyhow::bail!("the child process was stopped: {status}")
+        }
+        _ => TrialOutcome::Refused,
+    })
+}
+
+fn is_fault(status: ExitStatus) -> bool {
+    status.signal().is_some_and(|signal| FAULTS.iter().any(|fault| fault.as_raw() == signal))
+}
+
+/// Returns the error in the models. If they would be valid with more features enabled, the error
+/// names these features.
+fn explain(child: &dyn Fn() -> Command, options: &CompileOptions) -> anyhow::Result<()> {
+    let Err(error) = compile(options) else { return Ok(()) };
+    let Some(module) = &error.module else { return Err(error.into()) };
+    // Compile only this module, because it is compiled many times.
+    let mut alone = options.clone();
+    let revision = options.modules.iter().find(|(name, _)| name == module);
+    alone.modules = vec![revision.cloned().unwrap_or_else(|| (module.clone(), None))];
+    let passes = |features: &[Feature]| {
+        let mut more = alone.clone();
+        more.features.extend_from_slice(features);
+        matches!(compile_in_child(child(), &more), Ok(TrialOutcome::Passed(_)))
+    };
+    let needed = needed_features(&features_off(&alone), &passes);
+    if needed.is_empty() {
+        return Err(error.into());
+    }
+    let names: Vec<String> =
+        needed.iter().map(|(module, feature)| format!("\"{module}:{feature}\"")).collect();
+    Err(anyhow::anyhow!(
+        "{error}. The module {module} needs features that are not enabled: for example, add {} to \
+         the setting features",
+        names.join(" and ")
+    ))
+}
+
+/// The names of a module and of one of its features.
+type Feature = (String, String);
+
+/// Returns a minimal set of features with which the models pass. It is empty if they pass without
+/// features, or if they do not even pass with all of them.
+fn needed_features(all: &[Feature], passes: &dyn Fn(&[Feature]) -> bool) -> Vec<Feature> {
+    let mut needed = Vec::new();
+    let mut rest = all;
+    if !passes(all) {
+        return needed;
+    }
+    while !passes(&needed) {
+        // Search for the shortest prefix of the features with which the models pass. Its last
+        // feature is needed.
+        let (mut fails, mut succeeds) = (0, rest.len());
+        while succeeds.saturating_sub(fails) > 1 {
+            let middle = fails.midpoint(succeeds);
+            let prefix = rest.get(..middle).unwrap_or_default();
+            if passes(&[&needed, prefix].concat()) {
+                succeeds = middle;
+            } else {
+                fails = middle;
+            }
+        }
+        let Some((last, before)) = rest.get(..succeeds).and_then(<[Feature]>::split_last) else {
+            // Only reached if the same features passed before, but fail now.
+            return Vec::new();
+        };
+        needed.insert(0, last.clone());
+        rest = before;
+    }
+    needed
+}
+
+/// Finds the module that crashes libyang: the last one of the shortest prefix of the module list
+/// with which it crashes.
+fn crashing_module(
+    child: &dyn Fn() -> Command,
+    options: &CompileOptions,
+    status: ExitStatus,
+) -> anyhow::Error {
+    let crashes = |count: usize| -> anyhow::Result<bool> {
+        let mut fewer = options.clone();
+        fewer.modules.truncate(count);
+        let is_included = |module: &String| fewer.modules.iter().any(|(name, _)| name == module);
+        fewer.features.retain(|(module, _)| is_included(module));
+        Ok(matches!(compile_in_child(child(), &fewer)?, TrialOutcome::Crashed(_)))
+    };
+    let (mut passed, mut crashed) = (0, options.modules.len());
+    while crashed.saturating_sub(passed) > 1 {
+        let middle = passed.midpoint(crashed);
+        match crashes(middle) {
+            Ok(true) => crashed = middle,
+            Ok(false) => passed = middle,
+            Err(error) => {
+                return anyhow::anyhow!(
+                    "the models cannot be served: libyang, which compiles them, has crashed \
+                     ({status}). The module that causes this could not be determined: {error:#}"
+                );
+            }
+        }
+    }
+    let module = options.modules.get(passed).map_or("?", |(name, _)| name);
+    anyhow::anyhow!(
+        "the module {module} cannot be served: libyang, which compiles it, has crashed ({status}). \
+         Remove the module from the setting modules, and report the bug together with the text of \
+         the module"
+    )
+}
+
+/// Runs in the child process. Reads `CompileOptions` as JSON from standard input, and compiles the
+/// YANG modules that they name. Then writes the `CompilationRecord` as JSON to standard output.
+///
+/// # Errors
+/// If the models are not valid.
+pub(crate) fn run_child() -> anyhow::Result<()> {
+    let options: CompileOptions = serde_json::from_reader(std::io::stdin().lock())?;
+    let (_, compiled) = compile_and_record(&options)?;
+    std::io::stdout().write_all(&serde_json::to_vec(&compiled)?)?;
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Feature, TrialOutcome, compile_in_child, crashing_module, needed_features};
+    use crate::yang::libyang::CompileOptions;
+    use std::process::Command;
+
+    #[test]
+    fn the_features_that_the_models_need_are_found() {
+        let all: Vec<Feature> =
+            ["a", "b", "c", "d", "e"].map(|name| ("m".to_owned(), name.to_owned())).to_vec();
+        // The models pass with each of these sets of features.
+        for (enough, expected) in [
+            (&[&["c"][..]][..], "c"),
+            (&[&["e"], &["b"]], "b"),
+            (&[&["a", "d"]], "ad"),
+            (&[&["b", "c", "e"], &["a", "e"]], "ae"),
+            (&[&[]], ""),
+            (&[], ""),
+            (&[&["x"]], ""),
+        ] {
+            let passes = |on: &[Feature]| {
+                let is_on = |name: &&str| on.iter().any(|(_, feature)| feature == name);
+                enough.iter().any(|set| set.iter().all(&is_on))
+            };
+            let found: String =
+                needed_features(&all, &passes).into_iter().map(|(_, name)| name).collect();
+            assert_eq!(found, expected, "{enough:?}");
+        }
+    }
+
+    /// Uses a shell script as the child. It crashes if it is given both modules, as libyang would.
+    #[test]
+    fn the_module_that_crashes_libyang_is_named() {
+        let child = || {
+            let script = "case $(cat) in *killed*) kill -KILL $$;; *first*second*) kill -SEGV $$;; \
+                          *refused*) exit 1;; esac";
+            let mut command = Command::new("sh");
+            command.args(["-c", script]);
+            command
+        };
+        let options = |names: &[&str]| CompileOptions {
+            modules: names.iter().map(|name| ((*name).to_owned(), None)).collect(),
+            ..CompileOptions::default()
+        };
+        let bad = options(&["a", "first", "b", "second", "c", "d"]);
+        let Ok(TrialOutcome::Crashed(status)) = compile_in_child(child(), &bad) else {
+            panic!("it did not crash")
+        };
+        let why = crashing_module(&child, &bad, status).to_string();
+        assert!(why.contains("the module second ") && why.contains("signal: 11"), "{why}");
+        let outcome = |names: &[&str]| compile_in_child(child(), &options(names)).unwrap();
+        assert!(matches!(outcome(&["a", "second"]), TrialOutcome::Passed(_)));
+        assert!(matches!(outcome(&["refused"]), TrialOutcome::Refused));
+        // The child is stopped from outside, for example because memory is short. No module is
+        // blamed for that.
+        let Err(why) = compile_in_child(child(), &options(&["killed", "a"])) else { panic!() };
+        assert!(why.to_string().contains("signal: 9"), "{why}");
+        let bad = options(&["first", "second", "a", "b", "killed", "c", "d", "e"]);
+        let why = crashing_module(&child, &bad, status).to_string();
+        assert!(why.contains("the module second "), "{why}");
+        let bad = options(&["first", "killed", "second", "a"]);
+        let why = crashing_module(&child, &bad, status).to_string();
+        assert!(!why.contains("the module"), "{why}");
+    }
+}

@@ -1,0 +1,129 @@
+//! Finds the configuration in an XML file.
+
+use super::{CONTENT_DATA, DocumentError, INSTANCE_DATA_SET, WRAPPERS, WRAPPERS_MAX};
+use crate::document::payload::PayloadError;
+use crate::xml::{Event, Reader, XmlError, is_white_space};
+use crate::yang::schema::Schema;
+
+/// A file can have several top-level elements, so it gets a root. That adds no line.
+const ROOT: &str = "<quorate-file>";
+const ROOT_END: &str = "</quorate-file>";
+/// The encodings that `base::text::decode` recognizes.
+const ENCODINGS: [&str; 9] = [
+    "utf8",
+    "utf16",
+    "utf16le",
+    "utf16be",
+    "usascii",
+    "iso88591",
+    "latin1",
+    "windows1252",
+    "cp1252",
+];
+
+/// Calls `content` with a reader in front of the top-level nodes, and with the text of this reader.
+pub(super) fn read<T>(
+    text: &str,
+    schema: &Schema,
+    content: impl FnOnce(&mut Reader<'_>, &[u8]) -> Result<T, PayloadError>,
+) -> Result<T, DocumentError> {
+    let text = with_root(text)?;
+    let malformed = |error| describe(&text, error);
+    let start = data_start(&text, schema).map_err(malformed)?;
+    let mut reader = Reader::new(text.as_bytes()).map_err(malformed)?;
+    let mut set_depth = None;
+    while reader.position() < start {
+        if reader.next().map_err(malformed)? == Event::Start && reader.name() == INSTANCE_DATA_SET {
+            set_depth = Some(reader.depth());
+        }
+    }
+    let data = content(&mut reader, text.as_bytes()).map_err(|error| match error {
+        PayloadError::Xml(error) => malformed(error),
+        PayloadError::Data(error) => {
+            DocumentError::of_data(&text, reader.position(), schema, &error)
+        }
+    })?;
+    loop {
+        let is_in_set = Some(reader.depth()) == set_depth;
+        match next_content(&mut reader).map_err(malformed)? {
+            Event::Eof => return Ok(data),
+            Event::End => {}
+            Event::Start if is_in_set && reader.name() != CONTENT_DATA => {
+                reader.skip().map_err(malformed)?
+            }
+            Event::Start | Event::Text => {
+                let reason = "there is more content after the end of the configuration";
+                return Err(DocumentError::at(&text, reader.position(), reason));
+            }
+        }
+    }
+}
+
+/// Returns the text inside `ROOT`, without its declaration and the end mark of NETCONF 1.0.
+fn with_root(text: &str) -> Result<String, DocumentError> {
+    let is_declared = text.trim_start().starts_with("<?xml");
+    let (declaration, content) =
+        text.split_once("?>").filter(|_| is_declared).unwrap_or(("", text));
+    let encoding = declaration.split_once("encoding").and_then(|it| it.1.split(['"', '\'']).nth(1));
+    if let Some(name) = encoding
+        && !ENCODINGS.contains(&&*name.to_lowercase().replace(['-', '_'], ""))
+        && !text.is_ascii()
+    {
+        return Err(DocumentError::at(
+            text,
+            0,
+            &format!("the encoding {name} is not supported: save the file as UTF-8"),
+        ));
+    }
+    let lines: String = declaration.matches('\n').collect();
+    Ok([ROOT, &lines, content.trim_end().trim_end_matches("]]>]]>"), ROOT_END].concat())
+}
+
+/// Returns the position after the start tag of the innermost wrapper.
+fn data_start(text: &str, schema: &Schema) -> Result<usize, XmlError> {
+    let mut reader = Reader::new(text.as_bytes())?;
+    reader.next()?;
+    let mut start = reader.position();
+    for _ in 0..WRAPPERS_MAX {
+        let is_wrapper = next_content(&mut reader)? == Event::Start
+            && WRAPPERS.contains(&reader.name())
+            && schema.child(None, reader.namespace().or(Some("")), reader.name()).found().is_none();
+        if !is_wrapper || reader.name() == INSTANCE_DATA_SET && !find_content_data(&mut reader)? {
+            break;
+        }
+        start = reader.position();
+    }
+    Ok(start)
+}
+
+fn find_content_data(reader: &mut Reader<'_>) -> Result<bool, XmlError> {
+    while next_content(reader)? == Event::Start {
+        if reader.name() == CONTENT_DATA {
+            return Ok(true);
+        }
+        reader.skip()?;
+    }
+    Ok(false)
+}
+
+/// Returns the next event that is not white space.
+fn next_content(reader: &mut Reader<'_>) -> Result<Event, XmlError> {
+    match reader.next()? {
+        Event::Text if is_white_space(reader.text()) => reader.next(),
+        event @ (Event::Start | Event::Text | Event::End | Event::Eof) => Ok(event),
+    }
+}
+
+fn describe(text: &str, error: XmlError) -> DocumentError {
+    let (position, reason) = match error {
+        XmlError::Limit { position, what, max } => (position, format!("more than {max} {what}")),
+        XmlError::Malformed { position, .. } if position + ROOT_END.len() >= text.len() => {
+            (position, "not well-formed: the text ends inside an element".to_owned())
+        }
+        XmlError::Malformed { position, reason } => (
+            position,
+            format!("not well-formed: {}", reason.replace(&format!("`{ROOT_END}`"), "no end tag")),
+        ),
+    };
+    DocumentError::at(text, position, &reason)
+}

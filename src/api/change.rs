@@ -2,12 +2,10 @@
 
 use crate::base::ids::{Revision, SessionId};
 use crate::base::steps::Stopped;
+use crate::yang::changes::{ChangedContent, Effect, Unchanged};
 use crate::yang::path::{InstancePath, Selector};
 use crate::yang::schema::{NodeId, Schema};
-use crate::yang::tree::{
-    ChildRef, Container, Diff, EntriesChange, EntryChange, Key, LeafListEntries, ListEntries,
-    NodeChange, Text, Tree, diff,
-};
+use crate::yang::tree::{ChildRef, Diff, Tree, diff};
 use std::sync::Arc;
 
 /// An immutable configuration. Cloning it is cheap.
@@ -165,241 +163,47 @@ type Visited = Result<(), Stopped>;
 /// `visit` has failed.
 pub(crate) fn each_item(
     schema: &Schema,
-    [before, after]: [&Tree; 2],
+    sides: [&Tree; 2],
     difference: &Diff,
     within: &[NodeId],
     visit: &mut dyn FnMut(NodeItem<'_>) -> Visited,
 ) -> Visited {
-    let mut visitor = ItemVisitor { schema, within, visit };
-    visitor.diff(&InstancePath::default(), difference, Some(&before.root), Some(&after.root))
+    items_in(
+        schema,
+        &mut InstancePath::default(),
+        ChangedContent::of(sides, difference),
+        within,
+        visit,
+    )
 }
 
-/// Visits the items of a difference.
-struct ItemVisitor<'a> {
-    schema: &'a Schema,
-    within: &'a [NodeId],
-    visit: &'a mut dyn FnMut(NodeItem<'_>) -> Visited,
-}
-
-/// A container before and after the change.
-type Sides<'a> = (Option<&'a Container>, Option<&'a Container>);
-
-impl ItemVisitor<'_> {
-    fn push(
-        &mut self,
-        path: &InstancePath,
-        kind: ItemKind,
-        old: Option<&str>,
-        new: Option<&str>,
-    ) -> Visited {
-        if path.0.len() < self.within.len() && kind != ItemKind::Deleted {
-            return Ok(());
-        }
-        (self.visit)(NodeItem { path, kind, old, new })
-    }
-
-    fn is_within(&self, parent: &InstancePath, node: NodeId) -> bool {
-        self.within.get(parent.0.len()).is_none_or(|wanted| *wanted == node)
-    }
-
-    fn diff(
-        &mut self,
-        path: &InstancePath,
-        difference: &Diff,
-        old: Option<&Container>,
-        new: Option<&Container>,
-    ) -> Visited {
-        for (node, change) in &difference.changes {
-            if !self.is_within(path, *node) {
-                continue;
-            }
-            let here = path.child(*node, Selector::None);
-            match change {
-                NodeChange::Leaf { .. } | NodeChange::Any { .. } => {
-                    let (old, new) = (value_of(old, *node), value_of(new, *node));
-                    let kind = kind_of(old.is_some(), new.is_some());
-                    self.push(&here, kind, old.as_deref(), new.as_deref())?;
-                }
-                NodeChange::Container { inner, .. } => {
-                    let (old, new) = (container_of(old, *node), container_of(new, *node));
-                    self.existence(&here, old, new)?;
-                    if old.is_some() && new.is_some() {
-                        self.diff(&here, inner, old, new)?;
-                    }
-                }
-                NodeChange::List(change) => self.list(path, *node, change, (old, new))?,
-                NodeChange::LeafList(change) => self.leaf_list(path, *node, change, (old, new))?,
-            }
-        }
-        Ok(())
-    }
-
-    fn existence(
-        &mut self,
-        path: &InstancePath,
-        old: Option<&Container>,
-        new: Option<&Container>,
-    ) -> Visited {
-        match (old, new) {
-            (None, Some(new)) => {
-                self.push(path, ItemKind::Created, None, None)?;
-                self.created(path, new)?;
-            }
-            (Some(_), None) => self.push(path, ItemKind::Deleted, None, None)?,
-            (Some(_), Some(_)) | (None, None) => {}
-        }
-        Ok(())
-    }
-
-    /// Adds items for everything below a created node.
-    fn created(&mut self, path: &InstancePath, container: &Container) -> Visited {
-        for (node, child) in container.iter() {
-            if !self.is_within(path, node) {
-                continue;
-            }
-            let here = path.child(node, Selector::None);
-            match child {
-                ChildRef::Leaf(text) => self.push(&here, ItemKind::Created, None, Some(text))?,
-                ChildRef::Any(xml) => self.push(&here, ItemKind::Created, None, Some(xml))?,
-                ChildRef::Container(inner) => self.existence(&here, None, Some(inner))?,
-                ChildRef::List(list) => {
-                    for (_, entry) in list.iter() {
-                        let here = path.child(node, self.keys(node, entry));
-                        self.existence(&here, None, Some(entry))?;
-                    }
-                }
-                ChildRef::LeafList(list) => {
-                    for (_, value) in list.iter() {
-                        let here = path.child(node, Selector::Value(value.clone()));
-                        self.push(&here, ItemKind::Created, None, Some(value))?;
-                    }
-                }
-            }
-        }
-        Ok(())
-    }
-
-    fn keys(&self, list: NodeId, entry: &Container) -> Selector {
-        let keys = self.schema.keys(list).iter();
-        Selector::Keys(keys.map(|key| Text::new(entry.leaf(*key).unwrap_or_default())).collect())
-    }
-
-    fn list(
-        &mut self,
-        path: &InstancePath,
-        node: NodeId,
-        change: &EntriesChange<Container, Diff>,
-        (old, new): Sides<'_>,
-    ) -> Visited {
-        let (old, new) = (list_of(old, node), list_of(new, node));
-        match change {
-            EntriesChange::Created(entries) => {
-                for (_, entry) in entries.iter() {
-                    self.existence(&path.child(node, self.keys(node, entry)), None, Some(entry))?;
-                }
-            }
-            EntriesChange::Removed(_) => {
-                for (_, entry) in old.iter().flat_map(|list| list.iter()) {
-                    self.existence(&path.child(node, self.keys(node, entry)), Some(entry), None)?;
-                }
-            }
-            EntriesChange::Changed { entries, placed } => {
-                for (key, entry) in entries {
-                    let (old, new) =
-                        (old.and_then(|list| list.get(key)), new.and_then(|list| list.get(key)));
-                    let Some(either) = new.or(old) else { continue };
-                    let here = path.child(node, self.keys(node, either));
-                    self.existence(&here, old, new)?;
-                    if let EntryChange::Changed(inner) = entry {
-                        self.diff(&here, inner, old, new)?;
-                    }
-                }
-                for key in placed.iter().map(|placed| &placed.key) {
-                    let both =
-                        (old.and_then(|list| list.get(key)), new.and_then(|list| list.get(key)));
-                    if let (Some(_), Some(entry)) = both {
-                        let here = path.child(node, self.keys(node, entry));
-                        self.push(&here, ItemKind::Moved, None, None)?;
-                    }
-                }
-            }
-        }
-        Ok(())
-    }
-
-    fn leaf_list(
-        &mut self,
-        path: &InstancePath,
-        node: NodeId,
-        change: &EntriesChange<Text, Text>,
-        (old, new): Sides<'_>,
-    ) -> Visited {
-        let (old, new) = (leaf_list_of(old, node), leaf_list_of(new, node));
-        let value = |list: Option<&LeafListEntries>, key: &Key| {
-            list.and_then(|list| list.get(key)).cloned()
+/// The recursion is as deep as the schema.
+fn items_in(
+    schema: &Schema,
+    path: &mut InstancePath,
+    content: ChangedContent<'_>,
+    within: &[NodeId],
+    visit: &mut dyn FnMut(NodeItem<'_>) -> Visited,
+) -> Visited {
+    let wanted = within.get(path.0.len());
+    let nodes = content.nodes().filter(|node| wanted.is_none_or(|wanted| wanted == node));
+    for instance in nodes.flat_map(|node| content.instances(node, Unchanged::Skipped)) {
+        path.0.push(instance.step(schema));
+        let kind = match instance.effect() {
+            Effect::Deleted => Some(ItemKind::Deleted),
+            _ if path.0.len() < within.len() => None,
+            Effect::Created => Some(ItemKind::Created),
+            Effect::Modified => Some(ItemKind::Modified),
+            Effect::Moved => Some(ItemKind::Moved),
+            Effect::Kept => None,
         };
-        let keys: Vec<&Key> = match change {
-            EntriesChange::Created(entries) => entries.iter().map(|(key, _)| key).collect(),
-            EntriesChange::Removed(_) => {
-                old.iter().flat_map(|list| list.iter()).map(|(key, _)| key).collect()
-            }
-            EntriesChange::Changed { entries, placed } => {
-                let moved = placed.iter().map(|placed| &placed.key);
-                let changed: std::collections::BTreeSet<&Key> =
-                    entries.iter().map(|(key, _)| key).chain(moved).collect();
-                changed.into_iter().collect()
-            }
-        };
-        for key in keys {
-            let (old, new) = (value(old, key), value(new, key));
-            let Some(either) = new.as_ref().or(old.as_ref()) else { continue };
-            let here = path.child(node, Selector::Value(either.clone()));
-            let kind = match (&old, &new) {
-                (Some(_), Some(_)) => ItemKind::Moved,
-                (None, _) => ItemKind::Created,
-                (Some(_), None) => ItemKind::Deleted,
-            };
-            self.push(&here, kind, old.as_deref(), new.as_deref())?;
+        if let (Some(kind), [old, new]) = (kind, instance.values) {
+            visit(NodeItem { path, kind, old, new })?;
         }
-        Ok(())
-    }
-}
-
-fn kind_of(before: bool, after: bool) -> ItemKind {
-    match (before, after) {
-        (false, _) => ItemKind::Created,
-        (true, false) => ItemKind::Deleted,
-        (true, true) => ItemKind::Modified,
-    }
-}
-
-fn value_of(side: Option<&Container>, node: NodeId) -> Option<String> {
-    match side?.get(node)? {
-        ChildRef::Leaf(text) => Some(text.to_owned()),
-        ChildRef::Any(xml) => Some(xml.to_string()),
-        ChildRef::Container(_) | ChildRef::List(_) | ChildRef::LeafList(_) => None,
-    }
-}
-
-fn container_of(side: Option<&Container>, node: NodeId) -> Option<&Container> {
-    match side?.get(node)? {
-        ChildRef::Container(container) => Some(container),
-        ChildRef::Leaf(_) | ChildRef::Any(_) | ChildRef::List(_) | ChildRef::LeafList(_) => None,
-    }
-}
-
-fn list_of(side: Option<&Container>, node: NodeId) -> Option<&ListEntries> {
-    match side?.get(node)? {
-        ChildRef::List(list) => Some(list),
-        ChildRef::Leaf(_) | ChildRef::Any(_) | ChildRef::Container(_) | ChildRef::LeafList(_) => {
-            None
+        if kind != Some(ItemKind::Deleted) {
+            items_in(schema, path, instance.content, within, visit)?;
         }
+        path.0.pop();
     }
-}
-
-fn leaf_list_of(side: Option<&Container>, node: NodeId) -> Option<&LeafListEntries> {
-    match side?.get(node)? {
-        ChildRef::LeafList(list) => Some(list),
-        ChildRef::Leaf(_) | ChildRef::Any(_) | ChildRef::Container(_) | ChildRef::List(_) => None,
-    }
+    Ok(())
 }

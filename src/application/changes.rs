@@ -5,18 +5,15 @@ use super::state::key_name;
 use crate::api::change::{ItemKind, each_item};
 use crate::base::limits::APPLICATION_PART_BYTES;
 use crate::base::steps::{Steps, Stopped};
+use crate::yang::changes::{ChangedContent, ChangedInstance, Effect, Unchanged};
 use crate::yang::json::print::{JsonPrinter, push_string, push_value};
 use crate::yang::path::{InstancePath, InstanceStep, Selector};
 use crate::yang::path_text;
 use crate::yang::schema::{NodeId, Schema};
-use crate::yang::tree::{
-    Container, ContainerExistence, Diff, EntriesChange, EntryChange, Key, ListEntries, NodeChange,
-    Text, Tree, diff_within,
-};
+use crate::yang::tree::{ListEntries, Tree, diff_within};
 use crate::yang::xpath::{
     Baseline, DefaultSearch, EvaluationError, Influences, ReportedTree, RetrievalMode, XpathNode,
 };
-use std::collections::BTreeMap;
 
 /// A request with a change.
 pub(crate) struct ChangeRequest<'a> {
@@ -110,7 +107,7 @@ impl ChangeRequest<'_> {
                     influences,
                     compares_all: false,
                 };
-                entries.descend(path, roots, Some(&difference))?;
+                entries.descend(path, roots, ChangedContent::of([before, after], &difference))?;
             }
         }
         parts.close();
@@ -186,122 +183,69 @@ impl PartWriter<'_> {
 }
 
 impl<'a> EntryWriter<'a, '_, '_> {
-    /// Follows the rest of the path. Without a difference, one side is missing.
-    fn descend(&mut self, rest: &[NodeId], at: Both, diff: Option<&Diff>) -> Result<(), Stopped> {
+    /// Follows the rest of the path.
+    fn descend(
+        &mut self,
+        rest: &[NodeId],
+        at: Both,
+        content: ChangedContent<'a>,
+    ) -> Result<(), Stopped> {
         let owner = self.path.0.last().map(|step| step.node);
-        let is_influenced = diff.is_some_and(|diff| self.influences.have_changed(owner, diff));
         let outer = self.compares_all;
-        self.compares_all |= is_influenced;
-        let visited = self.child(rest, at, diff);
+        self.compares_all |=
+            content.diff.is_some_and(|diff| self.influences.have_changed(owner, diff));
+        let visited = self.child(rest, at, content);
         self.compares_all = outer;
         visited
     }
 
-    /// Visits the next node of the path.
-    fn child(&mut self, rest: &[NodeId], at: Both, diff: Option<&Diff>) -> Result<(), Stopped> {
-        let Some((node, rest)) = rest.split_first() else { return self.entry(at, false) };
-        let is_list = self.parts.request.schema.node(*node).list().is_some();
-        let unchanged = if is_list {
-            NodeChange::List(EntriesChange::Changed { entries: Vec::new(), placed: Vec::new() })
-        } else {
-            NodeChange::Container { existence: ContainerExistence::Kept, inner: Diff::default() }
-        };
-        let change = diff.map(|diff| diff.changes.iter().find(|(other, _)| other == node));
-        let change = match change {
-            Some(None) if self.compares_all => Some(&unchanged),
-            Some(None) => return Ok(()),
-            Some(Some((_, change))) => Some(change),
-            None => None,
-        };
-        if is_list {
-            return self.list(*node, rest, at, change);
-        }
-        let mut inner: Both = [None; 2];
-        for ((side, parent), inner) in self.sides.iter_mut().zip(at).zip(&mut inner) {
-            if let Some(parent) = parent.filter(|it| side.stored(*it).container(*node).is_some()) {
-                *inner = side.enter_container(parent, *node).map_err(stopped)?;
-            }
-        }
-        let diff = match (change, inner) {
-            (Some(NodeChange::Container { inner, .. }), [Some(_), Some(_)]) => Some(inner),
-            _ => None,
-        };
-        self.path.0.push(InstanceStep { node: *node, selector: Selector::None });
-        self.descend(rest, inner, diff)?;
-        self.leave(inner);
-        Ok(())
-    }
-
-    /// Visits the entries that differ. In a list that the user orders, those that have a new place
-    /// come last, in their new order.
-    fn list(
+    /// Visits the instances of the next node of the path.
+    fn child(
         &mut self,
-        node: NodeId,
         rest: &[NodeId],
         at: Both,
-        change: Option<&NodeChange>,
+        content: ChangedContent<'a>,
     ) -> Result<(), Stopped> {
-        let mut lists: [Option<&'a ListEntries>; 2] = [None; 2];
-        for ((side, parent), list) in self.sides.iter().zip(at).zip(&mut lists) {
-            *list = parent.and_then(|parent| side.stored(parent).list(node));
+        let Some((&node, rest)) = rest.split_first() else { return self.entry(at, false) };
+        let lists @ [old, new] = content.sides.map(|side| side?.list(node));
+        for ((side, parent), list) in self.sides.iter_mut().zip(at).zip(lists) {
+            if let Some(parent) = list.and(old.xor(new)).and(parent).filter(|_| rest.is_empty()) {
+                side.share_defaults(parent, node).map_err(stopped)?;
+            }
         }
-        let Some(NodeChange::List(EntriesChange::Changed { entries, placed })) = change else {
-            for ((side, parent), list) in self.sides.iter_mut().zip(at).zip(lists) {
-                if let Some(parent) = parent.filter(|_| list.is_some() && rest.is_empty()) {
-                    side.share_defaults(parent, node).map_err(stopped)?;
-                }
-            }
-            for (key, entry) in lists.into_iter().flatten().flat_map(ListEntries::iter) {
-                let inner = self.enter(node, at, lists.map(|list| list.map(|_| (key, entry))));
-                self.descend(rest, inner, None)?;
-                self.leave(inner);
-            }
-            return Ok(());
-        };
-        let compared = lists[1].filter(|_| self.compares_all);
-        let count = compared.map_or(0, ListEntries::len) + entries.len() + placed.len();
-        self.sides[0].steps.take_count(count)?;
-        let unchanged = EntryChange::Changed(Diff::default());
-        let all =
-            compared.into_iter().flat_map(ListEntries::iter).map(|(key, _)| (key, &unchanged));
-        let mut changed: BTreeMap<&Key, _> = all.collect();
-        changed.extend(entries.iter().map(|(key, it)| (key, it)));
-        let placed: Vec<_> = placed.iter().map(|it| (&it.key, changed.remove(&it.key))).collect();
-        let in_place = changed.into_iter().map(|(key, change)| (key, Some(change), false));
-        for (key, change, is_placed) in
-            in_place.chain(placed.into_iter().map(|it| (it.0, it.1, true)))
-        {
-            let found = lists.map(|list| list?.locate(key).map(|(_, key, entry)| (key, entry)));
-            let inner = self.enter(node, at, found);
-            match change {
-                _ if rest.is_empty() => self.entry(inner, is_placed && !inner.contains(&None))?,
-                Some(EntryChange::Changed(diff)) => self.descend(rest, inner, Some(diff))?,
-                Some(EntryChange::Created(_) | EntryChange::Removed(_)) => {
-                    self.descend(rest, inner, None)?;
-                }
-                None => {}
+        let mut unchanged = Unchanged::Skipped;
+        if self.compares_all {
+            unchanged = Unchanged::Included;
+            self.sides[0].steps.take_count(old.and(new).map_or(0, ListEntries::len))?;
+        }
+        for instance in content.instances(node, unchanged) {
+            self.sides[0].steps.take(1)?;
+            let inner = self.enter(at, &instance)?;
+            if rest.is_empty() {
+                self.entry(inner, instance.effect() == Effect::Moved)?;
+            } else {
+                self.descend(rest, inner, instance.content)?;
             }
             self.leave(inner);
         }
         Ok(())
     }
 
-    fn enter(
-        &mut self,
-        node: NodeId,
-        at: Both,
-        found: [Option<(&'a Key, &'a Container)>; 2],
-    ) -> Both {
-        let entry = found.into_iter().flatten().next().map(|(_, entry)| entry);
-        let value =
-            |key: &NodeId| Text::new(entry.and_then(|it| it.leaf(*key)).unwrap_or_default());
-        let keys = self.parts.request.schema.keys(node).iter().map(value).collect();
-        self.path.0.push(InstanceStep { node, selector: Selector::Keys(keys) });
-        let mut sides = self.sides.iter_mut().zip(at);
-        found.map(|found| {
-            let ((side, parent), (key, entry)) = sides.next().zip(found)?;
-            Some(side.enter_entry(parent?, node, key, entry))
-        })
+    fn enter(&mut self, mut at: Both, instance: &ChangedInstance<'a>) -> Result<Both, Stopped> {
+        self.path.0.push(instance.step(self.parts.request.schema));
+        for ((side, at), content) in self.sides.iter_mut().zip(&mut at).zip(instance.content.sides)
+        {
+            *at = match (at.zip(content), instance.key) {
+                (None, _) => None,
+                (Some((parent, entry)), Some(key)) => {
+                    Some(side.enter_entry(parent, instance.node, key, entry))
+                }
+                (Some((parent, _)), None) => {
+                    side.enter_container(parent, instance.node).map_err(stopped)?
+                }
+            };
+        }
+        Ok(at)
     }
 
     fn leave(&mut self, entered: Both) {

@@ -2,21 +2,19 @@
 
 use super::message::{invalid, parameters, printable};
 use crate::base::ids::RequestDigest;
-use crate::base::limits::TRANSACTION_ID_CHARS_MAX;
+use crate::base::limits::{SHORT_MESSAGE_BYTES, TRANSACTION_ID_CHARS_MAX};
 use crate::base::time::Timestamp;
 use crate::datastore::edit::Edit;
 use crate::management::error::RequestError;
 use crate::management::filter::Filter;
-use crate::management::filter::xpath::Xpath;
+use crate::management::filter::xpath::by_module_names;
+use crate::management::input::decoded::request_of_json;
 use crate::management::passwords::CLEAR;
 use crate::management::read::{Consistency, DataSource, Read};
 use crate::management::request::{ClientName, Datastore, Request, TestOption};
 use crate::management::server::Server;
-use crate::yang::schema::{ModuleId, PrefixMap, Schema};
-use crate::yang::xpath::{
-    CompiledExpression, ExpressionPrefixes, NameResolution, Narrowing, Origins, RetrievalMode,
-    Unprefixed,
-};
+use crate::yang::schema::Schema;
+use crate::yang::xpath::{Narrowing, Origins, RetrievalMode};
 use serde::Deserialize;
 use serde_json::value::RawValue;
 use sha2::{Digest as _, Sha256};
@@ -111,15 +109,35 @@ impl Get {
     }
 }
 
-/// Returns the filter of an expression whose prefixes are the names of modules.
-pub(crate) fn filter(schema: &Schema, text: &str) -> Result<Filter, RequestError> {
-    let modules = schema.modules.iter().zip(0..).filter(|(module, _)| module.implemented);
-    let prefixes: PrefixMap = modules.map(|(it, id)| (it.name.clone(), ModuleId(id))).collect();
-    let prefixes = ExpressionPrefixes::Modules(&prefixes);
-    let names = NameResolution { prefixes, unprefixed: Unprefixed::OfAny };
-    let xpath =
-        CompiledExpression::parse(schema, text, names).and_then(|it| Xpath::new(it, schema));
-    xpath.map(Filter::Xpath).map_err(|error| invalid(printable(&error.to_string())))
+fn filter(schema: &Schema, text: &str) -> Result<Filter, RequestError> {
+    by_module_names(schema, text).map_err(|error| invalid(printable(&error)))
+}
+
+/// Parses the `call` of an operation of the module `ietf-netconf`.
+///
+/// # Errors
+/// The operation carries data, or its input is wrong.
+pub(crate) fn control(server: &Server, name: &str, input: &str) -> Result<Request, RequestError> {
+    let offered = [
+        "lock",
+        "unlock",
+        "commit",
+        "cancel-commit",
+        "discard-changes",
+        "validate",
+        "kill-session",
+    ];
+    if !offered.contains(&name) {
+        let names = offered.join(", ");
+        return Err(RequestError::not_supported(format!(
+            "use get or edit, or call one of {names}"
+        )));
+    }
+    if input.len() > SHORT_MESSAGE_BYTES {
+        return Err(invalid(format!("the input is longer than {SHORT_MESSAGE_BYTES} bytes")));
+    }
+    let input = serde_json::from_str(input).map_err(|error| invalid(error.to_string()))?;
+    request_of_json(server.features, name, input)
 }
 
 /// Parses the parameters of an `edit` that arrived at the time `came`. Returns the request, and the

@@ -6,6 +6,7 @@ mod as_user;
 mod before;
 pub(crate) mod device;
 mod ending;
+mod get_changes;
 mod history;
 pub(crate) mod shell;
 mod subscription;

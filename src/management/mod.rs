@@ -6,9 +6,13 @@
 pub(crate) mod access;
 pub(crate) mod alarms;
 pub(crate) mod call;
+pub(crate) mod changes;
+pub(crate) mod editing;
 pub(crate) mod error;
 pub(crate) mod filter;
 pub(crate) mod health;
+pub(crate) mod input;
+pub(crate) mod instances;
 pub(crate) mod metrics;
 pub(crate) mod notification;
 pub(crate) mod operational;

@@ -8,11 +8,11 @@ use super::error::RequestError;
 use crate::datastore::edit::{
     DefaultOperation, Edit, EditEntry, EditItem, EditNode, EditOperation, EditValue, Insert,
 };
-use crate::yang::build::order;
+use crate::yang::build::{add_entry, add_value, order};
 use crate::yang::error::{DataError, DataErrorKind};
 use crate::yang::path::{InstancePath, InstanceStep, Selector};
 use crate::yang::schema::{NodeId, NodeKind, OrderedBy, Schema};
-use crate::yang::tree::{Child, ChildRef, Container, Key};
+use crate::yang::tree::{Child, ChildRef, Container, Key, Seed};
 use std::collections::BTreeMap;
 
 /// The edit of the node at a path.
@@ -378,4 +378,32 @@ pub(crate) fn removes(operation: EditOperation) -> bool {
 
 fn invalid(message: String) -> DataError {
     DataError::new(DataErrorKind::InvalidValue, message)
+}
+
+/// Returns the edit that gives the container or the entry at `path` no more content than its keys.
+pub(crate) fn creation(
+    schema: &Schema,
+    path: InstancePath,
+    operation: EditOperation,
+) -> Option<PathEdit> {
+    let InstanceStep { node, selector } = path.0.last()?;
+    let mut data = None;
+    match selector {
+        Selector::Keys(values) => {
+            let mut entry = Container::default();
+            schema
+                .keys(*node)
+                .iter()
+                .zip(values)
+                .for_each(|(key, value)| entry.set(*key, Child::Leaf(value.clone())));
+            add_entry(schema, Seed::default(), *node, &mut data, entry).ok()?;
+        }
+        Selector::Value(value) => {
+            add_value(schema, Seed::default(), *node, &mut data, value.clone()).ok()?
+        }
+        Selector::None | Selector::Position(_) => {
+            data = Some(Child::Container(Container::default()))
+        }
+    }
+    PathEdit::at(path, operation, data)
 }

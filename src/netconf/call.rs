@@ -1,10 +1,10 @@
 //! Parses the rpcs and actions of the device's models (RFC 7950, 7.14.4 and 7.15.2).
 
-use super::parameters::{missing_element, unknown_element};
 use super::rpc::{RpcFault, RpcInput};
 use crate::base::limits::OPERATION_INPUT_BYTES_MAX;
 use crate::management::call::Call;
 use crate::management::error::{ErrorTag, ErrorType, RequestError};
+use crate::management::input::{missing_element, unknown_element};
 use crate::xml::ElementContent;
 use crate::yang::build::{ParsedContent, ParsedSiblings, add_entry, add_value, find_child};
 use crate::yang::error::{DataError, DataErrorKind};

@@ -2,12 +2,10 @@
 
 mod arrival;
 mod call;
-mod cluster_request;
 pub(crate) mod error;
 mod filter;
 pub(crate) mod framing;
 pub(crate) mod hello;
-pub(crate) mod json_call;
 mod nmda;
 mod parameters;
 pub(crate) mod reply;

@@ -4,9 +4,7 @@
 //! datastore than operational is an `unknown-element`, because its `when` is false (RFC 7950, 8.3.1).
 
 use super::filter::FilterTarget;
-use super::parameters::{
-    DEFAULT_OPERATIONS, bad_element, invalid_value, required, unknown_element,
-};
+use super::parameters::DEFAULT_OPERATIONS;
 use super::rpc::{RpcFault, RpcInput};
 use super::{filter, with_defaults};
 use crate::document::payload::Operations;
@@ -14,6 +12,8 @@ use crate::management::access::{BASE_MODULE, NMDA_MODULE, operation_node};
 use crate::management::error::RequestError;
 use crate::management::filter::Filter;
 use crate::management::filter::xpath::Xpath;
+use crate::management::input::OperationInput;
+use crate::management::input::{bad_element, invalid_value, required, unknown_element};
 use crate::management::read::{DataSource, Read};
 use crate::management::request::{Datastore, Request};
 use crate::xml::trim;

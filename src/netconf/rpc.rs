@@ -3,7 +3,7 @@
 use super::arrival::Arrival;
 use super::error::{QUORATE_NAMESPACE, YANG_NAMESPACE};
 use super::request_digest::request_digest;
-use super::{is_base_element, nmda, parameters, stated_namespace};
+use super::{is_base_element, nmda, stated_namespace};
 use crate::base::BASE_NAMESPACE;
 use crate::base::ids::RequestDigest;
 use crate::base::limits::NODE_NAME_BYTES_MAX;
@@ -12,6 +12,8 @@ use crate::datastore::edit::DefaultOperation;
 use crate::document::payload::PayloadError;
 use crate::management::call::Call;
 use crate::management::error::{ErrorInfo, ErrorTag, ErrorType, RequestError};
+use crate::management::input::cluster::ClusterInput;
+use crate::management::input::{bad_element, missing_element, unknown_element};
 use crate::management::notification::{self, Subscribe};
 use crate::management::operational::{cluster, monitoring};
 use crate::management::read::{Consistency, Read};
@@ -350,10 +352,10 @@ impl RpcInput<'_, '_> {
         let operation = match self.next_child("rpc")? {
             true => self.operation()?,
             // The error names the substitution group of all operations (RFC 6241, appendix B).
-            false => return Err(parameters::missing_element("rpcOperation").into()),
+            false => return Err(missing_element("rpcOperation").into()),
         };
         if self.next_child("rpc")? {
-            return Err(parameters::unknown_element(self.reader.name()).into());
+            return Err(unknown_element(self.reader.name()).into());
         }
         attributes.check_scope(&operation)?;
         self.rest_of_message()?;
@@ -375,7 +377,7 @@ impl RpcInput<'_, '_> {
                 Event::Text if is_white_space(self.reader.text()) => {}
                 Event::Text => {
                     let message = format!("{parent} contains text between its elements");
-                    return Err(parameters::bad_element(parent, message).into());
+                    return Err(bad_element(parent, message).into());
                 }
                 Event::End | Event::Eof => return Ok(false),
             }

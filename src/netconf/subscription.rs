@@ -1,13 +1,14 @@
 //! Parses `<create-subscription>` (RFC 5277, 2.1.1).
 
 use super::filter::{self, FilterTarget};
-use super::parameters::{invalid_value, missing_element, unknown_element};
 use super::rpc::{RpcFault, RpcInput};
 use crate::base::limits::SUBSCRIPTION_BYTES_MAX;
 use crate::base::time::EventTime;
 use crate::management::access::operation_node;
 use crate::management::error::{ErrorTag, ErrorType, RequestError};
 use crate::management::filter::event::EventFilter;
+use crate::management::input::OperationInput;
+use crate::management::input::{invalid_value, missing_element, unknown_element};
 use crate::management::notification::{MODULE, NAMESPACE, OPERATION, STREAM, Subscribe, bad_time};
 use crate::xml::trim;
 use crate::yang::path::{InstancePath, Selector};

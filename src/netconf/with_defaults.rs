@@ -2,6 +2,7 @@
 
 use super::rpc::{RpcFault, RpcInput};
 use crate::base::BASE_NAMESPACE;
+use crate::management::input::OperationInput;
 use crate::yang::path::{InstancePath, Selector};
 use crate::yang::xpath::RetrievalMode;
 

@@ -2,12 +2,13 @@
 
 use super::junos::{self, TerminalSetting};
 use super::names::Reach;
-use super::parser::{Keyword, WordParser, WordResult, creation};
+use super::parser::{Keyword, WordParser, WordResult};
 use super::pipes::{DataFormat, LineFilter, Pipes};
 use super::reports::StateReport;
 use super::words::{Word, is_dangerous};
 use crate::base::limits::{COMMIT_COMMENT_CHARS_MAX, SHELL_LAST_LINES_MAX, SHELL_PIPES_MAX};
 use crate::datastore::edit::{EditOperation, Insert};
+use crate::management::path_edit::creation;
 use crate::management::path_edit::{PathEdit, key_of};
 use crate::management::request::{RevisionName, TransactionKind};
 use crate::yang::build::order;

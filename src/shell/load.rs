@@ -1,16 +1,17 @@
 //! Parses the text of `load`: commands, text with braces, JSON or XML.
 
 use super::ShellFault;
-use super::changes::instance_steps;
 use super::command::{LoadMode, parse_change};
 use super::names::{Reach, fault_of};
-use super::parser::{WordParser, WordResult, creation, last_node};
-use super::show::part_of;
+use super::parser::{WordParser, WordResult, last_node};
 use super::words::{Word, split};
 use crate::base::text::line_at;
 use crate::datastore::apply::{apply_as_written, tree_of};
 use crate::datastore::edit::{DefaultOperation, Edit, EditOperation};
 use crate::document::{Operations, read_text};
+use crate::management::instances::instance_steps;
+use crate::management::instances::part_of;
+use crate::management::path_edit::creation;
 use crate::management::path_edit::{PathEdit, combined, key_of};
 use crate::yang::path::{InstancePath, Selector};
 use crate::yang::schema::Schema;

@@ -6,8 +6,6 @@
 pub(crate) mod changes;
 pub(crate) mod command;
 pub(crate) mod complete;
-pub(crate) mod editing;
-pub(crate) mod get_changes;
 pub(crate) mod junos;
 pub(crate) mod keys;
 pub(crate) mod line;

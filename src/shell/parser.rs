@@ -6,12 +6,12 @@ use super::names::{Reach, children, full_name, is_operation, name, parse_value};
 use super::reports::type_text;
 use super::words::Word;
 use crate::datastore::edit::EditOperation;
-use crate::management::path_edit::PathEdit;
+use crate::management::path_edit::{PathEdit, creation};
 use crate::xml::{Event, Reader};
-use crate::yang::build::{add_entry, add_value};
+use crate::yang::build::add_value;
 use crate::yang::path::{InstancePath, InstanceStep, Selector};
 use crate::yang::schema::{NodeId, NodeKind, Schema, Type};
-use crate::yang::tree::{Child, Container, Seed, Text};
+use crate::yang::tree::{Child, Seed, Text};
 
 /// A keyword, its help, and its meaning.
 pub(super) struct Keyword<T>(pub(super) &'static str, pub(super) &'static str, pub(super) T);
@@ -384,34 +384,6 @@ fn any_content(xml: &str) -> Option<String> {
 
 pub(super) fn last_node(path: &InstancePath) -> Option<NodeId> {
     path.0.last().map(|step| step.node)
-}
-
-/// Returns the edit that gives the container or the entry at `path` no more content than its keys.
-pub(super) fn creation(
-    schema: &Schema,
-    path: InstancePath,
-    operation: EditOperation,
-) -> Option<PathEdit> {
-    let InstanceStep { node, selector } = path.0.last()?;
-    let mut data = None;
-    match selector {
-        Selector::Keys(values) => {
-            let mut entry = Container::default();
-            schema
-                .keys(*node)
-                .iter()
-                .zip(values)
-                .for_each(|(key, value)| entry.set(*key, Child::Leaf(value.clone())));
-            add_entry(schema, Seed::default(), *node, &mut data, entry).ok()?;
-        }
-        Selector::Value(value) => {
-            add_value(schema, Seed::default(), *node, &mut data, value.clone()).ok()?
-        }
-        Selector::None | Selector::Position(_) => {
-            data = Some(Child::Container(Container::default()))
-        }
-    }
-    PathEdit::at(path, operation, data)
 }
 
 /// Returns the items with exactly this name or, if there are none, those whose names begin with it.

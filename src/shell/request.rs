@@ -1,19 +1,20 @@
-//! The command `request`. It becomes an `<rpc>`, so that the same code checks its input as for NETCONF.
+//! The command `request`.
 
-use super::names::is_operation;
 use super::pipes::DataFormat;
 use super::show::{DataLines, Lines};
-use crate::base::BASE_NAMESPACE;
 use crate::base::steps::Steps;
-use crate::management::error::{ErrorTag, ErrorType, RequestError};
+use crate::management::call::Call;
+use crate::management::error::RequestError;
+use crate::management::input::decoded::Invocation;
+use crate::management::input::missing_element;
+use crate::management::instances::Instances;
 use crate::management::path_edit::PathEdit;
 use crate::management::server::Server;
-use crate::netconf::rpc::{self, Operation};
-use crate::yang::build::rooted;
-use crate::yang::path::InstancePath;
-use crate::yang::print::print_all;
+use crate::yang::build::{ParsedSiblings, rooted};
+use crate::yang::error::DataError;
+use crate::yang::path::{InstancePath, Selector};
 use crate::yang::schema::Schema;
-use crate::yang::tree::{Child, Container, Seed, Tree};
+use crate::yang::tree::{Child, Container, Seed};
 use std::sync::Arc;
 
 /// Returns the operation at `path` with this input.
@@ -24,28 +25,38 @@ pub(crate) fn operation_of(
     server: &Server,
     path: &InstancePath,
     input: Vec<PathEdit>,
-) -> Result<Operation, RequestError> {
+) -> Result<Invocation, RequestError> {
     let (schema, seed) = (&server.schema, Seed::default());
-    let bare = path.0.split_last().map(|(last, above)| {
-        rooted(schema, seed, above, last.node, Child::Container(Container::default()))
-    });
+    let (last, above) = path.0.split_last().ok_or_else(|| missing_element("operation"))?;
     // Of two values of a leaf, the first one counts.
-    let mut root = bare;
+    let mut root = None;
     for PathEdit { parent, target, value, .. } in input {
-        let part = value.map(|value| rooted(schema, seed, &parent.0, target.node, value));
+        let inside = parent.0.get(path.0.len()..);
+        let part =
+            value.zip(inside).map(|(value, way)| rooted(schema, seed, way, target.node, value));
         root = Container::union(root, part, &Steps::only(u64::MAX)).unwrap_or_default();
     }
-    let is_rpc = path.0.first().is_some_and(|first| is_operation(schema, first.node));
-    let (begin, end) = if is_rpc {
-        ("", "")
-    } else {
-        ("<action xmlns=\"urn:ietf:params:xml:ns:yang:1\">", "</action>")
-    };
-    let head = format!("<rpc xmlns=\"{BASE_NAMESPACE}\" message-id=\"1\">{begin}");
-    let body = print_all(schema, &Tree { root: root.unwrap_or_default(), seed });
-    let message = [head.as_bytes(), &body, end.as_bytes(), b"</rpc>"].concat();
-    let malformed = |reason| RequestError::new(ErrorType::Protocol, ErrorTag::InvalidValue, reason);
-    rpc::parse(&message, schema, server.features).map_err(|it| malformed(it.reason))?.operation
+    let input = root.unwrap_or_default();
+    let input =
+        check_cases(schema, path, &input).map(|()| input).map_err(|error| Box::new(error.into()));
+    Invocation::of(
+        server,
+        Call { instance: InstancePath(above.to_vec()), operation: last.node, input },
+    )
+}
+
+/// Checks that no siblings belong to different cases. The recursion is as deep as the schema.
+fn check_cases(schema: &Schema, path: &InstancePath, content: &Container) -> Result<(), DataError> {
+    let mut siblings = ParsedSiblings::default();
+    for (node, child) in content.iter() {
+        siblings.put(schema, node, child.to_owned()).map_err(|error| error.below(path))?;
+    }
+    Instances::of(content.iter()).try_for_each(|child| match &child.data {
+        Child::Container(inner) => {
+            check_cases(schema, &path.child(child.node, Selector::None), inner)
+        }
+        _ => Ok(()),
+    })
 }
 
 /// Returns the lines for the output of an operation of the device.

@@ -3,52 +3,21 @@
 use super::names::{full_name, name, path_text, short_value, step_text};
 use super::pipes::DataFormat;
 use super::words::{escaped, printable_xml, quoted};
+use crate::management::instances::{DataInstance, Instances, begins_module, content_at, part_of};
 use crate::management::path_edit::key_of;
 use crate::xml::writer::push_text;
-use crate::yang::build::{add_entry, add_value, rooted};
+use crate::yang::build::rooted;
 use crate::yang::json::any_object::push_any;
 use crate::yang::json::print::push_value;
 use crate::yang::path::{InstancePath, InstanceStep};
 use crate::yang::print::print_all;
-use crate::yang::schema::{NodeId, Schema, Type};
-use crate::yang::tree::{Child, ChildRef, Container, Key, Seed, Tree};
+use crate::yang::schema::{Schema, Type};
+use crate::yang::tree::{Child, Container, Seed, Tree};
 use std::collections::VecDeque;
 use std::sync::Arc;
 
 /// The lines that a command prints. They are made only when they are read.
 pub(crate) type Lines = Box<dyn Iterator<Item = String> + Send>;
-
-/// Returns the content of the container or entry at `path`.
-pub(super) fn content_at<'a>(
-    schema: &Schema,
-    root: &'a Container,
-    path: &[InstanceStep],
-) -> Option<&'a Container> {
-    path.iter().try_fold(root, |content, step| match key_of(schema, step) {
-        Some(key) => content.list(step.node)?.get(&key),
-        None => content.container(step.node),
-    })
-}
-
-/// Returns the data of `node`, or only its entry with `key` as a list or leaf-list of its own.
-pub(super) fn part_of(
-    schema: &Schema,
-    parent: &Container,
-    node: NodeId,
-    key: Option<&Key>,
-) -> Option<Child> {
-    let mut part = None;
-    match (parent.get(node)?, key) {
-        (ChildRef::List(list), Some(key)) => {
-            add_entry(schema, Seed::default(), node, &mut part, list.get(key)?.clone()).ok()?
-        }
-        (ChildRef::LeafList(list), Some(key)) => {
-            add_value(schema, Seed::default(), node, &mut part, list.get(key)?.clone()).ok()?
-        }
-        (whole, _) => part = Some(whole.to_owned()),
-    }
-    part
-}
 
 /// Returns the lines for the data at `path`. Braces show the content of a container or entry. The other
 /// formats begin at the top, so that their text can be loaded anywhere.
@@ -92,63 +61,6 @@ pub(crate) fn data_lines(
 pub(super) fn command_prefix(schema: &Schema, command: &str, parent: &InstancePath) -> String {
     let space = if parent.0.is_empty() { "" } else { " " };
     format!("{command} {}{space}", path_text(schema, parent))
-}
-
-/// A leaf, a container, or one entry of a list or leaf-list.
-pub(super) struct DataInstance {
-    pub(super) node: NodeId,
-    /// An entry of a list is a container here, and one of a leaf-list is a leaf.
-    pub(super) data: Child,
-    /// For an entry: whether it is the first one, and whether it is the last one.
-    ends: Option<(bool, bool)>,
-    /// True if another node follows in the parent.
-    has_sibling: bool,
-}
-
-/// The instances of the children of one container.
-pub(super) struct Instances {
-    children: VecDeque<(NodeId, Child)>,
-    /// The last entry of the first child that was returned.
-    after: Option<Key>,
-}
-
-impl Instances {
-    pub(super) fn of<'a>(children: impl Iterator<Item = (NodeId, ChildRef<'a>)>) -> Self {
-        Self {
-            children: children.map(|(node, child)| (node, child.to_owned())).collect(),
-            after: None,
-        }
-    }
-}
-
-impl Iterator for Instances {
-    type Item = DataInstance;
-
-    fn next(&mut self) -> Option<DataInstance> {
-        let (node, child) = self.children.front()?;
-        let (node, has_sibling, after) = (*node, self.children.len() > 1, self.after.take());
-        let (data, entry) = match child {
-            Child::List(list) => {
-                let mut rest =
-                    after.as_ref().map_or_else(|| list.iter(), |key| list.iter_after(key));
-                let (key, entry) = rest.next()?;
-                (Child::Container(entry.clone()), Some((key, rest.next().is_none())))
-            }
-            Child::LeafList(list) => {
-                let mut rest =
-                    after.as_ref().map_or_else(|| list.iter(), |key| list.iter_after(key));
-                let (key, value) = rest.next()?;
-                (Child::Leaf(value.clone()), Some((key, rest.next().is_none())))
-            }
-            Child::Leaf(_) | Child::Container(_) | Child::Any(_) => (child.clone(), None),
-        };
-        let ends = entry.map(|(_, is_last)| (after.is_none(), is_last));
-        self.after = entry.filter(|(_, is_last)| !is_last).map(|(key, _)| key.clone());
-        if self.after.is_none() {
-            self.children.pop_front();
-        }
-        Some(DataInstance { node, data, ends, has_sibling })
-    }
 }
 
 /// A walk through data that can stop after any line.
@@ -303,10 +215,4 @@ impl DataLines {
         let text = String::from_utf8_lossy(&text);
         self.ready.push_back(format!("{prefix}{}", printable_xml(&text)));
     }
-}
-
-/// Returns whether a node belongs to another module than its parent.
-pub(super) fn begins_module(schema: &Schema, id: NodeId) -> bool {
-    let node = schema.node(id);
-    node.parent.is_none_or(|parent| schema.node(parent).module != node.module)
 }

@@ -20,7 +20,6 @@ use crate::io::session::device::Answered;
 use crate::management::error::{ErrorTag, ErrorType, RequestError};
 use crate::management::read::ReadOutput;
 use crate::management::request::{ClientName, Datastore, Request};
-use crate::netconf::json_call;
 use crate::yang::json::print::{JsonPrinter, object_text};
 use serde_json::json;
 use std::convert::Infallible;
@@ -195,7 +194,7 @@ impl ApplicationUser {
         let input = input.map_or("{}", |input| input.get());
         match path.strip_prefix(NETCONF) {
             Some(name) => {
-                let request = json_call::request(self.sessions.server(), name, input)?;
+                let request = requests::control(self.sessions.server(), name, input)?;
                 self.ask_agent(request, None).await
             }
             None => self.call_device(path, input.to_owned()).await,

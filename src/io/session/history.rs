@@ -4,15 +4,15 @@ use super::SessionService;
 use super::access::SessionAccess;
 use super::as_user::first_error;
 use crate::agent::event::{Answer, SessionEvent};
+use crate::io::session::get_changes;
 use crate::management::access::operation_denied;
 use crate::management::call::Call;
+use crate::management::changes::{TreeChange, changes};
 use crate::management::error::RequestError;
 use crate::management::operational::cluster;
 use crate::management::read::Consistency;
 use crate::management::request::{Datastore, RevisionName};
 use crate::management::view::View;
-use crate::shell::changes::{TreeChange, changes};
-use crate::shell::get_changes;
 use crate::yang::tree::{Container, Tree};
 use std::sync::Arc;
 

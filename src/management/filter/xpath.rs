@@ -4,10 +4,12 @@
 //! the client would find with the same expression in an unfiltered reply.
 
 use super::demand::Demand;
-use crate::yang::schema::{NodeId, Schema};
+use crate::management::filter::Filter;
+use crate::yang::schema::{ModuleId, NodeId, PrefixMap, Schema};
 use crate::yang::tree::Tree;
 use crate::yang::xpath::{
-    CompiledExpression, EvaluationError, ReportedTree, SyntaxError, ValueType, select,
+    CompiledExpression, EvaluationError, ExpressionPrefixes, NameResolution, ReportedTree,
+    SyntaxError, Unprefixed, ValueType, select,
 };
 use std::collections::BTreeSet;
 
@@ -71,4 +73,15 @@ impl Xpath {
     ) -> Result<Tree, EvaluationError> {
         select(tree, &self.expression)
     }
+}
+
+/// Returns the filter of an expression whose prefixes are the names of modules.
+pub(crate) fn by_module_names(schema: &Schema, text: &str) -> Result<Filter, String> {
+    let modules = schema.modules.iter().zip(0..).filter(|(module, _)| module.implemented);
+    let prefixes: PrefixMap = modules.map(|(it, id)| (it.name.clone(), ModuleId(id))).collect();
+    let prefixes = ExpressionPrefixes::Modules(&prefixes);
+    let names = NameResolution { prefixes, unprefixed: Unprefixed::OfAny };
+    let xpath =
+        CompiledExpression::parse(schema, text, names).and_then(|it| Xpath::new(it, schema));
+    xpath.map(Filter::Xpath).map_err(|error| error.to_string())
 }

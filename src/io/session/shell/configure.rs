@@ -11,6 +11,7 @@ use crate::datastore::edit::Edit;
 use crate::io::session::Ending;
 use crate::io::{clock, random};
 use crate::management::access::conceal;
+use crate::management::editing::{clears_list, edit_back, edit_of, edited, updated};
 use crate::management::error::{ErrorTag, RequestError};
 use crate::management::path_edit::PathEdit;
 use crate::management::request::{
@@ -19,7 +20,6 @@ use crate::management::request::{
 };
 use crate::management::view::{PendingCommit, View};
 use crate::nacm::rights::Rights;
-use crate::shell::editing::{clears_list, edit_back, edit_of, edited, updated};
 use crate::shell::{ShellFault, junos};
 use crate::yang::path::InstancePath;
 use crate::yang::schema::Schema;

@@ -6,10 +6,10 @@ use crate::base::limits::{IMPORT_BYTES_MAX, SHELL_LOAD_BYTES_MAX};
 use crate::base::text::decode;
 use crate::datastore::apply::tree_of;
 use crate::datastore::edit::Edit;
+use crate::management::editing::edit_between;
 use crate::nacm::configuration::has_rules;
 use crate::shell::ShellFault;
 use crate::shell::command::LoadMode;
-use crate::shell::editing::edit_between;
 use crate::shell::load::{self, Loaded};
 use std::sync::Arc;
 

@@ -2,18 +2,18 @@
 
 use super::{ShellResult, ShellSession};
 use crate::agent::event::SessionEvent;
-use crate::application::requests::filter;
 use crate::base::limits::SHELL_PREVIEW_STEPS_MAX;
 use crate::base::steps::Steps;
 use crate::management::access::BASE_MODULE;
-use crate::management::error::RequestError;
+use crate::management::changes::changes;
+use crate::management::filter::xpath::by_module_names;
+use crate::management::input::decoded::Invocation;
 use crate::management::read::{Consistency, Read, ReadOutput};
 use crate::management::request::{Datastore, RevisionName, ViewScope};
 use crate::management::view::View;
 use crate::nacm::rights::Rights;
-use crate::netconf::rpc::Operation;
 use crate::shell::ShellFault;
-use crate::shell::changes::{change_lines, changes};
+use crate::shell::changes::change_lines;
 use crate::shell::command::OutputSource;
 use crate::shell::pipes::DataFormat;
 use crate::shell::reports::schema_lines;
@@ -79,7 +79,10 @@ impl ShellSession<'_> {
 
     /// Returns the configuration and the state at a path. An empty one means everything.
     async fn state(&mut self, path: &str) -> ShellResult<Container> {
-        let filter = (!path.is_empty()).then(|| filter(self.schema, path)).transpose()?;
+        let filter = (!path.is_empty())
+            .then(|| by_module_names(self.schema, path))
+            .transpose()
+            .map_err(ShellFault::new)?;
         self.read(Read::Get { filter, mode: RetrievalMode::Explicit }).await
     }
 
@@ -145,9 +148,9 @@ impl ShellSession<'_> {
         Ok(self.sessions.work(self.access.client(), compare).await)
     }
 
-    async fn operate(&mut self, operation: Operation) -> ShellResult<Lines> {
+    async fn operate(&mut self, operation: Invocation) -> ShellResult<Lines> {
         let output = match operation {
-            Operation::Call(call) => {
+            Invocation::Call(call) => {
                 self.console.flush().await?;
                 let called = Box::pin(self.sessions.call_as(
                     self.access.client(),
@@ -162,7 +165,7 @@ impl ShellSession<'_> {
                     }
                 };
             }
-            Operation::Cluster(request) => {
+            Invocation::Cluster(request) => {
                 let begun = self.access.begin_cluster(&request).await;
                 let (rights, fresh) = self.noted(begun)?;
                 let (session, message_id, scope) = (self.key, String::new(), ViewScope::default());
@@ -179,10 +182,7 @@ impl ShellSession<'_> {
                 )
                 .await?
             }
-            Operation::Request(request) => self.request(request).await?,
-            Operation::Read(_) | Operation::Subscribe(_) => {
-                return Err(RequestError::not_supported("use `show`").into());
-            }
+            Invocation::Request(request) => self.request(request).await?,
         };
         Ok(Box::new(output.into_iter().map(|(name, value)| format!("{name} {value};"))))
     }

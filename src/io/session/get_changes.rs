@@ -1,11 +1,12 @@
 //! The input and output of the operation `get-changes`, which shows what `show history REVISION` shows.
 
-use super::changes::{ChangeKind, TreeChange, instance_steps};
-use super::show::{begins_module, part_of};
 use crate::base::limits::LISTED_CHANGES_MAX;
 use crate::management::access::operation_node;
 use crate::management::call::Call;
+use crate::management::changes::{ChangeKind, TreeChange};
 use crate::management::error::{ErrorInfo, ErrorTag, ErrorType, RequestError};
+use crate::management::instances::instance_steps;
+use crate::management::instances::{begins_module, part_of};
 use crate::management::operational::cluster;
 use crate::management::path_edit::key_of;
 use crate::xml::writer::push_text;

@@ -1,12 +1,12 @@
 //! Parses the operations of the module `quorate-cluster` (`yang/quorate-cluster.yang`) into typed
 //! requests.
 //!
-//! Errors in parameters are the same as in `parameters.rs`. `get-outcome` identifies a transaction
+//! Errors in parameters are the same as in `mod.rs`. `get-outcome` identifies a transaction
 //! by one case of a YANG choice. For parameters of two cases, the error is `bad-element`. Without
 //! parameters, it is `missing-element` for the first case (RFC 7950, 7.14.2 and 8.3.1).
 
-use super::parameters::{bad_element, invalid_value, required, unknown_element};
-use super::rpc::{RpcFault, RpcInput};
+use super::OperationInput;
+use super::{bad_element, invalid_value, required, unknown_element};
 use crate::base::ids::SessionId;
 use crate::base::limits::{
     JOIN_TOKEN_DEFAULT_S, JOIN_TOKEN_MAX_S, MESSAGE_ID_CHARS_MAX, NODE_NAME_BYTES_MAX,
@@ -17,16 +17,18 @@ use crate::base::policy::Policy;
 use crate::datastore::layout::DataClass;
 use crate::management::operational::cluster::NAMESPACE;
 use crate::management::request::{ClusterRequest, TransactionName};
-use crate::xml::trim;
 use std::ops::RangeInclusive;
 use std::str::FromStr;
 
 const BOOLEAN: [(&str, bool); 2] = [("true", true), ("false", false)];
 
-impl RpcInput<'_, '_> {
+impl<T: OperationInput> ClusterInput for T {}
+
+/// Parses the operations of the cluster from any encoding.
+pub(crate) trait ClusterInput: OperationInput {
     /// Parses the operation `name` up to its end. Returns `None` if the module has no such
     /// operation.
-    pub(super) fn cluster(&mut self, name: &str) -> Result<Option<ClusterRequest>, RpcFault> {
+    fn cluster(&mut self, name: &str) -> Result<Option<ClusterRequest>, Self::Fault> {
         Ok(Some(match name {
             "cluster-init" => self.cluster_init()?,
             "create-join-token" => self.create_join_token()?,
@@ -54,7 +56,7 @@ impl RpcInput<'_, '_> {
         }))
     }
 
-    fn cluster_init(&mut self) -> Result<ClusterRequest, RpcFault> {
+    fn cluster_init(&mut self) -> Result<ClusterRequest, Self::Fault> {
         let (mut cluster, mut address) = (None, None);
         self.parameters("cluster-init", NAMESPACE, &mut |input, name| {
             match name {
@@ -68,7 +70,7 @@ impl RpcInput<'_, '_> {
         Ok(ClusterRequest::Init { name, address: address.unwrap_or_default() })
     }
 
-    fn create_join_token(&mut self) -> Result<ClusterRequest, RpcFault> {
+    fn create_join_token(&mut self) -> Result<ClusterRequest, Self::Fault> {
         let mut valid_for_s = JOIN_TOKEN_DEFAULT_S;
         self.parameters("create-join-token", NAMESPACE, &mut |input, name| match name {
             "valid-for" => {
@@ -81,7 +83,7 @@ impl RpcInput<'_, '_> {
     }
 
     /// Parses an operation whose only parameter is the optional name of a member.
-    fn only_member(&mut self, operation: &str, leaf: &str) -> Result<Option<String>, RpcFault> {
+    fn only_member(&mut self, operation: &str, leaf: &str) -> Result<Option<String>, Self::Fault> {
         let mut member = None;
         self.parameters(operation, NAMESPACE, &mut |input, name| {
             if name != leaf {
@@ -93,7 +95,7 @@ impl RpcInput<'_, '_> {
         Ok(member)
     }
 
-    fn set_policy(&mut self) -> Result<ClusterRequest, RpcFault> {
+    fn set_policy(&mut self) -> Result<ClusterRequest, Self::Fault> {
         let mut policy = None;
         self.parameters("set-policy", NAMESPACE, &mut |input, name| match name {
             "policy" => {
@@ -105,13 +107,16 @@ impl RpcInput<'_, '_> {
         Ok(ClusterRequest::SetPolicy { policy: required(policy, "policy")? })
     }
 
-    fn without_parameters(&mut self, request: ClusterRequest) -> Result<ClusterRequest, RpcFault> {
+    fn without_parameters(
+        &mut self,
+        request: ClusterRequest,
+    ) -> Result<ClusterRequest, Self::Fault> {
         let mut none = |_: &mut Self, name: &str| Err(unknown_element(name).into());
         self.parameters(request.name(), NAMESPACE, &mut none)?;
         Ok(request)
     }
 
-    fn set_role(&mut self) -> Result<ClusterRequest, RpcFault> {
+    fn set_role(&mut self) -> Result<ClusterRequest, Self::Fault> {
         let (mut member, mut role) = (None, None);
         self.parameters("set-role", NAMESPACE, &mut |input, name| {
             match name {
@@ -125,7 +130,7 @@ impl RpcInput<'_, '_> {
         Ok(ClusterRequest::SetRole { member, stays_learner })
     }
 
-    fn set_read_only(&mut self) -> Result<ClusterRequest, RpcFault> {
+    fn set_read_only(&mut self) -> Result<ClusterRequest, Self::Fault> {
         let mut is_on = None;
         self.parameters("set-read-only", NAMESPACE, &mut |input, name| match name {
             "read-only" => {
@@ -137,7 +142,7 @@ impl RpcInput<'_, '_> {
         Ok(ClusterRequest::SetReadOnly { is_on: required(is_on, "read-only")? })
     }
 
-    fn take_over(&mut self) -> Result<ClusterRequest, RpcFault> {
+    fn take_over(&mut self) -> Result<ClusterRequest, Self::Fault> {
         let (mut lost, mut test_only) = (Vec::new(), None);
         self.parameters("take-over", NAMESPACE, &mut |input, name| {
             match name {
@@ -154,7 +159,7 @@ impl RpcInput<'_, '_> {
         Ok(ClusterRequest::TakeOver { lost, is_test: required(test_only, "test-only")? })
     }
 
-    fn set_layout(&mut self) -> Result<ClusterRequest, RpcFault> {
+    fn set_layout(&mut self) -> Result<ClusterRequest, Self::Fault> {
         let mut paths = Vec::new();
         self.parameters("set-layout", NAMESPACE, &mut |input, name| {
             let class = match name {
@@ -174,7 +179,7 @@ impl RpcInput<'_, '_> {
         Ok(ClusterRequest::SetLayout { paths })
     }
 
-    fn get_outcome(&mut self) -> Result<ClusterRequest, RpcFault> {
+    fn get_outcome(&mut self) -> Result<ClusterRequest, Self::Fault> {
         let (mut id, mut client) = (None, None);
         let (mut session, mut message_id) = (None, None);
         // The case of the choice that the first parameter selected.
@@ -211,7 +216,7 @@ impl RpcInput<'_, '_> {
     }
 
     /// Parses an operation whose only parameter is a revision.
-    fn only_revision(&mut self, operation: &str) -> Result<u64, RpcFault> {
+    fn only_revision(&mut self, operation: &str) -> Result<u64, Self::Fault> {
         let mut revision = None;
         self.parameters(operation, NAMESPACE, &mut |input, name| match name {
             "revision" => {
@@ -223,7 +228,7 @@ impl RpcInput<'_, '_> {
         Ok(required(revision, "revision")?)
     }
 
-    fn cluster_name(&mut self, leaf: &str) -> Result<String, RpcFault> {
+    fn cluster_name(&mut self, leaf: &str) -> Result<String, Self::Fault> {
         let name = self.chars(leaf, 1..=NODE_NAME_BYTES_MAX)?;
         let fits = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'_' | b'-');
         let has_valid_start =
@@ -238,7 +243,7 @@ impl RpcInput<'_, '_> {
         Err(invalid_value(message).into())
     }
 
-    fn peer_address(&mut self, leaf: &str) -> Result<String, RpcFault> {
+    fn peer_address(&mut self, leaf: &str) -> Result<String, Self::Fault> {
         let address = self.chars(leaf, 1..=PEER_ADDRESS_CHARS_MAX)?;
         if is_peer_address(&address) {
             return Ok(address);
@@ -249,7 +254,7 @@ impl RpcInput<'_, '_> {
     }
 
     /// Parses a string whose number of characters is in `length`.
-    fn chars(&mut self, leaf: &str, length: RangeInclusive<usize>) -> Result<String, RpcFault> {
+    fn chars(&mut self, leaf: &str, length: RangeInclusive<usize>) -> Result<String, Self::Fault> {
         let text = self.text(leaf)?;
         if length.contains(&text.chars().count()) {
             return Ok(text);
@@ -259,12 +264,12 @@ impl RpcInput<'_, '_> {
     }
 
     /// Parses an unsigned integer in `range`.
-    fn number<N>(&mut self, leaf: &str, range: RangeInclusive<N>) -> Result<N, RpcFault>
+    fn number<N>(&mut self, leaf: &str, range: RangeInclusive<N>) -> Result<N, Self::Fault>
     where
         N: FromStr + PartialOrd + std::fmt::Display,
     {
         let text = self.text(leaf)?;
-        let number = trim(&text).parse().ok().filter(|number| range.contains(number));
+        let number = text.trim_ascii().parse().ok().filter(|number| range.contains(number));
         let message =
             || format!("{leaf} must be a number from {} to {}", range.start(), range.end());
         number.ok_or_else(|| invalid_value(message()).into())

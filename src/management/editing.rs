@@ -1,7 +1,8 @@
 //! Changes the candidate of one session.
 
-use super::changes::{changes, instance_steps};
-use super::show::{content_at, part_of};
+use super::changes::changes;
+use super::instances::instance_steps;
+use super::instances::{content_at, part_of};
 use crate::base::ids::Revision;
 use crate::base::steps::{Steps, Stopped};
 use crate::datastore::candidate::Candidate;

@@ -1,0 +1,199 @@
+//! Parses the operations of RFC 6241 that need no configuration data.
+
+use crate::base::BASE_NAMESPACE;
+use crate::base::ids::SessionId;
+use crate::management::error::RequestError;
+use crate::management::input::{
+    OperationInput, bad_element, missing_element, required, unknown, unknown_element,
+};
+use crate::management::request::{Commit, ConfigSource, Confirmed, Datastore, Request};
+
+/// The default of `confirm-timeout` (RFC 6241, 8.4.5.1).
+const CONFIRM_TIMEOUT_DEFAULT_S: u32 = 600;
+
+/// The elements that `source` or `target` of an operation can contain.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Stores {
+    /// The names of the elements in the choice of the YANG module.
+    pub(crate) names: &'static [&'static str],
+    /// The datastores that exist, but do not support the operation.
+    pub(crate) refused: &'static [&'static str],
+    /// The operation, if it also accepts the leaf `datastore` (RFC 8526, 3.2).
+    pub(crate) nmda_operation: Option<&'static str>,
+    /// True if startup can be named although it does not exist.
+    pub(crate) saves: bool,
+}
+
+/// Any datastore.
+pub(crate) const ALL: Stores = Stores {
+    names: &["running", "candidate", "startup"],
+    refused: &[],
+    nmda_operation: None,
+    saves: false,
+};
+/// Any datastore, or a configuration in the request.
+pub(crate) const ALL_AND_CONFIG: Stores =
+    Stores { names: &["running", "candidate", "startup", "config"], ..ALL };
+const LOCK: Stores = Stores { nmda_operation: Some("lock"), ..ALL };
+const UNLOCK: Stores = Stores { nmda_operation: Some("unlock"), ..ALL };
+const VALIDATE: Stores = Stores { nmda_operation: Some("validate"), ..ALL_AND_CONFIG };
+
+impl<T: OperationInput> ControlInput for T {}
+
+/// Parses locks, commits and the like from any encoding.
+pub(crate) trait ControlInput: OperationInput {
+    /// Parses the operation `name` up to its end. Returns `None` if it is none of these.
+    fn control(&mut self, name: &str) -> Result<Option<Request>, Self::Fault> {
+        let candidate = self.features().candidate;
+        Ok(Some(match name {
+            "delete-config" => {
+                Request::DeleteConfig { target: self.only_store(name, "target", ALL)? }
+            }
+            "lock" => Request::Lock { target: self.only_store(name, "target", LOCK)? },
+            "unlock" => Request::Unlock { target: self.only_store(name, "target", UNLOCK)? },
+            "close-session" => {
+                self.no_parameters(name)?;
+                Request::CloseSession
+            }
+            "kill-session" => self.kill_session()?,
+            "commit" if candidate => self.commit()?,
+            "discard-changes" if candidate => {
+                self.no_parameters(name)?;
+                Request::DiscardChanges
+            }
+            "cancel-commit" if candidate => self.cancel_commit()?,
+            "validate" => self.validate()?,
+            _ => return Ok(None),
+        }))
+    }
+
+    fn validate(&mut self) -> Result<Request, Self::Fault> {
+        let mut source = None;
+        self.parameters("validate", BASE_NAMESPACE, &mut |input, name| match name {
+            "source" => {
+                source = Some(input.source(name, VALIDATE)?);
+                Ok(())
+            }
+            _ => Err(unknown_element(name).into()),
+        })?;
+        Ok(Request::Validate { source: required(source, "source")? })
+    }
+
+    fn kill_session(&mut self) -> Result<Request, Self::Fault> {
+        let mut session = None;
+        self.parameters("kill-session", BASE_NAMESPACE, &mut |input, name| match name {
+            "session-id" => {
+                session = Some(SessionId(input.positive(name)?));
+                Ok(())
+            }
+            _ => Err(unknown_element(name).into()),
+        })?;
+        Ok(Request::KillSession { session: required(session, "session-id")? })
+    }
+
+    fn commit(&mut self) -> Result<Request, Self::Fault> {
+        let (mut confirmed, mut timeout_s, mut persist, mut persist_id) = (false, None, None, None);
+        self.parameters("commit", BASE_NAMESPACE, &mut |input, name| {
+            match name {
+                "confirmed" => {
+                    input.empty(name)?;
+                    confirmed = true;
+                }
+                "confirm-timeout" => timeout_s = Some(input.positive(name)?),
+                "persist" => persist = Some(input.token(name)?),
+                "persist-id" => persist_id = Some(input.token(name)?),
+                _ => return Err(unknown_element(name).into()),
+            }
+            Ok(())
+        })?;
+        if !confirmed && (timeout_s.is_some() || persist.is_some()) {
+            return Err(missing_element("confirmed").into());
+        }
+        let timeout_s = timeout_s.unwrap_or(CONFIRM_TIMEOUT_DEFAULT_S);
+        let confirmed = confirmed.then_some(Confirmed { timeout_s, persist });
+        Ok(Request::Commit(Commit { confirmed, persist_id }))
+    }
+
+    fn cancel_commit(&mut self) -> Result<Request, Self::Fault> {
+        let mut persist_id = None;
+        self.parameters("cancel-commit", BASE_NAMESPACE, &mut |input, name| match name {
+            "persist-id" => {
+                persist_id = Some(input.token(name)?);
+                Ok(())
+            }
+            _ => Err(unknown_element(name).into()),
+        })?;
+        Ok(Request::CancelCommit { persist_id })
+    }
+
+    fn no_parameters(&mut self, operation: &str) -> Result<(), Self::Fault> {
+        self.parameters(operation, BASE_NAMESPACE, &mut |_, name| Err(unknown_element(name).into()))
+    }
+
+    /// Parses an operation whose only parameter is a datastore.
+    fn only_store(
+        &mut self,
+        operation: &str,
+        parameter: &'static str,
+        stores: Stores,
+    ) -> Result<Datastore, Self::Fault> {
+        let mut store = None;
+        self.parameters(operation, BASE_NAMESPACE, &mut |input, name| {
+            if name != parameter {
+                return Err(unknown_element(name).into());
+            }
+            store = Some(input.datastore(name, stores)?);
+            Ok(())
+        })?;
+        Ok(required(store, parameter)?)
+    }
+
+    fn datastore(&mut self, element: &str, stores: Stores) -> Result<Datastore, Self::Fault> {
+        match self.source(element, stores)? {
+            ConfigSource::Datastore(datastore) => Ok(datastore),
+            // This cannot happen, because `stores` does not contain `config`.
+            ConfigSource::Inline(_) => Err(unknown_element("config").into()),
+        }
+    }
+
+    /// Parses the only child of `source` or `target`.
+    fn source(&mut self, element: &str, stores: Stores) -> Result<ConfigSource, Self::Fault> {
+        let mut source = None;
+        self.parameters(element, BASE_NAMESPACE, &mut |input, name| {
+            if source.is_some() {
+                return Err(bad_element(
+                    name,
+                    format!("{element} must contain exactly one element"),
+                )
+                .into());
+            }
+            source = Some(input.store(name, stores)?);
+            Ok(())
+        })?;
+        Ok(required(source, element)?)
+    }
+
+    fn store(&mut self, name: &str, stores: Stores) -> Result<ConfigSource, Self::Fault> {
+        if stores.refused.contains(&name) {
+            return Err(RequestError::not_supported(format!(
+                "{name} does not support this operation"
+            ))
+            .into());
+        }
+        if name == "config" || !stores.names.contains(&name) {
+            return self.other_source(name, stores);
+        }
+        let mut datastores = self
+            .features()
+            .datastores()
+            .chain(stores.saves.then_some((Datastore::Startup, "startup")));
+        let (datastore, _) = datastores.find(|(_, other)| *other == name).ok_or_else(|| {
+            unknown(
+                name,
+                format!("this agent has no {name} datastore: use running, which is durable"),
+            )
+        })?;
+        self.empty(name)?;
+        Ok(ConfigSource::Datastore(datastore))
+    }
+}

@@ -1,4 +1,4 @@
-#![doc = include_str!("ARCHITECTURE.md")]
+#![doc = include_str!("docs/library.md")]
 
 pub(crate) mod admission;
 pub(crate) mod agent;
@@ -10,15 +10,16 @@ pub mod cli;
 pub(crate) mod daemon;
 pub(crate) mod datastore;
 pub(crate) mod document;
+pub(crate) mod frontend;
 #[cfg(test)]
 mod fuzz;
-pub(crate) mod io;
 pub(crate) mod management;
 #[cfg(feature = "measure")]
 pub mod measure;
 pub(crate) mod nacm;
 mod netconf;
 pub(crate) mod notification;
+pub(crate) mod peer;
 #[cfg_attr(
     not(test),
     expect(
@@ -27,14 +28,19 @@ pub(crate) mod notification;
         reason = "only the tests use some of the items and re-exports"
     )
 )]
+#[deny(clippy::wildcard_enum_match_arm)]
 pub(crate) mod raft;
 #[cfg(any(test, feature = "replay"))]
 pub mod replay;
+#[deny(clippy::wildcard_enum_match_arm)]
 pub(crate) mod replication;
+pub(crate) mod runtime;
+pub(crate) mod service;
 pub(crate) mod shell;
 #[cfg(any(test, feature = "sim"))]
 pub mod sim;
 pub(crate) mod storage;
+pub(crate) mod transport;
 pub(crate) mod xml;
 pub(crate) mod yang;
 
@@ -42,7 +48,7 @@ pub use api::change::{Change, Configuration, Item, ItemKind};
 pub use api::participant::{Alarm, Participant, Refusal, Registration};
 pub use daemon::embed::{Agent, RunningAgent};
 
-/// Lets the tests compile the example in README.
+/// Lets the tests compile the example in the manual.
 #[cfg(doctest)]
-#[doc = include_str!("../README.md")]
-struct Readme;
+#[doc = include_str!("docs/embedding.md")]
+struct Embedding;

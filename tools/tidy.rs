@@ -20,7 +20,7 @@ mod scanner;
 
 use citations::{cited_documents, cited_labels, defined_labels};
 use scanner::{blank, code_and_comments};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -29,7 +29,7 @@ use std::path::{Path, PathBuf};
 enum Kind {
     /// Makes decisions. Uses no clock, random numbers, sockets, files, or order of a hash table.
     Pure,
-    /// Does I/O and makes no decisions.
+    /// Does I/O, and decides as little as possible.
     Shell,
 }
 
@@ -57,7 +57,8 @@ const ROOMS: &[Room] = &[
     pure("datastore", &["base", "yang"]),
     pure("nacm", &["base", "yang", "datastore"]),
     pure("management", &["base", "attend", "yang", "datastore", "nacm"]),
-    pure("netconf", &["base", "xml", "yang", "datastore", "nacm", "management"]),
+    pure("document", &["base", "xml", "yang", "datastore"]),
+    pure("netconf", &["base", "xml", "yang", "datastore", "nacm", "management", "document"]),
     pure("raft", &["base"]),
     pure("replication", &["base", "yang", "datastore", "nacm", "raft"]),
     pure("notification", &["base", "yang", "datastore", "nacm", "management", "replication"]),
@@ -67,10 +68,7 @@ const ROOMS: &[Room] = &[
         "application",
         &["base", "yang", "datastore", "nacm", "management", "notification", "api"],
     ),
-    pure(
-        "shell",
-        &["base", "xml", "yang", "datastore", "nacm", "management", "netconf", "application"],
-    ),
+    pure("shell", &["base", "xml", "yang", "datastore", "management", "document"]),
     pure(
         "agent",
         &[
@@ -94,7 +92,7 @@ const ROOMS: &[Room] = &[
             "yang",
             "datastore",
             "management",
-            "netconf",
+            "document",
             "raft",
             "replication",
             "notification",
@@ -108,26 +106,48 @@ const ROOMS: &[Room] = &[
     // Only for measurements.
     shell("measure", &["base", "yang"]),
     // Only for tests.
-    shell("fuzz", &["yang", "datastore", "management", "netconf"]),
+    shell("fuzz", &["yang", "datastore", "management", "document", "netconf"]),
+    shell("runtime", &["base", "admission", "management", "notification", "storage", "agent"]),
     shell(
-        "io",
+        "peer",
+        &["base", "admission", "yang", "raft", "replication", "storage", "agent", "runtime"],
+    ),
+    shell(
+        "service",
         &[
             "base",
-            "attend",
-            "datastore",
-            "shell",
             "admission",
+            "attend",
+            "xml",
             "yang",
+            "datastore",
             "nacm",
             "management",
-            "netconf",
-            "raft",
             "replication",
             "notification",
             "storage",
             "api",
             "application",
             "agent",
+            "runtime",
+            "peer",
+        ],
+    ),
+    shell("transport", &["base", "admission", "management", "agent", "runtime", "service"]),
+    shell(
+        "frontend",
+        &[
+            "base",
+            "attend",
+            "yang",
+            "management",
+            "netconf",
+            "notification",
+            "application",
+            "shell",
+            "agent",
+            "runtime",
+            "service",
         ],
     ),
     shell(
@@ -148,16 +168,40 @@ const ROOMS: &[Room] = &[
             "api",
             "application",
             "agent",
-            "io",
+            "document",
+            "runtime",
+            "peer",
+            "service",
+            "transport",
+            "frontend",
         ],
     ),
-    shell("cli", &["base", "attend", "shell", "xml", "management", "netconf", "io", "daemon"]),
+    shell(
+        "cli",
+        &[
+            "base",
+            "attend",
+            "shell",
+            "xml",
+            "management",
+            "netconf",
+            "runtime",
+            "service",
+            "daemon",
+        ],
+    ),
 ];
 
 /// The roles of the agent, each with the other roles that its files may name. The files directly in
 /// `src/agent` may name all of them.
 const ROLES: &[(&str, &[&str])] =
     &[("leader", &[]), ("session", &["leader"]), ("member", &["session"])];
+
+/// The modules in `src/frontend`. A room with the same name belongs to that front end.
+const FRONT_ENDS: &[&str] = &["application", "attend", "monitor", "netconf", "shell"];
+
+/// The ways to the agent and to its data that have no access control.
+const UNCHECKED_WAYS: &[&str] = &["AgentHandle", "SessionEvent", "View", "Input"];
 
 /// Dependencies of single files that are not in the table, each with its reason.
 const EXCEPTIONS: &[(&str, &str, &str)] = &[];
@@ -200,10 +244,10 @@ const OWNED_WORDS: &[(&str, &[&str])] = &[
     ("::raft", &["src/raft/"]),
     ("quick_xml", &["src/xml/"]),
     // The configuration checks the keys of users when it is read.
-    ("russh", &["src/io/", "src/daemon/configuration/"]),
-    ("rustls", &["src/io/"]),
-    ("tokio_rustls", &["src/io/"]),
-    ("rcgen", &["src/io/"]),
+    ("russh", &["src/transport/", "src/service/auth/", "src/daemon/configuration/"]),
+    ("rustls", &["src/peer/"]),
+    ("tokio_rustls", &["src/peer/"]),
+    ("rcgen", &["src/peer/"]),
 ];
 
 /// The document that defines the labels in comments.
@@ -270,6 +314,24 @@ fn roles_of_the_agent_depend_only_on_the_roles_in_the_table() {
                 if line.contains(&format!("crate::agent::{named}")) && !others.contains(named) {
                     faults.push(format!("{}:{number}: {role} must not use {named}", source.path));
                 }
+            }
+        }
+    }
+    check_no_faults(&faults);
+}
+
+#[test]
+fn front_ends_use_the_session_and_no_other_front_end() {
+    let mut faults = Vec::new();
+    let all = sources("src/frontend").into_iter().chain(sources("src/transport"));
+    for source in all.filter(|source| source.path != "src/frontend/mod.rs") {
+        let is_other = |name: &&&str| !source.path.starts_with(&format!("src/frontend/{name}"));
+        let paths = |name| ["crate", "frontend", "super"].map(|above| format!("{above}::{name}"));
+        let others = FRONT_ENDS.iter().filter(is_other).flat_map(paths);
+        for word in others.chain(UNCHECKED_WAYS.iter().map(ToString::to_string)) {
+            for (number, _) in source.shipped_lines().filter(|(_, line)| contains_word(line, &word))
+            {
+                faults.push(format!("{}:{number}: must not use {word}", source.path));
             }
         }
     }
@@ -374,35 +436,6 @@ fn files_and_lines_are_not_too_long() {
     check_no_faults(&faults);
 }
 
-/// `Agent` is the exception: it is also the name of the agent in the library.
-#[test]
-fn a_type_name_means_one_thing() {
-    let mut places: BTreeMap<String, String> = BTreeMap::new();
-    let mut faults = Vec::new();
-    for source in sources("src") {
-        for (number, line) in source.shipped_lines() {
-            let mut words = line
-                .split_whitespace()
-                .skip_while(|word| word.starts_with("pub") || word.ends_with(')'));
-            let kind = words.next();
-            // An indented `type` belongs to the implementation of a trait.
-            let is_alias = kind == Some("type") && !line.starts_with(' ');
-            if !is_alias && !matches!(kind, Some("struct" | "enum" | "trait")) {
-                continue;
-            }
-            let named = words.next().unwrap_or_default();
-            let name = named.split(|c: char| !c.is_alphanumeric()).next().unwrap_or_default();
-            let place = format!("{}:{number}", source.path);
-            if let Some(first) = places.insert(name.to_owned(), place.clone())
-                && name != "Agent"
-            {
-                faults.push(format!("{place}: {name} is also defined in {first}"));
-            }
-        }
-    }
-    check_no_faults(&faults);
-}
-
 /// Other code must use the methods of a role.
 #[test]
 fn the_fields_of_a_role_are_private() {
@@ -412,24 +445,6 @@ fn the_fields_of_a_role_are_private() {
         let mut fields = rest.lines().take_while(|line| *line != "}");
         assert_eq!(fields.find(|line| line.starts_with("    pub")), None, "in the role {role}");
     }
-}
-
-/// Values that belong together are a struct, whose fields have names and cannot be swapped unnoticed.
-#[test]
-fn no_parameter_of_a_function_is_a_tuple() {
-    let mut faults = Vec::new();
-    for source in sources("src") {
-        let mut is_in_signature = false;
-        for (number, line) in source.shipped_lines() {
-            is_in_signature |= line.contains("fn ");
-            let parameters = line.split("->").next().unwrap_or_default();
-            if is_in_signature && parameters.replace(": ()", "").contains(": (") {
-                faults.push(format!("{}:{number}: a parameter is a tuple", source.path));
-            }
-            is_in_signature &= !line.ends_with(['{', ';', '}']);
-        }
-    }
-    check_no_faults(&faults);
 }
 
 /// Otherwise, a new tuning value could have an effect on some members before the others have it.

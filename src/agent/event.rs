@@ -119,6 +119,12 @@ pub(crate) enum Answer {
     Refused(String),
     /// Success. The effect is durable.
     Ok,
+    /// Success of a request that is in the history, or that confirms a commit. The effect is durable.
+    Committed {
+        /// The revision of running after it, if it is in the history.
+        revision: Option<Revision>,
+        confirms: bool,
+    },
     /// The change is durable and in use on this member, but the cluster may still refuse it.
     Provisional,
     /// The reply to an operation of the cluster module, as pairs of an element name and its text.
@@ -132,6 +138,14 @@ pub(crate) enum Answer {
     /// At least one error, in the order for the reply. Nothing was changed, unless the error is
     /// `quorate:outcome-unknown`.
     Errors(Vec<RequestError>),
+}
+
+#[cfg(any(test, feature = "sim"))]
+impl Answer {
+    /// Returns the answer as a client of NETCONF sees it, who gets no revision.
+    pub(crate) fn without_revision(self) -> Self {
+        if let Self::Committed { .. } = self { Self::Ok } else { self }
+    }
 }
 
 /// An event of a session, or of a node that wants to join.

@@ -9,7 +9,7 @@ use crate::base::ids::{Incarnation, LogIndex, Revision, SessionKey, Term};
 use crate::base::limits::{EVENT_SKEW_MS_MAX, HISTORY_SHOWN_MAX, KEEPALIVE_MS, REFUSAL_COUNTS_MS};
 use crate::base::time::{Now, Timestamp, WallTime};
 use crate::datastore::store::Datastore;
-use crate::management::request::SHELL_PERSIST_PREFIX;
+use crate::management::request::family_of;
 use crate::management::view::OwnDataState;
 use crate::management::view::{
     AckDegraded, Blocker, ClusterState, ClusterView, HistoryLine, JoinProgress, LockState,
@@ -340,9 +340,8 @@ pub(super) fn pending_commit(state: &State) -> Option<PendingCommit> {
     let pending = state.confirmed.as_ref()?;
     let (user, since) = pending.holder.clone().unzip();
     let owner = blocker(state, pending.owner, &user.unwrap_or_default(), since);
-    let is_of_shell =
-        pending.persist_id.as_ref().is_some_and(|id| id.starts_with(SHELL_PERSIST_PREFIX));
-    Some(PendingCommit { owner, is_persistent: pending.persist_id.is_some(), is_of_shell })
+    let family = pending.persist_id.as_deref().and_then(family_of).map(str::to_owned);
+    Some(PendingCommit { owner, is_persistent: pending.persist_id.is_some(), family })
 }
 
 /// Returns the time of the last commit. The log has it, so it is the same after a restart. Later lines

@@ -9,6 +9,7 @@ pub(crate) mod packets;
 pub(crate) mod probation;
 
 use serde::{Deserialize, Serialize};
+use std::time::Duration;
 
 /// A message of `quorate attend` to its agent. The next one follows only after the answer.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -41,3 +42,6 @@ pub(crate) struct AttendAnswer {
     pub(crate) term: u64,
     pub(crate) revision: u64,
 }
+
+/// The time for the last report, when one of the two processes ends.
+pub(crate) const FAREWELL: Duration = Duration::from_millis(300);

@@ -8,6 +8,7 @@ pub(crate) mod limits;
 pub(crate) mod maps;
 pub(crate) mod policy;
 pub(crate) mod rules;
+pub(crate) mod screen;
 pub(crate) mod steps;
 pub(crate) mod table;
 pub(crate) mod text;

@@ -8,7 +8,7 @@ use crate::daemon::configuration::value::NodeName;
 use crate::daemon::configuration::{DEFAULT_SOCKET, Overrides, Settings};
 use crate::daemon::recovery::backup::write_backup;
 use crate::daemon::recovery::takeover::{RestoredNode, restore};
-use crate::io::pace::Pace;
+use crate::runtime::pace::Pace;
 use anyhow::Context;
 use clap::Args;
 use std::io::{self, Write as _};

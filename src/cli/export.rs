@@ -3,7 +3,7 @@
 use super::shell::run_script;
 use crate::base::BASE_NAMESPACE;
 use crate::daemon::configuration::DEFAULT_SOCKET;
-use crate::io::random;
+use crate::runtime::random;
 use crate::shell::load::EXPORT_HEADING;
 use anyhow::{Context, ensure};
 use clap::{Args, ValueEnum};

@@ -1,6 +1,6 @@
 //! `quorate hash-password`: prints a password hash for the configuration file.
 
-use crate::io::password::PasswordHash;
+use crate::service::auth::password::PasswordHash;
 use anyhow::{Context, bail, ensure};
 use clap::Args;
 use rustix::termios::{LocalModes, OptionalActions, Termios, tcgetattr, tcsetattr};

@@ -1,8 +1,8 @@
 //! `quorate cli`: connects this terminal to the command line of the agent.
 
+use crate::base::screen::ScreenSize;
 use crate::daemon::configuration::{DEFAULT_SOCKET, socket_beside};
-use crate::io::service::{ShellEnd, ShellRequest};
-use crate::shell::keys::ScreenSize;
+use crate::runtime::connection::{ShellEnd, ShellRequest};
 use anyhow::Context;
 use clap::Args;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};

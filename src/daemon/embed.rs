@@ -90,6 +90,12 @@ impl Agent {
 }
 
 impl RunningAgent {
+    /// Returns the service on which a test can put a front end.
+    #[cfg(test)]
+    pub(crate) fn sessions(&self) -> crate::service::SessionService {
+        self.0.sessions.clone()
+    }
+
     /// Returns the address where SSH listens, or `None` if SSH is not open.
     #[must_use]
     pub fn ssh_address(&self) -> Option<SocketAddr> {

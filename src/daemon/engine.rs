@@ -42,15 +42,15 @@ use crate::base::limits::{
     AGENT_BATCH_MAX, AGENT_QUEUE_MAX, AGENT_STACK_BYTES, PEER_BULK_EVENTS_MAX,
 };
 use crate::base::time::{Now, Timestamp};
-use crate::io::clock;
-use crate::io::events::EventStream;
-use crate::io::handle::{AgentHandle, AgentRequest, Pulse, ReadLease, ReplySender};
-use crate::io::peer::{LargeEntryPermit, PeerEvent, PeerEvents, PeerHandle, ReceivedSnapshot};
 use crate::management::metrics::Durations;
 use crate::management::view::View;
 use crate::notification::feed::FeedItem;
+use crate::peer::{LargeEntryPermit, PeerEvent, PeerEvents, PeerHandle, ReceivedSnapshot};
 use crate::raft::{LogPosition, ReadyNumber};
 use crate::replication::state::Authority;
+use crate::runtime::clock;
+use crate::runtime::handle::{AgentHandle, AgentRequest, Pulse, ReadLease, ReplySender};
+use crate::service::events::EventStream;
 use crate::storage::{Disk, Log, LogError, WrittenLongRecord};
 use crate::yang::schema::Schema;
 use std::collections::BTreeMap;

@@ -5,7 +5,7 @@ mod repeated;
 use super::configuration::LogSettings;
 use super::configuration::value::{LogFormat, LogLevel};
 use crate::base::limits::{LOG_READER_WAIT_MS, REPEATED_LINES_MAX};
-use crate::io::clock;
+use crate::runtime::clock;
 use anyhow::Context;
 use repeated::{LeftOut, RepeatedLines, Repetition};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};

@@ -28,7 +28,7 @@ use self::readiness::{SignalMeaning, StartSignals, Supervisor};
 use crate::agent::UNFOUNDED;
 use crate::daemon::startup::start::Registered;
 use crate::daemon::startup::trial;
-use crate::io::descriptors;
+use crate::runtime::descriptors;
 use std::process::ExitCode;
 use std::time::Duration;
 use tokio::time::timeout;

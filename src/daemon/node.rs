@@ -9,17 +9,17 @@ use super::startup::start::{Registered, Started};
 use super::startup::users::UsersError;
 use super::startup::{models, start, users};
 use crate::datastore::store::Datastores;
-use crate::io::alarms::report_alarms;
-use crate::io::doors::AdmissionControl;
-use crate::io::handle::{AgentHandle, report_hangs};
-use crate::io::monitor::Monitor;
-use crate::io::session::SessionService;
-use crate::io::shutdown::{Shutdown, ShutdownSender};
-use crate::io::ssh::accounts::Accounts;
-use crate::io::ssh::{ReservedSsh, SshServer};
-use crate::io::{clock, computations, shutdown};
+use crate::frontend::monitor::Monitor;
 use crate::management::server::Features;
 use crate::management::server::Server;
+use crate::runtime::admission::AdmissionControl;
+use crate::runtime::handle::AgentHandle;
+use crate::runtime::shutdown::{Shutdown, ShutdownSender};
+use crate::runtime::{clock, shutdown};
+use crate::service::SessionService;
+use crate::service::auth::accounts::Accounts;
+use crate::service::computations;
+use crate::transport::ssh::{ReservedSsh, SshServer};
 use crate::yang::schema::Schema;
 use anyhow::Context;
 use std::net::SocketAddr;
@@ -43,6 +43,8 @@ const FINISH_TIMEOUT: Duration = Duration::from_secs(1);
 /// A node whose agent is running.
 pub(crate) struct RunningNode {
     pub(super) agent: AgentHandle,
+    #[cfg(test)]
+    pub(crate) sessions: SessionService,
     runtime: Runtime,
     /// Runs the connections to other members.
     transport: Runtime,
@@ -202,20 +204,6 @@ fn server(schema: &Arc<Schema>, datastores: Datastores) -> Arc<Server> {
     Server::new(Arc::clone(schema), features, capabilities, clock::wall())
 }
 
-/// Starts the tasks that watch the node and clean up, until the shutdown signal.
-fn spawn_chores(
-    runtime: &Runtime,
-    sessions: &SessionService,
-    shutdown: &Shutdown,
-) -> [JoinHandle<()>; 4] {
-    [
-        runtime.spawn(report_hangs(sessions.agent().clone(), shutdown.clone())),
-        runtime.spawn(report_alarms(sessions.clone(), shutdown.clone())),
-        runtime.spawn(sessions.events().clone().keep_durable(shutdown.clone())),
-        runtime.spawn(sessions.clone().clean_up_access()),
-    ]
-}
-
 /// Opens the local sockets for NETCONF and for the command line. Returns their task, and the path of the
 /// first one.
 async fn open_local(
@@ -288,7 +276,7 @@ impl RunningNode {
                 .with_applications(applications)
                 .with_events(events);
         monitor.show(sessions.clone(), &settings.data_dir);
-        serving.extend(spawn_chores(&runtime, &sessions, &shutdown_signal));
+        serving.extend(sessions.spawn_chores(&runtime));
         let local = open_local(settings, &sessions, &admission, is_open, &shutdown_signal);
         let (local, unix) = runtime.block_on(local)?.unzip();
         serving.extend(local);
@@ -298,7 +286,7 @@ impl RunningNode {
         let ssh_opener = SshOpener {
             settings: settings.clone(),
             reserved,
-            sessions,
+            sessions: sessions.clone(),
             admission,
             unfounded,
             ready,
@@ -310,6 +298,8 @@ impl RunningNode {
         serving.push(runtime.spawn(ssh_opener.run(shutdown_signal)));
         Ok(Self {
             agent: handle,
+            #[cfg(test)]
+            sessions,
             runtime,
             transport,
             computations,

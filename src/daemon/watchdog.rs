@@ -1,7 +1,7 @@
 //! Tells a supervisor with a watchdog that the agent makes progress (sd_watchdog_enabled(3)).
 
 use super::readiness::Supervisor;
-use crate::io::handle::AgentHandle;
+use crate::runtime::handle::AgentHandle;
 use std::sync::mpsc::{RecvTimeoutError, SyncSender, sync_channel};
 use std::time::Duration;
 

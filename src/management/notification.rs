@@ -1,4 +1,4 @@
-//! The request for notifications, and their form (RFC 5277).
+//! The request for notifications (RFC 5277).
 
 use super::error::{ErrorInfo, ErrorTag, ErrorType, RequestError};
 use super::filter::event::EventFilter;
@@ -19,7 +19,7 @@ pub(crate) const STREAM: &str = "NETCONF";
 /// A `<create-subscription>` (RFC 5277, 2.1.1).
 ///
 /// Invariant: there is a `stop` only with a `start` that is not later.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct Subscribe {
     pub(crate) filter: Option<EventFilter>,
     pub(crate) start: Option<EventTime>,
@@ -31,22 +31,6 @@ pub(crate) fn bad_time(name: &str, message: String) -> RequestError {
     RequestError::new(ErrorType::Protocol, ErrorTag::BadElement, message)
         .with(ErrorInfo::BadElement(name.to_owned()))
 }
-
-/// Returns a `<notification>` with this XML as its content (RFC 5277, 4).
-pub(crate) fn message(time: EventTime, content: &[u8]) -> Vec<u8> {
-    let time = time.date_and_time();
-    let head = format!("<notification xmlns=\"{NAMESPACE}\"><eventTime>{time}</eventTime>");
-    [head.as_bytes(), content, b"</notification>"].concat()
-}
-
-/// The end of a replay. No filter or access rule applies to this notification, or to the next two.
-pub(crate) const REPLAY_COMPLETE: &[u8] =
-    b"<replayComplete xmlns=\"urn:ietf:params:xml:ns:netmod:notification\"/>";
-/// The end of a subscription.
-pub(crate) const NOTIFICATION_COMPLETE: &[u8] =
-    b"<notificationComplete xmlns=\"urn:ietf:params:xml:ns:netmod:notification\"/>";
-/// A gap in a replay.
-pub(crate) const EVENTS_MISSING: &[u8] = b"<events-missing xmlns=\"urn:quorate:notifications\"/>";
 
 /// Returns the notification that a path names, with the instance that contains it.
 pub(crate) fn notification_at(schema: &Schema, path: &str) -> Option<(InstancePath, NodeId)> {

@@ -102,11 +102,13 @@ impl Request {
 /// The message for a request that wants to end a confirmed commit which is not pending.
 pub(crate) const UNKNOWN_PERSIST_ID: &str = "no pending confirmed commit has this persist-id";
 
-/// The beginning of the persist-id of a confirmed commit of the command line.
-pub(crate) const SHELL_PERSIST_PREFIX: &str = "cli-";
+/// Returns the part of a persist-id before its first hyphen.
+pub(crate) fn family_of(persist_id: &str) -> Option<&str> {
+    persist_id.split_once('-').map(|(family, _)| family)
+}
 
 /// A check or a commit of the candidate of one session.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Transaction {
     /// A recording stores it separately, because its encoding needs the schema.
     #[serde(skip)]
@@ -115,15 +117,27 @@ pub(crate) struct Transaction {
     pub(crate) comment: Option<String>,
     /// A new persist-id, for a confirmed commit.
     pub(crate) persist: String,
-    /// The persist-id of the last confirmed commit of this session. Then it can end no other one.
-    pub(crate) awaited: Option<String>,
+    pub(crate) may_end: MayEnd,
+}
+
+/// The pending commit that a `Transaction` may confirm, extend or cancel. Any other one makes it fail.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum MayEnd {
+    #[default]
+    Nothing,
+    /// The one with this persist-id, which must be pending.
+    Only(String),
+    /// One of the same user whose persist-id has this family. An administrator without edits may also
+    /// end that of another user.
+    Family(String),
 }
 
 /// The purpose of a `Transaction`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum TransactionKind {
     Check,
-    /// Commits the candidate, and confirms the commit that waits for it.
+    /// Commits the candidate, and confirms the commit that it may end.
+    #[default]
     Commit,
     Confirmed {
         timeout_s: u32,

@@ -369,10 +369,6 @@ impl Transport {
     pub(crate) fn is_local(self) -> bool {
         matches!(self, Self::Unix | Self::UnixShell)
     }
-
-    pub(crate) fn is_shell(self) -> bool {
-        matches!(self, Self::SshShell | Self::UnixShell)
-    }
 }
 
 /// A held global lock (RFC 6022, 2.1.2).
@@ -413,8 +409,8 @@ pub(crate) struct PendingCommit {
     pub(crate) owner: Blocker,
     /// True if it has a persist-id.
     pub(crate) is_persistent: bool,
-    /// True if it was made on the command line, where it can also be ended.
-    pub(crate) is_of_shell: bool,
+    /// The family of its persist-id, which tells a front end whether it has made the commit.
+    pub(crate) family: Option<String>,
 }
 
 /// The statistics of all sessions of this node since its start (RFC 6022, 2.1.5).

@@ -7,6 +7,7 @@ mod filter;
 pub(crate) mod framing;
 pub(crate) mod hello;
 mod nmda;
+pub(crate) mod notification;
 mod parameters;
 pub(crate) mod reply;
 mod request_digest;

@@ -1,7 +1,7 @@
 //! A NETCONF session as a pure state machine. It converts received bytes into typed requests, and
 //! answers into bytes to send.
 //!
-//! The shell (`io/session`) calls `next_step` in a loop and carries out the returned step. On
+//! `frontend::netconf` calls `next_step` in a loop and carries out the returned step. On
 //! `SessionStep::Wait`, it reads from the transport if `wants_input` returns true. At the end of
 //! the transport, it continues until `next_step` returns `SessionStep::Wait`, and then closes the
 //! session.

@@ -1,20 +1,21 @@
 //! The notification that a subscriber gets for an event, under its access rules and its filter.
 
 use super::event::{CONFIG_CHANGE, StreamEvent};
+use crate::base::limits::SHORT_MESSAGE_BYTES;
 use crate::base::steps::Steps;
+use crate::base::time::EventTime;
 use crate::management::filter::event::EventFilter;
-use crate::management::notification::{message, notification_at};
+use crate::management::notification::notification_at;
 use crate::nacm::rights::Rights;
 use crate::yang::build::{ParsedContent, add_entry, rooted};
 use crate::yang::json::parse::JsonParser;
 use crate::yang::path::InstancePath;
 use crate::yang::path_text;
-use crate::yang::print::print_all;
 use crate::yang::schema::{NodeId, Schema};
 use crate::yang::tree::{Child, ChildRef, Container, Seed, Tree};
 use crate::yang::xpath::EvaluationError;
 use serde_json::{Map, Value};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 /// An event with the forms that all subscribers share. Each is computed when it is first needed.
 #[derive(Debug)]
@@ -22,7 +23,35 @@ pub(crate) struct SharedEvent {
     pub(crate) event: StreamEvent,
     /// `None` inside if the event does not fit the YANG modules, because they have changed.
     parsed: OnceLock<Option<ParsedEvent>>,
-    xml: OnceLock<Arc<[u8]>>,
+    whole: OnceLock<Arc<ShownEvent>>,
+}
+
+/// An event as a subscriber may see it. Subscribers that may see all of it share one value.
+#[derive(Debug)]
+pub(crate) struct ShownEvent {
+    pub(crate) time: EventTime,
+    /// The notification below its ancestors.
+    pub(crate) tree: Tree,
+    /// True if encoding it takes no noticeable time.
+    pub(crate) is_short: bool,
+    messages: Mutex<Vec<(&'static str, Arc<[u8]>)>>,
+}
+
+impl ShownEvent {
+    /// Returns the message in the format with this name. `encode` is called only if there is none yet.
+    pub(crate) fn encoded(
+        &self,
+        format: &'static str,
+        encode: impl FnOnce() -> Vec<u8>,
+    ) -> Arc<[u8]> {
+        let mut messages = self.messages.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some((_, message)) = messages.iter().find(|(other, _)| *other == format) {
+            return Arc::clone(message);
+        }
+        let message = encode().into();
+        messages.push((format, Arc::clone(&message)));
+        message
+    }
 }
 
 #[derive(Debug)]
@@ -33,10 +62,9 @@ struct ParsedEvent {
 }
 
 /// The decision about an event for one subscriber.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug)]
 pub(crate) enum EventDelivery {
-    /// This message is sent.
-    Send(Arc<[u8]>),
+    Send(Arc<ShownEvent>),
     Denied,
     /// The filter or the YANG modules exclude the event.
     Skip,
@@ -44,7 +72,7 @@ pub(crate) enum EventDelivery {
 
 impl SharedEvent {
     pub(crate) fn new(event: StreamEvent) -> Self {
-        Self { event, parsed: OnceLock::new(), xml: OnceLock::new() }
+        Self { event, parsed: OnceLock::new(), whole: OnceLock::new() }
     }
 
     /// Decides what a subscriber gets. The filter sees only what `rights` permit to read.
@@ -86,11 +114,13 @@ impl SharedEvent {
         {
             return Ok(EventDelivery::Skip);
         }
-        let print = || message(self.event.time, &print_all(schema, &tree())).into();
+        let (time, is_short) = (self.event.time, self.event.content.len() <= SHORT_MESSAGE_BYTES);
+        let show =
+            || Arc::new(ShownEvent { time, tree: tree(), is_short, messages: Mutex::default() });
         Ok(EventDelivery::Send(if shown.is_some() {
-            print()
+            show()
         } else {
-            Arc::clone(self.xml.get_or_init(print))
+            Arc::clone(self.whole.get_or_init(show))
         }))
     }
 }

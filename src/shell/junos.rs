@@ -2,8 +2,8 @@
 //! gets these phrases after its first `set cli`.
 
 use super::ShellFault;
-use super::keys::ScreenSize;
 use super::parser::{Keyword, WordParser, WordResult};
+use crate::base::screen::ScreenSize;
 use crate::management::request::TransactionKind;
 
 /// The answer to `configure`.

@@ -1,41 +1,12 @@
 //! Decodes the bytes of a terminal into keys: UTF-8, and the control sequences of ECMA-48. Both can
 //! arrive in pieces.
 
-use serde::{Deserialize, Serialize};
+use crate::base::screen::ScreenSize;
 
 const ESCAPE: u8 = 0x1b;
 
 /// The bytes of a control sequence that are kept. No known sequence is longer.
 const SEQUENCE_BYTES_MAX: usize = 24;
-
-/// The size of a terminal.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct ScreenSize {
-    pub(super) rows: u16,
-    pub(super) columns: u16,
-}
-
-impl ScreenSize {
-    /// Returns a size. A client that does not know a number sends 0.
-    pub(crate) fn new(rows: u32, columns: u32) -> Self {
-        let fit = |number| u16::try_from(number).unwrap_or(u16::MAX);
-        Self { rows: fit(rows), columns: fit(columns) }
-    }
-
-    /// Returns the number of rows, if it is known.
-    pub(crate) fn rows(self) -> Option<usize> {
-        Some(usize::from(self.rows)).filter(|rows| *rows > 0)
-    }
-
-    pub(crate) fn columns(self) -> usize {
-        if self.columns == 0 { 80 } else { usize::from(self.columns) }
-    }
-
-    /// Returns the sequence that tells the command line of this new size, among its other input.
-    pub(crate) fn sequence(self) -> String {
-        format!("\x1b[8;{};{}t", self.rows, self.columns)
-    }
-}
 
 /// A key, by its meaning.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -1,6 +1,6 @@
 //! The command line. Its commands, completions and output all follow from the YANG models.
 //!
-//! This module turns keys into lines, lines into commands, and data into lines. `io::session::shell`
+//! This module turns keys into lines, lines into commands, and data into lines. `frontend::shell`
 //! moves the bytes, and carries the commands out as the user of the session.
 
 pub(crate) mod changes;

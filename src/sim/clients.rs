@@ -389,6 +389,7 @@ impl World {
         reply: ReplyTo,
         answer: Answer,
     ) -> Result<(), Violation> {
+        let answer = answer.without_revision();
         if self.report_answered(n, reply, &answer)?
             || self.join_answered(reply, &answer)?
             || self.proof_answered(reply, &answer)?

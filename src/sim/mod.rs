@@ -3,7 +3,8 @@
 //!
 //! In the first phase, faults happen. In the second phase there are none, and the cluster must
 //! recover. After every step, the simulator checks the properties of `PROTOCOL.md`, as far as
-//! they are visible to clients or in the states of the agents. `src/ARCHITECTURE.md` says more.
+//! they are visible to clients or in the states of the agents. See
+//! `src/docs/design/simulator.md`.
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,

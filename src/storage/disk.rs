@@ -2,7 +2,7 @@
 
 use std::io;
 
-/// One directory of files. The real one is `io::disk::RealDisk`. Tests and the simulator use
+/// One directory of files. The real one is `runtime::disk::RealDisk`. Tests and the simulator use
 /// `SimulatedDisk`, which can lose everything that was not synced.
 ///
 /// File names contain no path. Until `sync`, written data may be lost or torn at any sector. Until

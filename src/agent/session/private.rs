@@ -1,20 +1,19 @@
-//! The requests of sessions that have a candidate of their own, as those of the command line have.
+//! The requests of sessions that have a candidate of their own.
 
 use crate::agent::asked::{RequestContent, RequestedChange};
 use crate::agent::event::{Answer, ReplyTo, Sender};
 use crate::agent::session::pending::{Order, Pending};
+use crate::agent::status::pending_commit;
 use crate::agent::{Agent, fault};
 use crate::base::ids::{Revision, SessionKey};
 use crate::base::time::Now;
-use crate::management::request::{
-    RevisionName, SHELL_PERSIST_PREFIX, Transaction, TransactionKind,
-};
-use crate::replication::confirmed::CommitParameters;
+use crate::management::request::{MayEnd, RevisionName, Transaction, TransactionKind, family_of};
+use crate::replication::confirmed::{CommitParameters, NotYours};
 
 impl Agent {
     /// Checks or commits a candidate. For the leader, this is like a commit of the shared one.
     pub(super) fn transact(&mut self, now: Now, from: Sender, transaction: Transaction) {
-        let Transaction { candidate, kind, comment, persist, awaited } = transaction;
+        let Transaction { candidate, kind, comment, persist, may_end } = transaction;
         let has_edits = kind != TransactionKind::Cancel && !candidate.footprint().is_empty();
         // A script that extends its commit too late must not begin an empty one.
         if matches!(kind, TransactionKind::Confirmed { .. })
@@ -24,7 +23,18 @@ impl Agent {
             let error = fault::operation_failed("there is nothing to commit or to extend");
             return self.answer(from.reply, Answer::Errors(vec![error]));
         }
-        let persist_id = awaited.or_else(|| self.persist_id_for(from.session, has_edits));
+        let persist_id = match may_end {
+            MayEnd::Nothing => None,
+            MayEnd::Only(id) => Some(id),
+            MayEnd::Family(family) => self.persist_id_for(from.session, &family, has_edits),
+        };
+        // Without a persist-id, the leader would still let a session end its own pending commit.
+        let is_own = self.state.confirmed.as_ref().is_some_and(|it| it.owner == from.session);
+        if is_own && persist_id.is_none() && kind != TransactionKind::Check {
+            let pending = pending_commit(&self.state);
+            let error = fault::not_yours(&NotYours::Pending, pending.as_ref(), Some(from.session));
+            return self.answer(from.reply, Answer::Errors(vec![error]));
+        }
         let confirms = persist_id.is_some();
         // The change may cut the connection, so the confirmed commit must not end with the session.
         let confirmed = if let TransactionKind::Confirmed { timeout_s } = kind {
@@ -42,32 +52,25 @@ impl Agent {
         self.order(now, Order { comment, test_only: kind == TransactionKind::Check, ..order });
     }
 
-    /// Returns the persist-id of a pending commit of the command line, if this session may end it. A
+    /// Returns the persist-id of a pending commit of this family, if this session may end it. A
     /// commit with edits never confirms that of another user by accident.
-    fn persist_id_for(&self, session: SessionKey, has_edits: bool) -> Option<String> {
+    fn persist_id_for(&self, session: SessionKey, family: &str, has_edits: bool) -> Option<String> {
         let (pending, client) =
             (self.state.confirmed.as_ref()?, &self.session.open.get(&session.id)?.client);
         let is_own = pending.holder.as_ref().is_some_and(|(user, _)| *user == client.identity.user);
-        let id = pending.persist_id.clone().filter(|id| id.starts_with(SHELL_PERSIST_PREFIX));
+        let id = pending.persist_id.clone().filter(|id| family_of(id) == Some(family));
         id.filter(|_| is_own || client.admin && !has_edits)
     }
 
-    /// Returns the answer to a successful commit of the command line: the `revision` after it, if it is
-    /// in the log, and `confirms` if another commit was pending.
+    /// Returns the answer to a successful change of a session, if there is more to say than ok.
     pub(super) fn transaction_answer(
         &self,
         Pending { asked, confirms, .. }: &Pending,
     ) -> Option<Answer> {
-        let confirms = (*confirms)?;
-        self.session
-            .open
-            .get(&asked.session()?.id)
-            .filter(|open| open.client.transport.is_shell())?;
-        let revision =
-            self.state.outcomes.get(&asked.txid()).map(|it| ("revision", it.to_string()));
-        Some(Answer::Output(
-            revision.into_iter().chain(confirms.then(|| ("confirms", String::new()))).collect(),
-        ))
+        asked.session().filter(|_| !matches!(asked.content, RequestContent::Control(_)))?;
+        let (revision, confirms) =
+            (self.state.outcomes.get(&asked.txid()).copied(), *confirms == Some(true));
+        (revision.is_some() || confirms).then_some(Answer::Committed { revision, confirms })
     }
 
     /// Answers with running as this member had it at an earlier revision.

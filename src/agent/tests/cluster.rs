@@ -245,7 +245,8 @@ impl Cluster {
             effects.persist.iter().for_each(|persist| write(&mut node.log, &persist.write));
             self.network.extend(effects.early.into_iter().map(|message| (id, message)));
             self.network.extend(effects.sends.into_iter().map(|message| (id, message)));
-            node.answers.extend(effects.answers);
+            node.answers
+                .extend(effects.answers.into_iter().map(|(to, it)| (to, it.without_revision())));
             let mut started = node.take_hooks(now, effects.hooks);
             node.ends.extend(effects.ends.iter().map(|end| (end.session, end.cause)));
             node.ready |= effects.ready;

@@ -143,7 +143,10 @@ impl World {
         let now = self.now();
         let mut started = false;
         for (reply, answer) in effects.answers {
-            assert!(self.answers.insert(reply, answer).is_none(), "a request was answered twice");
+            assert!(
+                self.answers.insert(reply, answer.without_revision()).is_none(),
+                "a request was answered twice"
+            );
         }
         for hook in effects.hooks {
             if hook.participant == ParticipantId::APPLICATIONS {

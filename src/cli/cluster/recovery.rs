@@ -4,7 +4,7 @@ use super::state::{ClusterStatus, status};
 use super::{CommandOutput, call};
 use crate::base::limits::{COMMAND_NOTICE_MS, COMMAND_WAIT_S};
 use crate::cli::client::{AgentRefusal, NetconfClient};
-use crate::io::clock;
+use crate::runtime::clock;
 use anyhow::Context;
 use clap::Args;
 use std::io::Write as _;

@@ -5,8 +5,8 @@ use super::value::{
     LogLevel, Mode, ModuleChoice, NodeName, PeerListen, RunningAccessChoice, UnixListen,
 };
 use crate::base::limits::ROUND_TRIP_MS;
-use crate::io::session::MinorityReads;
 use crate::management::read::Consistency;
+use crate::service::MinorityReads;
 use serde::Deserialize;
 use std::path::{Path, PathBuf};
 

@@ -18,10 +18,10 @@ use crate::base::limits::{
     SSH_UNAUTHENTICATED_MAX,
 };
 use crate::base::token::JoinToken;
-use crate::io::password::PasswordHash;
-use crate::io::session::MinorityReads;
-use crate::io::ssh::authorized_keys::AuthorizedKey;
 use crate::management::read::Consistency;
+use crate::service::MinorityReads;
+use crate::service::auth::authorized_keys::AuthorizedKey;
+use crate::service::auth::password::PasswordHash;
 use std::collections::BTreeSet;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -397,7 +397,7 @@ impl ClusterSettings {
 
     /// Returns the name of this node.
     pub(crate) fn name_or_default(&self) -> String {
-        self.node_name.clone().unwrap_or_else(crate::io::host::name)
+        self.node_name.clone().unwrap_or_else(crate::runtime::host::name)
     }
 
     /// Returns the `host:port` where other members reach this node. `listen` is the address where
@@ -406,7 +406,7 @@ impl ClusterSettings {
         match &self.advertise {
             Some(address) => address.clone(),
             None if listen.ip().is_unspecified() => {
-                format!("{}:{}", crate::io::host::name(), listen.port())
+                format!("{}:{}", crate::runtime::host::name(), listen.port())
             }
             None => listen.to_string(),
         }
@@ -482,5 +482,5 @@ fn list<T>(flags: Vec<T>, file: Option<Vec<T>>) -> Vec<T> {
 }
 
 fn read(path: &Path) -> io::Result<String> {
-    crate::io::operator_file::read(std::fs::File::open(path)?)
+    crate::runtime::operator_file::read(std::fs::File::open(path)?)
 }

@@ -7,9 +7,9 @@ use super::value::{
 use super::{ClusterSettings, Join, LocalData, Overrides, Settings, SettingsError};
 use crate::base::ids::Digest;
 use crate::base::token::JoinToken;
-use crate::io::password::PasswordHash;
-use crate::io::session::MinorityReads;
 use crate::management::read::Consistency;
+use crate::service::MinorityReads;
+use crate::service::auth::password::PasswordHash;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use toml::{Table, Value};
@@ -323,7 +323,7 @@ fn a_token_requires_the_address_of_a_member() {
 
 #[test]
 fn the_advertised_address_is_the_listen_address_or_the_host_name() {
-    let name = crate::io::host::name();
+    let name = crate::runtime::host::name();
     for (text, listen, advertised) in [
         ("", "0.0.0.0:8830", format!("{name}:8830")),
         ("", "[::]:7", format!("{name}:7")),

@@ -11,8 +11,8 @@ use crate::base::ids::{LogIndex, Revision};
 use crate::base::limits::{LOG_LAST_BYTES, SHORT_ENTRY_BYTES, STORAGE_LAST_BYTES, STORAGE_WAIT_MS};
 use crate::base::time::{Now, Timestamp};
 use crate::daemon::space::Space;
-use crate::io::clock;
 use crate::replication::message::Room;
+use crate::runtime::clock;
 use crate::storage::{
     Disk, DiskError, LogError, Reserve, passing_snapshot_bytes, prune_snapshots, snapshots_before,
 };

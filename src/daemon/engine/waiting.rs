@@ -2,7 +2,7 @@
 
 use super::SnapshotOutcome;
 use crate::base::time::Timestamp;
-use crate::io::clock;
+use crate::runtime::clock;
 use std::time::Duration;
 use tokio::sync::oneshot::error::TryRecvError;
 use tokio::sync::{mpsc, oneshot};

@@ -39,7 +39,6 @@ use crate::datastore::edit::Edit;
 use crate::datastore::footprint::instance_path;
 use crate::datastore::running::{LocalDifference, Running};
 use crate::document::{Misfit, read_fitting, write_document};
-use crate::io::password::PasswordHash;
 use crate::management::passwords::PasswordLeafs;
 use crate::nacm::configuration::{
     NEEDS_REPAIR, Nacm, closed_for_repair, has_rules, with_rules_of, without_rules,
@@ -49,6 +48,7 @@ use crate::raft::RecoveredLog;
 use crate::replication::entry::{Body, Entry};
 use crate::replication::models::renumbered;
 use crate::replication::state::State;
+use crate::service::auth::password::PasswordHash;
 use crate::storage::{Disk, DiskError, Reserve, replace_file};
 use crate::yang::path::InstancePath;
 use crate::yang::path_text;

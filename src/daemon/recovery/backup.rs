@@ -1,9 +1,9 @@
 //! Copies the newest snapshot of a running agent into a backup, with what is needed to read it.
 
 use crate::daemon::migration::former;
-use crate::io::disk::backup::BackupWriter;
-use crate::io::disk::read_only::ReadOnlyDisk;
-use crate::io::random;
+use crate::runtime::disk::backup::BackupWriter;
+use crate::runtime::disk::read_only::ReadOnlyDisk;
+use crate::runtime::random;
 use crate::storage::{IDENTITY_FILE, MemberIdentity, empty_log, snapshot_index, verify};
 use anyhow::Context;
 use rustix::fs::{CWD, RenameFlags, renameat_with};

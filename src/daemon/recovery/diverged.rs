@@ -47,8 +47,8 @@ mod tests {
     use super::write;
     use crate::agent::effects::DivergedData;
     use crate::base::ids::{Digest, LogIndex, Revision};
-    use crate::io::disk::RealDisk;
     use crate::management::test_server::schema;
+    use crate::runtime::disk::RealDisk;
     use crate::storage::Disk;
     use crate::yang::tree::{Seed, Tree};
 

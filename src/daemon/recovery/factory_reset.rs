@@ -2,7 +2,7 @@
 
 use super::next_start;
 use crate::agent::effects::NextStart;
-use crate::io::disk::RealDisk;
+use crate::runtime::disk::RealDisk;
 use crate::storage::{Disk, Reserve};
 use std::path::Path;
 

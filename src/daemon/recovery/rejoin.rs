@@ -57,7 +57,7 @@ mod tests {
     use crate::agent::effects::Rejoin;
     use crate::base::ids::{Digest, Incarnation};
     use crate::base::token::JoinToken;
-    use crate::io::disk::RealDisk;
+    use crate::runtime::disk::RealDisk;
     use crate::storage::replace_file;
 
     #[test]

@@ -19,15 +19,15 @@ use crate::daemon::startup::replay::recovered_state;
 use crate::daemon::startup::start::datastores;
 use crate::daemon::startup::trial;
 use crate::daemon::startup::trial::Remember;
-use crate::io::disk::RealDisk;
-use crate::io::disk::read_only::ReadOnlyDisk;
-use crate::io::peer::authority::MemberKey;
-use crate::io::peer::{read_credentials, write_credentials};
-use crate::io::snapshots::{make_room, write_snapshot};
-use crate::io::{clock, random};
+use crate::peer::authority::MemberKey;
+use crate::peer::snapshot_files::{make_room, write_snapshot};
+use crate::peer::{read_credentials, write_credentials};
 use crate::raft::{RecoveredLog, SnapshotMeta};
 use crate::replication::state::State;
 use crate::replication::takeover::Takeover;
+use crate::runtime::disk::RealDisk;
+use crate::runtime::disk::read_only::ReadOnlyDisk;
+use crate::runtime::{clock, random};
 use crate::storage::{
     Disk, LogOptions, MemberIdentity, erase, recover, snapshot_index, verify, verify_snapshot,
 };

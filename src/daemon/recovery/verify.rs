@@ -20,11 +20,11 @@ use crate::daemon::startup::trial;
 use crate::daemon::startup::trial::Remember;
 use crate::datastore::running::Running;
 use crate::document::write_document;
-use crate::io::disk::OpenError;
-use crate::io::disk::read_only::ReadOnlyDisk;
-use crate::io::peer::read_credentials;
+use crate::peer::read_credentials;
 use crate::replication::models::renumbered;
 use crate::replication::state::State;
+use crate::runtime::disk::OpenError;
+use crate::runtime::disk::read_only::ReadOnlyDisk;
 use crate::storage::{
     Disk, MemberIdentity, SnapshotReader, Verified, verify as verify_storage, verify_events,
 };

@@ -10,7 +10,7 @@ use crate::daemon::migration::former;
 use crate::daemon::migration::misfits::misfits;
 use crate::daemon::recovery::verify::{VerificationReport, verify_disk};
 use crate::datastore::apply::apply_edit;
-use crate::io::disk::read_only::ReadOnlyDisk;
+use crate::runtime::disk::read_only::ReadOnlyDisk;
 use crate::storage::{Disk, IDENTITY_FILE};
 use crate::yang::schema::Schema;
 use crate::yang::tree::Tree;

@@ -35,7 +35,7 @@ mod tests {
     use crate::agent::effects::{MemberList, PeerAddress};
     use crate::base::ids::{Digest, Incarnation, LogIndex};
     use crate::base::level::OLDEST;
-    use crate::io::disk::RealDisk;
+    use crate::runtime::disk::RealDisk;
     use crate::storage::replace_file;
 
     #[test]

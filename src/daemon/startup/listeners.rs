@@ -5,21 +5,22 @@ use crate::admission::Limits;
 use crate::admission::connections::ConnectionLimits;
 use crate::daemon::configuration::value::{ListenChoice, UnixListen};
 use crate::daemon::configuration::{SessionSettings, Settings, socket_beside};
-use crate::io::applications::ApplicationService;
-use crate::io::attend::service::AttendService;
-use crate::io::computations::Computations;
-use crate::io::descriptors;
-use crate::io::doors::{AdmissionControl, LimitedService};
-use crate::io::handle::AgentHandle;
-use crate::io::session::shell::local::LocalShell;
-use crate::io::session::{ReadPolicy, SessionLimits, SessionService};
-use crate::io::shutdown::Shutdown;
-use crate::io::ssh::accounts::Accounts;
-use crate::io::ssh::call_home::IsCaller;
-use crate::io::ssh::system_users::SystemUsers;
-use crate::io::ssh::{ReservedSsh, SshServer, SshSettings};
-use crate::io::unix::UnixServer;
+use crate::frontend::NetconfOrShell;
+use crate::frontend::application::ApplicationService;
+use crate::frontend::attend::AttendService;
+use crate::frontend::shell::local::LocalShell;
 use crate::management::server::Server;
+use crate::runtime::admission::{AdmissionControl, LimitedService};
+use crate::runtime::descriptors;
+use crate::runtime::handle::AgentHandle;
+use crate::runtime::shutdown::Shutdown;
+use crate::service::auth::accounts::Accounts;
+use crate::service::auth::system_users::SystemUsers;
+use crate::service::computations::Computations;
+use crate::service::{ReadPolicy, SessionLimits, SessionService};
+use crate::transport::ssh::call_home::IsCaller;
+use crate::transport::ssh::{ReservedSsh, SshServer, SshSettings};
+use crate::transport::unix::UnixServer;
 use anyhow::Context;
 use std::net::{SocketAddr, TcpListener};
 use std::path::PathBuf;
@@ -97,7 +98,7 @@ pub(in crate::daemon) fn check_ssh(settings: &Settings) -> anyhow::Result<()> {
     if let Some(missing) = stored.iter().find(|key| !key.exists()) {
         anyhow::bail!("cannot read the host key {}", missing.display());
     }
-    crate::io::ssh::host_key::load_all(stored)?;
+    crate::transport::ssh::host_key::load_all(stored)?;
     Ok(())
 }
 
@@ -111,16 +112,16 @@ pub(crate) fn open_ssh(
     reserved: Option<(ReservedSsh, Arc<Accounts>)>,
     sessions: SessionService,
     admission: AdmissionControl,
-) -> anyhow::Result<Option<SshServer<LimitedService<SessionService>>>> {
+) -> anyhow::Result<Option<SshServer<LimitedService<NetconfOrShell>>>> {
     let Some((ssh, accounts)) = reserved else { return Ok(None) };
     if let Some(system_users) = SystemUsers::of(&sessions) {
         accounts.include(system_users);
     } else if settings.users.is_empty() {
         tracing::warn!("no users are configured, so all SSH logins will be refused");
     }
-    let agent = sessions.agent().clone();
-    let leads: IsCaller = Arc::new(move || agent.view().cluster.role == "leader");
-    let sessions = LimitedService::new(sessions, admission.clone());
+    let service = sessions.clone();
+    let leads: IsCaller = Arc::new(move || service.cluster().role == "leader");
+    let sessions = LimitedService::new(NetconfOrShell(sessions), admission.clone());
     let mut server = SshServer::open(ssh, accounts, sessions, admission)?;
     for manager in settings.call_home.iter().filter(|_| settings.cluster.leads) {
         server.call_home(manager.clone(), Arc::clone(&leads));
@@ -137,9 +138,9 @@ pub(crate) async fn open_unix(
     settings: &Settings,
     sessions: SessionService,
     admission: AdmissionControl,
-) -> anyhow::Result<Option<(UnixServer<LimitedService<SessionService>>, PathBuf)>> {
+) -> anyhow::Result<Option<(UnixServer<LimitedService<NetconfOrShell>>, PathBuf)>> {
     let UnixListen::At(path) = &settings.unix.path else { return Ok(None) };
-    let sessions = LimitedService::new(sessions, admission.clone());
+    let sessions = LimitedService::new(NetconfOrShell(sessions), admission.clone());
     let unix = UnixServer::open(path, settings.unix.mode.0, sessions, admission).await?;
     Ok(Some((unix, path.clone())))
 }

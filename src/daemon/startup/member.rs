@@ -15,11 +15,11 @@ use crate::daemon::kept_files::delete_oldest;
 use crate::daemon::readiness::Supervisor;
 use crate::daemon::recovery::rejoin;
 use crate::document::write_document;
-use crate::io::peer::authority::{Credentials, MemberName, fingerprint};
-use crate::io::peer::join::{JoinSettings, Joined, join};
-use crate::io::peer::{read_credentials, write_credentials};
-use crate::io::{clock, random};
+use crate::peer::authority::{Credentials, MemberName, fingerprint};
+use crate::peer::join::{JoinSettings, Joined, join};
+use crate::peer::{read_credentials, write_credentials};
 use crate::replication::state::State;
+use crate::runtime::{clock, random};
 use crate::storage::{
     Disk, DiskError, IdentityError, LogOptions, MemberIdentity, Reserve, erase, recover,
     replace_file,
@@ -396,7 +396,7 @@ fn start_again(disk: &dyn Disk, credentials: Option<Credentials>) -> anyhow::Res
 #[cfg(test)]
 mod tests {
     use super::export;
-    use crate::io::disk::RealDisk;
+    use crate::runtime::disk::RealDisk;
 
     #[test]
     fn the_same_configuration_is_saved_once() {

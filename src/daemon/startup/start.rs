@@ -30,19 +30,20 @@ use crate::daemon::snapshots;
 use crate::daemon::space::Space;
 use crate::datastore::edit::Edit;
 use crate::datastore::store::{Datastores, Presence, RunningAccess};
-use crate::io::applications::registry::Registry;
-use crate::io::clock;
-use crate::io::disk::RealDisk;
-use crate::io::events::{EventStream, EventWriter};
-use crate::io::password::PasswordHash;
-use crate::io::peer::authority::{Credentials, MemberKey, Proof};
-use crate::io::peer::{self, LocalMember, PeerServer, PeerSettings};
-use crate::io::random;
 use crate::management::passwords::PasswordLeafs;
 use crate::management::view::View;
+use crate::peer;
+use crate::peer::authority::{Credentials, MemberKey, Proof};
+use crate::peer::{LocalMember, PeerServer, PeerSettings};
 use crate::raft::{EntryKind, RaftConfig, RecoveredLog};
 use crate::replication::message::Room;
 use crate::replication::state::State;
+use crate::runtime::clock;
+use crate::runtime::disk::RealDisk;
+use crate::runtime::random;
+use crate::service::applications::registry::Registry;
+use crate::service::auth::password::PasswordHash;
+use crate::service::events::{EventStream, EventWriter};
 use crate::storage::EventLog;
 use crate::storage::{Disk, LogOptions, MemberIdentity, Recovered, Reserve, recover};
 use crate::yang::schema::Schema;
@@ -258,7 +259,7 @@ fn bind(settings: &Settings, disk: &dyn Disk) -> anyhow::Result<Option<TcpSocket
         return Ok(None);
     }
     let address = cluster.listen_or_default();
-    let socket = peer::bind(address);
+    let socket = crate::runtime::connection::bind(address);
     Ok(Some(socket.with_context(|| format!("cannot listen for members on {address}"))?))
 }
 

@@ -1,7 +1,7 @@
 //! Turns the configured users into accounts of the SSH server.
 
 use crate::daemon::configuration::User;
-use crate::io::ssh::accounts::{Account, read_keys_file};
+use crate::service::auth::accounts::{Account, read_keys_file};
 use std::io;
 use std::path::PathBuf;
 
@@ -42,8 +42,8 @@ pub(crate) fn accounts(users: &[User]) -> Result<Vec<Account>, UsersError> {
 #[cfg(test)]
 mod tests {
     use super::{User, accounts};
-    use crate::io::password::PasswordHash;
-    use crate::io::ssh::accounts::{Accounts, DefinedIn};
+    use crate::service::auth::accounts::{Accounts, DefinedIn};
+    use crate::service::auth::password::PasswordHash;
 
     fn user() -> User {
         User {

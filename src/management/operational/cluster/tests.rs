@@ -128,11 +128,7 @@ fn leader() -> ClusterState {
         leadership_changes: 1,
         last_leadership_change: Some(WallTime(0)),
         locks: vec![LockState { datastore: Datastore::Running, holder: blocker() }],
-        confirmed: Some(PendingCommit {
-            owner: blocker(),
-            is_persistent: true,
-            is_of_shell: false,
-        }),
+        confirmed: Some(PendingCommit { owner: blocker(), is_persistent: true, family: None }),
         last_commit: Some(WallTime(951_782_400_000)),
         join_progress: None,
         history: vec![line(8), line(10), line(9)],

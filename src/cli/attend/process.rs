@@ -1,0 +1,169 @@
+//! The process `quorate attend`. Each message to or from the agent is one line of JSON.
+
+use crate::attend::{AttendAnswer, AttendReport, AttendTrouble, FAREWELL};
+mod network;
+mod programs;
+
+use self::network::AddressedNetwork;
+use crate::attend::holder::{AddressHolder, AddressStep};
+use crate::attend::hooks::HookQueue;
+use crate::attend::packets::VirtualAddress;
+use crate::attend::probation::Probation;
+use crate::base::limits::{
+    ADDRESS_RENEWAL_MS, ATTEND_MESSAGE_BYTES_MAX, ATTEND_REPORT_MS, ATTEND_SILENCE_MS,
+};
+use crate::runtime::clock;
+use std::cell::{Cell, RefCell};
+use std::io;
+use std::path::PathBuf;
+use std::pin::pin;
+use std::time::Duration;
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
+use tokio::net::UnixStream;
+use tokio::time::{sleep, timeout};
+
+const REPORT_PAUSE: Duration = Duration::from_millis(ATTEND_REPORT_MS);
+
+/// The settings of `quorate attend`.
+#[derive(Debug)]
+pub(crate) struct AttendSettings {
+    pub(crate) socket: PathBuf,
+    pub(crate) addresses: Vec<VirtualAddress>,
+    /// `None` means the interface that has another address with the same prefix.
+    pub(crate) interface: Option<String>,
+    pub(crate) hooks: PathBuf,
+    pub(crate) check: Option<PathBuf>,
+}
+
+/// The state that the parts of the process share. They run on one thread.
+#[derive(Default)]
+struct Attending {
+    hooks: RefCell<HookQueue>,
+    check: Cell<Probation>,
+    /// True if the process was asked to end.
+    ends: Cell<bool>,
+    /// True if no further event will come.
+    has_ended: Cell<bool>,
+}
+
+/// Holds the addresses and runs the hooks until `stop` completes.
+///
+/// # Errors
+/// If the process lacks a capability, if an address belongs to somebody else, or if others could
+/// change the program of the check.
+pub(crate) async fn attend(settings: &AttendSettings, stop: impl Future) -> io::Result<()> {
+    settings.check.iter().try_for_each(|check| programs::check_owner(check))?;
+    let network = AddressedNetwork::open(settings).await?;
+    let shared = Attending::default();
+    let mut link = AgentLink { shared: &shared, network, holder: AddressHolder::default() };
+    let follow = async {
+        {
+            let mut following = pin!(link.follow(settings));
+            tokio::select! {
+                () = &mut following => {}
+                () = programs::check_health(settings.check.as_deref(), &shared) => {}
+                _ = stop => {}
+            }
+            shared.ends.set(true);
+            timeout(FAREWELL, following).await.unwrap_or_default();
+        }
+        link.lose_agent();
+        shared.has_ended.set(true);
+    };
+    tokio::join!(follow, programs::run_hooks(&settings.hooks, &shared));
+    Ok(())
+}
+
+/// The part of the process that talks to the agent and changes the addresses.
+struct AgentLink<'a> {
+    shared: &'a Attending,
+    network: AddressedNetwork,
+    holder: AddressHolder,
+}
+
+impl AgentLink<'_> {
+    /// Connects to the agent again and again, until the process ends.
+    async fn follow(&mut self, settings: &AttendSettings) {
+        let mut is_reported = false;
+        while !self.shared.ends.get() {
+            let ended = match UnixStream::connect(&settings.socket).await {
+                Ok(stream) => self.converse(stream, &mut is_reported).await,
+                Err(error) => Err(error),
+            };
+            self.lose_agent();
+            let Err(error) = ended else { return };
+            if !std::mem::replace(&mut is_reported, true) {
+                tracing::warn!(
+                    socket = %settings.socket.display(),
+                    %error,
+                    "no contact with the agent, trying again. If it runs, it needs `attended = true` \
+                     under [cluster], and must have no other `quorate attend`"
+                );
+            }
+            sleep(Duration::from_millis(ADDRESS_RENEWAL_MS)).await;
+        }
+    }
+
+    /// Sends reports and follows the answers, until the agent knows that this process ends.
+    async fn converse(&mut self, stream: UnixStream, is_reported: &mut bool) -> io::Result<()> {
+        let (reader, mut writer) = stream.into_split();
+        let mut answers = BufReader::new(reader.take(0)).lines();
+        let mut last_answer = None;
+        loop {
+            answers.get_mut().get_mut().set_limit(ATTEND_MESSAGE_BYTES_MAX);
+            let (report, sent) = (self.report(), clock::now());
+            writer.write_all((serde_json::to_string(&report)? + "\n").as_bytes()).await?;
+            let line = loop {
+                if let Ok(line) = timeout(REPORT_PAUSE, answers.next_line()).await {
+                    break line?.ok_or(io::ErrorKind::UnexpectedEof)?;
+                }
+                let is_silent = clock::now().ms_since(sent) >= ATTEND_SILENCE_MS;
+                self.act(last_answer.as_ref().filter(|_| !is_silent));
+            };
+            let answer: AttendAnswer = serde_json::from_str(&line)?;
+            self.holder.permit(sent, answer.permit_ms);
+            if last_answer.replace(answer).is_none() {
+                *is_reported = false;
+                tracing::info!("connected to the agent");
+            }
+            let held = self.holder.holds();
+            self.act(last_answer.as_ref());
+            if report.trouble == Some(AttendTrouble::Absent) && report.held.is_none() {
+                return Ok(());
+            }
+            // The next leader waits for the report of a removal.
+            if held == self.holder.holds() {
+                sleep(REPORT_PAUSE).await;
+            }
+        }
+    }
+
+    fn report(&mut self) -> AttendReport {
+        let troubles = [
+            (self.shared.ends.get(), AttendTrouble::Absent),
+            (!self.network.is_usable(), AttendTrouble::NoInterface),
+            (self.shared.check.get().lasts(clock::now()), AttendTrouble::CheckFails),
+        ];
+        let trouble = troubles.into_iter().find_map(|(applies, it)| applies.then_some(it));
+        let may_hold = self.holder.report() || self.network.may_have_leftovers();
+        AttendReport { held: may_hold.then(|| self.network.describe()), trouble }
+    }
+
+    /// Carries out the steps that are due, and tells the hooks.
+    fn act(&mut self, last_answer: Option<&AttendAnswer>) {
+        while let Some(step) = self.holder.next_step(clock::now()) {
+            match step {
+                AddressStep::Set => self.network.set(),
+                AddressStep::Announce => self.network.announce(),
+                AddressStep::Remove => self.network.remove(),
+            }
+        }
+        let holds = self.holder.holds() && self.network.are_all_set();
+        self.shared.hooks.borrow_mut().observe(clock::now(), last_answer, holds);
+    }
+
+    fn lose_agent(&mut self) {
+        self.holder.revoke();
+        self.act(None);
+    }
+}

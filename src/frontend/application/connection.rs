@@ -1,0 +1,329 @@
+//! The connection of one application, from `attach` to its end.
+
+use super::ApplicationService;
+use super::input::MessageReader;
+use super::requests::{ApplicationUser, is_for_agent};
+use crate::agent::event::EndCause;
+use crate::application::attach::{Attach, welcome};
+use crate::application::message::{self, ApplicationRequest, ReceivedMessage, invalid};
+use crate::application::offers::Offers;
+use crate::base::limits::{
+    APPLICATION_ATTACH_TIMEOUT_S, APPLICATION_LINE_BYTES_MAX, APPLICATION_REQUESTS_MAX,
+    APPLICATION_STOP_MS,
+};
+use crate::management::error::RequestError;
+use crate::runtime::connection::AuthenticatedClient;
+use crate::service::ClientSession;
+use crate::service::applications::follower::Follower;
+use crate::service::applications::link::ApplicationLink;
+use crate::service::applications::output::QueuedMessage;
+use crate::service::applications::record::ApplicationRecord;
+use crate::service::applications::registry::Enrolment;
+use crate::service::device::Offered;
+use std::collections::BTreeMap;
+use std::future::pending;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::oneshot;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
+
+/// A connection before and after its `attach`.
+pub(super) struct ApplicationConnection<'a> {
+    pub(super) service: &'a ApplicationService,
+    pub(super) client: &'a AuthenticatedClient,
+    pub(super) process: Option<u32>,
+    pub(super) outbox: mpsc::Sender<QueuedMessage>,
+}
+
+/// An attached application. Dropping it ends everything that the application takes part in.
+struct AttachedApplication {
+    user: Arc<ApplicationUser>,
+    /// `None` unless the application takes part. It is dropped before the name becomes free.
+    offered: Option<Offered>,
+    /// `None` unless the application takes part.
+    enrolment: Option<Enrolment>,
+}
+
+/// The reason why a connection ends.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum Parting {
+    #[error("it has closed the connection")]
+    Closed,
+    /// The application may still read.
+    #[error("it has stopped sending")]
+    EndOfInput,
+    /// The application has broken the protocol or a limit.
+    #[error("{0}")]
+    Fault(message::ConnectionFault),
+    #[error("its session has ended")]
+    SessionEnded,
+    #[error("the node is shutting down")]
+    Shutdown,
+}
+
+/// A request, and its share of the limit of unanswered requests.
+type Admitted = (ApplicationRequest, OwnedSemaphorePermit);
+
+impl ApplicationConnection<'_> {
+    /// Serves the application until the connection must end. `gone` completes when the application
+    /// can no longer be written to.
+    pub(super) async fn serve(
+        &self,
+        reader: &mut MessageReader,
+        gone: impl Future<Output = Parting>,
+    ) -> Parting {
+        let mut shutdown = self.service.shutdown.clone();
+        let mut gone = std::pin::pin!(gone);
+        let attach =
+            timeout(Duration::from_secs(APPLICATION_ATTACH_TIMEOUT_S), self.attach(reader));
+        let attached = tokio::select! {
+            parting = &mut gone => return parting,
+            () = shutdown.requested() => return Parting::Shutdown,
+            attached = attach => match attached {
+                Ok(Ok(attached)) => attached,
+                Ok(Err(parting)) => return parting,
+                Err(_) => {
+                    let reason = format!("no attach within {APPLICATION_ATTACH_TIMEOUT_S} s");
+                    return Parting::Fault(reason.into());
+                }
+            },
+        };
+        let user = Arc::clone(&attached.user);
+        let mut gone = std::pin::pin!(async { gone.await.noted(&user.link) });
+        // The application gets the revisions that wait for it, if it is fast enough.
+        let stopping = async {
+            shutdown.requested().await;
+            if let Some(mailbox) = &user.mailbox {
+                mailbox.close();
+                sleep(Duration::from_millis(APPLICATION_STOP_MS)).await;
+            }
+        };
+        let (for_agent, mut requests) = mpsc::channel(APPLICATION_REQUESTS_MAX);
+        let mut others = JoinSet::new();
+        let taking_part = async {
+            let parting = tokio::select! {
+                biased;
+                parting = self.read(reader, &attached, for_agent, &mut others) => parting,
+                parting = self.follow(&attached) => parting,
+            };
+            let parting = parting.noted(&user.link);
+            drop(attached);
+            parting
+        };
+        // An application that has only stopped sending still gets its responses.
+        let answering = async {
+            let in_order = async {
+                while let Some(request) = requests.recv().await {
+                    answer(&user, &self.outbox, request).await;
+                }
+            };
+            tokio::join!(taking_part, in_order).0
+        };
+        let mut end_cause = EndCause::Closed;
+        let parting = tokio::select! {
+            biased;
+            parting = answering => if let Parting::Closed = parting {
+                // If a message could not be sent, the writer knows why.
+                timeout(Duration::ZERO, &mut gone).await.unwrap_or(parting)
+            } else {
+                parting
+            },
+            parting = &mut gone => parting,
+            () = stopping => Parting::Shutdown,
+            cause = user.session.ended() => {
+                end_cause = cause;
+                Parting::SessionEnded
+            }
+        };
+        user.session.end(end_cause).await;
+        if let Parting::EndOfInput = parting {
+            tokio::select! { _ = others.join_all() => {}, _ = gone => {}, () = shutdown.requested() => {} }
+        }
+        parting
+    }
+
+    /// Answers requests until one of them is a successful `attach`.
+    async fn attach(&self, reader: &mut MessageReader) -> Result<AttachedApplication, Parting> {
+        let sessions = &self.service.sessions;
+        let schema = &sessions.server().schema;
+        loop {
+            let message = reader.next().await.map_err(Parting::Fault)?.ok_or(Parting::Closed)?;
+            let ReceivedMessage::Request(ApplicationRequest { id, method, params }) = message
+            else {
+                continue;
+            };
+            let attached = if method == "attach" {
+                self.admit(&params).await
+            } else {
+                Err(invalid("the first request must be attach"))
+            };
+            let line = match &attached {
+                Ok(_) => message::response(&id, &welcome(schema, &self.service.node_name)),
+                Err(error) => {
+                    let (account, reason) = (self.client.identity.user.as_str(), &error.message);
+                    tracing::warn!(
+                        account,
+                        process = self.process,
+                        reason,
+                        "refused an application"
+                    );
+                    message::refusal(&id, error, schema)
+                }
+            };
+            self.outbox.send(QueuedMessage::Line(line)).await.map_err(|_closed| Parting::Closed)?;
+            if let Ok(attached) = attached {
+                return Ok(attached);
+            }
+        }
+    }
+
+    async fn admit(&self, params: &str) -> Result<AttachedApplication, RequestError> {
+        let ApplicationService { sessions, rules, .. } = self.service;
+        let session = ClientSession::new(sessions, self.client.clone());
+        let mut attach = Attach::parse(&sessions.server().schema, params)?;
+        let (name, account) = (attach.name.clone(), &self.client.identity.user);
+        let (mut enrolment, mut offers) = (None, None);
+        let takes_part = rules.admit(&attach, &self.client.identity).inspect_err(|error| {
+            sessions.applications().note_refused_attach(&name, &error.message);
+        })?;
+        if takes_part {
+            let schema = Arc::clone(&sessions.server().schema);
+            let analyse = move || {
+                attach.find_influences(&schema);
+                attach
+            };
+            let attach = session.work(analyse).await;
+            offers = Some(Offers::parse(&sessions.server().schema, params)?);
+            enrolment = Some(sessions.applications().enrol(attach)?);
+        }
+        let record = match &enrolment {
+            Some(enrolment) => Arc::clone(&enrolment.record),
+            None => Arc::new(ApplicationRecord::new(&name, false)),
+        };
+        record.update(|it| (it.process, it.account) = (self.process, Some(account.to_string())));
+        let user = ApplicationUser {
+            session,
+            rules: Arc::clone(rules),
+            link: ApplicationLink::new(&name, record, self.outbox.clone()),
+            mailbox: enrolment.as_ref().map(|enrolment| Arc::clone(&enrolment.mailbox)),
+            awaited_vote: 0.into(),
+        };
+        let offered = offers.map(|it| sessions.device().attach(&user.link, it)).transpose();
+        if let (Err(_), Some(enrolment)) = (&offered, &mut enrolment) {
+            enrolment.take_back();
+        }
+        let offered = offered?;
+        if enrolment.is_some() {
+            let (account, process) = (account.as_str(), self.process);
+            tracing::info!(application = name, account, process, "application attached");
+        }
+        Ok(AttachedApplication { user: Arc::new(user), offered, enrolment })
+    }
+
+    /// Reads messages, and hands them on. It stops reading while too many requests have no response.
+    async fn read(
+        &self,
+        reader: &mut MessageReader,
+        AttachedApplication { user, offered, .. }: &AttachedApplication,
+        for_agent: mpsc::Sender<Admitted>,
+        others: &mut JoinSet<()>,
+    ) -> Parting {
+        // Each request takes an equal share of the bytes, or its length if that is more.
+        let unanswered = Arc::new(Semaphore::new(APPLICATION_LINE_BYTES_MAX * 2));
+        let share = APPLICATION_LINE_BYTES_MAX * 2 / APPLICATION_REQUESTS_MAX;
+        let (_, mut last_event) = oneshot::channel();
+        loop {
+            let request = match reader.next().await {
+                Ok(Some(ReceivedMessage::Request(request))) => request,
+                Ok(Some(ReceivedMessage::Response(id, piece))) => {
+                    user.link.received(id, piece).await;
+                    continue;
+                }
+                Ok(Some(ReceivedMessage::Ignored)) => continue,
+                Ok(None) => {
+                    // Let the follower take the last answer, which the agent would otherwise miss.
+                    tokio::task::yield_now().await;
+                    return Parting::EndOfInput;
+                }
+                Err(fault) => return Parting::Fault(fault),
+            };
+            let bytes = u32::try_from(request.params.len().max(share)).unwrap_or(u32::MAX);
+            let Ok(permit) = Arc::clone(&unanswered).acquire_many_owned(bytes).await else {
+                return Parting::Closed;
+            };
+            if let Some(offered) = offered.as_ref().filter(|_| request.method == "state") {
+                // Pushed state is applied in order, and never waits behind an edit.
+                let line = match offered.push(request.params).await {
+                    Ok(()) => message::response(&request.id, "{}"),
+                    Err(error) => message::refusal(&request.id, &error, user.session.schema()),
+                };
+                if self.outbox.send(QueuedMessage::Line(line)).await.is_err() {
+                    return Parting::Closed;
+                }
+            } else if request.method == "notify" {
+                while others.try_join_next().is_some() {}
+                let (turn, next) = oneshot::channel();
+                let previous = std::mem::replace(&mut last_event, next);
+                let (user, outbox) = (Arc::clone(user), self.outbox.clone());
+                others.spawn(async move {
+                    // If the connection has ended, nobody needs the response.
+                    drop(outbox.send(user.notify(request, previous, turn).await).await);
+                    drop(permit);
+                });
+            } else if is_for_agent(&request) {
+                // The receiver lives as long as this loop.
+                for_agent.send((request, permit)).await.unwrap_or_default();
+            } else {
+                while others.try_join_next().is_some() {}
+                let (user, outbox) = (Arc::clone(user), self.outbox.clone());
+                others.spawn(async move { answer(&user, &outbox, (request, permit)).await });
+            }
+        }
+    }
+
+    async fn follow(
+        &self,
+        AttachedApplication { user, enrolment, .. }: &AttachedApplication,
+    ) -> Parting {
+        let Some(enrolment) = enrolment else { return pending().await };
+        let sessions = &self.service.sessions;
+        let (link, schema) = (&user.link, &sessions.server().schema);
+        let follower = Follower {
+            enrolment,
+            link,
+            schema,
+            sessions,
+            prepared: BTreeMap::new(),
+            has_started: false,
+        };
+        follower.run().await.map_or(Parting::Closed, |()| Parting::Shutdown)
+    }
+}
+
+async fn answer(user: &ApplicationUser, outbox: &mpsc::Sender<QueuedMessage>, admitted: Admitted) {
+    let (request, _until_answered) = admitted;
+    let response = user.answer(request).await;
+    // If the connection is closed, nobody needs the response.
+    outbox.send(response).await.unwrap_or_default();
+}
+
+impl Parting {
+    /// Shows a fault as the last error of the application.
+    fn noted(self, link: &ApplicationLink) -> Self {
+        if let Self::Fault(_) = self {
+            link.note_error(&format!("lost its connection: {self}"));
+        }
+        self
+    }
+}
+
+impl Drop for AttachedApplication {
+    fn drop(&mut self) {
+        self.user.link.close();
+        if self.enrolment.is_some() {
+            tracing::info!(application = self.user.link.name(), "application disconnected");
+        }
+    }
+}

@@ -1,0 +1,258 @@
+//! Answers the requests with which an application reads, edits and calls as a user.
+
+use crate::application::accounts::AccountRules;
+use crate::application::calls::{call_of, notification_of};
+use crate::application::changes::PieceSink;
+use crate::application::message::{self, ApplicationRequest, invalid, parameters};
+use crate::application::requests;
+use crate::application::requests::{CallParameters, Get};
+use crate::base::limits::{APPLICATION_PART_BYTES, OWN_QUESTION_WAIT_MS, SHORT_MESSAGE_BYTES};
+use crate::base::steps::Steps;
+use crate::management::error::{ErrorTag, ErrorType, RequestError};
+use crate::management::read::ReadOutput;
+use crate::management::request::{ClientName, Datastore, Request};
+use crate::management::server::Server;
+use crate::runtime::clock;
+use crate::service::ClientSession;
+use crate::service::applications::follower::Mailbox;
+use crate::service::applications::link::ApplicationLink;
+use crate::service::applications::output::QueuedMessage;
+use crate::service::reads::{Answered, ReadOptions};
+use crate::service::requests::{NotAccepted, RequestOptions};
+use crate::yang::json::print::{JsonPrinter, object_text};
+use serde_json::json;
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+use tokio::sync::oneshot;
+use tokio::time::timeout;
+
+/// The beginning of the paths of NETCONF's own operations.
+const NETCONF: &str = "/ietf-netconf:";
+
+/// An application as a user.
+pub(super) struct ApplicationUser {
+    /// It opens with the first request that needs it, so that applications can attach before NETCONF opens.
+    pub(super) session: ClientSession,
+    pub(super) link: ApplicationLink,
+    pub(super) rules: Arc<AccountRules>,
+    /// `None` unless the application takes part.
+    pub(super) mailbox: Option<Arc<Mailbox>>,
+    /// The id of the last vote for which a request has waited.
+    pub(super) awaited_vote: AtomicU64,
+}
+
+/// Returns whether a request goes to the agent. Those are carried out one after the other.
+pub(super) fn is_for_agent(request: &ApplicationRequest) -> bool {
+    let is_of_netconf = |call: CallParameters<'_>| call.path.starts_with(NETCONF);
+    matches!(&*request.method, "edit" | "initialize")
+        || request.method == "call" && parameters(&request.params).is_ok_and(is_of_netconf)
+}
+
+impl ApplicationUser {
+    /// Carries out a request, and returns its response.
+    pub(super) async fn answer(&self, request: ApplicationRequest) -> QueuedMessage {
+        let ApplicationRequest { id, method, params } = request;
+        let response = |result: String| QueuedMessage::Line(message::response(&id, &result));
+        let answer = match &*method {
+            "get" => self.get(&id, params).await,
+            "edit" => self.edit(params).await.map(response),
+            "initialize" => self.initialize(params).await.map(response),
+            "call" => self.call(&params).await.map(response),
+            "state" => Err(invalid("this application has attached without states")),
+            "attach" => Err(invalid("this connection is already attached")),
+            _ => Ok(QueuedMessage::Line(message::unknown_method(&id))),
+        };
+        let schema = self.session.schema();
+        answer.unwrap_or_else(|error| QueuedMessage::Line(message::refusal(&id, &error, schema)))
+    }
+
+    /// Does the same for a `notify`. It waits until `previous` is closed, and closes `turn` when the next one
+    /// may follow. So events keep their order, although they share a sync.
+    pub(super) async fn notify(
+        &self,
+        ApplicationRequest { id, params, .. }: ApplicationRequest,
+        previous: oneshot::Receiver<()>,
+        turn: oneshot::Sender<()>,
+    ) -> QueuedMessage {
+        previous.await.unwrap_or_default();
+        QueuedMessage::Line(match self.tell(params, turn).await {
+            Ok(is_stored) => {
+                message::response(&id, if is_stored { "{}" } else { "{\"stored\":false}" })
+            }
+            Err(error) => message::refusal(&id, &error, self.session.schema()),
+        })
+    }
+
+    async fn tell(&self, params: String, turn: oneshot::Sender<()>) -> Result<bool, RequestError> {
+        let (trusted, seed) =
+            (self.session.trusted(&self.rules, "send notifications")?, self.session.seed());
+        let parsed =
+            self.parse(params, move |it, params| notification_of(&it.schema, seed, params));
+        trusted.notify(parsed.await?, || drop(turn)).await
+    }
+
+    /// Parses parameters, on another thread if they are long.
+    async fn parse<T: Send + 'static>(
+        &self,
+        params: String,
+        parse: impl FnOnce(&Server, &str) -> T + Send + 'static,
+    ) -> T {
+        if params.len() <= SHORT_MESSAGE_BYTES {
+            return parse(self.session.service().server(), &params);
+        }
+        let server = Arc::clone(self.session.service().server());
+        self.session.work(move || parse(&server, &params)).await
+    }
+
+    async fn get(&self, id: &str, params: String) -> Result<QueuedMessage, RequestError> {
+        let get = self.parse(params, |it, params| Get::parse(&it.schema, params));
+        let Get { read, consistency, question } = get.await?;
+        let Answered { output, cluster, incomplete } = match question {
+            None => {
+                self.session
+                    .read(read, ReadOptions { consistency, ..ReadOptions::default() })
+                    .await?
+            }
+            Some(question) => self.session.read_question(read, &self.link, question).await?,
+        };
+        let revision = cluster.revision;
+        let (ReadOutput::Tree(tree, late) | ReadOutput::Data(tree, late, _)) = output else {
+            return Err(invalid("the result is not data"));
+        };
+        let schema = Arc::clone(self.session.schema());
+        let mut missing = String::new();
+        if !incomplete.is_empty() {
+            missing = format!("\"incomplete\":{},", json!(incomplete));
+        }
+        let head =
+            format!("{}{{\"revision\":{revision},{missing}\"data\":", message::before_result(id));
+        Ok(QueuedMessage::Unprinted(Box::new(move |steps: &Steps<'_>, sink: PieceSink<'_>| {
+            let mut out = head.clone().into_bytes();
+            let progress = &mut |out: &mut Vec<u8>| {
+                steps.take(1)?;
+                if out.len() < APPLICATION_PART_BYTES { Ok(()) } else { sink(std::mem::take(out)) }
+            };
+            JsonPrinter { schema: &schema, late: &late, out: &mut out, progress }
+                .object(None, &tree.root)?;
+            out.push(b'}');
+            out.extend_from_slice(message::END.as_bytes());
+            Ok(out)
+        })))
+    }
+
+    async fn edit(&self, params: String) -> Result<String, RequestError> {
+        let came = clock::now();
+        let edit = self.parse(params, move |it, params| requests::edit(it, params, came));
+        let (request, name) = edit.await?;
+        self.ask_agent(request, name).await
+    }
+
+    async fn initialize(&self, params: String) -> Result<String, RequestError> {
+        let trusted = self.session.trusted(&self.rules, "write the first configuration")?;
+        let edit =
+            self.parse(params, |it, params| requests::first_configuration(&it.schema, params));
+        let is_written = trusted.initialize(edit.await?).await?;
+        Ok(json!({ "written": is_written }).to_string())
+    }
+
+    async fn call(&self, params: &str) -> Result<String, RequestError> {
+        let CallParameters { path, input } = parameters(params)?;
+        let input = input.map_or("{}", |input| input.get());
+        match path.strip_prefix(NETCONF) {
+            Some(name) => {
+                let request = requests::control(self.session.service().server(), name, input)?;
+                self.ask_agent(request, None).await
+            }
+            None => self.call_device(path, input.to_owned()).await,
+        }
+    }
+
+    async fn call_device(&self, path: String, input: String) -> Result<String, RequestError> {
+        let seed = self.session.seed();
+        let call = self.parse(input, move |it, input| call_of(&it.schema, seed, &path, input));
+        let call = call.await?;
+        let operation = call.operation;
+        let output = Box::pin(self.session.call(call)).await?;
+        let schema = Arc::clone(self.session.schema());
+        let print =
+            move || format!("{{\"output\":{}}}", object_text(&schema, Some(operation), &output));
+        Ok(self.session.work(print).await)
+    }
+
+    async fn ask_agent(
+        &self,
+        request: Request,
+        name: Option<ClientName>,
+    ) -> Result<String, RequestError> {
+        let edits_running =
+            matches!(request, Request::EditConfig { target: Datastore::Running, .. });
+        let waits_for_votes = request.changes_running()
+            || matches!(
+                request,
+                Request::Validate { .. } | Request::Lock { target: Datastore::Running }
+            );
+        if waits_for_votes {
+            self.wait_for_own_vote().await?;
+        }
+        let session = self.session.open().await?;
+        let options = RequestOptions { transaction: name, ..RequestOptions::default() };
+        // A commit is not the application's own change, because others can edit the candidate.
+        let mailbox = self.mailbox.as_ref().filter(|_| edits_running);
+        mailbox.inspect(|mailbox| mailbox.set_editing(Some(session.id)));
+        let outcome = tokio::select! {
+            biased;
+            outcome = self.session.request(request, options) => outcome,
+            never = self.refuse_stuck_votes(), if waits_for_votes => match never {},
+        };
+        mailbox.inspect(|mailbox| mailbox.set_editing(None));
+        Ok(match outcome.map_err(NotAccepted::into_first)?.unapplied {
+            Some(names) => json!({ "applied": false, "application": names }).to_string(),
+            None => "{}".to_owned(),
+        })
+    }
+
+    /// Breaks a circle of waits while a request of the application is open. The request may come from
+    /// its `commit`, and wait for a vote that the application gets only after this `commit`. If the
+    /// vote waited for its deadline, the application would be late, and later changes would pass it by.
+    async fn refuse_stuck_votes(&self) -> Infallible {
+        let questions = self.link.questions();
+        let open_commit =
+            || questions.borrow().front().filter(|it| it.vote.is_none()).map(|it| it.id);
+        loop {
+            let before = open_commit();
+            tokio::time::sleep(Duration::from_millis(OWN_QUESTION_WAIT_MS)).await;
+            if before.is_none() || before != open_commit() {
+                continue;
+            }
+            let sent: Vec<_> =
+                questions.borrow().iter().filter_map(|it| Some(it.vote.as_ref()?.0)).collect();
+            let unsent = self.mailbox.iter().flat_map(|mailbox| mailbox.take_votes());
+
+            for call in sent.into_iter().chain(unsent) {
+                let reason =
+                    "it is making a change of its own while it applies an earlier one: try again";
+                self.session.service().applications().refuse_vote(call, reason);
+            }
+        }
+    }
+
+    /// Waits a moment until the application has answered its open vote. The question and the request
+    /// may have crossed. If it does not answer, it is probably waiting for this request, which in turn
+    /// would wait for the vote.
+    async fn wait_for_own_vote(&self) -> Result<(), RequestError> {
+        let mut questions = self.link.questions();
+        let vote = questions.borrow().front().filter(|it| it.vote.is_some()).map(|it| it.id);
+        let Some(id) = vote else { return Ok(()) };
+        let answered = questions.wait_for(|it| it.iter().all(|open| open.id != id));
+        // Wait only once for each vote: its answer may be unread behind many requests.
+        let is_new = self.awaited_vote.swap(id, Ordering::Relaxed) != id;
+        if is_new && timeout(Duration::from_millis(OWN_QUESTION_WAIT_MS), answered).await.is_ok() {
+            return Ok(());
+        }
+        let message = format!("answer request {id} before you change running");
+        Err(RequestError::new(ErrorType::Protocol, ErrorTag::InUse, message)
+            .tagged("quorate:question-open"))
+    }
+}

@@ -1,0 +1,82 @@
+//! The agent's side of the connection to `quorate attend`.
+
+use crate::agent::event::EndCause;
+use crate::attend::FAREWELL;
+use crate::attend::{AttendAnswer, AttendReport, AttendTrouble};
+use crate::base::limits::{ATTEND_MESSAGE_BYTES_MAX, ATTEND_SILENCE_MS};
+use crate::runtime::connection::{Connection, Service, SessionRefusal};
+use crate::runtime::shutdown::Shutdown;
+use crate::service::SessionService;
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
+use tokio::sync::Mutex;
+use tokio::time::{sleep, timeout};
+
+const SILENCE: Duration = Duration::from_millis(ATTEND_SILENCE_MS);
+
+/// Passes reports to the agent, and its permits back.
+#[derive(Clone)]
+pub(crate) struct AttendService {
+    sessions: SessionService,
+    shutdown: Shutdown,
+    /// Locked while a process is connected. The reports of two processes would contradict each other.
+    turn: Arc<Mutex<()>>,
+}
+
+impl AttendService {
+    /// Creates the service. After the shutdown signal, it lets the addresses be removed, and ends.
+    pub(crate) fn new(sessions: SessionService, shutdown: Shutdown) -> Self {
+        Self { sessions, shutdown, turn: Arc::default() }
+    }
+
+    async fn converse(&self, Connection { reader, mut writer, .. }: Connection) -> io::Result<()> {
+        let mut reader = BufReader::new(reader);
+        loop {
+            let mut line = String::new();
+            timeout(SILENCE, (&mut reader).take(ATTEND_MESSAGE_BYTES_MAX).read_line(&mut line))
+                .await??;
+            let mut report: AttendReport = serde_json::from_str(&line)?;
+            report
+                .held
+                .iter_mut()
+                .for_each(|held| held.retain(|it| it == ' ' || it.is_ascii_graphic()));
+            let is_stopping = self.shutdown.is_requested();
+            report.trouble = is_stopping.then_some(AttendTrouble::Absent).or(report.trouble);
+            let is_last = is_stopping && report.held.is_none();
+            let Some(permit_ms) = self.sessions.attend(Some(report)).await else { return Ok(()) };
+            let line = serde_json::to_string(&self.answer(permit_ms))? + "\n";
+            timeout(SILENCE, writer.write_all(line.as_bytes())).await??;
+            if is_last {
+                return Ok(());
+            }
+        }
+    }
+
+    fn answer(&self, permit_ms: u64) -> AttendAnswer {
+        let (serves, cluster) = (self.sessions.has_data(), self.sessions.cluster());
+        let (node, leader) = (cluster.node_name.clone(), cluster.leader.clone());
+        let (term, revision) = (cluster.term, cluster.revision);
+        AttendAnswer { permit_ms, serves, node, leader, term, revision }
+    }
+}
+
+impl Service for AttendService {
+    async fn serve(&self, connection: Connection) -> Result<EndCause, SessionRefusal> {
+        let turn = connection.peer.identity.recovery.then(|| self.turn.try_lock().ok()).flatten();
+        let Some(_turn) = turn else {
+            return Err(SessionRefusal("only one process of root may attend".to_owned()));
+        };
+        let stopped = async {
+            self.shutdown.clone().requested().await;
+            sleep(FAREWELL).await;
+        };
+        tokio::select! {
+            ended = self.converse(connection) => tracing::debug!(?ended, "`quorate attend` has gone"),
+            () = stopped => {}
+        }
+        drop(timeout(SILENCE, self.sessions.attend(None)).await);
+        Ok(EndCause::Closed)
+    }
+}

@@ -1,0 +1,317 @@
+//! A session of NETCONF. It moves bytes between the transport and the protocol, and carries out the steps
+//! that the protocol asks for.
+
+mod notifications;
+#[cfg(test)]
+mod tests;
+
+use super::ending::{Ending, write_all};
+use crate::agent::event::EndCause;
+use crate::base::ids::SessionId;
+use crate::base::limits::REPLY_CHUNK_BYTES;
+use crate::base::time::Timestamp;
+use crate::management::call::Call;
+use crate::management::error::RequestError;
+use crate::management::read::Read;
+use crate::management::request::ClientName;
+use crate::netconf::reply::{DataReply, Fill};
+use crate::netconf::session::{Closing, Session, SessionStep};
+use crate::runtime::admission::MemoryAccount;
+use crate::runtime::clock;
+use crate::runtime::connection::{Connection, SessionRefusal};
+use crate::service::reads::ReadOptions;
+use crate::service::requests::{Accepted, NotAccepted, RequestOptions};
+use crate::service::subscription::Subscription;
+use crate::service::{ClientSession, SessionService};
+use crate::yang::print::print_all;
+use crate::yang::tree::Tree;
+use std::pin::Pin;
+use std::sync::Arc;
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio::task::yield_now;
+use tokio::time::{Instant, timeout, timeout_at};
+
+/// Bytes of the buffer for input from the client.
+const INPUT_BYTES: usize = 64 << 10;
+
+/// Serves one client until its session ends.
+pub(super) async fn serve(
+    service: &SessionService,
+    connection: Connection,
+) -> Result<EndCause, SessionRefusal> {
+    let Connection { peer, reader, writer, gone, mut stopped_reading, .. } = connection;
+    let (session, stopped_reading) = (&ClientSession::new(service, peer), stopped_reading.as_mut());
+    let conversation = move |id| {
+        let machine = Session::new(Arc::clone(service.server()), session.counters());
+        let (memory, read_at) = (session.memory(), clock::now());
+        Conversation {
+            session,
+            machine,
+            id,
+            reader,
+            writer,
+            stopped_reading,
+            memory,
+            read_at,
+            subscription: None,
+        }
+        .run()
+    };
+    session.run(gone, conversation).await
+}
+
+/// An open session.
+struct Conversation<'a> {
+    session: &'a ClientSession,
+    machine: Session,
+    id: SessionId,
+    reader: Box<dyn AsyncRead + Unpin + Send>,
+    writer: Box<dyn AsyncWrite + Unpin + Send>,
+    stopped_reading: Pin<&'a mut (dyn Future<Output = ()> + Send)>,
+    memory: MemoryAccount,
+    /// The time of the last successful read from the client.
+    read_at: Timestamp,
+    subscription: Option<Box<Subscription<'a>>>,
+}
+
+/// The result of waiting for input.
+enum InputOutcome {
+    Bytes,
+    End,
+    /// There is no memory for the message that is being received.
+    Refused,
+    /// The subscription has something to send.
+    Events,
+}
+
+impl Conversation<'_> {
+    async fn run(mut self) -> EndCause {
+        let ending = match self.serve_requests().await {
+            Ok(ending) | Err(ending) => ending,
+        };
+        if let Ending::Subscription(reason) = &ending {
+            let (session, user) = (self.id.0, &*self.session.client().identity.user);
+            tracing::warn!(
+                session,
+                user,
+                %reason,
+                "closing a session whose subscription has failed"
+            );
+        }
+        // Written data may still be in a buffer of the transport.
+        if let Err(error) = self.flush().await {
+            tracing::debug!(
+                session = self.id.0,
+                %error,
+                "could not send the last bytes of the session"
+            );
+        }
+        tracing::debug!(session = self.id.0, reason = %ending, "closing the session");
+        ending.cause()
+    }
+
+    async fn serve_requests(&mut self) -> Result<Ending, Ending> {
+        let hello_deadline = Instant::now() + self.session.service().limits().hello_timeout;
+        let hello = self.machine.opened(self.id);
+        self.write(&hello).await?;
+        let mut buffer = Vec::with_capacity(INPUT_BYTES);
+        let mut input = InputOutcome::Bytes;
+        loop {
+            match self.machine.next_step() {
+                SessionStep::Ask { message_id, request, transaction } => {
+                    let result =
+                        self.session.request(request, self.options(message_id, transaction)).await;
+                    self.reply(result).await?;
+                }
+                SessionStep::AskCluster { message_id, request, transaction } => {
+                    let result =
+                        self.session.cluster(request, self.options(message_id, transaction)).await;
+                    self.reply(result).await?;
+                }
+                SessionStep::Parse(message) => {
+                    let parsed =
+                        self.session.parse(|| message.parse(), self.memory.reservation()).await;
+                    self.machine.parsed(parsed);
+                }
+                SessionStep::Read(read) => self.read(read).await?,
+                SessionStep::Call(call) => self.call(call).await?,
+                SessionStep::Subscribe(request) => Box::pin(self.subscribe(request)).await?,
+                SessionStep::Send(bytes) => self.write(&bytes).await?,
+                SessionStep::Close(closing) => return Ok(ending_of(&closing)),
+                SessionStep::Wait => {
+                    if let InputOutcome::End = input {
+                        return Ok(Ending::EndOfInput);
+                    }
+                    self.memory.hold(self.machine.held_bytes(), self.machine.has_message());
+                    let before = clock::now();
+                    input = self.wait_for_input(&mut buffer, hello_deadline).await?;
+                    if let InputOutcome::Events = input {
+                        Box::pin(self.notify()).await?;
+                        continue;
+                    }
+                    let now = clock::now();
+                    // Input that was there without a wait may have arrived long ago, while this
+                    // session wrote a reply.
+                    let came = if now.ms_since(before) > 1 { now } else { self.read_at };
+                    self.machine.input_came(came);
+                    self.read_at = now;
+                    if let InputOutcome::Refused = input {
+                        let reply = self.machine.refuse_message(self.memory.exceeded_limit());
+                        self.write(&reply).await?;
+                        continue;
+                    }
+                    self.machine.received(&buffer);
+                    self.memory.hold(self.machine.held_bytes(), self.machine.has_message());
+                    buffer.clear();
+                }
+            }
+        }
+    }
+
+    fn options(&self, message_id: String, transaction: Option<ClientName>) -> RequestOptions {
+        RequestOptions {
+            message_id,
+            transaction,
+            scope: self.machine.scope(),
+            memory: Some(self.memory.reservation()),
+        }
+    }
+
+    async fn refuse(&mut self, error: RequestError) -> Result<(), Ending> {
+        let reply = self.machine.answered(Err(vec![error]));
+        self.write(&reply).await
+    }
+
+    async fn reply(&mut self, result: Result<Accepted, NotAccepted>) -> Result<(), Ending> {
+        if let Ok(Accepted { unapplied: Some(applications), .. }) = &result {
+            self.machine.not_applied_by(applications);
+        }
+        let reply = match result {
+            Ok(Accepted { is_provisional: true, .. }) => self.machine.answered_provisionally(),
+            Ok(Accepted { output: Some(elements), .. }) => self.machine.output(&elements),
+            Ok(_) => self.machine.answered(Ok(())),
+            Err(NotAccepted::Errors(errors)) => self.machine.answered(Err(errors)),
+            Err(NotAccepted::Unanswered) => return Err(Ending::AgentGone),
+        };
+        // If the client did not wait for the reply, its next request has already arrived, at least
+        // in part.
+        self.machine.message_begins(self.read_at);
+        self.write(&reply).await
+    }
+
+    async fn read(&mut self, read: Read) -> Result<(), Ending> {
+        let options =
+            ReadOptions { consistency: self.machine.consistency(), scope: self.machine.scope() };
+        let answer = tokio::select! {
+            biased;
+            answer = self.session.read(read, options) => answer,
+            () = &mut self.stopped_reading => return Err(Ending::StoppedReading),
+        };
+        match answer {
+            Ok(answer) => {
+                // A slow reader must not keep the earlier revisions of that time in memory.
+                drop(answer.cluster);
+                self.machine.lacks(&answer.incomplete);
+                let reply = self.machine.data(Ok(answer.output));
+                self.stream(reply).await
+            }
+            Err(error) => self.refuse(error).await,
+        }
+    }
+
+    /// Executes an operation of the device. It is cancelled if the client goes.
+    async fn call(&mut self, call: Call) -> Result<(), Ending> {
+        let output = tokio::select! {
+            biased;
+            output = Box::pin(self.session.call(call)) => output,
+            () = &mut self.stopped_reading => return Err(Ending::StoppedReading),
+        };
+        let reply = match output {
+            Ok(root) if root.is_empty() => self.machine.answered(Ok(())),
+            Ok(root) => {
+                let schema = Arc::clone(self.session.schema());
+                let xml = self
+                    .session
+                    .work(move || print_all(&schema, &Tree { root, ..Tree::default() }))
+                    .await;
+                self.machine.called(&xml)
+            }
+            Err(error) => self.machine.answered(Err(vec![error])),
+        };
+        self.write(&reply).await
+    }
+
+    async fn stream(&mut self, mut reply: DataReply) -> Result<(), Ending> {
+        let mut piece = Vec::with_capacity(REPLY_CHUNK_BYTES.saturating_mul(2));
+        if reply.fill(&mut piece) == Fill::Done {
+            return self.write(&piece).await;
+        }
+        let mut reply = self.session.service().computations().with_deferred_drop(reply);
+        loop {
+            self.write(&piece).await?;
+            piece.clear();
+            // Let other sessions use this thread, even if the client reads everything immediately.
+            yield_now().await;
+            if reply.get_mut().fill(&mut piece) == Fill::Done {
+                return self.write(&piece).await;
+            }
+        }
+    }
+
+    async fn wait_for_input(
+        &mut self,
+        buffer: &mut Vec<u8>,
+        hello_deadline: Instant,
+    ) -> Result<InputOutcome, Ending> {
+        self.flush().await?;
+        let hello_done = self.machine.hello_done();
+        let idle_timeout =
+            self.session.service().limits().idle_timeout.filter(|_| self.subscription.is_none());
+        let events = async {
+            match &mut self.subscription {
+                Some(subscription) => subscription.ready().await,
+                None => std::future::pending().await,
+            }
+        };
+        let mut shutdown = self.session.service().shutdown();
+        let reading = async {
+            let read = self.reader.read_buf(buffer);
+            match (hello_done, idle_timeout) {
+                (false, _) => {
+                    timeout_at(hello_deadline, read).await.map_err(|_e| Ending::HelloTimeout)
+                }
+                (true, Some(limit)) => timeout(limit, read).await.map_err(|_e| Ending::IdleTimeout),
+                (true, None) => Ok(read.await),
+            }
+        };
+        let read = tokio::select! {
+            () = self.memory.refused() => return Ok(InputOutcome::Refused),
+            read = reading => read??,
+            () = events => return Ok(InputOutcome::Events),
+            () = shutdown.requested() => return Err(Ending::Shutdown),
+        };
+        Ok(if read == 0 { InputOutcome::End } else { InputOutcome::Bytes })
+    }
+
+    async fn write(&mut self, bytes: &[u8]) -> Result<(), Ending> {
+        write_all(&mut self.writer, bytes, self.session.service().limits().write_stall_timeout)
+            .await
+    }
+
+    async fn flush(&mut self) -> Result<(), Ending> {
+        let flush = self.writer.flush();
+        timeout(self.session.service().limits().write_stall_timeout, flush)
+            .await
+            .map_err(|_elapsed| Ending::WriteStall)?
+            .map_err(Ending::Transport)
+    }
+}
+
+fn ending_of(closing: &Closing) -> Ending {
+    let cause = match closing {
+        Closing::CloseSession => EndCause::Closed,
+        Closing::Hello(_) => EndCause::BadHello,
+        _ => EndCause::Failed,
+    };
+    Ending::Protocol(closing.to_string(), cause)
+}

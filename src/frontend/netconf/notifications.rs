@@ -1,0 +1,63 @@
+//! The only subscription of a session of NETCONF (RFC 5277).
+
+use super::Conversation;
+use crate::frontend::ending::Ending;
+use crate::management::error::{ErrorTag, ErrorType, RequestError};
+use crate::management::notification::Subscribe;
+use crate::netconf::notification::{
+    EVENTS_MISSING, NOTIFICATION_COMPLETE, REPLAY_COMPLETE, message,
+};
+use crate::notification::shown::ShownEvent;
+use crate::service::subscription::Notice;
+use crate::yang::print::print_all;
+use crate::yang::schema::Schema;
+use std::sync::Arc;
+
+impl Conversation<'_> {
+    /// Answers a `<create-subscription>`.
+    pub(super) async fn subscribe(&mut self, request: Subscribe) -> Result<(), Ending> {
+        if self.subscription.is_some() {
+            let message = "this session has a subscription already";
+            return self
+                .refuse(RequestError::new(ErrorType::Protocol, ErrorTag::OperationFailed, message))
+                .await;
+        }
+        match self.session.subscribe(request).await {
+            Ok(subscription) => self.subscription = Some(Box::new(subscription)),
+            Err(error) => return self.refuse(error).await,
+        }
+        let reply = self.machine.answered(Ok(()));
+        self.write(&reply).await
+    }
+
+    /// Sends the next few notifications.
+    pub(super) async fn notify(&mut self) -> Result<(), Ending> {
+        let Some(mut subscription) = self.subscription.take() else { return Ok(()) };
+        let (notices, mut out) = (subscription.take().await?, Vec::new());
+        let goes_on = !matches!(notices.last(), Some(Notice::Complete(_)));
+        for notice in notices {
+            let message = match notice {
+                Notice::Event(event) => subscription.encoded(event, "netconf", encode).await?,
+                Notice::Missing(time) => message(time, EVENTS_MISSING).into(),
+                Notice::ReplayComplete(time) => message(time, REPLAY_COMPLETE).into(),
+                Notice::Complete(time) => message(time, NOTIFICATION_COMPLETE).into(),
+            };
+            self.machine.notification(&message, &mut out);
+        }
+        self.subscription = goes_on.then_some(subscription);
+        let mut shutdown = self.session.service().shutdown();
+        // The session ends if the write is cancelled. The client gets the rest from a replay.
+        tokio::select! {
+            biased;
+            sent = async { self.write(&out).await?; self.flush().await } => sent?,
+            () = shutdown.requested() => return Err(Ending::Shutdown),
+        }
+        // Let other sessions use this thread, even if the client reads everything immediately.
+        tokio::task::yield_now().await;
+        Ok(())
+    }
+}
+
+fn encode(schema: &Arc<Schema>, event: &ShownEvent) -> Vec<u8> {
+    message(event.time, &print_all(schema, &event.tree))
+}

@@ -1,0 +1,233 @@
+//! The configuration mode. It edits the private candidate of the session.
+
+use super::console::Typed;
+use super::{ShellResult, ShellSession, ShellStop};
+use crate::base::limits::SHELL_EDITS_BYTES_MAX;
+use crate::base::time::WallTime;
+use crate::frontend::ending::Ending;
+use crate::management::error::RequestError;
+use crate::management::request::{
+    Datastore, MayEnd, Request, RevisionName, Transaction, TransactionKind, UNKNOWN_PERSIST_ID,
+};
+use crate::management::view::PendingCommit;
+use crate::runtime::{clock, random};
+use crate::service::candidate::PrivateCandidate;
+use crate::shell::{ShellFault, junos};
+use crate::yang::path::InstancePath;
+
+/// The family of the persist-ids of the command line.
+const FAMILY: &str = "cli";
+
+const TOO_LATE: &str = "the last commit of this session was confirmed, extended or rolled back \
+    meanwhile: see `run show history`";
+
+/// The state of the configuration mode.
+pub(super) struct Configuring {
+    /// The place at which the paths of commands begin.
+    pub(super) level: InstancePath,
+    is_exclusive: bool,
+}
+
+impl<'a> ShellSession<'a> {
+    pub(super) fn candidate(&mut self) -> ShellResult<&mut PrivateCandidate<'a>> {
+        self.configuring()?;
+        Ok(&mut self.candidate)
+    }
+
+    pub(super) fn configuring(&mut self) -> ShellResult<&mut Configuring> {
+        self.configuring.as_mut().ok_or_else(|| ShellFault::new("enter `configure` first").into())
+    }
+
+    pub(super) async fn configure(&mut self, is_exclusive: bool) -> ShellResult {
+        let cluster = self.session.check("edit-config").await?;
+        if is_exclusive {
+            let pending = cluster.confirmed.as_ref();
+            if let Some(pending) = pending.filter(|it| Some(it.owner.session) != self.session.id())
+            {
+                return Err(ShellFault::new(pending_text(pending)).into());
+            }
+            self.request(Request::Lock { target: Datastore::Running }).await?;
+        }
+        self.configuring = Some(Configuring { level: InstancePath::default(), is_exclusive });
+        self.candidate.bytes_max = SHELL_EDITS_BYTES_MAX;
+        if self.speaks_junos {
+            self.console.print(junos::ENTERING);
+        }
+        if self.console.screen.is_some() {
+            self.tell_of_pending_commit();
+        }
+        Ok(())
+    }
+
+    pub(super) async fn exit(&mut self) -> ShellResult {
+        if self.configuring.is_none() {
+            return Err(ShellStop::Exit);
+        }
+        if self.candidate.has_changes() {
+            if self.console.screen.is_none() {
+                return Err(
+                    ShellFault::new("there are changes: commit or discard them first").into()
+                );
+            }
+            let answer = self.console.read_line("Discard the changes? [yes/no] ", false).await?;
+            let Typed::Line(word) = answer else { return Ok(()) };
+            match word.trim() {
+                "y" | "yes" => {}
+                "n" | "no" => return Ok(()),
+                // The error stops pasted text, whose next line was taken for the answer.
+                _ => return Err(ShellFault::new("the answer must be yes or no").into()),
+            }
+        }
+        self.discard()?;
+        self.suspend().await
+    }
+
+    /// Leaves the configuration mode. The next `configure` of this session has the same candidate.
+    pub(super) async fn suspend(&mut self) -> ShellResult {
+        let left = self.configuring.take();
+        if self.candidate.has_changes() {
+            self.console.print(
+                "The changes are not committed. This session keeps them for its next `configure`.",
+            );
+        }
+        if left.is_some_and(|it| it.is_exclusive) {
+            self.request(Request::Unlock { target: Datastore::Running }).await?;
+        }
+        Ok(())
+    }
+
+    /// Removes all edits. The next command makes the candidate follow running.
+    pub(super) fn discard(&mut self) -> ShellResult {
+        self.candidate()?.discard();
+        self.console.memory.hold(0, false);
+        Ok(())
+    }
+
+    pub(super) async fn update(&mut self) -> ShellResult {
+        self.candidate()?.update().await?;
+        let revision = self.candidate.base();
+        self.console.print(&format!("The changes are based on revision {revision} now."));
+        Ok(())
+    }
+
+    pub(super) async fn rollback(&mut self, name: RevisionName) -> ShellResult {
+        let revision = self.candidate()?.roll_back(name).await?;
+        self.console.print(&format!(
+            "The changes lead back to revision {revision}: see `compare`, then `commit`."
+        ));
+        Ok(())
+    }
+
+    pub(super) async fn commit(
+        &mut self,
+        kind: TransactionKind,
+        comment: Option<String>,
+    ) -> ShellResult {
+        let cluster = self.session.check(kind.operation()).await?;
+        if kind != TransactionKind::Check
+            && cluster.confirmed.is_none()
+            && self.awaited.take().is_some()
+        {
+            return Err(ShellFault::new(TOO_LATE).into());
+        }
+        let (has_edits, has_changes) =
+            (self.candidate()?.bytes() > 0, self.candidate.has_changes());
+        let random = u128::from_le_bytes(random::bytes().map_err(Ending::from)?);
+        let persist = format!("{FAMILY}-{random:032x}");
+        let awaited = self.awaited.clone().filter(|_| kind != TransactionKind::Check);
+        let may_end = awaited.map_or_else(|| MayEnd::Family(FAMILY.to_owned()), MayEnd::Only);
+        let transaction = Transaction {
+            kind,
+            comment,
+            persist: persist.clone(),
+            may_end,
+            ..Transaction::default()
+        };
+        self.console.flush().await?;
+        let result = self.candidate.transact(transaction).await;
+        let accepted = match self.accepted(result) {
+            Err(ShellStop::Refused(errors)) => {
+                let has = |tag| errors.iter().any(|it| it.app_tag.as_deref() == Some(tag));
+                if has("quorate:conflict") {
+                    self.tell_of_pending_commit();
+                } else if has("quorate:outcome-unknown")
+                    && matches!(kind, TransactionKind::Confirmed { .. })
+                {
+                    self.awaited = Some(persist);
+                }
+                return Err(ShellStop::Refused(
+                    errors.into_iter().map(|it| self.reworded(it)).collect(),
+                ));
+            }
+            result => result?,
+        };
+        let revision = accepted.revision.filter(|_| has_changes);
+        if let Some(revision) = revision {
+            self.console.print(&format!("Committed as revision {revision}."));
+        }
+        match kind {
+            TransactionKind::Check => self.console.print("The changes are valid."),
+            TransactionKind::Cancel => self.console.print("The commit is rolled back."),
+            TransactionKind::Confirmed { timeout_s } => {
+                let at = WallTime(clock::wall().0.saturating_add(u64::from(timeout_s) * 1000))
+                    .date_and_time();
+                self.console.print(&format!("Unconfirmed changes will be rolled back at {at}."));
+                self.console.print("To confirm it, enter `commit` here or on any other member.");
+            }
+            TransactionKind::Commit if accepted.confirms => {
+                self.console.print("The commit that waited for confirmation is confirmed.");
+            }
+            TransactionKind::Commit if revision.is_some() => {}
+            TransactionKind::Commit if has_edits => {
+                self.console.print("The changes have no effect.")
+            }
+            // A script that confirms too late must not succeed.
+            TransactionKind::Commit => {
+                return Err(ShellFault::new("there is nothing to commit or to confirm").into());
+            }
+        }
+        if kind != TransactionKind::Check {
+            self.awaited = matches!(kind, TransactionKind::Confirmed { .. }).then_some(persist);
+        }
+        Ok(())
+    }
+
+    /// Replaces advice for NETCONF clients by advice for this command line.
+    fn reworded(&mut self, error: RequestError) -> RequestError {
+        let base = self.candidate.base();
+        let pending = self.session.service().cluster().confirmed.clone();
+        let message = match (error.app_tag.as_deref(), pending) {
+            (Some("quorate:conflict"), _) => format!(
+                "another commit has changed this since revision {base}: `update` keeps your values, and `discard` drops them"
+            ),
+            (Some("quorate:confirmed-commit-pending"), Some(pending)) => pending_text(&pending),
+            (Some("quorate:outcome-unknown"), _) => format!(
+                "{} (`run request get-outcome transaction-id ID`). If it was, `discard` the changes here before you go on",
+                error.message
+            ),
+            (_, pending) if error.message.starts_with(UNKNOWN_PERSIST_ID) => {
+                self.awaited = None;
+                pending.map_or(TOO_LATE.to_owned(), |it| {
+                    format!("{TOO_LATE}. Now {}", pending_text(&it))
+                })
+            }
+            _ => return error,
+        };
+        RequestError { message, ..error }
+    }
+
+    pub(super) fn tell_of_pending_commit(&mut self) {
+        if let Some(pending) = &self.session.service().cluster().confirmed {
+            self.console.print(&format!("Note: {}.", pending_text(pending)));
+        }
+    }
+}
+
+fn pending_text(PendingCommit { owner, family, .. }: &PendingCommit) -> String {
+    let way = if family.as_deref() == Some(FAMILY) {
+        "This user, or an administrator without changes, ends it with `commit` or `commit cancel`"
+    } else {
+        "Its client must end it, or it is rolled back at its timeout"
+    };
+    format!("a commit of {owner} waits for confirmation. {way}")
+}

@@ -1,0 +1,382 @@
+//! The input and the output of a command line, with or without a terminal.
+
+use crate::base::limits::{
+    REPLY_CHUNK_BYTES, SHELL_LINE_BYTES_MAX, SHELL_LOAD_BYTES_MAX, SHELL_PASTE_PAUSE_MS,
+};
+use crate::base::screen::ScreenSize;
+use crate::base::text::{decode, is_utf16, utf8_or_latin1};
+use crate::frontend::ending::{Ending, write_all};
+use crate::runtime::admission::MemoryAccount;
+use crate::service::ClientSession;
+use crate::shell::keys::{KeyDecoder, TerminalKey};
+use crate::shell::line::{LineEditor, width};
+use crate::shell::pipes::Pipes;
+use crate::shell::show::Lines;
+use crate::shell::words::printable;
+use std::collections::VecDeque;
+use std::io;
+use std::time::Duration;
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio::task::yield_now;
+use tokio::time::timeout;
+
+/// Bytes that are read at once.
+const READ_BYTES: usize = 4 << 10;
+
+/// Bytes of lines that are made and filtered before other sessions get a turn.
+const TURN_BYTES: usize = 8 << 10;
+
+const CTRL_C: u8 = 3;
+
+/// The sequences that enable and disable bracketed paste.
+const PASTE_MARKS_ON: &str = "\x1b[?2004h";
+const PASTE_MARKS_OFF: &str = "\x1b[?2004l";
+
+/// The connection of a command line.
+pub(super) struct Console<'a> {
+    session: &'a ClientSession,
+    reader: Box<dyn AsyncRead + Unpin + Send>,
+    writer: Box<dyn AsyncWrite + Unpin + Send>,
+    /// The account for the edits of the session, and for the text of a `load`.
+    pub(super) memory: MemoryAccount,
+    input: VecDeque<u8>,
+    /// True if the encoding of a script is known.
+    has_begun: bool,
+    /// True if the client has stopped sending.
+    pub(super) has_ended: bool,
+    output: String,
+    /// `None` for a script.
+    pub(super) screen: Option<ScreenSize>,
+    keys: KeyDecoder,
+    pub(super) editor: LineEditor,
+}
+
+/// The end of the wait for a line.
+pub(super) enum Typed {
+    Line(String),
+    /// The line is too long, or no text. This is the reason.
+    Unusable(String),
+    Tab,
+    Help,
+    Cancel,
+    End,
+}
+
+impl<'a> Console<'a> {
+    pub(super) fn new(
+        session: &'a ClientSession,
+        reader: Box<dyn AsyncRead + Unpin + Send>,
+        writer: Box<dyn AsyncWrite + Unpin + Send>,
+        memory: MemoryAccount,
+        screen: Option<ScreenSize>,
+    ) -> Self {
+        let (input, keys, editor) = Default::default();
+        let output = screen.map_or("", |_| PASTE_MARKS_ON).to_owned();
+        Self {
+            session,
+            reader,
+            writer,
+            memory,
+            input,
+            has_begun: false,
+            has_ended: false,
+            output,
+            screen,
+            keys,
+            editor,
+        }
+    }
+
+    /// Adds a line to the output. No character of it can control the terminal.
+    pub(super) fn print(&mut self, line: &str) {
+        self.output += &printable(line);
+        self.output += if self.screen.is_some() { "\r\n" } else { "\n" };
+    }
+
+    /// Gives the terminal its usual state back, and sends the last output, followed by `trailer`.
+    pub(super) async fn close(&mut self, trailer: &str) -> Result<(), Ending> {
+        self.output.extend([self.screen.map_or("", |_| PASTE_MARKS_OFF), trailer]);
+        self.flush().await
+    }
+
+    pub(super) async fn flush(&mut self) -> Result<(), Ending> {
+        let (output, limit) =
+            (std::mem::take(&mut self.output), self.session.service().limits().write_stall_timeout);
+        write_all(&mut self.writer, output.as_bytes(), limit).await?;
+        Ok(timeout(limit, self.writer.flush()).await.map_err(|_elapsed| Ending::WriteStall)??)
+    }
+
+    pub(super) async fn flush_if_full(&mut self) -> Result<(), Ending> {
+        if self.output.len() >= REPLY_CHUNK_BYTES { self.flush().await } else { Ok(()) }
+    }
+
+    /// Waits for more input. Dropping the future loses nothing.
+    async fn receive(&mut self) -> Result<(), Ending> {
+        let mut buffer = Vec::with_capacity(READ_BYTES);
+        self.has_ended = self.reader.read_buf(&mut buffer).await? == 0;
+        self.input.extend(buffer);
+        // The input of a killed client may be cut. Only an empty write tells at once whether a local one
+        // is still there. SSH has different messages for the two cases.
+        if self.has_ended
+            && let Err(error) = self.writer.write(&[]).await
+            && error.kind() == io::ErrorKind::BrokenPipe
+        {
+            return Err(error.into());
+        }
+        Ok(())
+    }
+
+    /// Returns the next byte, or `None` at the end of the input.
+    async fn next_byte(&mut self) -> Result<Option<u8>, Ending> {
+        if self.input.is_empty() && !self.has_ended {
+            self.flush().await?;
+            yield_now().await;
+            let (mut shutdown, shortage) =
+                (self.session.service().shutdown(), self.memory.shortage());
+            let limit = self.session.service().limits().idle_timeout.unwrap_or(Duration::MAX);
+            tokio::select! {
+                biased;
+                () = shutdown.requested() => return Err(Ending::Shutdown),
+                () = shortage.wait() => return Err(Ending::Memory),
+                received = timeout(limit, self.receive()) => received.map_err(|_elapsed| Ending::IdleTimeout)??,
+            }
+        }
+        Ok(self.input.pop_front())
+    }
+
+    /// Returns the key that a byte completes, and notes a new size of the terminal.
+    fn decode(&mut self, byte: u8) -> Option<TerminalKey> {
+        let key = self.keys.push(byte)?;
+        if let TerminalKey::Resize(size) = key {
+            self.screen = Some(size);
+        }
+        Some(key)
+    }
+
+    /// Waits for a line. Tab and `?` are special only if `completes` is true.
+    pub(super) async fn read_line(
+        &mut self,
+        prompt: &str,
+        completes: bool,
+    ) -> Result<Typed, Ending> {
+        self.flush_if_full().await?;
+        if self.screen.is_none() {
+            return self.script_line(SHELL_LINE_BYTES_MAX, 0).await;
+        }
+        Ok(self
+            .edit_line(prompt, completes)
+            .await?
+            .unwrap_or_else(|| too_long(SHELL_LINE_BYTES_MAX)))
+    }
+
+    /// Waits for a line of a `load`. A script can have its whole text in one line. The session holds
+    /// `held` bytes already.
+    pub(super) async fn read_text_line(&mut self, held: usize) -> Result<Typed, Ending> {
+        if self.screen.is_some() {
+            self.read_line("", false).await
+        } else {
+            self.script_line(SHELL_LOAD_BYTES_MAX, held).await
+        }
+    }
+
+    async fn script_line(&mut self, limit: usize, held: usize) -> Result<Typed, Ending> {
+        let mut line = Vec::new();
+        loop {
+            match self.next_byte().await? {
+                None if line.is_empty() => return Ok(Typed::End),
+                None | Some(b'\n') => break,
+                Some(_) if line.len() == limit => return Ok(too_long(limit)),
+                Some(byte) => line.push(byte),
+            }
+            if line.len() > SHELL_LINE_BYTES_MAX && self.input.is_empty() {
+                self.memory.hold(held + line.len(), false);
+            }
+            if line.len() == 2 && !self.has_begun && is_utf16(&line) {
+                self.has_begun = true;
+                line.extend(self.read_bytes(2 * SHELL_LOAD_BYTES_MAX, held).await?);
+                match decode(&std::mem::take(&mut line)) {
+                    _ if !self.has_ended => {
+                        return Ok(Typed::Unusable(
+                            "the input is too long for UTF-16: save it as UTF-8".to_owned(),
+                        ));
+                    }
+                    Ok(text) => self.input = text.bytes().collect(),
+                    Err(error) => return Ok(Typed::Unusable(error.to_string())),
+                }
+            }
+        }
+        self.has_begun = true;
+        line.pop_if(|last| *last == b'\r');
+        Ok(Typed::Line(utf8_or_latin1(&line).trim_start_matches('\u{feff}').to_owned()))
+    }
+
+    /// Returns the next `count` bytes, or fewer at the end of the input. The session holds `held` bytes
+    /// already.
+    pub(super) async fn read_bytes(
+        &mut self,
+        count: usize,
+        held: usize,
+    ) -> Result<Vec<u8>, Ending> {
+        let mut bytes = Vec::new();
+        while bytes.len() < count
+            && let Some(first) = self.next_byte().await?
+        {
+            bytes.push(first);
+            bytes.extend(self.input.drain(..self.input.len().min(count - bytes.len())));
+            self.memory.hold(held + bytes.len(), false);
+        }
+        Ok(bytes)
+    }
+
+    /// Waits for a line on a terminal. Returns `None` if the line is too long.
+    async fn edit_line(&mut self, prompt: &str, completes: bool) -> Result<Option<Typed>, Ending> {
+        loop {
+            let columns = self.columns();
+            if self.input.is_empty() {
+                self.editor.draw(prompt, columns, &mut self.output);
+            }
+            let Some(byte) = self.next_byte().await? else { return Ok(Some(Typed::End)) };
+            let Some(key) = self.decode(byte) else { continue };
+            let asks = completes && !self.keys.is_pasting;
+            if asks && key == TerminalKey::Tab {
+                return Ok(Some(Typed::Tab));
+            } else if asks && key == TerminalKey::Character('?') && self.editor.takes_help() {
+                return Ok(Some(Typed::Help));
+            } else if key == TerminalKey::Enter {
+                self.leave_row(prompt);
+                return Ok(self.editor.take().map(Typed::Line));
+            }
+            let is_end = key == TerminalKey::EndOrDelete && self.editor.is_empty();
+            if !is_end && key != TerminalKey::Cancel {
+                self.edit(key);
+                continue;
+            }
+            self.leave_row(prompt);
+            self.editor.take();
+            self.keys.is_pasting = false;
+            return Ok(Some(if is_end { Typed::End } else { Typed::Cancel }));
+        }
+    }
+
+    fn edit(&mut self, key: TerminalKey) {
+        if let TerminalKey::Resize(size) = key {
+            self.editor.erase_row(size.columns(), &mut self.output);
+        } else if key == TerminalKey::ClearScreen {
+            self.output += "\x1b[H\x1b[2J";
+            self.editor.forget_row();
+        } else {
+            self.editor.edit(if key == TerminalKey::Tab {
+                TerminalKey::Character('\t')
+            } else {
+                key
+            });
+        }
+    }
+
+    /// Lets further output begin below the line that is being typed.
+    pub(super) fn leave_row(&mut self, prompt: &str) {
+        self.editor.leave_row(prompt, &mut self.output);
+    }
+
+    pub(super) fn columns(&self) -> usize {
+        self.screen.map_or(usize::from(u16::MAX), ScreenSize::columns)
+    }
+
+    /// Drops the rest of pasted text, and returns whether it had a command. Not every terminal marks such
+    /// text, so all input counts that comes without a pause.
+    pub(super) async fn skip_paste(&mut self) -> Result<bool, Ending> {
+        self.flush().await?;
+        let mut had_text = false;
+        loop {
+            let pause = Duration::from_millis(if self.keys.is_pasting {
+                u64::MAX
+            } else {
+                SHELL_PASTE_PAUSE_MS
+            });
+            let Some(byte) = timeout(pause, self.next_byte()).await.unwrap_or(Ok(None))? else {
+                break;
+            };
+            let key = self.decode(byte);
+            had_text |= matches!(key, Some(TerminalKey::Character(it)) if !it.is_whitespace());
+            self.keys.is_pasting &= key != Some(TerminalKey::Cancel);
+        }
+        Ok(had_text)
+    }
+
+    /// Completes when the user has pressed Ctrl-C, and drops the input up to there.
+    pub(super) async fn cancelled(&mut self) -> Result<(), Ending> {
+        while self.screen.is_some() {
+            if let Some(at) = self.input.iter().position(|byte| *byte == CTRL_C) {
+                self.input.drain(..=at);
+                return Ok(());
+            }
+            if self.has_ended || self.input.len() >= READ_BYTES {
+                break;
+            }
+            self.receive().await?;
+        }
+        std::future::pending().await
+    }
+
+    /// Prints the lines that pass the pipes, page by page. The user can end this at any time.
+    pub(super) async fn page(&mut self, mut lines: Lines, mut pipes: Pipes) -> Result<(), Ending> {
+        let mut rows = 0;
+        loop {
+            let is_costly = pipes.has_pattern();
+            let turn = move || (pipes.take(&mut lines, TURN_BYTES), lines, pipes);
+            let (passed, has_ended);
+            ((passed, has_ended), lines, pipes) =
+                if is_costly { self.session.work(turn).await } else { turn() };
+            for line in passed {
+                if !pipes.is_unpaged && !self.make_room(&line, &mut rows).await? {
+                    return Ok(());
+                }
+                self.print(&line);
+            }
+            if has_ended {
+                return Ok(());
+            }
+            self.flush().await?;
+            tokio::select! {
+                biased;
+                cancelled = self.cancelled() => return cancelled,
+                () = yield_now() => {}
+            }
+        }
+    }
+
+    /// Waits for a key if the line does not fit below the `rows` that are new on the screen. Returns
+    /// false if the user wants no more.
+    async fn make_room(&mut self, line: &str, rows: &mut usize) -> Result<bool, Ending> {
+        let Some(page) = self.screen.and_then(ScreenSize::rows) else { return Ok(true) };
+        let needed = width(&printable(line)).div_ceil(self.columns()).max(1);
+        // Commands that were pasted or typed ahead must not be taken for answers.
+        let is_ahead = self.keys.is_pasting
+            || self.input.iter().skip(1).any(|byte| matches!(byte, b'\r' | b'\n'));
+        if *rows > 0 && *rows + needed >= page && !is_ahead {
+            self.output += "--More--".get(..self.columns() - 1).unwrap_or("--More--");
+            let answer = loop {
+                let Some(byte) = self.next_byte().await? else { break None };
+                match self.decode(byte) {
+                    Some(TerminalKey::Character(' ')) => break Some(0),
+                    Some(TerminalKey::Enter | TerminalKey::Newer) => break Some(page),
+                    Some(
+                        TerminalKey::Character('q' | 'Q')
+                        | TerminalKey::Cancel
+                        | TerminalKey::EndOrDelete,
+                    ) => break None,
+                    Some(_) | None => {}
+                }
+            };
+            self.output += "\r\x1b[K";
+            let Some(used) = answer else { return Ok(false) };
+            *rows = used;
+        }
+        *rows += needed;
+        Ok(true)
+    }
+}
+
+fn too_long(limit: usize) -> Typed {
+    Typed::Unusable(format!("a line can have at most {limit} bytes"))
+}

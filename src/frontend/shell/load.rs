@@ -1,0 +1,92 @@
+//! The command `load`: receives a text, and changes the candidate by it.
+
+use super::console::Typed;
+use super::{ShellResult, ShellSession};
+use crate::base::limits::{IMPORT_BYTES_MAX, SHELL_LOAD_BYTES_MAX};
+use crate::base::text::decode;
+use crate::shell::ShellFault;
+use crate::shell::command::LoadMode;
+use crate::shell::load::{self, Loaded};
+use std::sync::Arc;
+
+impl ShellSession<'_> {
+    pub(super) async fn load(&mut self, mode: LoadMode, length: Option<usize>) -> ShellResult {
+        if self.console.screen.is_some() && length.is_none() {
+            self.console
+                .print("Enter the text. End it with Ctrl-D, or with a line that has only a dot.");
+        }
+        let text = match length {
+            Some(length) => self.read_file(length).await,
+            None => self.read_text().await.map(String::into_bytes),
+        };
+        let held = self.candidate()?.bytes();
+        self.console.memory.hold(held, false);
+        let (text, level, schema) =
+            (text?, self.configuring()?.level.clone(), Arc::clone(self.schema));
+        let parse = move || {
+            let text = decode(&text).map_err(|error| ShellFault::new(error.to_string()))?;
+            load::parse(&schema, &level, mode, &text)
+        };
+        match self.session.work(parse).await? {
+            Loaded::Sequence(edits) => self.candidate.change(edits).await?,
+            Loaded::Edit(edit) if mode == LoadMode::Override => {
+                self.candidate.replace(edit).await?;
+                if self.candidate.deletes_rules() {
+                    self.complain("warning: the text has no nacm, so it deletes the access rules: then only administrators can write".to_owned());
+                }
+            }
+            Loaded::Edit(edit) => self.candidate.edit(edit).await?,
+        }
+        Ok(())
+    }
+
+    /// Reads a text whose length is known, so that a cut one is never loaded.
+    async fn read_file(&mut self, length: usize) -> ShellResult<Vec<u8>> {
+        let is_admin = self.session.client().admin;
+        let limit = if is_admin { IMPORT_BYTES_MAX } else { SHELL_LOAD_BYTES_MAX };
+        if length > limit {
+            return Err(ShellFault::new(format!(
+                "a file of this user can have at most {} MiB",
+                limit >> 20
+            ))
+            .into());
+        }
+        let candidate = self.candidate()?;
+        if is_admin {
+            // The parsed form of a compact file is larger than its text.
+            candidate.bytes_max = 2 * IMPORT_BYTES_MAX;
+        }
+        let held = candidate.bytes();
+        let bytes = self.console.read_bytes(length, held).await?;
+        if bytes.len() < length {
+            return Err(ShellFault::new("the input has ended too early: nothing was loaded").into());
+        }
+        Ok(bytes)
+    }
+
+    /// Reads the text of a `load`. A wrong text is read to its end, so that no line of it becomes a command.
+    async fn read_text(&mut self) -> ShellResult<String> {
+        let (mut text, mut fault, bytes) = (String::new(), None, self.candidate()?.bytes());
+        while fault.is_none() || self.console.screen.is_some() {
+            match self.console.read_text_line(bytes + text.len()).await? {
+                Typed::End => break,
+                Typed::Line(line) if line == "." => break,
+                Typed::Line(line) if text.len() + line.len() < SHELL_LOAD_BYTES_MAX => {
+                    text.extend([&line, "\n"])
+                }
+                Typed::Line(_) => {
+                    fault = Some(format!(
+                        "a text can have at most {} MiB: load it in parts, or use NETCONF",
+                        SHELL_LOAD_BYTES_MAX >> 20
+                    ))
+                }
+                Typed::Unusable(reason) => fault = Some(reason),
+                Typed::Cancel | Typed::Tab | Typed::Help => {
+                    return Err(ShellFault::new("cancelled: nothing was loaded").into());
+                }
+            }
+            self.console.memory.hold(bytes + text.len(), false);
+        }
+        fault.map_or(Ok(text), |reason| Err(ShellFault::new(reason).into()))
+    }
+}

@@ -1,0 +1,375 @@
+//! A session of the command line: reads commands, and carries them out as the user of the session.
+
+mod configure;
+mod console;
+mod load;
+pub(crate) mod local;
+mod print;
+
+use self::configure::Configuring;
+use self::console::{Console, Typed};
+use super::ending::Ending;
+use crate::agent::event::EndCause;
+use crate::base::limits::SHELL_EDITS_BYTES_MAX;
+use crate::management::error::RequestError;
+use crate::management::request::Request;
+use crate::runtime::connection::{Connection, SessionRefusal, ShellEnd, ShellRequest};
+use crate::service::candidate::PrivateCandidate;
+use crate::service::requests::{Accepted, NotAccepted, RequestOptions};
+use crate::service::{ClientSession, SessionService};
+use crate::shell::ShellFault;
+use crate::shell::command::{self, ShellCommand};
+use crate::shell::complete::Completing;
+use crate::shell::junos;
+use crate::shell::line::width;
+use crate::shell::names::{fault_of, path_text};
+use crate::shell::pipes::Pipes;
+use crate::shell::words::{printable, split};
+use crate::yang::path::InstancePath;
+use crate::yang::schema::Schema;
+use std::sync::Arc;
+
+/// The reason why a command is not carried out to its end.
+enum ShellStop {
+    Fault(ShellFault),
+    /// A request has failed. There is at least one error.
+    Refused(Vec<RequestError>),
+    /// The user ends the session.
+    Exit,
+    Ending(Ending),
+}
+
+impl From<ShellFault> for ShellStop {
+    fn from(fault: ShellFault) -> Self {
+        Self::Fault(fault)
+    }
+}
+
+impl From<RequestError> for ShellStop {
+    fn from(error: RequestError) -> Self {
+        Self::Refused(vec![error])
+    }
+}
+
+impl From<Ending> for ShellStop {
+    fn from(ending: Ending) -> Self {
+        Self::Ending(ending)
+    }
+}
+
+type ShellResult<T = ()> = Result<T, ShellStop>;
+
+/// Serves one client until it leaves, or until its script ends or fails.
+pub(super) async fn serve(
+    service: &SessionService,
+    connection: Connection,
+    request: ShellRequest,
+) -> Result<EndCause, SessionRefusal> {
+    let Connection { peer, reader, writer, gone, mut stopped_reading, .. } = connection;
+    let (session, stopped_reading) = (&ClientSession::new(service, peer), &mut stopped_reading);
+    let conversation = move |_| async move {
+        let console = Console::new(session, reader, writer, session.memory(), request.screen);
+        tokio::select! {
+            cause = Box::pin(ShellSession::run(session, console, request)) => cause,
+            () = stopped_reading => EndCause::Dropped,
+        }
+    };
+    session.run(gone, conversation).await
+}
+
+/// An open session of the command line.
+struct ShellSession<'a> {
+    session: &'a ClientSession,
+    schema: &'a Arc<Schema>,
+    console: Console<'a>,
+    /// It outlasts the configuration mode.
+    candidate: PrivateCandidate<'a>,
+    /// `None` outside the configuration mode.
+    configuring: Option<Configuring>,
+    /// True if the client expects the phrases of Junos.
+    speaks_junos: bool,
+    /// The persist-id of a commit that this session has made, and has not confirmed or cancelled.
+    awaited: Option<String>,
+    /// The lines for standard error, at the end of a script.
+    complaints: Vec<String>,
+}
+
+impl<'a> ShellSession<'a> {
+    async fn run(
+        session: &'a ClientSession,
+        console: Console<'a>,
+        ShellRequest { command, end, .. }: ShellRequest,
+    ) -> EndCause {
+        let mut session = Self {
+            session,
+            schema: session.schema(),
+            console,
+            candidate: session.candidate(SHELL_EDITS_BYTES_MAX),
+            configuring: None,
+            speaks_junos: false,
+            awaited: None,
+            complaints: Vec::new(),
+        };
+        let stop = match command {
+            Some(command) => session.run_lines(&command).await.err(),
+            None => session.converse().await.err(),
+        };
+        let (status, cause) = session.conclude(stop.unwrap_or(ShellStop::Exit));
+        let ended = ShellEnd {
+            status,
+            complaints: session
+                .complaints
+                .iter()
+                .map(|it| format!("{}\n", printable(it)))
+                .collect(),
+        };
+        let trailer = if end.is_none() { ended.trailer() } else { String::new() };
+        let closed = session.console.close(&trailer).await;
+        // The transport has gone if it does not wait for this any more.
+        drop(end.filter(|_| closed.is_ok()).map(|end| end.send(ended)));
+        cause
+    }
+
+    /// Says why the session ends. Returns its exit status and the cause.
+    fn conclude(&mut self, stop: ShellStop) -> (u8, EndCause) {
+        let (status, cause) = match stop {
+            ShellStop::Exit => (0, EndCause::Closed),
+            ShellStop::Fault(_) | ShellStop::Refused(_) => {
+                self.report(stop);
+                (1, EndCause::Closed)
+            }
+            ShellStop::Ending(ending) => {
+                if self.console.screen.is_some() {
+                    self.console.print("");
+                }
+                self.complain(format!("error: {ending}"));
+                (1, ending.cause())
+            }
+        };
+        if self.candidate.has_changes() {
+            self.complain("The candidate of this session is discarded.".to_owned());
+        }
+        (status, cause)
+    }
+
+    /// Shows a line on the terminal at once, or on standard error at the end of a script.
+    fn complain(&mut self, line: String) {
+        if self.console.screen.is_some() {
+            self.console.print(&line);
+        } else if !self.complaints.contains(&line) {
+            self.complaints.push(line);
+        }
+    }
+
+    fn fault_of(&self, stop: ShellStop) -> ShellResult<ShellFault> {
+        match stop {
+            ShellStop::Fault(fault) => Ok(fault),
+            ShellStop::Refused(errors) => Ok(fault_of(self.schema, &errors)),
+            ShellStop::Exit | ShellStop::Ending(_) => Err(stop),
+        }
+    }
+
+    fn report(&mut self, stop: ShellStop) {
+        for message in self.fault_of(stop).map(|fault| fault.messages).unwrap_or_default() {
+            self.complain(format!("error: {message}"));
+        }
+    }
+
+    /// Carries out the lines of the input. On a terminal, the session goes on after an error.
+    async fn converse(&mut self) -> ShellResult {
+        if self.console.screen.is_some() {
+            self.greet();
+        }
+        for number in 1_u64.. {
+            let (prompt, mut line) = (self.prompt(), String::new());
+            let Err(stop) = self.take_turn(&prompt, &mut line).await else { continue };
+            let mut fault = self.fault_of(stop)?;
+            if self.console.screen.is_none() {
+                fault
+                    .messages
+                    .iter_mut()
+                    .for_each(|message| message.insert_str(0, &format!("line {number}: ")));
+                return Err(fault.into());
+            }
+            self.show_fault(&prompt, &line, fault);
+            if self.console.skip_paste().await? {
+                self.console.print("The rest of the pasted text was not carried out.");
+            }
+        }
+        Ok(())
+    }
+
+    /// Reads one line into `line`, and carries it out.
+    async fn take_turn(&mut self, prompt: &str, line: &mut String) -> ShellResult {
+        if let Some(level) =
+            self.level().filter(|it| !it.0.is_empty() && self.console.screen.is_some())
+        {
+            self.console.print(&format!("[edit {}]", path_text(self.schema, level)));
+        } else if self.speaks_junos && self.configuring.is_some() {
+            self.console.print("[edit]");
+        }
+        loop {
+            match self.console.read_line(prompt, true).await? {
+                Typed::Line(text) => {
+                    self.console.editor.remember(&text);
+                    *line = text;
+                    return self.run_lines(line).await;
+                }
+                Typed::Unusable(reason) => return Err(ShellFault::new(reason).into()),
+                Typed::Tab => self.complete(prompt, true).await?,
+                Typed::Help => self.complete(prompt, false).await?,
+                Typed::Cancel => return Ok(()),
+                Typed::End if self.console.has_ended => return Err(ShellStop::Exit),
+                Typed::End => return self.exit().await,
+            }
+        }
+    }
+
+    fn greet(&mut self) {
+        let (version, cluster) = (env!("CARGO_PKG_VERSION"), self.session.service().cluster());
+        let place = match &*cluster.cluster_name {
+            "" => String::new(),
+            name if cluster.role == "leader" => format!(", the leader of cluster {name}"),
+            name => format!(", a member of cluster {name}"),
+        };
+        let (node, revision) = (&cluster.node_name, cluster.revision);
+        self.console.print(&format!(
+            "Quorate {version} on {node}{place}, at revision {revision}. Type ? for help."
+        ));
+        if cluster.leader.is_none() {
+            self.console.print("This node has no contact with a leader: see `show cluster`.");
+        }
+        self.tell_of_pending_commit();
+    }
+
+    fn prompt(&self) -> String {
+        if self.console.screen.is_none() {
+            return String::new();
+        }
+        let (user, cluster) =
+            (&self.session.client().identity.user, self.session.service().cluster());
+        let mode = if self.configuring.is_some() { '#' } else { '>' };
+        printable(&format!("{user}@{}{mode} ", cluster.node_name)).into_owned()
+    }
+
+    fn level(&self) -> Option<&InstancePath> {
+        self.configuring.as_ref().map(|configuring| &configuring.level)
+    }
+
+    /// Shows an error below its line, with a mark if the line takes only one row.
+    fn show_fault(&mut self, prompt: &str, line: &str, fault: ShellFault) {
+        let column = |text: &str| width(prompt) + width(&printable(text));
+        let before = fault.at.and_then(|at| line.get(..at));
+        if let Some(before) = before.filter(|_| column(line) < self.console.columns()) {
+            self.console.print(&format!("{}^", " ".repeat(column(before))));
+        }
+        self.report(fault.into());
+    }
+
+    /// Carries out commands, up to the first one that fails.
+    async fn run_lines(&mut self, text: &str) -> ShellResult {
+        for line in text.lines() {
+            for words in split(line)?.split(|word| word.is(";")).filter(|words| !words.is_empty()) {
+                let command = command::parse(self.schema, self.level(), words)?;
+                let held = self.candidate.bytes();
+                let done = Box::pin(self.carry_out(command)).await;
+                if self.candidate.bytes() != held {
+                    self.console.memory.hold(self.candidate.bytes(), false);
+                }
+                done?;
+                self.console.flush_if_full().await?;
+                tokio::task::yield_now().await;
+            }
+        }
+        Ok(())
+    }
+
+    async fn carry_out(&mut self, command: ShellCommand) -> ShellResult {
+        match command {
+            ShellCommand::Print(printed, pipes) => {
+                let lines = self.lines(printed, pipes.format).await?;
+                Ok(self.console.page(lines, pipes).await?)
+            }
+            ShellCommand::Help => {
+                self.list_words(&Completing::new(self.schema, self.level(), "")?, false, "").await
+            }
+            ShellCommand::Configure { is_exclusive } => self.configure(is_exclusive).await,
+            ShellCommand::Exit => self.exit().await,
+            ShellCommand::Change(edits) => Ok(self.candidate()?.change(edits).await?),
+            ShellCommand::Level(level) => self.configuring().map(|it| it.level = level),
+            ShellCommand::Update => self.update().await,
+            ShellCommand::Discard => self.discard(),
+            ShellCommand::Rollback(revision) => self.rollback(revision).await,
+            ShellCommand::Load(mode, length) => self.load(mode, length).await,
+            ShellCommand::Commit(kind, comment) => {
+                self.commit(kind, comment).await?;
+                if self.speaks_junos {
+                    junos::success(kind).iter().for_each(|line| self.console.print(line));
+                }
+                Ok(())
+            }
+            ShellCommand::AndQuit(commit) => {
+                Box::pin(self.carry_out(*commit)).await?;
+                self.suspend().await
+            }
+            ShellCommand::Suspend => self.suspend().await,
+            ShellCommand::Terminal(setting) => {
+                let answer = setting.apply(&mut self.console.screen);
+                self.console.print(&answer);
+                self.speaks_junos = true;
+                Ok(())
+            }
+        }
+    }
+
+    /// Answers a tab or a `?`.
+    async fn complete(&mut self, prompt: &str, inserts: bool) -> ShellResult {
+        let line = self.console.editor.before_cursor().to_owned();
+        match Completing::new(self.schema, self.level(), &line) {
+            Ok(completing) => self.list_words(&completing, inserts, prompt).await,
+            Err(fault) => {
+                self.console.leave_row(prompt);
+                self.show_fault(prompt, &line, fault);
+                Ok(())
+            }
+        }
+    }
+
+    /// Lists the possible words below the line with `prompt`, unless it `inserts` the only one.
+    async fn list_words(
+        &mut self,
+        completing: &Completing,
+        inserts: bool,
+        prompt: &str,
+    ) -> ShellResult {
+        // Without a leader, there are still the words of the models.
+        let shown =
+            if completing.needs_data() { self.shown_configuration().await.ok() } else { None };
+        let found = completing.completions(self.schema, &shown.unwrap_or_default());
+        if let Some(word) = completing.insertion(&found).filter(|_| inserts) {
+            self.console.editor.replace(completing.start, &word);
+            return Ok(());
+        }
+        if !prompt.is_empty() {
+            self.console.leave_row(prompt);
+        }
+        let lines = Box::new(found.lines(self.console.columns()).into_iter());
+        Ok(self.console.page(lines, Pipes::default()).await?)
+    }
+
+    async fn request(&mut self, request: Request) -> ShellResult<Accepted> {
+        self.console.flush().await?;
+        let result = self.session.request(request, RequestOptions::default()).await;
+        self.accepted(result)
+    }
+
+    fn accepted(&mut self, result: Result<Accepted, NotAccepted>) -> ShellResult<Accepted> {
+        let accepted = result.map_err(|refusal| ShellStop::Refused(refusal.into_errors()))?;
+        if let Some(applications) = &accepted.unapplied {
+            self.complain(format!(
+                "warning: these applications have not applied the change: {applications}"
+            ));
+        }
+        Ok(accepted)
+    }
+}

@@ -1,0 +1,116 @@
+//! The commands that print something. They read under the same access rules as NETCONF.
+
+use super::{ShellResult, ShellSession};
+use crate::management::filter::xpath::by_module_names;
+use crate::management::input::decoded::Invocation;
+use crate::management::read::{Read, ReadOutput};
+use crate::management::request::Datastore;
+use crate::service::reads::ReadOptions;
+use crate::service::requests::{Accepted, RequestOptions};
+use crate::shell::ShellFault;
+use crate::shell::changes::change_lines;
+use crate::shell::command::OutputSource;
+use crate::shell::pipes::DataFormat;
+use crate::shell::reports::schema_lines;
+use crate::shell::request::{operation_of, output_lines};
+use crate::shell::show::{Lines, data_lines};
+use crate::yang::path_text;
+use crate::yang::tree::Container;
+use crate::yang::xpath::RetrievalMode;
+
+impl ShellSession<'_> {
+    pub(super) async fn lines(
+        &mut self,
+        printed: OutputSource,
+        format: DataFormat,
+    ) -> ShellResult<Lines> {
+        let schema = self.schema;
+        Ok(match printed {
+            OutputSource::Running(path) => {
+                data_lines(schema, &self.running().await?, &path, format)
+            }
+            OutputSource::Candidate(path) => {
+                data_lines(schema, &self.shown_configuration().await?, &path, format)
+            }
+            OutputSource::State(path) => data_lines(
+                schema,
+                &self.state(&path_text::print(schema, &path)).await?,
+                &path,
+                format,
+            ),
+            OutputSource::Schema(node) => schema_lines(schema, node),
+            OutputSource::Report(report) => {
+                Box::new(report.lines(schema, &self.state(report.path()).await?).into_iter())
+            }
+            OutputSource::Changes(revision) => {
+                change_lines(schema, self.candidate()?.compare(revision).await?, format)
+            }
+            OutputSource::Revision(revision) => {
+                change_lines(schema, self.session.changes_of(revision).await?, format)
+            }
+            OutputSource::Request(path, input) => {
+                self.operate(operation_of(self.session.service().server(), &path, input)?).await?
+            }
+        })
+    }
+
+    async fn read(&mut self, read: Read) -> ShellResult<Container> {
+        let answered = self.session.read(read, ReadOptions::default()).await?;
+        for path in answered.incomplete {
+            self.complain(format!("warning: no application has provided the state at {path}"));
+        }
+        Ok(match answered.output {
+            ReadOutput::Tree(tree, _) | ReadOutput::Data(tree, ..) => tree.root,
+            ReadOutput::Schema(_) => Container::default(),
+        })
+    }
+
+    /// Returns the configuration and the state at a path. An empty one means everything.
+    async fn state(&mut self, path: &str) -> ShellResult<Container> {
+        let filter = (!path.is_empty())
+            .then(|| by_module_names(self.schema, path))
+            .transpose()
+            .map_err(ShellFault::new)?;
+        self.read(Read::Get { filter, mode: RetrievalMode::Explicit }).await
+    }
+
+    async fn running(&mut self) -> ShellResult<Container> {
+        self.read(Read::GetConfig {
+            source: Datastore::Running,
+            filter: None,
+            mode: RetrievalMode::Explicit,
+        })
+        .await
+    }
+
+    /// Returns what the user may read of the candidate, or of running outside the configuration mode.
+    pub(super) async fn shown_configuration(&mut self) -> ShellResult<Container> {
+        match self.configuring {
+            Some(_) => Ok(self.candidate.read().await?.root),
+            None => self.running().await,
+        }
+    }
+
+    async fn operate(&mut self, operation: Invocation) -> ShellResult<Lines> {
+        let Accepted { output, .. } = match operation {
+            Invocation::Call(call) => {
+                self.console.flush().await?;
+                let called = Box::pin(self.session.call(call));
+                return tokio::select! {
+                    output = called => Ok(output_lines(self.schema, &output?)),
+                    cancelled = self.console.cancelled() => {
+                        cancelled?;
+                        Err(ShellFault::new("cancelled: the operation may have taken effect").into())
+                    }
+                };
+            }
+            Invocation::Cluster(request) => {
+                self.console.flush().await?;
+                let result = self.session.cluster(request, RequestOptions::default()).await;
+                self.accepted(result)?
+            }
+            Invocation::Request(request) => self.request(request).await?,
+        };
+        Ok(Box::new(output.into_iter().flatten().map(|(name, value)| format!("{name} {value};"))))
+    }
+}

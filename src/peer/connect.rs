@@ -1,0 +1,471 @@
+//! Connects to other members, and connects again when a connection was lost.
+
+use super::frame::{self, FrameError};
+use super::greeting::{ConnectionPurpose, Opening, PeerMismatch, one_line};
+use super::link::{LinkIdentity, LinkStage};
+use super::roster::Standing;
+use super::server::PeerContext;
+use super::tls::key_of;
+use super::{PeerEvent, snapshot};
+use crate::agent::effects::{MemberList, PeerAddress, SendSnapshot};
+use crate::base::ids::{Boot, Digest};
+use crate::base::limits::{
+    PEER_HANDSHAKE_MS, PEER_OPENING_BYTES_MAX, PEER_RETRY_MS_MAX, PEER_RETRY_MS_MIN,
+    PEER_SNAPSHOT_PAUSE_MS_MAX, PEER_SNAPSHOT_PAUSE_MS_MIN, PEER_YIELD_MS,
+};
+use crate::raft::Delivery;
+use crate::replication::message::{Lane, PeerMessage};
+use crate::runtime::random;
+use crate::runtime::shutdown::Shutdown;
+use rustix::net::sockopt;
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::net::TcpStream;
+use tokio::time::{Instant, sleep, timeout};
+use tokio_rustls::{TlsConnector, TlsStream};
+
+/// The time limit for each step of opening a connection.
+pub(super) const HANDSHAKE_TIMEOUT: Duration = Duration::from_millis(PEER_HANDSHAKE_MS);
+/// The time until TCP checks whether the other side still exists, and the interval of these checks.
+/// Members send signs of life, but not on a connection that carries a snapshot and waits for a slow
+/// disk.
+const KEEPALIVE: Duration = Duration::from_secs(10);
+
+/// The reason why there is no connection to a member.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum DialError {
+    #[error("{0}")]
+    Unreachable(io::Error),
+    #[error("TLS handshake failed, the address may belong to another node: {0}")]
+    Tls(io::Error),
+    #[error("no answer in time")]
+    TimedOut,
+    #[error(transparent)]
+    Frame(#[from] FrameError),
+    /// Every node that knows the key of the authority can create a certificate, but it does not
+    /// have the key of the member.
+    #[error(
+        "the node has another key than the log contains for this member, so it is not this member"
+    )]
+    OtherKey,
+    #[error("the answer is not a greeting")]
+    NoGreeting,
+    #[error("refused: {0}")]
+    Refused(String),
+    /// This node was removed. The log of the other node says so, and that node is a member of this
+    /// cluster.
+    #[error("refused: {0}")]
+    Removed(String),
+    #[error("it has taken over the cluster without this node (see `man quorate-lost-majority`)")]
+    TakenOver,
+    #[error(transparent)]
+    Mismatch(#[from] PeerMismatch),
+    #[error("already connected")]
+    Connected,
+    #[error("the operating system provides no random numbers: {0}")]
+    Random(io::Error),
+}
+
+impl DialError {
+    /// Converts an error of the TLS handshake. Either the connection was lost, or the other side is
+    /// not the expected member.
+    fn of_handshake(error: io::Error) -> Self {
+        let is_proof = error.get_ref().is_some_and(|inner| inner.is::<rustls::Error>());
+        if is_proof { Self::Tls(error) } else { Self::Unreachable(error) }
+    }
+
+    /// Returns whether the error needs no warning. `is_away` is true if the member has closed the
+    /// last connection properly.
+    fn is_expected(&self, is_away: bool) -> bool {
+        match self {
+            Self::Removed(_) | Self::TakenOver => true,
+            Self::Unreachable(_) => is_away,
+            Self::TimedOut
+            | Self::Tls(_)
+            | Self::OtherKey
+            | Self::Frame(_)
+            | Self::Refused(_)
+            | Self::Mismatch(_)
+            | Self::NoGreeting
+            | Self::Connected
+            | Self::Random(_) => false,
+        }
+    }
+
+    /// Returns whether the member may have another address now.
+    fn is_elsewhere(&self) -> bool {
+        matches!(self, Self::Unreachable(_) | Self::TimedOut | Self::Tls(_) | Self::OtherKey)
+    }
+
+    /// Returns whether the reason will last, so that another attempt soon afterwards does not help.
+    fn is_lasting(&self) -> bool {
+        match self {
+            Self::Refused(_)
+            | Self::Removed(_)
+            | Self::TakenOver
+            | Self::Mismatch(_)
+            | Self::Tls(_)
+            | Self::OtherKey
+            | Self::NoGreeting => true,
+            Self::Unreachable(_)
+            | Self::TimedOut
+            | Self::Frame(_)
+            | Self::Connected
+            | Self::Random(_) => false,
+        }
+    }
+}
+
+/// The delay between two attempts to connect.
+#[derive(Debug, Clone, Copy)]
+struct RetryDelay(u64);
+
+impl RetryDelay {
+    const START: Self = Self(PEER_RETRY_MS_MIN);
+
+    /// Returns the next delay. Each delay is twice as long as the previous one, and is multiplied
+    /// by a random factor between 0.5 and 1.5.
+    fn next(&mut self) -> Duration {
+        let ms = self.0;
+        self.0 = ms.saturating_mul(2).min(PEER_RETRY_MS_MAX);
+        let chance = random::number().unwrap_or_default() % ms.max(1);
+        Duration::from_millis((ms / 2).saturating_add(chance).min(PEER_RETRY_MS_MAX))
+    }
+
+    fn longest(&mut self) {
+        self.0 = PEER_RETRY_MS_MAX;
+    }
+}
+
+/// Connects to a member whenever it is not connected, until `stop` is requested, because the member
+/// has another address now or was removed. `stop` does not interrupt an attempt to connect, because
+/// half a link would block the next one until it times out. Only `shutdown` does.
+pub(super) async fn keep_connected(
+    shared: Arc<PeerContext>,
+    peer: PeerAddress,
+    mut stop: Shutdown,
+    mut shutdown: Shutdown,
+) {
+    tokio::select! {
+        biased;
+        () = shutdown.requested() => {}
+        () = keep_trying(&shared, &peer, &mut stop) => {}
+    }
+}
+
+/// Waits for `what`. Returns `None` if `stop` is requested before.
+async fn unless<T>(stop: &mut Shutdown, what: impl Future<Output = T>) -> Option<T> {
+    tokio::select! {
+        () = stop.requested() => None,
+        done = what => Some(done),
+    }
+}
+
+async fn keep_trying(shared: &Arc<PeerContext>, peer: &PeerAddress, stop: &mut Shutdown) {
+    let mut backoff = RetryDelay::START;
+    let mut contacts = shared.contacts.iter().cycle();
+    let mut was_connected = false;
+    // True if the member has closed the connection properly, so it may not be running now.
+    let mut is_away = false;
+    loop {
+        if let Some(link) = shared.links.current(peer.incarnation) {
+            let ended = async {
+                if link.reached(LinkStage::Announced).await == LinkStage::Announced {
+                    backoff = RetryDelay::START;
+                    shared.forget_note(peer.incarnation);
+                }
+                link.reached(LinkStage::Over).await
+            };
+            if unless(stop, ended).await.is_none() {
+                return;
+            }
+            (was_connected, is_away) = (true, link.was_ended());
+        }
+        if shared.own.name.incarnation < peer.incarnation && std::mem::take(&mut was_connected) {
+            // Both members have noticed that the connection was lost. Let the younger one connect
+            // first.
+            sleep(Duration::from_millis(PEER_YIELD_MS)).await;
+            if shared.links.current(peer.incarnation).is_some() {
+                continue;
+            }
+        }
+        let attempt = Box::pin(connect_somewhere(shared, peer, &mut contacts)).await;
+        if stop.is_requested() {
+            // The member was removed or has another address, so an error says nothing.
+            return;
+        }
+        match attempt {
+            Ok(()) | Err(DialError::Connected) => {}
+            Err(error) => {
+                let (member, name) = (peer.incarnation, &peer.name);
+                let text = format!(
+                    "cannot connect to member {member} ({name}) at {}: {error}",
+                    peer.address
+                );
+                let is_expected = error.is_expected(is_away);
+                if let DialError::Refused(_)
+                | DialError::Mismatch(_)
+                | DialError::Tls(_)
+                | DialError::TakenOver
+                | DialError::OtherKey = error
+                {
+                    shared.tell_refusal(member, error.to_string());
+                }
+                shared.note(member, text, is_expected);
+                if error.is_lasting() {
+                    backoff.longest();
+                }
+                // A node that was removed must not be able to stop the members.
+                if let DialError::TakenOver = error
+                    && shared.links.is_confirmed(member, peer.key).await
+                {
+                    shared.events.tell(PeerEvent::TakenOver(member)).await;
+                }
+                if let DialError::Removed(_) = error
+                    && shared.links.is_removed(member)
+                {
+                    let (from, message) = (member, PeerMessage::Removed);
+                    shared.events.tell(PeerEvent::Message { from, message, room: None }).await;
+                }
+            }
+        }
+        if shared.links.current(peer.incarnation).is_none()
+            && unless(stop, sleep(backoff.next())).await.is_none()
+        {
+            return;
+        }
+    }
+}
+
+/// Connects to a member at its known address or, if it is not there, at the next one of `contacts`.
+async fn connect_somewhere(
+    shared: &Arc<PeerContext>,
+    peer: &PeerAddress,
+    contacts: &mut impl Iterator<Item = &String>,
+) -> Result<(), DialError> {
+    let known = connect(shared, peer).await;
+    if !known.as_ref().is_err_and(DialError::is_elsewhere) {
+        return known;
+    }
+    let Some(address) = contacts.next() else { return known };
+    let place = PeerAddress { address: address.clone(), ..peer.clone() };
+    match connect(shared, &place).await {
+        // The address belongs to another member, or to nobody yet.
+        Err(error) if error.is_elsewhere() => known,
+        found => found,
+    }
+}
+
+/// Opens the prompt connection and the bulk connection.
+async fn connect(shared: &Arc<PeerContext>, peer: &PeerAddress) -> Result<(), DialError> {
+    let pair = random::number().map_err(DialError::Random)?;
+    let purpose = |lane| ConnectionPurpose::Lane { lane, pair };
+    let (stream, (boot, greeting)) = open_in_time(shared, peer, purpose(Lane::Prompt)).await?;
+    let dialler = shared.own.name.incarnation;
+    let identity = LinkIdentity { peer: peer.incarnation, key: peer.key, boot, dialler, pair };
+    let begun = shared.begin(identity, greeting).await;
+    // If another process is already connected as the same member, that connection is kept.
+    let link = begun.map_err(|_declined| DialError::Connected)?;
+    shared.run(&link, Lane::Prompt, stream);
+    let bulk = open_in_time(shared, peer, purpose(Lane::Bulk)).await;
+    match bulk {
+        Ok((stream, _)) => {
+            if let Some(link) = shared.links.complete(peer.incarnation, pair) {
+                shared.run(&link, Lane::Bulk, stream);
+            }
+            Ok(())
+        }
+        Err(error) => {
+            link.close();
+            Err(error)
+        }
+    }
+}
+
+async fn open_in_time(
+    shared: &PeerContext,
+    peer: &PeerAddress,
+    purpose: ConnectionPurpose,
+) -> Result<(TlsStream<TcpStream>, (Boot, MemberList)), DialError> {
+    timeout(HANDSHAKE_TIMEOUT, open(shared, peer, purpose))
+        .await
+        .map_err(|_elapsed| DialError::TimedOut)?
+}
+
+/// Opens a connection to a member and exchanges greetings. Returns the connection, the boot of the
+/// member, and the members that it knows.
+async fn open(
+    shared: &PeerContext,
+    peer: &PeerAddress,
+    purpose: ConnectionPurpose,
+) -> Result<(TlsStream<TcpStream>, (Boot, MemberList)), DialError> {
+    let stream = TcpStream::connect(&peer.address).await.map_err(DialError::Unreachable)?;
+    set_options(&stream);
+    let name = shared.own.name.of(peer.incarnation).server_name();
+    let name = name.ok_or(DialError::NoGreeting)?;
+    let connector = TlsConnector::from(Arc::clone(&shared.tls.client));
+    let stream = connector.connect(name, stream).await.map_err(DialError::of_handshake)?;
+    let mut stream = TlsStream::from(stream);
+    // Check the key before anything that the other side sends is trusted.
+    if shown_key(&stream) != Some(peer.key) {
+        return Err(DialError::OtherKey);
+    }
+    let greeting = Opening::Greeting(shared.greeting(peer.incarnation, purpose));
+    write_opening(&mut stream, &greeting).await?;
+    match read_opening(&mut stream).await? {
+        Some(Opening::Greeting(greeting)) => {
+            shared.own.check(&greeting)?;
+            if greeting.from != peer.incarnation {
+                return Err(DialError::NoGreeting);
+            }
+            if let Ok(address) = stream.get_ref().0.peer_addr() {
+                shared.admission.remember(address.ip());
+            }
+            shared.roster.learn(peer.incarnation, greeting.members.clone());
+            Ok((stream, (greeting.boot, greeting.members)))
+        }
+        Some(Opening::Refused(why)) => Err(DialError::Refused(one_line(&why))),
+        Some(Opening::Removed(why)) => Err(DialError::Removed(one_line(&why))),
+        Some(Opening::TakenOver) => Err(DialError::TakenOver),
+        Some(Opening::Connected) => Err(DialError::Connected),
+        None => Err(DialError::NoGreeting),
+    }
+}
+
+/// Returns the digest of the key that the other side has proved to have.
+pub(super) fn shown_key(stream: &TlsStream<TcpStream>) -> Option<Digest> {
+    let certificates = stream.get_ref().1.peer_certificates();
+    certificates.and_then(<[_]>::first).and_then(key_of)
+}
+
+/// Sends the first frame.
+pub(super) async fn write_opening(
+    stream: &mut TlsStream<TcpStream>,
+    opening: &Opening,
+) -> Result<(), FrameError> {
+    // Postcard only fails for sequences of unknown length, and a greeting contains none.
+    let frame = postcard::to_stdvec(opening).unwrap_or_default();
+    frame::write(stream, &frame, HANDSHAKE_TIMEOUT).await
+}
+
+/// Reads the first frame. Returns `None` if it is not a valid opening.
+pub(super) async fn read_opening(
+    stream: &mut TlsStream<TcpStream>,
+) -> Result<Option<Opening>, FrameError> {
+    let frame = frame::read(stream, PEER_OPENING_BYTES_MAX, HANDSHAKE_TIMEOUT).await?;
+    Ok(postcard::from_bytes(&frame).ok())
+}
+
+/// Sets options so that short messages are sent immediately, and a dead connection is noticed. If
+/// the kernel does not know an option, the connection works without it.
+pub(super) fn set_options(stream: &TcpStream) {
+    let options = stream.set_nodelay(true).and_then(|()| {
+        sockopt::set_socket_keepalive(stream, true)?;
+        sockopt::set_tcp_keepidle(stream, KEEPALIVE)?;
+        sockopt::set_tcp_keepintvl(stream, KEEPALIVE)?;
+        Ok(())
+    });
+    if let Err(error) = options {
+        tracing::debug!(%error, "could not set an option of a connection");
+    }
+}
+
+/// Sends a snapshot, and reports the result to the agent.
+pub(super) async fn send_snapshot(
+    shared: Arc<PeerContext>,
+    wanted: SendSnapshot,
+    mut stop: Shutdown,
+) {
+    let SendSnapshot { to, index, frame } = wanted;
+    let began = Instant::now();
+    let sent = tokio::select! {
+        () = stop.requested() => None,
+        sent = Box::pin(try_snapshot(&shared, to, index, frame)) => Some(sent),
+    };
+    shared.sending.end(index);
+    let delivery = match sent {
+        Some(Ok(())) => {
+            tracing::info!(member = to.0, index = index.0, "snapshot sent");
+            Delivery::Arrived
+        }
+        Some(Err(error)) => {
+            tracing::warn!(
+                member = to.0,
+                index = index.0,
+                error,
+                "could not send a snapshot, trying again later"
+            );
+            if shared.links.current(to).is_some() {
+                let why = format!("it cannot receive the snapshot that it needs: {error}");
+                shared.tell_refusal(to, why);
+            }
+            // Wait before the failure is reported, because Raft then sends the next snapshot
+            // immediately.
+            tokio::select! {
+                () = stop.requested() => {}
+                () = sleep(pause_after(began.elapsed())) => {}
+            }
+            Delivery::Failed
+        }
+        None => Delivery::Failed,
+    };
+    shared.events.tell(PeerEvent::SnapshotSent { to, delivery }).await;
+}
+
+/// Returns the delay after a failed transfer. It is usually much longer than the transfer, so that
+/// a member with a full disk does not receive snapshots all the time.
+fn pause_after(sending: Duration) -> Duration {
+    let (min, max) = (PEER_SNAPSHOT_PAUSE_MS_MIN, PEER_SNAPSHOT_PAUSE_MS_MAX);
+    sending.saturating_mul(10).clamp(Duration::from_millis(min), Duration::from_millis(max))
+}
+
+async fn try_snapshot(
+    shared: &PeerContext,
+    to: crate::base::ids::Incarnation,
+    index: crate::base::ids::LogIndex,
+    frame: Vec<u8>,
+) -> Result<(), String> {
+    // This node leads and has applied its log, so there is only one record of each member.
+    let peer = match shared.roster.standing(to) {
+        Standing::Member(named) => named.into_iter().next(),
+        Standing::Removed | Standing::Unknown => None,
+    };
+    let peer = peer.ok_or("the node is not a member")?;
+    let opened = open_in_time(shared, &peer, ConnectionPurpose::Snapshot).await;
+    let (mut stream, _) = opened.map_err(|error| error.to_string())?;
+    let disk = Arc::clone(&shared.disk);
+    snapshot::send(&mut stream, disk, index, frame).await.map_err(|error| error.to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{RetryDelay, pause_after};
+    use crate::base::limits::{
+        PEER_RETRY_MS_MAX, PEER_RETRY_MS_MIN, PEER_SNAPSHOT_PAUSE_MS_MAX,
+        PEER_SNAPSHOT_PAUSE_MS_MIN,
+    };
+    use std::time::Duration;
+
+    #[test]
+    fn failing_transfers_take_a_tenth_of_the_time() {
+        for (sending, pause) in [
+            (0, PEER_SNAPSHOT_PAUSE_MS_MIN),
+            (700, 7000),
+            (PEER_SNAPSHOT_PAUSE_MS_MAX, PEER_SNAPSHOT_PAUSE_MS_MAX),
+        ] {
+            assert_eq!(pause_after(Duration::from_millis(sending)), Duration::from_millis(pause));
+        }
+    }
+
+    #[test]
+    fn delays_grow_to_a_second() {
+        let mut backoff = RetryDelay::START;
+        assert!(backoff.next() <= Duration::from_millis(PEER_RETRY_MS_MIN * 3 / 2));
+        for _ in 0..20 {
+            let pause = backoff.next();
+            assert!(pause <= Duration::from_millis(PEER_RETRY_MS_MAX), "{pause:?}");
+        }
+        assert!(backoff.next() >= Duration::from_millis(PEER_RETRY_MS_MAX / 2));
+    }
+}

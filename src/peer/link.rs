@@ -1,0 +1,576 @@
+//! The link to a member: a prompt connection and a bulk connection. If one of them is lost, the
+//! link is closed.
+
+use super::copies::Copies;
+use super::frame::{self, FrameError, FrameHeader};
+use super::outlet::{COPY_BYTES_MAX, LaneSender, OpenOutlet};
+use super::queue::{Parcel, SendQueue};
+use super::roster::Roster;
+use super::work::Work;
+use super::{LargeEntryPermit, PeerEvent, PeerEventSender};
+use crate::agent::effects::{MemberList, ToPeer};
+use crate::base::ids::{Boot, Digest, Incarnation};
+use crate::base::limits::{
+    PEER_BULK_BYTES_MAX, PEER_BULK_QUEUE_BYTES, PEER_GOODBYE_MS, PEER_HANDSHAKE_MS,
+    PEER_LARGE_BYTES_MAX, PEER_LONG_MESSAGE_BYTES, PEER_PING_MS, PEER_PROMPT_BYTES_MAX,
+    PEER_PROMPT_QUEUE_BYTES, PEER_SILENCE_MS, PEER_WORKING_MS, PEER_WRITE_STALL_MS,
+};
+use crate::raft::EntryPayload;
+use crate::replication::message::{Lane, MessageError, PeerMessage};
+use crate::runtime::admission::MemoryAccount;
+use crate::runtime::tasks::Tasks;
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, BufReader};
+use tokio::sync::{Notify, Semaphore, watch};
+use tokio::time::{Instant, timeout};
+
+/// Bytes that are combined into one write.
+const WRITE_BYTES: usize = 64 << 10;
+/// Bytes that are read at once.
+const READ_BYTES: usize = 64 << 10;
+
+/// The stage of a link. It never goes back.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum LinkStage {
+    /// The prompt connection is open.
+    Half,
+    /// Both connections are open.
+    Whole,
+    /// The agent knows that the member is connected. Messages are accepted.
+    Announced,
+    /// The connections are being closed.
+    Closed,
+    /// The agent knows that the link has ended, if it ever knew of the link.
+    Over,
+}
+
+/// The properties that distinguish links.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct LinkIdentity {
+    pub(super) peer: Incarnation,
+    /// The digest of the key that the member has proved to have.
+    pub(super) key: Digest,
+    pub(super) boot: Boot,
+    /// The member that opened the link.
+    pub(super) dialler: Incarnation,
+    /// A random number that the member `dialler` has chosen.
+    pub(super) pair: u64,
+}
+
+/// The link to one member.
+#[derive(Debug)]
+pub(super) struct Link {
+    identity: LinkIdentity,
+    /// The member list from the greeting of the other member.
+    greeting: MemberList,
+    prompt: LaneSender,
+    bulk: LaneSender,
+    stage: watch::Sender<LinkStage>,
+    /// True if the member has closed the link properly.
+    was_ended: AtomicBool,
+    /// Notified of each frame from the member.
+    frame_received: Arc<Notify>,
+}
+
+/// The reason why a new link to a member is not accepted.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Declined {
+    /// Another link is preferred.
+    Connected,
+    /// Another process is connected as the same member, and still runs.
+    RunsAlready,
+}
+
+/// The links, at most one to each member.
+#[derive(Debug)]
+pub(super) struct Links {
+    pub(super) events: PeerEventSender,
+    /// The record of what the agent's thread does.
+    pub(super) work: Work,
+    pub(super) roster: Arc<Roster>,
+    current: Mutex<BTreeMap<Incarnation, Arc<Link>>>,
+    /// Changes with each new link.
+    begun: watch::Sender<()>,
+    /// The members that report the removal of this node, with the time of the first report.
+    removals: Mutex<BTreeMap<Incarnation, Instant>>,
+    copies: Copies,
+}
+
+impl Link {
+    fn new(identity: LinkIdentity, greeting: MemberList) -> Self {
+        Self {
+            identity,
+            greeting,
+            prompt: LaneSender::new(PEER_PROMPT_QUEUE_BYTES),
+            bulk: LaneSender::new(PEER_BULK_QUEUE_BYTES),
+            stage: watch::Sender::new(LinkStage::Half),
+            was_ended: AtomicBool::new(false),
+            frame_received: Arc::default(),
+        }
+    }
+
+    fn sender(&self, lane: Lane) -> &LaneSender {
+        match lane {
+            Lane::Prompt => &self.prompt,
+            Lane::Bulk => &self.bulk,
+        }
+    }
+
+    fn advance(&self, to: LinkStage) {
+        self.stage.send_if_modified(|stage| {
+            let advances = *stage < to;
+            *stage = to.max(*stage);
+            advances
+        });
+    }
+
+    /// Closes both connections.
+    pub(super) fn close(&self) {
+        self.advance(LinkStage::Closed);
+    }
+
+    /// Waits until the link has reached a stage, and returns the stage that it has then.
+    pub(super) async fn reached(&self, stage: LinkStage) -> LinkStage {
+        let mut stages = self.stage.subscribe();
+        // The wait cannot fail, because `self` contains the sender.
+        stages.wait_for(|now| *now >= stage).await.map_or(LinkStage::Over, |now| *now)
+    }
+
+    /// Returns whether the member has closed the link properly, because it stops or has another
+    /// link.
+    pub(super) fn was_ended(&self) -> bool {
+        self.was_ended.load(Ordering::Relaxed)
+    }
+
+    fn is_closed(&self) -> bool {
+        *self.stage.borrow() >= LinkStage::Closed
+    }
+
+    /// Returns whether the process on the other side still runs. Waits until it sends something or
+    /// the connection ends, because the last bytes of a process can arrive after its end.
+    async fn is_alive(&self) -> bool {
+        let pause = Duration::from_millis(PEER_PING_MS);
+        if timeout(pause, self.reached(LinkStage::Closed)).await.is_ok() {
+            return false;
+        }
+        tokio::select! {
+            biased;
+            _ = self.reached(LinkStage::Closed) => false,
+            () = self.frame_received.notified() => true,
+        }
+    }
+}
+
+impl Links {
+    /// Creates an empty set of links, which sends its events to `events`.
+    pub(super) fn new(events: PeerEventSender, roster: Arc<Roster>) -> Self {
+        Self {
+            events,
+            work: Work::default(),
+            roster,
+            current: Mutex::default(),
+            begun: watch::Sender::default(),
+            removals: Mutex::default(),
+            copies: Copies::default(),
+        }
+    }
+
+    /// Subscribes to new links.
+    pub(super) fn begun(&self) -> watch::Receiver<()> {
+        self.begun.subscribe()
+    }
+
+    /// Returns the member lists from the greetings of all connected members.
+    pub(super) fn greetings(&self) -> Vec<(Incarnation, MemberList)> {
+        let current = self.lock();
+        let open = current.iter().filter(|(_, link)| !link.is_closed());
+        open.map(|(peer, link)| (*peer, link.greeting.clone())).collect()
+    }
+
+    /// Returns the members that report the removal of this node.
+    pub(super) fn removals(&self) -> MutexGuard<'_, BTreeMap<Incarnation, Instant>> {
+        self.removals.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Sends messages, which must all be for the same member. Drops them if there is no link.
+    pub(super) fn send(&self, messages: &[ToPeer]) {
+        let Some(link) = messages.first().and_then(|first| self.current(first.to)) else { return };
+        let (mut prompt, mut bulk) = (Vec::new(), Vec::new());
+        for ToPeer { to, message } in messages {
+            match message.encode() {
+                Ok(bytes) if bytes.len() <= PEER_BULK_BYTES_MAX => {
+                    let is_prompt =
+                        bytes.len() <= PEER_PROMPT_BYTES_MAX && message.lane() == Lane::Prompt;
+                    let parcel = Parcel { message: bytes, attachments: message.beside().to_vec() };
+                    if is_prompt { &mut prompt } else { &mut bulk }.push(parcel);
+                }
+                Ok(it) => tracing::error!(
+                    to = to.0,
+                    bytes = it.len(),
+                    "dropped a message that is too long"
+                ),
+                Err(error) => {
+                    tracing::error!(to = to.0, %error, "could not encode a message, dropped it")
+                }
+            }
+        }
+        link.prompt.send(prompt);
+        link.bulk.send(bulk);
+    }
+
+    /// Returns the link to a member, unless it is being closed.
+    pub(super) fn current(&self, peer: Incarnation) -> Option<Arc<Link>> {
+        self.lock().get(&peer).filter(|link| !link.is_closed()).cloned()
+    }
+
+    /// Begins a link when its prompt connection is open. Returns `None` if another link is
+    /// preferred.
+    ///
+    /// If both members connect at the same time, both keep the link that the younger one has
+    /// opened. This link is only replaced if the other member has restarted, or if the younger one
+    /// connects again. In both cases, the old link is dead.
+    pub(super) fn begin(
+        self: &Arc<Self>,
+        identity: LinkIdentity,
+        greeting: MemberList,
+        tasks: &Tasks,
+    ) -> Option<Arc<Link>> {
+        let mut current = self.lock();
+        let previous = current.get(&identity.peer).cloned();
+        if let Some(previous) = &previous {
+            let LinkIdentity { boot, dialler, .. } = previous.identity;
+            if !previous.is_closed() && boot == identity.boot && dialler > identity.dialler {
+                return None;
+            }
+            previous.close();
+        }
+        let link = Arc::new(Link::new(identity, greeting));
+        current.insert(identity.peer, Arc::clone(&link));
+        drop(current);
+        self.removals().remove(&identity.peer);
+        self.begun.send_replace(());
+        tasks.spawn(Arc::clone(self).supervise(Arc::clone(&link), previous));
+        Some(link)
+    }
+
+    /// Returns whether another process is connected as this member, and still runs. Then one of the
+    /// two uses a copy of the other's disk. After a restart, this returns false, because the link
+    /// of the earlier process is closed or silent.
+    pub(super) async fn runs_already(&self, identity: &LinkIdentity) -> bool {
+        let is_other = |link: &Arc<Link>| {
+            link.identity.boot != identity.boot && *link.stage.borrow() == LinkStage::Announced
+        };
+        let runs = match self.current(identity.peer).filter(is_other) {
+            Some(link) => link.is_alive().await,
+            None => false,
+        };
+        if runs {
+            self.copies.found(identity.peer, identity.boot);
+        }
+        runs || self.copies.contains(identity.peer, identity.boot)
+    }
+
+    /// Completes a link when its bulk connection is open. Returns `None` if the link no longer
+    /// exists, or is already complete.
+    pub(super) fn complete(&self, peer: Incarnation, pair: u64) -> Option<Arc<Link>> {
+        let link = self.current(peer).filter(|link| link.identity.pair == pair)?;
+        let completes = link.stage.send_if_modified(|stage| {
+            let half = *stage == LinkStage::Half;
+            if half {
+                *stage = LinkStage::Whole;
+            }
+            half
+        });
+        completes.then_some(link)
+    }
+
+    /// Closes all links for which `stays` returns false.
+    pub(super) fn close_others(&self, stays: impl Fn(&LinkIdentity) -> bool) {
+        self.lock().values().filter(|link| !stays(&link.identity)).for_each(|link| link.close());
+    }
+
+    /// Closes all links.
+    pub(super) fn close_all(&self) {
+        self.lock().values().for_each(|link| link.close());
+    }
+
+    /// Tells the agent when the member is connected, and when the connection to it is lost. If
+    /// there was an earlier link to the same member, first waits until the agent knows that it has
+    /// ended.
+    async fn supervise(self: Arc<Self>, link: Arc<Link>, previous: Option<Arc<Link>>) {
+        let peer = link.identity.peer;
+        let in_time =
+            timeout(Duration::from_millis(PEER_HANDSHAKE_MS), link.reached(LinkStage::Whole));
+        let whole = in_time.await == Ok(LinkStage::Whole);
+        if let Some(previous) = previous {
+            previous.reached(LinkStage::Over).await;
+        }
+        let is_confirmed = whole
+            && tokio::select! {
+                biased;
+                _ = link.reached(LinkStage::Closed) => false,
+                () = self.wait_until_confirmed(&link.identity) => true,
+            };
+        let announced = is_confirmed && self.events.tell(PeerEvent::Connected(peer)).await;
+        if announced {
+            tracing::info!(member = peer.0, "connected");
+            link.advance(LinkStage::Announced);
+            link.reached(LinkStage::Closed).await;
+        }
+        link.close();
+        self.forget(&link);
+        if announced {
+            self.events.tell(PeerEvent::Lost(peer)).await;
+        }
+        link.advance(LinkStage::Over);
+    }
+
+    fn forget(&self, link: &Arc<Link>) {
+        let mut current = self.lock();
+        let peer = link.identity.peer;
+        if current.get(&peer).is_some_and(|current| Arc::ptr_eq(current, link)) {
+            current.remove(&peer);
+        }
+    }
+
+    /// Sends and receives messages on one connection until the link is closed.
+    pub(super) async fn run<S>(&self, link: &Link, lane: Lane, stream: S, memory: MemoryAccount)
+    where
+        S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
+    {
+        let member = link.identity.peer.0;
+        let (reader, writer) = tokio::io::split(stream);
+        link.sender(lane).outlet.open(Box::new(writer)).await;
+        // Read first, so that the last messages of the member arrive before a write to it fails.
+        let error = tokio::select! {
+            biased;
+            _ = link.reached(LinkStage::Closed) => None,
+            error = self.receive(link, LaneReader::new(lane, reader, memory, Arc::clone(&link.frame_received))) => Some(error),
+            error = self.transmit(link, lane) => Some(error),
+        };
+        match error {
+            _ if link.is_closed() => {}
+            Some(LaneError::Frame(FrameError::Ended)) => {
+                link.was_ended.store(true, Ordering::Relaxed);
+                tracing::info!(member, "the member has closed the connection");
+            }
+            // The agent does not know of this link, so its end needs no warning.
+            Some(error) if *link.stage.borrow() < LinkStage::Announced => {
+                tracing::debug!(
+                    member,
+                    connection = ?lane,
+                    %error,
+                    "could not complete the connection"
+                );
+            }
+            Some(error) => tracing::warn!(member, connection = ?lane, %error, "connection lost"),
+            None => {}
+        }
+        link.close();
+        // Tell the member that the connection is closed on purpose, if it can still be reached.
+        let Some(mut writer) = link.sender(lane).outlet.close().await else { return };
+        let goodbye = timeout(Duration::from_millis(PEER_GOODBYE_MS), writer.shutdown()).await;
+        if !matches!(goodbye, Ok(Ok(()))) {
+            tracing::debug!(member, connection = ?lane, "could not close the connection properly");
+        }
+    }
+
+    async fn receive<R: AsyncRead + Unpin>(
+        &self,
+        link: &Link,
+        mut input: LaneReader<R>,
+    ) -> LaneError {
+        let (from, lane) = (link.identity.peer, input.lane);
+        link.reached(LinkStage::Announced).await;
+        loop {
+            let (message, room) = match input.next().await {
+                Ok(next) => next,
+                Err(error) => return error,
+            };
+            if !self.events.message(lane, from, message, room).await {
+                return LaneError::AgentGone;
+            }
+            input.memory.hold(0, true);
+        }
+    }
+
+    /// Sends the messages in the queue, or a sign of life if there are none.
+    async fn transmit(&self, link: &Link, lane: Lane) -> LaneError {
+        let stall = Duration::from_millis(PEER_WRITE_STALL_MS);
+        let LaneSender { queue, outlet } = link.sender(lane);
+        loop {
+            let sign = self.wait(queue, lane).await;
+            // Lock before taking the messages, so that no later message is sent before them.
+            let mut open = outlet.lock().await;
+            let Some(OpenOutlet { writer, rest }) = open.as_mut() else {
+                return LaneError::AgentGone;
+            };
+            let mut parcels = queue.take(WRITE_BYTES);
+            parcels.extend(sign);
+            if let Err(error) = transmit_all(writer, rest, parcels, stall).await {
+                return error.into();
+            }
+        }
+    }
+
+    /// Waits until there are messages to send. If there are none for a while, returns a sign of
+    /// life, or the message that the agent is busy.
+    async fn wait(&self, queue: &SendQueue, lane: Lane) -> Option<Parcel> {
+        let pause = Duration::from_millis(PEER_WORKING_MS);
+        for _ in 0..PEER_PING_MS / PEER_WORKING_MS {
+            if timeout(pause, queue.ready()).await.is_ok() {
+                return None;
+            }
+            if lane == Lane::Prompt
+                && self.work.goes_on()
+                && let Ok(message) = PeerMessage::Working.encode()
+            {
+                return Some(message.into());
+            }
+        }
+        Some(Parcel::default())
+    }
+
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<Incarnation, Arc<Link>>> {
+        // Each change of the map is a single call, so the map is consistent even after a panic.
+        self.current.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// The receiving side of one connection.
+struct LaneReader<R> {
+    lane: Lane,
+    reader: BufReader<R>,
+    /// The memory for messages of members. They are never refused, but messages of clients are
+    /// refused to make room for them.
+    memory: MemoryAccount,
+    /// Notified of each frame.
+    frame_received: Arc<Notify>,
+    /// The maximum length of a message in bytes.
+    limit: usize,
+    /// The maximum number of bytes of attachments that wait for the agent.
+    large_limit: usize,
+    /// The bytes of `large_limit` that are free.
+    room: Arc<Semaphore>,
+    /// The attachments of the next message that have arrived, and their length.
+    attachments: Vec<EntryPayload>,
+    attachment_bytes: usize,
+    held: Option<LargeEntryPermit>,
+}
+
+impl<R: AsyncRead + Unpin> LaneReader<R> {
+    fn new(lane: Lane, reader: R, memory: MemoryAccount, frame_received: Arc<Notify>) -> Self {
+        let (limit, large_limit) = match lane {
+            Lane::Prompt => (PEER_PROMPT_BYTES_MAX, 0),
+            Lane::Bulk => (PEER_BULK_BYTES_MAX, PEER_LARGE_BYTES_MAX),
+        };
+        Self {
+            lane,
+            memory,
+            frame_received,
+            reader: BufReader::with_capacity(READ_BYTES, reader),
+            limit,
+            large_limit,
+            room: Arc::new(Semaphore::new(large_limit)),
+            attachments: Vec::new(),
+            attachment_bytes: 0,
+            held: None,
+        }
+    }
+
+    /// Returns the next message, and the permit for the memory of its attachments.
+    async fn next(&mut self) -> Result<(PeerMessage, Option<LargeEntryPermit>), LaneError> {
+        let silence = Duration::from_millis(PEER_SILENCE_MS);
+        loop {
+            let announced = frame::read_header(&mut self.reader, silence).await?;
+            self.frame_received.notify_waiters();
+            match announced {
+                FrameHeader::Message(0) => {}
+                FrameHeader::Message(length) => {
+                    self.memory
+                        .hold(self.attachment_bytes.saturating_add(length.min(self.limit)), true);
+                    let bytes =
+                        frame::read_body(&mut self.reader, length, self.limit, silence).await?;
+                    self.attachment_bytes = 0;
+                    let message = decode(bytes, std::mem::take(&mut self.attachments)).await?;
+                    return Ok((message, self.held.take()));
+                }
+                FrameHeader::Attachment(length) => {
+                    self.make_room(length).await?;
+                    self.memory.hold(self.attachment_bytes, true);
+                    let bytes = frame::read_body(&mut self.reader, length, length, silence).await?;
+                    self.attachments.push(EntryPayload::from(bytes));
+                }
+            }
+        }
+    }
+
+    /// Waits until the agent has taken enough earlier attachments to make room for `bytes`.
+    async fn make_room(&mut self, bytes: usize) -> Result<(), LaneError> {
+        self.attachment_bytes = self.attachment_bytes.saturating_add(bytes);
+        if self.attachment_bytes > self.large_limit {
+            let (bytes, limit) = (self.attachment_bytes, self.large_limit);
+            return Err(FrameError::TooLong { bytes, limit }.into());
+        }
+        let permits = u32::try_from(bytes).unwrap_or(u32::MAX);
+        let room = Arc::clone(&self.room).acquire_many_owned(permits).await;
+        let room = LargeEntryPermit(room.map_err(|_closed| LaneError::AgentGone)?);
+        match &mut self.held {
+            Some(held) => held.0.merge(room.0),
+            none => *none = Some(room),
+        }
+        Ok(())
+    }
+}
+
+/// Decodes a message. A long one is decoded on another thread, so that the connection does not
+/// become silent.
+async fn decode(bytes: Vec<u8>, attachments: Vec<EntryPayload>) -> Result<PeerMessage, LaneError> {
+    if bytes.len() < PEER_LONG_MESSAGE_BYTES {
+        return Ok(PeerMessage::decode(&bytes, attachments)?);
+    }
+    let decoded =
+        tokio::task::spawn_blocking(move || PeerMessage::decode(&bytes, attachments)).await;
+    Ok(decoded.map_err(|_panic| LaneError::AgentGone)??)
+}
+
+/// The reason why a connection ended.
+#[derive(Debug, thiserror::Error)]
+enum LaneError {
+    #[error(transparent)]
+    Frame(#[from] FrameError),
+    #[error(transparent)]
+    Message(#[from] MessageError),
+    #[error("the agent has ended")]
+    AgentGone,
+}
+
+async fn transmit_all<W: AsyncWrite + Unpin>(
+    writer: &mut W,
+    buffer: &mut Vec<u8>,
+    parcels: Vec<Parcel>,
+    stall: Duration,
+) -> Result<(), FrameError> {
+    for Parcel { message, attachments } in parcels {
+        for payload in attachments {
+            buffer.extend_from_slice(&frame::attachment_header(&payload));
+            frame::write_all(writer, buffer, stall).await?;
+            buffer.clear();
+            frame::write_all(writer, &payload, stall).await?;
+        }
+        buffer.extend_from_slice(&frame::header(&message));
+        if message.len() <= COPY_BYTES_MAX {
+            buffer.extend_from_slice(&message);
+        } else {
+            frame::write_all(writer, buffer, stall).await?;
+            buffer.clear();
+            frame::write_all(writer, &message, stall).await?;
+        }
+    }
+    frame::write_all(writer, buffer, stall).await?;
+    buffer.clear();
+    frame::flush(writer, stall).await
+}

@@ -1,0 +1,220 @@
+//! Connects the members of a cluster over mutual TLS. Between two members, there is a prompt
+//! connection for short urgent messages, and a bulk connection for long ones. Both together are a
+//! link. Each snapshot has a connection of its own.
+//!
+//! Both members can open a link. The younger one, which has the higher incarnation, tries first,
+//! because it always knows the older one. Delivery is not guaranteed: a message that cannot be sent
+//! now is dropped, and the protocol sends it again.
+
+pub(crate) mod authority;
+mod connect;
+mod copies;
+mod credentials;
+mod doubt;
+mod frame;
+mod greeting;
+pub(crate) mod join;
+mod link;
+mod notes;
+mod outlet;
+mod queue;
+mod roster;
+mod server;
+mod snapshot;
+pub(crate) mod snapshot_files;
+mod tls;
+mod work;
+
+#[cfg(test)]
+mod fuzz;
+#[cfg(test)]
+mod tests;
+
+pub(crate) use credentials::{read_credentials, write_credentials};
+pub(crate) use greeting::LocalMember;
+pub(crate) use server::{PeerServer, PeerSettings, open};
+pub(crate) use snapshot::ReceivedSnapshot;
+
+use self::link::Links;
+use self::roster::Roster;
+use self::work::Work;
+use crate::agent::effects::{MemberList, SendSnapshot, ToPeer};
+use crate::base::ids::{Incarnation, LogIndex};
+use crate::base::limits::{PEER_LONG_MESSAGE_BYTES, PEER_SILENCE_MS};
+use crate::raft::Delivery;
+use crate::replication::message::{Lane, PeerMessage};
+use crate::replication::state::Authority;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+use tokio::sync::{OwnedSemaphorePermit, mpsc, watch};
+
+/// An event on the connections to other members.
+#[derive(Debug)]
+pub(crate) enum PeerEvent {
+    Message {
+        from: Incarnation,
+        message: PeerMessage,
+        /// The part of the memory for long log entries that the message uses until this value is
+        /// dropped.
+        room: Option<LargeEntryPermit>,
+    },
+    /// Both connections to the member are open.
+    Connected(Incarnation),
+    Lost(Incarnation),
+    /// A node with a certificate of the cluster was refused, because this node does not know it as
+    /// a member.
+    Stranger(Incarnation),
+    /// This member has begun a new lineage without this node.
+    TakenOver(Incarnation),
+    /// A snapshot was received and is durable.
+    SnapshotArrived(Box<ReceivedSnapshot>),
+    SnapshotSent {
+        to: Incarnation,
+        delivery: Delivery,
+    },
+    SnapshotProgress {
+        arrived: u64,
+        of: u64,
+    },
+    /// The member runs, but one of the two refuses to work with the other. This event is sent at
+    /// each attempt.
+    Refused {
+        peer: Incarnation,
+        why: String,
+    },
+}
+
+/// A part of the memory for long log entries.
+#[derive(Debug)]
+pub(crate) struct LargeEntryPermit(OwnedSemaphorePermit);
+
+/// The events for the agent. In `prompt`, the event `Connected` of a member comes before the
+/// messages of that member.
+#[derive(Debug)]
+pub(crate) struct PeerEvents {
+    pub(crate) prompt: mpsc::Receiver<PeerEvent>,
+    pub(crate) bulk: mpsc::Receiver<PeerEvent>,
+}
+
+/// The interface for the agent. None of its functions waits.
+#[derive(Debug, Clone)]
+pub(crate) struct PeerHandle {
+    links: Arc<Links>,
+    roster: Arc<Roster>,
+    authority: watch::Sender<Option<Authority>>,
+    snapshots: mpsc::Sender<SendSnapshot>,
+    sending: SentSnapshots,
+}
+
+/// The snapshots that are read from the disk, now or soon. Their files must not be deleted.
+#[derive(Debug, Clone, Default)]
+struct SentSnapshots(Arc<Mutex<Vec<LogIndex>>>);
+
+impl SentSnapshots {
+    fn lock(&self) -> MutexGuard<'_, Vec<LogIndex>> {
+        // Each change is a single call, so the list is consistent even after a panic.
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn begin(&self, index: LogIndex) {
+        self.lock().push(index);
+    }
+
+    fn end(&self, index: LogIndex) {
+        let mut sent = self.lock();
+        if let Some(at) = sent.iter().position(|other| *other == index) {
+            sent.swap_remove(at);
+        }
+    }
+}
+
+/// Sends events to the agent.
+#[derive(Debug, Clone)]
+struct PeerEventSender {
+    prompt: mpsc::Sender<PeerEvent>,
+    bulk: mpsc::Sender<PeerEvent>,
+}
+
+impl PeerHandle {
+    /// Sends messages, with one write for each connection if possible. Drops those that cannot be sent
+    /// now. A long request is encoded on a thread of its own. It can arrive after later messages, as if
+    /// it had been sent again.
+    pub(crate) fn send(&self, mut messages: Vec<ToPeer>) {
+        let long =
+            messages.extract_if(.., |it| it.message.is_long_request(PEER_LONG_MESSAGE_BYTES));
+        long.for_each(|request| self.send_long(request));
+        messages.sort_by_key(|it| it.to);
+        messages.chunk_by(|one, next| one.to == next.to).for_each(|same| self.links.send(same));
+    }
+
+    fn send_long(&self, request: ToPeer) {
+        let links = Arc::clone(&self.links);
+        let thread = std::thread::Builder::new().name("request".to_owned());
+        if let Err(error) = thread.spawn(move || links.send(&[request])) {
+            tracing::warn!(%error, "could not start a thread to send a request, trying again later");
+        }
+    }
+
+    /// Sets the members with their addresses and keys. Connects to them, and closes the connections
+    /// of all others.
+    pub(crate) fn set_peers(&self, members: MemberList) {
+        self.roster.follow(members);
+    }
+
+    /// Sets the certificate authority of the cluster. It certifies this node if the node has no
+    /// certificate yet.
+    pub(crate) fn set_authority(&self, authority: Authority) {
+        self.authority.send_replace(Some(authority));
+    }
+
+    /// Sends a snapshot in the background. Returns `Failed` if too many snapshots wait to be sent.
+    pub(crate) fn send_snapshot(&self, snapshot: SendSnapshot) -> Result<(), Delivery> {
+        let index = snapshot.index;
+        self.sending.begin(index);
+        self.snapshots.try_send(snapshot).map_err(|_full_or_gone| {
+            self.sending.end(index);
+            Delivery::Failed
+        })
+    }
+
+    /// Returns the record of what the agent's thread does. The thread updates it, so that the other
+    /// members can be told that the agent is busy.
+    pub(crate) fn work(&self) -> &Work {
+        &self.links.work
+    }
+
+    /// Returns the indexes of the snapshots that are being sent. They must not be deleted.
+    pub(crate) fn sent_snapshots(&self) -> Vec<LogIndex> {
+        self.sending.lock().clone()
+    }
+}
+
+impl PeerEventSender {
+    /// Sends an event to the agent, after all earlier events. Returns false if the agent has ended.
+    async fn tell(&self, event: PeerEvent) -> bool {
+        self.prompt.send(event).await.is_ok()
+    }
+
+    /// Passes a message to the agent. Waits while the agent has too many messages. Returns false if
+    /// the agent has ended.
+    async fn message(
+        &self,
+        lane: Lane,
+        from: Incarnation,
+        message: PeerMessage,
+        room: Option<LargeEntryPermit>,
+    ) -> bool {
+        let event = PeerEvent::Message { from, message, room };
+        let queue = match lane {
+            Lane::Prompt => &self.prompt,
+            Lane::Bulk => &self.bulk,
+        };
+        let is_taken = queue.send(event).await.is_ok();
+        if !is_taken {
+            // A node that stops closes its links a moment after the end of its agent. If this link
+            // ended first, the member would connect again, and then warn of a lost connection.
+            tokio::time::sleep(Duration::from_millis(PEER_SILENCE_MS)).await;
+        }
+        is_taken
+    }
+}

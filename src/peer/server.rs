@@ -1,0 +1,576 @@
+//! Accepts connections from other members, and connects to them.
+
+use super::authority::{Credentials, MemberKey, MemberName, Proof};
+use super::connect::{
+    HANDSHAKE_TIMEOUT, keep_connected, read_opening, send_snapshot, set_options, shown_key,
+    write_opening,
+};
+use super::credentials::write_credentials;
+use super::greeting::{ConnectionPurpose, Greeting, LocalMember, Opening, PeerMismatch};
+use super::link::{Declined, Link, LinkIdentity, Links};
+use super::notes::Notes;
+use super::roster::{Roster, Standing};
+use super::tls::{JOIN_PROTOCOL, PEER_PROTOCOL, Tls, is_certificate_of};
+use super::{PeerEvent, PeerEventSender, PeerEvents, PeerHandle, SentSnapshots, join, snapshot};
+use crate::admission::connections::Listener;
+use crate::admission::memory::Owner;
+use crate::agent::effects::{MemberList, PeerAddress, SendSnapshot};
+use crate::base::ids::Incarnation;
+use crate::base::limits::{PEER_BULK_EVENTS_MAX, PEER_PROMPT_EVENTS_MAX, PEER_SNAPSHOTS_MAX};
+use crate::replication::message::Lane;
+use crate::replication::state::Authority;
+use crate::runtime::admission::{AdmissionControl, ConnectionPlace};
+use crate::runtime::clock;
+use crate::runtime::connection::bind;
+use crate::runtime::handle::AgentHandle;
+use crate::runtime::lock;
+use crate::runtime::rare_line::RareLine;
+use crate::runtime::shutdown;
+use crate::runtime::shutdown::{Shutdown, ShutdownSender};
+use crate::runtime::tasks;
+use crate::runtime::tasks::Tasks;
+use crate::storage::Disk;
+use crate::yang::schema::Schema;
+use std::net::SocketAddr;
+use std::sync::{Arc, Mutex};
+use tokio::net::{TcpListener, TcpSocket, TcpStream};
+use tokio::sync::{Semaphore, mpsc, watch};
+use tokio::time::timeout;
+use tokio_rustls::{TlsAcceptor, TlsStream};
+
+/// Connections that the operating system queues until they are accepted.
+const BACKLOG: u32 = 1024;
+
+/// The settings for the connections between members.
+pub(crate) struct PeerSettings {
+    pub(crate) own: LocalMember,
+    /// The secret seed for the shape of the data trees. Nodes that join receive it.
+    pub(crate) tree_seed: [u8; 16],
+    /// The key of this node. Without a certificate, the node waits for the certificate authority.
+    pub(crate) proof: Proof,
+    /// The socket for connections from other members, if one is configured. It does not accept
+    /// connections before this node has a certificate.
+    pub(crate) socket: Option<TcpSocket>,
+    /// The address to listen on if there is no socket.
+    pub(crate) listen: SocketAddr,
+    /// The members that are known before the agent knows any.
+    pub(crate) members: MemberList,
+    /// Addresses to try if a member does not answer at its known address.
+    pub(crate) contacts: Vec<String>,
+    pub(crate) disk: Arc<dyn Disk>,
+    pub(crate) schema: Arc<Schema>,
+}
+
+/// The server for the connections between members.
+pub(crate) struct PeerServer {
+    settings: PeerSettings,
+    links: Arc<Links>,
+    events: PeerEventSender,
+    roster: Arc<Roster>,
+    authority: watch::Receiver<Option<Authority>>,
+    snapshots: mpsc::Receiver<SendSnapshot>,
+    sending: SentSnapshots,
+}
+
+/// The data that all tasks of the server share.
+pub(super) struct PeerContext {
+    pub(super) own: LocalMember,
+    pub(super) tree_seed: [u8; 16],
+    pub(super) tls: Tls,
+    pub(super) links: Arc<Links>,
+    pub(super) events: PeerEventSender,
+    pub(super) disk: Arc<dyn Disk>,
+    pub(super) schema: Arc<Schema>,
+    pub(super) tasks: Tasks,
+    pub(super) sending: SentSnapshots,
+    pub(super) admission: AdmissionControl,
+    /// The known members. Only their connections are accepted.
+    pub(super) roster: Arc<Roster>,
+    pub(super) contacts: Vec<String>,
+    agent: AgentHandle,
+    /// Allows one incoming snapshot at a time.
+    receiving: Semaphore,
+    notes: Mutex<Notes>,
+    /// Limits the log lines about refused join requests.
+    refusals: RareLine,
+    /// Limits the log lines about nodes that did not prove that they are members.
+    strangers: RareLine,
+}
+
+/// Returns the interface for the agent, the events for the agent, and the server.
+pub(crate) fn open(settings: PeerSettings) -> (PeerHandle, PeerEvents, PeerServer) {
+    let (prompt, prompt_events) = mpsc::channel(PEER_PROMPT_EVENTS_MAX);
+    let (bulk, bulk_events) = mpsc::channel(PEER_BULK_EVENTS_MAX);
+    let events = PeerEventSender { prompt, bulk };
+    let roster = Arc::new(Roster::new(settings.members.clone()));
+    let links = Arc::new(Links::new(events.clone(), Arc::clone(&roster)));
+    let (authority, authority_receiver) = watch::channel(None);
+    let (snapshots, snapshots_receiver) = mpsc::channel(PEER_SNAPSHOTS_MAX);
+    let sending = SentSnapshots::default();
+    let server = PeerServer {
+        settings,
+        links: Arc::clone(&links),
+        events,
+        roster: Arc::clone(&roster),
+        authority: authority_receiver,
+        snapshots: snapshots_receiver,
+        sending: sending.clone(),
+    };
+    let handle = PeerHandle { links, roster, authority, snapshots, sending };
+    (handle, PeerEvents { prompt: prompt_events, bulk: bulk_events }, server)
+}
+
+impl PeerServer {
+    /// Serves connections until the shutdown signal, and then closes them. `agent` decides about
+    /// nodes that want to join.
+    pub(crate) async fn serve(
+        self,
+        agent: AgentHandle,
+        admission: AdmissionControl,
+        shutdown: Shutdown,
+    ) {
+        let Self { settings, links, events, roster, authority, snapshots, sending } = self;
+        let PeerSettings { own, tree_seed, proof, disk, schema, socket, listen, contacts, .. } =
+            settings;
+        let mut stopping = shutdown.clone();
+        let tls = tokio::select! {
+            () = stopping.requested() => return,
+            tls = certified(proof, own.name, authority, Arc::clone(&disk)) => tls,
+        };
+        let Some(tls) = tls else { return };
+        let (tasks, running) = tasks::channel();
+        let shared = Arc::new(PeerContext {
+            own,
+            tree_seed,
+            tls,
+            links,
+            events,
+            disk,
+            schema,
+            tasks,
+            sending,
+            admission,
+            roster,
+            contacts,
+            agent,
+            receiving: Semaphore::new(1),
+            notes: Mutex::default(),
+            refusals: RareLine::default(),
+            strangers: RareLine::default(),
+        });
+        let listener = socket
+            .map_or_else(|| bind(listen), Ok)
+            .and_then(|socket| socket.listen(BACKLOG))
+            .inspect_err(|error| {
+                tracing::error!(
+                    %listen,
+                    %error,
+                    "could not listen for other members. This node still connects to them, but \
+                     they cannot connect to it until it is restarted"
+                );
+            })
+            .ok();
+        if let Some(address) = listener.as_ref().and_then(|it| it.local_addr().ok()) {
+            tracing::info!(%address, "listening for members");
+        }
+        tokio::join!(
+            accept(&shared, listener, shutdown.clone()),
+            connect(&shared, shutdown.clone()),
+            stream_snapshots(&shared, snapshots, shutdown),
+        );
+        shared.links.close_all();
+        drop(shared);
+        running.ended().await;
+    }
+}
+
+/// Waits until this node has a certificate. Returns `None` if that fails.
+async fn certified(
+    proof: Proof,
+    own: MemberName,
+    mut authority: watch::Receiver<Option<Authority>>,
+    disk: Arc<dyn Disk>,
+) -> Option<Tls> {
+    let credentials = match proof {
+        Proof::Certified(credentials) => Ok(credentials),
+        Proof::Key(key) => {
+            let authority = authority.wait_for(Option::is_some).await;
+            // An error means that the agent has ended.
+            let authority = authority.ok().and_then(|authority| authority.clone())?;
+            certify(*key, authority, own, disk).await
+        }
+    };
+    let tls = credentials.and_then(|credentials| Ok(Tls::new(&credentials, &own)?));
+    tls.inspect_err(|error| {
+        tracing::error!(
+            %error,
+            "no valid certificate for this node, it cannot connect to other members"
+        );
+    })
+    .ok()
+}
+
+/// Creates a certificate for this node, and writes it to its file.
+async fn certify(
+    key: MemberKey,
+    authority: Authority,
+    own: MemberName,
+    disk: Arc<dyn Disk>,
+) -> anyhow::Result<Credentials> {
+    let made = tokio::task::spawn_blocking(move || {
+        let credentials = key.certified_by(&authority, &own)?;
+        write_credentials(&*disk, &credentials)?;
+        Ok(credentials)
+    });
+    made.await?
+}
+
+/// Accepts connections until the shutdown signal.
+async fn accept(shared: &Arc<PeerContext>, listener: Option<TcpListener>, mut shutdown: Shutdown) {
+    let Some(listener) = listener else { return };
+    loop {
+        let accept = async {
+            shared.admission.ready(Listener::Members).await;
+            listener.accept().await
+        };
+        let accepted = tokio::select! {
+            () = shutdown.requested() => return,
+            accepted = accept => accepted,
+        };
+        match accepted {
+            Ok((stream, source)) => {
+                let Some(place) = shared.admission.enter(Listener::Members, source) else {
+                    continue;
+                };
+                let shared = Arc::clone(shared);
+                let stop = shutdown.clone();
+                shared.tasks.clone().spawn(async move {
+                    let mut stopping = stop.clone();
+                    // No link may begin after the shutdown signal, because nobody would close it.
+                    tokio::select! {
+                        biased;
+                        () = stopping.requested() => {}
+                        () = place.closed() => {}
+                        () = Box::pin(shared.serve_connection(stream, source, &place)) => {}
+                    }
+                });
+                // Let the task of this connection run first. It records whether the other side has
+                // already sent data, which matters if the next connection displaces a silent one.
+                tokio::task::yield_now().await;
+            }
+            Err(error) => shared.admission.accept_failed("members", &error).await,
+        }
+    }
+}
+
+/// Keeps this node connected to all members until the shutdown signal. Closes the links to removed
+/// members and to members with another key.
+async fn connect(shared: &Arc<PeerContext>, mut shutdown: Shutdown) {
+    let mut members = shared.roster.subscribe();
+    let mut dialling: Vec<(PeerAddress, ShutdownSender)> = Vec::new();
+    loop {
+        let own = shared.own.name.incarnation;
+        let mut wanted = members.borrow_and_update().members();
+        shared.links.close_others(|identity| shared.is_member(identity));
+        // A member without an address must connect to this node.
+        wanted.retain(|peer| peer.incarnation != own && !peer.address.is_empty());
+        dialling.retain(|(peer, _)| wanted.contains(peer));
+        for peer in wanted {
+            if dialling.iter().any(|(known, _)| *known == peer) {
+                continue;
+            }
+            let (stop, stopping) = shutdown::channel();
+            let (context, shutdown) = (Arc::clone(shared), shutdown.clone());
+            shared.tasks.spawn(keep_connected(context, peer.clone(), stopping, shutdown));
+            dialling.push((peer, stop));
+        }
+        tokio::select! {
+            () = shutdown.requested() => return,
+            changed = members.changed() => if changed.is_err() { return },
+        }
+    }
+}
+
+/// Sends the snapshots that the agent requests, until the shutdown signal.
+async fn stream_snapshots(
+    shared: &Arc<PeerContext>,
+    mut snapshots: mpsc::Receiver<SendSnapshot>,
+    mut shutdown: Shutdown,
+) {
+    loop {
+        let wanted = tokio::select! {
+            () = shutdown.requested() => return,
+            wanted = snapshots.recv() => wanted,
+        };
+        let Some(wanted) = wanted else { return };
+        shared.tasks.spawn(send_snapshot(Arc::clone(shared), wanted, shutdown.clone()));
+    }
+}
+
+impl PeerContext {
+    /// Runs one connection of a link in a separate task.
+    pub(super) fn run(&self, link: &Arc<Link>, lane: Lane, stream: TlsStream<TcpStream>) {
+        let (links, link) = (Arc::clone(&self.links), Arc::clone(link));
+        let memory = self.admission.account(Owner::Member);
+        self.tasks.spawn(async move { links.run(&link, lane, stream, memory).await });
+    }
+
+    /// Logs a problem with a member, unless it is the same as the last one.
+    pub(super) fn note(&self, member: Incarnation, text: String, is_expected: bool) {
+        let is_member = |member| matches!(self.roster.standing(member), Standing::Member(_));
+        if !lock(&self.notes).is_news(member, &text, is_member) {
+            tracing::debug!("{text}");
+        } else if is_expected {
+            tracing::info!("{text}");
+        } else {
+            tracing::warn!("{text}");
+        }
+    }
+
+    /// Logs why a greeting is refused. `from` is 0 for a node without the key of a member. Such a
+    /// node can cause a new reason at each attempt, so its reasons are only logged once in a while.
+    fn note_greeting(&self, from: Incarnation, text: &str, is_expected: bool) {
+        let unproven = Incarnation(0);
+        if from != unproven {
+            return self.note(from, text.to_owned(), is_expected);
+        }
+        let is_member = |member| matches!(self.roster.standing(member), Standing::Member(_));
+        let is_news = lock(&self.notes).is_news(unproven, text, is_member);
+        let admitted = if is_news { self.strangers.admit(clock::now()) } else { None };
+        match admitted {
+            Some(suppressed) if is_expected => tracing::info!(suppressed, "{text}"),
+            Some(suppressed) => tracing::warn!(suppressed, "{text}"),
+            None => {
+                if is_news {
+                    // The reason was not logged, so it is still new at the next attempt.
+                    self.forget_note(unproven);
+                }
+                tracing::debug!("{text}");
+            }
+        }
+    }
+
+    /// Reports to the agent that a member runs, but does not work with this one. If the queue of
+    /// the agent is full, the next attempt reports it.
+    pub(super) fn tell_refusal(&self, peer: Incarnation, why: String) {
+        self.events.prompt.try_send(PeerEvent::Refused { peer, why }).ok();
+    }
+
+    /// Forgets the problem with a member, because it is solved.
+    pub(super) fn forget_note(&self, member: Incarnation) {
+        lock(&self.notes).forget(member);
+    }
+
+    /// Returns the greeting for a member.
+    pub(super) fn greeting(&self, to: Incarnation, purpose: ConnectionPurpose) -> Greeting {
+        self.own.greeting(to, purpose, self.roster.list())
+    }
+
+    /// Begins a link to a member when its prompt connection is open.
+    ///
+    /// # Errors
+    /// If another link is preferred, if the member was removed since the check, or if another
+    /// process runs as this member.
+    pub(super) async fn begin(
+        &self,
+        identity: LinkIdentity,
+        greeting: MemberList,
+    ) -> Result<Arc<Link>, Declined> {
+        if self.links.runs_already(&identity).await {
+            return Err(Declined::RunsAlready);
+        }
+        let link = self.links.begin(identity, greeting, &self.tasks).ok_or(Declined::Connected)?;
+        // The member list may have changed since the check. After a later change, `connect` closes
+        // this link if necessary.
+        if self.is_member(&identity) {
+            return Ok(link);
+        }
+        link.close();
+        Err(Declined::Connected)
+    }
+
+    fn is_member(&self, identity: &LinkIdentity) -> bool {
+        self.roster.standing(identity.peer).has_key(identity.key)
+    }
+
+    /// Serves a connection from another node.
+    async fn serve_connection(
+        &self,
+        stream: TcpStream,
+        source: SocketAddr,
+        place: &ConnectionPlace,
+    ) {
+        set_options(&stream);
+        if !matches!(timeout(HANDSHAKE_TIMEOUT, stream.readable()).await, Ok(Ok(()))) {
+            return tracing::debug!(%source, "closing a connection that sends no data");
+        }
+        place.received_data();
+        let acceptor = TlsAcceptor::from(Arc::clone(&self.tls.server));
+        let stream = match timeout(HANDSHAKE_TIMEOUT, acceptor.accept(stream)).await {
+            Ok(Ok(stream)) => TlsStream::from(stream),
+            Ok(Err(error)) => {
+                return tracing::debug!(%source, %error, "TLS handshake failed");
+            }
+            Err(_) => return tracing::debug!(%source, "TLS handshake timed out"),
+        };
+        place.keys_exchanged();
+        let protocol = stream.get_ref().1.alpn_protocol();
+        if protocol == Some(PEER_PROTOCOL) {
+            if let Err(reason) = self.serve_member(stream, place).await {
+                tracing::debug!(%source, %reason, "could not accept the connection of a member");
+            }
+        } else if protocol == Some(JOIN_PROTOCOL) {
+            let (own, tree_seed, refusals) = (&self.own, self.tree_seed, &self.refusals);
+            let request = join::JoinContext { own, tree_seed, source, refusals };
+            join::admit(stream, request, &self.agent).await;
+        } else {
+            tracing::debug!(%source, "closing a connection with an unknown protocol");
+        }
+    }
+
+    async fn serve_member(
+        &self,
+        mut stream: TlsStream<TcpStream>,
+        place: &ConnectionPlace,
+    ) -> anyhow::Result<()> {
+        let Some(Opening::Greeting(greeting)) = read_opening(&mut stream).await? else {
+            anyhow::bail!("the first frame is not a greeting");
+        };
+        let from = greeting.from;
+        if self.has_taken_over(&greeting) {
+            return Ok(write_opening(&mut stream, &Opening::TakenOver).await?);
+        }
+        if let Err(mismatch) = self.check(&greeting, &stream) {
+            return self.refuse(&mut stream, from, mismatch).await;
+        }
+        place.member_authenticated();
+        let key = shown_key(&stream).unwrap_or_default();
+        self.roster.learn(from, greeting.members.clone());
+        let answer = Opening::Greeting(self.greeting(from, greeting.purpose));
+        match greeting.purpose {
+            ConnectionPurpose::Lane { lane, pair } => {
+                let link = match lane {
+                    Lane::Prompt => {
+                        let boot = greeting.boot;
+                        let identity = LinkIdentity { peer: from, key, boot, dialler: from, pair };
+                        self.begin(identity, greeting.members).await
+                    }
+                    Lane::Bulk => self.links.complete(from, pair).ok_or(Declined::Connected),
+                };
+                let link = match link {
+                    Ok(link) => link,
+                    Err(Declined::Connected) => {
+                        return Ok(write_opening(&mut stream, &Opening::Connected).await?);
+                    }
+                    Err(Declined::RunsAlready) => {
+                        let text = format!(
+                            "member {from} already runs and is connected: another process has a \
+                             copy of its disk. To use this process instead, end the other one and \
+                             start this one again"
+                        );
+                        self.note(from, text.clone(), false);
+                        return Ok(write_opening(&mut stream, &Opening::Refused(text)).await?);
+                    }
+                };
+                if let Err(error) = write_opening(&mut stream, &answer).await {
+                    link.close();
+                    return Err(error.into());
+                }
+                self.forget_note(from);
+                self.run(&link, lane, stream);
+            }
+            ConnectionPurpose::Snapshot => {
+                let Ok(_one) = self.receiving.try_acquire() else {
+                    let why = "this member is already receiving another snapshot".to_owned();
+                    return Ok(write_opening(&mut stream, &Opening::Refused(why)).await?);
+                };
+                write_opening(&mut stream, &answer).await?;
+                let (disk, schema) = (Arc::clone(&self.disk), Arc::clone(&self.schema));
+                let received = tokio::select! {
+                    () = self.roster.wait_until_removed(from) => return Ok(()),
+                    received = snapshot::receive(&mut stream, from, disk, schema, &self.events) => received,
+                };
+                if let Err(error) = received {
+                    tracing::warn!(
+                        member = from.0,
+                        %error,
+                        "could not receive a snapshot, the sender will try again"
+                    );
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns whether the sender of a greeting has a lineage that this node has ended, and logs that.
+    fn has_taken_over(&self, greeting: &Greeting) -> bool {
+        let then = MemberName { lineage: greeting.lineage, ..self.own.name };
+        let is_former = then != self.own.name && is_certificate_of(&self.tls.certificate, &then);
+        if is_former {
+            let text = "refused a member from before the takeover: it must join again";
+            self.note_greeting(Incarnation(0), text, true);
+        }
+        is_former
+    }
+
+    /// Refuses a connection and sends the reason. Logs the refusal, and reports it to the agent if
+    /// the agent needs to know.
+    async fn refuse(
+        &self,
+        stream: &mut TlsStream<TcpStream>,
+        from: Incarnation,
+        mismatch: PeerMismatch,
+    ) -> anyhow::Result<()> {
+        let text = mismatch.to_string();
+        // A greeting may name a false sender. Only the key of a member proves who connects.
+        let key = shown_key(stream).unwrap_or_default();
+        let is_known = self.roster.standing(from).has_key(key);
+        let known = if is_known { from } else { Incarnation(0) };
+        let is_expected =
+            matches!(mismatch, PeerMismatch::Removed { .. } | PeerMismatch::Unknown { .. });
+        self.note_greeting(known, &text, is_expected);
+        if !is_expected {
+            self.tell_refusal(known, text.clone());
+        }
+        if let PeerMismatch::Unknown { from, .. } = mismatch {
+            self.events.tell(PeerEvent::Stranger(from)).await;
+        }
+        let refusal = if let PeerMismatch::Removed { .. } = mismatch {
+            Opening::Removed(text)
+        } else {
+            Opening::Refused(text)
+        };
+        Ok(write_opening(stream, &refusal).await?)
+    }
+
+    /// Checks that the sender of a greeting is who it claims to be, and that both members can work
+    /// together.
+    fn check(
+        &self,
+        greeting: &Greeting,
+        stream: &TlsStream<TcpStream>,
+    ) -> Result<(), PeerMismatch> {
+        let (from, to) = (greeting.from, self.own.name.incarnation);
+        // If there is a certificate, the authority of this cluster has signed it. Otherwise, the
+        // handshake would have failed.
+        let certificate = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
+        let name = MemberName {
+            cluster: greeting.cluster,
+            lineage: greeting.lineage,
+            incarnation: greeting.from,
+        };
+        if !certificate.is_some_and(|certificate| is_certificate_of(certificate, &name)) {
+            return Err(PeerMismatch::Certificate { from, to });
+        }
+        self.own.check(greeting)?;
+        let standing = self.roster.standing(from);
+        match standing {
+            Standing::Member(_) if shown_key(stream).is_some_and(|key| standing.has_key(key)) => {
+                Ok(())
+            }
+            Standing::Member(_) => Err(PeerMismatch::Key { from, to }),
+            Standing::Removed => Err(PeerMismatch::Removed { from, to }),
+            Standing::Unknown => Err(PeerMismatch::Unknown { from, to }),
+        }
+    }
+}

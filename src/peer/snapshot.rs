@@ -1,0 +1,238 @@
+//! Transfers snapshots between members. Each snapshot has a connection of its own and is sent in
+//! pieces, so that neither side holds more than a few pieces in memory.
+//!
+//! The sender sends a header, the pieces of the state, and an empty frame. The receiver answers
+//! with one frame when the snapshot is durable, or with the reason why it failed.
+
+use super::frame::{self, FrameError};
+use super::{PeerEvent, PeerEventSender};
+use crate::base::ids::{Incarnation, LogIndex};
+use crate::base::limits::{
+    PEER_SNAPSHOT_FRAME_BYTES_MAX, PEER_SNAPSHOT_PIECES_MAX, PEER_SNAPSHOT_STALL_S,
+};
+use crate::peer::snapshot_files::{make_room, write_snapshot};
+use crate::raft::SnapshotMeta;
+use crate::replication::snapshot::SnapshotDecoder;
+use crate::replication::state::State;
+use crate::storage::{Disk, Reserve, SnapshotReader, SnapshotWriter};
+use crate::yang::schema::Schema;
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::sync::mpsc;
+use tokio::time::Instant;
+
+/// The longest time without progress.
+const STALL_TIMEOUT: Duration = Duration::from_secs(PEER_SNAPSHOT_STALL_S);
+/// Received bytes after which the progress in the status is updated.
+const PROGRESS_BYTES: u64 = 4 << 20;
+
+const UNFINISHED: &str = "the connection was lost before the snapshot was complete";
+/// The shortest time between two log lines about the progress.
+const PROGRESS_PAUSE: Duration = Duration::from_secs(1);
+
+/// A snapshot from another member that is durable on this node.
+#[derive(Debug)]
+pub(crate) struct ReceivedSnapshot {
+    pub(crate) from: Incarnation,
+    pub(crate) meta: SnapshotMeta,
+    pub(crate) state: State,
+    /// The Raft message that must be processed after the snapshot is durable.
+    pub(crate) frame: Vec<u8>,
+}
+
+/// The first frame.
+#[derive(Debug, Serialize, Deserialize)]
+struct SnapshotHeader {
+    meta: SnapshotMeta,
+    /// The approximate size of the snapshot.
+    bytes: u64,
+    frame: Vec<u8>,
+}
+
+/// The last frame, from the receiver.
+#[derive(Debug, Serialize, Deserialize)]
+enum TransferOutcome {
+    Durable,
+    Failed(String),
+}
+
+/// The reason why the transfer of a snapshot failed.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum SnapshotTransferError {
+    #[error(transparent)]
+    Frame(#[from] FrameError),
+    #[error("the snapshot cannot be read or written: {0}")]
+    Disk(String),
+    #[error("a frame is not valid: {0}")]
+    Form(#[from] postcard::Error),
+    #[error("the receiver reports: {0}")]
+    Refused(String),
+    #[error("the agent has ended")]
+    AgentGone,
+}
+
+/// Sends the snapshot with this index. Returns when it is durable at the receiver.
+pub(super) async fn send<S: AsyncRead + AsyncWrite + Unpin>(
+    stream: &mut S,
+    disk: Arc<dyn Disk>,
+    index: LogIndex,
+    frame: Vec<u8>,
+) -> Result<(), SnapshotTransferError> {
+    let (sender, mut pieces) = mpsc::channel(PEER_SNAPSHOT_PIECES_MAX);
+    // The task ends after the last piece, or when the connection is lost.
+    let reading = tokio::task::spawn_blocking(move || read_pieces(disk, index, frame, &sender));
+    while let Some(piece) = pieces.recv().await {
+        frame::write(stream, &piece, STALL_TIMEOUT).await?;
+    }
+    drop(pieces);
+    reading
+        .await
+        .map_err(|error| SnapshotTransferError::Disk(error.to_string()))?
+        .map_err(SnapshotTransferError::Disk)?;
+    frame::write(stream, &[], STALL_TIMEOUT).await?;
+    let answer = frame::read(stream, PEER_SNAPSHOT_FRAME_BYTES_MAX, STALL_TIMEOUT).await?;
+    match postcard::from_bytes(&answer)? {
+        TransferOutcome::Durable => Ok(()),
+        TransferOutcome::Failed(why) => {
+            Err(SnapshotTransferError::Refused(super::greeting::one_line(&why)))
+        }
+    }
+}
+
+/// Reads the snapshot from the disk, and passes the header and the pieces to `sender`.
+fn read_pieces(
+    disk: Arc<dyn Disk>,
+    index: LogIndex,
+    frame: Vec<u8>,
+    sender: &mpsc::Sender<Vec<u8>>,
+) -> Result<(), String> {
+    let mut reader = SnapshotReader::open(disk, index).map_err(|error| error.to_string())?;
+    let header = SnapshotHeader { meta: reader.meta().clone(), bytes: reader.file_bytes(), frame };
+    let header = postcard::to_stdvec(&header).map_err(|error| error.to_string())?;
+    let mut piece = Some(header);
+    while let Some(bytes) = piece {
+        if sender.blocking_send(bytes).is_err() {
+            // The connection was lost.
+            return Ok(());
+        }
+        piece = reader.read().map_err(|error| error.to_string())?;
+    }
+    Ok(())
+}
+
+/// Receives a snapshot, passes it to the agent, and reports the result to the sender.
+pub(super) async fn receive<S: AsyncRead + AsyncWrite + Unpin>(
+    stream: &mut S,
+    from: Incarnation,
+    disk: Arc<dyn Disk>,
+    schema: Arc<Schema>,
+    events: &PeerEventSender,
+) -> Result<(), SnapshotTransferError> {
+    let received = receive_all(stream, disk, schema, events).await;
+    let (outcome, result) = match received {
+        Ok((meta, state, frame)) => {
+            let arrived = Box::new(ReceivedSnapshot { from, meta, state, frame });
+            let reported = events.tell(PeerEvent::SnapshotArrived(arrived)).await;
+            (
+                TransferOutcome::Durable,
+                if reported { Ok(()) } else { Err(SnapshotTransferError::AgentGone) },
+            )
+        }
+        Err(error) => (TransferOutcome::Failed(error.to_string()), Err(error)),
+    };
+    let outcome = postcard::to_stdvec(&outcome)?;
+    frame::write(stream, &outcome, STALL_TIMEOUT).await?;
+    result
+}
+
+async fn receive_all<S: AsyncRead + AsyncWrite + Unpin>(
+    stream: &mut S,
+    disk: Arc<dyn Disk>,
+    schema: Arc<Schema>,
+    events: &PeerEventSender,
+) -> Result<(SnapshotMeta, State, Vec<u8>), SnapshotTransferError> {
+    let header = frame::read(stream, PEER_SNAPSHOT_FRAME_BYTES_MAX, STALL_TIMEOUT).await?;
+    let SnapshotHeader { meta, bytes, frame } = postcard::from_bytes(&header)?;
+    tracing::info!(index = meta.position.index.0, bytes, "receiving a snapshot");
+    let (sender, pieces) = mpsc::channel(PEER_SNAPSHOT_PIECES_MAX);
+    let written = meta.clone();
+    let writing = tokio::task::spawn_blocking(move || match Reserve::make_room(&*disk, bytes) {
+        Ok(true) => write_pieces(disk, written, &schema, pieces),
+        Ok(false) => write_without_revisions(&disk, written, &schema, pieces),
+        Err(error) => Err(error.to_string()),
+    });
+    let (mut arrived, mut reported, mut logged) = (0_u64, 0_u64, Instant::now());
+    loop {
+        let piece = frame::read(stream, PEER_SNAPSHOT_FRAME_BYTES_MAX, STALL_TIMEOUT).await?;
+        arrived = arrived.saturating_add(u64::try_from(piece.len()).unwrap_or(u64::MAX));
+        let done = piece.is_empty();
+        if sender.send(Some(piece).filter(|_| !done)).await.is_err() || done {
+            // If the pieces are no longer written, the result contains the reason.
+            break;
+        }
+        if arrived.saturating_sub(reported) >= PROGRESS_BYTES {
+            reported = arrived;
+            events.tell(PeerEvent::SnapshotProgress { arrived, of: bytes }).await;
+        }
+        if logged.elapsed() >= PROGRESS_PAUSE {
+            logged = Instant::now();
+            let percent = arrived.saturating_mul(100).checked_div(bytes).unwrap_or(100).min(99);
+            tracing::info!(percent, arrived, of = bytes, "still receiving the snapshot");
+        }
+    }
+    drop(sender);
+    let state = writing
+        .await
+        .map_err(|error| SnapshotTransferError::Disk(error.to_string()))?
+        .map_err(SnapshotTransferError::Disk)?;
+    events.tell(PeerEvent::SnapshotProgress { arrived, of: arrived }).await;
+    tracing::info!(index = meta.position.index.0, bytes = arrived, "snapshot received");
+    Ok((meta, state, frame))
+}
+
+/// Decodes the pieces, and writes a snapshot without the earlier revisions. The sender may have a
+/// larger disk, and keep more of them than this disk has space for.
+fn write_without_revisions(
+    disk: &Arc<dyn Disk>,
+    meta: SnapshotMeta,
+    schema: &Schema,
+    mut pieces: mpsc::Receiver<Option<Vec<u8>>>,
+) -> Result<State, String> {
+    let mut decoder = SnapshotDecoder::new(schema);
+    while let Some(piece) = pieces.blocking_recv() {
+        let Some(piece) = piece else {
+            let mut state = decoder.finish().map_err(|error| error.to_string())?;
+            state.forget_revisions_beyond(0);
+            make_room(&**disk, &state, schema)
+                .and_then(|()| write_snapshot(disk, meta, &state, schema))
+                .map_err(|error| format!("{error:#}"))?;
+            return Ok(state);
+        };
+        decoder.push(&piece).map_err(|error| error.to_string())?;
+    }
+    Err(UNFINISHED.to_owned())
+}
+
+/// Writes and decodes the pieces. `None` marks the end of the snapshot.
+fn write_pieces(
+    disk: Arc<dyn Disk>,
+    meta: SnapshotMeta,
+    schema: &Schema,
+    mut pieces: mpsc::Receiver<Option<Vec<u8>>>,
+) -> Result<State, String> {
+    let text = |error: &dyn std::fmt::Display| error.to_string();
+    let mut writer = SnapshotWriter::begin(disk, meta).map_err(|error| text(&error))?;
+    let mut decoder = SnapshotDecoder::new(schema);
+    while let Some(piece) = pieces.blocking_recv() {
+        let Some(piece) = piece else {
+            let state = decoder.finish().map_err(|error| text(&error))?;
+            writer.finish().map_err(|error| text(&error))?;
+            return Ok(state);
+        };
+        decoder.push(&piece).map_err(|error| text(&error))?;
+        writer.write(&piece).map_err(|error| text(&error))?;
+    }
+    Err(UNFINISHED.to_owned())
+}

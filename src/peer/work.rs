@@ -1,0 +1,86 @@
+//! Records whether the agent's thread is busy, so that other members do not mistake a long
+//! computation for a failure.
+//!
+//! A working connection does not prove that the agent works, because the agent may hang. So the
+//! agent only counts as alive for a limited time, and only during operations that are known to take
+//! long: computations, and long writes. If the disk does not even complete a short write, another
+//! leader must be elected.
+
+use crate::base::limits::{AGENT_WORK_MS_MAX, DISK_MS_PER_MIB};
+use crate::runtime::clock;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+/// The times until which the agent counts as alive, in milliseconds of the clock.
+#[derive(Debug, Default)]
+pub(crate) struct Work {
+    /// 0 means that the agent's thread waits for events, and can send messages itself.
+    thread: AtomicU64,
+    /// 0 means that there is no long write on another thread. During one, the agent sends no
+    /// messages of Raft.
+    long_write: AtomicU64,
+}
+
+impl Work {
+    /// Records that the agent begins a computation.
+    pub(crate) fn computes(&self) {
+        lasts(&self.thread, AGENT_WORK_MS_MAX);
+    }
+
+    /// Records that the agent's thread waits until the disk has written this number of bytes.
+    pub(crate) fn writes(&self, bytes: u64) {
+        lasts(&self.thread, duration_ms(bytes));
+    }
+
+    /// Records that the agent's thread waits for events.
+    pub(crate) fn rests(&self) {
+        self.thread.store(0, Ordering::Relaxed);
+    }
+
+    /// Records that another thread begins to write this number of bytes to the log.
+    pub(crate) fn writes_beside(&self, bytes: u64) {
+        lasts(&self.long_write, duration_ms(bytes));
+    }
+
+    /// Records that the write of the other thread is durable.
+    pub(crate) fn wrote_beside(&self) {
+        self.long_write.store(0, Ordering::Relaxed);
+    }
+
+    /// Returns whether the agent is busy, but not for too long.
+    pub(super) fn goes_on(&self) -> bool {
+        let now = clock::now().0;
+        [&self.thread, &self.long_write].iter().any(|until| now < until.load(Ordering::Relaxed))
+    }
+}
+
+fn duration_ms(bytes: u64) -> u64 {
+    (bytes >> 20).saturating_mul(DISK_MS_PER_MIB)
+}
+
+fn lasts(until: &AtomicU64, ms: u64) {
+    until.store(clock::now().plus_ms(ms).0, Ordering::Relaxed);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Work;
+
+    #[test]
+    fn computations_and_long_writes_count_as_work_but_a_short_write_does_not() {
+        let work = Work::default();
+        assert!(!work.goes_on());
+        work.computes();
+        assert!(work.goes_on());
+        work.writes((1 << 20) - 1);
+        assert!(!work.goes_on());
+        work.writes(100 << 20);
+        assert!(work.goes_on());
+        work.rests();
+        assert!(!work.goes_on());
+        work.writes_beside(100 << 20);
+        work.rests();
+        assert!(work.goes_on());
+        work.wrote_beside();
+        assert!(!work.goes_on());
+    }
+}

@@ -1,0 +1,133 @@
+//! The interface between the transports and the sessions that they carry.
+
+use crate::admission::memory::Owner;
+use crate::agent::event::EndCause;
+use crate::base::identity::Identity;
+use crate::base::ids::SessionId;
+use crate::base::screen::ScreenSize;
+use crate::management::view::Transport;
+use crate::notification::event::EventSession;
+use serde::{Deserialize, Serialize};
+use std::future::Future;
+use std::io;
+use std::net::SocketAddr;
+use std::pin::Pin;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::TcpSocket;
+use tokio::sync::oneshot;
+
+/// A client that the transport has authenticated.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct AuthenticatedClient {
+    pub(crate) identity: Identity,
+    pub(crate) transport: Transport,
+    /// The address of the client, to show it to operators. The local socket has none.
+    pub(crate) source_host: Option<String>,
+    /// True if the client may use the operations of the module `quorate-cluster`.
+    pub(crate) admin: bool,
+}
+
+impl AuthenticatedClient {
+    /// Describes a session of this client for events.
+    pub(crate) fn session(&self, id: SessionId) -> EventSession<'_> {
+        EventSession { id, user: &self.identity.user, source_host: self.source_host.as_deref() }
+    }
+
+    /// Returns the owner of the memory that the messages of this client use.
+    pub(crate) fn owner(&self) -> Owner {
+        let name = self.identity.user.as_str().into();
+        if self.admin { Owner::Administrator(name) } else { Owner::User(name) }
+    }
+}
+
+/// The connection of an authenticated client.
+pub(crate) struct Connection {
+    pub(crate) peer: AuthenticatedClient,
+    /// The id of the process of a local client.
+    pub(crate) process: Option<u32>,
+    pub(crate) reader: Box<dyn AsyncRead + Unpin + Send>,
+    pub(crate) writer: Box<dyn AsyncWrite + Unpin + Send>,
+    pub(crate) gone: Pin<Box<dyn Future<Output = ()> + Send>>,
+    /// Completes when the client has stopped reading replies. The requests that it has sent can
+    /// still be read, and the changes that it requested are still carried out.
+    pub(crate) stopped_reading: Pin<Box<dyn Future<Output = ()> + Send>>,
+    /// Set if the client wants the command line instead of NETCONF.
+    pub(crate) shell: Option<ShellRequest>,
+}
+
+impl Connection {
+    /// Creates the connection of a client. `gone` completes when the client can neither send nor
+    /// receive any more. If the client only stops sending, `reader` reaches its end, and the client
+    /// still gets its replies. A single task must poll both `reader` and `gone`, and it must poll
+    /// `gone` whenever it runs.
+    pub(crate) fn new(
+        peer: AuthenticatedClient,
+        reader: impl AsyncRead + Unpin + Send + 'static,
+        writer: impl AsyncWrite + Unpin + Send + 'static,
+        gone: impl Future<Output = ()> + Send + 'static,
+    ) -> Self {
+        let (reader, writer) = (Box::new(reader), Box::new(writer));
+        let stopped_reading = Box::pin(std::future::pending());
+        Self {
+            peer,
+            process: None,
+            reader,
+            writer,
+            gone: Box::pin(gone),
+            stopped_reading,
+            shell: None,
+        }
+    }
+}
+
+/// The wishes of a client of the command line.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct ShellRequest {
+    /// `None` if it has no terminal.
+    pub(crate) screen: Option<ScreenSize>,
+    /// The commands to carry out, instead of those in the input.
+    pub(crate) command: Option<String>,
+    /// Gets the end of the session. Without it, the end follows the output.
+    #[serde(skip)]
+    pub(crate) end: Option<oneshot::Sender<ShellEnd>>,
+}
+
+/// The exit status of a session of the command line, and its lines for standard error.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct ShellEnd {
+    pub(crate) status: u8,
+    pub(crate) complaints: String,
+}
+
+impl ShellEnd {
+    /// Returns the form in which it follows the output, which never has a zero byte.
+    pub(crate) fn trailer(&self) -> String {
+        format!("\0{}\n", serde_json::to_string(self).unwrap_or_default())
+    }
+}
+
+/// The reason why an authenticated client gets no session. Nothing has been sent to the client yet.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct SessionRefusal(pub(crate) String);
+
+/// Serves clients. Each front end implements it.
+pub(crate) trait Service: Clone + Send + Sync + 'static {
+    /// Serves one client until its session ends, and returns the cause of the end. Returns an error
+    /// if the client gets no session.
+    fn serve(
+        &self,
+        connection: Connection,
+    ) -> impl Future<Output = Result<EndCause, SessionRefusal>> + Send;
+}
+
+/// Reserves an address. The socket accepts none until it listens.
+///
+/// # Errors
+/// If the address is in use, or does not belong to this machine.
+pub(crate) fn bind(address: SocketAddr) -> io::Result<TcpSocket> {
+    let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
+    // Old connections of an earlier process must not block the address.
+    socket.set_reuseaddr(true)?;
+    socket.bind(address)?;
+    Ok(socket)
+}

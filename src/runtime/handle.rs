@@ -1,0 +1,396 @@
+//! The connection of sessions to the thread of the agent. It carries requests to the agent, and
+//! answers and views back.
+
+use super::admission::MemoryReservation;
+use super::clock;
+use super::shutdown::Shutdown;
+use crate::agent::effects::Lease;
+use crate::agent::event::{Answer, End, EndCause, SessionEvent};
+use crate::base::ids::SessionId;
+use crate::base::limits::HANG_MS;
+use crate::base::time::Timestamp;
+use crate::management::metrics::Durations;
+use crate::management::view::View;
+use std::pin::pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+use tokio::sync::{Notify, broadcast, mpsc, oneshot, watch};
+use tokio::time::timeout;
+
+/// The time between two checks whether the agent hangs.
+const HANG_CHECK_PAUSE: Duration = Duration::from_secs(1);
+
+/// A request to the agent, with the sender for its answer.
+pub(crate) type AgentRequest = (SessionEvent, ReplySender);
+
+/// Sends the answer to a request. The agent keeps this sender until it has answered, even if the
+/// session no longer waits.
+#[derive(Debug)]
+pub(crate) struct ReplySender {
+    answer: oneshot::Sender<Answer>,
+    /// Keeps the memory of the request reserved.
+    memory: Option<Arc<MemoryReservation>>,
+}
+
+/// The interface of the agent for sessions. Every connection has a copy.
+#[derive(Debug, Clone)]
+pub(crate) struct AgentHandle {
+    requests: mpsc::Sender<AgentRequest>,
+    views: watch::Receiver<Arc<View>>,
+    ends: broadcast::Sender<End>,
+    lease: Arc<ReadLease>,
+    /// The times that durable writes to the log took.
+    flushes: Arc<Durations>,
+    pulse: Arc<Pulse>,
+}
+
+/// The time since when the thread of the agent has been busy with one step, so that a supervisor can
+/// restart a node that hangs.
+#[derive(Debug, Default)]
+pub(crate) struct Pulse(
+    /// Milliseconds of the clock. 0 means that the thread waits for events.
+    AtomicU64,
+);
+
+/// The read lease of this node: the time until which reads can trust the view (PROTOCOL M2).
+#[derive(Debug)]
+pub(crate) struct ReadLease {
+    /// Milliseconds of the clock of this node. `u64::MAX` means that the lease does not expire.
+    until_ms: AtomicU64,
+    renewed: Notify,
+}
+
+/// The data of this node may be old, because there was neither a read lease nor a confirmed read
+/// index in time.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct MaybeStale;
+
+/// Reports which sessions the agent ends. A session that has missed a report must end too, because
+/// that report may have been about this session.
+pub(crate) struct SessionEndEvents(broadcast::Receiver<End>);
+
+impl AgentHandle {
+    /// Creates a handle. The thread of the agent has the other ends of the channels. There is no
+    /// read lease until one is published.
+    pub(crate) fn new(
+        requests: mpsc::Sender<AgentRequest>,
+        views: watch::Receiver<Arc<View>>,
+        ends: broadcast::Sender<End>,
+    ) -> Self {
+        let lease = ReadLease { until_ms: AtomicU64::new(0), renewed: Notify::new() };
+        let (lease, flushes, pulse) = (Arc::new(lease), Arc::default(), Arc::default());
+        Self { requests, views, ends, lease, flushes, pulse }
+    }
+
+    /// Returns the read lease, so that the agent can publish new ones.
+    pub(crate) fn lease(&self) -> Arc<ReadLease> {
+        Arc::clone(&self.lease)
+    }
+
+    /// Returns the times that durable writes took, so that the engine can add to them.
+    pub(crate) fn flushes(&self) -> Arc<Durations> {
+        Arc::clone(&self.flushes)
+    }
+
+    /// Returns the pulse, so that the engine can record it.
+    pub(crate) fn pulse(&self) -> Arc<Pulse> {
+        Arc::clone(&self.pulse)
+    }
+
+    /// Returns for how many milliseconds the agent has been busy with one step, or `None` if it has
+    /// ended.
+    pub(crate) fn busy_ms(&self) -> Option<u64> {
+        (!self.requests.is_closed()).then(|| match self.pulse.0.load(Ordering::Relaxed) {
+            0 => 0,
+            since => clock::now().ms_since(Timestamp(since)),
+        })
+    }
+
+    /// Sends a request and waits for the answer. Returns `None` if the agent has ended. In this
+    /// case, the request may or may not have been carried out.
+    pub(crate) async fn ask(&self, event: SessionEvent) -> Option<Answer> {
+        self.ask_counted(event, None).await
+    }
+
+    /// Works like `ask`, but keeps the memory of the request reserved until the agent has answered,
+    /// even if the session ends earlier.
+    pub(crate) async fn ask_counted(
+        &self,
+        event: SessionEvent,
+        memory: Option<Arc<MemoryReservation>>,
+    ) -> Option<Answer> {
+        let (sender, answer) = oneshot::channel();
+        self.requests.send((event, ReplySender { answer: sender, memory })).await.ok()?;
+        answer.await.ok()
+    }
+
+    /// Returns the newest published state.
+    pub(crate) fn view(&self) -> Arc<View> {
+        Arc::clone(&self.views.borrow())
+    }
+
+    /// Makes the agent publish a new view. If it is busy for longer, the last one must do.
+    pub(crate) async fn renew_view(&self, within: Duration) {
+        drop(timeout(within, self.ask(SessionEvent::Read { wait_ms: 0 })).await);
+    }
+
+    /// Returns the first result that `find` has for a published state, or `None` if there is none
+    /// in time.
+    pub(crate) async fn seen<T>(
+        &self,
+        within: Duration,
+        find: impl Fn(&View) -> Option<T>,
+    ) -> Option<T> {
+        let mut views = self.views.clone();
+        let search = async {
+            loop {
+                let view = Arc::clone(&views.borrow_and_update());
+                if let Some(found) = find(&view) {
+                    return Some(found);
+                }
+                views.changed().await.ok()?;
+            }
+        };
+        timeout(within, search).await.ok().flatten()
+    }
+
+    /// Returns the newest published state. It contains all changes that any member had acknowledged
+    /// before the call. With a read lease, the state is available immediately. Without one, for
+    /// example on a slow network or during large changes, a read index confirms the state. Waits
+    /// for `read_wait` at most.
+    pub(crate) async fn view_with_lease(
+        &self,
+        read_wait: Duration,
+    ) -> Result<Arc<View>, MaybeStale> {
+        if let Some(view) = self.leased_view() {
+            return Ok(view);
+        }
+        let leased = async {
+            loop {
+                let mut renewed = pin!(self.lease.renewed.notified());
+                // From here on, no new lease is missed.
+                renewed.as_mut().enable();
+                if let Some(view) = self.leased_view() {
+                    return view;
+                }
+                renewed.await;
+            }
+        };
+        let proven = async {
+            match self.linearizable_view(read_wait).await {
+                Ok(view) => view,
+                // Keep waiting, because a lease may still come.
+                Err(MaybeStale) => std::future::pending().await,
+            }
+        };
+        let either = async {
+            tokio::select! {
+                biased;
+                view = leased => view,
+                view = proven => view,
+            }
+        };
+        timeout(read_wait, either).await.map_err(|_elapsed| MaybeStale)
+    }
+
+    /// Returns a published state that contains all changes that any member had acknowledged before
+    /// the call. Waits for the confirmation for `read_wait` at most.
+    pub(crate) async fn linearizable_view(
+        &self,
+        read_wait: Duration,
+    ) -> Result<Arc<View>, MaybeStale> {
+        if !self.lease.is_unlimited() {
+            let wait_ms = u64::try_from(read_wait.as_millis()).unwrap_or(u64::MAX);
+            match self.ask(SessionEvent::Read { wait_ms }).await {
+                Some(Answer::Ok) => {}
+                Some(_) | None => return Err(MaybeStale),
+            }
+        }
+        Ok(self.view())
+    }
+
+    /// Returns the published state if the read lease is valid. Checks the lease before and after it
+    /// takes the state. With only the second check, it could return an old state after one lease
+    /// has expired and the next one has begun.
+    fn leased_view(&self) -> Option<Arc<View>> {
+        if !self.lease.holds() {
+            return None;
+        }
+        let view = self.view();
+        self.lease.holds().then_some(view)
+    }
+
+    /// Subscribes to the sessions that the agent ends from now on.
+    pub(crate) fn ends(&self) -> SessionEndEvents {
+        SessionEndEvents(self.ends.subscribe())
+    }
+}
+
+/// Writes a line to the log when the agent hangs, for example because its disk does not respond.
+pub(crate) async fn report_hangs(agent: AgentHandle, mut shutdown: Shutdown) {
+    let mut is_reported = false;
+    loop {
+        tokio::select! {
+            () = shutdown.requested() => return,
+            () = tokio::time::sleep(HANG_CHECK_PAUSE) => {}
+        }
+        let busy_ms = agent.busy_ms().unwrap_or_default();
+        if busy_ms >= HANG_MS && !is_reported {
+            tracing::warn!(
+                busy_ms,
+                "the agent has not finished a step for some time: its disk may not respond"
+            );
+        }
+        is_reported = busy_ms >= HANG_MS;
+    }
+}
+
+impl Pulse {
+    /// Records that the thread begins a step.
+    pub(crate) fn beats(&self) {
+        self.0.store(clock::now().0.max(1), Ordering::Relaxed);
+    }
+
+    /// Records that the thread waits for events, or for another thread.
+    pub(crate) fn rests(&self) {
+        self.0.store(0, Ordering::Relaxed);
+    }
+}
+
+impl ReplySender {
+    /// Sends the answer. Returns it if the session no longer waits for it.
+    pub(crate) fn send(self, answer: Answer) -> Result<(), Answer> {
+        drop(self.memory);
+        self.answer.send(answer)
+    }
+}
+
+impl ReadLease {
+    /// Publishes a new lease. The view that it covers must already have been published.
+    pub(crate) fn publish(&self, lease: Lease) {
+        let until_ms = match lease {
+            Lease::Unlimited => u64::MAX,
+            Lease::Until(until) => until.0,
+        };
+        self.until_ms.store(until_ms, Ordering::Release);
+        self.renewed.notify_waiters();
+    }
+
+    /// Returns whether the lease never expires, because there is no other member.
+    fn is_unlimited(&self) -> bool {
+        self.until_ms.load(Ordering::Acquire) == u64::MAX
+    }
+
+    fn holds(&self) -> bool {
+        match self.until_ms.load(Ordering::Acquire) {
+            u64::MAX => true,
+            until_ms => clock::now().0 < until_ms,
+        }
+    }
+}
+
+impl SessionEndEvents {
+    /// Waits until the agent ends `session`, and returns the cause.
+    pub(crate) async fn wait_for(&mut self, session: SessionId) -> EndCause {
+        loop {
+            match self.0.recv().await {
+                Ok(end) if end.session == session => return end.cause,
+                Ok(_) => {}
+                Err(_) => return EndCause::Dropped,
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{AgentHandle, HANG_MS, MaybeStale, Ordering, Timestamp};
+    use crate::agent::effects::Lease;
+    use crate::agent::event::{Answer, SessionEvent};
+    use crate::management::test_server::view;
+    use crate::management::view::View;
+    use crate::runtime::clock;
+    use std::sync::Arc;
+    use std::time::Duration;
+    use tokio::sync::{broadcast, mpsc, watch};
+
+    fn handle() -> (AgentHandle, watch::Sender<Arc<View>>) {
+        let (views, receiver) = watch::channel(Arc::new(view()));
+        let (requests, _) = mpsc::channel(1);
+        (AgentHandle::new(requests, receiver, broadcast::channel(1).0), views)
+    }
+
+    #[test]
+    fn a_supervisor_sees_how_long_a_step_takes() {
+        let (_views, receiver) = watch::channel(Arc::new(view()));
+        let (requests, asked) = mpsc::channel(1);
+        let handle = AgentHandle::new(requests, receiver, broadcast::channel(1).0);
+        assert_eq!(handle.busy_ms(), Some(0));
+        handle.pulse().beats();
+        assert!(handle.busy_ms().unwrap() < HANG_MS);
+        handle.pulse.0.fetch_sub(HANG_MS, Ordering::Relaxed);
+        assert!(handle.busy_ms().unwrap() >= HANG_MS);
+        handle.pulse().rests();
+        assert_eq!(handle.busy_ms(), Some(0));
+        drop(asked);
+        assert_eq!(handle.busy_ms(), None, "the agent has ended");
+    }
+
+    const SHORT: Duration = Duration::from_millis(20);
+    const LONG: Duration = Duration::from_secs(60);
+
+    #[tokio::test]
+    async fn a_view_is_only_returned_under_a_lease() {
+        let (handle, _views) = handle();
+        let past = Lease::Until(clock::now());
+        let future = Lease::Until(clock::now().plus_ms(1_000_000));
+        for (lease, is_returned) in [(None, false), (Some(past), false), (Some(future), true)] {
+            if let Some(lease) = lease {
+                handle.lease().publish(lease);
+            }
+            let view = handle.view_with_lease(SHORT).await;
+            assert_eq!(view.is_ok(), is_returned, "{lease:?}");
+        }
+        handle.lease().publish(Lease::Unlimited);
+        assert!(handle.view_with_lease(SHORT).await.is_ok());
+        handle.lease().publish(Lease::Until(Timestamp(0)));
+        assert_eq!(
+            handle.view_with_lease(SHORT).await.err(),
+            Some(MaybeStale),
+            "a lease can be revoked"
+        );
+    }
+
+    #[tokio::test]
+    async fn without_a_lease_the_agent_must_confirm_the_view() {
+        let (_views, receiver) = watch::channel(Arc::new(view()));
+        let (requests, mut asked) = mpsc::channel(1);
+        let handle = AgentHandle::new(requests, receiver, broadcast::channel(1).0);
+        for (answer, is_returned) in [(Answer::Ok, true), (Answer::Refused(String::new()), false)] {
+            let asking = handle.clone();
+            let wait = if is_returned { LONG } else { SHORT };
+            let reading = tokio::spawn(async move { asking.view_with_lease(wait).await });
+            let (event, reply) = asked.recv().await.unwrap();
+            assert!(matches!(event, SessionEvent::Read { .. }), "{event:?}");
+            // The read may have timed out by now.
+            drop(reply.send(answer));
+            assert_eq!(reading.await.unwrap().is_ok(), is_returned);
+        }
+    }
+
+    #[tokio::test]
+    async fn a_waiting_read_gets_the_view_that_the_new_lease_covers() {
+        let (handle, views) = handle();
+        let waiting = handle.clone();
+        let waiting = tokio::spawn(async move { waiting.view_with_lease(LONG).await });
+        tokio::task::yield_now().await;
+        handle.lease().publish(Lease::Until(Timestamp(0)));
+        tokio::task::yield_now().await;
+        let newest = Arc::new(view());
+        views.send_replace(Arc::clone(&newest));
+        handle.lease().publish(Lease::Until(clock::now().plus_ms(1_000_000)));
+        let view = waiting.await.unwrap().unwrap();
+        assert!(Arc::ptr_eq(&view, &newest));
+    }
+}

@@ -1,0 +1,22 @@
+//! Clocks, random numbers, files, tasks, and the way to the thread of the agent.
+
+pub(crate) mod admission;
+pub(crate) mod clock;
+pub(crate) mod connection;
+pub(crate) mod descriptors;
+pub(crate) mod disk;
+pub(crate) mod handle;
+pub(crate) mod host;
+pub(crate) mod operator_file;
+pub(crate) mod pace;
+pub(crate) mod random;
+pub(crate) mod rare_line;
+pub(crate) mod shutdown;
+pub(crate) mod tasks;
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+/// Locks a value. No code that holds such a lock leaves the value half changed.
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

@@ -1,0 +1,358 @@
+//! The part of access control (RFC 8341) that a session carries out: it checks protocol operations,
+//! finds the data that its user may read, and logs denials. The leader checks changes.
+
+use super::{ClientSession, SessionService};
+use crate::base::identity::Identity;
+use crate::base::limits::{DENIALS_LOGGED, READABLE_BYTES_MAX, SHORT_FILTER_STEPS};
+use crate::base::steps::{Steps, Stopped};
+use crate::base::time::Timestamp;
+use crate::management::access::{
+    BASE_MODULE, NMDA_MODULE, check_operation, operation_denied, operation_node,
+};
+use crate::management::call::Call;
+use crate::management::error::{ErrorTag, ErrorType, RequestError};
+use crate::management::input::invalid_value;
+use crate::management::operational::cluster;
+use crate::management::request::{ConfigSource, Datastore, Request};
+use crate::management::view::{View, count};
+use crate::nacm::classes::UserClasses;
+use crate::nacm::configuration::Nacm;
+use crate::nacm::readable::Readable;
+use crate::nacm::rights::{Rights, UserClass};
+use crate::runtime::clock;
+use crate::runtime::lock;
+use crate::runtime::rare_line::RareLine;
+use crate::service::applications::link::ApplicationLink;
+use crate::yang::tree::Tree;
+use smol_str::SmolStr;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+/// The time between two looks for unused trees, and for denials that were not logged.
+const CLEAN_UP_INTERVAL: Duration = Duration::from_secs(5);
+
+/// The data that all sessions share. The locks are held only for a moment.
+#[derive(Default)]
+pub(super) struct SharedAccess {
+    classes: Mutex<UserClasses>,
+    /// The users with a denial in the last minute.
+    denials: Mutex<BTreeMap<SmolStr, RareLine>>,
+}
+
+/// The proof that the user may use an operation. Only the checks in this file create it, and nothing
+/// reaches the agent, the device or a datastore without it.
+#[derive(Clone)]
+pub(super) struct Authorized {
+    rights: Option<Arc<Rights>>,
+    /// It is empty for an operation of the device.
+    module: &'static str,
+    operation: &'static str,
+}
+
+impl Authorized {
+    /// Returns the rights for the rest of the request, or `None` if everything is permitted.
+    pub(super) fn rights(&self) -> Option<&Arc<Rights>> {
+        self.rights.as_ref()
+    }
+}
+
+impl ClientSession {
+    /// Checks an operation with the rules of `view`.
+    pub(super) async fn authorize(
+        &self,
+        view: &View,
+        module: &'static str,
+        operation: &'static str,
+    ) -> Result<Authorized, RequestError> {
+        self.also_permits(
+            Authorized { rights: self.rights(view).await, module, operation },
+            module,
+            operation,
+        )
+    }
+
+    fn also_permits(
+        &self,
+        access: Authorized,
+        module: &str,
+        operation: &str,
+    ) -> Result<Authorized, RequestError> {
+        match access
+            .rights()
+            .map(|rights| check_operation(self.schema(), rights, module, operation))
+        {
+            Some(Err(error)) => Err(self.noted(&access, error)),
+            _ => Ok(access),
+        }
+    }
+
+    /// Checks that the user may see earlier revisions. They can contain data that were deleted for a
+    /// good reason, so only users who may return to them get them.
+    pub(super) async fn authorize_history(&self, view: &View) -> Result<Authorized, RequestError> {
+        let (module, operation) = (cluster::MODULE, "rollback-to-revision");
+        if self.client.admin {
+            return self.authorize(view, module, operation).await;
+        }
+        let error = operation_denied(None, "only administrators may use earlier revisions");
+        Err(self.noted(&Authorized { rights: None, module, operation }, error))
+    }
+
+    /// Checks that an application has the open question `id`, and returns running before and after its
+    /// change. An application that votes may read all of it.
+    pub(super) fn authorize_question(
+        link: &ApplicationLink,
+        id: u64,
+    ) -> Result<(Authorized, [Tree; 2]), RequestError> {
+        let open = link.questions().borrow().iter().find(|it| it.id == id).cloned();
+        let (_, sides) = open
+            .and_then(|open| open.vote)
+            .ok_or_else(|| invalid_value("this question is not open"))?;
+        Ok((Authorized { rights: None, module: BASE_MODULE, operation: "get" }, sides))
+    }
+
+    /// Checks a request to the agent.
+    pub(super) async fn authorize_request(
+        &self,
+        request: &Request,
+    ) -> Result<Authorized, RequestError> {
+        let is_for_candidate = matches!(
+            request,
+            Request::EditConfig { target: Datastore::Candidate, .. }
+                | Request::CopyConfig { target: Datastore::Candidate, .. }
+        );
+        let is_edit_data = matches!(request, Request::EditData { .. });
+        // No leader checks an edit of the candidate, and somebody else may commit it. Nor does the leader
+        // learn that an edit was `<edit-data>`. So the rules must be current.
+        let view = if (is_for_candidate || is_edit_data) && !self.is_recovery() {
+            self.service.leased().await?
+        } else {
+            self.service.agent.view()
+        };
+        let module = if is_edit_data { NMDA_MODULE } else { BASE_MODULE };
+        let access = self.authorize(&view, module, request.name()).await?;
+        let discards = is_for_candidate
+            && matches!(request, Request::CopyConfig { source: ConfigSource::Datastore(_), .. });
+        let implied =
+            discards.then_some("discard-changes").or(is_edit_data.then_some("edit-config"));
+        implied
+            .into_iter()
+            .try_fold(access, |access, name| self.also_permits(access, BASE_MODULE, name))
+    }
+
+    /// Checks an rpc or action of the device.
+    pub(super) async fn authorize_call(
+        &self,
+        view: &View,
+        call: &Call,
+    ) -> Result<Authorized, RequestError> {
+        let is_rpc = call.instance.0.is_empty();
+        let operation = if is_rpc { "rpc" } else { "action" };
+        let access = Authorized { rights: self.rights(view).await, module: "", operation };
+        let permits = |rights: &Rights| {
+            if is_rpc {
+                rights.may_execute(call.operation)
+            } else {
+                rights.may_invoke(&call.instance, call.operation)
+            }
+        };
+        if access.rights.as_deref().is_none_or(permits) {
+            return Ok(access);
+        }
+        let message = "the access rules do not permit this user to use this operation";
+        Err(self.noted(&access, operation_denied(None, message).at(call.path())))
+    }
+
+    /// Returns the rights under the rules that this node has now, or `None` if everything is permitted.
+    pub(super) async fn current_rights(&self) -> Option<Arc<Rights>> {
+        self.rights(&self.service.agent.view()).await
+    }
+
+    pub(super) fn is_recovery(&self) -> bool {
+        self.client.identity.recovery
+    }
+
+    async fn rights(&self, view: &View) -> Option<Arc<Rights>> {
+        if self.client.identity.recovery || !view.has_access_control {
+            return None;
+        }
+        let nacm = Nacm::of(&self.service.server.schema, &view.running)?;
+        let known = lock(&self.known_rights).upgrade();
+        if let Some(known) = known.filter(|known| known.follow_from(nacm)) {
+            return Some(known).filter(|rights| !rights.are_unlimited());
+        }
+        let (running, identity) = (view.running.clone(), self.client.identity.clone());
+        let rights = self
+            .compute(move |sessions, steps| sessions.rights_of(&identity, &running, steps))
+            .await?;
+        *lock(&self.known_rights) = Arc::downgrade(&rights);
+        Some(rights).filter(|rights| !rights.are_unlimited())
+    }
+
+    /// Returns the part of `source` that the user may read. It is computed from the last one for `datastore`.
+    pub(super) async fn readable(
+        &self,
+        access: &Authorized,
+        datastore: Datastore,
+        source: Tree,
+    ) -> Result<Tree, RequestError> {
+        let Some(rights) = access.rights.clone() else { return Ok(source) };
+        let tree = self
+            .compute(move |sessions, steps| sessions.readable(&rights, datastore, &source, steps));
+        tree.await.ok_or_else(too_large)
+    }
+
+    /// Runs a task on the thread of the session if it is short, and on another thread otherwise.
+    pub(super) async fn compute<T: Send + 'static>(
+        &self,
+        task: impl Fn(&SessionService, &Steps<'_>) -> Result<T, Stopped> + Send + 'static,
+    ) -> T {
+        if let Ok(result) = task(&self.service, &Steps::only(SHORT_FILTER_STEPS)) {
+            return result;
+        }
+        let sessions = self.service.clone();
+        let task = move || task(&sessions, &Steps::only(u64::MAX));
+        let result = self.service.computations.prepare_access(&self.user, task).await;
+        result.unwrap_or_else(|Stopped| unreachable!("no task takes that many steps"))
+    }
+
+    /// Logs who has requested an operation of the cluster. Others than administrators are denied.
+    pub(super) fn note_cluster_operation(&self, access: &Authorized) {
+        if self.client.admin {
+            tracing::info!(
+                user = self.client.identity.user.as_str(),
+                source = self.client.source_host.as_deref().unwrap_or("local"),
+                transport = self.client.transport.name(),
+                operation = access.operation,
+                "cluster operation requested"
+            );
+        }
+    }
+
+    /// Lets each denial of an operation name the current one. The leader cannot do that, because another
+    /// version of the program has other numbers for the schema nodes of operations.
+    pub(super) fn name_operation(&self, access: &Authorized, errors: &mut [RequestError]) {
+        let is_denial = |error: &&mut RequestError| {
+            (error.error_type, error.tag) == (ErrorType::Protocol, ErrorTag::AccessDenied)
+        };
+        for error in errors.iter_mut().filter(is_denial) {
+            let rpc = operation_node(&self.service.server.schema, access.module, access.operation);
+            *error = operation_denied(rpc, &error.message);
+        }
+    }
+
+    /// Counts and logs an error if it is a denial, and returns it.
+    pub(super) fn noted(&self, access: &Authorized, error: RequestError) -> RequestError {
+        self.note(access, std::slice::from_ref(&error));
+        error
+    }
+
+    /// Counts and logs a failed request if access was denied. The line never contains values.
+    pub(super) fn note(&self, access: &Authorized, errors: &[RequestError]) {
+        let Some(error) = errors.iter().find(|it| it.tag == ErrorTag::AccessDenied) else { return };
+        let (server, user) = (&self.service.server, &self.client.identity.user);
+        let is_write = error.error_type == ErrorType::Application;
+        let statistics = &server.statistics;
+        count(if is_write {
+            &statistics.denied_data_writes
+        } else {
+            &statistics.denied_operations
+        });
+        let lines = || RareLine::up_to(DENIALS_LOGGED);
+        let admitted = lock(&self.service.access.denials)
+            .entry(user.clone())
+            .or_insert_with(lines)
+            .admit(clock::now());
+        let Some(suppressed) = admitted else { return };
+        log_suppressed(user, suppressed);
+        let has_node = is_write || access.module.is_empty();
+        let node = error.path.as_ref().and_then(|path| path.0.last()).filter(|_| has_node);
+        tracing::info!(
+            user = user.as_str(),
+            source = self.client.source_host.as_deref().unwrap_or("local"),
+            transport = self.client.transport.name(),
+            operation = access.operation,
+            node = node.map(|step| server.schema.path_names(step.node)),
+            "access denied"
+        );
+    }
+}
+
+fn log_suppressed(user: &str, count: u64) {
+    if count > 0 {
+        tracing::info!(user, count, "more requests of this user were denied, and not logged");
+    }
+}
+
+fn too_large() -> RequestError {
+    let message = format!(
+        "the access rules hide parts of so many list entries that the data of this user would need \
+         more than {} MiB of memory: an administrator must hide or permit whole lists",
+        READABLE_BYTES_MAX >> 20
+    );
+    RequestError::new(ErrorType::Application, ErrorTag::ResourceDenied, message)
+}
+
+impl SessionService {
+    fn rights_of(
+        &self,
+        identity: &Identity,
+        running: &Tree,
+        steps: &Steps<'_>,
+    ) -> Result<Option<Arc<Rights>>, Stopped> {
+        let Some(nacm) = Nacm::of(&self.server.schema, running) else { return Ok(None) };
+        let class = UserClass::of(nacm, identity, steps)?;
+        if let Some(known) = lock(&self.access.classes).rights(&class, nacm) {
+            return Ok(Some(known));
+        }
+        let rights = Arc::new(Rights::new(&self.server.schema, nacm, identity, steps)?);
+        let removed =
+            lock(&self.access.classes).keep_rights(clock::now(), class, Arc::clone(&rights));
+        self.free(removed);
+        Ok(Some(rights))
+    }
+
+    /// Returns the readable part of a datastore, or `None` if it needs too much memory.
+    fn readable(
+        &self,
+        rights: &Arc<Rights>,
+        datastore: Datastore,
+        source: &Tree,
+        steps: &Steps<'_>,
+    ) -> Result<Option<Tree>, Stopped> {
+        let earlier = lock(&self.access.classes).readable(rights, datastore);
+        let Some(readable) =
+            Readable::within(READABLE_BYTES_MAX, rights, source, earlier.as_ref(), steps)?
+        else {
+            return Ok(None);
+        };
+        let tree = readable.tree.clone();
+        let removed =
+            lock(&self.access.classes).keep_readable(clock::now(), rights, datastore, readable);
+        self.free(removed);
+        Ok(Some(tree))
+    }
+
+    fn free<T: Send + 'static>(&self, large: Vec<T>) {
+        if !large.is_empty() {
+            drop(self.computations.with_deferred_drop(large));
+        }
+    }
+
+    /// Frees unused trees, and logs how many denials were not logged, until the shutdown signal.
+    pub(super) async fn clean_up_access(mut self) {
+        while tokio::time::timeout(CLEAN_UP_INTERVAL, self.shutdown.requested()).await.is_err() {
+            let removed = lock(&self.access.classes).remove_unused(clock::now());
+            self.free(removed);
+            self.end_periods_of_denials(clock::now());
+            self.device.remove_expired();
+        }
+        self.end_periods_of_denials(Timestamp(u64::MAX));
+    }
+
+    fn end_periods_of_denials(&self, now: Timestamp) {
+        lock(&self.access.denials).retain(|user, lines| {
+            lines.suppressed_if_over(now).inspect(|count| log_suppressed(user, *count)).is_none()
+        });
+    }
+}

@@ -1,0 +1,437 @@
+//! Sends an application the changes of running and the questions about them, in their order.
+
+use super::link::{ApplicationLink, Asking, OpenQuestion};
+use super::output::{Printed, Printing};
+use super::record::CommitOutcome;
+use super::registry::Enrolment;
+use crate::agent::input::Input;
+use crate::api::hook::{Attached, CallId, HookAnswer, Proposed, VoterEvent, registered_paths};
+use crate::application::attach::ChangePhase;
+use crate::application::backlog::{Backlog, ChangeTask, NewRevision, WholeContent};
+use crate::application::changes::{ChangeRequest, PieceSink, last_line};
+use crate::application::message::{self, ApplicationError, ResponsePiece};
+use crate::base::ids::{Revision, SessionId};
+use crate::base::limits::{APPLICATION_PIPELINE_MAX, APPLICATION_PIPELINE_MS};
+use crate::base::steps::Steps;
+use crate::management::view::ApplicationPresence;
+use crate::runtime::lock;
+use crate::service::SessionService;
+use crate::yang::path_text;
+use crate::yang::schema::Schema;
+use crate::yang::tree::Tree;
+use serde_json::json;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+use tokio::sync::Notify;
+use tokio::time::Instant;
+
+/// Carries out the tasks of one connected application.
+pub(crate) struct Follower<'a> {
+    pub(crate) enrolment: &'a Enrolment,
+    pub(crate) link: &'a ApplicationLink,
+    pub(crate) schema: &'a Arc<Schema>,
+    pub(crate) sessions: &'a SessionService,
+    /// The changes that the application has prepared.
+    pub(crate) prepared: BTreeMap<CallId, PreparedChange>,
+    /// True if the application has processed the whole configuration once.
+    pub(crate) has_started: bool,
+}
+
+/// A change that the application has prepared.
+pub(crate) struct PreparedChange {
+    /// The id of the request.
+    id: u64,
+    printed: Option<PrintedChange>,
+}
+
+/// The text of a change that needs no parts. Its `commit` usually has the same one as its `prepare`.
+struct PrintedChange {
+    sides: [Tree; 2],
+    changes: Vec<u8>,
+}
+
+/// The tasks that wait for one connected application.
+#[derive(Default)]
+pub(crate) struct Mailbox {
+    state: Mutex<MailboxState>,
+    filled: Notify,
+}
+
+#[derive(Default)]
+struct MailboxState {
+    backlog: Backlog,
+    /// The call in which the application has prepared the revision that comes next.
+    decided: Option<CallId>,
+    /// The session of the application, while it edits running.
+    editing: Option<SessionId>,
+    /// True if no more tasks are waited for.
+    is_closed: bool,
+}
+
+/// The connection has ended, or must end.
+pub(crate) struct Disconnected;
+
+/// A request with a change, whose answer is not handled yet.
+struct SentChange {
+    subject: ChangeSubject,
+    /// `None` if the application need not be asked.
+    asking: Option<Asking>,
+    printed: Option<PrintedChange>,
+}
+
+/// The purpose of a request with a change.
+#[derive(Clone, Copy)]
+enum ChangeSubject {
+    Revision(Revision),
+    Vote(ChangePhase, CallId),
+}
+
+/// The answer of an application to a request with a change.
+enum ChangeAnswer {
+    /// The change touches no subscription, so the request was not sent.
+    NotAsked,
+    /// The application has accepted the request with this id.
+    Accepted(u64),
+    Failed(ApplicationError),
+}
+
+/// Whether a change that touches no subscription is sent.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum IfEmpty {
+    Send,
+    Skip,
+}
+
+impl Mailbox {
+    /// Adds a task. Returns false if the application is too far behind.
+    pub(crate) fn push(&self, task: ChangeTask) -> bool {
+        let keeps_up = lock(&self.state).backlog.push(task);
+        self.filled.notify_one();
+        keeps_up
+    }
+
+    /// Adds a vote. An application is not asked about its own edit, because it may be waiting for the
+    /// result. Then `agree` answers in its name, and returns whether it could.
+    pub(crate) fn vote(
+        &self,
+        phase: ChangePhase,
+        call: CallId,
+        change: Proposed,
+        agree: impl FnOnce() -> bool,
+    ) {
+        let is_own = lock(&self.state).is_own(&change);
+        if !(is_own && agree()) {
+            self.push(ChangeTask::Vote { phase, call, change: Box::new(change) });
+        }
+    }
+
+    /// Ends the vote or the prepared change of a call.
+    pub(crate) fn abort(&self, of: CallId) {
+        if !self.withdraw(of) {
+            self.push(ChangeTask::Abort(of));
+        }
+    }
+
+    /// Spares the application a vote that it has not been asked for yet, if there is one.
+    pub(crate) fn withdraw(&self, of: CallId) -> bool {
+        lock(&self.state).backlog.withdraw(of)
+    }
+
+    /// Removes the votes that the application has not been asked for, and returns their calls.
+    pub(crate) fn take_votes(&self) -> Vec<CallId> {
+        lock(&self.state).backlog.take_votes()
+    }
+
+    /// Notes that the next revision is the change that was prepared in this call.
+    pub(crate) fn decided(&self, of: CallId) {
+        lock(&self.state).decided = Some(of);
+    }
+
+    /// Returns the call in which a committed change was prepared, and whether the application has
+    /// requested it.
+    pub(crate) fn begin_commit(&self, change: &Proposed) -> (Option<CallId>, bool) {
+        let mut state = lock(&self.state);
+        (state.decided.take(), state.is_own(change))
+    }
+
+    /// Notes the session in which the application edits running now, or that it no longer does.
+    pub(crate) fn set_editing(&self, session: Option<SessionId>) {
+        lock(&self.state).editing = session;
+    }
+
+    /// Lets the follower end when it has carried out all tasks.
+    pub(crate) fn close(&self) {
+        lock(&self.state).is_closed = true;
+        self.filled.notify_one();
+    }
+
+    fn next_change(&self) -> Option<ChangeTask> {
+        lock(&self.state).backlog.pop_change()
+    }
+
+    async fn next(&self) -> Option<ChangeTask> {
+        loop {
+            let (task, is_closed) = {
+                let mut state = lock(&self.state);
+                (state.backlog.pop(), state.is_closed)
+            };
+            if task.is_some() || is_closed {
+                return task;
+            }
+            self.filled.notified().await;
+        }
+    }
+}
+
+impl MailboxState {
+    fn is_own(&self, change: &Proposed) -> bool {
+        self.editing.is_some() && self.editing == change.session
+    }
+}
+
+impl Follower<'_> {
+    /// Carries out the tasks until the mailbox is closed.
+    ///
+    /// # Errors
+    /// The connection or the agent has ended.
+    pub(crate) async fn run(mut self) -> Result<(), Disconnected> {
+        let (mailbox, mut is_quick) = (&self.enrolment.mailbox, false);
+        while let Some(task) = mailbox.next().await {
+            let Some(first) = self.begin(task).await? else { continue };
+            // One write for several requests saves most of the work of both sides.
+            let (began, mut sent) = (Instant::now(), vec![first]);
+            // If an ok waits for the application, its `commit` must not queue up behind many votes.
+            let is_vote = |it: &SentChange| matches!(it.subject, ChangeSubject::Vote(..));
+            while is_quick
+                && !(self.enrolment.attach.is_awaited && sent.last().is_some_and(is_vote))
+                && sent.len() < APPLICATION_PIPELINE_MAX
+                && let Some(task) = mailbox.next_change()
+            {
+                sent.extend(self.begin(task).await?);
+            }
+            for request in sent {
+                self.finish(request).await?;
+            }
+            is_quick = self.enrolment.attach.has_pipeline
+                && began.elapsed() <= Duration::from_millis(APPLICATION_PIPELINE_MS);
+        }
+        Ok(())
+    }
+
+    /// Sends the message for a task. Returns the request, if the task has a result.
+    async fn begin(&mut self, task: ChangeTask) -> Result<Option<SentChange>, Disconnected> {
+        match task {
+            ChangeTask::First(content) => return self.first(content).await.map(Some),
+            ChangeTask::Commit(revision) => return self.commit(revision).await.map(Some),
+            ChangeTask::Vote { phase, call, change } => {
+                return self.vote(phase, call, *change).await.map(Some);
+            }
+            ChangeTask::NeedlessVote(call) => {
+                let answer = HookAnswer::No("it was not asked in time".to_owned());
+                self.tell_agent(Input::Participant(call, answer)).await?;
+            }
+            ChangeTask::Abort(call) => self.end("abort", call).await?,
+            ChangeTask::Committed(call) => self.end("committed", call).await?,
+            ChangeTask::Voting => {
+                self.enrolment.record.becomes(ApplicationPresence::Present);
+                self.link.send(message::notification("voting", "{}")).await?;
+            }
+        }
+        Ok(None)
+    }
+
+    /// Waits for the answer to a request, and hands it on.
+    async fn finish(
+        &mut self,
+        SentChange { subject, asking, printed }: SentChange,
+    ) -> Result<(), Disconnected> {
+        let answer = answer_to(asking).await?;
+        match subject {
+            ChangeSubject::Vote(phase, call) => self.voted(phase, call, answer, printed).await,
+            ChangeSubject::Revision(revision) => {
+                self.finished(revision, &answer);
+                // The first revision is always the whole content.
+                if std::mem::replace(&mut self.has_started, true) {
+                    Ok(())
+                } else {
+                    self.announce().await
+                }
+            }
+        }
+    }
+
+    async fn announce(&self) -> Result<(), Disconnected> {
+        let Enrolment { id, attach, record, is_known_to_agent, .. } = self.enrolment;
+        if !is_known_to_agent {
+            record.becomes(ApplicationPresence::Present);
+            return Ok(());
+        }
+        let attached = Attached {
+            name: attach.name.clone(),
+            paths: registered_paths(attach.paths()),
+            priority: attach.priority,
+            deadline_ms: attach.deadline_ms,
+            validates: attach.has(ChangePhase::Validate),
+            prepares: attach.has(ChangePhase::Prepare),
+        };
+        self.tell_agent(Input::Voter(*id, VoterEvent::Present(attached))).await
+    }
+
+    async fn first(&self, content: WholeContent) -> Result<SentChange, Disconnected> {
+        let WholeContent { revision, tree, is_stale } = content;
+        let subject = ChangeSubject::Revision(revision);
+        if !self.enrolment.attach.has(ChangePhase::Commit) {
+            return Ok(SentChange { subject, asking: None, printed: None });
+        }
+        let is_stale = is_stale && self.sessions.agent.view().cluster.leader.is_none();
+        let stale = if is_stale { "\"stale\":true," } else { "" };
+        let members = format!("\"first\":true,{stale}\"revision\":{},", revision.0);
+        self.ask(subject, members, [Tree::empty(tree.seed), tree], IfEmpty::Send).await
+    }
+
+    async fn commit(&mut self, commit: NewRevision) -> Result<SentChange, Disconnected> {
+        let NewRevision { revision, change, prepared, is_own, .. } = commit;
+        let prepared = prepared.and_then(|call| self.prepared.remove(&call));
+        let (question, printed) = prepared.map(|it| (it.id, it.printed)).unzip();
+        let members = [
+            format!("\"revision\":{},", revision.0),
+            question.map(|id| format!("\"question\":{id},")).unwrap_or_default(),
+            if is_own { "\"own\":true," } else { "" }.to_owned(),
+            if change.is_provisional { "\"provisional\":true," } else { "" }.to_owned(),
+            author(&change),
+        ];
+        let if_empty = if question.is_some() { IfEmpty::Send } else { IfEmpty::Skip };
+        let sides = [change.before.clone(), change.after.clone()];
+        let (subject, members) = (ChangeSubject::Revision(revision), members.concat());
+        let is_same = |it: &PrintedChange| {
+            it.sides.iter().zip(&sides).all(|(one, other)| one.root.known_equal(&other.root))
+        };
+        let Some(PrintedChange { changes, .. }) = printed.flatten().filter(is_same) else {
+            return self.ask(subject, members, sides, if_empty).await;
+        };
+        let asking = self.link.expect_response();
+        self.link.add_question(OpenQuestion { id: asking.id(), vote: None });
+        self.link.send(last_line(asking.id(), "commit", &members, &changes)).await?;
+        Ok(SentChange { subject, asking: Some(asking), printed: None })
+    }
+
+    fn finished(&self, revision: Revision, answer: &ChangeAnswer) {
+        let outcome = match answer {
+            ChangeAnswer::NotAsked => CommitOutcome::Skipped,
+            ChangeAnswer::Accepted(_) => CommitOutcome::Applied,
+            ChangeAnswer::Failed(ApplicationError { message, .. }) => {
+                tracing::error!(
+                    application = self.enrolment.attach.name,
+                    revision = revision.0,
+                    reason = message,
+                    "an application could not apply a committed change, which stays in the \
+                     configuration"
+                );
+                CommitOutcome::Failed(message)
+            }
+        };
+        self.enrolment.record.finished(revision, &outcome);
+    }
+
+    async fn vote(
+        &self,
+        phase: ChangePhase,
+        call: CallId,
+        change: Proposed,
+    ) -> Result<SentChange, Disconnected> {
+        let deadline_ms = self.enrolment.attach.deadline_ms;
+        let members = format!("\"deadline-ms\":{deadline_ms},{}", author(&change));
+        let sides = [change.before, change.after];
+        self.ask(ChangeSubject::Vote(phase, call), members, sides, IfEmpty::Skip).await
+    }
+
+    async fn voted(
+        &mut self,
+        phase: ChangePhase,
+        call: CallId,
+        answer: ChangeAnswer,
+        printed: Option<PrintedChange>,
+    ) -> Result<(), Disconnected> {
+        let answer = match answer {
+            ChangeAnswer::Accepted(id) if phase == ChangePhase::Prepare => {
+                self.prepared.insert(call, PreparedChange { id, printed });
+                HookAnswer::Yes
+            }
+            ChangeAnswer::Accepted(_) | ChangeAnswer::NotAsked => HookAnswer::Yes,
+            ChangeAnswer::Failed(ApplicationError { message: reason, app_tag, path, .. }) => {
+                self.enrolment.record.note_error(&format!("refused a change: {reason}"));
+                let path = path.and_then(|path| path_text::parse(self.schema, &path));
+                HookAnswer::Refuses { reason, app_tag, path }
+            }
+        };
+        self.tell_agent(Input::Participant(call, answer)).await
+    }
+
+    async fn end(&mut self, method: &str, call: CallId) -> Result<(), Disconnected> {
+        let Some(PreparedChange { id, .. }) = self.prepared.remove(&call) else { return Ok(()) };
+        self.link.send(message::about_question(method, id)).await
+    }
+
+    /// Sends the change between two configurations.
+    async fn ask(
+        &self,
+        subject: ChangeSubject,
+        members: String,
+        sides: [Tree; 2],
+        if_empty: IfEmpty,
+    ) -> Result<SentChange, Disconnected> {
+        let (phase, call) = match subject {
+            ChangeSubject::Revision(_) => (ChangePhase::Commit, None),
+            ChangeSubject::Vote(phase, call) => (phase, Some(call)),
+        };
+        let asking = self.link.expect_response();
+        let (id, schema) = (asking.id(), Arc::clone(self.schema));
+        let (attach, [before, after]) = (Arc::clone(&self.enrolment.attach), sides.clone());
+        let repeated = members.clone();
+        let mut printing = Printing::start(move |steps: &Steps<'_>, sink: PieceSink<'_>| {
+            let (schema, subscriptions, method) = (&*schema, &attach.subscriptions, phase.name());
+            let (members, before, after) = (&repeated, &before, &after);
+            ChangeRequest { schema, subscriptions, id, method, members, before, after }
+                .write(steps, sink)
+        });
+        let changes = loop {
+            match printing.next().await.ok_or(Disconnected)? {
+                Printed::More(line) => self.link.send(line).await?,
+                Printed::Last(changes) => break changes,
+            }
+        };
+        if changes.is_empty() && if_empty == IfEmpty::Skip {
+            return Ok(SentChange { subject, asking: None, printed: None });
+        }
+        self.link.add_question(OpenQuestion { id, vote: call.map(|call| (call, sides.clone())) });
+        self.link.send(last_line(id, phase.name(), &members, &changes)).await?;
+        let is_whole = matches!(printing, Printing::Short(_));
+        let printed = is_whole.then_some(PrintedChange { sides, changes });
+        Ok(SentChange { subject, asking: Some(asking), printed })
+    }
+
+    async fn tell_agent(&self, input: Input) -> Result<(), Disconnected> {
+        self.sessions.applications().inputs.send(input).await.map_err(|_ended| Disconnected)
+    }
+}
+
+async fn answer_to(asking: Option<Asking>) -> Result<ChangeAnswer, Disconnected> {
+    let Some(mut asking) = asking else { return Ok(ChangeAnswer::NotAsked) };
+    loop {
+        match asking.next().await {
+            ResponsePiece::Part(_) => {}
+            ResponsePiece::Done(_) => return Ok(ChangeAnswer::Accepted(asking.id())),
+            ResponsePiece::Failed(failure) => return Ok(ChangeAnswer::Failed(failure)),
+            ResponsePiece::Gone => return Err(Disconnected),
+        }
+    }
+}
+
+/// Returns the members of a request that say who has requested a change.
+fn author(Proposed { user, session, origin, .. }: &Proposed) -> String {
+    let text =
+        |name, text: &str| (!text.is_empty()).then(|| format!("\"{name}\":{},", json!(text)));
+    let session = session.map(|session| format!("\"session\":{},", session.0));
+    [text("user", user), session, text("node", origin)].into_iter().flatten().collect()
+}

@@ -1,0 +1,186 @@
+//! The way to one connected application: sends it requests, and hands out their responses.
+
+use super::follower::Disconnected;
+use super::output::QueuedMessage;
+use super::record::ApplicationRecord;
+use crate::api::hook::CallId;
+use crate::application::message::{self, ResponsePiece};
+use crate::runtime::lock;
+use crate::service::fair_queue::QueuePermit;
+use crate::yang::tree::Tree;
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::{Arc, Mutex};
+use tokio::sync::{mpsc, watch};
+
+/// The pieces of one response that wait for their receiver. Then the connection is not read.
+const PIECES_WAITING: usize = 2;
+
+/// The way to one connected application.
+#[derive(Clone)]
+pub(crate) struct ApplicationLink(Arc<LinkState>);
+
+struct LinkState {
+    name: String,
+    record: Arc<ApplicationRecord>,
+    outbox: mpsc::Sender<QueuedMessage>,
+    responses: Mutex<Responses>,
+    /// The oldest one comes first. The application is working on it.
+    questions: watch::Sender<VecDeque<OpenQuestion>>,
+}
+
+#[derive(Default)]
+struct Responses {
+    last_id: u64,
+    /// The receivers of the responses, by the id of their request.
+    expected: BTreeMap<u64, mpsc::Sender<ResponsePiece>>,
+    /// The turns of cancelled requests that the application has not answered, by their id.
+    cancelled: BTreeMap<u64, Arc<QueuePermit>>,
+    is_closed: bool,
+}
+
+/// A request with a change that the application has not answered.
+#[derive(Clone)]
+pub(crate) struct OpenQuestion {
+    pub(crate) id: u64,
+    /// The call of the agent, and the configuration before and after the change. `None` for a `commit`.
+    pub(crate) vote: Option<(CallId, [Tree; 2])>,
+}
+
+/// A request to an application, whose response has not ended. Dropping it sends `cancel`.
+pub(crate) struct Asking {
+    link: ApplicationLink,
+    id: u64,
+    /// The line of the request, until it is sent.
+    unsent: Option<Vec<u8>>,
+    is_cancellable: bool,
+    turn: Option<Arc<QueuePermit>>,
+    pieces: mpsc::Receiver<ResponsePiece>,
+}
+
+impl ApplicationLink {
+    pub(crate) fn new(
+        name: &str,
+        record: Arc<ApplicationRecord>,
+        outbox: mpsc::Sender<QueuedMessage>,
+    ) -> Self {
+        let (name, responses, questions) =
+            (name.to_owned(), Mutex::default(), watch::Sender::default());
+        Self(Arc::new(LinkState { name, record, outbox, responses, questions }))
+    }
+
+    /// Returns the name of the application.
+    pub(crate) fn name(&self) -> &str {
+        &self.0.name
+    }
+
+    /// Returns a request, which is sent at the first call of `Asking::next`. `params` is a JSON
+    /// object.
+    pub(crate) fn ask(&self, method: &'static str, params: String) -> Asking {
+        let mut asking = self.expect_response();
+        asking.unsent = Some(message::request(asking.id, method, &params));
+        asking
+    }
+
+    /// Counts a missed deadline, for operators.
+    pub(crate) fn note_missed_deadline(&self) {
+        self.0.record.note_missed_deadline();
+    }
+
+    /// Notes the last error, for operators.
+    pub(crate) fn note_error(&self, text: &str) {
+        self.0.record.note_error(text);
+    }
+
+    /// Returns the id and the response of a request that the caller sends itself.
+    pub(crate) fn expect_response(&self) -> Asking {
+        let (sender, pieces) = mpsc::channel(PIECES_WAITING);
+        let mut responses = lock(&self.0.responses);
+        responses.last_id += 1;
+        let id = responses.last_id;
+        if !responses.is_closed {
+            responses.expected.insert(id, sender);
+        }
+        Asking { link: self.clone(), id, unsent: None, is_cancellable: false, turn: None, pieces }
+    }
+
+    /// Sends a line, after those that wait.
+    pub(crate) async fn send(&self, line: Vec<u8>) -> Result<(), Disconnected> {
+        self.0.outbox.send(QueuedMessage::Line(line)).await.map_err(|_closed| Disconnected)
+    }
+
+    /// Hands a piece of a response to its receiver. Without a receiver, it came too late.
+    pub(crate) async fn received(&self, id: u64, piece: ResponsePiece) {
+        if !matches!(piece, ResponsePiece::Part(_)) {
+            self.0.questions.send_modify(|open| open.retain(|question| question.id != id));
+        }
+        let receiver = {
+            let Responses { expected, cancelled, .. } = &mut *lock(&self.0.responses);
+            if let ResponsePiece::Part(_) = piece {
+                expected.get(&id).cloned()
+            } else {
+                cancelled.remove(&id);
+                expected.remove(&id)
+            }
+        };
+        if let Some(receiver) = receiver {
+            receiver.send(piece).await.unwrap_or_default();
+        }
+    }
+
+    /// Ends all open and all later requests.
+    pub(crate) fn close(&self) {
+        let mut responses = lock(&self.0.responses);
+        responses.is_closed = true;
+        responses.expected.clear();
+        responses.cancelled.clear();
+    }
+
+    /// Notes a request with a change. It is open until its answer is received.
+    pub(crate) fn add_question(&self, question: OpenQuestion) {
+        self.0.questions.send_modify(|open| open.push_back(question));
+    }
+
+    /// Returns the requests with changes that the application has not answered.
+    pub(crate) fn questions(&self) -> watch::Receiver<VecDeque<OpenQuestion>> {
+        self.0.questions.subscribe()
+    }
+}
+
+impl Asking {
+    pub(crate) fn id(&self) -> u64 {
+        self.id
+    }
+
+    /// Keeps a turn until the application has answered, even if the request is cancelled. An
+    /// application that hangs is still working on it.
+    pub(crate) fn keep(&mut self, turn: Arc<QueuePermit>) {
+        self.turn = Some(turn);
+    }
+
+    /// Returns whether the application may have got the request.
+    pub(crate) fn is_sent(&self) -> bool {
+        self.unsent.is_none()
+    }
+
+    /// Waits for the next piece of the response. Nothing is lost if the wait is cancelled.
+    pub(crate) async fn next(&mut self) -> ResponsePiece {
+        if self.unsent.is_some() {
+            let Ok(place) = self.link.0.outbox.reserve().await else { return ResponsePiece::Gone };
+            place.send(QueuedMessage::Line(self.unsent.take().unwrap_or_default()));
+            self.is_cancellable = true;
+        }
+        self.pieces.recv().await.unwrap_or(ResponsePiece::Gone)
+    }
+}
+
+impl Drop for Asking {
+    fn drop(&mut self) {
+        let mut responses = lock(&self.link.0.responses);
+        if responses.expected.remove(&self.id).is_some() && self.is_cancellable {
+            responses.cancelled.extend(self.turn.take().map(|turn| (self.id, turn)));
+            // If the application does not read, it will not miss this hint.
+            let cancel = QueuedMessage::Line(message::about_question("cancel", self.id));
+            drop(self.link.0.outbox.try_send(cancel));
+        }
+    }
+}

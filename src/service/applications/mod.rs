@@ -1,0 +1,7 @@
+//! The applications that take part in transactions: their registry, their questions and their answers.
+
+pub(crate) mod follower;
+pub(crate) mod link;
+pub(crate) mod output;
+pub(crate) mod record;
+pub(crate) mod registry;

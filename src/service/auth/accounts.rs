@@ -1,0 +1,295 @@
+//! The users that can log in over SSH, with their passwords and keys.
+
+use super::authorized_keys::{AuthorizedKey, AuthorizedKeys};
+use super::system_users::SystemUsers;
+use crate::base::identity::{ADMINISTRATOR_MARK, Identity};
+use crate::management::view::Transport;
+use crate::runtime::connection::AuthenticatedClient;
+use crate::runtime::rare_line::RareLine;
+use crate::runtime::{clock, operator_file};
+use crate::service::auth::password::{PasswordEffort, PasswordHash};
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, OnceLock, PoisonError, RwLock};
+
+/// The group of all users with `admin = true`.
+const ADMIN_GROUP: &str = "admin";
+
+/// One user.
+#[derive(Debug, Clone)]
+pub(crate) struct Account {
+    pub(crate) name: String,
+    /// `None` means that the user cannot log in with a password.
+    pub(crate) password: Option<PasswordHash>,
+    pub(crate) keys: Vec<AuthorizedKey>,
+    /// A file with more keys. It is read at each attempt, so that keys can be added and removed
+    /// while the agent runs.
+    pub(crate) keys_file: Option<PathBuf>,
+    /// True if the user may use the operations of the module `quorate-cluster`.
+    pub(crate) admin: bool,
+    /// The groups for access control. An administrator is also in `ADMIN_GROUP`.
+    pub(crate) groups: Vec<String>,
+}
+
+/// All users: those of the configuration file, and those in running. Both can change while the
+/// server runs. If both define a name, only the file counts.
+pub(crate) struct Accounts {
+    users: RwLock<Arc<Users>>,
+    system_users: OnceLock<SystemUsers>,
+    unreadable_keys: RareLine,
+    refused_lines: RareLine,
+    defined_twice: RareLine,
+}
+
+/// The place that defines a user. A connection remembers it, so that a user of running never gets
+/// the rights of a user with the same name who is later added to the file.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum DefinedIn {
+    File,
+    Running,
+}
+
+/// The users of one such place.
+#[derive(Debug, Default)]
+pub(crate) struct Users {
+    by_name: BTreeMap<String, Account>,
+    effort: PasswordEffort,
+}
+
+impl Accounts {
+    /// Creates the table of users. If two users have the same name, the later one counts.
+    pub(crate) fn new(accounts: Vec<Account>) -> Self {
+        let users = RwLock::new(Arc::new(Users::new(accounts)));
+        let (unreadable_keys, refused_lines, defined_twice) = Default::default();
+        Self { users, system_users: OnceLock::new(), unreadable_keys, refused_lines, defined_twice }
+    }
+
+    /// Lets the users in running log in, too. Only the first call has an effect.
+    pub(crate) fn include(&self, system_users: SystemUsers) {
+        self.system_users.get_or_init(|| system_users);
+    }
+
+    /// Replaces the users of the file. Open sessions continue.
+    pub(crate) fn replace(&self, accounts: Vec<Account>) {
+        let users = Arc::new(Users::new(accounts));
+        *self.users.write().unwrap_or_else(PoisonError::into_inner) = users;
+    }
+
+    fn users(&self) -> Arc<Users> {
+        Arc::clone(&self.users.read().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    /// Returns the account of a user, and the effort for the passwords of all users.
+    fn find(&self, user: &str) -> (Option<Account>, PasswordEffort) {
+        let running = self.system_users.get().map(SystemUsers::all).unwrap_or_default();
+        let file = self.users();
+        let (in_file, in_running) = (file.by_name.get(user), running.by_name.get(user));
+        if in_file.and(in_running).is_some()
+            && let Some(suppressed) = self.defined_twice.admit(clock::now())
+        {
+            tracing::warn!(
+                user,
+                suppressed,
+                "ignored a user of ietf-system: the configuration file defines the same name"
+            );
+        }
+        (in_file.or(in_running).cloned(), file.effort.max(running.effort))
+    }
+
+    /// Returns whether this is the password of the user. A refusal takes the same time for all
+    /// users, also for those that do not exist. This must not run on an async thread.
+    pub(crate) fn is_password(&self, user: &str, password: &str) -> bool {
+        let defined_in = self.defined_in(user);
+        let (account, effort) = self.find(user);
+        let hash = account.and_then(|account| account.password);
+        // The file may be read again during the check.
+        effort.check(hash.as_ref(), password) && self.defined_in(user) == defined_in
+    }
+
+    /// Returns the place that counts for this name.
+    pub(crate) fn defined_in(&self, user: &str) -> DefinedIn {
+        if self.users().by_name.contains_key(user) { DefinedIn::File } else { DefinedIn::Running }
+    }
+
+    /// Returns the client for a new session of an authenticated user, without its address. Returns
+    /// `None` if the user was removed since the login, or is now defined in the other place.
+    pub(crate) fn client(&self, user: &str, defined_in: DefinedIn) -> Option<AuthenticatedClient> {
+        let mut identity = Identity::of_user(user);
+        let admin = match (defined_in, self.users().by_name.get(user)) {
+            (DefinedIn::File, Some(account)) => {
+                identity.groups.extend(account.groups.iter().map(Into::into));
+                identity.groups.extend(account.admin.then(|| ADMIN_GROUP.into()));
+                identity.groups.extend(account.admin.then(|| ADMINISTRATOR_MARK.into()));
+                account.admin
+            }
+            (DefinedIn::Running, None) if self.system_users.get()?.has(user) => false,
+            (DefinedIn::File | DefinedIn::Running, _) => return None,
+        };
+        Some(AuthenticatedClient { identity, transport: Transport::Ssh, source_host: None, admin })
+    }
+
+    /// Returns the keys of a user. This may read a file, so it must not run on an async thread.
+    pub(crate) fn keys_of(&self, user: &str) -> Vec<AuthorizedKey> {
+        let Some(Account { mut keys, keys_file, .. }) = self.find(user).0 else {
+            return Vec::new();
+        };
+        let Some(path) = keys_file else { return keys };
+        match read_keys_file(&path) {
+            Ok(file) => {
+                if !file.refused.is_empty() && self.refused_lines.admit(clock::now()).is_some() {
+                    file.log_refused(user, &path);
+                }
+                keys.extend(file.keys);
+            }
+            Err(error) => {
+                let Some(suppressed) = self.unreadable_keys.admit(clock::now()) else {
+                    return keys;
+                };
+                tracing::warn!(
+                    user,
+                    path = %path.display(),
+                    %error,
+                    suppressed,
+                    "could not read the authorized keys, so the keys in this file are refused"
+                );
+            }
+        }
+        keys
+    }
+}
+
+impl Users {
+    pub(crate) fn new(accounts: Vec<Account>) -> Self {
+        let effort = PasswordEffort::of(accounts.iter().flat_map(|account| &account.password));
+        let by_name = accounts.into_iter().map(|account| (account.name.clone(), account)).collect();
+        Self { by_name, effort }
+    }
+}
+
+/// Reads the keys in a file in the format of sshd.
+///
+/// # Errors
+/// If the file cannot be read, is not text, or is longer than `OPERATOR_FILE_BYTES_MAX`. Also if
+/// all users can change it, because each of them could log in as this user.
+pub(crate) fn read_keys_file(path: &Path) -> io::Result<AuthorizedKeys> {
+    let file = File::open(path)?;
+    let mode = file.metadata()?.mode() & 0o7777;
+    if mode & 0o002 != 0 {
+        let message =
+            format!("all users can change the file (mode {mode:o}): run `chmod o-w` on it");
+        return Err(io::Error::new(io::ErrorKind::PermissionDenied, message));
+    }
+    Ok(AuthorizedKeys::parse(&operator_file::read(file)?))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Account, Accounts, DefinedIn};
+    use crate::service::auth::password::PasswordHash;
+    use russh::keys::PublicKey;
+    use russh::keys::ssh_key::private::Ed25519Keypair;
+
+    impl Accounts {
+        fn key_of(&self, user: &str, key: &PublicKey) -> Option<super::AuthorizedKey> {
+            self.keys_of(user).into_iter().find(|known| known.admits(key))
+        }
+    }
+
+    fn key(seed: u8) -> PublicKey {
+        PublicKey::from(Ed25519Keypair::from_seed(&[seed; 32]).public)
+    }
+
+    fn account(name: &str) -> Account {
+        let (name, keys) = (name.to_owned(), Vec::new());
+        Account { name, password: None, keys, keys_file: None, admin: false, groups: Vec::new() }
+    }
+
+    #[test]
+    fn a_password_is_only_accepted_for_its_own_user() {
+        let accounts = Accounts::new(vec![
+            Account { password: Some(PasswordHash::of("secret").unwrap()), ..account("admin") },
+            Account { keys: vec![key(1).into()], ..account("robot") },
+        ]);
+        assert!(accounts.is_password("admin", "secret"));
+        assert!(!accounts.is_password("admin", "Secret"));
+        assert!(
+            !accounts.is_password("robot", "secret"),
+            "the password of another user must not be accepted"
+        );
+        assert!(!accounts.is_password("nobody", "secret"));
+        assert!(!accounts.is_password("", ""));
+    }
+
+    #[test]
+    fn replaced_users_cannot_log_in_any_more() {
+        let accounts =
+            Accounts::new(vec![Account { keys: vec![key(1).into()], ..account("robot") }]);
+        accounts.replace(vec![Account { keys: vec![key(1).into()], ..account("other") }]);
+        assert!(
+            accounts.key_of("robot", &key(1)).is_none()
+                && accounts.key_of("other", &key(1)).is_some()
+        );
+    }
+
+    #[test]
+    fn a_key_is_only_accepted_for_its_own_user() {
+        let accounts = Accounts::new(vec![
+            Account { keys: vec![key(1).into(), key(2).into()], ..account("robot") },
+            account("admin"),
+        ]);
+        assert!(accounts.key_of("robot", &key(1)).is_some());
+        assert!(accounts.key_of("robot", &key(2)).is_some());
+        assert!(accounts.key_of("robot", &key(3)).is_none());
+        assert!(accounts.key_of("admin", &key(1)).is_none());
+        assert!(accounts.key_of("nobody", &key(1)).is_none());
+    }
+
+    #[test]
+    fn only_users_with_the_setting_are_administrators() {
+        let accounts = Accounts::new(vec![
+            Account { admin: true, groups: vec!["staff".to_owned()], ..account("boss") },
+            Account { groups: vec!["admin".to_owned()], ..account("deputy") },
+            account("robot"),
+        ]);
+        for (user, admin, groups) in [
+            ("boss", true, "staff admin *administrator"),
+            ("deputy", false, "admin"),
+            ("robot", false, ""),
+        ] {
+            let client = accounts.client(user, DefinedIn::File).unwrap();
+            assert_eq!((client.admin, &*client.identity.groups.join(" ")), (admin, groups));
+            assert!(!client.identity.recovery);
+        }
+        assert_eq!(accounts.client("nobody", DefinedIn::File), None);
+        assert_eq!(accounts.client("boss", DefinedIn::Running), None);
+    }
+
+    #[test]
+    fn a_keys_file_that_all_users_can_change_is_refused() {
+        use std::os::unix::fs::PermissionsExt;
+        let file = tempfile::NamedTempFile::new().unwrap();
+        assert!(super::read_keys_file(file.path()).is_ok());
+        std::fs::set_permissions(file.path(), PermissionsExt::from_mode(0o622)).unwrap();
+        let error = super::read_keys_file(file.path()).err().unwrap();
+        assert!(error.to_string().contains("(mode 622)"), "{error}");
+    }
+
+    #[test]
+    fn a_keys_file_is_read_at_each_attempt() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("authorized_keys");
+        let accounts =
+            Accounts::new(vec![Account { keys_file: Some(path.clone()), ..account("robot") }]);
+        assert!(
+            accounts.key_of("robot", &key(1)).is_none(),
+            "without the file, the user has no key"
+        );
+        std::fs::write(&path, key(1).to_openssh().unwrap()).unwrap();
+        assert!(accounts.key_of("robot", &key(1)).is_some());
+        std::fs::write(&path, "x".repeat(2 << 20)).unwrap();
+        assert!(accounts.key_of("robot", &key(1)).is_none());
+    }
+}

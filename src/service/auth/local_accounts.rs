@@ -1,0 +1,248 @@
+//! The names and groups of the accounts that use the local socket.
+//!
+//! Accounts of LDAP, RADIUS or TACACS+ are only known to the name service of the system. The
+//! programs `getent` and `id` ask it. Unlike a call of the C library, they can be ended if it hangs,
+//! and they also work for an agent that is linked statically.
+
+use crate::base::identity::Identity;
+use crate::base::limits::{
+    ACCOUNT_LOOKUP_BYTES_MAX, ACCOUNT_LOOKUP_TIMEOUT_S, ACCOUNT_LOOKUPS_MAX,
+    ACCOUNT_LOOKUPS_WAITING_MAX,
+};
+use crate::runtime::clock;
+use crate::runtime::rare_line::RareLine;
+use smol_str::SmolStr;
+use std::fs;
+use std::io::{self, Read};
+use std::os::fd::OwnedFd;
+use std::process::{Command, Stdio};
+use std::time::Duration;
+use tokio::net::UnixStream;
+use tokio::sync::Semaphore;
+use tokio::time::timeout;
+
+/// The files with the names of the local users and groups.
+const PASSWD: &str = "/etc/passwd";
+const GROUP: &str = "/etc/group";
+const PATIENCE: Duration = Duration::from_secs(ACCOUNT_LOOKUP_TIMEOUT_S);
+
+/// Looks up the account of each local connection once.
+pub(crate) struct LocalAccounts {
+    waiting: Semaphore,
+    running: Semaphore,
+    failures: RareLine,
+}
+
+impl LocalAccounts {
+    pub(crate) fn new() -> Self {
+        Self {
+            waiting: Semaphore::new(ACCOUNT_LOOKUPS_WAITING_MAX),
+            running: Semaphore::new(ACCOUNT_LOOKUPS_MAX),
+            failures: RareLine::default(),
+        }
+    }
+
+    /// Returns the identity of the client, or logs why there is none. Such a client gets no session,
+    /// because it would escape the rules that deny something to its groups.
+    pub(crate) async fn identify(&self, stream: &UnixStream) -> Option<Identity> {
+        let found = self.look_up(stream).await;
+        if let Err(error) = &found
+            && let Some(suppressed) = self.failures.admit(clock::now())
+        {
+            tracing::warn!(
+                %error,
+                suppressed,
+                "could not identify the user of a local connection, closing it"
+            );
+        }
+        found.ok()
+    }
+
+    async fn look_up(&self, stream: &UnixStream) -> io::Result<Identity> {
+        let credentials = stream.peer_cred()?;
+        let (uid, gid) = (credentials.uid(), credentials.gid());
+        // A recovery session must open even if the name service hangs.
+        if is_admin(uid) {
+            return Ok(identity_of(uid, gid, true));
+        }
+        let ask = move || match ask_name_service(uid, gid) {
+            // Small systems do not have the programs.
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                Ok(identity_of(uid, gid, false))
+            }
+            answer => answer,
+        };
+        self.in_turn(async { tokio::task::spawn_blocking(ask).await? }).await
+    }
+
+    /// Runs a look-up as soon as few enough others are running.
+    async fn in_turn<T>(&self, look_up: impl Future<Output = io::Result<T>>) -> io::Result<T> {
+        let Ok(_place) = self.waiting.try_acquire() else {
+            return Err(io::Error::other("too many connections wait for the name service"));
+        };
+        let _turn = timeout(PATIENCE, self.running.acquire()).await?.map_err(io::Error::other)?;
+        look_up.await
+    }
+}
+
+/// Returns whether a user is an administrator: root, or the account that the agent runs as. Both
+/// can access the data of the agent in any case.
+fn is_admin(uid: u32) -> bool {
+    uid == 0 || uid == rustix::process::geteuid().as_raw()
+}
+
+/// Returns the number of a group that is given by its name or by its number.
+pub(crate) fn group_id(group: &str) -> io::Result<u32> {
+    let number_in = |text: String| {
+        let line = text.lines().find(|line| line.split(':').next() == Some(group))?;
+        line.split(':').nth(2)?.parse().ok()
+    };
+    let asked = || number_in(output_of("getent", &["group", "--", group], PATIENCE).ok()?);
+    let found = group.parse().ok().or_else(|| number_in(text_of(GROUP))).or_else(asked);
+    found.ok_or_else(|| io::Error::other("there is no such group"))
+}
+
+fn ask_name_service(uid: u32, gid: u32) -> io::Result<Identity> {
+    let name = name_in(&output_of("getent", &["passwd", &uid.to_string()], PATIENCE)?, uid);
+    // Ask for numbers, because the names of groups can contain spaces.
+    let numbers = name.as_ref().map(|name| output_of("id", &["-G", "--", name], PATIENCE));
+    let query = format!("group {gid} {}", numbers.transpose()?.unwrap_or_default());
+    let lines = output_of("getent", &Vec::from_iter(query.split_whitespace()), PATIENCE)?;
+    let mut groups: Vec<SmolStr> =
+        lines.lines().filter_map(|line| Some(line.split_once(':')?.0.into())).collect();
+    groups.sort();
+    groups.dedup();
+    Ok(Identity { groups, ..Identity::of_user(name.unwrap_or_else(|| uid.to_string())) })
+}
+
+/// Runs a program and returns its output. Kills it if it is silent for `patience`.
+fn output_of(program: &str, arguments: &[&str], patience: Duration) -> io::Result<String> {
+    // Unlike a pipe, a socket can have a timeout.
+    let (reader, writer) = std::os::unix::net::UnixStream::pair()?;
+    reader.set_read_timeout(Some(patience))?;
+    let mut child = Command::new(program)
+        .args(arguments)
+        .stdin(Stdio::null())
+        .stdout(OwnedFd::from(writer))
+        .stderr(Stdio::null())
+        .spawn()?;
+    let (mut reader, mut output) = (reader.take(ACCOUNT_LOOKUP_BYTES_MAX), Vec::new());
+    if reader.read_to_end(&mut output).is_err() || reader.limit() == 0 {
+        child.kill()?;
+        child.wait()?;
+        return Err(io::Error::other(format!("the answer of `{program}` is late or too long")));
+    }
+    let status = child.wait()?;
+    // With the status 2, `getent` reports that a number has no name.
+    if !matches!(status.code(), Some(0 | 2)) {
+        return Err(io::Error::other(format!("`{program}` ended with {status}")));
+    }
+    Ok(String::from_utf8_lossy(&output).into_owned())
+}
+
+/// Returns the identity of a user from the local files. A user without a name has its number
+/// instead. Groups without a name are left out.
+pub(crate) fn identity_of(uid: u32, gid: u32, recovery: bool) -> Identity {
+    let user = name_in(&text_of(PASSWD), uid).unwrap_or_else(|| uid.to_string());
+    let groups = groups_in(&text_of(GROUP), &user, gid);
+    Identity { user: user.into(), groups, recovery }
+}
+
+fn text_of(file: &str) -> String {
+    fs::read_to_string(file).unwrap_or_else(|error| {
+        tracing::warn!(
+            file,
+            %error,
+            "could not read this file, so the names of local users or their groups are missing"
+        );
+        String::new()
+    })
+}
+
+/// Returns the first name of `uid` in a text in the format of passwd(5).
+fn name_in(passwd: &str, uid: u32) -> Option<String> {
+    passwd.lines().find_map(|line| {
+        let mut fields = line.split(':');
+        let name = fields.next().filter(|name| !name.is_empty())?;
+        let number = fields.nth(1)?;
+        (number.parse() == Ok(uid)).then(|| name.to_owned())
+    })
+}
+
+/// Returns the groups of a user in a text in the format of group(5), with the primary group `gid`.
+fn groups_in(group: &str, user: &str, gid: u32) -> Vec<SmolStr> {
+    let is_member = |line: &&str| {
+        let mut fields = line.split(':').skip(2);
+        let number = fields.next().and_then(|number| number.parse().ok());
+        number == Some(gid) || fields.next().is_some_and(|all| all.split(',').any(|it| it == user))
+    };
+    let names = group.lines().filter(is_member).filter_map(|line| line.split(':').next());
+    names.filter(|name| !name.is_empty()).map(SmolStr::from).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{
+        ACCOUNT_LOOKUPS_MAX, ACCOUNT_LOOKUPS_WAITING_MAX, Duration, LocalAccounts, PATIENCE,
+        ask_name_service, groups_in, identity_of, is_admin, name_in, output_of,
+    };
+    use std::sync::Arc;
+    use tokio::time::{Instant, sleep};
+
+    #[tokio::test(start_paused = true)]
+    async fn a_slow_name_service_has_few_questions_and_few_clients_that_wait() {
+        let (accounts, start) = (Arc::new(LocalAccounts::new()), Instant::now());
+        let mut clients = tokio::task::JoinSet::new();
+        for _ in 0..=ACCOUNT_LOOKUPS_WAITING_MAX {
+            let accounts = Arc::clone(&accounts);
+            let slow = async {
+                sleep(2 * PATIENCE).await;
+                Ok(())
+            };
+            clients.spawn(async move { (accounts.in_turn(slow).await.is_ok(), start.elapsed()) });
+        }
+        let mut expected = vec![(false, Duration::ZERO)];
+        expected.extend([(false, PATIENCE); ACCOUNT_LOOKUPS_WAITING_MAX - ACCOUNT_LOOKUPS_MAX]);
+        expected.extend([(true, 2 * PATIENCE); ACCOUNT_LOOKUPS_MAX]);
+        assert_eq!(clients.join_all().await, expected);
+    }
+
+    #[test]
+    fn the_name_service_knows_names_and_groups() {
+        let root = ask_name_service(0, 4_000_000_000).unwrap();
+        assert!(root.user == "root" && root.groups.contains(&"root".into()), "{root:?}");
+        let unknown = ask_name_service(4_000_000_000, 4_000_000_000).unwrap();
+        assert_eq!((&*unknown.user, unknown.groups.len()), ("4000000000", 0));
+    }
+
+    #[test]
+    fn late_endless_and_failed_answers_are_errors() {
+        assert!(output_of("sleep", &["600"], Duration::from_millis(10)).is_err());
+        assert!(output_of("yes", &[], PATIENCE).is_err());
+        assert!(output_of("false", &[], PATIENCE).is_err());
+    }
+
+    #[test]
+    fn root_and_the_agents_own_account_are_administrators() {
+        assert!(is_admin(0) && is_admin(rustix::process::geteuid().as_raw()));
+        assert!(!is_admin(4_000_000_000));
+    }
+
+    #[test]
+    fn user_names_come_from_the_file() {
+        let passwd = "# comment\nroot:x:0:0:root:/root:/bin/sh\n\nbad\n:x:7:7::/:\nfred:x:1000:1000::/home:/bin/sh\nalso:x:1000:1:::\n";
+        for (uid, name) in [(0, Some("root")), (1000, Some("fred")), (7, None), (1, None)] {
+            assert_eq!(name_in(passwd, uid).as_deref(), name, "{uid}");
+        }
+        let unknown = identity_of(4_000_000_000, 4_000_000_000, false);
+        assert_eq!((&*unknown.user, unknown.groups.len()), ("4000000000", 0));
+    }
+
+    #[test]
+    fn groups_are_the_primary_one_and_those_that_list_the_user() {
+        let group = "root:x:0:\nbad\n:x:7:fred\nadm:x:4:ann,fred\nops:x:5:fredo\nfred:x:1000:\n";
+        assert_eq!(groups_in(group, "fred", 1000), ["adm", "fred"]);
+        assert_eq!(groups_in(group, "root", 0), ["root"]);
+        assert!(groups_in(group, "joe", 8).is_empty());
+    }
+}

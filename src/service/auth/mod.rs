@@ -1,0 +1,8 @@
+//! Accounts and their credentials, for all transports.
+
+pub(crate) mod accounts;
+pub(crate) mod authorized_keys;
+pub(crate) mod backoff;
+pub(crate) mod local_accounts;
+pub(crate) mod password;
+pub(crate) mod system_users;

@@ -1,0 +1,270 @@
+//! A candidate that belongs to one session. The agent sees it only when it is checked or committed.
+
+use super::ClientSession;
+use super::access::Authorized;
+use crate::base::ids::Revision;
+use crate::base::limits::{SHELL_PREVIEW_STEPS_MAX, SHORT_EDIT_NODES};
+use crate::base::steps::Steps;
+use crate::datastore::apply::tree_of;
+use crate::datastore::candidate::Candidate;
+use crate::datastore::edit::Edit;
+use crate::management::access::{BASE_MODULE, conceal};
+use crate::management::changes::{TreeChange, changes};
+use crate::management::editing::{clears_list, edit_back, edit_between, edit_of, edited, updated};
+use crate::management::error::{ErrorTag, ErrorType, RequestError};
+use crate::management::path_edit::PathEdit;
+use crate::management::read::Consistency;
+use crate::management::request::{Datastore, Request, RevisionName, Transaction, TransactionKind};
+use crate::management::view::{ClusterView, View};
+use crate::nacm::configuration::has_rules;
+use crate::service::requests::{Accepted, NotAccepted, RequestOptions};
+use crate::yang::error::DataError;
+use crate::yang::schema::Schema;
+use crate::yang::tree::Tree;
+use crate::yang::validate::preview;
+use std::sync::Arc;
+
+/// A private candidate. It follows running until it has changes. After an error, it is as it was.
+pub(crate) struct PrivateCandidate<'a> {
+    session: &'a ClientSession,
+    candidate: Candidate,
+    bytes: usize,
+    /// The limit of `bytes`.
+    pub(crate) bytes_max: usize,
+}
+
+impl ClientSession {
+    /// Returns a new private candidate whose edits may take so many bytes.
+    pub(crate) fn candidate(&self, bytes_max: usize) -> PrivateCandidate<'_> {
+        PrivateCandidate { session: self, candidate: Candidate::default(), bytes: 0, bytes_max }
+    }
+
+    /// Checks an operation of NETCONF in advance, and returns the newest state of the cluster.
+    pub(crate) async fn check(
+        &self,
+        operation: &'static str,
+    ) -> Result<Arc<ClusterView>, RequestError> {
+        Ok(Arc::clone(&self.authorize_newest(operation).await?.0.cluster))
+    }
+
+    async fn authorize_newest(
+        &self,
+        operation: &'static str,
+    ) -> Result<(Arc<View>, Authorized), RequestError> {
+        let view = self.service.newest(Some(Consistency::Leased)).await?;
+        let access = self.authorize(&view, BASE_MODULE, operation).await?;
+        Ok((view, access))
+    }
+}
+
+impl PrivateCandidate<'_> {
+    /// Returns whether it differs from its base.
+    pub(crate) fn has_changes(&self) -> bool {
+        self.candidate.is_modified()
+    }
+
+    /// Returns the size of its edits. It is above 0 after any edit, even an empty one.
+    pub(crate) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// Returns the revision on which its changes are based.
+    pub(crate) fn base(&self) -> Revision {
+        self.candidate.base_revision()
+    }
+
+    /// Returns whether it deletes all access rules of its base.
+    pub(crate) fn deletes_rules(&self) -> bool {
+        let schema = self.session.schema();
+        has_rules(schema, self.candidate.base()) && !has_rules(schema, self.candidate.tree())
+    }
+
+    /// Removes all edits.
+    pub(crate) fn discard(&mut self) {
+        (self.candidate, self.bytes) = Default::default();
+    }
+
+    /// Returns the content that the user may read.
+    pub(crate) async fn read(&mut self) -> Result<Tree, RequestError> {
+        let (_, access) = self.begin("get-config").await?;
+        self.readable(&access, self.candidate.tree()).await
+    }
+
+    /// Returns the readable changes against its base, or against an earlier revision.
+    pub(crate) async fn compare(
+        &mut self,
+        revision: Option<u64>,
+    ) -> Result<Vec<TreeChange>, RequestError> {
+        let earlier = match revision {
+            Some(number) => Some(self.session.earlier(RevisionName::Number(number)).await?.1),
+            None => None,
+        };
+        let (_, access) = self.begin("get-config").await?;
+        let (candidate, schema) = (self.candidate.clone(), Arc::clone(self.session.schema()));
+        let base = self.readable(&access, candidate.base()).await?;
+        let new = self.readable(&access, candidate.tree()).await?;
+        let old = match earlier {
+            Some(earlier) => self.readable(&access, &earlier).await?,
+            None => base.clone(),
+        };
+        let compare = move || {
+            // A `when` sees only readable data here, so that its result reveals no other data.
+            let is_decided = |node| access.rights().is_none_or(|it| it.reads_whens_of(node));
+            let is_stated = |path: &_| Ok(candidate.stated().has(path));
+            let steps = Steps::only(SHELL_PREVIEW_STEPS_MAX);
+            let new =
+                preview(&schema, [&base, &new], &is_stated, &is_decided, &steps).unwrap_or(new);
+            changes(&schema, &old, &new)
+        };
+        Ok(self.session.work(compare).await)
+    }
+
+    /// Makes edits, in their order.
+    pub(crate) async fn change(&mut self, edits: Vec<PathEdit>) -> Result<(), RequestError> {
+        let (_, access) = self.begin("edit-config").await?;
+        let schema = Arc::clone(self.session.schema());
+        let clears = edits.iter().any(|edit| clears_list(&schema, edit));
+        let visible = if clears {
+            self.readable(&access, self.candidate.tree()).await?
+        } else {
+            Tree::default()
+        };
+        let is_short =
+            !clears && edits.len() <= SHORT_EDIT_NODES && edits.iter().all(PathEdit::is_short);
+        let combine = move || edit_of(&schema, &visible, edits);
+        let edit = if is_short { combine() } else { self.session.work(combine).await };
+        self.add(access, edit?, self.bytes).await
+    }
+
+    /// Makes an edit of the kind that `<edit-config>` has.
+    pub(crate) async fn edit(&mut self, edit: Edit) -> Result<(), RequestError> {
+        let (_, access) = self.begin("edit-config").await?;
+        self.add(access, edit, self.bytes + 1).await
+    }
+
+    /// Replaces the whole content. Data that the user cannot read are in no export, so they stay.
+    pub(crate) async fn replace(&mut self, edit: Edit) -> Result<(), RequestError> {
+        let (_, access) = self.begin("edit-config").await?;
+        if access.rights().is_none() {
+            return self.add(access, edit, 1).await;
+        }
+        let shown = self.readable(&access, self.candidate.tree()).await?;
+        let schema = Arc::clone(self.session.schema());
+        let narrow = move || edit_between(&schema, &shown, &tree_of(&schema, shown.seed, &edit)?);
+        self.add(access, self.session.work(narrow).await?, self.bytes + 1).await
+    }
+
+    /// Bases the changes on the newest revision. Where both have changed a value, the own one counts.
+    pub(crate) async fn update(&mut self) -> Result<(), RequestError> {
+        let (view, access) = self.begin("edit-config").await?;
+        let (own, newest, schema) =
+            (self.candidate.clone(), unedited(&view)?, Arc::clone(self.session.schema()));
+        let update = move || updated(&schema, &own, newest.base_revision(), newest.tree());
+        self.candidate = self.session.work(update).await.map_err(|error| shown(error, &access))?;
+        Ok(())
+    }
+
+    /// Replaces the changes by those that lead back to an earlier revision, and returns its number.
+    pub(crate) async fn roll_back(&mut self, name: RevisionName) -> Result<u64, RequestError> {
+        let (revision, earlier) = self.session.earlier(name).await?;
+        let (view, access) = self.begin("edit-config").await?;
+        let (newest, schema) = (unedited(&view)?, Arc::clone(self.session.schema()));
+        let edit = self.session.work(move || edit_back(&schema, &view.running, earlier)).await;
+        let edit = edit.map_err(|error| shown(error, &access))?;
+        self.apply(access, (newest, 0), edit, Candidate::restore).await.map(|()| revision)
+    }
+
+    /// Carries out `transaction` with this candidate. After a commit, it follows running again.
+    pub(crate) async fn transact(
+        &mut self,
+        transaction: Transaction,
+    ) -> Result<Accepted, NotAccepted> {
+        let kind = transaction.kind;
+        self.begin(kind.operation()).await?;
+        let transaction =
+            Box::new(Transaction { candidate: self.candidate.clone(), ..transaction });
+        let accepted =
+            self.session.request(Request::Transact(transaction), RequestOptions::default()).await?;
+        if !matches!(kind, TransactionKind::Check | TransactionKind::Cancel) {
+            self.discard();
+        }
+        Ok(accepted)
+    }
+
+    /// Checks an operation, and takes the newest revision as the base unless there are changes.
+    async fn begin(
+        &mut self,
+        operation: &'static str,
+    ) -> Result<(Arc<View>, Authorized), RequestError> {
+        let (view, access) = self.session.authorize_newest(operation).await?;
+        if self.base() != Revision(view.cluster.revision) {
+            self.candidate.forget_idle_edits(self.session.schema());
+        }
+        if self.candidate.footprint().is_empty() {
+            self.candidate = unedited(&view)?;
+        }
+        Ok((view, access))
+    }
+
+    async fn readable(&self, access: &Authorized, tree: &Tree) -> Result<Tree, RequestError> {
+        self.session.readable(access, Datastore::Candidate, tree.clone()).await
+    }
+
+    async fn add(
+        &mut self,
+        access: Authorized,
+        edit: Edit,
+        earlier_bytes: usize,
+    ) -> Result<(), RequestError> {
+        let edit = self.session.hashed(edit).await?;
+        self.apply(access, (self.candidate.clone(), earlier_bytes), edit, Candidate::edit).await
+    }
+
+    /// Keeps the result of an edit, if the user may make it and it does not take too many bytes.
+    async fn apply(
+        &mut self,
+        access: Authorized,
+        (before, earlier_bytes): (Candidate, usize),
+        edit: Edit,
+        make: fn(&mut Candidate, &Schema, &Edit) -> Result<(), DataError>,
+    ) -> Result<(), RequestError> {
+        let rights = access.rights().cloned();
+        let done = self.session.compute(move |service, steps| {
+            let make = |it: &mut Candidate| make(it, &service.server.schema, &edit);
+            let result = edited(make, &before, &edit, rights.as_deref(), steps)?;
+            Ok(result.map(|candidate| (candidate, earlier_bytes + edit.bytes())))
+        });
+        let (candidate, bytes) =
+            done.await.map_err(|error| shown(self.session.noted(&access, error), &access))?;
+        if bytes > self.bytes_max {
+            let limit = self.bytes_max >> 20;
+            let message = format!(
+                "the changes would take more than {limit} MiB: commit them in parts, or use NETCONF"
+            );
+            return Err(RequestError::new(ErrorType::Application, ErrorTag::TooBig, message));
+        }
+        (self.candidate, self.bytes) = (candidate, bytes);
+        Ok(())
+    }
+}
+
+/// Returns a candidate that equals running.
+fn unedited(view: &View) -> Result<Candidate, RequestError> {
+    // The view then has the content of another revision, which a commit would bring back.
+    if view.cluster.before_unconfirmed.is_some() {
+        return Err(super::not_ready(
+            "this node uses an earlier revision for now: see the status of the cluster".to_owned(),
+        ));
+    }
+    Ok(Candidate::new(Revision(view.cluster.revision), &view.running))
+}
+
+/// Removes from an error what the user may not read. A rollback can name such data, too.
+fn shown(mut error: RequestError, access: &Authorized) -> RequestError {
+    let Some(rights) = access.rights() else { return error };
+    if error.tag == ErrorTag::AccessDenied {
+        error.path.iter_mut().for_each(|path| path.0.truncate(rights.readable_steps(path)));
+    }
+    conceal(&mut error, rights);
+    error
+}

@@ -1,0 +1,150 @@
+//! Gives a read the newest state, or the error if this node may be behind the cluster (PROTOCOL M2).
+
+use super::{MinorityReads, ReadPolicy, SessionService, not_ready};
+use crate::agent::UNFOUNDED;
+use crate::base::limits::READ_WAITS_FOR_LEADER;
+use crate::management::error::{ErrorTag, ErrorType, RequestError};
+use crate::management::health::lacks_storage;
+use crate::management::read::Consistency;
+use crate::management::view::{NodePhase, View};
+use crate::runtime::handle::{AgentHandle, MaybeStale};
+use std::sync::Arc;
+use std::time::Duration;
+
+impl SessionService {
+    /// Returns the published state without waiting, unless the node has no data that it may use.
+    pub(super) fn usable_view(&self) -> Option<Arc<View>> {
+        Some(self.agent.view()).filter(|view| without_data(view).is_none())
+    }
+
+    /// Returns the newest state with this consistency. `None` stands for the state of this node.
+    pub(super) async fn newest(
+        &self,
+        consistency: Option<Consistency>,
+    ) -> Result<Arc<View>, RequestError> {
+        self.newest_or(consistency, self.limits.reads.without_lease).await
+    }
+
+    /// Returns the newest state, and never an old one, whatever the setting `minority-reads` is.
+    pub(super) async fn leased(&self) -> Result<Arc<View>, RequestError> {
+        let view = self.newest_or(Some(Consistency::Leased), MinorityReads::Deny).await;
+        view.map_err(|error| {
+            let message =
+                "this node may not have the newest access rules: try again, or use another member";
+            RequestError { message: message.to_owned(), ..error }
+        })
+    }
+
+    async fn newest_or(
+        &self,
+        consistency: Option<Consistency>,
+        without_lease: MinorityReads,
+    ) -> Result<Arc<View>, RequestError> {
+        let (agent, ReadPolicy { wait, .. }) = (&self.agent, self.limits.reads);
+        let mut view = newest_view(agent, consistency, wait).await;
+        for _ in 1..READ_WAITS_FOR_LEADER {
+            if view.is_ok() || !has_ready_leader(&agent.view()) {
+                break;
+            }
+            view = newest_view(agent, consistency, wait).await;
+        }
+        if view.is_err()
+            && let Some(why) = without_data(&agent.view())
+        {
+            return Err(not_ready(why.to_owned()));
+        }
+        match (view, consistency, without_lease) {
+            (Ok(view), _, _) => Ok(view),
+            (Err(MaybeStale), Some(Consistency::Leased), MinorityReads::Allow) => Ok(agent.view()),
+            (Err(MaybeStale), _, _) => Err(match agent.view().cluster.leader.clone() {
+                Some(_) if is_behind_with_full_disk(&agent.view()) => disk_full(),
+                None => no_quorum(consistency),
+                Some(leader) => not_confirmed(&leader),
+            }),
+        }
+    }
+}
+
+/// Returns why the node has no data that it may show, or `None` if its data were right at some time.
+fn without_data(view: &View) -> Option<&'static str> {
+    match view.cluster.phase {
+        NodePhase::Recovering => Some("this node is starting"),
+        NodePhase::Joining => Some("this node is joining a cluster, and has no configuration yet"),
+        NodePhase::Converting => {
+            Some("the YANG modules have changed, and no leader has converted the data yet")
+        }
+        NodePhase::Unfounded => Some(UNFOUNDED),
+        NodePhase::Unconfigured => {
+            Some("this node waits for an application to write the first configuration")
+        }
+        NodePhase::Diverged => Some(
+            "the data of this node are wrong, and are being replaced: read from another member",
+        ),
+        NodePhase::Quarantined => {
+            Some("the disk of this node is an older copy, so the node joins again as a new member")
+        }
+        NodePhase::Syncing
+        | NodePhase::Subscribers
+        | NodePhase::Ready
+        | NodePhase::Stale
+        | NodePhase::Outdated
+        | NodePhase::Stopped => None,
+    }
+}
+
+/// Returns whether there is a leader that will answer this node. A leader does not confirm reads
+/// while it applies or writes a large change. If disks are full, it may never do so.
+fn has_ready_leader(view: &View) -> bool {
+    let cluster = &view.cluster;
+    cluster.phase == NodePhase::Ready && cluster.leader.is_some() && !lacks_storage(cluster)
+}
+
+async fn newest_view(
+    agent: &AgentHandle,
+    consistency: Option<Consistency>,
+    wait: Duration,
+) -> Result<Arc<View>, MaybeStale> {
+    match consistency {
+        None => Ok(agent.view()),
+        Some(Consistency::Leased) => agent.view_with_lease(wait).await,
+        Some(Consistency::Linearizable) => agent.linearizable_view(wait).await,
+    }
+}
+
+/// Returns whether this node falls behind, because its disk is full.
+fn is_behind_with_full_disk(view: &View) -> bool {
+    let cluster = &view.cluster;
+    let mut members = cluster.members.iter();
+    let own = members.find(|member| member.incarnation == cluster.incarnation);
+    cluster.phase == NodePhase::Syncing && own.is_some_and(|own| own.disk_full)
+}
+
+fn disk_full() -> RequestError {
+    let message = "the disk of this node is full, so it may not have the newest changes: free \
+                   some space there, or read from another member";
+    RequestError::new(ErrorType::Application, ErrorTag::ResourceDenied, message)
+        .tagged("quorate:storage-full")
+}
+
+fn no_quorum(consistency: Option<Consistency>) -> RequestError {
+    let allow = match consistency {
+        Some(Consistency::Leased) => ", or set minority-reads to allow",
+        Some(Consistency::Linearizable) | None => "",
+    };
+    let message = format!(
+        "this node has no contact to a leader, so its data may be old: read from another member, \
+         or start the missing members again{allow}"
+    );
+    RequestError::new(ErrorType::Application, ErrorTag::ResourceDenied, message)
+        .tagged("quorate:no-quorum")
+}
+
+/// Returns the error for a node that has a leader, if the leader is slow or the node is behind.
+fn not_confirmed(leader: &str) -> RequestError {
+    let message = format!(
+        "the leader {leader} did not confirm in time that this node has the newest configuration: \
+         try again, or raise read-wait-ms"
+    );
+    RequestError::new(ErrorType::Application, ErrorTag::ResourceDenied, message)
+        .tagged("quorate:not-confirmed")
+}

@@ -1,0 +1,73 @@
+//! The application that executes an rpc or action (APPLICATIONS P17).
+
+use crate::application::calls::refusal;
+use crate::application::message::ResponsePiece;
+use crate::management::error::{ErrorInfo, ErrorTag, ErrorType, RequestError};
+use crate::service::applications::link::ApplicationLink;
+use crate::yang::schema::Schema;
+use std::time::Duration;
+use tokio::time::timeout;
+
+/// The application that executes an operation.
+#[derive(Clone)]
+pub(crate) struct Handler {
+    pub(super) link: ApplicationLink,
+    pub(crate) deadline_ms: u64,
+}
+
+impl Handler {
+    /// Sends the request `call`, and returns its result. Dropping the future sends `cancel`.
+    ///
+    /// # Errors
+    /// The error of the application, or one that says whether the operation may have been executed.
+    pub(crate) async fn call(
+        &self,
+        schema: &Schema,
+        params: String,
+    ) -> Result<String, RequestError> {
+        let mut asking = self.link.ask("call", params);
+        let piece = timeout(Duration::from_millis(self.deadline_ms), asking.next()).await;
+        let (app_tag, what) = match piece {
+            Ok(ResponsePiece::Done(result)) => return Ok(result),
+            Ok(ResponsePiece::Failed(failure)) => return Err(refusal(schema, failure)),
+            Ok(ResponsePiece::Part(_)) => {
+                return Err(self.invalid_output("output cannot be sent in parts"));
+            }
+            Ok(ResponsePiece::Gone) if !asking.is_sent() => return Err(no_handler()),
+            Ok(ResponsePiece::Gone) => ("quorate:outcome-unknown", "has disconnected".to_owned()),
+            Err(_) => {
+                self.link.note_missed_deadline();
+                (
+                    "quorate:handler-timeout",
+                    format!("has not answered within {} ms", self.deadline_ms),
+                )
+            }
+        };
+        let outcome = if asking.is_sent() { "may have been" } else { "was not" };
+        Err(self.failed(app_tag, &format!("{what}: the operation {outcome} executed")))
+    }
+
+    /// Returns the error for an output that does not fit the schema.
+    pub(crate) fn invalid_output(&self, reason: &str) -> RequestError {
+        let what = format!("has executed the operation, but its output is invalid: {reason}");
+        self.failed("quorate:invalid-output", &what)
+    }
+
+    fn failed(&self, app_tag: &str, what: &str) -> RequestError {
+        let application = self.link.name();
+        self.link.note_error(what);
+        tracing::warn!(application, reason = what, "an operation has failed");
+        let message = format!("the application {application} {what}");
+        RequestError::new(ErrorType::Application, ErrorTag::OperationFailed, message)
+            .tagged(app_tag)
+            .with(ErrorInfo::Quorate {
+                element: "application".into(),
+                text: application.to_owned(),
+            })
+    }
+}
+
+/// Returns the error for an operation that no application executes.
+pub(crate) fn no_handler() -> RequestError {
+    RequestError::not_supported("no application that executes this operation is connected")
+}

@@ -1,0 +1,286 @@
+//! The table of the state and the operations that applications offer (APPLICATIONS P13 to P17).
+
+pub(crate) mod handler;
+mod provider;
+
+use self::handler::Handler;
+use self::provider::Provider;
+use super::applications::link::ApplicationLink;
+use super::computations::Computations;
+use crate::application::offers::Offers;
+use crate::application::state::{FailedProvider, pushed};
+use crate::application::state_tree::StateTree;
+use crate::base::limits::{OPERATION_CALLS_MAX, PUSHED_STATE_BYTES_MAX, SHORT_MESSAGE_BYTES};
+use crate::management::error::{ErrorTag, ErrorType, RequestError};
+use crate::management::filter::demand::Demand;
+use crate::runtime::random;
+use crate::yang::schema::{NodeId, Schema};
+use crate::yang::tree::{Container, Seed};
+use std::collections::BTreeMap;
+use std::future::poll_fn;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::Poll;
+use std::time::Duration;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::time::Instant;
+
+/// The state and the operations of the device. Clones share them.
+#[derive(Clone)]
+pub(crate) struct Device {
+    worker: StateWorker,
+    table: Arc<Mutex<DeviceTable>>,
+}
+
+/// Parses the data of applications.
+#[derive(Clone)]
+struct StateWorker {
+    schema: Arc<Schema>,
+    /// The seed of the lists of state. They are never compared with those of another node.
+    seed: Seed,
+    computations: Computations,
+}
+
+#[derive(Default)]
+struct DeviceTable {
+    /// A provider stays when its application goes, so that its state is reported as missing.
+    providers: BTreeMap<NodeId, Arc<Provider>>,
+    handlers: BTreeMap<NodeId, Handler>,
+    /// The pushed state by the name of its application.
+    pushed: BTreeMap<String, PushedState>,
+    /// The places for the open calls of each user.
+    calls: BTreeMap<String, Arc<Semaphore>>,
+}
+
+struct PushedState {
+    tree: StateTree,
+    nodes: Vec<NodeId>,
+    /// Set if the state is that of an earlier connection.
+    expires: Option<Instant>,
+}
+
+/// The offers of a connected application. Dropping the value withdraws them.
+pub(crate) struct Offered {
+    device: Device,
+    name: Arc<str>,
+    offers: Arc<Offers>,
+}
+
+/// The state that a request needs.
+#[derive(Default)]
+pub(crate) struct GatheredState {
+    /// Trees from the root, one for each source.
+    pub(crate) trees: Vec<Container>,
+    pub(crate) failed: Vec<FailedProvider>,
+    /// The nodes for which sources were consulted.
+    pub(crate) sources: Vec<NodeId>,
+}
+
+impl StateWorker {
+    /// Runs a task for an application, on another thread if it has many bytes to process.
+    async fn run<T: Send + 'static>(
+        &self,
+        application: &str,
+        bytes: usize,
+        task: impl FnOnce(&Schema) -> T + Send + 'static,
+    ) -> T {
+        if bytes <= SHORT_MESSAGE_BYTES {
+            return task(&self.schema);
+        }
+        let schema = Arc::clone(&self.schema);
+        self.computations.work(&Arc::from(application), move || task(&schema)).await
+    }
+}
+
+impl Device {
+    /// Returns a device without state and operations.
+    pub(crate) fn new(schema: Arc<Schema>, computations: Computations) -> Self {
+        // The seed only keeps others from choosing keys that make a list slow.
+        let seed = Seed(random::bytes().map(u128::from_le_bytes).unwrap_or_default());
+        Self { worker: StateWorker { schema, seed, computations }, table: Arc::default() }
+    }
+
+    /// Adds the offers of an application. No other connected application may have its name.
+    ///
+    /// # Errors
+    /// Another application has one of the providers or operations. Nothing is added.
+    pub(crate) fn attach(
+        &self,
+        link: &ApplicationLink,
+        offers: Offers,
+    ) -> Result<Offered, RequestError> {
+        let (mut table, name) = (lock(&self.table), link.name());
+        let providers = offers.providers.iter().filter_map(|offer| {
+            let known = table.providers.get(&offer.node).filter(|it| it.is_connected())?;
+            Some((offer.node, known.link.name()))
+        });
+        let handlers = offers.operations.iter().map(|(node, _)| node);
+        let handlers =
+            handlers.filter_map(|node| Some((*node, table.handlers.get(node)?.link.name())));
+        if let Some((node, owner)) = providers.chain(handlers).next() {
+            let path = self.worker.schema.path_names(node);
+            let message = format!("{path} belongs to the application {owner}");
+            return Err(RequestError::new(ErrorType::Protocol, ErrorTag::InUse, message));
+        }
+        table.providers.retain(|_, provider| provider.link.name() != name);
+        for offer in &offers.providers {
+            let provider = Provider::new(*offer, link.clone(), self.worker.clone());
+            table.providers.insert(offer.node, Arc::new(provider));
+        }
+        for &(node, deadline_ms) in &offers.operations {
+            table.handlers.insert(node, Handler { link: link.clone(), deadline_ms });
+        }
+        Ok(Offered { device: self.clone(), name: name.into(), offers: Arc::new(offers) })
+    }
+
+    /// Returns whether any application has offered state.
+    pub(crate) fn has_state(&self) -> bool {
+        let table = lock(&self.table);
+        !table.providers.is_empty() || !table.pushed.is_empty()
+    }
+
+    /// Returns the handler of an operation.
+    pub(super) fn handler(&self, operation: NodeId) -> Option<Handler> {
+        lock(&self.table).handlers.get(&operation).cloned()
+    }
+
+    /// Returns a place for a call of a user, so that one user cannot keep a handler from the others.
+    ///
+    /// # Errors
+    /// The user has too many open calls.
+    pub(crate) fn admit_call(&self, user: &str) -> Result<OwnedSemaphorePermit, RequestError> {
+        let calls = &mut lock(&self.table).calls;
+        calls.retain(|_, places| Arc::strong_count(places) > 1);
+        let places = calls
+            .entry(user.to_owned())
+            .or_insert_with(|| Semaphore::new(OPERATION_CALLS_MAX).into());
+        Arc::clone(places).try_acquire_owned().map_err(|_full| {
+            let message =
+                format!("this user has {OPERATION_CALLS_MAX} open operations: try again later");
+            RequestError::new(ErrorType::Application, ErrorTag::ResourceDenied, message)
+                .tagged("quorate:queue-full")
+        })
+    }
+
+    /// Frees the pushed state whose `linger-ms` are over.
+    pub(crate) fn remove_expired(&self) {
+        let (now, mut table) = (Instant::now(), lock(&self.table));
+        table.pushed.retain(|_, state| {
+            let is_over = state.expires.is_some_and(|end| end <= now);
+            if is_over {
+                drop(self.worker.computations.with_deferred_drop(std::mem::take(&mut state.tree)));
+            }
+            !is_over
+        });
+    }
+
+    /// Returns the state that `demand` needs, from the sources whose node `is_wanted`. All providers
+    /// are asked at once.
+    pub(super) async fn gather(
+        &self,
+        user: &str,
+        demand: &Demand,
+        is_wanted: impl Fn(NodeId) -> bool,
+    ) -> GatheredState {
+        let StateWorker { schema, seed, .. } = &self.worker;
+        let needs = |node: &NodeId| demand.needs(schema, *node) && is_wanted(*node);
+        let (mut state, mut reads) = (GatheredState::default(), Vec::new());
+        self.remove_expired();
+        {
+            let table = lock(&self.table);
+            for (node, provider) in table.providers.iter().filter(|(node, _)| needs(node)) {
+                let (node, keys, provider) =
+                    (*node, demand.keys_at(schema, *node), Arc::clone(provider));
+                let user = Arc::from(user);
+                reads.push(async move { provider.read(user, keys).await });
+                state.sources.push(node);
+            }
+            for pushed in table.pushed.values().filter(|it| it.nodes.iter().any(needs)) {
+                state.trees.push(pushed.tree.root.clone());
+                state.sources.extend(&pushed.nodes);
+            }
+        }
+        for answer in all_of(reads).await {
+            answer.map_or_else(|failed| state.failed.push(failed), |tree| state.trees.push(tree));
+        }
+        state.trees.iter_mut().for_each(|tree| *tree = demand.narrow(schema, *seed, tree));
+        state
+    }
+}
+
+impl Offered {
+    /// Carries out the request `state`. The next one must wait for the end of this one.
+    ///
+    /// # Errors
+    /// An edit is wrong, or the state would be too large. Nothing is changed.
+    pub(crate) async fn push(&self, params: String) -> Result<(), RequestError> {
+        let Device { worker, table } = &self.device;
+        self.device.remove_expired();
+        let own = |table: &DeviceTable| {
+            let current = table.pushed.get(&*self.name).filter(|it| it.expires.is_none());
+            current.map(|it| it.tree.clone()).unwrap_or_default()
+        };
+        let (old, offers, seed) = (own(&lock(table)), Arc::clone(&self.offers), worker.seed);
+        // A short request can remove much.
+        let bytes = params.len().max(old.bytes / BYTES_FREED_PER_BYTE_PARSED);
+        let apply = move |schema: &Schema| pushed(schema, seed, &offers.states, old, &params);
+        let tree = worker.run(&self.name, bytes, apply).await?;
+        let mut table = lock(table);
+        let others = table.pushed.iter().filter(|(name, _)| **name != *self.name);
+        if others.map(|(_, it)| it.tree.bytes).sum::<usize>() + tree.bytes > PUSHED_STATE_BYTES_MAX
+        {
+            let limit = PUSHED_STATE_BYTES_MAX >> 20;
+            let message = format!("all pushed state together would take more than {limit} MiB");
+            return Err(RequestError::new(
+                ErrorType::Application,
+                ErrorTag::ResourceDenied,
+                message,
+            ));
+        }
+        let state = PushedState { tree, nodes: self.offers.states.clone(), expires: None };
+        let old = table.pushed.insert(self.name.to_string(), state);
+        drop(table);
+        if old.as_ref().is_some_and(|old| old.expires.is_some() || bytes > SHORT_MESSAGE_BYTES) {
+            drop(worker.computations.with_deferred_drop(old));
+        }
+        Ok(())
+    }
+}
+
+/// The bytes of state that are freed in the time in which one byte of JSON is parsed, roughly.
+const BYTES_FREED_PER_BYTE_PARSED: usize = 32;
+
+impl Drop for Offered {
+    fn drop(&mut self) {
+        let mut table = lock(&self.device.table);
+        table.handlers.retain(|_, handler| *handler.link.name() != *self.name);
+        let own = table.providers.values().filter(|it| *it.link.name() == *self.name);
+        own.for_each(|provider| provider.disconnect());
+        if let Some(state) = table.pushed.get_mut(&*self.name) {
+            state
+                .expires
+                .get_or_insert(Instant::now() + Duration::from_millis(self.offers.linger_ms));
+        }
+        drop(table);
+        self.device.remove_expired();
+    }
+}
+
+/// Runs the futures at the same time in this task, and returns their outputs in their order.
+async fn all_of<F: Future>(futures: Vec<F>) -> Vec<F::Output> {
+    let mut all: Vec<_> = futures.into_iter().map(|future| (Box::pin(future), None)).collect();
+    poll_fn(|context| {
+        for (future, output) in all.iter_mut().filter(|(_, output)| output.is_none()) {
+            if let Poll::Ready(ready) = future.as_mut().poll(context) {
+                *output = Some(ready);
+            }
+        }
+        if all.iter().all(|(_, output)| output.is_some()) { Poll::Ready(()) } else { Poll::Pending }
+    })
+    .await;
+    all.into_iter().filter_map(|(_, output)| output).collect()
+}
+
+/// Locks a value. No code that holds such a lock leaves the value half changed.
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

@@ -1,0 +1,197 @@
+//! Everything that a client can do, whatever protocol it speaks.
+//!
+//! A front end decodes a message, calls its [`ClientSession`], and encodes the result. Only this module
+//! reaches the agent and the datastores, so a front end cannot leave out access control.
+
+mod access;
+mod alarms;
+pub(crate) mod applications;
+pub(crate) mod auth;
+pub(crate) mod candidate;
+pub(crate) mod computations;
+mod consistency;
+pub(crate) mod device;
+pub(crate) mod events;
+mod fair_queue;
+mod get_changes;
+mod history;
+mod operations;
+pub(crate) mod reads;
+pub(crate) mod requests;
+mod session;
+mod status;
+pub(crate) mod subscription;
+pub(crate) mod trusted;
+
+pub(crate) use self::session::ClientSession;
+
+use self::access::SharedAccess;
+use self::applications::registry::Registry;
+use self::computations::Computations;
+use self::device::Device;
+use self::events::EventStream;
+use crate::base::limits::WRITE_STALL_TIMEOUT_S;
+use crate::management::error::{ErrorTag, ErrorType, RequestError};
+use crate::management::passwords::PasswordLeafs;
+use crate::management::read::Consistency;
+use crate::management::server::Server;
+use crate::runtime::admission::AdmissionControl;
+use crate::runtime::handle::{AgentHandle, report_hangs};
+use crate::runtime::shutdown::Shutdown;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::runtime::Runtime;
+use tokio::sync::mpsc;
+use tokio::task::JoinHandle;
+
+/// The times that sessions wait for their clients.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct SessionLimits {
+    /// From the start of the session until the hello of the client.
+    pub(crate) hello_timeout: Duration,
+    /// From a reply until the next input of the client. `None` means no limit.
+    pub(crate) idle_timeout: Option<Duration>,
+    /// The time that a write can take without any progress.
+    pub(crate) write_stall_timeout: Duration,
+    pub(crate) reads: ReadPolicy,
+}
+
+/// The behavior of reads on a node that may be behind the cluster (PROTOCOL M2).
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct ReadPolicy {
+    /// The time that a read waits for a read lease or a confirmed read index.
+    pub(crate) wait: Duration,
+    pub(crate) without_lease: MinorityReads,
+    /// The default for clients that do not state how new the data must be.
+    pub(crate) consistency: Consistency,
+}
+
+/// The behavior of a node without contact to the majority when a client reads.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum MinorityReads {
+    Deny,
+    /// The node answers with its own data, which may be old.
+    Allow,
+}
+
+impl SessionLimits {
+    /// Returns the limits of the configuration, in seconds. An idle timeout of 0 means no limit.
+    pub(crate) fn new(hello_timeout_s: u64, idle_timeout_s: u64, reads: ReadPolicy) -> Self {
+        Self {
+            reads,
+            hello_timeout: Duration::from_secs(hello_timeout_s),
+            idle_timeout: (idle_timeout_s > 0).then(|| Duration::from_secs(idle_timeout_s)),
+            write_stall_timeout: Duration::from_secs(WRITE_STALL_TIMEOUT_S),
+        }
+    }
+}
+
+/// The parts of a node that all sessions share.
+#[derive(Clone)]
+pub(crate) struct SessionService {
+    agent: AgentHandle,
+    server: Arc<Server>,
+    limits: SessionLimits,
+    computations: Computations,
+    shutdown: Shutdown,
+    admission: AdmissionControl,
+    passwords: Arc<PasswordLeafs>,
+    access: Arc<SharedAccess>,
+    applications: Registry,
+    device: Device,
+    events: EventStream,
+}
+
+impl SessionService {
+    /// Creates the service for sessions with this agent. After the shutdown signal, each session
+    /// answers the requests that it has received, and ends.
+    pub(crate) fn new(
+        agent: AgentHandle,
+        server: Arc<Server>,
+        limits: SessionLimits,
+        computations: Computations,
+        shutdown: Shutdown,
+    ) -> Self {
+        Self {
+            passwords: Arc::new(PasswordLeafs::of(&server.schema)),
+            access: Arc::default(),
+            events: EventStream::default(),
+            device: Device::new(Arc::clone(&server.schema), computations.clone()),
+            applications: Registry::new(mpsc::channel(1).0, []),
+            agent,
+            server,
+            limits,
+            computations,
+            shutdown,
+            admission: AdmissionControl::default(),
+        }
+    }
+
+    /// Returns the threads for long computations.
+    pub(crate) fn computations(&self) -> &Computations {
+        &self.computations
+    }
+
+    /// Returns the service with a limit for the memory of received data. All connections of
+    /// `admission` share this limit.
+    pub(crate) fn limited_by(self, admission: AdmissionControl) -> Self {
+        Self { admission, ..self }
+    }
+
+    /// Returns the service with the applications of this node.
+    pub(crate) fn with_applications(self, applications: Registry) -> Self {
+        let shown = applications.clone();
+        self.server.applications.get_or_init(|| Box::new(move || shown.shown()));
+        Self { applications, ..self }
+    }
+
+    /// Returns the service with the event stream of this node.
+    pub(crate) fn with_events(self, events: EventStream) -> Self {
+        let shown = events.clone();
+        self.server.replay_log.get_or_init(|| Box::new(move || shown.replay_log()));
+        events.announce(&self.server.capabilities);
+        Self { events, ..self }
+    }
+
+    /// Starts the tasks that run beside the sessions until the shutdown signal.
+    pub(crate) fn spawn_chores(&self, runtime: &Runtime) -> [JoinHandle<()>; 4] {
+        [
+            runtime.spawn(report_hangs(self.agent.clone(), self.shutdown())),
+            runtime.spawn(alarms::report_alarms(self.clone(), self.shutdown())),
+            runtime.spawn(self.events.clone().keep_durable(self.shutdown())),
+            runtime.spawn(self.clone().clean_up_access()),
+        ]
+    }
+
+    /// Returns the models, capabilities and statistics of this node.
+    pub(crate) fn server(&self) -> &Arc<Server> {
+        &self.server
+    }
+
+    /// Returns the times that sessions wait for their clients.
+    pub(crate) fn limits(&self) -> SessionLimits {
+        self.limits
+    }
+
+    /// Returns the signal after which sessions accept no more requests.
+    pub(crate) fn shutdown(&self) -> Shutdown {
+        self.shutdown.clone()
+    }
+
+    /// Returns the applications that take part in transactions.
+    pub(crate) fn applications(&self) -> &Registry {
+        &self.applications
+    }
+
+    /// Returns the place where applications offer state and operations.
+    pub(crate) fn device(&self) -> &Device {
+        &self.device
+    }
+}
+
+/// Returns the error for an operation that the node cannot carry out in its current phase.
+fn not_ready(why: String) -> RequestError {
+    RequestError::new(ErrorType::Protocol, ErrorTag::ResourceDenied, why)
+        .tagged("quorate:not-ready")
+}

@@ -1,0 +1,162 @@
+//! Reads: of the newest data, as far as the user may read them, with the state of the device.
+
+use super::ClientSession;
+use super::access::Authorized;
+use super::computations::filter_failed;
+use crate::application::requests::ChangeSide;
+use crate::application::state::FailedProvider;
+use crate::management::error::RequestError;
+use crate::management::read::{Consistency, Read, ReadOutput, Reading};
+use crate::management::request::{Datastore, ViewScope};
+use crate::management::view::{ClusterView, View};
+use crate::nacm::rights::Rights;
+use crate::service::applications::link::ApplicationLink;
+use crate::yang::tree::Tree;
+use std::sync::Arc;
+
+/// The optional properties of a read.
+#[derive(Default)]
+pub(crate) struct ReadOptions {
+    /// How new the data must be. The settings have the default.
+    pub(crate) consistency: Option<Consistency>,
+    pub(crate) scope: ViewScope,
+}
+
+/// The answer to a read.
+pub(crate) struct Answered {
+    pub(crate) output: ReadOutput,
+    /// The state of the cluster at the time of the data, with their revision.
+    pub(crate) cluster: Arc<ClusterView>,
+    /// The paths of the providers whose state is missing.
+    pub(crate) incomplete: Vec<String>,
+}
+
+impl ClientSession {
+    /// Answers a read.
+    ///
+    /// # Errors
+    /// Access is denied, this node may be behind the cluster, or the filter takes too long.
+    pub(crate) async fn read(
+        &self,
+        read: Read,
+        options: ReadOptions,
+    ) -> Result<Answered, RequestError> {
+        let ReadOptions { consistency: stated, scope } = options;
+        let wanted = stated.unwrap_or(self.service.limits.reads.consistency);
+        let mut consistency = read.reads_running(&self.service.server.schema).then_some(wanted);
+        if read.datastore() == Some(Datastore::Candidate) && !self.is_recovery() {
+            // The candidate belongs to this node, but the rules for it do not.
+            consistency.get_or_insert(Consistency::Leased);
+        }
+        // An operator who repairs a member that is cut off must see the data that it uses.
+        let is_repair =
+            scope.is_local && scope.member.is_none() && self.is_recovery() && stated.is_none();
+        let mut view = match self
+            .service
+            .usable_view()
+            .filter(|view| is_repair && view.cluster.leader.is_none())
+        {
+            Some(view) => view,
+            None => self.service.newest(consistency).await?,
+        };
+        let (module, operation) = read.name();
+        let access = self.authorize(&view, module, operation).await?;
+        if let Some(running) = view.provisional.clone().filter(|_| is_repair) {
+            view = Arc::new(View { running, ..View::clone(&view) });
+        }
+        if scope != ViewScope::default() {
+            view = Arc::new(View { running: view.running_in(&scope)?, ..View::clone(&view) });
+        }
+        self.answer(access, read, view).await
+    }
+
+    /// Answers a read from running before or after the change that an application is asked about.
+    ///
+    /// # Errors
+    /// The question is not open, or the filter takes too long.
+    pub(crate) async fn read_question(
+        &self,
+        read: Read,
+        link: &ApplicationLink,
+        (id, side): (u64, ChangeSide),
+    ) -> Result<Answered, RequestError> {
+        let (access, [before, after]) = Self::authorize_question(link, id)?;
+        let running = if side == ChangeSide::Before { before } else { after };
+        self.answer(
+            access,
+            read,
+            Arc::new(View { running, ..View::clone(&self.service.agent.view()) }),
+        )
+        .await
+    }
+
+    async fn answer(
+        &self,
+        access: Authorized,
+        read: Read,
+        mut view: Arc<View>,
+    ) -> Result<Answered, RequestError> {
+        if let Some(datastore) = access.rights().and(read.datastore()) {
+            let running = Tree::empty(view.running.seed);
+            let mut shown = View { running, candidate: None, startup: None, ..View::clone(&view) };
+            if let Some(source) = view.datastore(datastore).cloned() {
+                let tree = self.readable(&access, datastore, source).await?;
+                match datastore {
+                    Datastore::Running => shown.running = tree,
+                    Datastore::Candidate => shown.candidate = Some(tree),
+                    Datastore::Startup => shown.startup = Some(tree),
+                }
+            }
+            view = Arc::new(shown);
+        }
+        let (server, rights) = (Arc::clone(&self.service.server), access.rights().cloned());
+        let (cluster, mut incomplete) = (Arc::clone(&view.cluster), Vec::new());
+        let mut reading = Reading { read, server, view, rights, device: Vec::new() };
+        if reading.read.has_state() && self.service.device.has_state() {
+            // Other reads do not pay for the size of this future.
+            (reading, incomplete) = Box::pin(self.with_device_state(reading)).await?;
+        }
+        let output = self
+            .service
+            .computations
+            .answer(&self.user, reading)
+            .await
+            .map_err(filter_failed)??;
+        Ok(Answered { output, cluster, incomplete })
+    }
+
+    async fn with_device_state(
+        &self,
+        reading: Reading,
+    ) -> Result<(Reading, Vec<String>), RequestError> {
+        let (schema, is_short) = (&*self.service.server.schema, reading.is_short());
+        let analyse = move || (reading.demand(), reading);
+        let (demand, mut reading) = if is_short { analyse() } else { self.work(analyse).await };
+        let rights = reading.rights.as_ref();
+        let omits_state = matches!(reading.read, Read::GetData { narrowing, .. } if narrowing.config == Some(true));
+        let is_wanted = |node| {
+            rights.is_none_or(|rights| rights.may_read_all_of(node) != Some(false))
+                && (schema.node(node).config || !omits_state)
+        };
+        let state = self.service.device.gather(&self.user, &demand, is_wanted).await;
+        let missing: Vec<_> = state.failed.iter().map(|failed| failed.node).collect();
+        if demand.is_confined_to(schema, &missing) {
+            self.check_providers(&state.failed, rights)?;
+        }
+        reading.device = state.trees;
+        Ok((reading, missing.iter().map(|node| schema.path_names(*node)).collect()))
+    }
+
+    /// Returns the error of the first failed provider. Its reason can contain data.
+    pub(super) fn check_providers(
+        &self,
+        failed: &[FailedProvider],
+        rights: Option<&Arc<Rights>>,
+    ) -> Result<(), RequestError> {
+        let Some(mut failed) = failed.first().cloned() else { return Ok(()) };
+        if rights.is_some_and(|rights| rights.may_read_all_of(failed.node) != Some(true)) {
+            "`quorate applications` shows the reason".clone_into(&mut failed.reason);
+        }
+        Err(failed.error(&self.service.server.schema))
+    }
+}

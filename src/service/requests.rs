@@ -1,0 +1,208 @@
+//! Requests to the agent: each is authorized, has its passwords hashed, and is submitted.
+
+use super::access::Authorized;
+use super::{ClientSession, not_ready};
+use crate::agent::event::{Answer, Fresh, SessionEvent};
+use crate::base::ids::{Revision, SessionKey};
+use crate::datastore::edit::Edit;
+use crate::management::access::concealed;
+use crate::management::error::{ErrorTag, ErrorType, RequestError};
+use crate::management::operational::cluster;
+use crate::management::request::{ClientName, ClusterRequest, Datastore, Request, ViewScope};
+use crate::peer::authority;
+use crate::runtime::admission::MemoryReservation;
+use crate::runtime::random;
+use crate::service::auth::password::PasswordHash;
+use std::sync::Arc;
+
+/// The optional properties of a request.
+#[derive(Default)]
+pub(crate) struct RequestOptions {
+    /// The id by which `get-outcome` finds the request.
+    pub(crate) message_id: String,
+    /// The idempotency key of the client.
+    pub(crate) transaction: Option<ClientName>,
+    pub(crate) scope: ViewScope,
+    /// Memory that stays reserved until the agent has answered, even if the session ends earlier.
+    pub(crate) memory: Option<Arc<MemoryReservation>>,
+}
+
+/// The result of a successful request. Its effect is durable.
+#[derive(Debug, Default)]
+pub(crate) struct Accepted {
+    /// The revision of running after it, if it has made a line in the history.
+    pub(crate) revision: Option<Revision>,
+    /// True if it has confirmed or extended a pending commit.
+    pub(crate) confirms: bool,
+    /// True if the change is in use on this member, but the cluster may still refuse it.
+    pub(crate) is_provisional: bool,
+    /// The names and values of the output of an operation of the cluster.
+    pub(crate) output: Option<Vec<(&'static str, String)>>,
+    /// The applications that have not applied the change, although the ok has waited for them.
+    pub(crate) unapplied: Option<String>,
+}
+
+/// The reason why a request has no ok.
+#[derive(Debug)]
+pub(crate) enum NotAccepted {
+    /// All errors, as far as the user may see them. There is at least one. Nothing has changed, unless
+    /// one of them is `quorate:outcome-unknown`.
+    Errors(Vec<RequestError>),
+    /// The agent has ended. The request may still take effect.
+    Unanswered,
+}
+
+impl From<RequestError> for NotAccepted {
+    fn from(error: RequestError) -> Self {
+        Self::Errors(vec![error])
+    }
+}
+
+impl NotAccepted {
+    /// Returns the errors for a protocol that must answer every request.
+    pub(crate) fn into_errors(self) -> Vec<RequestError> {
+        match self {
+            Self::Errors(errors) => errors,
+            Self::Unanswered => vec![first_error(None)],
+        }
+    }
+
+    /// Returns the error for a protocol that has room for only one.
+    pub(crate) fn into_first(self) -> RequestError {
+        first_error(Some(Answer::Errors(self.into_errors())))
+    }
+}
+
+impl ClientSession {
+    /// Carries out a request. The next `request` or `cluster` of this session must wait for the result.
+    pub(crate) async fn request(
+        &self,
+        request: Request,
+        options: RequestOptions,
+    ) -> Result<Accepted, NotAccepted> {
+        let session = self.open().await?;
+        let access = self.authorize_request(&request).await?;
+        let request = self.hash_passwords(request).await?;
+        let RequestOptions { message_id, transaction, scope, memory } = options;
+        let event = SessionEvent::Request { session, message_id, request, transaction, scope };
+        self.submit(access, session, event, memory).await
+    }
+
+    /// Carries out an operation of the module `quorate-cluster`.
+    pub(crate) async fn cluster(
+        &self,
+        request: ClusterRequest,
+        options: RequestOptions,
+    ) -> Result<Accepted, NotAccepted> {
+        let session = self.open().await?;
+        let access =
+            self.authorize(&self.service.agent.view(), cluster::MODULE, request.name()).await?;
+        let fresh = fresh_for(&request).map_err(|error| {
+            RequestError::new(ErrorType::Application, ErrorTag::OperationFailed, error)
+        })?;
+        // Log the request and not its answer, because the operation may take effect without one.
+        if !matches!(request, ClusterRequest::Outcome { .. }) {
+            self.note_cluster_operation(&access);
+        }
+        let RequestOptions { message_id, transaction, scope, memory } = options;
+        let event =
+            SessionEvent::Cluster { session, message_id, request, transaction, scope, fresh };
+        self.submit(access, session, event, memory).await
+    }
+
+    /// Sends a request to the agent. An ok waits for the applications that have asked for that.
+    async fn submit(
+        &self,
+        access: Authorized,
+        session: SessionKey,
+        event: SessionEvent,
+        memory: Option<Arc<MemoryReservation>>,
+    ) -> Result<Accepted, NotAccepted> {
+        let awaited = self.service.applications.begin_request(session.id);
+        let changes_running =
+            matches!(&event, SessionEvent::Request { request, .. } if request.changes_running());
+        let mut accepted = Accepted::default();
+        match self.service.agent.ask_counted(event, memory).await {
+            Some(Answer::Ok) => {}
+            Some(Answer::Committed { revision, confirms }) => {
+                accepted = Accepted { revision, confirms, ..accepted }
+            }
+            Some(Answer::Provisional) => accepted.is_provisional = true,
+            Some(Answer::Output(output)) => accepted.output = Some(output),
+            Some(Answer::Refused(why)) => return Err(not_ready(why).into()),
+            Some(Answer::Errors(mut errors)) => {
+                self.name_operation(&access, &mut errors);
+                self.note(&access, &errors);
+                return Err(NotAccepted::Errors(match access.rights() {
+                    Some(rights) => concealed(errors, rights),
+                    None => errors,
+                }));
+            }
+            _ => return Err(NotAccepted::Unanswered),
+        }
+        if let Some(awaited) = awaited {
+            accepted.unapplied = awaited.unapplied(changes_running).await;
+        }
+        Ok(accepted)
+    }
+
+    /// Returns an edit with hashes in place of its passwords in clear text.
+    pub(super) async fn hashed(&self, edit: Edit) -> Result<Edit, RequestError> {
+        let mut request =
+            self.hash_passwords(Request::EditData { target: Datastore::Running, edit }).await?;
+        Ok(request.edit_mut().map(std::mem::take).unwrap_or_default())
+    }
+
+    /// Replaces the passwords in clear text by their hashes.
+    async fn hash_passwords(&self, mut request: Request) -> Result<Request, RequestError> {
+        if !self.service.passwords.may_be_in(&mut request) {
+            return Ok(request);
+        }
+        let failed = |why| {
+            let message = format!("cannot store a password: {why}");
+            RequestError::new(ErrorType::Application, ErrorTag::OperationFailed, message)
+        };
+        let leafs = Arc::clone(&self.service.passwords);
+        let find = move || {
+            let passwords = request.edit_mut().map(|edit| leafs.passwords_in(edit)).transpose()?;
+            Ok((request, passwords.unwrap_or_default()))
+        };
+        let (request, passwords) = self.work(find).await.map_err(failed)?;
+        let (mut request, mut hashes) =
+            (self.service.computations.with_deferred_drop(request), Vec::new());
+        // Each password takes a turn of its own, so that other users wait for one of them at most.
+        for password in passwords {
+            let hash = self.work(move || PasswordHash::text_of(&password));
+            hashes.push(hash.await.map_err(failed)?);
+        }
+        let leafs = Arc::clone(&self.service.passwords);
+        let replace = move || {
+            if let Some(edit) = request.get_mut().edit_mut() {
+                leafs.put_hashes(edit, hashes);
+            }
+            request.into_inner()
+        };
+        Ok(self.work(replace).await)
+    }
+}
+
+/// Creates the random bytes and keys that the agent cannot create.
+fn fresh_for(request: &ClusterRequest) -> Result<Fresh, String> {
+    let mut fresh =
+        Fresh { random: random::bytes().map_err(|error| error.to_string())?, authority: None };
+    if let ClusterRequest::Init { name, .. } = request {
+        fresh.authority = Some(authority::create(name).map_err(|error| error.to_string())?);
+    }
+    Ok(fresh)
+}
+
+pub(super) fn first_error(answer: Option<Answer>) -> RequestError {
+    match answer {
+        Some(Answer::Errors(mut errors)) if !errors.is_empty() => errors.swap_remove(0),
+        Some(_) | None => {
+            let message = "the agent has ended, so the outcome of the request is not known";
+            RequestError::new(ErrorType::Application, ErrorTag::OperationFailed, message)
+                .tagged("quorate:outcome-unknown")
+        }
+    }
+}

@@ -1,0 +1,255 @@
+//! The session of one client, from its opening to its end.
+
+use super::{SessionService, not_ready};
+use crate::agent::event::{Answer, Client, EndCause, SessionEvent};
+use crate::base::ids::{SessionId, SessionKey};
+use crate::base::limits::{DRAIN_TIMEOUT_S, SESSION_END_TIMEOUT_S};
+use crate::management::error::RequestError;
+use crate::management::view::Counters;
+use crate::nacm::rights::Rights;
+use crate::runtime::admission::{MemoryAccount, MemoryReservation};
+use crate::runtime::clock;
+use crate::runtime::connection::{AuthenticatedClient, SessionRefusal};
+use crate::yang::schema::Schema;
+use crate::yang::tree::Seed;
+use std::future::poll_fn;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::pin::pin;
+use std::sync::{Arc, Mutex, Weak};
+use std::task::Poll;
+use std::time::Duration;
+use tokio::sync::watch;
+use tokio::time::timeout;
+
+/// The only way for a front end to read, write, call and subscribe. Each of these checks the access
+/// rules, and logs a denial.
+///
+/// The agent learns of the session in `run`, or else at its first request. Then its owner must call `end`.
+pub(crate) struct ClientSession {
+    pub(super) service: SessionService,
+    pub(super) client: AuthenticatedClient,
+    pub(super) user: Arc<str>,
+    /// The rights at the last request, while they are kept for their class.
+    pub(super) known_rights: Mutex<Weak<Rights>>,
+    counters: Arc<Counters>,
+    stage: watch::Sender<Stage>,
+}
+
+#[derive(Clone)]
+enum Stage {
+    Unneeded,
+    Opening,
+    Open(SessionKey),
+    Refused(String),
+}
+
+impl ClientSession {
+    /// Creates the session of a client that a transport has authenticated.
+    pub(crate) fn new(service: &SessionService, client: AuthenticatedClient) -> Self {
+        Self {
+            service: service.clone(),
+            user: Arc::from(&*client.identity.user),
+            client,
+            known_rights: Mutex::default(),
+            counters: Arc::default(),
+            stage: watch::Sender::new(Stage::Unneeded),
+        }
+    }
+
+    /// Returns the parts that all sessions share.
+    pub(crate) fn service(&self) -> &SessionService {
+        &self.service
+    }
+
+    /// Returns the client.
+    pub(crate) fn client(&self) -> &AuthenticatedClient {
+        &self.client
+    }
+
+    /// Returns the compiled models.
+    pub(crate) fn schema(&self) -> &Arc<Schema> {
+        &self.service.server.schema
+    }
+
+    /// Returns the seed for trees that are used together with running.
+    pub(crate) fn seed(&self) -> Seed {
+        self.service.agent.view().running.seed
+    }
+
+    /// Returns the counters of RFC 6022 for this session.
+    pub(crate) fn counters(&self) -> Arc<Counters> {
+        Arc::clone(&self.counters)
+    }
+
+    /// Returns a new account for the memory of received data.
+    pub(crate) fn memory(&self) -> MemoryAccount {
+        self.service.admission.account(self.client.owner())
+    }
+
+    /// Returns the id, if the session is open.
+    pub(crate) fn id(&self) -> Option<SessionId> {
+        if let Stage::Open(key) = *self.stage.borrow() { Some(key.id) } else { None }
+    }
+
+    /// Runs a long task on another thread, when it is this user's turn.
+    pub(crate) async fn work<T: Send + 'static>(
+        &self,
+        task: impl FnOnce() -> T + Send + 'static,
+    ) -> T {
+        self.service.computations.work(&self.user, task).await
+    }
+
+    /// Parses a long message on another thread. Its memory stays reserved until that is done.
+    pub(crate) async fn parse<T: Send + 'static>(
+        &self,
+        parse: impl FnOnce() -> T + Send + 'static,
+        memory: Arc<MemoryReservation>,
+    ) -> T {
+        self.service.computations.parse(&self.user, parse, memory).await
+    }
+
+    /// Opens the session, runs a conversation, and ends the session. The conversation is cut short if
+    /// the session is killed, the node stops, or `gone` completes. So a reply can stay incomplete.
+    ///
+    /// # Errors
+    /// The agent refuses the session.
+    pub(crate) async fn run<F: Future<Output = EndCause>>(
+        &self,
+        gone: impl Future<Output = ()>,
+        conversation: impl FnOnce(SessionId) -> F,
+    ) -> Result<EndCause, SessionRefusal> {
+        // Subscribe before the session is open, so that no event about it is missed.
+        let mut ends = self.service.agent.ends();
+        let id = self.open().await.map_err(|error| SessionRefusal(error.message))?.id;
+        let (session, user) = (id.0, &*self.user);
+        tracing::debug!(session, user, source = self.client.source_host, "session opened");
+        let drained = async {
+            self.service.shutdown().requested().await;
+            tokio::time::sleep(Duration::from_secs(DRAIN_TIMEOUT_S)).await;
+        };
+        let cause = tokio::select! {
+            biased;
+            cause = ends.wait_for(id) => cause,
+            () = gone => EndCause::Dropped,
+            () = drained => EndCause::Shutdown,
+            cause = caught(Box::pin(conversation(id))) => cause.unwrap_or_else(|| {
+                tracing::error!(session, "closed a session because of a panic, the node continues");
+                EndCause::Failed
+            }),
+        };
+        if cause.is_abnormal() {
+            self.service.server.statistics.session_dropped();
+        }
+        self.end(cause).await;
+        Ok(cause)
+    }
+
+    /// Opens the session, unless it is open. A task of its own does it, so that a session is never
+    /// forgotten because its connection ends meanwhile.
+    ///
+    /// # Errors
+    /// The agent refuses the session for now.
+    pub(crate) async fn open(&self) -> Result<SessionKey, RequestError> {
+        let begins = self.stage.send_if_modified(|stage| {
+            let begins = matches!(stage, Stage::Unneeded | Stage::Refused(_));
+            if begins {
+                *stage = Stage::Opening;
+            }
+            begins
+        });
+        if begins {
+            let opening = opened(self.service.clone(), self.client.clone(), self.counters());
+            let stage = self.stage.clone();
+            // `end` waits for the result.
+            drop(tokio::spawn(async move { stage.send_replace(opening.await) }));
+        }
+        match self.stage_when(|stage| !matches!(stage, Stage::Opening)).await {
+            Stage::Open(key) => Ok(key),
+            Stage::Refused(reason) => Err(not_ready(reason)),
+            Stage::Unneeded | Stage::Opening => unreachable!("the task has a result"),
+        }
+    }
+
+    async fn stage_when(&self, is_wanted: fn(&Stage) -> bool) -> Stage {
+        self.stage.subscribe().wait_for(is_wanted).await.map_or(Stage::Unneeded, |it| it.clone())
+    }
+
+    /// Waits until the agent ends the session, for example for `<kill-session>`.
+    pub(crate) async fn ended(&self) -> EndCause {
+        match self.stage_when(|stage| matches!(stage, Stage::Open(_))).await {
+            Stage::Open(key) => self.service.agent.ends().wait_for(key.id).await,
+            _ => std::future::pending().await,
+        }
+    }
+
+    /// Reports the end of the session to the agent. Waits until its locks are released and its
+    /// unconfirmed commit is rolled back.
+    pub(crate) async fn end(&self, cause: EndCause) {
+        let stage = self.stage_when(|stage| !matches!(stage, Stage::Opening)).await;
+        let Stage::Open(session) = stage else { return };
+        let killed_by = if let EndCause::Killed(by) = cause { by } else { None };
+        self.service.events.tell(self.client.session(session.id).end(cause.reason(), killed_by));
+        let ended = self.service.agent.ask(SessionEvent::Ended(session));
+        match timeout(Duration::from_secs(SESSION_END_TIMEOUT_S), ended).await {
+            Ok(Some(_)) => tracing::debug!(session = session.id.0, ?cause, "session ended"),
+            Ok(None) => tracing::debug!(session = session.id.0, "the agent has already ended"),
+            Err(_) => tracing::warn!(
+                session = session.id.0,
+                "the locks of an ended session stay until the cluster answers again"
+            ),
+        }
+    }
+}
+
+async fn opened(
+    service: SessionService,
+    peer: AuthenticatedClient,
+    counters: Arc<Counters>,
+) -> Stage {
+    let client = Client {
+        identity: peer.identity.clone(),
+        transport: peer.transport,
+        source_host: peer.source_host.clone(),
+        login_time: clock::wall(),
+        admin: peer.admin,
+        counters,
+    };
+    match service.agent.ask(SessionEvent::Open(client)).await {
+        Some(Answer::Opened(key)) => {
+            service.events.tell(peer.session(key.id).start());
+            Stage::Open(key)
+        }
+        Some(Answer::Refused(reason)) => {
+            tracing::warn!(user = peer.identity.user.as_str(), reason, "session refused");
+            Stage::Refused(reason)
+        }
+        _ => Stage::Refused("the node is shutting down".to_owned()),
+    }
+}
+
+/// Returns the output of `future`, or `None` if it panicked.
+async fn caught<T>(future: impl Future<Output = T>) -> Option<T> {
+    let mut future = pin!(future);
+    // The future is not used any more after a panic.
+    poll_fn(|context| match catch_unwind(AssertUnwindSafe(|| future.as_mut().poll(context))) {
+        Ok(Poll::Pending) => Poll::Pending,
+        Ok(Poll::Ready(output)) => Poll::Ready(Some(output)),
+        Err(_) => Poll::Ready(None),
+    })
+    .await
+}
+
+#[cfg(test)]
+mod tests {
+    use super::caught;
+
+    #[tokio::test]
+    async fn a_panic_is_caught() {
+        assert_eq!(caught(async { 1 }).await, Some(1));
+        let panics = async {
+            tokio::task::yield_now().await;
+            panic!("on purpose")
+        };
+        assert_eq!(caught::<()>(panics).await, None);
+    }
+}

@@ -1,0 +1,54 @@
+//! The state of this node, for monitors and prompts. None of it is configuration data.
+
+use super::SessionService;
+use crate::agent::event::{Answer, SessionEvent};
+use crate::attend::AttendReport;
+use crate::management::error::RequestError;
+use crate::management::metrics::{MetricsPage, add_state};
+use crate::management::view::ClusterView;
+use std::sync::Arc;
+use std::time::Duration;
+
+impl SessionService {
+    /// Returns the state of the cluster as this node has published it last.
+    pub(crate) fn cluster(&self) -> Arc<ClusterView> {
+        Arc::clone(&self.agent.view().cluster)
+    }
+
+    /// Returns the state of the cluster now, or the last one if the agent is busy for longer.
+    pub(crate) async fn renewed_cluster(&self, within: Duration) -> Arc<ClusterView> {
+        self.agent.renew_view(within).await;
+        self.cluster()
+    }
+
+    /// Returns the state of the cluster that a read gets, or its error.
+    pub(crate) async fn try_read(&self) -> Result<Arc<ClusterView>, RequestError> {
+        Ok(Arc::clone(&self.newest(Some(self.limits.reads.consistency)).await?.cluster))
+    }
+
+    /// Returns whether this node has data that it may use.
+    pub(crate) fn has_data(&self) -> bool {
+        self.usable_view().is_some()
+    }
+
+    /// Returns how long the agent has been busy with one step, or `None` if it has ended.
+    pub(crate) fn busy_ms(&self) -> Option<u64> {
+        self.agent.busy_ms()
+    }
+
+    /// Returns the metrics of the agent.
+    pub(crate) async fn metrics(&self, within: Duration) -> MetricsPage {
+        self.agent.renew_view(within).await;
+        let mut page = MetricsPage::default();
+        add_state(&mut page, &self.agent.view(), &self.server);
+        let help = "The time of a durable write to the log.";
+        page.add_durations("quorate_storage_flush_duration_seconds", help, &self.agent.flushes());
+        page
+    }
+
+    /// Passes on a report of `quorate attend`, or its end. Returns the milliseconds of its permit.
+    pub(crate) async fn attend(&self, report: Option<AttendReport>) -> Option<u64> {
+        let answer = self.agent.ask(SessionEvent::Attend(report)).await?;
+        if let Answer::Permit(permit_ms) = answer { Some(permit_ms) } else { None }
+    }
+}

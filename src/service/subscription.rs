@@ -1,0 +1,243 @@
+//! A subscription to the events of this node (RFC 5277).
+
+use crate::base::limits::{EVENT_TURN_MS, SHORT_FILTER_ELEMENTS, SHORT_MESSAGE_BYTES};
+use crate::base::steps::Steps;
+use crate::base::time::EventTime;
+use crate::management::error::{ErrorTag, ErrorType, RequestError};
+use crate::management::filter::event::EventFilter;
+use crate::management::notification::{MODULE, OPERATION, Subscribe, bad_time};
+use crate::management::view::count;
+use crate::nacm::rights::Rights;
+use crate::notification::event::StreamEvent;
+use crate::notification::shown::{EventDelivery, ShownEvent};
+use crate::runtime::clock;
+use crate::service::ClientSession;
+use crate::service::computations::filter_failed;
+use crate::service::events::StreamBusy;
+use crate::service::events::reader::{EventReader, EventsLost, ReplayStart, SharedRecord};
+use crate::yang::schema::Schema;
+use crate::yang::xpath::EvaluationError;
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// The longest sleep before `stopTime` is compared with the clock again. Somebody may have set the clock.
+const CLOCK_CHECK: Duration = Duration::from_secs(10);
+
+/// Something that a subscriber is told. No filter or access rule applies to those with only a time.
+pub(crate) enum Notice {
+    Event(Arc<ShownEvent>),
+    /// A replay has a gap after this time.
+    Missing(EventTime),
+    ReplayComplete(EventTime),
+    /// The stop time has come. The subscription must be dropped.
+    Complete(EventTime),
+}
+
+/// The reason why a subscription cannot go on without missing events.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub(crate) struct SubscriptionFailed(String);
+
+/// A subscription. A session can have several.
+pub(crate) struct Subscription<'a> {
+    session: &'a ClientSession,
+    reader: EventReader,
+    filter: Option<Arc<EventFilter>>,
+    start: EventTime,
+    /// In the records with lower numbers, only the events after `start` are sent.
+    compared: u64,
+    /// The time from which another replay would continue at the position of the reader. The notifications
+    /// about the subscription have this time, because managers resume with the last time that they got.
+    reached: EventTime,
+    /// True if `events-missing` must be sent next.
+    has_gap: bool,
+    stop: Option<EventTime>,
+    /// The number of the record before which `replayComplete` is sent, until it is.
+    replay_end: Option<u64>,
+    /// The same for `notificationComplete`, when `stop` has come.
+    end: Option<u64>,
+}
+
+impl From<StreamBusy> for RequestError {
+    fn from(busy: StreamBusy) -> Self {
+        Self::new(ErrorType::Application, ErrorTag::ResourceDenied, busy.to_string())
+    }
+}
+
+impl ClientSession {
+    /// Begins a subscription.
+    ///
+    /// # Errors
+    /// Access is denied, the start is in the future, or the event log is busy.
+    pub(crate) async fn subscribe(
+        &self,
+        request: Subscribe,
+    ) -> Result<Subscription<'_>, RequestError> {
+        let (Subscribe { filter, start, stop }, sessions) = (request, &self.service);
+        // Another member may have told the client more than this one has applied. Without a leader, the
+        // subscription still begins, because its alarms are needed most then.
+        let is_current = start.is_some()
+            && sessions.agent.view().cluster.leader.is_some()
+            && sessions.agent.linearizable_view(sessions.limits.reads.wait).await.is_ok();
+        self.authorize(&sessions.agent.view(), MODULE, OPERATION).await?;
+        let next = sessions.events.caught_up().await?;
+        let kinds = filter.as_ref().and_then(|filter| filter.tops(&sessions.server.schema));
+        let mut reader = EventReader::new(&sessions.events, kinds, next);
+        let (mut compared, mut has_gap) = (0, false);
+        if let Some(start) = start {
+            let now = clock::event_time();
+            if start > now.max(reader.latest()) {
+                let now = now.date_and_time();
+                return Err(bad_time("startTime", format!("startTime is later than {now}")));
+            }
+            let found = reader.go_back(start).await;
+            has_gap = found == ReplayStart::Aged;
+            compared = match found {
+                ReplayStart::At(number) => number + 1,
+                ReplayStart::Between | ReplayStart::Aged if is_current => next,
+                // This member may still apply changes that the client has.
+                ReplayStart::Between | ReplayStart::Aged => u64::MAX,
+            };
+        }
+        let (replay_end, start, filter) =
+            (start.map(|_| next), start.unwrap_or_default(), filter.map(Arc::new));
+        Ok(Subscription {
+            session: self,
+            reader,
+            filter,
+            start,
+            compared,
+            reached: start,
+            has_gap,
+            stop,
+            replay_end,
+            end: None,
+        })
+    }
+}
+
+impl Subscription<'_> {
+    /// Waits until there is something to send. Nothing is lost if this is cancelled.
+    pub(crate) async fn ready(&mut self) {
+        while self.replay_end.is_none() && self.end.is_none() {
+            let Some(stop) = self.stop else { return self.reader.ready().await };
+            let left = Duration::from_micros(stop.0.saturating_sub(clock::event_time().0));
+            if left.is_zero()
+                || tokio::time::timeout(left.min(CLOCK_CHECK), self.reader.ready()).await.is_ok()
+            {
+                return;
+            }
+        }
+    }
+
+    fn covers(&self, record: &SharedRecord, event: &StreamEvent) -> bool {
+        (record.number >= self.compared || event.time > self.start)
+            && self.stop.is_none_or(|stop| event.time <= stop)
+    }
+
+    /// Returns the next few notices, after `ready`. They are lost if this is cancelled.
+    pub(crate) async fn take(&mut self) -> Result<Vec<Notice>, SubscriptionFailed> {
+        if self.stop.is_some_and(|stop| stop <= clock::event_time()) && self.end.is_none() {
+            let end = self.session.service.events.caught_up().await;
+            self.end = Some(end.map_err(|busy| SubscriptionFailed(busy.to_string()))?);
+        }
+        let mut notices = self.next_events().await?;
+        let next = self.reader.next();
+        if self.replay_end.take_if(|end| *end <= next).is_some() {
+            notices.push(Notice::ReplayComplete(self.reached));
+        }
+        let is_over = self.replay_end.is_none() && self.end.is_some_and(|end| end <= next);
+        notices.extend(self.stop.filter(|_| is_over).map(Notice::Complete));
+        Ok(notices)
+    }
+
+    /// Returns the message for an event. It is made once for all subscribers with the same `format`,
+    /// and on another thread if it is long.
+    pub(crate) async fn encoded(
+        &self,
+        event: Arc<ShownEvent>,
+        format: &'static str,
+        encode: fn(&Arc<Schema>, &ShownEvent) -> Vec<u8>,
+    ) -> Result<Arc<[u8]>, SubscriptionFailed> {
+        let (ClientSession { service, user, .. }, is_short) = (self.session, event.is_short);
+        let schema = Arc::clone(&service.server.schema);
+        let encode = move |_: &Steps<'_>| Ok(event.encoded(format, || encode(&schema, &event)));
+        let message = service.computations.filter(user, is_short, encode).await;
+        message.map_err(|error| SubscriptionFailed(filter_failed(error).message))
+    }
+
+    async fn next_events(&mut self) -> Result<Vec<Notice>, SubscriptionFailed> {
+        let (mut expected, mut out) = (self.reader.next(), Vec::new());
+        let end = self.replay_end.or(self.end).unwrap_or(u64::MAX);
+        let records = self.reader.take(end).await.map_err(|EventsLost| {
+            SubscriptionFailed("its next events were deleted before it read them".to_owned())
+        })?;
+        let rights = self.session.current_rights().await;
+        let (mut records, took) = (records.into_iter(), clock::stopwatch());
+        for record in records.by_ref() {
+            self.report_gap(expected..record.number, &mut out);
+            expected = record.number + 1;
+            for (at, shared) in record.events.iter().enumerate() {
+                if !self.covers(&record, &shared.event) {
+                    continue;
+                }
+                self.reached = shared.event.time;
+                let filter = self.filter.clone();
+                match self.delivery(rights.clone(), filter, Arc::clone(&record), at).await? {
+                    EventDelivery::Send(event) => out.push(Notice::Event(event)),
+                    EventDelivery::Denied => {
+                        count(&self.session.service.server.statistics.denied_notifications)
+                    }
+                    EventDelivery::Skip => {}
+                }
+            }
+            if took() >= Duration::from_millis(EVENT_TURN_MS) {
+                break;
+            }
+        }
+        self.reader.give_back(records.collect());
+        let next = self.reader.next();
+        self.report_gap(expected..next, &mut out);
+        Ok(out)
+    }
+
+    /// Sends `events-missing` if the replay begins with a gap, or if any records are `missing`.
+    fn report_gap(&mut self, missing: Range<u64>, out: &mut Vec<Notice>) {
+        if !missing.is_empty() {
+            let (session, count) = (self.session.id().map(|id| id.0), missing.end - missing.start);
+            tracing::warn!(
+                session,
+                count,
+                "a replay skips events that are damaged or were not stored"
+            );
+        }
+        if std::mem::take(&mut self.has_gap) || !missing.is_empty() {
+            out.push(Notice::Missing(self.reached));
+        }
+    }
+
+    /// Decides about the event at a position of a record. Its filter has the limits of a read.
+    async fn delivery(
+        &mut self,
+        rights: Option<Arc<Rights>>,
+        filter: Option<Arc<EventFilter>>,
+        record: Arc<SharedRecord>,
+        at: usize,
+    ) -> Result<EventDelivery, SubscriptionFailed> {
+        let is_short = record.events.iter().all(|it| it.event.content.len() <= SHORT_MESSAGE_BYTES)
+            && !matches!(filter.as_deref(), Some(EventFilter::Subtree(it)) if it.count() > SHORT_FILTER_ELEMENTS);
+        let schema = Arc::clone(&self.session.service.server.schema);
+        let decide = move |steps: &Steps<'_>| {
+            let Some(shared) = record.events.get(at) else { return Ok(Ok(EventDelivery::Skip)) };
+            match shared.deliver(&schema, rights.as_deref(), filter.as_deref(), steps) {
+                Err(EvaluationError::Stopped(stopped)) => Err(stopped),
+                decided => Ok(decided),
+            }
+        };
+        match self.session.service.computations.filter(&self.session.user, is_short, decide).await {
+            Ok(decided) => decided.map_err(|error| SubscriptionFailed(error.to_string())),
+            Err(error) => Err(SubscriptionFailed(filter_failed(error).message)),
+        }
+    }
+}

@@ -1,0 +1,485 @@
+//! One SSH connection: authentication (RFC 4252), channels and their requests (RFC 4254, RFC 6242).
+
+use super::SshContext;
+use super::{certificate, channel, patch};
+use crate::base::limits::{
+    SHELL_LINE_BYTES_MAX, SSH_CHANNELS_MAX, SSH_REFUSED_KEYS_MAX, STRANGER_NAME_CHARS_MAX,
+};
+use crate::base::screen::ScreenSize;
+use crate::management::view::Transport;
+use crate::runtime::admission::{ConnectionPlace, InSession};
+use crate::runtime::clock;
+use crate::runtime::connection::{AuthenticatedClient, Service, ShellRequest};
+use crate::runtime::tasks::Tasks;
+use crate::service::auth::accounts::DefinedIn;
+use crate::service::auth::authorized_keys::{AuthorizedKey, KeyUse};
+use crate::service::auth::backoff::Backoff;
+use russh::keys::{Algorithm, Certificate, HashAlg, PublicKey};
+use russh::server::{
+    Auth, ChannelOpenHandle, Handle, Handler, Msg, PublicKeyOffer, Response, Session,
+    VerifiedPublicKey,
+};
+use russh::{Channel, ChannelId, ChannelOpenFailure, Disconnect, MethodKind, MethodSet, Pty};
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::time::Duration;
+use tokio::sync::{oneshot, watch};
+use tokio::time::timeout;
+
+/// The only supported subsystem (RFC 6242, 3).
+const SUBSYSTEM: &str = "netconf";
+/// The supported authentication methods. `hostbased` and `none` are never accepted.
+pub(super) const METHODS: [MethodKind; 3] =
+    [MethodKind::PublicKey, MethodKind::Password, MethodKind::KeyboardInteractive];
+const UNKNOWN_KEY: &str = "this is not an authorized key of the user";
+const PROMPTS: &[(Cow<'static, str>, bool)] = &[(Cow::Borrowed("Password: "), false)];
+
+/// The state of one connection.
+pub(super) struct SshConnection<S> {
+    shared: Arc<SshContext<S>>,
+    tasks: Tasks,
+    source: SocketAddr,
+    /// Wrong passwords.
+    failures: usize,
+    refused_keys: usize,
+    /// True if the client would wait in vain for the answer to a second attempt.
+    has_one_attempt: bool,
+    link: Arc<ConnectionLink>,
+    user: Option<(String, DefinedIn)>,
+    place: Arc<ConnectionPlace>,
+    /// Notified when the user has authenticated.
+    authenticated: Option<oneshot::Sender<Handle>>,
+    /// False if the key of the user forbids a terminal.
+    allows_terminal: bool,
+    /// Open channels without a session, each with the terminal that the client has requested.
+    waiting: BTreeMap<ChannelId, (Channel<Msg>, Option<ScreenSize>)>,
+    /// The number of running sessions.
+    running: Arc<watch::Sender<usize>>,
+}
+
+/// The state that a connection shares with the task that has started it.
+#[derive(Default)]
+pub(super) struct ConnectionLink {
+    pub(super) handle: OnceLock<Handle>,
+    /// True after the first request for authentication.
+    pub(super) has_negotiated: AtomicBool,
+}
+
+/// Tells the task that owns a connection about its progress.
+pub(super) struct ConnectionSignals {
+    /// Notified when the user has authenticated.
+    pub(super) authenticated: oneshot::Sender<Handle>,
+    /// The number of running sessions.
+    pub(super) running: Arc<watch::Sender<usize>>,
+}
+
+/// A running session. It is counted until this value is dropped.
+struct RunningSession {
+    running: Arc<watch::Sender<usize>>,
+    _in_session: InSession,
+}
+
+impl RunningSession {
+    fn new(running: &Arc<watch::Sender<usize>>, place: &Arc<ConnectionPlace>) -> Self {
+        running.send_modify(|count| *count += 1);
+        Self { running: Arc::clone(running), _in_session: InSession::new(place) }
+    }
+}
+
+impl Drop for RunningSession {
+    fn drop(&mut self) {
+        self.running.send_modify(|count| *count -= 1);
+    }
+}
+
+impl<S: Service> SshConnection<S> {
+    /// Creates the state of an unauthenticated connection.
+    pub(super) fn new(
+        shared: Arc<SshContext<S>>,
+        tasks: Tasks,
+        source: SocketAddr,
+        place: Arc<ConnectionPlace>,
+        ConnectionSignals { authenticated, running }: ConnectionSignals,
+    ) -> Self {
+        Self {
+            shared,
+            tasks,
+            source,
+            failures: 0,
+            refused_keys: 0,
+            has_one_attempt: false,
+            link: Arc::default(),
+            user: None,
+            place,
+            authenticated: Some(authenticated),
+            allows_terminal: true,
+            waiting: BTreeMap::new(),
+            running,
+        }
+    }
+
+    /// Notes the identification string of the client.
+    pub(super) fn greeted(&mut self, software: &str) -> Arc<ConnectionLink> {
+        self.has_one_attempt = !patch::IS_APPLIED && software.starts_with("SSH-2.0-paramiko");
+        Arc::clone(&self.link)
+    }
+
+    /// Ends the connection after the answer to the current request.
+    async fn dismiss(&self, reason: &str) {
+        if let Some(suppressed) = self.shared.failed_logins.admit(clock::now()) {
+            tracing::warn!(source = %self.source, reason, suppressed, "disconnected an SSH client");
+        }
+        let code = Disconnect::NoMoreAuthMethodsAvailable;
+        if let Some(handle) = self.link.handle.get()
+            && handle.disconnect(code, reason.to_owned(), String::new()).await.is_err()
+        {
+            tracing::debug!(source = %self.source, "the connection was already closed");
+        }
+    }
+
+    async fn reject_password(&mut self) -> Auth {
+        self.failures += 1;
+        self.reject().await
+    }
+
+    /// There is no delay for keys. Nobody can guess a key, and clients offer all that they have.
+    async fn reject_key(&mut self, user: &str, key: &PublicKey, reason: &str) -> Auth {
+        self.refused_keys += 1;
+        if let Some(suppressed) = self.shared.refused_keys.admit(clock::now()) {
+            let user: String = user.chars().take(STRANGER_NAME_CHARS_MAX).collect();
+            let fingerprint = key.fingerprint(HashAlg::Sha256);
+            let source = self.source;
+            tracing::info!(user, %source, %fingerprint, reason, suppressed, "refused a key");
+        }
+        self.reject().await
+    }
+
+    /// Returns the answer to a failed attempt. Within its limits, the client can try again.
+    async fn reject(&self) -> Auth {
+        if self.failures >= self.shared.attempts_max || self.refused_keys > SSH_REFUSED_KEYS_MAX {
+            self.dismiss("too many authentication attempts").await;
+        } else if self.has_one_attempt {
+            self.dismiss(patch::REMEDY).await;
+        }
+        // By default, the library no longer offers the method that failed, so a user could not
+        // correct a mistyped password.
+        let methods = MethodSet::from(METHODS.as_slice());
+        Auth::Reject { proceed_with_methods: Some(methods), partial_success: false }
+    }
+
+    fn accept(&mut self, user: &str, method: &str) -> Auth {
+        tracing::info!(user, source = %self.source, method, "authenticated");
+        self.user = Some((user.to_owned(), self.shared.accounts.defined_in(user)));
+        Auth::Accept
+    }
+
+    async fn check_password(&mut self, user: &str, password: &str, method: &str) -> Auth {
+        if self.failures >= self.shared.attempts_max {
+            return self.reject_password().await;
+        }
+        self.place.keys_exchanged();
+        let source = self.source.ip();
+        let short: String = user.chars().take(STRANGER_NAME_CHARS_MAX).collect();
+        let turn = |backoff: &mut Backoff| backoff.turn(clock::now(), source, &short);
+        while let delay_ms @ 1.. = self.with_backoff(turn) {
+            // Nobody waits for the authentication any more if the server has closed the connection.
+            let Some(authenticated) = &mut self.authenticated else {
+                return self.reject_password().await;
+            };
+            if timeout(Duration::from_millis(delay_ms), authenticated.closed()).await.is_ok() {
+                return self.reject_password().await;
+            }
+        }
+        let (accounts, backoff) =
+            (Arc::clone(&self.shared.accounts), Arc::clone(&self.shared.backoff));
+        let (name, password, counted) = (user.to_owned(), password.to_owned(), short.clone());
+        // This task reports the result even if the connection ends in the meantime.
+        let check = tokio::task::spawn_blocking(move || {
+            let is_right = accounts.is_password(&name, &password);
+            let mut backoff = backoff.lock().unwrap_or_else(PoisonError::into_inner);
+            if is_right {
+                backoff.succeeded(source, &counted);
+            } else {
+                backoff.failed(clock::now(), source, &counted);
+            }
+            is_right
+        });
+        if check.await.unwrap_or(false) {
+            return self.accept(user, method);
+        }
+        if let Some(suppressed) = self.shared.failed_logins.admit(clock::now()) {
+            let source = self.source;
+            tracing::warn!(user = short, %source, method, suppressed, "authentication failed");
+        }
+        self.reject_password().await
+    }
+
+    async fn keys_of(&self, user: &str) -> Vec<AuthorizedKey> {
+        self.place.keys_exchanged();
+        let accounts = Arc::clone(&self.shared.accounts);
+        let user = user.to_owned();
+        tokio::task::spawn_blocking(move || accounts.keys_of(&user)).await.unwrap_or_default()
+    }
+
+    /// Begins the session of a channel. `shell` gets its terminal, and returns `None` for NETCONF.
+    fn begin_session(
+        &mut self,
+        id: ChannelId,
+        session: &mut Session,
+        shell: impl FnOnce(Option<ScreenSize>) -> Option<ShellRequest>,
+    ) -> Result<(), russh::Error> {
+        let Some(((user, defined_in), (channel, screen))) =
+            self.user.as_ref().zip(self.waiting.remove(&id))
+        else {
+            return session.channel_failure(id);
+        };
+        let Some(client) = self.shared.accounts.client(user, *defined_in) else {
+            tracing::warn!(%user, source = %self.source, "refused a session: the user was removed");
+            return session.channel_failure(id);
+        };
+        session.channel_success(id)?;
+        let (source_host, shell) =
+            (Some(self.source.ip().to_canonical().to_string()), shell(screen));
+        let transport = if shell.is_some() { Transport::SshShell } else { Transport::Ssh };
+        let peer = AuthenticatedClient { source_host, transport, ..client };
+        let running_session = RunningSession::new(&self.running, &self.place);
+        let service = self.shared.service.clone();
+        let memory = self.place.account(peer.owner());
+        self.tasks.spawn(async move {
+            channel::serve(service, peer, channel, memory, shell).await;
+            drop(running_session);
+        });
+        Ok(())
+    }
+
+    fn with_backoff<T>(&self, act: impl FnOnce(&mut Backoff) -> T) -> T {
+        act(&mut self.shared.backoff.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+}
+
+impl<S: Service> Handler for SshConnection<S> {
+    type Error = russh::Error;
+
+    async fn authentication_banner(&mut self) -> Result<Option<String>, russh::Error> {
+        self.link.has_negotiated.store(true, Ordering::Relaxed);
+        Ok(None)
+    }
+
+    async fn auth_none(&mut self, _user: &str) -> Result<Auth, russh::Error> {
+        Ok(self.reject().await)
+    }
+
+    async fn auth_password(&mut self, user: &str, password: &str) -> Result<Auth, russh::Error> {
+        Ok(self.check_password(user, password, "password").await)
+    }
+
+    async fn auth_keyboard_interactive<'a>(
+        &'a mut self,
+        user: &str,
+        _submethods: &str,
+        response: Option<Response<'a>>,
+    ) -> Result<Auth, russh::Error> {
+        let Some(mut response) = response else {
+            return Ok(Auth::Partial {
+                name: Cow::Borrowed(""),
+                instructions: Cow::Borrowed(""),
+                prompts: Cow::Borrowed(PROMPTS),
+            });
+        };
+        let first = response.next();
+        match first.as_deref().map(str::from_utf8) {
+            Some(Ok(password)) => {
+                let password = password.to_owned();
+                Ok(self.check_password(user, &password, "keyboard-interactive").await)
+            }
+            Some(Err(_)) | None => Ok(self.reject_password().await),
+        }
+    }
+
+    async fn auth_publickey_offered(
+        &mut self,
+        user: &str,
+        offer: PublicKeyOffer<'_>,
+    ) -> Result<Auth, russh::Error> {
+        // The library asks this before it checks any signature, also that of a certified key.
+        if *offer.algorithm == (Algorithm::Rsa { hash: None }) {
+            let reason = "the client signs with SHA-1 (ssh-rsa); use rsa-sha2-256 or an ECDSA key";
+            return Ok(self.reject_key(user, offer.public_key, reason).await);
+        }
+        let keys = self.keys_of(user).await;
+        // The library shows a certificate only after the client has signed.
+        let may_be_certificate = patch::is_certificate(&offer)
+            .unwrap_or_else(|| keys.iter().any(|key| key.usage != KeyUse::Login));
+        if may_be_certificate || keys.iter().any(|key| key.admits(offer.public_key)) {
+            return Ok(Auth::Accept);
+        }
+        Ok(self.reject_key(user, offer.public_key, UNKNOWN_KEY).await)
+    }
+
+    async fn auth_publickey(
+        &mut self,
+        user: &str,
+        key: VerifiedPublicKey<'_>,
+    ) -> Result<Auth, russh::Error> {
+        let keys = self.keys_of(user).await;
+        if let Some(key) = keys.iter().find(|known| known.admits(key.public_key)) {
+            self.allows_terminal = key.allows_terminal;
+            return Ok(self.accept(user, "publickey"));
+        }
+        Ok(self.reject_key(user, key.public_key, UNKNOWN_KEY).await)
+    }
+
+    async fn auth_openssh_certificate(
+        &mut self,
+        user: &str,
+        certificate: &Certificate,
+    ) -> Result<Auth, russh::Error> {
+        match certificate::check(certificate, user, &self.keys_of(user).await) {
+            Ok(key) => {
+                let id = certificate.key_id();
+                tracing::info!(user, id, serial = certificate.serial(), "accepted a certificate");
+                self.allows_terminal = key.allows_terminal;
+                Ok(self.accept(user, "certificate"))
+            }
+            Err(reason) => {
+                Ok(self.reject_key(user, &certificate.public_key().clone().into(), reason).await)
+            }
+        }
+    }
+
+    async fn auth_succeeded(&mut self, session: &mut Session) -> Result<(), russh::Error> {
+        self.place.user_authenticated(self.user.as_ref().map_or("", |(user, _)| user));
+        if let Some(authenticated) = self.authenticated.take()
+            && authenticated.send(session.handle()).is_err()
+        {
+            tracing::debug!(source = %self.source, "the client authenticated after the time limit");
+        }
+        Ok(())
+    }
+
+    async fn channel_open_session(
+        &mut self,
+        channel: Channel<Msg>,
+        reply: ChannelOpenHandle,
+        _session: &mut Session,
+    ) -> Result<(), russh::Error> {
+        let running = *self.running.borrow();
+        if self.waiting.len().saturating_add(running) >= SSH_CHANNELS_MAX {
+            reply.reject(ChannelOpenFailure::ResourceShortage).await;
+            return Ok(());
+        }
+        self.waiting.insert(channel.id(), (channel, None));
+        reply.accept().await;
+        Ok(())
+    }
+
+    async fn subsystem_request(
+        &mut self,
+        id: ChannelId,
+        name: &str,
+        session: &mut Session,
+    ) -> Result<(), russh::Error> {
+        if name != SUBSYSTEM {
+            tracing::debug!(name, source = %self.source, "subsystem refused");
+            return session.channel_failure(id);
+        }
+        self.begin_session(id, session, |_| None)
+    }
+
+    async fn data(
+        &mut self,
+        id: ChannelId,
+        _data: &[u8],
+        session: &mut Session,
+    ) -> Result<(), russh::Error> {
+        // Close the channel, because no session would ever read this data, and the connection would
+        // wait for that.
+        if self.waiting.remove(&id).is_some() {
+            tracing::debug!(
+                source = %self.source,
+                "data on a channel without a session, closing the channel"
+            );
+            session.close(id)?;
+        }
+        Ok(())
+    }
+
+    async fn channel_close(
+        &mut self,
+        id: ChannelId,
+        _session: &mut Session,
+    ) -> Result<(), russh::Error> {
+        self.waiting.remove(&id);
+        Ok(())
+    }
+
+    async fn shell_request(
+        &mut self,
+        id: ChannelId,
+        session: &mut Session,
+    ) -> Result<(), russh::Error> {
+        self.begin_session(id, session, |screen| {
+            Some(ShellRequest { screen, command: None, end: None })
+        })
+    }
+
+    async fn exec_request(
+        &mut self,
+        id: ChannelId,
+        command: &[u8],
+        session: &mut Session,
+    ) -> Result<(), russh::Error> {
+        let command =
+            str::from_utf8(command).ok().filter(|text| text.len() <= SHELL_LINE_BYTES_MAX);
+        let Some(command) = command.map(str::to_owned) else { return session.channel_failure(id) };
+        self.begin_session(id, session, |screen| {
+            Some(ShellRequest { screen, command: Some(command), end: None })
+        })
+    }
+
+    async fn pty_request(
+        &mut self,
+        id: ChannelId,
+        _term: &str,
+        columns: u32,
+        rows: u32,
+        _width: u32,
+        _height: u32,
+        _modes: &[(Pty, u32)],
+        session: &mut Session,
+    ) -> Result<(), russh::Error> {
+        let Some((_, screen)) = self.waiting.get_mut(&id).filter(|_| self.allows_terminal) else {
+            return session.channel_failure(id);
+        };
+        *screen = Some(ScreenSize::new(rows, columns));
+        session.channel_success(id)
+    }
+
+    async fn x11_request(
+        &mut self,
+        id: ChannelId,
+        _single_connection: bool,
+        _protocol: &str,
+        _cookie: &str,
+        _screen: u32,
+        session: &mut Session,
+    ) -> Result<(), russh::Error> {
+        session.channel_failure(id)
+    }
+
+    async fn env_request(
+        &mut self,
+        id: ChannelId,
+        _name: &str,
+        _value: &str,
+        session: &mut Session,
+    ) -> Result<(), russh::Error> {
+        session.channel_failure(id)
+    }
+}
+
+/// The delays of all sources, shared by all connections. The lock is never held across an await.
+pub(super) type SharedBackoff = Arc<Mutex<Backoff>>;

@@ -1,0 +1,290 @@
+//! The host keys, by which clients identify this node. Each of them has a different type.
+
+use super::host_algorithms;
+use crate::base::limits::SSH_RSA_BITS_MIN;
+use crate::runtime::{operator_file, random};
+use russh::keys::ssh_key::LineEnding;
+use russh::keys::ssh_key::private::{EcdsaKeypair, Ed25519Keypair};
+use russh::keys::ssh_key::public::RsaPublicKey;
+use russh::keys::{Algorithm, HashAlg, PrivateKey, decode_secret_key};
+use sha2::{Digest, Sha256};
+use std::fs::{DirBuilder, File, OpenOptions, Permissions};
+use std::io::{self, Write};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, PermissionsExt};
+use std::path::{Path, PathBuf};
+
+/// The file mode of a new host key.
+const MODE: u32 = 0o600;
+
+/// The reason why there is no host key. Nothing was changed, except that a directory or the first
+/// key may have been created.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum HostKeyError {
+    #[error("cannot read the host key {}: {source}", path.display())]
+    Unreadable { path: PathBuf, source: io::Error },
+    #[error(
+        "the host key {} can be read by others (mode {mode:04o}): run `chmod 600` on it",
+        path.display()
+    )]
+    TooOpen { path: PathBuf, mode: u32 },
+    #[error(
+        "the host key {} is encrypted, and the agent cannot ask for the passphrase: use a key \
+         without one",
+        path.display()
+    )]
+    Encrypted { path: PathBuf },
+    #[error("{}: line {line}: not a private key in the format of OpenSSH or in PEM: {reason}", path.display())]
+    NotAKey { path: PathBuf, line: usize, reason: String },
+    #[error(
+        "the host key {} has the type {kind}, but must be ed25519, ecdsa or rsa: create one with \
+         `ssh-keygen -t`",
+        path.display()
+    )]
+    Kind { path: PathBuf, kind: String },
+    #[error(
+        "the host key {} has {bits} bits, but an RSA key needs at least {SSH_RSA_BITS_MIN}: \
+         create one with `ssh-keygen -t rsa -b 3072`",
+        path.display()
+    )]
+    TooShort { path: PathBuf, bits: u32 },
+    #[error("the host key {} cannot sign: {reason}", path.display())]
+    Unusable { path: PathBuf, reason: String },
+    #[error(
+        "the host keys {} and {} are both {kind}, and clients would only see the first: remove \
+         one of them",
+        first.display(),
+        second.display()
+    )]
+    Twice { first: PathBuf, second: PathBuf, kind: String },
+    #[error("cannot write the new host key {}: {source}", path.display())]
+    Unwritable { path: PathBuf, source: io::Error },
+}
+
+/// Returns the host keys in these files, each of a different type. If the first file does not
+/// exist, creates it with an ed25519 key.
+///
+/// # Errors
+/// If a file cannot be used, if a file other than the first one is missing, or if the first one
+/// cannot be created.
+pub(crate) fn load_all(paths: &[PathBuf]) -> Result<Vec<PrivateKey>, HostKeyError> {
+    let mut keys: Vec<PrivateKey> = Vec::new();
+    for path in paths {
+        let key = if keys.is_empty() {
+            load_or_make(path)?
+        } else {
+            let unreadable = |source| HostKeyError::Unreadable { path: path.clone(), source };
+            load(path, File::open(path).map_err(unreadable)?)?
+        };
+        let kind = key.algorithm();
+        let same = keys.iter().zip(paths).find(|(other, _)| other.algorithm() == kind);
+        if let Some((_, first)) = same {
+            let (first, second) = (first.clone(), path.clone());
+            return Err(HostKeyError::Twice { first, second, kind: kind.to_string() });
+        }
+        keys.push(key);
+    }
+    Ok(keys)
+}
+
+/// Returns an ECDSA key if the only stored key is ed25519, which many clients in Java cannot use.
+///
+/// Its secret is a hash of the stored secret. So nodes with the same file have the same two keys,
+/// and a new file replaces both. The computation must never change, because clients know the key.
+pub(super) fn derive(stored: &[PrivateKey]) -> Option<PrivateKey> {
+    let [only] = stored else { return None };
+    let seed = only.key_data().ed25519()?.private.to_bytes();
+    // One hash in four billion is too large for the curve.
+    let secret = (0..=u8::MAX).find_map(|round| {
+        let hash = Sha256::new_with_prefix("quorate host key ecdsa-sha2-nistp256");
+        p256::SecretKey::from_slice(&hash.chain_update([round]).chain_update(seed).finalize()).ok()
+    })?;
+    let public = secret.public_key().into();
+    let key = PrivateKey::from(EcdsaKeypair::NistP256 { public, private: secret.into() });
+    tracing::info!(fingerprint = %key.fingerprint(HashAlg::Sha256), "derived the ECDSA host key");
+    Some(key)
+}
+
+/// Returns the host key at `path`. If there is none, creates an ed25519 key with mode 0600.
+fn load_or_make(path: &Path) -> Result<PrivateKey, HostKeyError> {
+    match File::open(path) {
+        Ok(file) => load(path, file),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => {
+            let key = make(path)
+                .map_err(|source| HostKeyError::Unwritable { path: path.to_owned(), source })?;
+            let fingerprint = key.fingerprint(HashAlg::Sha256);
+            tracing::info!(path = %path.display(), %fingerprint, "created a new host key");
+            Ok(key)
+        }
+        Err(source) => Err(HostKeyError::Unreadable { path: path.to_owned(), source }),
+    }
+}
+
+fn load(path: &Path, file: File) -> Result<PrivateKey, HostKeyError> {
+    let unreadable = |source| HostKeyError::Unreadable { path: path.to_owned(), source };
+    let metadata = file.metadata().map_err(unreadable)?;
+    let mode = metadata.mode() & 0o7777;
+    let is_own_group = metadata.gid() == rustix::process::getegid().as_raw();
+    let forbidden = if is_own_group { 0o037 } else { 0o077 };
+    if mode & forbidden != 0 {
+        return Err(HostKeyError::TooOpen { path: path.to_owned(), mode });
+    }
+    let text = operator_file::read(file).map_err(unreadable)?;
+    // The library would skip lines with white space around them.
+    let lines: Vec<_> = text.lines().map(str::trim).collect();
+    let key = decode_secret_key(&lines.join("\n"), None).map_err(|error| {
+        let path = path.to_owned();
+        if matches!(error, russh::keys::Error::KeyIsEncrypted) || text.contains("ENCRYPTED") {
+            return HostKeyError::Encrypted { path };
+        }
+        let begin = lines.iter().position(|line| line.ends_with("PRIVATE KEY-----"));
+        HostKeyError::NotAKey { path, line: begin.unwrap_or(0) + 1, reason: error.to_string() }
+    })?;
+    check(path, &key)?;
+    Ok(key)
+}
+
+/// Checks whether a key can be used, so that a bad key is reported at the start and not in every
+/// handshake.
+fn check(path: &Path, key: &PrivateKey) -> Result<(), HostKeyError> {
+    let path = path.to_owned();
+    let kind = key.algorithm();
+    // The hash of RSA signatures is negotiated with each client (RFC 8332, 3).
+    let is_rsa = matches!(kind, Algorithm::Rsa { .. });
+    if !is_rsa && !host_algorithms().contains(&kind) {
+        return Err(HostKeyError::Kind { path, kind: kind.to_string() });
+    }
+    let bits = key.public_key().key_data().rsa().map(RsaPublicKey::key_size);
+    if let Some(bits) = bits.filter(|bits| *bits < SSH_RSA_BITS_MIN) {
+        return Err(HostKeyError::TooShort { path, bits });
+    }
+    match key.sign("quorate", HashAlg::Sha512, b"trial") {
+        Ok(_) => Ok(()),
+        Err(error) => Err(HostKeyError::Unusable { path, reason: error.to_string() }),
+    }
+}
+
+/// Creates a key. After a crash, the file is either complete or missing.
+fn make(path: &Path) -> io::Result<PrivateKey> {
+    let mut key = PrivateKey::from(Ed25519Keypair::from_seed(&random::bytes()?));
+    key.set_comment("quorate");
+    let text = key.to_openssh(LineEnding::LF).map_err(io::Error::other)?;
+    let directory = match path.parent() {
+        Some(parent) if parent != Path::new("") => parent,
+        _ => Path::new("."),
+    };
+    DirBuilder::new().recursive(true).mode(0o700).create(directory)?;
+    let temporary = temporary_path(path);
+    let written = write_new(&temporary, text.as_bytes())
+        // Create a link instead of renaming the file, so that the key of another process that was
+        // faster is kept.
+        .and_then(|()| std::fs::hard_link(&temporary, path))
+        .and_then(|()| File::open(directory)?.sync_all());
+    std::fs::remove_file(&temporary)?;
+    written.map(|()| key)
+}
+
+fn temporary_path(path: &Path) -> PathBuf {
+    let mut name = path.as_os_str().to_owned();
+    name.push(format!(".new.{}", std::process::id()));
+    PathBuf::from(name)
+}
+
+fn write_new(path: &Path, content: &[u8]) -> io::Result<()> {
+    let mut file =
+        OpenOptions::new().write(true).create(true).truncate(true).mode(MODE).open(path)?;
+    file.set_permissions(Permissions::from_mode(MODE))?;
+    file.write_all(content)?;
+    file.sync_all()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::tests::TestRng;
+    use super::{HostKeyError, load_all, load_or_make};
+    use russh::keys::ssh_key::LineEnding;
+    use russh::keys::{Algorithm, EcdsaCurve, PrivateKey};
+    use std::fs::{self, Permissions};
+    use std::os::unix::fs::PermissionsExt;
+    use std::path::{Path, PathBuf};
+
+    /// Writes a new key of this type to a file of this name, and returns the path.
+    fn write(directory: &Path, name: &str, kind: Algorithm, seed: u64) -> PathBuf {
+        let key = PrivateKey::random(&mut TestRng(seed), kind).unwrap();
+        let path = directory.join(name);
+        fs::write(&path, &*key.to_openssh(LineEnding::LF).unwrap()).unwrap();
+        fs::set_permissions(&path, Permissions::from_mode(0o600)).unwrap();
+        path
+    }
+
+    #[test]
+    fn there_can_be_one_host_key_of_each_type() {
+        let directory = tempfile::tempdir().unwrap();
+        let ecdsa = |curve| Algorithm::Ecdsa { curve };
+        let made = directory.path().join("ed25519");
+        let p256 = write(directory.path(), "p256", ecdsa(EcdsaCurve::NistP256), 1);
+        let p521 = write(directory.path(), "p521", ecdsa(EcdsaCurve::NistP521), 2);
+        let keys = load_all(&[made.clone(), p256.clone(), p521]).unwrap();
+        let kinds: Vec<_> = keys.iter().map(PrivateKey::algorithm).collect();
+        let expected =
+            [Algorithm::Ed25519, ecdsa(EcdsaCurve::NistP256), ecdsa(EcdsaCurve::NistP521)];
+        assert_eq!(kinds, expected);
+
+        let again = write(directory.path(), "again", ecdsa(EcdsaCurve::NistP256), 3);
+        let error = load_all(&[made.clone(), p256.clone(), again.clone()]).unwrap_err();
+        assert!(error.to_string().contains("are both ecdsa-sha2-nistp256"), "{error}");
+        let HostKeyError::Twice { first, second, .. } = error else { panic!("{error}") };
+        assert_eq!((first, second), (p256, again));
+
+        let missing = directory.path().join("missing");
+        let error = load_all(&[made, missing.clone()]).unwrap_err();
+        assert!(matches!(error, HostKeyError::Unreadable { .. }), "{error}");
+        assert!(!missing.exists(), "only the first key is created");
+    }
+
+    #[test]
+    fn the_first_start_creates_an_ed25519_key_and_the_second_uses_it() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("sub").join("host_key");
+        let made = load_or_make(&path).unwrap();
+        assert_eq!(made.algorithm(), Algorithm::Ed25519);
+        assert_eq!(fs::metadata(&path).unwrap().permissions().mode() & 0o7777, 0o600);
+        let found = load_or_make(&path).unwrap();
+        assert_eq!(made.public_key().key_data(), found.public_key().key_data());
+        assert_eq!(
+            fs::read_dir(path.parent().unwrap()).unwrap().count(),
+            1,
+            "no temporary file is left"
+        );
+    }
+
+    #[test]
+    fn two_nodes_have_different_keys() {
+        let directory = tempfile::tempdir().unwrap();
+        let one = load_or_make(&directory.path().join("one")).unwrap();
+        let two = load_or_make(&directory.path().join("two")).unwrap();
+        assert_ne!(one.public_key().key_data(), two.public_key().key_data());
+    }
+
+    #[test]
+    fn a_key_that_others_can_read_is_refused() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("key");
+        load_or_make(&path).unwrap();
+        fs::set_permissions(&path, Permissions::from_mode(0o644)).unwrap();
+        let error = load_or_make(&path).unwrap_err();
+        assert!(matches!(error, HostKeyError::TooOpen { mode: 0o644, .. }), "{error}");
+    }
+
+    #[test]
+    fn a_file_that_is_not_a_key_is_rejected_and_not_changed() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("key");
+        fs::write(&path, "not a key").unwrap();
+        fs::set_permissions(&path, Permissions::from_mode(0o600)).unwrap();
+        let error = load_or_make(&path).unwrap_err();
+        assert!(matches!(error, HostKeyError::NotAKey { .. }), "{error}");
+        assert_eq!(fs::read_to_string(&path).unwrap(), "not a key");
+        let error = load_or_make(directory.path()).unwrap_err();
+        assert!(!error.to_string().contains('\n'), "{error}");
+    }
+}

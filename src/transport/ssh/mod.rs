@@ -1,0 +1,442 @@
+//! SSH for NETCONF (RFC 6242) and for the command line: the server, its users and its host keys.
+
+pub(crate) mod call_home;
+mod certificate;
+mod channel;
+mod connection;
+mod greeting;
+pub(crate) mod host_key;
+mod patch;
+mod stream;
+#[cfg(test)]
+mod tests;
+
+use self::call_home::{HomeCall, IsCaller};
+use self::connection::{METHODS, SharedBackoff, SshConnection};
+use self::greeting::SshGreeting;
+use self::host_key::HostKeyError;
+use self::stream::{READ_AHEAD_BYTES, Stream};
+use crate::admission::connections::Listener;
+use crate::base::limits::{
+    FAILED_LOGINS_LOGGED, SESSION_END_TIMEOUT_S, SSH_LOGGED_CHARS_MAX, SSH_REFUSED_KEYS_MAX,
+};
+use crate::runtime::admission::{AdmissionControl, ConnectionPlace};
+use crate::runtime::clock;
+use crate::runtime::connection::Service;
+use crate::runtime::rare_line::RareLine;
+use crate::runtime::shutdown::Shutdown;
+use crate::runtime::tasks;
+use crate::runtime::tasks::Tasks;
+use crate::service::auth::accounts::Accounts;
+use connection::ConnectionSignals;
+use russh::keys::{Algorithm, EcdsaCurve, HashAlg, PrivateKey};
+use russh::{Disconnect, MethodSet, Preferred, SshId, cipher, kex, mac, server};
+use std::borrow::Cow;
+use std::io;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::task::Poll;
+use std::time::Duration;
+use tokio::io::{AsyncReadExt, BufReader};
+use tokio::net::{TcpListener, TcpSocket, TcpStream};
+use tokio::sync::{oneshot, watch};
+use tokio::time::timeout;
+
+/// Connections that the system accepts while the server is busy.
+const BACKLOG: u32 = 1024;
+
+/// The identification string of the server (RFC 4253, 4.2).
+const SOFTWARE: &str = concat!("SSH-2.0-Quorate_", env!("CARGO_PKG_VERSION"));
+
+/// The settings of the SSH server.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct SshSettings {
+    /// Empty if the server only calls home.
+    pub(crate) listen: Vec<SocketAddr>,
+    /// The files of the host keys, at least one. The first file is created if it does not exist.
+    pub(crate) host_keys: Vec<PathBuf>,
+    /// Wrong passwords of one connection, at least 1.
+    pub(crate) auth_attempts_max: usize,
+    pub(crate) auth_timeout: Duration,
+}
+
+/// The reason why the SSH server does not start.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum SshError {
+    #[error(transparent)]
+    HostKey(#[from] HostKeyError),
+    #[error("cannot listen for SSH on {address}: {source}")]
+    Listen { address: SocketAddr, source: io::Error },
+}
+
+/// The address and the host keys of an SSH server that does not listen yet. A node reserves them
+/// before it joins a cluster, because a member without its SSH server would be useless to the
+/// cluster.
+pub(crate) struct ReservedSsh {
+    sockets: Vec<(TcpSocket, SocketAddr)>,
+    host_keys: Vec<PrivateKey>,
+    settings: SshSettings,
+}
+
+impl ReservedSsh {
+    /// Loads or creates the host keys, and reserves the address. Clients are refused until the
+    /// server opens.
+    ///
+    /// # Errors
+    /// If a host key cannot be used, or if the address is in use. A new host key is kept.
+    pub(crate) fn reserve(settings: SshSettings) -> Result<Self, SshError> {
+        let host_keys = host_key::load_all(&settings.host_keys)?;
+        let reserve = |&address| match bind(address, &settings.listen) {
+            Ok(socket) => Ok((socket, address)),
+            Err(source) => Err(SshError::Listen { address, source }),
+        };
+        let sockets = settings.listen.iter().map(reserve).collect::<Result<_, _>>()?;
+        Ok(Self { sockets, host_keys, settings })
+    }
+}
+
+/// Reserves one of `all` addresses.
+fn bind(address: SocketAddr, all: &[SocketAddr]) -> io::Result<TcpSocket> {
+    let shares_port = |other: &SocketAddr| other.is_ipv4() && other.port() == address.port();
+    if address.is_ipv4() || !all.iter().any(shares_port) {
+        return crate::runtime::connection::bind(address);
+    }
+    // `[::]` would also occupy the port for IPv4.
+    let socket = TcpSocket::new_v6()?;
+    rustix::net::sockopt::set_ipv6_v6only(&socket, true)?;
+    socket.set_reuseaddr(true)?;
+    socket.bind(address)?;
+    Ok(socket)
+}
+
+/// Accepts the next connection. The listeners take turns, so that a busy one blocks no other.
+async fn accept_any(
+    listeners: &mut [(TcpListener, SocketAddr)],
+) -> io::Result<(TcpStream, SocketAddr)> {
+    listeners.rotate_left(1);
+    std::future::poll_fn(|context| {
+        let mut polls = listeners.iter().map(|(listener, _)| listener.poll_accept(context));
+        polls.find(Poll::is_ready).unwrap_or(Poll::Pending)
+    })
+    .await
+}
+
+/// An SSH server that accepts connections.
+pub(crate) struct SshServer<S> {
+    listeners: Vec<(TcpListener, SocketAddr)>,
+    /// The managers that this node calls, each with the test whether it is its turn.
+    managers: Vec<(String, IsCaller)>,
+    acceptor: Acceptor<S>,
+}
+
+/// Serves SSH on TCP connections, whichever side has opened them.
+#[derive(Clone)]
+struct Acceptor<S> {
+    auth_timeout: Duration,
+    admission: AdmissionControl,
+    shared: Arc<SshContext<S>>,
+}
+
+/// The data that all connections share.
+struct SshContext<S> {
+    config: Arc<server::Config>,
+    /// The same without the derived host key.
+    config_with_stored_keys: Arc<server::Config>,
+    accounts: Arc<Accounts>,
+    backoff: SharedBackoff,
+    failed_logins: RareLine,
+    refused_keys: RareLine,
+    failed_negotiations: RareLine,
+    attempts_max: usize,
+    service: S,
+}
+
+impl<S: Service> SshServer<S> {
+    /// Begins to listen.
+    ///
+    /// # Errors
+    /// If the address is in use.
+    pub(crate) fn open(
+        reserved: ReservedSsh,
+        accounts: Arc<Accounts>,
+        service: S,
+        admission: AdmissionControl,
+    ) -> Result<Self, SshError> {
+        let ReservedSsh { sockets, host_keys, settings } = reserved;
+        let mut listeners = Vec::new();
+        for (socket, address) in sockets {
+            let fail = |source| SshError::Listen { address, source };
+            let listener = socket.listen(BACKLOG).map_err(fail)?;
+            let address = listener.local_addr().map_err(fail)?;
+            if !listeners.is_empty() {
+                tracing::info!(%address, "listening for SSH at a further address");
+            }
+            listeners.push((listener, address));
+        }
+        let all_keys = host_keys.iter().cloned().chain(host_key::derive(&host_keys)).collect();
+        let shared = SshContext {
+            config: Arc::new(config(all_keys, settings.auth_attempts_max)),
+            config_with_stored_keys: Arc::new(config(host_keys, settings.auth_attempts_max)),
+            accounts,
+            backoff: SharedBackoff::default(),
+            failed_logins: RareLine::up_to(FAILED_LOGINS_LOGGED),
+            refused_keys: RareLine::up_to(FAILED_LOGINS_LOGGED),
+            failed_negotiations: RareLine::up_to(FAILED_LOGINS_LOGGED),
+            attempts_max: settings.auth_attempts_max,
+            service,
+        };
+        let auth_timeout = settings.auth_timeout;
+        let acceptor = Acceptor { auth_timeout, admission, shared: Arc::new(shared) };
+        Ok(Self { listeners, managers: Vec::new(), acceptor })
+    }
+
+    /// Lets the server call the manager at `host:port` whenever `is_caller` says so.
+    pub(crate) fn call_home(&mut self, manager: String, is_caller: IsCaller) {
+        self.managers.push((manager, is_caller));
+    }
+
+    /// Returns the first address on which the server listens. If port 0 is configured, the system has
+    /// chosen the port.
+    pub(crate) fn address(&self) -> Option<SocketAddr> {
+        self.listeners.first().map(|(_, address)| *address)
+    }
+
+    /// Serves clients until the shutdown signal. Then waits for the sessions to end, and closes the
+    /// connections.
+    pub(crate) async fn serve(self, mut shutdown: Shutdown) {
+        let (tasks, running) = tasks::channel();
+        let Self { mut listeners, managers, acceptor } = self;
+        for (manager, is_caller) in managers {
+            let call =
+                HomeCall { manager, is_caller, acceptor: acceptor.clone(), tasks: tasks.clone() };
+            tasks.spawn(call.run(shutdown.clone()));
+        }
+        while !listeners.is_empty() {
+            let accept = async {
+                acceptor.admission.ready(Listener::Ssh).await;
+                accept_any(&mut listeners).await
+            };
+            let accepted = tokio::select! {
+                () = shutdown.requested() => break,
+                accepted = accept => accepted,
+            };
+            match accepted {
+                Ok((stream, source)) => {
+                    if let Some(served) =
+                        acceptor.accept(Stream::new(stream), source, &tasks, &shutdown)
+                    {
+                        tasks.spawn(served);
+                    }
+                    // Let the task of this connection run first. It records whether the client has
+                    // already sent data, which matters if the next connection displaces a silent
+                    // one.
+                    tokio::task::yield_now().await;
+                }
+                Err(error) => acceptor.admission.accept_failed("SSH", &error).await,
+            }
+        }
+        drop((listeners, acceptor, tasks));
+        running.ended().await;
+    }
+}
+
+impl<S: Service> Acceptor<S> {
+    /// Returns the future that serves a connection, unless there are too many.
+    fn accept(
+        &self,
+        stream: Stream,
+        source: SocketAddr,
+        tasks: &Tasks,
+        shutdown: &Shutdown,
+    ) -> Option<impl Future<Output = ()> + use<S>> {
+        let place = self.admission.enter(Listener::Ssh, source)?;
+        let accepted = Accepted {
+            shared: Arc::clone(&self.shared),
+            tasks: tasks.clone(),
+            stream,
+            source,
+            auth_timeout: self.auth_timeout,
+        };
+        Some(accepted.serve(Arc::new(place), shutdown.clone()))
+    }
+}
+
+/// A new connection, before the handshake.
+struct Accepted<S> {
+    shared: Arc<SshContext<S>>,
+    tasks: Tasks,
+    stream: Stream,
+    source: SocketAddr,
+    auth_timeout: Duration,
+}
+
+impl<S: Service> Accepted<S> {
+    async fn serve(self, place: Arc<ConnectionPlace>, mut shutdown: Shutdown) {
+        let Self { shared, tasks, stream, source, auth_timeout } = self;
+        let (tell_authenticated, authenticated) = oneshot::channel();
+        let running = Arc::new(watch::Sender::new(0));
+        let mut sessions = running.subscribe();
+        let signals = ConnectionSignals { authenticated: tell_authenticated, running };
+        let handler =
+            SshConnection::new(Arc::clone(&shared), tasks, source, Arc::clone(&place), signals);
+        let mut connection = Box::pin(shared.run(stream.clone(), source, handler));
+        let speaking = async {
+            stream.first_input().await;
+            place.received_data();
+            std::future::pending().await
+        };
+        let handle = tokio::select! {
+            result = &mut connection => return report(source, result),
+            handle = timeout(auth_timeout, authenticated) => handle,
+            () = speaking => return,
+            () = place.closed() => return stream.close(),
+            () = shutdown.requested() => return stream.close(),
+        };
+        let Ok(Ok(handle)) = handle else {
+            tracing::debug!(
+                %source,
+                "the client did not authenticate in time, closing the connection"
+            );
+            return stream.close();
+        };
+        tokio::select! {
+            result = &mut connection => return report(source, result),
+            () = place.closed() => return stream.close(),
+            () = stream.lingered() => return stream.close(),
+            () = shutdown.requested() => {}
+        }
+        let farewell = async {
+            // The sessions receive the shutdown signal themselves.
+            let ended = sessions.wait_for(|count| *count == 0).await.is_ok();
+            let (reason, language) = ("shutting down".to_owned(), String::new());
+            let told = handle.disconnect(Disconnect::ByApplication, reason, language).await.is_ok();
+            (ended && told).then_some(connection.await)
+        };
+        if timeout(Duration::from_secs(SESSION_END_TIMEOUT_S), farewell).await.is_err() {
+            tracing::debug!(%source, "the client did not accept the end of the connection in time");
+        }
+        stream.close();
+    }
+}
+
+impl<S: Service> SshContext<S> {
+    /// Speaks SSH on a connection until it ends.
+    async fn run(
+        &self,
+        mut stream: Stream,
+        source: SocketAddr,
+        mut handler: SshConnection<S>,
+    ) -> Result<(), russh::Error> {
+        let mut input = BufReader::with_capacity(READ_AHEAD_BYTES, stream.clone());
+        stream.send_ahead(format!("{SOFTWARE}\r\n").as_bytes()).await?;
+        let greeting = SshGreeting::read(&mut input).await?;
+        let config = if greeting.would_abandon_ed25519() {
+            &self.config_with_stored_keys
+        } else {
+            &self.config
+        };
+        let SshGreeting { bytes, software } = greeting;
+        let link = handler.greeted(&software);
+        let stream = tokio::io::join(io::Cursor::new(bytes).chain(input), stream);
+        let result = match server::run_stream(Arc::clone(config), stream, handler).await {
+            Ok(session) => {
+                link.handle.get_or_init(|| session.handle());
+                session.await
+            }
+            Err(error) => Err(error),
+        };
+        // A check of the port sends nothing, and is no failure.
+        if let Err(error) = &result
+            && !software.is_empty()
+            && !link.has_negotiated.load(Ordering::Relaxed)
+            && let Some(suppressed) = self.failed_negotiations.admit(clock::now())
+        {
+            let reason: String = error.to_string().chars().take(SSH_LOGGED_CHARS_MAX).collect();
+            tracing::info!(%source, software, reason, suppressed, "SSH negotiation failed");
+        }
+        result
+    }
+}
+
+/// Logs the end of a connection.
+fn report(source: SocketAddr, result: Result<(), russh::Error>) {
+    match result {
+        Ok(()) => tracing::debug!(%source, "SSH connection closed"),
+        Err(error) => tracing::debug!(%source, %error, "SSH connection closed with an error"),
+    }
+}
+
+/// Returns the settings of the SSH library. A comment gives the reason for each setting that
+/// differs from the default.
+fn config(host_keys: Vec<PrivateKey>, attempts_max: usize) -> server::Config {
+    let mut config = server::Config::default();
+    config.server_id = SshId::Standard(Cow::Borrowed(SOFTWARE));
+    // The default also offers `hostbased`.
+    config.methods = MethodSet::from(METHODS.as_slice());
+    // `Backoff` delays failed attempts. A delay here would apply to each key that a client
+    // offers.
+    config.auth_rejection_time = Duration::ZERO;
+    config.auth_rejection_time_initial = Some(Duration::ZERO);
+    // The library also counts refused keys, and the request with the method `none`.
+    config.max_auth_attempts = attempts_max.saturating_add(SSH_REFUSED_KEYS_MAX + 1);
+    config.keys = host_keys;
+    config.preferred = preferred();
+    // Clients on libssh or libssh2 read nothing between two calls, so they answer neither a
+    // keep-alive nor a key exchange. TCP detects dead peers, and keys are renewed by volume.
+    config.inactivity_timeout = None;
+    config.limits.rekey_time_limit = Duration::MAX;
+    config.nodelay = true;
+    config
+}
+
+/// Returns the key algorithms for the host keys and for the keys of users (RFC 8308). RSA with
+/// SHA-1 is never used. The order of the client decides which algorithm is used.
+fn host_algorithms() -> [Algorithm; 6] {
+    [
+        Algorithm::Ed25519,
+        // RFC 5656, 3.
+        Algorithm::Ecdsa { curve: EcdsaCurve::NistP256 },
+        Algorithm::Ecdsa { curve: EcdsaCurve::NistP384 },
+        Algorithm::Ecdsa { curve: EcdsaCurve::NistP521 },
+        // RFC 8332, 3.
+        Algorithm::Rsa { hash: Some(HashAlg::Sha512) },
+        Algorithm::Rsa { hash: Some(HashAlg::Sha256) },
+    ]
+}
+
+/// Returns the algorithms that the server supports. The order of the client decides which ones are
+/// used.
+fn preferred() -> Preferred {
+    Preferred {
+        kex: Cow::Borrowed(&[
+            kex::MLKEM768X25519_SHA256,
+            kex::CURVE25519,
+            kex::CURVE25519_PRE_RFC_8731,
+            kex::ECDH_SHA2_NISTP256,
+            kex::ECDH_SHA2_NISTP384,
+            kex::ECDH_SHA2_NISTP521,
+            kex::DH_G16_SHA512,
+            kex::DH_G14_SHA256,
+            kex::EXTENSION_SUPPORT_AS_SERVER,
+            kex::EXTENSION_OPENSSH_STRICT_KEX_AS_SERVER,
+        ]),
+        key: Cow::Owned(host_algorithms().to_vec()),
+        cipher: Cow::Borrowed(&[
+            cipher::CHACHA20_POLY1305,
+            cipher::AES_128_GCM,
+            cipher::AES_256_GCM,
+            cipher::AES_128_CTR,
+            cipher::AES_192_CTR,
+            cipher::AES_256_CTR,
+        ]),
+        mac: Cow::Borrowed(&[
+            mac::HMAC_SHA256_ETM,
+            mac::HMAC_SHA512_ETM,
+            mac::HMAC_SHA256,
+            mac::HMAC_SHA512,
+        ]),
+        ..Preferred::DEFAULT
+    }
+}

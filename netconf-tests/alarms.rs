@@ -34,9 +34,9 @@ fn sources(path: &Path) -> Vec<String> {
 }
 
 #[test]
-fn every_alarm_has_a_test_with_processes_and_a_line_in_the_readme() {
+fn every_alarm_has_a_test_with_processes_and_a_line_in_the_manual() {
     let read = |name| fs::read_to_string(root().join(name)).unwrap();
-    let (module, readme) = (read("src/management/alarms.rs"), read("README.md"));
+    let (module, page) = (read("src/management/alarms.rs"), read("src/docs/monitoring.md"));
     let list = module.split("const ALARM_IDS").nth(1).unwrap().split("];").next().unwrap();
     let ids: Vec<&str> = list.split('"').skip(1).step_by(2).collect();
     assert!(ids.contains(&"no-majority"), "{ids:?}");
@@ -50,7 +50,7 @@ fn every_alarm_has_a_test_with_processes_and_a_line_in_the_readme() {
             tests.iter().any(|it| calls(it, "await_alarm(") && calls(it, "await_no_alarm("));
         let is_excused = NOT_PRODUCIBLE.iter().any(|(excused, _)| *excused == id);
         assert!(is_tested != is_excused, "{id} needs either a test or a reason");
-        assert!(readme.contains(&format!("`{id}`")), "README.md does not name {id}");
+        assert!(page.contains(&format!("`{id}`")), "monitoring.md does not name {id}");
     }
 }
 

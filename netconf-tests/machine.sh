@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Makes new namespaces look like the machine n$1 of README, with its files in the directory $2. `apt` and
+# Makes new namespaces look like the machine n$1 of cluster.md, with its files in the directory $2. `apt` and
 # `systemctl` are imitated, with the program $3 and the files of conf/. Prints its process id, and waits.
 set -euo pipefail
 root=$(dirname "$0")/..

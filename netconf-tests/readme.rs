@@ -1,28 +1,108 @@
-//! Follows README to the letter. `applications/clients/examples.rs` does that for the part about devices.
+//! Follows README and the pages in `src/docs` to the letter, and checks that they are complete.
+//! `applications/clients/examples.rs` follows the pages about devices.
 
 use crate::shell::script;
 use crate::support::agent::{Agent, Settings, program, root, standard_modules};
 use crate::support::bridge::Bridge;
 use crate::support::eventually;
 use crate::support::transcript::is_as_shown;
+use regex::Regex;
+use std::fs;
 use std::io::{BufRead, BufReader};
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
-/// Returns the text of README from one heading up to another one.
-fn part(from: &str, to: &str) -> String {
-    let readme = std::fs::read_to_string(root().join("README.md")).unwrap();
-    readme.split_once(from).unwrap().1.split_once(to).unwrap().0.to_owned()
+fn read(path: impl AsRef<Path>) -> String {
+    fs::read_to_string(root().join(path)).unwrap()
+}
+
+/// Returns the text of a page from one heading up to another one.
+fn part(page: &str, from: &str, to: &str) -> String {
+    read(page).split_once(from).unwrap().1.split_once(to).unwrap().0.to_owned()
+}
+
+/// Returns all files with this extension below a directory.
+fn files(path: &Path, extension: &str) -> Vec<PathBuf> {
+    match fs::read_dir(path) {
+        Ok(entries) => entries.flat_map(|it| files(&it.unwrap().path(), extension)).collect(),
+        Err(_) if path.extension().is_some_and(|it| it == extension) => vec![path.to_owned()],
+        Err(_) => Vec::new(),
+    }
+}
+
+/// Returns the text of a page without its code blocks.
+fn prose(page: &Path) -> String {
+    read(page).split("```").step_by(2).collect()
+}
+
+fn has_anchor(page: &Path, anchor: &str) -> bool {
+    prose(page).lines().filter(|line| line.starts_with('#')).any(|heading| {
+        let mut name = heading.trim_start_matches('#').trim().to_lowercase().replace(' ', "-");
+        name.retain(|it| it.is_alphanumeric() || "-_".contains(it));
+        name == anchor
+    })
+}
+
+#[test]
+fn relative_links_lead_to_files_and_headings() {
+    let relative_link = Regex::new(r"\]\(([^):#\s]*)(?:#([^)]+))?\)").unwrap();
+    let mut pages = files(&root().join("src/docs"), "md");
+    pages.push(root().join("README.md"));
+    let mut broken = Vec::new();
+    for page in pages {
+        let text = prose(&page);
+        for link in relative_link.captures_iter(&text) {
+            let target = match &link[1] {
+                "" => page.clone(),
+                path => page.parent().unwrap().join(path),
+            };
+            if !target.exists() || link.get(2).is_some_and(|it| !has_anchor(&target, it.as_str())) {
+                broken.push(format!("{}: {}", page.display(), &link[0]));
+            }
+        }
+    }
+    assert!(broken.is_empty(), "{broken:#?}");
+}
+
+/// The pages in the folders below `src/docs` belong to ARCHITECTURE.md.
+#[test]
+fn the_table_of_readme_names_every_page() {
+    let (table, docs) = (part("README.md", "\n## Manual\n", "\n## "), root().join("src/docs"));
+    for page in files(&docs, "md").iter().filter(|it| it.parent() == Some(docs.as_path())) {
+        let name = page.file_name().unwrap().to_str().unwrap();
+        assert!(table.contains(&format!("](src/docs/{name})")), "README.md does not name {name}");
+    }
+}
+
+#[test]
+fn every_app_tag_of_the_source_is_explained() {
+    let source: String = files(&root().join("src"), "rs").iter().map(read).collect();
+    let literal = Regex::new("\"quorate:[a-z][a-z0-9-]*\"").unwrap();
+    let tags = Vec::from_iter(literal.find_iter(&source).map(|it| it.as_str().trim_matches('"')));
+    assert!(tags.contains(&"quorate:conflict"), "{tags:?}");
+    let page = read("src/docs/errors.md");
+    for tag in tags {
+        assert!(page.contains(&format!("\n| `{tag}` |")), "errors.md has no row for {tag}");
+    }
+}
+
+#[test]
+fn the_first_edit_is_as_shown() {
+    check_prompt("README.md", "## A first edit\n");
 }
 
 #[test]
 fn the_first_prompt_is_as_shown() {
+    check_prompt("src/docs/getting-started.md", "## A first prompt\n");
+}
+
+/// Types the commands of the first code block after a heading, and compares the output.
+fn check_prompt(page: &str, heading: &str) {
     let modules = ["ietf-interfaces", "iana-if-type"].map(str::to_owned).to_vec();
     let agent = Agent::start_with(Settings { modules: Some(modules), ..Settings::default() });
     script(&agent, "configure; set interfaces interface lo type softwareLoopback; commit").ok();
     let (mut commands, mut output) = (String::new(), String::new());
-    for line in
-        part("### A first prompt\n", "\n```\n").lines().skip_while(|it| !it.starts_with("admin@"))
-    {
+    for line in part(page, heading, "\n```\n").lines().skip_while(|it| !it.starts_with("admin@")) {
         match line.strip_prefix("admin@device") {
             Some(command) => commands.extend([&command[2..], "\n"]),
             None => output.extend([line, "\n"]),
@@ -83,7 +163,9 @@ fn the_operator_gets_a_pair_with_a_witness_and_one_address() {
     let Some(bridge) = Bridge::new(3) else { return };
     standard_modules();
     let mut machines = Vec::from_iter((0..3).map(|node| Some(Machine::start(&bridge, node))));
-    let (text, mut token) = (part("\n## For the operator\n", "\n## "), String::new());
+    let cluster = part("src/docs/cluster.md", "\n## Bootstrap\n", "\n## Membership\n");
+    let address = part("src/docs/virtual-ip.md", "\n## Setup\n", "\n## ");
+    let (text, mut token) = (cluster + &address, String::new());
     let is_prompt = |line: &str| {
         ["all# ", "n1# ", "n2# ", "n3# ", "n1 n2# "].iter().any(|it| line.starts_with(it))
     };

@@ -1,4 +1,4 @@
-//! Runs the examples as README shows them.
+//! Runs the examples as the manual shows them.
 
 #[path = "../../../tools/clients/rust/main.rs"]
 mod in_rust;
@@ -102,10 +102,10 @@ fn the_go_example_works() {
 }
 
 #[test]
-fn readme_shows_the_examples_and_the_others_are_short() {
+fn the_manual_shows_the_examples_and_the_others_are_short() {
     for (language, path) in [("python", "python/example.py"), ("c", "c/example.c")] {
         let block = format!("```{language}\n{}```", read(&format!("tools/clients/{path}")));
-        assert!(read("README.md").contains(&block), "README.md does not show {path}");
+        assert!(read("src/docs/applications.md").contains(&block), "the page does not show {path}");
     }
     for path in ["tools/clients/go/main.go", "tools/clients/rust/main.rs"] {
         assert!(read(path).lines().count() < 150, "{path}");
@@ -113,7 +113,7 @@ fn readme_shows_the_examples_and_the_others_are_short() {
 }
 
 /// Returns the words of a text. It omits the numbers that differ in each run, and a declaration
-/// that the client adds and README leaves out.
+/// that the client adds and the manual leaves out.
 fn comparable(text: &str) -> String {
     let text = text.replace(r#" xmlns:nc="urn:ietf:params:xml:ns:netconf:base:1.0""#, "");
     let varying = regex::Regex::new(">[0-9]+<|urn:uuid:[-0-9a-f]+").unwrap();
@@ -122,7 +122,7 @@ fn comparable(text: &str) -> String {
 }
 
 #[test]
-fn the_device_answers_as_readme_shows() {
+fn the_device_answers_as_the_manual_shows() {
     let Some(console) = crate::interop::program("netconf-console2") else { return };
     let device = root().join("tools/device");
     let user =
@@ -149,9 +149,8 @@ fn the_device_answers_as_readme_shows() {
     let refusal = session.request(&edit_config("running", REPLACE, &removed)).error();
     assert_eq!(refusal.app_tag.as_deref(), Some("management-link"));
 
-    let readme = read("README.md");
-    let section = readme.split("\n### ").find(|part| part.starts_with("A device\n")).unwrap();
-    for step in section.split("\n$ nc2 ").skip(1) {
+    let page = read("src/docs/example-device.md");
+    for step in page.split("\n$ nc2 ").skip(1) {
         let (arguments, expected) = step.split("```").next().unwrap().split_once('\n').unwrap();
         let mut command = Command::new(&console);
         command.args(["--host", "127.0.0.1", "--port", &agent.ssh_port().to_string()]);

@@ -29,7 +29,7 @@ impl Language {
         }
     }
 
-    /// Returns the command for the example that README shows.
+    /// Returns the command for the example that the manual shows.
     pub(super) fn example(self) -> Command {
         match self {
             Self::Python => {

@@ -93,11 +93,7 @@ fn status_says_why_a_member_is_not_trusted_yet() {
     let mut cluster = Cluster::start(5);
     cluster.await_same_data();
     cluster.nodes[1..].iter_mut().for_each(|node| node.agent.kill());
-    // While a node repeats its log, it judges connections by earlier, shorter lists of members.
-    cluster.nodes[0].pause();
     cluster.nodes[1].spawn_with(&[]);
-    eventually("the end of the start", || cluster.nodes[1].agent.log().find("NETCONF is open"));
-    cluster.nodes[0].resume();
     let expected = "node-0 runs, but does not work with this node: this node cannot rule out";
     eventually(expected, || cluster.nodes[1].status_text().1.contains(expected).then_some(()));
 }

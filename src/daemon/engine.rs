@@ -85,6 +85,8 @@ pub(crate) enum EngineError {
 /// The channels to a running engine.
 pub(crate) struct RunningEngine {
     pub(crate) handle: AgentHandle,
+    /// Completes when the agent has applied the entries that its log states as committed.
+    pub(crate) replayed: oneshot::Receiver<()>,
     /// Resolves when this node waits for a cluster to be founded. Fails if that is not necessary.
     pub(crate) unfounded: oneshot::Receiver<()>,
     /// Resolves when NETCONF may open. Fails if the engine stops before that.
@@ -182,6 +184,7 @@ pub(crate) fn start(parts: Parts) -> std::io::Result<RunningEngine> {
     let (ends, _) = broadcast::channel(AGENT_QUEUE_MAX);
     let (unfounded_sender, unfounded) = oneshot::channel();
     let (ready_sender, ready) = oneshot::channel();
+    let (replayed_sender, replayed) = oneshot::channel();
     let (stop, stopped) = oneshot::channel();
     let (ended_sender, ended) = oneshot::channel();
     let handle = AgentHandle::new(request_sender, view_receiver, ends.clone());
@@ -231,12 +234,12 @@ pub(crate) fn start(parts: Parts) -> std::io::Result<RunningEngine> {
     let thread = std::thread::Builder::new().name("agent".to_owned());
     thread.stack_size(AGENT_STACK_BYTES).spawn(move || {
         let inbox = Inbox { requests, hook_answers, peer_events, stopped };
-        let result = runtime.block_on(engine.run(inbox));
+        let result = runtime.block_on(engine.run(inbox, replayed_sender));
         engine.end();
         // If the receiver is gone, nobody needs the result.
         drop(ended_sender.send(result));
     })?;
-    Ok(RunningEngine { handle, unfounded, ready, stop, ended })
+    Ok(RunningEngine { handle, replayed, unfounded, ready, stop, ended })
 }
 
 struct Inbox {
@@ -247,13 +250,18 @@ struct Inbox {
 }
 
 impl Engine {
-    async fn run(&mut self, mut inbox: Inbox) -> Result<(), EngineError> {
+    async fn run(
+        &mut self,
+        mut inbox: Inbox,
+        replayed: oneshot::Sender<()>,
+    ) -> Result<(), EngineError> {
         if self.agent.room().is_full() {
             self.free_log_space();
         }
         self.note_older_snapshots()?;
         self.agent.take_in(now(), Input::Start);
         self.carry_out()?;
+        replayed.send(()).unwrap_or_default();
         loop {
             self.peers.work().rests();
             self.pulse.rests();

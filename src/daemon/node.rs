@@ -236,6 +236,14 @@ async fn open_local(
     Ok(Some((tokio::spawn(serve), path)))
 }
 
+/// Connects to other members only after the replay. Until then, the list of members is an earlier one,
+/// which may contain removed members, or ask for too few confirmations.
+async fn after_replay(replayed: oneshot::Receiver<()>, peers: impl Future<Output = ()>) {
+    if replayed.await.is_ok() {
+        peers.await;
+    }
+}
+
 impl RunningNode {
     /// Starts a node and opens its local socket.
     ///
@@ -262,11 +270,12 @@ impl RunningNode {
         let accounts = reserved.as_ref().map(|(_, accounts)| Arc::clone(accounts));
         let Started { running, peers, joining, applications, events } =
             start::start(settings, &schema, participants, &runtime)?;
-        let engine::RunningEngine { handle, unfounded, ready, stop, ended } = running;
+        let engine::RunningEngine { handle, replayed, unfounded, ready, stop, ended } = running;
         let (close_peers, peers_shutdown) = shutdown::channel();
         let transport = peer_runtime()?;
         let admission = listeners::admission(settings);
-        let peers = transport.spawn(peers.serve(handle.clone(), admission.clone(), peers_shutdown));
+        let peers = peers.serve(handle.clone(), admission.clone(), peers_shutdown);
+        let peers = transport.spawn(after_replay(replayed, Box::pin(peers)));
         let (local_open, is_open) = shutdown::channel();
         let computations = computations::threads()?;
         let threads = computations.handle().clone();

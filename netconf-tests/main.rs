@@ -15,7 +15,6 @@
     clippy::as_conversions,
     clippy::print_stderr,
     clippy::disallowed_methods,
-    clippy::wildcard_enum_match_arm,
     reason = "tests may panic, and wait in real time"
 )]
 

@@ -57,7 +57,7 @@ const ROOMS: &[Room] = &[
     pure("datastore", &["base", "yang"]),
     pure("nacm", &["base", "yang", "datastore"]),
     pure("management", &["base", "attend", "yang", "datastore", "nacm"]),
-    pure("document", &["base", "xml", "yang", "datastore"]),
+    pure("document", &["base", "xml", "yang", "datastore", "management"]),
     pure("netconf", &["base", "xml", "yang", "datastore", "nacm", "management", "document"]),
     pure("raft", &["base"]),
     pure("replication", &["base", "yang", "datastore", "nacm", "raft"]),
@@ -110,7 +110,17 @@ const ROOMS: &[Room] = &[
     shell("runtime", &["base", "admission", "management", "notification", "storage", "agent"]),
     shell(
         "peer",
-        &["base", "admission", "yang", "raft", "replication", "storage", "agent", "runtime"],
+        &[
+            "base",
+            "admission",
+            "yang",
+            "management",
+            "raft",
+            "replication",
+            "storage",
+            "agent",
+            "runtime",
+        ],
     ),
     shell(
         "service",
@@ -650,7 +660,8 @@ fn test_lines(code: &[String]) -> Vec<bool> {
             depth += line.matches('{').count();
             depth -= line.matches('}').count();
             let attribute = line.trim_start().starts_with("#[") && !line.contains(" mod ");
-            let over = depth == 0 && !attribute && (line.contains('}') || line.contains(';'));
+            let is_field = line.ends_with(',') && code[at - 1].contains("#[cfg(test)]");
+            let over = depth == 0 && !attribute && (is_field || line.contains(['}', ';']));
             at += 1;
             if over || at == code.len() {
                 break;

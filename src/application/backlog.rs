@@ -160,7 +160,6 @@ impl Backlog {
 
 #[cfg(test)]
 mod tests {
-    #![expect(clippy::wildcard_enum_match_arm, reason = "other tasks are compared as text")]
 
     use super::{Backlog, ChangeTask, NewRevision, WholeContent};
     use crate::api::hook::{CallId, Proposed};

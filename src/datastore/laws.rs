@@ -1,8 +1,6 @@
 //! Properties that hold for all edits. They are checked with random trees and edits, and against a
 //! naive model of RFC 6241, 7.2.
 
-#![expect(clippy::wildcard_enum_match_arm, reason = "this makes the model shorter")]
-
 mod merging;
 
 use super::apply::{apply_edit, tree_of};

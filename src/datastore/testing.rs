@@ -7,8 +7,6 @@
 //! operation, which descendants inherit as in a request. `@` sets the position of a user-ordered
 //! entry. A leaf without a value is an empty element.
 
-#![expect(clippy::wildcard_enum_match_arm, reason = "a test fails on everything else")]
-
 use super::apply::{Edited, apply_edit};
 use super::edit::{
     DefaultOperation, Edit, EditEntry, EditItem, EditNode, EditOperation, EditValue, Insert,

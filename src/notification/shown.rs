@@ -15,6 +15,7 @@ use crate::yang::schema::{NodeId, Schema};
 use crate::yang::tree::{Child, ChildRef, Container, Seed, Tree};
 use crate::yang::xpath::EvaluationError;
 use serde_json::{Map, Value};
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 /// An event with the forms that all subscribers share. Each is computed when it is first needed.
@@ -34,7 +35,7 @@ pub(crate) struct ShownEvent {
     pub(crate) tree: Tree,
     /// True if encoding it takes no noticeable time.
     pub(crate) is_short: bool,
-    messages: Mutex<Vec<(&'static str, Arc<[u8]>)>>,
+    messages: Mutex<BTreeMap<&'static str, Arc<[u8]>>>,
 }
 
 impl ShownEvent {
@@ -45,12 +46,7 @@ impl ShownEvent {
         encode: impl FnOnce() -> Vec<u8>,
     ) -> Arc<[u8]> {
         let mut messages = self.messages.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some((_, message)) = messages.iter().find(|(other, _)| *other == format) {
-            return Arc::clone(message);
-        }
-        let message = encode().into();
-        messages.push((format, Arc::clone(&message)));
-        message
+        Arc::clone(messages.entry(format).or_insert_with(|| encode().into()))
     }
 }
 

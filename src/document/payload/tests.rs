@@ -1,5 +1,3 @@
-#![expect(clippy::wildcard_enum_match_arm, reason = "a test fails on every unexpected variant")]
-
 use super::*;
 use crate::document::testing::{config, path, print, read, schema, tree};
 use crate::yang::print::{PrintProgress, Printer};

@@ -15,7 +15,7 @@ use crate::management::test_server::{ALL_FEATURES, server, view};
 use crate::management::view::{ClusterState, ClusterView, NodePhase, Transport, View};
 use crate::runtime::admission::AdmissionControl;
 use crate::runtime::clock;
-use crate::runtime::connection::{AuthenticatedClient, Connection, Service, SessionRefusal};
+use crate::runtime::connection::{AuthenticatedClient, Connection, SessionRefusal};
 use crate::runtime::handle::{AgentHandle, AgentRequest, ReadLease};
 use crate::runtime::shutdown;
 use crate::runtime::shutdown::ShutdownSender;

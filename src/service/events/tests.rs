@@ -1,6 +1,6 @@
 use super::reader::EventReader;
 use super::*;
-use crate::base::ids::{LogIndex, Revision, SessionId};
+use crate::base::ids::{LogIndex, Revision};
 use crate::base::limits::{
     EVENT_AHEAD_MS_MAX, EVENT_RING_BYTES_MAX, EVENT_RING_MAX, EVENT_SEARCH_MAX,
 };

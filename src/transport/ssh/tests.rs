@@ -1,5 +1,4 @@
 //! Tests the server with the client of the same library, over a loopback connection.
-#![allow(clippy::wildcard_enum_match_arm, reason = "the tests ignore most messages of a channel")]
 
 use super::{ReservedSsh, SshError, SshServer, SshSettings};
 use crate::admission::Limits;

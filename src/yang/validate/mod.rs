@@ -6,11 +6,7 @@ mod constraints;
 mod index;
 pub(crate) mod operation;
 #[cfg(test)]
-#[allow(
-    clippy::wildcard_enum_match_arm,
-    clippy::string_slice,
-    reason = "what is drawn is known here"
-)]
+#[allow(clippy::string_slice, reason = "what is drawn is known here")]
 mod oracle;
 mod parts;
 mod plan;

@@ -7,7 +7,7 @@ use crate::base::limits::{EVENT_BYTES_MAX, EVENT_EDITS_MAX};
 use crate::yang::changes::{ChangedContent, Effect, Unchanged};
 use crate::yang::path::{InstancePath, Selector};
 use crate::yang::path_text;
-use crate::yang::schema::Schema;
+use crate::yang::schema::{NodeId, Schema};
 use crate::yang::tree::{Text, Tree, diff};
 use serde::Serialize;
 
@@ -34,30 +34,35 @@ struct EditWalk<'a> {
 }
 
 impl EditWalk<'_> {
+    /// Adds the edits of the instances of each child, and then those inside them.
     fn children(&mut self, content: ChangedContent<'_>) -> Option<()> {
-        for instance in content.nodes().flat_map(|node| content.instances(node, Unchanged::Skipped))
-        {
-            self.path.0.push(instance.step(self.schema));
-            let is_implied = self.schema.node(instance.node).is_non_presence_container();
-            match if is_implied { Effect::Kept } else { instance.effect() } {
-                Effect::Created => self.add("create")?,
-                Effect::Deleted => self.add("delete")?,
-                Effect::Modified => self.add("replace")?,
-                Effect::Moved => {
-                    self.add("merge").and_then(|()| self.children(instance.content))?
-                }
-                Effect::Kept => self.children(instance.content)?,
+        for node in content.nodes() {
+            let is_implied = self.schema.node(node).is_non_presence_container();
+            let instances = || content.instances(node, Unchanged::Skipped);
+            for instance in instances().filter(|_| !is_implied) {
+                let operation = match instance.effect() {
+                    Effect::Created => "create",
+                    Effect::Deleted => "delete",
+                    Effect::Modified => "replace",
+                    Effect::Moved => "merge",
+                    Effect::Kept => continue,
+                };
+                self.add(node, instance.step(self.schema).selector, operation)?;
             }
-            self.path.0.pop();
+            for instance in instances().filter(|it| is_implied || it.content.diff.is_some()) {
+                self.path.0.push(instance.step(self.schema));
+                self.children(instance.content)?;
+                self.path.0.pop();
+            }
         }
         Some(())
     }
 
     /// Adds an edit. An instance-identifier cannot express a key with both kinds of quotes, so an edit in
     /// such an entry counts as a `merge` of the node above it.
-    fn add(&mut self, operation: &'static str) -> Option<()> {
+    fn add(&mut self, node: NodeId, selector: Selector, operation: &'static str) -> Option<()> {
         let has_both_quotes = |value: &Text| value.contains('\'') && value.contains('"');
-        let mut path = self.path.clone();
+        let mut path = self.path.child(node, selector);
         let odd = path.0.iter().position(|step| match &step.selector {
             Selector::Keys(values) => values.iter().any(has_both_quotes),
             Selector::Value(value) => has_both_quotes(value),

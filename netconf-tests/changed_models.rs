@@ -648,3 +648,12 @@ fn modules_that_were_only_tried_leave_no_alarm() {
     cluster.session(0).holds("running", gone);
     eventually("no alarm is left", || set_aside(&cluster.nodes[0].agent).is_empty().then_some(()));
 }
+
+#[test]
+fn a_value_that_does_not_fit_is_saved_but_not_logged() {
+    let mut device = Device::holding("", EARLIER, &CONTENT.replace("long", "S3CR"));
+    device.run_with("leaf a { type int32; } leaf b { type int32; }");
+    let log = device.agent.log();
+    assert!(log.contains("/changing:c/a") && !log.contains("S3CR"), "{log}");
+    assert!(device.set_aside()[0].1.contains("S3CR"));
+}

@@ -21,7 +21,9 @@ use self::views::ConvertedViews;
 use super::converter::{Bounds, convert};
 use super::former;
 use super::misfits::misfits;
-use super::set_aside::{SET_ASIDE, first_line_for, set_aside, set_aside_file, short};
+use super::set_aside::{
+    SET_ASIDE, first_line_for, set_aside, set_aside_file, short, without_values,
+};
 use crate::agent::member::start::Conversion;
 use crate::agent::replay::replay;
 use crate::base::ids::{Digest, Lineage, Revision};
@@ -228,7 +230,7 @@ impl ModelChange<'_> {
         }
         if let Some(first) = misfits.first() {
             let (parts, file) = (misfits.len(), set_aside_file(revision.0));
-            let (path, reason) = (&first.path, &first.reason);
+            let (path, reason) = (&first.path, without_values(&first.reason));
             let text = [first_line_for(source, &from).as_bytes(), &set_aside(misfits)].concat();
             let kept = FileSeries { prefix: SET_ASIDE, max: SET_ASIDE_FILES_MAX };
             let is_saved = write(disk, &file, &text, kept, for_log)?;
@@ -353,7 +355,11 @@ impl ModelChange<'_> {
         if let Some((file, text)) = earlier {
             match self.read(&text, initial) {
                 Ok(fitted) => return (fitted, Method::Restored(file)),
-                Err(reason) => tracing::error!(file, reason, "could not restore this backup"),
+                Err(reason) => tracing::error!(
+                    file,
+                    reason = without_values(&reason),
+                    "could not restore this backup"
+                ),
             }
         }
         match self.run_converter(stored, initial) {
@@ -373,7 +379,9 @@ impl ModelChange<'_> {
         let fitted = converted.map_err(|error| format!("{error:#}")).and_then(|text| {
             match self.read(&text, initial) {
                 Ok(fitted) if !fitted.has_data => Err("its output contains no data".to_owned()),
-                read => read.map_err(|reason| format!("cannot use its output: {reason}")),
+                read => read.map_err(|reason| {
+                    format!("cannot use its output: {}", without_values(&reason))
+                }),
             }
         });
         fitted
@@ -429,12 +437,12 @@ impl ModelChange<'_> {
         self.read(text, initial).unwrap_or_else(|reason| {
             if initial.is_given {
                 tracing::error!(
-                    reason,
+                    reason = without_values(&reason),
                     "could not use the stored configuration, serving the initial configuration"
                 );
             } else {
                 tracing::error!(
-                    reason,
+                    reason = without_values(&reason),
                     "could not use the stored configuration, and there is no valid initial \
                      configuration: running is empty"
                 );

@@ -73,6 +73,14 @@ pub(in crate::daemon) fn short(schema_id: Digest) -> String {
     schema_id.to_string().chars().take(16).collect()
 }
 
+/// Returns a reason for the log. The values that it quotes may be secret, so only the file has them.
+pub(super) fn without_values(reason: &str) -> String {
+    match reason.split_once('"').zip(reason.rsplit_once('"')) {
+        Some(((before, _), (_, after))) => format!("{before}\"...\"{after}"),
+        None => reason.to_owned(),
+    }
+}
+
 /// Returns the content of a file with the parts that did not fit, and their paths.
 pub(in crate::daemon) fn set_aside(misfits: &[Misfit]) -> Vec<u8> {
     let mut text = Vec::new();

@@ -66,7 +66,7 @@ const ROOMS: &[Room] = &[
     pure("api", &["base", "yang", "datastore"]),
     pure(
         "application",
-        &["base", "yang", "datastore", "nacm", "management", "notification", "api"],
+        &["base", "yang", "datastore", "nacm", "management", "document", "notification", "api"],
     ),
     pure("shell", &["base", "xml", "yang", "datastore", "management", "document"]),
     pure(

@@ -183,3 +183,18 @@ fn voters_do_not_tell_a_reader_how_its_guess_differs_from_hidden_data() {
     people.session("ann").ok(validate);
     root.request(validate).fails_with("operation-failed");
 }
+
+#[test]
+fn an_application_validates_a_datastore_or_a_configuration() {
+    let agent = Agent::start();
+    let mut socket = Socket::attach(&agent, "tool", json!({}));
+    for (input, is_valid) in [
+        (json!({ "ietf-netconf:source": { "running": [null] } }), true),
+        (json!({ "source": { "config": { "bench-routes:routes": {} } } }), true),
+        (json!({ "source": { "config": { "bench-routes:unknown": 1 } } }), false),
+        (json!({ "source": "running" }), false),
+    ] {
+        let call = json!({ "path": "/ietf-netconf:validate", "input": input });
+        assert_eq!(socket.request("call", call).is_ok(), is_valid, "{input}");
+    }
+}

@@ -5,13 +5,14 @@ use crate::base::ids::RequestDigest;
 use crate::base::limits::{SHORT_MESSAGE_BYTES, TRANSACTION_ID_CHARS_MAX};
 use crate::base::time::Timestamp;
 use crate::datastore::edit::Edit;
+use crate::document::{Operations, read_text};
 use crate::management::error::RequestError;
 use crate::management::filter::Filter;
 use crate::management::filter::xpath::by_module_names;
 use crate::management::input::decoded::request_of_json;
 use crate::management::passwords::CLEAR;
 use crate::management::read::{Consistency, DataSource, Read};
-use crate::management::request::{ClientName, Datastore, Request, TestOption};
+use crate::management::request::{ClientName, ConfigSource, Datastore, Request, TestOption};
 use crate::management::server::Server;
 use crate::yang::schema::Schema;
 use crate::yang::xpath::{Narrowing, Origins, RetrievalMode};
@@ -136,7 +137,14 @@ pub(crate) fn control(server: &Server, name: &str, input: &str) -> Result<Reques
     if input.len() > SHORT_MESSAGE_BYTES {
         return Err(invalid(format!("the input is longer than {SHORT_MESSAGE_BYTES} bytes")));
     }
-    let input = serde_json::from_str(input).map_err(|error| invalid(error.to_string()))?;
+    let input: serde_json::Value =
+        serde_json::from_str(input).map_err(|error| invalid(error.to_string()))?;
+    let config = input.pointer("/source/config").filter(|it| name == "validate" && it.is_object());
+    if let Some(config) = config {
+        let edit = read_text(&config.to_string(), &server.schema, Operations::Forbidden);
+        let edit = edit.map_err(|error| invalid(printable(&error.to_string())))?;
+        return Ok(Request::Validate { source: ConfigSource::Inline(edit) });
+    }
     request_of_json(server.features, name, input)
 }
 

@@ -92,6 +92,7 @@ impl Parameter {
         match value {
             Value::Object(members) => {
                 for (name, value) in members {
+                    let name = name.strip_prefix("ietf-netconf:").unwrap_or(&name).to_owned();
                     if name.is_empty()
                         || !name.bytes().all(|it| it.is_ascii_lowercase() || it == b'-')
                     {

@@ -2,6 +2,7 @@
 
 mod chores;
 mod files;
+mod hints;
 mod limits;
 mod scripts;
 mod terminal;

@@ -8,6 +8,7 @@ use crate::yang::json::parse::canonical;
 use crate::yang::path::{InstancePath, InstanceStep, Selector};
 use crate::yang::schema::{NodeId, NodeKind, Schema, Type};
 use crate::yang::tree::Text;
+use crate::yang::types::{ModuleNames, PrefixResolver};
 use std::borrow::Cow;
 
 /// The modules whose operations have commands of their own, except for `kill-session`.
@@ -85,9 +86,29 @@ pub(super) fn full_name(schema: &Schema, id: NodeId) -> String {
     format!("{}:{}", schema.module_of(id).name, schema.node(id).name)
 }
 
+/// Resolves the name of a module, or its own prefix.
+struct NamesOrPrefixes<'a>(ModuleNames<'a>);
+
+impl PrefixResolver for NamesOrPrefixes<'_> {
+    fn namespace(&self, prefix: &str) -> Option<&str> {
+        let schema = self.0.schema;
+        self.0
+            .namespace(prefix)
+            .or_else(|| Some(&schema.module(schema.module_of_undeclared(prefix)?).namespace))
+    }
+
+    fn names_inherit(&self) -> bool {
+        true
+    }
+}
+
 /// Returns the canonical form of a typed value. An identity needs its module only if several fit.
 pub(super) fn parse_value(schema: &Schema, node: NodeId, text: &str) -> Result<Text, DataError> {
     canonical(schema, node, text).or_else(|error| {
+        if text.contains(':') {
+            let names = NamesOrPrefixes(ModuleNames { schema, default: schema.node(node).module });
+            return schema.canonical(node, text, &names).or(Err(error));
+        }
         let namesakes = schema.identities.iter().filter(|identity| *identity.name == *text);
         let mut values = namesakes.filter_map(|identity| {
             canonical(schema, node, &format!("{}:{text}", schema.module(identity.module).name)).ok()
@@ -135,6 +156,8 @@ pub(crate) fn fault_of(schema: &Schema, errors: &[RequestError]) -> ShellFault {
         let path = path.as_ref().map(|path| path_text(schema, path)).filter(|it| !it.is_empty());
         let tag = app_tag.as_ref().filter(|tag| !tag.starts_with("quorate:"));
         let place = path.map(|path| path + ": ").unwrap_or_default();
+        let message =
+            message.replace("<kill-session> ends", "`request kill-session session-id ID` ends");
         format!("{place}{message}{}", tag.map(|tag| format!(" [{tag}]")).unwrap_or_default())
     };
     ShellFault { at: None, messages: errors.iter().map(describe).collect() }

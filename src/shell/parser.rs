@@ -277,10 +277,12 @@ impl<'a> WordParser<'a> {
         let (mut parent, mut edits) = (level.clone(), Vec::new());
         let (mut ends_with_value, mut follows_password) = (false, false);
         while let Some(node) =
-            self.node(last_node(&parent), reach).map_err(|fault| match follows_password {
-                // The usual error would repeat the second word of the password.
-                true => self.fault("a password with spaces needs double quotes"),
-                false => fault,
+            self.assigned_node(level, &mut parent, reach, &mut edits).map_err(|fault| {
+                match follows_password {
+                    // The usual error would repeat the second word of the password.
+                    true => self.fault("a password with spaces needs double quotes"),
+                    false => fault,
+                }
             })?
         {
             let schema_node = self.schema.node(node);
@@ -304,6 +306,24 @@ impl<'a> WordParser<'a> {
             edits.extend(creation(self.schema, parent, EditOperation::Merge));
         }
         Ok(edits)
+    }
+
+    /// Takes the name of a child of `parent`. The whole input of an operation is one line, so there a name
+    /// may also be in an ancestor up to `level`, which then becomes the parent.
+    fn assigned_node(
+        &mut self,
+        level: &InstancePath,
+        parent: &mut InstancePath,
+        reach: Reach,
+        edits: &mut Vec<PathEdit>,
+    ) -> WordResult<Option<NodeId>> {
+        let found = self.node(last_node(parent), reach);
+        if found.is_ok() || reach == Reach::Configuration || parent == level {
+            return found;
+        }
+        edits.extend(creation(self.schema, parent.clone(), EditOperation::Merge));
+        parent.0.pop();
+        self.assigned_node(level, parent, reach, edits).or(found)
     }
 
     /// Takes the value of a leaf, or one value of a leaf-list, or several between `[` and `]`.

@@ -99,6 +99,11 @@ fn cluster(state: NamedData<'_>) -> Vec<String> {
         let values: Vec<&str> = leafs.iter().filter_map(|leaf| state.leaf(leaf)).collect();
         lines.extend((!values.is_empty()).then(|| format!("{label:11}{}", values.join(", "))));
     }
+    if let Some(pending) = state.container("confirmed-commit") {
+        let [user, since] =
+            ["user", "since"].map(|leaf| printable(pending.leaf(leaf).unwrap_or("?")));
+        lines.push(format!("Pending    a commit of {user} waits for confirmation since {since}"));
+    }
     lines.push(String::new());
     lines.extend(table(&state.entries("member"), &["name", "address", "voting", "active"]));
     for alarm in state.entries("alarm") {

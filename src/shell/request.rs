@@ -5,11 +5,9 @@ use super::show::{DataLines, Lines};
 use crate::base::steps::Steps;
 use crate::management::call::Call;
 use crate::management::error::RequestError;
-use crate::management::input::decoded::Invocation;
-use crate::management::input::missing_element;
-use crate::management::instances::Instances;
+use crate::management::input::{bad_element, missing_element};
+use crate::management::instances::{Instances, content_at};
 use crate::management::path_edit::PathEdit;
-use crate::management::server::Server;
 use crate::yang::build::{ParsedSiblings, rooted};
 use crate::yang::error::DataError;
 use crate::yang::path::{InstancePath, Selector};
@@ -21,17 +19,25 @@ use std::sync::Arc;
 ///
 /// # Errors
 /// The input is wrong.
-pub(crate) fn operation_of(
-    server: &Server,
+pub(crate) fn call_of(
+    schema: &Schema,
     path: &InstancePath,
     input: Vec<PathEdit>,
-) -> Result<Invocation, RequestError> {
-    let (schema, seed) = (&server.schema, Seed::default());
+) -> Result<Call, RequestError> {
+    let seed = Seed::default();
     let (last, above) = path.0.split_last().ok_or_else(|| missing_element("operation"))?;
-    // Of two values of a leaf, the first one counts.
     let mut root = None;
     for PathEdit { parent, target, value, .. } in input {
         let inside = parent.0.get(path.0.len()..);
+        let earlier = root
+            .as_ref()
+            .zip(inside)
+            .and_then(|(root, way)| content_at(schema, root, way)?.leaf(target.node));
+        if matches!((earlier, &value), (Some(earlier), Some(Child::Leaf(text))) if text != earlier)
+        {
+            let name = &schema.node(target.node).name;
+            return Err(bad_element(name, format!("{name} is given twice")));
+        }
         let part =
             value.zip(inside).map(|(value, way)| rooted(schema, seed, way, target.node, value));
         root = Container::union(root, part, &Steps::only(u64::MAX)).unwrap_or_default();
@@ -39,10 +45,7 @@ pub(crate) fn operation_of(
     let input = root.unwrap_or_default();
     let input =
         check_cases(schema, path, &input).map(|()| input).map_err(|error| Box::new(error.into()));
-    Invocation::of(
-        server,
-        Call { instance: InstancePath(above.to_vec()), operation: last.node, input },
-    )
+    Ok(Call { instance: InstancePath(above.to_vec()), operation: last.node, input })
 }
 
 /// Checks that no siblings belong to different cases. The recursion is as deep as the schema.

@@ -1,4 +1,4 @@
-//! Tests of the parts that need no models. `netconf-tests/shell` has the others.
+//! Tests of the parts that need no agent. `netconf-tests/shell` has the others.
 
 use super::keys::{KeyDecoder, Motion, TerminalKey};
 use super::line::{LineEditor, width};
@@ -83,4 +83,31 @@ fn last_keeps_only_so_many_bytes() {
 fn a_pattern_is_searched_only_at_the_beginning_of_a_long_line() {
     let lines = [1, 0].map(|less| "x".repeat(SHELL_SEARCHED_BYTES_MAX - less) + "y").to_vec();
     assert_eq!(filtered(LineFilter::matching("y", true).unwrap(), lines.clone()), lines[..1]);
+}
+
+#[test]
+fn the_input_of_a_request_can_leave_a_container_but_not_contradict_itself() {
+    use super::command::{OutputSource, ShellCommand, parse};
+    let module =
+        "module m { namespace urn:m; prefix m; rpc ping { input { leaf count { type uint8; }
+        container opt { leaf ttl { type uint8; } } list hop { key n; leaf n { type uint8; } }
+        choice c { leaf a { type empty; } leaf b { type empty; } } } } }";
+    let schema = crate::yang::libyang::compile_for_test(&[("m", module)]);
+    let input = |line| {
+        let Ok(ShellCommand::Print(OutputSource::Request(path, edits), _)) =
+            parse(&schema, None, &split(line).unwrap())
+        else {
+            panic!("{line}")
+        };
+        let call = super::request::call_of(&schema, &path, edits).ok()?;
+        Some(crate::yang::json::print::object_text(
+            &schema,
+            Some(call.operation),
+            &call.input.ok()?,
+        ))
+    };
+    let expected = r#"{"count":2,"opt":{"ttl":3},"hop":[{"n":1},{"n":2}]}"#;
+    assert_eq!(input("request ping opt ttl 3 hop 1 hop 2 count 2").unwrap(), expected);
+    assert_eq!(input("request ping count 1 count 2"), None);
+    assert_eq!(input("request ping a b"), None);
 }

@@ -112,6 +112,10 @@ impl<'a> ShellSession<'a> {
 
     pub(super) async fn rollback(&mut self, name: RevisionName) -> ShellResult {
         let revision = self.candidate()?.roll_back(name).await?;
+        if !self.candidate.has_changes() {
+            self.console.print(&format!("Revision {revision} equals running. A confirmation counts as a commit: see `run show history`."));
+            return Ok(());
+        }
         self.console.print(&format!(
             "The changes lead back to revision {revision}: see `compare`, then `commit`."
         ));

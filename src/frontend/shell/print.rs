@@ -12,7 +12,7 @@ use crate::shell::changes::change_lines;
 use crate::shell::command::OutputSource;
 use crate::shell::pipes::DataFormat;
 use crate::shell::reports::schema_lines;
-use crate::shell::request::{operation_of, output_lines};
+use crate::shell::request::{call_of, output_lines};
 use crate::shell::show::{Lines, data_lines};
 use crate::yang::path_text;
 use crate::yang::tree::Container;
@@ -49,7 +49,11 @@ impl ShellSession<'_> {
                 change_lines(schema, self.session.changes_of(revision).await?, format)
             }
             OutputSource::Request(path, input) => {
-                self.operate(operation_of(self.session.service().server(), &path, input)?).await?
+                self.operate(Invocation::of(
+                    self.session.service().server(),
+                    call_of(schema, &path, input)?,
+                )?)
+                .await?
             }
         })
     }

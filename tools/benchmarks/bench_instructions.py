@@ -18,7 +18,7 @@ VALGRIND = ["valgrind", "--tool=cachegrind", "--cache-sim=no", "--cachegrind-out
 def need_valgrind():
     """Installs valgrind if it is missing."""
     if not shutil.which("valgrind"):
-        script = f'program=bench; root={ROOT}; . "$root/tools/prepare.sh"; need_packages valgrind'
+        script = f'program=bench; root={ROOT}; . "$root/tools/build/prepare.sh"; need_packages valgrind'
         subprocess.run(["bash", "-c", script], check=True, timeout=600)
 
 

@@ -8,7 +8,7 @@ use std::fmt::Write;
 use std::path::PathBuf;
 
 /// The configuration file with all settings, each below its explanation.
-const SETTINGS: &str = include_str!("../conf/quorate.toml");
+const SETTINGS: &str = include_str!("../../conf/quorate.toml");
 
 fn main() -> anyhow::Result<()> {
     let directory: PathBuf = std::env::args_os().nth(1).context("a directory is missing")?.into();

@@ -13,7 +13,7 @@ import urllib.request
 
 from bench_rows import Failed, free_port
 
-ROOT = pathlib.Path(__file__).resolve().parent.parent
+ROOT = pathlib.Path(__file__).resolve().parents[2]
 READY_TIMEOUT_S = 120
 COMMAND_TIMEOUT_S = 60
 POLL_S = 0.02

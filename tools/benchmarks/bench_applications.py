@@ -64,13 +64,13 @@ class ApplicationsBench(Rows):
         super().__init__(options)
         self.numbers = itertools.count(1)
         self.languages = {"C": [options.work / "application"],
-                          "Python": [sys.executable, "-B", ROOT / "tools/bench_application.py"]}
+                          "Python": [sys.executable, "-B", ROOT / "tools/benchmarks/bench_application.py"]}
         # The processes of the current measurement.
         self.running = None
 
     def run(self):
         library = ROOT / "tools/clients/c"
-        subprocess.run(["cc", "-O2", "-I", library, library / "quorate.c", ROOT / "tools/bench_application.c",
+        subprocess.run(["cc", "-O2", "-I", library, library / "quorate.c", ROOT / "tools/benchmarks/bench_application.c",
                         "-o", *self.languages["C"]], check=True, timeout=PATIENCE_S)
         for measure in (self.round_trips, self.idle, self.one_voter, self.other_observers, self.providers,
                         self.sleeping_provider, self.thinking_voter, self.initial_content,

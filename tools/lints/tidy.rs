@@ -403,7 +403,7 @@ fn no_work_is_marked_as_unfinished() {
     let mut faults = Vec::new();
     for directory in ["src", "netconf-tests", "tools"] {
         for source in sources(directory) {
-            if source.path == "tools/tidy.rs" {
+            if source.path == "tools/lints/tidy.rs" {
                 continue;
             }
             for (number, line) in source.raw.iter().enumerate() {

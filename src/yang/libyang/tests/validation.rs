@@ -294,6 +294,14 @@ fn resident_kb() -> u64 {
 
 #[test]
 fn validation_does_not_leak_memory() {
+    // The memory of other tests must not count, so this one repeats itself in a process of its own.
+    if std::env::var_os("QUORATE_TEST_ALONE").is_none() {
+        let mut alone = std::process::Command::new(std::env::current_exe().unwrap());
+        alone.arg("validation_does_not_leak_memory").env("QUORATE_TEST_ALONE", "1");
+        let output = String::from_utf8(alone.output().unwrap().stdout).unwrap();
+        assert!(output.contains(" 1 passed"), "{output}");
+        return;
+    }
     let valid = format!("<top xmlns=\"urn:t\">{}</top>", server("a", ""));
     let invalid = "<top xmlns=\"urn:t\"><plain-must>1</plain-must><conditional>x</conditional>\
                    <want-few/></top>";
@@ -308,7 +316,6 @@ fn validation_does_not_leak_memory() {
     let before = resident_kb();
     (0..20_000).for_each(|_| round());
     let grown = resident_kb().saturating_sub(before);
-    // A leak of one small allocation per round would add about 1 MB. Other tests run at the same
-    // time.
+    // A leak of one small allocation per round would add about 1 MB.
     assert!(grown < 20_000, "{grown} kB");
 }

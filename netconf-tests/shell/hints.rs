@@ -16,9 +16,13 @@ fn a_pending_commit_is_shown_and_a_rollback_of_its_confirmation_is_explained() {
 #[test]
 fn a_value_can_have_the_prefix_of_a_module() {
     let agent = Agent::start_with(settings());
-    let lines = "configure; set nacm rule-list l rule r path /nacm:nacm/nacm:groups; compare";
-    let output = script(&agent, lines).ok();
-    assert!(output.contains("/ietf-netconf-acm:nacm/groups"), "{output}");
+    let shown = |path| {
+        script(&agent, &format!("configure; set nacm rule-list l rule r path {path}; compare")).ok()
+    };
+    assert_eq!(
+        shown("/nacm:nacm/nacm:groups"),
+        shown("/ietf-netconf-acm:nacm/ietf-netconf-acm:groups")
+    );
 }
 
 #[test]

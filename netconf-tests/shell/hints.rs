@@ -17,7 +17,11 @@ fn a_pending_commit_is_shown_and_a_rollback_of_its_confirmation_is_explained() {
 fn a_value_can_have_the_prefix_of_a_module() {
     let agent = Agent::start_with(settings());
     let shown = |path| {
-        script(&agent, &format!("configure; set nacm rule-list l rule r path {path}; compare")).ok()
+        script(
+            &agent,
+            &format!("configure; set nacm rule-list l rule r path {path}; compare; discard"),
+        )
+        .ok()
     };
     assert_eq!(
         shown("/nacm:nacm/nacm:groups"),

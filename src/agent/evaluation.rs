@@ -282,8 +282,17 @@ impl Evaluation {
             // `when` is false (RFC 7950, 8.3.2).
             let mut own = Stated::nothing(earlier.seed);
             own.add(&self.schema, edit);
-            let before = TreeBefore { tree: &earlier, known: Before::Valid, index: self.index() };
-            check_whens(&self.schema, before, candidate.tree(), &|path| Ok(own.has(path)), steps)?
+            let index = unedited.index.as_ref().unwrap_or(self.index());
+            let before = TreeBefore { tree: &earlier, known: Before::Valid, index };
+            let (faults, index) = check_whens(
+                &self.schema,
+                before,
+                candidate.tree(),
+                &|path| Ok(own.has(path)),
+                steps,
+            )?;
+            candidate.index = index;
+            faults
         };
         Ok(if faults.is_empty() {
             candidate.forget_idle_edits(&self.schema);

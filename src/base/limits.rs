@@ -186,6 +186,9 @@ pub(crate) const EVALUATIONS_MAX: usize = 2;
 /// The number of times that a change is evaluated on a thread of its own, if other changes modify
 /// running during the evaluation. During the last attempt, all other changes wait.
 pub(crate) const EVALUATIONS_BESIDE_MAX: u32 = 3;
+/// Nodes that the constraints of a schema read together, about 200 MB. Further constraints are checked on
+/// every change.
+pub(crate) const VALIDATION_READS_MAX: usize = 2 << 20;
 /// Errors that one validation reports.
 pub(crate) const VALIDATION_ERRORS_MAX: usize = 100;
 /// Rounds of validation for data that were written under earlier YANG modules. Each round leaves

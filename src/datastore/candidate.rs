@@ -12,6 +12,7 @@ use crate::yang::error::DataError;
 use crate::yang::path::InstancePath;
 use crate::yang::schema::Schema;
 use crate::yang::tree::{KeyPath, Tree, diff_within};
+use crate::yang::validate::Index;
 
 /// The number of computing steps to copy one root of a change into another tree, including new
 /// versions of all nodes on the path.
@@ -28,6 +29,8 @@ pub(crate) struct Candidate {
     tree: Tree,
     pub(super) footprint: Footprint,
     stated: Stated,
+    /// The validation index after the last edit, so that the next one need not start from that of running.
+    pub(crate) index: Option<Index>,
 }
 
 impl Default for Candidate {
@@ -52,6 +55,7 @@ impl Candidate {
             tree: running.clone(),
             footprint: Footprint::default(),
             stated: Stated::nothing(running.seed),
+            index: None,
         }
     }
 
@@ -64,7 +68,7 @@ impl Candidate {
         footprint: Footprint,
         stated: Stated,
     ) -> Self {
-        Self { base_revision, base, tree, footprint, stated }
+        Self { base_revision, base, tree, footprint, stated, index: None }
     }
 
     /// Returns the revision of running that the candidate is based on.

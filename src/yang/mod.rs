@@ -12,6 +12,7 @@ pub(crate) mod path;
 pub(crate) mod path_text;
 pub(crate) mod prefixes;
 pub(crate) mod print;
+mod rows;
 pub(crate) mod schema;
 pub(crate) mod tree;
 pub(crate) mod types;

@@ -82,12 +82,8 @@ pub(crate) fn load(settings: &Settings, datastores: Datastores) -> anyhow::Resul
     if let Err(why) = Layout::changed(&schema, None, &Vec::new()) {
         anyhow::bail!("the extension node-local is used where it cannot be: {why}");
     }
-    for constraint in ValidationRules::of(&schema).unbounded(&schema) {
-        tracing::debug!(
-            constraint,
-            "cannot determine which nodes this constraint reads, so it is checked on every change"
-        );
-    }
+    // The first change must not wait for this analysis.
+    ValidationRules::of(&schema);
     Ok(Arc::new(schema))
 }
 

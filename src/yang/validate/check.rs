@@ -1,6 +1,7 @@
 //! Finds the instances in which rules must be checked, and checks the rules there.
 
 use super::Limit;
+use super::far::IndexedTree;
 use super::index::Index;
 use super::rules::{RuleId, RuleSet};
 use super::touched::Touched;
@@ -8,8 +9,8 @@ use crate::base::steps::Stopped;
 use crate::yang::error::{DataError, DataErrorKind};
 use crate::yang::path::InstancePath;
 use crate::yang::schema::{NodeId, NodeKind, Schema};
-use crate::yang::tree::{Key, KeyPath, Text, Tree};
-use crate::yang::xpath::{Defaults, EvaluationError, Evaluator, XpathNode};
+use crate::yang::tree::{Key, KeyPath, Text};
+use crate::yang::xpath::{EvaluationError, Evaluator, XpathNode};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
@@ -79,14 +80,6 @@ pub(super) struct UniqueStatement {
 /// leafs.
 pub(super) type UniqueValues = BTreeMap<UniqueStatement, BTreeMap<Vec<Text>, BTreeSet<Key>>>;
 
-/// A tree with its schema and its index.
-#[derive(Clone, Copy)]
-pub(super) struct CheckedTree<'a> {
-    pub(super) schema: &'a Schema,
-    pub(super) tree: &'a Tree,
-    pub(super) index: &'a Index,
-}
-
 /// The rules to check in a subtree: `selected` in all of it, and `touched` in some places.
 #[derive(Clone, Copy)]
 struct CheckScope<'a> {
@@ -100,7 +93,8 @@ struct CheckScope<'a> {
 /// Returns `Stopped` if the steps of the caller are used up.
 pub(super) fn check(
     set: &RuleSet,
-    CheckedTree { schema, tree, index }: CheckedTree<'_>,
+    schema: &Schema,
+    data: IndexedTree<'_>,
     touched: &Touched,
     limit: &Limit<'_>,
 ) -> Result<Violations, Stopped> {
@@ -108,8 +102,7 @@ pub(super) fn check(
     if touched.is_empty() || set.is_empty() {
         return Ok(found);
     }
-    let mut evaluator =
-        Evaluator::new(schema, &tree.root, Defaults::OfConfiguration).stoppable(limit.steps);
+    let (mut evaluator, index) = (data.evaluator(schema, limit.steps), data.index);
     evaluator.grant(limit.left.get());
     let (is_over, stopped, uniques, errors_max) = (false, Ok(()), Vec::new(), limit.errors);
     let found_here = &mut found;
@@ -142,7 +135,7 @@ pub(super) struct Checker<'c, 'a> {
     pub(super) schema: &'a Schema,
     pub(super) set: &'a RuleSet,
     /// The index of the checked tree.
-    pub(super) index: &'a Index,
+    pub(super) index: Option<&'a Index>,
     pub(super) found: &'c mut Violations,
     /// The number of errors after which the check ends.
     errors_max: usize,

@@ -4,8 +4,7 @@
 //! The messages are those of libyang where it has one, because tests compare both.
 
 use super::check::{CheckedEntries, Checker, UniqueStatement, UniqueValues};
-use super::plan::IndexPlan;
-use super::rules::{RuleId, RuleKind, ValidationRules};
+use super::rules::{RuleId, RuleKind};
 use crate::base::limits::{VALIDATION_STEPS_MAX, XPATH_STEPS_MAX};
 use crate::yang::error::{DataError, DataErrorKind};
 use crate::yang::path::{InstancePath, Selector};
@@ -27,7 +26,7 @@ impl<'a> Checker<'_, 'a> {
         let checked = match (kind, at) {
             (RuleKind::Must(number), Some(id)) => self.must(evaluator, id, node, number),
             (RuleKind::When, Some(id)) => self.when(evaluator, id, node),
-            (RuleKind::Reference(type_id), _) => self.reference(evaluator, node, id, type_id),
+            (RuleKind::Reference(type_id), _) => self.reference(evaluator, node, type_id),
             (RuleKind::Unique(number), Some(list)) => {
                 self.note_unique(evaluator, node, UniqueStatement { rule: id, list, number })
             }
@@ -54,10 +53,6 @@ impl<'a> Checker<'_, 'a> {
             let error = DataError::new(DataErrorKind::OperationFailed, message);
             self.report(at_inner(error, evaluator.path_of(node)));
         }
-    }
-
-    pub(super) fn plan(&self) -> &'a IndexPlan {
-        &ValidationRules::of(self.schema).plan
     }
 
     fn report(&mut self, error: DataError) {
@@ -100,18 +95,10 @@ impl<'a> Checker<'_, 'a> {
         &mut self,
         evaluator: &mut Evaluator<'a>,
         node: XpathNode,
-        rule: RuleId,
         type_id: TypeId,
     ) -> CheckResult {
         let value = evaluator.value(node).unwrap_or_default();
-        let exists = match self.plan().target(rule) {
-            Some(target) => {
-                let from = evaluator.key_path_of(node).0;
-                self.index.has_target(self.schema, target, &from, value)
-            }
-            None => evaluator.refers_to_something(node, type_id)?,
-        };
-        if !exists {
+        if !evaluator.refers_to_something(node, type_id)? {
             let error = if matches!(self.schema.type_facts(type_id), Type::Union(_)) {
                 let message = format!("no member type of the union accepts \"{value}\"");
                 DataError::new(DataErrorKind::InvalidValue, message)
@@ -293,12 +280,8 @@ impl<'a> Checker<'_, 'a> {
         noted: CheckedEntries,
     ) -> CheckResult {
         for (statement, entries) in &mut unique {
-            match noted {
-                CheckedEntries::All => {}
-                CheckedEntries::Some if self.plan().has_unique(statement.rule, statement.list) => {
-                    self.add_indexed(evaluator, parent, *statement, entries)?;
-                }
-                CheckedEntries::Some => self.add_others(evaluator, parent, *statement, entries)?,
+            if noted == CheckedEntries::Some {
+                self.add_indexed(evaluator, parent, *statement, entries)?;
             }
             for keys in entries.values() {
                 let mut keys = keys.iter();
@@ -322,9 +305,12 @@ impl<'a> Checker<'_, 'a> {
         statement: UniqueStatement,
         entries: &mut BTreeMap<Vec<Text>, BTreeSet<Key>>,
     ) -> CheckResult {
-        let place = evaluator.key_path_of(parent).0;
+        let Some(index) = self.index else {
+            unreachable!("only `when` is checked without an index")
+        };
+        let place = evaluator.key_path_of(parent);
         for (values, keys) in entries {
-            let mut others = self.index.entries_with(statement.rule, &place, values);
+            let mut others = index.entries_with(self.schema, statement, &place, values);
             others.retain(|key| !keys.contains(key));
             for key in others {
                 evaluator.entry(parent, statement.list, &key, &mut |evaluator, entry| {
@@ -337,35 +323,6 @@ impl<'a> Checker<'_, 'a> {
             }
         }
         Ok(())
-    }
-
-    /// Does the same without an index, by a search through the list.
-    fn add_others(
-        &self,
-        evaluator: &mut Evaluator<'a>,
-        parent: XpathNode,
-        statement: UniqueStatement,
-        entries: &mut BTreeMap<Vec<Text>, BTreeSet<Key>>,
-    ) -> CheckResult {
-        let UniqueStatement { list, number, .. } = statement;
-        let leaf = self.schema.unique_leafs(list, number).first().copied();
-        let firsts: BTreeSet<Text> =
-            entries.keys().filter_map(|values| values.first().cloned()).collect();
-        evaluator.each_instance(parent, list, &mut |evaluator, entry| {
-            // Most entries differ in the first value. If that is stored, it can be compared without
-            // an evaluation.
-            let first = leaf.and_then(|leaf| evaluator.content(entry).leaf(leaf));
-            if first.is_some_and(|value| !firsts.contains(value)) {
-                return Ok(true);
-            }
-            let values = self.unique_values(evaluator, entry, statement)?;
-            if let (Some(values), Some(key)) = (values, evaluator.key(entry))
-                && let Some(keys) = entries.get_mut(&values)
-            {
-                keys.insert(key.clone());
-            }
-            Ok(true)
-        })
     }
 
     fn not_unique(

@@ -1,23 +1,19 @@
-//! Reverse index of a tree. It answers three questions: which leafs refer to a value, whether a
-//! leafref target has a value, and which entries of a list have the same `unique` values.
+//! The index of a tree: which leafs have a value, and which entries of a list have the same `unique` values.
 //!
-//! A row consists of a hash and the keys of the lists on the path to a node. The hash covers the
-//! rule and the values. Rows are only hints: the node itself is always checked, too, so a hash
-//! collision does no harm. Rows are stored in the persistent map that list entries use, so the
-//! indexes of two versions of a tree share their equal parts.
+//! Its rows (`yang/rows.rs`) are stored in the persistent map that list entries use, so the indexes of two
+//! versions of a tree share their equal parts.
 
-use super::plan::{IndexPlan, IndexRole, LeafrefTarget, UniqueIndex, ValueIndex};
+use super::check::UniqueStatement;
+use super::plan::{IndexPlan, UniqueIndex};
 use super::rules::{RuleId, ValidationRules};
-use crate::base::limits::VALIDATION_ERRORS_MAX;
 use crate::base::steps::{Steps, Stopped};
-use crate::yang::schema::{NodeId, NodeKind, OrderedBy, Schema};
+use crate::yang::rows::{RowDemand, Rows, hash, key_after, keys_of, lists_to, push_key};
+use crate::yang::schema::{NodeId, OrderedBy, Schema};
 use crate::yang::tree::{
     ChildRef, Container, Diff, Entries, EntriesBuilder, EntriesChange, EntryChange, Key, KeyPath,
     ListEntries, NodeChange, Seed, Text, Tree, diff_within,
 };
-use siphasher::sip::SipHasher13;
-use std::collections::BTreeSet;
-use std::hash::Hasher;
+use std::collections::BTreeMap;
 
 /// If less than 1/`ROWS_MERGED_FROM` of the rows change, they are changed one by one. Otherwise,
 /// all rows are written anew in one pass.
@@ -31,20 +27,18 @@ const STEPS_PER_ENTRY: u64 = 16;
 pub(crate) struct Index {
     of: Tree,
     rows: Entries<()>,
-}
-
-/// A removed value to which leafrefs may refer.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct LostTarget {
-    pub(super) rule: RuleId,
-    /// The hash of the rows of the leafs that refer to it.
-    hash: u64,
+    /// The number of rows of each leaf.
+    counts: imbl::OrdMap<NodeId, i64>,
 }
 
 impl Index {
     /// Returns the index of an empty tree.
     pub(crate) fn empty(seed: Seed) -> Self {
-        Self { of: Tree::empty(seed), rows: Entries::new(OrderedBy::System, seed) }
+        Self {
+            of: Tree::empty(seed),
+            rows: Entries::new(OrderedBy::System, seed),
+            counts: imbl::OrdMap::new(),
+        }
     }
 
     /// Returns this index for another tree with the same content.
@@ -72,15 +66,14 @@ impl Index {
         if tree.seed != self.of.seed {
             return Self::empty(tree.seed).at_within(schema, tree, steps);
         }
-        if ValidationRules::of(schema).plan.is_empty() {
-            return Ok(Self { of: tree.clone(), rows: self.rows.clone() });
+        if ValidationRules::of(schema).plan.is_empty() || self.of.root.same(&tree.root) {
+            return Ok(self.clone().for_equal(tree));
         }
         let diff = diff_within(&self.of, tree, steps)?;
-        Ok(self.updated_to(schema, tree, &diff, steps)?.0)
+        self.updated_to(schema, tree, &diff, steps)
     }
 
-    /// Returns the index of `tree`, given its difference to the indexed tree, and the removed
-    /// leafref targets.
+    /// Returns the index of `tree`, given its difference to the indexed tree.
     ///
     /// # Errors
     /// Returns `Stopped` if the steps are used up.
@@ -90,22 +83,27 @@ impl Index {
         tree: &Tree,
         diff: &Diff,
         steps: &Steps<'_>,
-    ) -> Result<(Self, BTreeSet<LostTarget>), Stopped> {
+    ) -> Result<Self, Stopped> {
         let plan = &ValidationRules::of(schema).plan;
         let mut update = IndexUpdate {
             plan,
             seed: tree.seed,
-            path: EncodedKeys::default(),
+            schema,
+            keys: Vec::new(),
             added: Vec::new(),
             removed: Vec::new(),
-            lost_targets: BTreeSet::new(),
+            counts: BTreeMap::new(),
             steps,
             stopped: Ok(()),
         };
         update.container(diff, &self.of.root, &tree.root);
         update.stopped?;
         let rows = changed_rows(&self.rows, tree.seed, update.removed, update.added);
-        Ok((Self { of: tree.clone(), rows }, update.lost_targets))
+        let mut counts = self.counts.clone();
+        for (leaf, more) in update.counts.into_iter().filter(|(_, more)| *more != 0) {
+            *counts.entry(leaf).or_default() += more;
+        }
+        Ok(Self { of: tree.clone(), rows, counts })
     }
 
     #[cfg(test)]
@@ -113,88 +111,40 @@ impl Index {
         self.rows.iter().map(|(row, ())| row).collect()
     }
 
-    /// Returns the keys in each row with this hash. They are empty if there is no list on the path.
-    fn rows(&self, hash: u64) -> impl Iterator<Item = &[u8]> {
-        let before = hash.checked_sub(1).map(u64::to_be_bytes);
-        let before = Key::from(before.as_ref().map_or(&[][..], |before| before));
-        let hash = hash.to_be_bytes();
-        let behind = self.rows.iter_after(&before).map(|(row, ())| row.as_bytes());
-        let from = behind.skip_while(move |row| *row < hash.as_slice());
-        from.map_while(move |row| row.strip_prefix(hash.as_slice()))
+    pub(super) fn rows<'a>(&'a self, schema: &'a Schema) -> Rows<'a> {
+        Rows { all: &self.rows, seed: self.of.seed, leafs: &ValidationRules::of(schema).plan.leafs }
     }
 
-    /// Returns the leafs that refer to a removed value. For a plain leafref, either all of these
-    /// references are broken or none, so it is enough to return some of them. In a union, another
-    /// member type may accept the value in one place and not in another, so all are returned.
-    pub(super) fn referrers(&self, schema: &Schema, lost: LostTarget) -> Vec<KeyPath> {
-        let Some(rule) = ValidationRules::of(schema).constraints.rule(lost.rule) else {
-            return Vec::new();
-        };
-        let most = if rule.is_leafref(schema) { VALIDATION_ERRORS_MAX } else { usize::MAX };
-        let place = |row| rule.at.and_then(|at| place(schema, at, row));
-        self.rows(lost.hash).take(most).filter_map(place).collect()
+    /// Returns whether an indexed leaf has a stored instance.
+    pub(super) fn has_values(&self, leaf: NodeId) -> bool {
+        self.counts.get(&leaf).is_some_and(|count| *count > 0)
     }
 
-    /// Returns whether the target of a leafref at `from` has this value.
-    pub(super) fn has_target(
-        &self,
-        schema: &Schema,
-        target: LeafrefTarget,
-        from: &[(NodeId, Option<Key>)],
-        value: &str,
-    ) -> bool {
-        let path = EncodedKeys::to(from);
-        let scope = path.scope(target.lists);
-        let hash = hash(self.of.seed, target.rule, TARGET, scope, [value]);
-        self.rows(hash).any(|row| {
-            row.starts_with(scope)
-                && place(schema, target.node, row)
-                    .is_some_and(|place| value_at(&self.of.root, &place.0) == Some(value))
-        })
-    }
-
-    /// Returns the keys of the entries in a list below `parent` that may have these `unique`
-    /// values.
+    /// Returns the keys of the entries in a list below `parent` that may have these `unique` values.
     pub(super) fn entries_with(
         &self,
-        rule: RuleId,
-        parent: &[(NodeId, Option<Key>)],
+        schema: &Schema,
+        UniqueStatement { rule, list, .. }: UniqueStatement,
+        parent: &KeyPath,
         values: &[Text],
     ) -> Vec<Key> {
-        let path = EncodedKeys::to(parent);
-        let values = values.iter().map(Text::as_str);
-        let hash = hash(self.of.seed, rule, UNIQUE, &path.bytes, values);
-        let key = |row: &[u8]| {
-            let (key, rest) = split_key(row.strip_prefix(path.bytes.as_slice())?)?;
-            rest.is_empty().then_some(key)
-        };
-        self.rows(hash).filter_map(key).collect()
+        let hashes = vec![unique_hash(self.of.seed, list, rule, values.iter().map(Text::as_str))];
+        let (scope, demand) =
+            (keys_of(parent), RowDemand { lists: lists_to(schema, Some(list)), hashes });
+        self.rows(schema)
+            .search(&scope, vec![demand])
+            .filter_map(|keys| key_after(keys, &scope))
+            .collect()
     }
 }
 
-const REFERRER: u8 = 0;
-const TARGET: u8 = 1;
-const UNIQUE: u8 = 2;
-
-/// Returns the hash of a rule with its values. `scope` contains the keys of the instance in which
-/// the values are compared.
-fn hash<'v>(
+fn unique_hash<'v>(
     seed: Seed,
+    list: NodeId,
     rule: RuleId,
-    role: u8,
-    scope: &[u8],
     values: impl IntoIterator<Item = &'v str>,
 ) -> u64 {
-    let mut hasher = SipHasher13::new_with_key(&seed.0.to_le_bytes());
-    hasher.write_u8(role);
-    hasher.write_u32(rule.0);
-    hasher.write_usize(scope.len());
-    hasher.write(scope);
-    for value in values {
-        hasher.write_usize(value.len());
-        hasher.write(value.as_bytes());
-    }
-    hasher.finish()
+    hash(seed, list, values) ^ u64::from(rule.0)
 }
 
 /// A row, preceded by its hash to make comparisons cheap.
@@ -237,102 +187,22 @@ fn changed_rows(
     builder.finish()
 }
 
-/// The keys of the lists on the path to a node, one after the other, each preceded by its length.
-#[derive(Debug, Default)]
-struct EncodedKeys {
-    bytes: Vec<u8>,
-    /// The end of each key in `bytes`.
-    ends: Vec<usize>,
-}
-
-/// Marks a length that does not fit into one byte. The length follows as a `usize`.
-const LONG: u8 = u8::MAX;
-
-impl EncodedKeys {
-    fn to(place: &[(NodeId, Option<Key>)]) -> Self {
-        let mut path = Self::default();
-        place.iter().filter_map(|(_, key)| key.as_ref()).for_each(|key| path.push(key));
-        path
-    }
-
-    fn push(&mut self, key: &Key) {
-        let bytes = key.as_bytes();
-        match u8::try_from(bytes.len()) {
-            Ok(len) if len != LONG => self.bytes.push(len),
-            _ => {
-                self.bytes.push(LONG);
-                self.bytes.extend_from_slice(&bytes.len().to_be_bytes());
-            }
-        }
-        self.bytes.extend_from_slice(bytes);
-        self.ends.push(self.bytes.len());
-    }
-
-    fn pop(&mut self) {
-        self.ends.pop();
-        self.bytes.truncate(self.ends.last().copied().unwrap_or(0));
-    }
-
-    /// Returns the encoded keys of the first `lists` lists.
-    fn scope(&self, lists: usize) -> &[u8] {
-        let end = lists.checked_sub(1).and_then(|last| self.ends.get(last));
-        self.bytes.get(..end.copied().unwrap_or(0)).unwrap_or_default()
-    }
-}
-
-/// Splits the first key off.
-fn split_key(bytes: &[u8]) -> Option<(Key, &[u8])> {
-    let (len, rest) = bytes.split_first()?;
-    let (len, rest) = match *len {
-        LONG => {
-            let (len, rest) = rest.split_first_chunk()?;
-            (usize::from_be_bytes(*len), rest)
-        }
-        len => (usize::from(len), rest),
+/// Returns the values of the `unique` leafs of an entry, or `None` if one of them does not exist. A default
+/// counts even if it is not in use.
+fn values<'t>(
+    schema: &'t Schema,
+    entry: &'t Container,
+    unique: &UniqueIndex,
+) -> Option<Vec<&'t str>> {
+    let inner = |at: &'t Container, id: &NodeId| {
+        if let ChildRef::Container(inner) = at.get(*id)? { Some(inner) } else { None }
     };
-    let (key, rest) = rest.split_at_checked(len)?;
-    Some((Key::from(key), rest))
-}
-
-/// Returns the path to the instance of `node` that these encoded keys identify.
-fn place(schema: &Schema, node: NodeId, mut keys: &[u8]) -> Option<KeyPath> {
-    let mut path: Vec<NodeId> = std::iter::once(node).chain(schema.ancestors(node)).collect();
-    path.reverse();
-    let step = |id: NodeId| match schema.node(id).kind {
-        NodeKind::List(_) | NodeKind::LeafList(_) => {
-            let (key, rest) = split_key(keys)?;
-            keys = rest;
-            Some((id, Some(key)))
-        }
-        NodeKind::Leaf(_)
-        | NodeKind::Container { .. }
-        | NodeKind::Anydata { .. }
-        | NodeKind::Anyxml { .. }
-        | NodeKind::Rpc { .. }
-        | NodeKind::Action { .. }
-        | NodeKind::Notification => Some((id, None)),
+    let value = |path: &Vec<NodeId>| {
+        let (leaf, above) = path.split_last()?;
+        let stored = above.iter().try_fold(entry, inner).and_then(|parent| parent.leaf(*leaf));
+        stored.or_else(|| schema.node(*leaf).defaults().first().map(AsRef::as_ref))
     };
-    path.into_iter().map(step).collect::<Option<Vec<_>>>().map(KeyPath)
-}
-
-/// Returns the value of the leaf or leaf-list entry at `place`.
-fn value_at<'t>(root: &'t Container, place: &[(NodeId, Option<Key>)]) -> Option<&'t str> {
-    let mut at = root;
-    for (node, key) in place {
-        at = match (at.get(*node)?, key) {
-            (ChildRef::Container(inner), _) => inner,
-            (ChildRef::List(list), Some(key)) => list.get(key)?,
-            (ChildRef::LeafList(list), Some(key)) => return list.get(key).map(Text::as_str),
-            (ChildRef::Leaf(value), _) => return Some(value),
-            (ChildRef::List(_) | ChildRef::LeafList(_) | ChildRef::Any(_), _) => return None,
-        };
-    }
-    None
-}
-
-/// Returns the values of the `unique` leafs of an entry, or `None` if one of them does not exist.
-fn values<'t>(entry: &'t Container, unique: &UniqueIndex) -> Option<Vec<&'t str>> {
-    unique.leafs.iter().map(|place| value_at(entry, &place.0)).collect()
+    unique.leafs.iter().map(value).collect()
 }
 
 /// Collects the rows that a difference adds and removes. The recursion is not deeper than the
@@ -340,10 +210,13 @@ fn values<'t>(entry: &'t Container, unique: &UniqueIndex) -> Option<Vec<&'t str>
 struct IndexUpdate<'p> {
     plan: &'p IndexPlan,
     seed: Seed,
-    path: EncodedKeys,
+    schema: &'p Schema,
+    /// The encoded keys of the current node.
+    keys: Vec<u8>,
     added: Vec<HashedRow>,
     removed: Vec<HashedRow>,
-    lost_targets: BTreeSet<LostTarget>,
+    /// The change in the number of rows of each leaf.
+    counts: BTreeMap<NodeId, i64>,
     steps: &'p Steps<'p>,
     /// An error if the steps are used up. Nothing more is collected then.
     stopped: Result<(), Stopped>,
@@ -424,9 +297,7 @@ impl IndexUpdate<'_> {
             match (change, old.get(key), new.get(key)) {
                 (EntryChange::Changed(inner), Some(old), Some(new)) => {
                     self.uniques(node, key, Some(old), Some(new));
-                    self.path.push(key);
-                    self.container(inner, old, new);
-                    self.path.pop();
+                    self.in_entry(key, |this| this.container(inner, old, new));
                 }
                 (_, old, new) => {
                     old.into_iter()
@@ -472,36 +343,29 @@ impl IndexUpdate<'_> {
             ValueChange::Added => self.uniques(node, key, None, Some(content)),
             ValueChange::Removed => self.uniques(node, key, Some(content), None),
         }
-        self.path.push(key);
-        self.all(content, change);
-        self.path.pop();
+        self.in_entry(key, |this| this.all(content, change));
     }
 
     fn item(&mut self, node: NodeId, key: &Key, value: &Text, change: ValueChange) {
         if !self.take_steps() {
             return;
         }
-        self.path.push(key);
-        self.value(node, value, change);
-        self.path.pop();
+        self.in_entry(key, |this| this.value(node, value, change));
     }
 
     fn value(&mut self, node: NodeId, value: &str, change: ValueChange) {
-        for ValueIndex { rule, role, lists } in self.plan.value_indexes(node) {
-            let scope = self.path.scope(*lists);
-            let of = |role| hash(self.seed, *rule, role, scope, [value]);
-            match role {
-                IndexRole::Referrer => self.row(of(REFERRER), change),
-                IndexRole::Target { indexed } => {
-                    if change == ValueChange::Removed {
-                        self.lost_targets.insert(LostTarget { rule: *rule, hash: of(REFERRER) });
-                    }
-                    if *indexed {
-                        self.row(of(TARGET), change);
-                    }
-                }
-            }
+        if self.plan.leafs.contains(&node) {
+            *self.counts.entry(node).or_default() +=
+                if change == ValueChange::Added { 1 } else { -1 };
+            self.row(hash(self.seed, node, [value]), change);
         }
+    }
+
+    fn in_entry(&mut self, key: &Key, handle: impl FnOnce(&mut Self)) {
+        let length = self.keys.len();
+        push_key(&mut self.keys, key);
+        handle(self);
+        self.keys.truncate(length);
     }
 
     /// Handles the `unique` values of an entry before and after the change. An entry that lacks one
@@ -514,23 +378,21 @@ impl IndexUpdate<'_> {
         new: Option<&Container>,
     ) {
         for unique in self.plan.unique_indexes(list) {
-            let old = old.and_then(|entry| values(entry, unique));
-            let new = new.and_then(|entry| values(entry, unique));
+            let old = old.and_then(|entry| values(self.schema, entry, unique));
+            let new = new.and_then(|entry| values(self.schema, entry, unique));
             if old == new {
                 continue;
             }
             for (values, change) in [(old, ValueChange::Removed), (new, ValueChange::Added)] {
                 let Some(values) = values else { continue };
-                let hash = hash(self.seed, unique.rule, UNIQUE, &self.path.bytes, values);
-                self.path.push(key);
-                self.row(hash, change);
-                self.path.pop();
+                let hash = unique_hash(self.seed, list, unique.rule, values);
+                self.in_entry(key, |this| this.row(hash, change));
             }
         }
     }
 
     fn row(&mut self, hash: u64, change: ValueChange) {
-        let row = [hash.to_be_bytes().as_slice(), &self.path.bytes].concat();
+        let row = [hash.to_be_bytes().as_slice(), &self.keys].concat();
         match change {
             ValueChange::Added => self.added.push((hash, Key::from(row))),
             ValueChange::Removed => self.removed.push((hash, Key::from(row))),

@@ -3,6 +3,10 @@
 
 mod check;
 mod constraints;
+#[cfg(test)]
+mod cost_tests;
+mod far;
+pub(crate) mod growth;
 mod index;
 pub(crate) mod operation;
 #[cfg(test)]
@@ -21,7 +25,8 @@ mod valid_part_laws;
 mod valid_part_tests;
 mod values;
 
-use self::check::{CheckedTree, check};
+use self::check::check;
+use self::far::{IndexedTree, TrailFollower};
 pub(crate) use self::index::Index;
 use self::rules::{RuleSet, ValidationRules};
 use self::touched::Touched;
@@ -99,14 +104,13 @@ pub(crate) fn preview(
     is_decided: &dyn Fn(NodeId) -> bool,
     steps: &Steps<'_>,
 ) -> Result<Tree, Stopped> {
-    // No `when` reads the index.
-    let (tree, index) = (&DiffBase::new(before), &Index::empty(before.seed));
+    let known = KnownTree { tree: &DiffBase::new(before), known: Before::Valid, index: None };
     let (mut settled, mut decided) = (after.clone(), BTreeMap::new());
     for set in &ValidationRules::of(schema).whens {
-        let known = TreeBefore { tree, known: Before::Valid, index };
-        let touched = touched_by(schema, set, known, &settled, steps)?;
-        let data = CheckedTree { schema, tree: &settled, index };
-        for (place, _) in check(set, data, &touched, &Limit::new(steps, 1))?.under_false_when {
+        let data = IndexedTree { tree: &settled, index: None };
+        for (place, _) in
+            violations(schema, set, known, data, &Limit::new(steps, 1))?.under_false_when
+        {
             let is_false = place.0.last().is_some_and(|(node, _)| {
                 *decided.entry(*node).or_insert_with(|| is_decided(*node))
             });
@@ -126,69 +130,113 @@ fn settle_within(
     is_stated: &IsStated<'_>,
     limit: &Limit<'_>,
 ) -> Result<Settled, Stopped> {
-    let index = before.index.at_within(schema, before.tree, limit.steps)?;
-    let before = TreeBefore { index: &index, ..before };
-    let settled = match without_false_whens(schema, before, after, is_stated, limit)? {
+    let [earlier, index] = before.indexes(schema, after, limit.steps)?;
+    let (before, data) =
+        (before.with(Some(&earlier)), IndexedTree { tree: after, index: Some(&index) });
+    let (tree, changed) = match without_false_whens(schema, before, data, is_stated, limit)? {
         Ok(settled) => settled,
         Err(faults) => return Ok(Err(faults)),
     };
-    let checked = check_constraints(schema, before, &settled, limit)?;
-    Ok(checked.map(|index| (settled, index)))
+    let index = changed.unwrap_or(index);
+    let data = IndexedTree { tree: &tree, index: Some(&index) };
+    let errors =
+        violations(schema, &ValidationRules::of(schema).constraints, before, data, limit)?.errors;
+    Ok(if errors.is_empty() { Ok((tree, index)) } else { Err(errors) })
 }
 
-/// Returns the errors for the nodes of a request whose `when` is false after it (RFC 7950, 8.3.2).
-/// Does not check anything else.
+/// Returns the errors for the nodes of a request whose `when` is false after it (RFC 7950, 8.3.2), and the
+/// index of `after` if the check has needed it. Does not check anything else.
 pub(crate) fn check_whens(
     schema: &Schema,
     before: TreeBefore<'_>,
     after: &Tree,
     is_stated: &IsStated<'_>,
     steps: &Steps<'_>,
-) -> Result<Vec<DataError>, Stopped> {
-    if ValidationRules::of(schema).whens.iter().all(RuleSet::is_empty) {
-        return Ok(Vec::new());
-    }
-    // No `when` reads the index.
-    let limit = Limit::new(steps, VALIDATION_ERRORS_MAX);
-    let found = without_false_whens(schema, before, after, is_stated, &limit)?;
-    Ok(found.err().unwrap_or_default())
+) -> Result<(Vec<DataError>, Option<Index>), Stopped> {
+    let needs_index = ValidationRules::of(schema).whens.iter().any(|set| !set.indexed.is_empty());
+    let [earlier, index] =
+        if needs_index { before.indexes(schema, after, steps)?.map(Some) } else { [None, None] };
+    let (before, data) =
+        (before.with(earlier.as_ref()), IndexedTree { tree: after, index: index.as_ref() });
+    let found = without_false_whens(
+        schema,
+        before,
+        data,
+        is_stated,
+        &Limit::new(steps, VALIDATION_ERRORS_MAX),
+    )?;
+    Ok((found.err().unwrap_or_default(), index))
 }
+
+/// The tree before a change, with its own index or none.
+#[derive(Clone, Copy)]
+struct KnownTree<'a> {
+    tree: &'a DiffBase<'a>,
+    known: Before,
+    index: Option<&'a Index>,
+}
+
+impl<'a> TreeBefore<'a> {
+    /// Returns the indexes before and after a change.
+    fn indexes(
+        self,
+        schema: &Schema,
+        after: &Tree,
+        steps: &Steps<'_>,
+    ) -> Result<[Index; 2], Stopped> {
+        let earlier = self.index.at_within(schema, self.tree, steps)?;
+        let index = match ValidationRules::of(schema).plan.is_empty() {
+            true => earlier.at_within(schema, after, steps)?,
+            false => {
+                earlier.updated_to(schema, after, &*self.tree.diff_to(after, steps)?, steps)?
+            }
+        };
+        Ok([earlier, index])
+    }
+
+    fn with(self, index: Option<&'a Index>) -> KnownTree<'a> {
+        KnownTree { tree: self.tree, known: self.known, index }
+    }
+}
+
+/// A tree without nodes whose `when` is false, and its index if any were removed.
+type Pruned = Result<(Tree, Option<Index>), Vec<DataError>>;
 
 /// Removes the nodes of `before` whose `when` the change made false. It is an error if the request
 /// contains such a node.
 fn without_false_whens(
     schema: &Schema,
-    before: TreeBefore<'_>,
-    after: &Tree,
+    before: KnownTree<'_>,
+    after: IndexedTree<'_>,
     is_stated: &IsStated<'_>,
     limit: &Limit<'_>,
-) -> Result<Result<Tree, Vec<DataError>>, Stopped> {
-    let mut settled = after.clone();
-    let mut faults = Vec::new();
+) -> Result<Pruned, Stopped> {
+    let (mut settled, mut changed, mut faults) = (after.tree.clone(), None, Vec::new());
     // Nodes that were reported as errors. The nodes inside of them are not reported.
     let mut refused: BTreeSet<Vec<NodeStep>> = BTreeSet::new();
     for set in &ValidationRules::of(schema).whens {
-        let touched = touched_by(schema, set, before, &settled, limit.steps)?;
-        let data = CheckedTree { schema, tree: &settled, index: before.index };
-        let violations = check(set, data, &touched, limit)?;
+        let index = changed.as_ref().or(after.index);
+        let violations =
+            violations(schema, set, before, IndexedTree { tree: &settled, index }, limit)?;
         faults.extend(violations.errors);
+        let mut has_removed = false;
         for (place, path) in violations.under_false_when {
             if refused.len() >= limit.errors {
                 break;
             }
             if before.tree.has(&place) && !is_stated(&place)? {
-                remove(schema, &mut settled.root, &place.0);
+                has_removed |= remove(schema, &mut settled.root, &place.0);
             } else if !lies_in(&place.0, &refused) {
                 faults.push(false_when_error(schema, path));
                 refused.insert(place.0);
             }
         }
-    }
-    if faults.is_empty() {
-        return Ok(Ok(settled));
+        if has_removed {
+            changed = index.map(|it| it.at_within(schema, &settled, limit.steps)).transpose()?;
+        }
     }
     faults.truncate(limit.errors);
-    Ok(Err(faults))
+    Ok(if faults.is_empty() { Ok((settled, changed)) } else { Err(faults) })
 }
 
 /// The limits of one validation.
@@ -213,51 +261,28 @@ fn lies_in(steps: &[NodeStep], places: &BTreeSet<Vec<NodeStep>>) -> bool {
     above.any(|above| places.contains(above))
 }
 
-/// Checks the constraints that a change can have violated, and returns the index of the changed
-/// tree.
-fn check_constraints(
-    schema: &Schema,
-    before: TreeBefore<'_>,
-    after: &Tree,
-    limit: &Limit<'_>,
-) -> Result<Result<Index, Vec<DataError>>, Stopped> {
-    let ValidationRules { constraints: set, plan, .. } = ValidationRules::of(schema);
-    let mut touched = touched_by(schema, set, before, after, limit.steps)?;
-    let (index, lost_targets) = if plan.is_empty() {
-        (before.index.at_within(schema, after, limit.steps)?, BTreeSet::new())
-    } else {
-        let difference = before.tree.diff_to(after, limit.steps)?;
-        before.index.updated_to(schema, after, &difference, limit.steps)?
-    };
-    for lost in lost_targets {
-        for place in index.referrers(schema, lost) {
-            touched.add(&place.0, lost.rule);
-        }
-    }
-    let data = CheckedTree { schema, tree: after, index: &index };
-    let errors = check(set, data, &touched, limit)?.errors;
-    Ok(if errors.is_empty() { Ok(index) } else { Err(errors) })
-}
-
-/// Returns the places in which the change can have violated rules of `set`.
-fn touched_by(
+/// Checks the rules of `set` where the change can have violated them.
+fn violations(
     schema: &Schema,
     set: &RuleSet,
-    before: TreeBefore<'_>,
-    after: &Tree,
-    steps: &Steps<'_>,
-) -> Result<Touched, Stopped> {
-    if set.is_empty() {
-        return Ok(Touched::default());
+    before: KnownTree<'_>,
+    after: IndexedTree<'_>,
+    limit: &Limit<'_>,
+) -> Result<check::Violations, Stopped> {
+    if set.is_empty() || before.known == Before::Unknown {
+        return check(set, schema, after, &Touched::everything(), limit);
     }
-    if before.known == Before::Unknown {
-        return Ok(Touched::everything());
-    }
-    let mut touched = set.touched(schema, &*before.tree.diff_to(after, steps)?);
+    let follower = TrailFollower::new(
+        schema,
+        [IndexedTree { tree: before.tree, index: before.index }, after],
+        limit.steps,
+    );
+    let mut touched =
+        set.touched(schema, &*before.tree.diff_to(after.tree, limit.steps)?, follower)?;
     if before.known == Before::MayLack {
         touched.rules.extend(set.of_permanent_nodes(schema));
     }
-    Ok(touched)
+    check(set, schema, after, &touched, limit)
 }
 
 fn false_when_error(schema: &Schema, path: InstancePath) -> DataError {

@@ -1,9 +1,14 @@
 //! The constraints of a schema, each with the nodes that it reads.
 
-use super::plan::{IndexPlan, has_default, leafrefs, plain_leafrefs};
-use crate::yang::schema::{ChoiceId, NodeId, NodeKind, Schema, SchemaNode, Type, TypeId};
+use super::far::FarRead;
+use super::plan::{IndexPlan, leafrefs};
+use crate::base::limits::{VALIDATION_ERRORS_MAX, VALIDATION_READS_MAX};
+use crate::yang::rows::lists_to;
+use crate::yang::schema::{ChoiceId, NodeId, NodeKind, Schema, SchemaNode, TypeId};
 use crate::yang::xpath::ReadSet;
+use crate::yang::xpath::trails::{Tracer, Trail, Trails};
 use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 /// All constraints of a schema.
@@ -31,6 +36,9 @@ pub(super) struct RuleSet {
     places: BTreeMap<Option<NodeId>, NodeRules>,
     /// Rules for which it is unknown which nodes they read. They are checked after every change.
     pub(super) unbounded: Vec<RuleId>,
+    pub(super) far: Vec<FarRead>,
+    /// The leafs whose values the rules need in the index.
+    pub(super) indexed: BTreeSet<NodeId>,
 }
 
 /// A constraint that is checked in each instance of a node.
@@ -82,6 +90,8 @@ struct NodeRules {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct ReadingRule {
     pub(super) rule: RuleId,
+    /// The position in `RuleSet::far`, if the anchor has many instances of the rule.
+    pub(super) far: Option<usize>,
     /// The depth of the anchor (see `ReadSet::nodes`). The root has depth 0.
     pub(super) depth: usize,
     pub(super) affected_by: AffectedBy,
@@ -114,8 +124,8 @@ impl ValidationRules {
             let rule = |id| ValidationRule { at: Some(id), kind: RuleKind::When };
             RuleSet::new(schema, nodes.into_iter().map(rule).collect())
         });
-        let (whens, constraints) = (whens.collect(), RuleSet::new(schema, constraints));
-        let plan = IndexPlan::of(schema, &constraints);
+        let (whens, constraints) = (whens.collect::<Vec<_>>(), RuleSet::new(schema, constraints));
+        let plan = IndexPlan::of(schema, &whens, &constraints);
         Self { whens, constraints, plan }
     }
 
@@ -131,31 +141,8 @@ impl ValidationRules {
     ) -> impl Iterator<Item = Option<Vec<NodeId>>> {
         let rules = self.whens.iter().chain([&self.constraints]).flat_map(|set| &set.rules);
         rules.map(|rule| {
-            let mut nodes: Vec<NodeId> = rule.reads(schema)?.into_keys().chain(rule.at).collect();
-            // `reads` leaves out the targets that the index watches.
-            if let RuleKind::Reference(type_id) = rule.kind {
-                for path in leafrefs(schema, type_id)? {
-                    nodes.extend(
-                        schema
-                            .expressions()
-                            .leafref(path)?
-                            .reads(schema, rule.at)?
-                            .nodes
-                            .into_keys(),
-                    );
-                }
-            }
-            Some(nodes)
+            Some(rule.trails(schema)?.reads.iter().filter_map(|(it, _)| it.node).collect())
         })
-    }
-
-    /// Describes the constraints for which it is unknown which nodes they read. They are checked
-    /// after every change.
-    pub(crate) fn unbounded(&self, schema: &Schema) -> Vec<String> {
-        let sets = self.whens.iter().chain([&self.constraints]);
-        sets.flat_map(|set| set.unbounded.iter().filter_map(|rule| set.rule(*rule)))
-            .map(|rule| rule.describe(schema))
-            .collect()
     }
 }
 
@@ -245,76 +232,55 @@ fn rank(schema: &Schema, id: NodeId, ranks: &mut BTreeMap<NodeId, Option<usize>>
 }
 
 impl ValidationRule {
-    /// Returns the nodes that the rule reads, each with its anchor (see `ReadSet::nodes`). Returns
-    /// `None` if these nodes are unknown.
-    fn reads(&self, schema: &Schema) -> Option<BTreeMap<NodeId, Option<NodeId>>> {
-        let mut reads = BTreeMap::new();
-        let mut add = |more: ReadSet| {
-            for (id, anchor) in more.nodes {
-                let known = reads.entry(id).or_insert(anchor);
-                *known = anchor.min(*known);
-            }
-        };
-        // The rule also depends on its own node, which may exist by default.
-        let itself = self.at.map(|at| (at, Some(at)));
-        let mut present: Vec<(NodeId, Option<NodeId>)> = itself.into_iter().collect();
+    /// Returns the nodes that the rule reads, or `None` if they are unknown.
+    pub(super) fn trails(&self, schema: &Schema) -> Option<Trails> {
+        let (mut tracer, own) = (Tracer::new(schema), Trail::own(self.at));
         match self.kind {
-            RuleKind::When => return Some(ReadSet::of_whens(schema, self.at?)?.nodes),
+            RuleKind::When => return tracer.whens(&own).map(|()| tracer.found),
             RuleKind::Must(number) => {
-                let must = self.at.and_then(|at| schema.expressions().musts(at).get(number))?;
-                add(must.reads(schema, self.at)?);
+                tracer.condition(schema.expressions().musts(self.at?).get(number)?, &own)?
             }
-            // The index reports when a target is removed, so the rule need not read it.
-            RuleKind::Reference(_) if plain_leafrefs(schema, self).is_some() => {}
             RuleKind::Reference(type_id) => {
                 for path in leafrefs(schema, type_id)? {
-                    add(schema.expressions().leafref(path)?.reads(schema, self.at)?);
+                    tracer.condition(schema.expressions().leafref(path)?, &own)?;
                 }
             }
-            RuleKind::Unique(number) => {
-                let list = self.at?;
-                for leaf in schema.unique_leafs(list, number) {
-                    let path = schema.ancestors(*leaf).take_while(|above| *above != list);
-                    present.extend(std::iter::once(*leaf).chain(path).map(|id| (id, self.at)));
-                }
-            }
+            RuleKind::Unique(number) => schema
+                .unique_leafs(self.at?, number)
+                .iter()
+                .try_for_each(|leaf| tracer.read(&own.down_to(*leaf)))?,
             RuleKind::Mandatory(child) | RuleKind::Elements(child) => {
-                add(ReadSet::of_conditions(schema, self.at, [child])?);
+                tracer.required(&own.down_to(child))?
             }
             RuleKind::Choice(choice) => {
-                let of_choice =
-                    |id: &&NodeId| schema.node(**id).cases.iter().any(|case| case.choice == choice);
-                let members = schema.children(self.at).iter().filter(of_choice);
-                add(ReadSet::of_conditions(schema, self.at, members.copied())?);
+                let mut members = schema
+                    .children(self.at)
+                    .iter()
+                    .filter(|id| schema.node(**id).cases.iter().any(|case| case.choice == choice));
+                // Each member has the `when` statements of the choice.
+                let Some(first) = members.next().map(|id| own.down_to(*id)) else {
+                    return (!schema.choice(choice).mandatory).then_some(tracer.found);
+                };
+                if !schema.choice(choice).mandatory {
+                    return tracer.cases(&first).map(|()| tracer.found);
+                }
+                tracer.required(&first)?;
             }
         }
-        add(ReadSet::of_presence(schema, present)?);
-        Some(reads)
+        // The rule also depends on its own node, which may exist by default.
+        tracer.read(&own).map(|()| tracer.found)
     }
 
     /// Returns which changes can violate the rule. A leafref selects nodes by equality only, so an
     /// additional node cannot break a reference (RFC 7950, 9.9.2), unless it replaces a default.
-    fn affected_by(&self, schema: &Schema, reads: &BTreeMap<NodeId, Option<NodeId>>) -> AffectedBy {
-        let is_stored = |id: &NodeId| {
-            let node = schema.node(*id);
-            !has_default(schema, *id) && node.cases.is_empty() && node.whens.is_empty()
-        };
-        match self.kind {
-            RuleKind::Reference(_) if reads.keys().all(is_stored) => AffectedBy::Removal,
-            RuleKind::Reference(_)
-            | RuleKind::Must(_)
-            | RuleKind::When
-            | RuleKind::Unique(_)
-            | RuleKind::Mandatory(_)
-            | RuleKind::Elements(_)
-            | RuleKind::Choice(_) => AffectedBy::AnyChange,
+    fn affected_by(&self, schema: &Schema, trails: &Trails) -> AffectedBy {
+        let mut nodes = trails.reads.iter().filter_map(|(it, _)| it.node);
+        match matches!(self.kind, RuleKind::Reference(_))
+            && nodes.all(|id| schema.node(id).defaults().is_empty())
+        {
+            true => AffectedBy::Removal,
+            false => AffectedBy::AnyChange,
         }
-    }
-
-    /// Returns whether the type is a leafref, and not a union that contains one.
-    pub(super) fn is_leafref(&self, schema: &Schema) -> bool {
-        let RuleKind::Reference(type_id) = self.kind else { return false };
-        matches!(schema.type_facts(type_id), Type::Leafref { .. })
     }
 
     /// Describes the rule and its node for log lines and error messages.
@@ -345,37 +311,80 @@ impl ValidationRule {
 impl RuleSet {
     fn new(schema: &Schema, mut rules: Vec<ValidationRule>) -> Self {
         rules.sort_by_key(|rule| (rule.at, rule.kind));
-        let mut places: BTreeMap<Option<NodeId>, NodeRules> = BTreeMap::new();
-        let mut unbounded = Vec::new();
+        let (mut set, mut reads) = (Self::default(), 0);
         for (number, rule) in (0..).zip(&rules) {
             let id = RuleId(number);
-            let own = &mut places.entry(rule.at).or_default().own;
+            let own = &mut set.places.entry(rule.at).or_default().own;
             *own = if own.start == own.end { number..number + 1 } else { own.start..number + 1 };
             let up = rule.at.into_iter().flat_map(|at| schema.ancestors(at).map(Some));
             let up = std::iter::once(rule.at).chain(up).chain([None]);
             for above in up {
-                let subtree = &mut places.entry(above).or_default().subtree;
+                let subtree = &mut set.places.entry(above).or_default().subtree;
                 let start = if subtree.start == subtree.end { number } else { subtree.start };
                 *subtree = start..number + 1;
             }
-            match rule.reads(schema) {
-                Some(reads) => {
-                    let affected_by = rule.affected_by(schema, &reads);
-                    add_readers(&mut places, schema, id, affected_by, &reads);
+            match (reads < VALIDATION_READS_MAX).then(|| rule.trails(schema)).flatten() {
+                Some(trails) => {
+                    reads += trails.reads.len();
+                    set.add_readers(schema, id, rule, trails);
                 }
-                None => unbounded.push(id),
+                None => set.unbounded.push(id),
             }
         }
-        let mut set = Self { rules, places, unbounded };
+        set.rules = rules;
         set.find_children(schema);
         set
+    }
+
+    /// Records the nodes that a rule reads.
+    fn add_readers(&mut self, schema: &Schema, id: RuleId, rule: &ValidationRule, trails: Trails) {
+        let affected_by = rule.affected_by(schema, &trails);
+        // Without predicates, either all references to a value are broken or none.
+        let is_plain = matches!(rule.kind, RuleKind::Reference(it) if schema.expressions().is_plain_leafref(it));
+        let enough = if is_plain && affected_by == AffectedBy::Removal {
+            VALIDATION_ERRORS_MAX
+        } else {
+            usize::MAX
+        };
+        self.indexed.extend(trails.indexed);
+        for (trail, shared) in trails.reads {
+            let Trail { node: Some(read), anchor, .. } = trail else { continue };
+            let depth = anchor.map_or(0, |anchor| schema.ancestors(anchor).count() + 1);
+            let far =
+                (lists_to(schema, anchor) < lists_to(schema, rule.at)).then_some(self.far.len());
+            let reader = ReadingRule { rule: id, far, depth, affected_by };
+            self.places.entry(Some(read)).or_default().readers.push(reader);
+            // The difference of two trees opens a container without `presence`, even if it is new.
+            let is_whole = |it: &NodeId| {
+                schema.type_of(*it).is_none() && !schema.node(*it).is_non_presence_container()
+            };
+            for above in
+                schema.ancestors(read).chain([read]).filter(|it| anchor < Some(*it) && is_whole(it))
+            {
+                let outside = &mut self.places.entry(Some(above)).or_default().outside;
+                if outside.last() != Some(&reader) {
+                    outside.push(reader);
+                }
+            }
+            if far.is_some() {
+                let mut sources: Vec<&Trail> = trail.sources().collect();
+                while let Some(source) = sources.pop() {
+                    self.indexed.extend(source.node);
+                    sources.extend(source.sources());
+                }
+                let shared = shared.and_then(|at| trails.shared.get(at)).cloned();
+                self.far.push(FarRead { rule: id, trail, shared, enough });
+            }
+        }
     }
 
     fn find_children(&mut self, schema: &Schema) {
         let mut children_with_rules: Vec<(Option<NodeId>, NodeId)> = Vec::new();
         for (id, place) in &mut self.places {
             place.outside.sort_unstable();
-            place.outside.dedup_by_key(|reader| reader.rule);
+            place.outside.dedup_by_key(|reader| (reader.rule, reader.far));
+            place.outside.shrink_to_fit();
+            place.readers.shrink_to_fit();
             if let Some(id) = id.filter(|_| !place.subtree.is_empty()) {
                 children_with_rules.push((schema.node(id).parent, id));
             }
@@ -403,7 +412,7 @@ impl RuleSet {
         let is_permanent = |id: NodeId| {
             let kind = &schema.node(id).kind;
             matches!(kind, NodeKind::Container { presence: false } | NodeKind::Leaf(_))
-                || has_default(schema, id)
+                || !schema.node(id).defaults().is_empty()
         };
         let rules = self.numbered().filter(move |(_, rule)| {
             let mut path = rule.at.into_iter().flat_map(|at| schema.ancestors(at).chain([at]));
@@ -435,27 +444,6 @@ impl RuleSet {
     /// Returns the rules that read the node or a node below it, and whose anchor is above the node.
     pub(super) fn readers_outside(&self, id: NodeId) -> &[ReadingRule] {
         self.places.get(&Some(id)).map_or(&[], |place| &place.outside)
-    }
-}
-
-/// Records the nodes that a rule reads.
-fn add_readers(
-    places: &mut BTreeMap<Option<NodeId>, NodeRules>,
-    schema: &Schema,
-    rule: RuleId,
-    affected_by: AffectedBy,
-    reads: &BTreeMap<NodeId, Option<NodeId>>,
-) {
-    for (read, anchor) in reads {
-        let depth = anchor.map_or(0, |anchor| schema.ancestors(anchor).count() + 1);
-        let reader = ReadingRule { rule, depth, affected_by };
-        places.entry(Some(*read)).or_default().readers.push(reader);
-        for above in std::iter::once(*read).chain(schema.ancestors(*read)) {
-            let is_outside = anchor.is_none_or(|anchor| anchor < above);
-            if is_outside {
-                places.entry(Some(above)).or_default().outside.push(reader);
-            }
-        }
     }
 }
 

@@ -3,7 +3,7 @@
 use super::check::check;
 use super::rules::ValidationRules;
 use super::touched::Touched;
-use super::{Before, Index, Limit, TreeBefore, check_constraints, settle};
+use super::{Before, Index, Limit, TreeBefore, settle, settle_within};
 use crate::base::limits::{AGENT_STACK_BYTES, DEPTH_MAX, VALIDATION_ERRORS_MAX};
 use crate::base::steps::Steps;
 use crate::yang::error::{DataError, DataErrorKind};
@@ -267,7 +267,8 @@ fn an_expression_beyond_the_step_limit_is_an_error_and_ends_the_check() {
         let limit = Limit { left, steps, errors: VALIDATION_ERRORS_MAX };
         check(
             set,
-            super::check::CheckedTree { schema: &schema, tree: &tree, index: &index },
+            &schema,
+            super::IndexedTree { tree: &tree, index: Some(&index) },
             &Touched::everything(),
             &limit,
         )
@@ -317,7 +318,7 @@ fn a_change_of_one_entry_is_checked_in_one_entry() {
             TreeBefore { tree: &DiffBase::new(&before), known: Before::Valid, index: &index };
         let steps = &Steps::only(u64::MAX);
         let limit = Limit { left: Cell::new(STEPS), steps, errors: VALIDATION_ERRORS_MAX };
-        let found = check_constraints(&schema, before, after, &limit);
+        let found = settle_within(&schema, before, after, &|_| Ok(false), &limit);
         found.unwrap().err().map_or(0, |errors| errors.len())
     };
     for (content, count) in [

@@ -1,7 +1,11 @@
 //! Finds the rules that a change can have violated, and the instances in which they must be
 //! checked.
 
+use super::NodeStep;
+use super::far::TrailFollower;
 use super::rules::{AffectedBy, ReadingRule, RuleId, RuleSet};
+use crate::base::steps::Stopped;
+use crate::yang::rows::place;
 use crate::yang::schema::{NodeId, NodeKind, Schema};
 use crate::yang::tree::{
     Container, ContainerExistence, Diff, EntriesChange, EntryChange, Key, NodeChange,
@@ -57,14 +61,30 @@ impl Touched {
 
 impl RuleSet {
     /// Returns what a change can have violated, provided that the tree satisfied all rules before.
-    pub(super) fn touched(&self, schema: &Schema, diff: &Diff) -> Touched {
-        if diff.is_empty() || self.is_empty() {
-            return Touched::default();
+    pub(super) fn touched<'a>(
+        &'a self,
+        schema: &'a Schema,
+        diff: &Diff,
+        follower: TrailFollower<'a>,
+    ) -> Result<Touched, Stopped> {
+        if diff.is_empty() {
+            return Ok(Touched::default());
         }
-        let mut collector = Collector { set: self, schema, open: Vec::new() };
+        let mut collector = Collector {
+            set: self,
+            schema,
+            open: Vec::new(),
+            path: Vec::new(),
+            follower,
+            stopped: Ok(()),
+        };
         let mut touched = collector.inside(diff);
+        collector.stopped?;
+        for (rule, keys) in collector.follower.found {
+            touched.add(&place(schema, self.rule(rule).and_then(|it| it.at), &keys).0, rule);
+        }
         touched.rules.extend(&self.unbounded);
-        touched
+        Ok(touched)
     }
 }
 
@@ -75,6 +95,10 @@ struct Collector<'a> {
     /// The rules to check in each instance on the path to the current node. The first element
     /// belongs to the root.
     open: Vec<BTreeSet<RuleId>>,
+    /// The path of the current node.
+    path: Vec<NodeStep>,
+    follower: TrailFollower<'a>,
+    stopped: Result<(), Stopped>,
 }
 
 impl Collector<'_> {
@@ -83,7 +107,9 @@ impl Collector<'_> {
         self.open.push(BTreeSet::new());
         let mut touched = Touched::default();
         for (node, change) in &diff.changes {
+            self.path.push((*node, None));
             self.change(&mut touched, *node, change);
+            self.path.pop();
         }
         touched.rules.append(&mut self.open.pop().unwrap_or_default());
         touched
@@ -133,10 +159,12 @@ impl Collector<'_> {
             }
             NodeChange::LeafList(EntriesChange::Changed { entries, placed }) => {
                 for placed in placed {
+                    self.turn_to(&placed.key);
                     let itself = self.changed(node, ChangeEffect::Addition);
                     touched.put(node, Some(&placed.key), itself);
                 }
                 for (key, entry) in entries {
+                    self.turn_to(key);
                     let effect =
                         ChangeEffect::addition_if(matches!(entry, EntryChange::Created(_)));
                     let itself = self.changed(node, effect);
@@ -159,10 +187,12 @@ impl Collector<'_> {
             EntriesChange::Removed(_) => return self.outside(node, ChangeEffect::Removal),
             EntriesChange::Changed { entries, placed } => (entries, placed),
         };
-        if !placed.is_empty() {
+        for placed in placed {
+            self.turn_to(&placed.key);
             self.outside(node, ChangeEffect::Addition);
         }
         for (key, entry) in entries {
+            self.turn_to(key);
             match entry {
                 EntryChange::Created(_) => self.created(touched, node, Some(key)),
                 EntryChange::Removed(_) => self.outside(node, ChangeEffect::Removal),
@@ -186,22 +216,37 @@ impl Collector<'_> {
     /// checked in the node itself.
     fn changed(&mut self, node: NodeId, effect: ChangeEffect) -> Touched {
         let mut itself = Touched::default();
-        for ReadingRule { rule, depth, affected_by } in self.set.readers_of(node) {
-            match self.open.get_mut(*depth) {
-                Some(open) if effect.affects(*affected_by) => open.insert(*rule),
-                Some(_) => false,
-                None => itself.rules.insert(*rule),
-            };
+        for reader in self.set.readers_of(node) {
+            if reader.depth < self.open.len() {
+                self.mark(*reader, effect);
+            } else {
+                itself.rules.insert(reader.rule);
+            }
         }
         itself
     }
 
     /// Marks the constraints outside of a subtree that read it, because it was created or removed.
     fn outside(&mut self, node: NodeId, effect: ChangeEffect) {
-        for ReadingRule { rule, depth, affected_by } in self.set.readers_outside(node) {
-            if let Some(open) = self.open.get_mut(*depth).filter(|_| effect.affects(*affected_by)) {
-                open.insert(*rule);
-            }
+        self.set.readers_outside(node).iter().for_each(|reader| self.mark(*reader, effect));
+    }
+
+    /// Marks the instances of a rule that read the current node, or one below it.
+    fn mark(&mut self, reader: ReadingRule, effect: ChangeEffect) {
+        if !effect.affects(reader.affected_by) {
+            return;
+        }
+        if let Some(read) = reader.far.and_then(|at| self.set.far.get(at)) {
+            self.stopped = self.stopped.and_then(|()| self.follower.changed(read, &self.path));
+        } else if let Some(open) = self.open.get_mut(reader.depth) {
+            open.insert(reader.rule);
+        }
+    }
+
+    /// Makes an entry of the current list the current node.
+    fn turn_to(&mut self, key: &Key) {
+        if let Some((_, entry)) = self.path.last_mut() {
+            *entry = Some(key.clone());
         }
     }
 }

@@ -31,7 +31,17 @@ impl CompiledExpression {
     /// node (`None` is the root). Returns `None` if these nodes are unknown, because an
     /// instance-identifier can refer to any node, or because the analysis would take too long.
     pub(crate) fn reads(&self, schema: &Schema, context: Option<NodeId>) -> Option<ReadSet> {
-        self.reads_by(Analysis::new(schema), context)
+        self.reads_anchored(schema, context, context)
+    }
+
+    /// Does the same for a context node that was reached within `anchor`.
+    pub(super) fn reads_anchored(
+        &self,
+        schema: &Schema,
+        context: Option<NodeId>,
+        anchor: Option<NodeId>,
+    ) -> Option<ReadSet> {
+        self.reads_by(Analysis::new(schema), AnchoredNodes::from([(context, anchor)]))
     }
 
     /// Does the same for a filter, with a much lower limit, so that the analysis does not delay
@@ -39,11 +49,10 @@ impl CompiledExpression {
     pub(crate) fn reads_as_filter(&self, schema: &Schema) -> Option<ReadSet> {
         let max = FILTER_ANALYSIS_NODES_MAX;
         let analysis = Analysis { left: max, reached_max: max, ..Analysis::new(schema) };
-        self.reads_by(analysis, None)
+        self.reads_by(analysis, AnchoredNodes::from([(None, None)]))
     }
 
-    fn reads_by(&self, mut analysis: Analysis<'_>, context: Option<NodeId>) -> Option<ReadSet> {
-        let context = AnchoredNodes::from([(context, context)]);
+    fn reads_by(&self, mut analysis: Analysis<'_>, context: AnchoredNodes) -> Option<ReadSet> {
         let results = analysis.expr(&self.root, &context, &context)?;
         Some(ReadSet {
             nodes: analysis.reads,
@@ -70,22 +79,6 @@ impl ReadSet {
         let mut analysis = Analysis::new(schema);
         add(&mut analysis.reads, id, Some(id));
         analysis.whens(id, Some(id))?;
-        Some(Self { nodes: analysis.reads, ..Self::default() })
-    }
-
-    /// Returns the nodes that decide whether the children of `parent` must exist: the children
-    /// themselves, the nodes in the same choices, and those that their `when` expressions read.
-    pub(crate) fn of_conditions(
-        schema: &Schema,
-        parent: Option<NodeId>,
-        children: impl IntoIterator<Item = NodeId>,
-    ) -> Option<Self> {
-        let mut analysis = Analysis::new(schema);
-        for child in children {
-            add(&mut analysis.reads, child, parent);
-            analysis.siblings(child, parent);
-            analysis.whens(child, parent)?;
-        }
         Some(Self { nodes: analysis.reads, ..Self::default() })
     }
 }
@@ -194,14 +187,18 @@ impl<'a> Analysis<'a> {
         if function == Function::Current {
             return Some(current.clone());
         }
+        if let (Function::SharedBoolean | Function::SharedNumber, [base, inner]) =
+            (function, arguments)
+        {
+            let base = self.expr(base, context, current)?;
+            return self.expr(inner, &base, current);
+        }
         if function == Function::Deref {
             let from = self.expr(arguments.first()?, context, current)?;
             return self.deref(&from);
         }
-        // These functions only depend on the existence of the nodes, not on their content.
-        let counts = matches!(function, Function::Count | Function::Boolean | Function::Not);
         for argument in arguments {
-            if counts {
+            if function.ignores_content() {
                 self.expr(argument, context, current)?;
             } else {
                 self.value(argument, context, current)?;
@@ -276,7 +273,11 @@ impl<'a> Analysis<'a> {
         let mut reached = AnchoredNodes::new();
         match step.axis {
             Axis::Child => {
-                from.iter().for_each(|(node, anchor)| self.children(*node, *anchor, &mut reached));
+                for (node, anchor) in from {
+                    for child in step.test.children(self.schema, *node) {
+                        add(&mut reached, Some(child), *anchor);
+                    }
+                }
             }
             Axis::Descendant => self.descend(from, &mut reached)?,
             Axis::DescendantOrSelf => {

@@ -15,6 +15,28 @@ pub(crate) struct CompiledExpression {
     pub(super) prefixes: Option<Arc<PrefixMap>>,
 }
 
+impl LocationPath {
+    /// Returns a path that begins with `current()`.
+    pub(super) fn from_current(steps: Vec<LocationStep>) -> Self {
+        Self {
+            start: Start::Expr(Box::new(Expr::Call(Function::Current, Vec::new())), Vec::new()),
+            steps,
+        }
+    }
+}
+
+impl LocationStep {
+    /// Returns `.` or `..`. They need no number, because they have no name to resolve.
+    pub(super) fn along(axis: Axis) -> Self {
+        Self { axis, test: NodeTest::Node, predicates: Vec::new(), number: usize::MAX }
+    }
+
+    /// Returns whether the step is `.` or `..`, depending on the axis.
+    pub(super) fn is_along(&self, axis: Axis) -> bool {
+        self.axis == axis && self.test == NodeTest::Node && self.predicates.is_empty()
+    }
+}
+
 impl CompiledExpression {
     /// Returns the type of the result.
     pub(crate) fn value_type(&self) -> ValueType {
@@ -184,6 +206,9 @@ pub(super) enum Function {
     Position,
     ReMatch,
     Round,
+    /// Evaluates the second argument for the node in the first one (`shared.rs`). No text can call it.
+    SharedBoolean,
+    SharedNumber,
     StartsWith,
     String,
     StringLength,
@@ -209,10 +234,54 @@ impl Expr {
     /// Returns whether the expression is `.` without predicates.
     pub(super) fn is_context(&self) -> bool {
         let Self::Path(LocationPath { start: Start::Context, steps }) = self else { return false };
-        matches!(steps.as_slice(), [step]
-            if step.axis == Axis::Itself
-                && step.test == NodeTest::Node
-                && step.predicates.is_empty())
+        matches!(steps.as_slice(), [step] if step.is_along(Axis::Itself))
+    }
+
+    /// Returns `.`.
+    pub(super) fn context() -> Self {
+        Self::Path(LocationPath {
+            start: Start::Context,
+            steps: vec![LocationStep::along(Axis::Itself)],
+        })
+    }
+
+    /// Returns `. = value`.
+    pub(super) fn context_equals(value: Self) -> Self {
+        Self::Compare(
+            ComparisonOperator::Equal,
+            Box::new(Operands { left: Self::context(), right: value }),
+        )
+    }
+
+    /// Returns the direct parts that have the same context node.
+    pub(super) fn operands(&mut self) -> Vec<&mut Self> {
+        match self {
+            Self::Or(parts) | Self::And(parts) | Self::Union(parts) | Self::Call(_, parts) => {
+                parts.iter_mut().collect()
+            }
+            Self::Compare(_, sides) | Self::Arithmetic(_, sides) => {
+                vec![&mut sides.left, &mut sides.right]
+            }
+            Self::Negate(inner) | Self::Path(LocationPath { start: Start::Expr(inner, _), .. }) => {
+                vec![inner]
+            }
+            Self::Path(_) | Self::Literal(_) | Self::Number(_) => Vec::new(),
+        }
+    }
+
+    /// Calls `each` for all parts, including those of predicates, and then for the expression itself.
+    pub(super) fn each_part(&mut self, each: &mut dyn FnMut(&mut Self)) {
+        self.operands().into_iter().for_each(|it| it.each_part(each));
+        if let Self::Path(LocationPath { start, steps }) = self {
+            let first =
+                if let Start::Expr(_, predicates) = start { Some(predicates) } else { None };
+            for predicate in
+                first.into_iter().chain(steps.iter_mut().map(|it| &mut it.predicates)).flatten()
+            {
+                predicate.expr.each_part(each);
+            }
+        }
+        each(self);
     }
 
     pub(super) fn context_use(&self) -> ContextUse {

@@ -15,11 +15,13 @@ use std::rc::Rc;
 /// The number of schema nodes whose names can be compared in one step of the evaluation.
 const NAMES_PER_STEP: usize = 16;
 
-/// A location step and the one after it.
+/// A location step and those after it.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct StepWithNext<'a> {
+pub(super) struct PathStep<'a> {
     pub(super) step: &'a LocationStep,
-    pub(super) next: Option<&'a LocationStep>,
+    pub(super) rest: &'a [LocationStep],
+    /// False if children may be visited in any order.
+    pub(super) is_ordered: bool,
 }
 
 /// Selects all text nodes below a node.
@@ -30,8 +32,8 @@ static TEXTS: LocationStep = LocationStep {
     number: usize::MAX,
 };
 
-impl StepWithNext<'_> {
-    pub(super) const TEXTS: Self = Self { step: &TEXTS, next: None };
+impl PathStep<'_> {
+    pub(super) const TEXTS: Self = Self { step: &TEXTS, rest: &[], is_ordered: true };
 }
 
 /// The children of a schema node that a name matches.
@@ -95,6 +97,20 @@ impl NodeTest {
         }
     }
 
+    /// Returns the data nodes among the children that pass the test.
+    pub(super) fn children(
+        &self,
+        schema: &Schema,
+        parent: Option<NodeId>,
+    ) -> impl Iterator<Item = NodeId> {
+        let candidates = if let Self::Name(_, name) | Self::NameOfAny(name) = self {
+            schema.children_named(parent, name)
+        } else {
+            schema.children(parent)
+        };
+        candidates.iter().copied().filter(move |id| self.names(schema, *id))
+    }
+
     /// Returns whether the test contains a name or module, so that only few schema nodes pass it.
     fn is_selective(&self) -> bool {
         matches!(self, Self::Name(..) | Self::NameOfAny(_) | Self::AnyOf(_))
@@ -124,13 +140,13 @@ impl<'a> Evaluator<'a> {
     pub(super) fn axis(
         &mut self,
         frame: &mut EvaluationFrame,
-        current: StepWithNext<'a>,
+        current: PathStep<'a>,
         node: XpathNode,
         visit: NodeVisitor<'_, 'a>,
     ) -> VisitFlow {
         let test = &current.step.test;
         match current.step.axis {
-            Axis::Child => self.children(frame, node, current.step, visit),
+            Axis::Child => self.children(frame, node, current, visit),
             Axis::Descendant => self.below(frame, node, current, visit),
             Axis::DescendantOrSelf => Ok(self.visit_if(frame, node, test, visit)?
                 && self.below(frame, node, current, visit)?),
@@ -210,10 +226,10 @@ impl<'a> Evaluator<'a> {
         &mut self,
         frame: &mut EvaluationFrame,
         node: XpathNode,
-        step: &'a LocationStep,
+        current: PathStep<'a>,
         visit: NodeVisitor<'_, 'a>,
     ) -> VisitFlow {
-        let facts = *self.arena.get(node);
+        let (step, facts) = (current.step, *self.arena.get(node));
         let data = match facts.data {
             Data::Inner(data) => data,
             Data::Value(_) => {
@@ -236,14 +252,14 @@ impl<'a> Evaluator<'a> {
         match self.resolve(frame, step, facts.schema)? {
             MatchingChildren::One(None) => CONTINUE,
             MatchingChildren::One(Some(id)) => {
-                self.named(frame, ChildPlace { parent: node, data, id }, step, visit)
+                self.named(frame, ChildPlace { parent: node, data, id }, current, visit)
             }
             MatchingChildren::Several(ids) => {
                 for id in ids.iter() {
                     if !self.named(
                         frame,
                         ChildPlace { parent: node, data, id: *id },
-                        step,
+                        current,
                         visit,
                     )? {
                         return Ok(false);
@@ -283,52 +299,6 @@ impl<'a> Evaluator<'a> {
             *slot = Some((parent, found.clone()));
         }
         Ok(found)
-    }
-
-    /// Visits the instances of a child. If the predicates of the step name the keys of a list, only
-    /// the entries with these keys are visited.
-    fn named(
-        &mut self,
-        frame: &mut EvaluationFrame,
-        ChildPlace { parent, data, id }: ChildPlace<'a>,
-        step: &'a LocationStep,
-        visit: NodeVisitor<'_, 'a>,
-    ) -> VisitFlow {
-        if !matches!(self.untrimmed(data, id)?, Some(ChildRef::List(_) | ChildRef::LeafList(_))) {
-            return self.instances(frame, ChildPlace { parent, data, id }, visit);
-        }
-        let before = self.arena.len();
-        let keys = self.entries_named(frame, parent, id, &step.predicates)?;
-        self.arena.truncate(before);
-        let Some(keys) = keys else {
-            return self.instances(frame, ChildPlace { parent, data, id }, visit);
-        };
-        match data.get(id) {
-            Some(ChildRef::List(list)) => {
-                let mut found: Vec<_> = keys.iter().filter_map(|key| list.locate(key)).collect();
-                found.sort_unstable_by_key(|(rank, _, _)| *rank);
-                for (_, key, entry) in found {
-                    let child =
-                        ChildInstance { id, place: Instance::Entry(key), data: Data::Inner(entry) };
-                    if !self.emit(frame, parent, child, visit)? {
-                        return Ok(false);
-                    }
-                }
-            }
-            Some(ChildRef::LeafList(items)) => {
-                let mut found: Vec<_> = keys.iter().filter_map(|key| items.locate(key)).collect();
-                found.sort_unstable_by_key(|(rank, _, _)| *rank);
-                for (_, key, value) in found {
-                    let child =
-                        ChildInstance { id, place: Instance::Entry(key), data: Data::Value(value) };
-                    if !self.emit(frame, parent, child, visit)? {
-                        return Ok(false);
-                    }
-                }
-            }
-            Some(ChildRef::Leaf(_) | ChildRef::Container(_) | ChildRef::Any(_)) | None => {}
-        }
-        CONTINUE
     }
 
     /// Adds a node to the arena and visits it.
@@ -467,10 +437,10 @@ impl<'a> Evaluator<'a> {
         &mut self,
         frame: &mut EvaluationFrame,
         node: XpathNode,
-        current: StepWithNext<'a>,
+        current: PathStep<'a>,
         visit: NodeVisitor<'_, 'a>,
     ) -> VisitFlow {
-        let StepWithNext { step, next } = current;
+        let (step, next) = (current.step, current.rest.first());
         let goal = match next {
             _ if self.is_event => None,
             _ if step.test.is_selective() => Some(step),

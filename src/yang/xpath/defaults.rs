@@ -12,7 +12,7 @@ use crate::yang::visibility::Visibility;
 use std::sync::LazyLock;
 
 /// The content of a non-presence container that is not stored.
-pub(super) static NOTHING: LazyLock<Container> = LazyLock::new(Container::default);
+pub(in crate::yang) static NOTHING: LazyLock<Container> = LazyLock::new(Container::default);
 
 impl Defaults {
     /// Returns whether an evaluation sees only stored nodes.

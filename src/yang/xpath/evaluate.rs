@@ -5,15 +5,17 @@ use super::ast::{
     ArithmeticOperator, Axis, CompiledExpression, Expr, LocationPath, LocationStep, Predicate,
     Start, ValueType,
 };
-use super::axes::{MatchingChildren, StepWithNext};
+use super::axes::{MatchingChildren, PathStep};
 use super::nodes::{Arena, ROOT, XpathNode};
 use super::numbers;
 use crate::base::limits::{
     XPATH_DEPTH_MAX, XPATH_NODES_MAX, XPATH_STEPS_MAX, XPATH_TEXT_BYTES_MAX,
 };
 use crate::base::steps::{Steps, Stopped};
+use crate::yang::rows::Rows;
 use crate::yang::schema::{ModuleId, NodeId, PrefixMap, Schema};
 use crate::yang::tree::Container;
+use crate::yang::tree::KeyPath;
 use crate::yang::visibility::Visibility;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -64,6 +66,10 @@ pub(crate) struct Evaluator<'a> {
     pub(super) is_event: bool,
     pub(super) arena: Arena<'a>,
     pub(super) patterns: BTreeMap<String, regex::Regex>,
+    /// The index of the tree. Only a validation has one.
+    pub(in crate::yang) rows: Option<Rows<'a>>,
+    /// The last result of each shared part, by its address, with the node for which it holds.
+    pub(super) shared: BTreeMap<usize, (KeyPath, XpathValue<'a>)>,
     pub(super) steps_left: u64,
     /// The steps of the caller, who can stop the evaluation.
     steps: Option<&'a Steps<'a>>,
@@ -128,6 +134,8 @@ impl<'a> Evaluator<'a> {
             is_event: false,
             arena: Arena::new(root),
             patterns: BTreeMap::new(),
+            rows: None,
+            shared: BTreeMap::new(),
             steps_left: XPATH_STEPS_MAX,
             steps: None,
             depth: 0,
@@ -163,17 +171,23 @@ impl<'a> Evaluator<'a> {
         }
     }
 
+    /// Begins a nested evaluation.
+    pub(super) fn deepen(&mut self) -> Result<(), EvaluationError> {
+        self.charge(1)?;
+        self.depth += 1;
+        if self.depth > XPATH_DEPTH_MAX * 2 {
+            return Err(EvaluationError::Depth);
+        }
+        Ok(())
+    }
+
     pub(super) fn eval(
         &mut self,
         frame: &mut EvaluationFrame,
         expr: &'a Expr,
         context: EvaluationContext,
     ) -> Result<XpathValue<'a>, EvaluationError> {
-        self.charge(1)?;
-        self.depth += 1;
-        if self.depth > XPATH_DEPTH_MAX * 2 {
-            return Err(EvaluationError::Depth);
-        }
+        self.deepen()?;
         let value = match expr {
             Expr::Or(parts) => XpathValue::Boolean(self.any(frame, parts, context)?),
             Expr::And(parts) => XpathValue::Boolean(self.all(frame, parts, context)?),
@@ -283,7 +297,8 @@ impl<'a> Evaluator<'a> {
         steps: &'a [LocationStep],
     ) -> Result<Vec<XpathNode>, EvaluationError> {
         for (at, step) in steps.iter().enumerate() {
-            let current = StepWithNext { step, next: steps.get(at + 1) };
+            let current =
+                PathStep { step, rest: steps.get(at + 1..).unwrap_or_default(), is_ordered: true };
             // The result is already in document order if the step starts at a single node, or if it
             // leads downwards from nodes of the same depth.
             let downwards = matches!(
@@ -313,7 +328,7 @@ impl<'a> Evaluator<'a> {
     fn step(
         &mut self,
         frame: &mut EvaluationFrame,
-        current: StepWithNext<'a>,
+        current: PathStep<'a>,
         node: XpathNode,
         reached: &mut Vec<XpathNode>,
     ) -> Result<(), EvaluationError> {
@@ -380,7 +395,7 @@ impl<'a> Evaluator<'a> {
         Ok(())
     }
 
-    fn holds(
+    pub(super) fn holds(
         &mut self,
         frame: &mut EvaluationFrame,
         predicate: &'a Predicate,
@@ -441,7 +456,7 @@ impl Evaluator<'_> {
     }
 
     /// Returns the stored node at a path.
-    pub(crate) fn node_at(&mut self, path: &crate::yang::tree::KeyPath) -> Option<XpathNode> {
+    pub(crate) fn node_at(&mut self, path: &KeyPath) -> Option<XpathNode> {
         let mut node = ROOT;
         for (schema, key) in &path.0 {
             node = self.stored_child(node, *schema, key.as_ref())?;

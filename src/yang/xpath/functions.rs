@@ -34,7 +34,7 @@ const fn context(name: &'static str, takes_nodes: bool, result: ValueType) -> Si
 /// No limit on the number of arguments. The length of an expression limits it anyway.
 const MANY: usize = usize::MAX;
 
-const ALL: [(F, Signature); 34] = [
+const ALL: [(F, Signature); 36] = [
     (F::BitIsSet, nodes("bit-is-set", 2, Boolean)),
     (F::Boolean, plain("boolean", 1, 1, Boolean)),
     (F::Ceiling, plain("ceiling", 1, 1, Number)),
@@ -60,6 +60,8 @@ const ALL: [(F, Signature); 34] = [
     (F::Position, plain("position", 0, 0, Number)),
     (F::ReMatch, plain("re-match", 2, 2, Boolean)),
     (F::Round, plain("round", 1, 1, Number)),
+    (F::SharedBoolean, nodes("", 2, Boolean)),
+    (F::SharedNumber, nodes("", 2, Number)),
     (F::StartsWith, plain("starts-with", 2, 2, Boolean)),
     (F::String, context("string", false, Text)),
     (F::StringLength, context("string-length", false, Number)),
@@ -77,6 +79,11 @@ impl F {
     /// Returns the function with this name and its signature.
     pub(super) fn named(name: &str) -> Option<(Self, Signature)> {
         ALL.into_iter().find(|(_, signature)| signature.name == name)
+    }
+
+    /// Returns whether the result depends only on which nodes the argument selects.
+    pub(super) fn ignores_content(self) -> bool {
+        matches!(self, F::Count | F::Boolean | F::Not | F::LocalName | F::NamespaceUri)
     }
 
     pub(super) fn signature(self) -> Signature {

@@ -3,16 +3,15 @@
 //! The result contains all matching entries, and possibly others. The others are excluded later,
 //! when the predicates are evaluated.
 
-use super::ast::{Axis, ComparisonOperator, Expr, LocationPath, LocationStep, Predicate, Start};
+use super::ast::{Axis, ComparisonOperator, Expr, LocationPath, Predicate, Start};
 use super::evaluate::{EvaluationContext, EvaluationError, EvaluationFrame, Evaluator, XpathValue};
-use super::nodes::XpathNode;
 use super::numbers;
 use crate::yang::schema::{NodeId, NodeKind, Schema, Type, TypeId};
 use crate::yang::tree::{Key, Text};
 use std::collections::BTreeSet;
 
 /// The number of alternatives that are looked up. If there are more, all entries are visited.
-const ALTERNATIVES_MAX: usize = 8192;
+pub(super) const ALTERNATIVES_MAX: usize = 8192;
 /// Integers below this limit are exact as numbers of XPath.
 const EXACT_MAX: f64 = 9_007_199_254_740_992.0;
 
@@ -24,8 +23,6 @@ type Alternative = Vec<Option<Text>>;
 struct KeyNodes<'a> {
     keys: &'a [NodeId],
     is_list: bool,
-    /// The context in which values are evaluated. They do not depend on the entry.
-    context: EvaluationContext,
 }
 
 impl<'a> Evaluator<'a> {
@@ -34,15 +31,14 @@ impl<'a> Evaluator<'a> {
     pub(super) fn entries_named(
         &mut self,
         frame: &mut EvaluationFrame,
-        parent: XpathNode,
+
         id: NodeId,
         predicates: &'a [Predicate],
     ) -> Result<Option<BTreeSet<Key>>, EvaluationError> {
         let itself = [id];
         let is_list = matches!(self.schema.node(id).kind, NodeKind::List(_));
         let keys = if is_list { self.schema.keys(id) } else { itself.as_slice() };
-        let context = EvaluationContext { node: parent, position: 0, size: 0 };
-        let key_nodes = KeyNodes { keys, is_list, context };
+        let key_nodes = KeyNodes { keys, is_list };
         let mut all: Option<Vec<Alternative>> = None;
         // A look-up changes the positions of the entries. So it can only use the predicates before
         // the first one that depends on positions.
@@ -122,12 +118,32 @@ impl<'a> Evaluator<'a> {
         at: usize,
         expr: &'a Expr,
     ) -> Result<Option<Vec<Alternative>>, EvaluationError> {
-        let Some(type_id) = key_nodes.keys.get(at).and_then(|key| self.schema.type_of(*key)) else {
-            return Ok(None);
+        let Some(leaf) = key_nodes.keys.get(at) else { return Ok(None) };
+        let alternative = |value| {
+            let mut alternative = vec![None; key_nodes.keys.len()];
+            if let Some(slot) = alternative.get_mut(at) {
+                *slot = Some(value);
+            }
+            alternative
         };
+        Ok(self
+            .values_equal_to(frame, *leaf, expr)?
+            .map(|values| values.into_iter().map(alternative).collect()))
+    }
+
+    /// Returns the values of `leaf` that can equal an expression which does not use its context, or `None` if
+    /// there are too many.
+    pub(super) fn values_equal_to(
+        &mut self,
+        frame: &mut EvaluationFrame,
+        leaf: NodeId,
+        expr: &'a Expr,
+    ) -> Result<Option<Vec<Text>>, EvaluationError> {
+        let Some(type_id) = self.schema.type_of(leaf) else { return Ok(None) };
+        let context = EvaluationContext { node: frame.current, position: 0, size: 0 };
         let has_names = self.schema.needs_prefixes(type_id);
         let mut values = Vec::new();
-        match (self.eval(frame, expr, key_nodes.context)?, expr) {
+        match (self.eval(frame, expr, context)?, expr) {
             (XpathValue::Text(_), Expr::Literal(literal)) => {
                 if has_names && !literal.text.contains(':') {
                     return Ok(None);
@@ -138,11 +154,7 @@ impl<'a> Evaluator<'a> {
             (XpathValue::Text(_), _) if has_names && frame.prefixes.is_some() => return Ok(None),
             (XpathValue::Text(text), _) => values.push(Text::new(text)),
             (XpathValue::Number(number), _) => {
-                let exact = number.abs() < EXACT_MAX && number.fract() == 0.0;
-                if !exact || !is_integer(self.schema, type_id) {
-                    return Ok(None);
-                }
-                values.push(Text::from(numbers::to_text(number)));
+                return Ok(number_value(self.schema, type_id, number).map(|it| vec![it]));
             }
             (XpathValue::Nodes(nodes), _) => {
                 if nodes.len() > ALTERNATIVES_MAX {
@@ -154,14 +166,7 @@ impl<'a> Evaluator<'a> {
             }
             (XpathValue::Boolean(_), _) => return Ok(None),
         }
-        let alternative = |value| {
-            let mut alternative = vec![None; key_nodes.keys.len()];
-            if let Some(slot) = alternative.get_mut(at) {
-                *slot = Some(value);
-            }
-            alternative
-        };
-        Ok(Some(values.into_iter().map(alternative).collect()))
+        Ok(Some(values))
     }
 }
 
@@ -172,12 +177,7 @@ impl KeyNodes<'_> {
             return expr.is_context().then_some(0);
         }
         let Expr::Path(LocationPath { start: Start::Context, steps }) = expr else { return None };
-        let is_here = |step: &&LocationStep| {
-            step.axis == Axis::Itself
-                && step.test == super::ast::NodeTest::Node
-                && step.predicates.is_empty()
-        };
-        let here = steps.iter().take_while(is_here).count();
+        let here = steps.iter().take_while(|step| step.is_along(Axis::Itself)).count();
         let Some([step]) = steps.get(here..) else { return None };
         if step.axis != Axis::Child || !step.predicates.is_empty() {
             return None;
@@ -203,6 +203,12 @@ fn both(
         a.iter().zip(b).map(|(a, b)| a.clone().or_else(|| b.clone())).collect()
     };
     Some(one.iter().flat_map(|a| other.iter().map(move |b| merge(a, b))).collect())
+}
+
+/// Returns the value of a type that equals a number, if there can be only one.
+pub(super) fn number_value(schema: &Schema, type_id: TypeId, number: f64) -> Option<Text> {
+    let is_exact = number.abs() < EXACT_MAX && number.fract() == 0.0;
+    (is_exact && is_integer(schema, type_id)).then(|| numbers::to_text(number).into())
 }
 
 fn is_integer(schema: &Schema, type_id: TypeId) -> bool {

@@ -19,6 +19,7 @@ mod analysis;
 mod ast;
 mod axes;
 mod compare;
+mod conditions;
 mod defaults;
 mod evaluate;
 mod functions;
@@ -30,9 +31,13 @@ mod numbers;
 mod parser;
 mod plain;
 mod report;
+mod rewrite;
+mod search;
 mod select;
+pub(super) mod shared;
 pub(crate) mod stored;
 mod strings;
+pub(super) mod trails;
 mod yang_functions;
 
 #[cfg(test)]
@@ -47,6 +52,7 @@ use crate::xml;
 
 pub(crate) use analysis::ReadSet;
 pub(crate) use ast::{CompiledExpression, ValueType};
+pub(super) use defaults::NOTHING;
 #[cfg(test)]
 pub(crate) use evaluate::XpathValue;
 pub(crate) use evaluate::{EvaluationError, Evaluator};

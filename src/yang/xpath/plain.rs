@@ -48,7 +48,12 @@ impl CompiledExpression {
     }
 }
 
-fn only_child(schema: &Schema, parent: Option<NodeId>, test: &NodeTest) -> Option<NodeId> {
+/// Returns the child that a name selects, unless it selects several.
+pub(super) fn only_child(
+    schema: &Schema,
+    parent: Option<NodeId>,
+    test: &NodeTest,
+) -> Option<NodeId> {
     let (NodeTest::Name(_, name) | NodeTest::NameOfAny(name)) = test else { return None };
     let mut named =
         schema.children_named(parent, name).iter().filter(|id| test.names(schema, **id));

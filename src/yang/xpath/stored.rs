@@ -1,9 +1,7 @@
 //! The parsed expressions of a schema.
 
-use super::ast::{
-    Axis, ComparisonOperator, CompiledExpression, Expr, Function, LocationPath, LocationStep,
-    NodeTest, Operands, Predicate, Start,
-};
+use super::ast::{CompiledExpression, Expr, Function, LocationPath, Predicate};
+use super::rewrite::Rewriter;
 use super::{ExpressionPrefixes, NameResolution, SyntaxError, Unprefixed};
 use crate::yang::schema::{ChoiceId, ModuleId, NodeId, PrefixMap, Schema, Type, TypeId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,10 +10,10 @@ use std::collections::{BTreeMap, BTreeSet};
 #[derive(Debug, Default)]
 pub(crate) struct Expressions {
     /// Each expression with the number of levels from the node up to the context node.
-    whens: BTreeMap<NodeId, Vec<(u16, CompiledExpression)>>,
+    whens: BTreeMap<NodeId, Box<[(u16, CompiledExpression)]>>,
     /// The context node is the parent of the choice.
-    choice_whens: BTreeMap<ChoiceId, Vec<CompiledExpression>>,
-    musts: BTreeMap<NodeId, Vec<CompiledExpression>>,
+    choice_whens: BTreeMap<ChoiceId, Box<[CompiledExpression]>>,
+    musts: BTreeMap<NodeId, Box<[CompiledExpression]>>,
     /// For each leafref type: the expression that selects the target nodes with the value of the
     /// leafref.
     leafrefs: BTreeMap<TypeId, CompiledExpression>,
@@ -29,17 +27,17 @@ pub(crate) struct Expressions {
 impl Expressions {
     /// Returns the `when` expressions of a node.
     pub(super) fn whens(&self, node: NodeId) -> &[(u16, CompiledExpression)] {
-        self.whens.get(&node).map_or(&[], Vec::as_slice)
+        self.whens.get(&node).map_or(&[], AsRef::as_ref)
     }
 
     /// Returns the `when` expressions of a choice.
     pub(super) fn choice_whens(&self, choice: ChoiceId) -> &[CompiledExpression] {
-        self.choice_whens.get(&choice).map_or(&[], Vec::as_slice)
+        self.choice_whens.get(&choice).map_or(&[], AsRef::as_ref)
     }
 
     /// Returns the `must` expressions of a node, in the order of the statements.
     pub(crate) fn musts(&self, node: NodeId) -> &[CompiledExpression] {
-        self.musts.get(&node).map_or(&[], Vec::as_slice)
+        self.musts.get(&node).map_or(&[], AsRef::as_ref)
     }
 
     /// Returns the expression that leads from a leaf of this type to the nodes to which it refers.
@@ -60,45 +58,66 @@ impl Expressions {
 
     fn of(schema: &Schema) -> Self {
         let mut all = Self::default();
-        for (number, node) in (0..).zip(&schema.nodes) {
-            let whens = node.whens.iter().filter_map(|when| {
-                let parsed = all.parse(schema, &when.expression, when.module, &when.prefixes)?;
-                Some((when.context_up, parsed))
-            });
-            let whens: Vec<_> = whens.collect();
-            let musts = node.musts.iter().filter_map(|must| {
-                all.parse(schema, &must.expression, must.module, &must.prefixes)
-            });
-            let musts: Vec<_> = musts.collect();
-            if !whens.is_empty() {
-                all.whens.insert(NodeId(number), whens);
-            }
-            if !musts.is_empty() {
-                all.musts.insert(NodeId(number), musts);
-            }
-        }
-        for (number, choice) in (0..).zip(&schema.choices) {
-            let whens = choice.whens.iter().filter_map(|when| {
-                all.parse(schema, &when.expression, when.module, &when.prefixes)
-            });
-            let whens: Vec<_> = whens.collect();
-            if !whens.is_empty() {
-                all.choice_whens.insert(ChoiceId(number), whens);
-            }
-        }
-        for (number, facts) in (0..).zip(&schema.types) {
+        for (id, facts) in (0..).map(TypeId).zip(&schema.types) {
             if let Type::Leafref { path, module, prefixes, .. } = facts
                 && let Some(path) = all.parse(schema, path, *module, prefixes)
             {
                 let is_plain =
                     |path: &LocationPath| path.steps.iter().all(|s| s.predicates.is_empty());
                 if matches!(&path.root, Expr::Path(path) if is_plain(path)) {
-                    all.plain_leafrefs.insert(TypeId(number));
+                    all.plain_leafrefs.insert(id);
                 }
-                all.leafrefs.insert(TypeId(number), equal_to_current(path));
+                all.leafrefs.insert(id, equal_to_current(path));
+            }
+        }
+        for (id, node) in (0..).map(NodeId).zip(&schema.nodes) {
+            let whens = node.whens.iter().filter_map(|when| {
+                let parsed = all.parse(schema, &when.expression, when.module, &when.prefixes)?;
+                let context = if when.context_up == 0 { Some(id) } else { node.parent };
+                Some((when.context_up, all.prepared(schema, parsed, Some(id), context)))
+            });
+            let whens: Box<[_]> = whens.collect();
+            let musts = node.musts.iter().filter_map(|must| {
+                let parsed = all.parse(schema, &must.expression, must.module, &must.prefixes)?;
+                Some(all.prepared(schema, parsed, Some(id), Some(id)))
+            });
+            let musts: Box<[_]> = musts.collect();
+            if !whens.is_empty() {
+                all.whens.insert(id, whens);
+            }
+            if !musts.is_empty() {
+                all.musts.insert(id, musts);
+            }
+        }
+        for (id, choice) in (0..).map(ChoiceId).zip(&schema.choices) {
+            let is_member =
+                |it: &NodeId| schema.node(*it).cases.iter().any(|case| case.choice == id);
+            let whens = choice.whens.iter().filter_map(|when| {
+                let parsed = all.parse(schema, &when.expression, when.module, &when.prefixes)?;
+                let member = schema.children(choice.parent).iter().copied().find(is_member);
+                Some(all.prepared(schema, parsed, member, choice.parent))
+            });
+            let whens: Box<[_]> = whens.collect();
+            if !whens.is_empty() {
+                all.choice_whens.insert(id, whens);
             }
         }
         all
+    }
+
+    /// Returns a condition of the node `owner` in the form that is evaluated.
+    fn prepared(
+        &self,
+        schema: &Schema,
+        mut parsed: CompiledExpression,
+        owner: Option<NodeId>,
+        context: Option<NodeId>,
+    ) -> CompiledExpression {
+        if owner.is_some_and(|id| schema.node(id).config) {
+            Rewriter { schema, expressions: self, current: context }.rewrite(&mut parsed.root);
+            super::shared::mark(schema, context, &mut parsed.root);
+        }
+        parsed
     }
 
     fn parse(
@@ -129,33 +148,12 @@ impl Schema {
 
 /// Restricts a path to the leafs whose value equals that of the current node: `path[. =
 /// current()]`.
-///
-/// The condition is also added to the step before, as in `a[b = current()]/b`, so that list entries
-/// are looked up by their key.
 fn equal_to_current(mut compiled: CompiledExpression) -> CompiledExpression {
-    let Expr::Path(path) = &mut compiled.root else { return compiled };
-    let equal = |step: LocationStep| {
-        let here = LocationPath { start: Start::Context, steps: vec![step] };
-        let (left, right) = (Expr::Path(here), Expr::Call(Function::Current, Vec::new()));
-        Predicate::new(Expr::Compare(ComparisonOperator::Equal, Box::new(Operands { left, right })))
-    };
-    let here = LocationStep {
-        axis: Axis::Itself,
-        test: NodeTest::Node,
-        predicates: Vec::new(),
-        number: compiled.steps,
-    };
-    compiled.steps += 1;
-    if let [above @ .., leaf] = path.steps.as_mut_slice() {
-        if let Some(parent) = above.last_mut()
-            && leaf.axis == Axis::Child
-            && leaf.predicates.is_empty()
-        {
-            let named = LocationStep { number: compiled.steps, ..leaf.clone() };
-            compiled.steps += 1;
-            parent.predicates.push(equal(named));
-        }
-        leaf.predicates.push(equal(here));
+    if let Expr::Path(path) = &mut compiled.root
+        && let Some(leaf) = path.steps.last_mut()
+    {
+        leaf.predicates
+            .push(Predicate::new(Expr::context_equals(Expr::Call(Function::Current, Vec::new()))));
     }
     compiled
 }

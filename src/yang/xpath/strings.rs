@@ -7,7 +7,7 @@ use super::evaluate::{
 };
 use super::lexer::is_space;
 use super::nodes::{Data, XpathNode};
-use super::{axes::StepWithNext, numbers};
+use super::{axes::PathStep, numbers};
 use crate::base::limits::XPATH_TEXT_BYTES_MAX;
 use crate::yang::schema::Type;
 use std::borrow::Cow;
@@ -22,6 +22,9 @@ impl<'a> Evaluator<'a> {
         expr: &'a Expr,
         context: EvaluationContext,
     ) -> Result<bool, EvaluationError> {
+        if let (Expr::Path(path), Some(_)) = (expr, self.rows) {
+            return self.exists(frame, path, context);
+        }
         Ok(value_boolean(&self.eval(frame, expr, context)?))
     }
 
@@ -101,7 +104,7 @@ impl<'a> Evaluator<'a> {
             Data::Inner(_) => {}
         }
         let mut all = String::new();
-        self.axis(frame, StepWithNext::TEXTS, node, &mut |this, _, text| {
+        self.axis(frame, PathStep::TEXTS, node, &mut |this, _, text| {
             if let Data::Text(text) = this.arena.get(text).data {
                 push(&mut all, text)?;
                 this.charge(text.len() / BYTES_PER_STEP)?;
@@ -125,7 +128,10 @@ impl<'a> Evaluator<'a> {
             Function::Ceiling => XpathValue::Number(call.number(0)?.ceil()),
             Function::Concat => XpathValue::Text(call.concat()?),
             Function::Contains => XpathValue::Boolean(call.text(0)?.contains(&*call.text(1)?)),
-            Function::Count => XpathValue::Number(numbers::of_count(call.nodes(0)?.len())),
+            Function::Count => {
+                let nodes = call.argument(0);
+                XpathValue::Number(numbers::of_count(self.count(frame, nodes, context)?))
+            }
             Function::Current => XpathValue::Nodes(vec![call.frame.current]),
             Function::Deref => XpathValue::Nodes(call.deref()?),
             Function::DerivedFrom => XpathValue::Boolean(call.is_derived(false)?),
@@ -149,6 +155,10 @@ impl<'a> Evaluator<'a> {
             Function::Position => XpathValue::Number(numbers::of_count(context.position)),
             Function::ReMatch => XpathValue::Boolean(call.re_match()?),
             Function::Round => XpathValue::Number(numbers::round(call.number(0)?)),
+            Function::SharedBoolean | Function::SharedNumber => {
+                let parts = [call.argument(0), call.argument(1)];
+                self.shared(frame, parts, context)?
+            }
             Function::StartsWith => XpathValue::Boolean(call.text(0)?.starts_with(&*call.text(1)?)),
             Function::String => XpathValue::Text(call.text(0)?),
             Function::StringLength => {

@@ -12,6 +12,7 @@
 //!   `random_models`;
 //! - `mod`, because libyang crashes at a division by zero.
 
+mod lookups;
 mod random_data;
 mod random_expressions;
 mod random_models;

@@ -2,6 +2,10 @@
 //! (`src/yang/libyang/reader.rs`). The submodules test what other modules mean.
 
 mod anydata;
+mod checking;
+mod confd;
+mod mounts;
+mod sets;
 mod statements;
 mod stored_values;
 mod values;

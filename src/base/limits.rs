@@ -35,6 +35,12 @@ pub(crate) const DECLARATIONS_MAX: usize = 256;
 pub(crate) const COPIED_DECLARATIONS_MAX: usize = DECLARATIONS_MAX / 2;
 /// The declarations that anydata and anyxml nodes repeat, as a multiple of the bytes of the document.
 pub(crate) const COPY_GROWTH_MAX: usize = 32;
+/// Bytes of the file of one YANG module.
+pub(crate) const MODULE_BYTES_MAX: u64 = 128 << 20;
+/// Files in and below one directory with YANG modules.
+pub(crate) const MODULE_FILES_MAX: usize = 500_000;
+/// Schema nodes and `uses` statements of all modules when their groupings are expanded.
+pub(crate) const SCHEMA_NODES_MAX: u64 = 4_000_000;
 /// Bytes of an XPath expression.
 pub(crate) const XPATH_BYTES_MAX: usize = 64 << 10;
 /// Nested parentheses, predicates and operators of an XPath expression, and nested evaluations.

@@ -10,6 +10,7 @@ mod file;
 mod hash_password;
 mod health;
 mod import;
+mod models;
 mod netconf;
 mod run;
 mod shell;
@@ -40,6 +41,7 @@ Examples:
   quorate applications
   quorate health
   quorate verify --config /etc/quorate/quorate.toml /var/lib/quorate
+  quorate models check --yang-dir ./models
   quorate export lab.json
   quorate import --dry-run lab.json
   quorate backup /mnt/backup/lab.quorate
@@ -70,6 +72,8 @@ enum Command {
     Applications(cluster::applications::ApplicationsArguments),
     Health(health::HealthArguments),
     Netconf(netconf::NetconfArguments),
+    #[command(subcommand)]
+    Models(models::ModelsCommand),
     Verify(verify::VerifyArguments),
     Export(export::ExportArguments),
     Import(import::ImportArguments),
@@ -100,6 +104,7 @@ pub fn main() -> ExitCode {
         Command::Applications(arguments) => arguments.run(),
         Command::Health(arguments) => arguments.run(),
         Command::Netconf(arguments) => arguments.run(),
+        Command::Models(command) => command.run(),
         Command::Verify(arguments) => arguments.run(),
         Command::Export(arguments) => arguments.run(),
         Command::Import(arguments) => arguments.run(),

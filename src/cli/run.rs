@@ -69,7 +69,8 @@ pub(super) struct ModelArguments {
     )]
     yang_dir: Vec<PathBuf>,
 
-    /// A YANG module to implement. Without a revision, the newest one is used. Can be repeated.
+    /// A YANG module to implement, or a pattern such as 'openconfig-*'. Without a revision, the newest one
+    /// is used. Can be repeated.
     #[arg(
         long,
         value_name = "NAME[@REVISION]",
@@ -88,6 +89,10 @@ pub(super) struct ModelArguments {
         value_delimiter = ','
     )]
     feature: Vec<FeatureChoice>,
+
+    /// A file with the YANG library of another server, whose modules and features are implemented.
+    #[arg(long, value_name = "FILE", env = "QUORATE_YANG_LIBRARY", hide_env_values = true)]
+    yang_library: Option<PathBuf>,
 }
 
 impl ModelArguments {
@@ -98,6 +103,7 @@ impl ModelArguments {
             yang_dirs: self.yang_dir,
             modules: self.module,
             features: self.feature,
+            yang_library: self.yang_library,
             ..others
         }
     }

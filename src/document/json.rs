@@ -2,13 +2,18 @@
 
 use super::{CONTENT_DATA, DocumentError, INSTANCE_DATA_SET, WRAPPERS, WRAPPERS_MAX};
 use crate::yang::json::parse::JsonParser;
+use crate::yang::json::parse::SkippedMembers;
 use crate::yang::schema::Schema;
 use crate::yang::tree::Container;
 use serde_json::value::RawValue;
 use std::collections::BTreeMap;
 
 /// Returns the top-level nodes in `text`.
-pub(super) fn read(text: &str, schema: &Schema) -> Result<Container, DocumentError> {
+pub(super) fn read(
+    text: &str,
+    schema: &Schema,
+    skipped: Option<&SkippedMembers>,
+) -> Result<Container, DocumentError> {
     let whole: &RawValue = serde_json::from_str(text).map_err(|error| {
         let (line, reason) =
             (error.line(), error.to_string().replace(&format!("line {} ", error.line()), ""));
@@ -17,7 +22,7 @@ pub(super) fn read(text: &str, schema: &Schema) -> Result<Container, DocumentErr
     let levels = std::iter::successors(Some(whole.get()), |object| inside_wrapper(object, schema));
     let data = levels.take(WRAPPERS_MAX + 1).last().unwrap_or(text);
     let start = data.as_ptr().addr() - text.as_ptr().addr();
-    JsonParser::file(schema, data)
+    JsonParser::file(schema, data, skipped)
         .map_err(|(offset, error)| DocumentError::of_data(text, start + offset, schema, &error))
 }
 

@@ -8,11 +8,13 @@ pub(crate) mod testing;
 mod xml;
 
 use crate::base::BASE_NAMESPACE;
+use crate::base::limits::VALIDATION_ERRORS_MAX;
 use crate::base::text::{NotText, decode, line_at};
 use crate::datastore::edit::{DefaultOperation, Edit};
 pub(crate) use crate::document::payload::{Misfit, Operations};
 use crate::document::payload::{read_config, read_fitting_config};
 use crate::yang::error::DataError;
+use crate::yang::json::parse::SkippedMembers;
 use crate::yang::path_text;
 use crate::yang::schema::Schema;
 use crate::yang::tree::Tree;
@@ -61,9 +63,11 @@ pub(crate) fn read_text(
 ) -> Result<Edit, DocumentError> {
     let content = text.trim_start();
     match content.chars().next() {
-        Some('{') => {
-            Ok(Edit::of_data(schema, &json::read(text, schema)?, operations.default_operation()))
-        }
+        Some('{') => Ok(Edit::of_data(
+            schema,
+            &json::read(text, schema, None)?,
+            operations.default_operation(),
+        )),
         Some('<') | None => {
             xml::read(text, schema, |reader, _| read_config(reader, schema, operations))
         }
@@ -84,6 +88,31 @@ pub(crate) fn read_fitting(
     schema: &Schema,
 ) -> Result<(Edit, Vec<Misfit>), DocumentError> {
     xml::read(&decode(bytes)?, schema, |reader, text| read_fitting_config(reader, text, schema))
+}
+
+/// Does the same for XML or JSON, and only describes the first parts that do not fit.
+pub(crate) fn read_fitting_document(
+    text: &str,
+    schema: &Schema,
+) -> Result<(Edit, Vec<String>), DocumentError> {
+    if !text.trim_start().starts_with('{') {
+        let (edit, misfits) = read_fitting(text.as_bytes(), schema)?;
+        return Ok((
+            edit,
+            misfits
+                .iter()
+                .take(VALIDATION_ERRORS_MAX)
+                .map(|it| format!("{}: {}", it.path, it.reason))
+                .collect(),
+        ));
+    }
+    let skipped = SkippedMembers::default();
+    let edit =
+        Edit::of_data(schema, &json::read(text, schema, Some(&skipped))?, DefaultOperation::Merge);
+    let line = |(address, error): &(usize, DataError)| {
+        DocumentError::at(text, address.saturating_sub(text.as_ptr().addr()), &error.message).0
+    };
+    Ok((edit, skipped.take().iter().take(VALIDATION_ERRORS_MAX).map(line).collect()))
 }
 
 /// Parses the content of a `<config>` element. Operation attributes are allowed.

@@ -2,9 +2,12 @@
 //! and is well-formed. A text without special constructs does not change.
 
 use super::{Chance, FuzzTarget, run};
+use crate::yang::libyang::library::parse_library;
 use crate::yang::libyang::rewritten;
+use crate::yang::libyang::yin::yang_of_yin;
 
-const CORPUS: [&str; 4] = [
+const CORPUS: [&str; 5] = [
+    "module c { import tailf-common { prefix t; } container c { t:action a { t:info x; input { } } leaf l { type y:date; } } }",
     "module m {\n  yang-version 1.1; namespace \"urn:m\"; prefix m; include s;\n  list l { key \"m:a b\"; } // x\n}\n",
     "module m { namespace 'urn:m'; prefix m; leaf a { type string { pattern \"\\d+\\\\\" + /* b\n */ 'c'; } } }",
     "submodule s { belongs-to m { prefix m; } include t { revision-date 2020-01-01; }\n container c; }",
@@ -35,7 +38,7 @@ const TOKENS: [&str; 22] = [
     "\t",
 ];
 /// A text without any of these is not changed.
-const SPECIAL: [&str; 5] = ["//", "/*", "\\", "key", "include"];
+const SPECIAL: [&str; 7] = ["status", "put", "//", "/*", "\\", "key", "include"];
 
 fn check(input: &[u8]) -> bool {
     let Ok(text) = std::str::from_utf8(input) else { return false };
@@ -54,4 +57,26 @@ fn yang() {
     let corpus = CORPUS.map(|text| text.as_bytes().to_vec()).to_vec();
     let check = |input: &[u8], _: &mut Chance| check(input);
     run(&FuzzTarget { name: "yang", corpus, tokens: &TOKENS, cpu_ms_max: 1_000, check: &check });
+}
+
+#[test]
+fn yin_and_libraries() {
+    let corpus = [
+        "<module xmlns='urn:ietf:params:xml:ns:yang:yin:1' xmlns:e='e' name='m'>\n<description><text>it's</text></description><e:x a='1'/></module>",
+        "<yang-library><module-set><module><name>m</name><feature>f</feature></module></module-set></yang-library>",
+        r#"{"l:modules-state": {"module": [{"name": "m", "submodule": [{"name": "s"}]}]}}"#,
+    ];
+    let check = |input: &[u8], _: &mut Chance| {
+        let Ok(text) = std::str::from_utf8(input) else { return false };
+        let yang = yang_of_yin(text).inspect(|yang| assert!(rewritten(yang).is_some(), "{yang:?}"));
+        parse_library(text).is_ok() || yang.is_ok()
+    };
+    let corpus = corpus.map(|text| text.as_bytes().to_vec()).to_vec();
+    run(&FuzzTarget {
+        name: "yin_and_libraries",
+        corpus,
+        tokens: &TOKENS,
+        cpu_ms_max: 1_000,
+        check: &check,
+    });
 }

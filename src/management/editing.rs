@@ -8,12 +8,15 @@ use crate::base::steps::{Steps, Stopped};
 use crate::datastore::candidate::Candidate;
 use crate::datastore::edit::{Edit, EditOperation};
 use crate::management::error::RequestError;
+use crate::management::path_edit::removes;
 use crate::management::path_edit::{PathEdit, combined};
 use crate::nacm::configuration::{has_rules, with_rules_of};
 use crate::nacm::rights::Rights;
 use crate::yang::error::DataError;
+use crate::yang::path::InstancePath;
 use crate::yang::path::Selector;
 use crate::yang::schema::Schema;
+use crate::yang::tree::Child;
 use crate::yang::tree::{DiffBase, Tree};
 use crate::yang::validate::check_values;
 
@@ -25,7 +28,7 @@ pub(crate) fn clears_list(schema: &Schema, edit: &PathEdit) -> bool {
 }
 
 /// Returns one edit with the effect of all `edits`. To delete a list means to delete its entries in
-/// `shown`, so that entries which the user cannot see remain.
+/// `shown`, so that entries which the user cannot see remain. A new entry gets the leafs that must equal its keys.
 ///
 /// # Errors
 /// An edit contradicts an earlier one.
@@ -34,10 +37,24 @@ pub(crate) fn edit_of(
     shown: &Tree,
     edits: Vec<PathEdit>,
 ) -> Result<Edit, RequestError> {
-    let mut single = Vec::with_capacity(edits.len());
+    let (mut single, mut only_merges) = (Vec::with_capacity(edits.len()), true);
     for edit in edits {
+        only_merges &= edit.operation == EditOperation::Merge;
         if !clears_list(schema, &edit) {
-            single.push(edit);
+            let is_missing = |it: &PathEdit| {
+                !only_merges
+                    || content_at(schema, &shown.root, &it.parent.0)
+                        .is_none_or(|content| content.leaf(it.target.node).is_none())
+            };
+            let copies: Vec<_> = key_copies(schema, &edit).into_iter().filter(is_missing).collect();
+            // A value that the user has written replaces the copy, so that the commit reports a wrong one.
+            let (before, after) = if edit.operation == EditOperation::Merge && edit.insert.is_none()
+            {
+                (copies, Vec::new())
+            } else {
+                (Vec::new(), copies)
+            };
+            single.extend(before.into_iter().chain([edit]).chain(after));
             continue;
         }
         let (parent, node) = (&edit.parent, edit.target.node);
@@ -48,6 +65,26 @@ pub(crate) fn edit_of(
         single.extend(paths.filter_map(|path| PathEdit::at(path, EditOperation::Remove, None)));
     }
     combined(schema, single)
+}
+
+/// Returns edits for the leafs to which the keys on the path of `edit` refer in their own entries, such as
+/// `config/name` in OpenConfig.
+fn key_copies(schema: &Schema, edit: &PathEdit) -> Vec<PathEdit> {
+    let (way, mut copies) = (edit.parent.0.iter().chain([&edit.target]), Vec::new());
+    for (depth, step) in (1..).zip(way.clone()).filter(|_| !removes(edit.operation)) {
+        let Selector::Keys(values) = &step.selector else { continue };
+        for (key, value) in schema.keys(step.node).iter().zip(values) {
+            let Some(below) = schema.copy_of_key(*key) else { continue };
+            let entry = InstancePath(way.clone().take(depth).cloned().collect());
+            let path = below.into_iter().fold(entry, |path, id| path.child(id, Selector::None));
+            copies.extend(PathEdit::at(
+                path,
+                EditOperation::Merge,
+                Some(Child::Leaf(value.clone())),
+            ));
+        }
+    }
+    copies
 }
 
 /// Returns the candidate after `apply` has made an edit, if `rights` permit it. Constraints

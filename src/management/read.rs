@@ -4,6 +4,7 @@ use super::access::{BASE_MODULE, NMDA_MODULE, WithoutNacm};
 use super::error::{ErrorTag, ErrorType, RequestError};
 use super::filter::Filter;
 use super::filter::demand::Demand;
+use super::operational::mounts;
 use super::operational::{cluster, monitoring, nacm, streams};
 use super::request::Datastore;
 use super::server::Server;
@@ -217,6 +218,15 @@ fn answer(reading: &Reading, steps: &Steps<'_>) -> Result<ReadOutput, Failure> {
         state = Readable::new(rights, &state, None, steps).map_err(Failure::Stopped)?.tree;
     }
     let mut all = with_state(datastore, &state);
+    let mut libraries = mounts::libraries(
+        server,
+        datastore,
+        |top| read.filter().is_none_or(|it| it.can_select(top)),
+        steps,
+    )
+    .map_err(Failure::Stopped)?;
+    libraries.extend_from_slice(device);
+    let device = &libraries;
     if !device.is_empty() {
         let mut state = joined(Tree::empty(all.seed), device, steps).map_err(Failure::Stopped)?;
         if let Some(rights) = rights {
@@ -249,6 +259,9 @@ fn tree(
         None => Some(&WithoutNacm(&server.schema)),
     };
     let mut reported = ReportedTree::new(&server.schema, tree, mode, visibility, steps);
+    if read.has_state() && read.adds_defaults() {
+        reported = reported.with_state_defaults();
+    }
     let mut nmda_origins = None;
     if let Read::GetData { source, narrowing, .. } = read {
         (reported, nmda_origins) = match *source {

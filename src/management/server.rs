@@ -39,7 +39,8 @@ impl Server {
         start_time: WallTime,
     ) -> Arc<Self> {
         let mut fixed_state = Container::default();
-        library::build(&schema, features, &mut fixed_state);
+        library::build(&schema, features, None, &mut fixed_state);
+        super::operational::mounts::build(&schema, &mut fixed_state);
         monitoring::build_static(&schema, &capabilities, &mut fixed_state);
         let statistics = Statistics::new(start_time);
         let (applications, replay_log, date_alarm) = Default::default();

@@ -63,6 +63,7 @@ pub(crate) fn schema() -> Arc<Schema> {
             modules: implemented.map(|name| (name.to_owned(), None)).to_vec(),
             features: netconf.into_iter().chain(of_t).collect(),
             sources: sources.map(|(name, text)| (name.to_owned(), text.to_owned())).to_vec(),
+            ..CompileOptions::default()
         };
         Arc::new(compile(&options).unwrap_or_else(|error| panic!("{error}")))
     };

@@ -38,7 +38,7 @@ pub(crate) fn capabilities(schema: &Schema, features: Features) -> Vec<String> {
     ];
     let standard = standard.into_iter().filter(|(enabled, _)| *enabled);
     let standard = standard.map(|(_, name)| format!("urn:ietf:params:netconf:capability:{name}"));
-    let implemented = || schema.modules.iter().filter(|module| module.implemented);
+    let implemented = || library::announced(schema, None).filter(|it| it.1).map(|it| it.0);
     let library = implemented().find(|module| *module.name == *library::MODULE);
     [BASE_1_0.to_owned(), BASE_1_1.to_owned()]
         .into_iter()

@@ -4,6 +4,7 @@
 mod attributes;
 mod characters;
 mod copy;
+pub(crate) mod element;
 pub(crate) mod reader;
 mod scope;
 pub(crate) mod writer;

@@ -8,6 +8,7 @@ pub(crate) mod json;
 pub(crate) mod libyang;
 mod lookup;
 mod matcher;
+pub(crate) mod mounts;
 pub(crate) mod path;
 pub(crate) mod path_text;
 pub(crate) mod prefixes;

@@ -45,6 +45,10 @@ pub(crate) struct Schema {
     pub(crate) type_names: BTreeMap<TypeId, Box<str>>,
     /// The nodes that the modules define, but a feature or a deviation removes.
     pub(crate) removed: RemovedNodes,
+    /// The mounted schemas.
+    pub(crate) mounts: super::mounts::Mounts,
+    /// The faults of the modules that are tolerated, and the statements that have no effect.
+    pub(crate) warnings: Vec<super::libyang::CompileError>,
     /// The nodes for which `has_rules_for_new` is true. They are found at the first use.
     pub(crate) with_rules_for_new: std::sync::OnceLock<BTreeSet<NodeId>>,
     /// Identities by number.
@@ -374,6 +378,7 @@ pub(crate) enum Type {
         patterns: Vec<Pattern>,
         /// The same type in libyang, if stored values may have passed only its check.
         stored: Option<super::libyang::TypeHandle>,
+        form: Option<StringForm>,
     },
     /// The lengths are in octets.
     Binary {
@@ -408,6 +413,20 @@ pub(crate) enum Type {
         /// The patterns that libyang does not check as XML Schema defines them.
         patterns: Vec<Pattern>,
     },
+}
+
+/// The meaning that a typedef gives a string.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum StringForm {
+    /// ConfD would encrypt or hash it.
+    Secret,
+    /// This and the following ones have the canonical forms of RFC 9911.
+    Lowercase,
+    Email,
+    Ipv6AndLength,
+    Date,
+    Time,
+    DateAndTime,
 }
 
 /// The special properties of the values of a foreign type.

@@ -241,7 +241,7 @@ const SHELL_WORDS: &[&str] = &[
 
 /// Files of pure rooms that may use such a word, each with its reason.
 const WORD_EXCEPTIONS: &[(&str, &str, &str)] = &[(
-    "src/yang/libyang/sources.rs",
+    "src/yang/libyang/catalog.rs",
     "std::fs",
     "models are read once, before the agent exists, and libyang requests imports in a callback",
 )];

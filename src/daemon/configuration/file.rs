@@ -21,6 +21,9 @@ pub(super) struct ConfigurationFile {
     pub(super) yang_dirs: Option<Vec<PathBuf>>,
     pub(super) modules: Option<Vec<ModuleChoice>>,
     pub(super) features: Option<Vec<FeatureChoice>>,
+    pub(super) yang_library: Option<PathBuf>,
+    #[serde(default)]
+    pub(super) mounts: Vec<MountTable>,
     pub(super) initial_config: Option<PathBuf>,
     pub(super) data_converter: Option<PathBuf>,
     pub(super) data_converter_timeout_s: Option<Bounded<1, 3600>>,
@@ -46,6 +49,17 @@ pub(super) struct ConfigurationFile {
     pub(super) monitor: MonitorTable,
     #[serde(default)]
     pub(super) log: LogTable,
+}
+
+/// One `[[mounts]]` table.
+#[derive(Debug, Clone, PartialEq, Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "kebab-case")]
+pub(crate) struct MountTable {
+    pub(crate) module: String,
+    pub(crate) label: String,
+    pub(crate) modules: Vec<ModuleChoice>,
+    #[serde(default)]
+    pub(crate) parent_references: Vec<String>,
 }
 
 /// The table `[ssh]`.
@@ -185,6 +199,7 @@ pub(super) fn parse(path: &Path, text: &str) -> Result<ConfigurationFile, String
     file.data_dir.iter_mut().for_each(rebase);
     file.yang_dirs.iter_mut().flatten().for_each(rebase);
     file.initial_config.iter_mut().for_each(rebase);
+    file.yang_library.iter_mut().for_each(rebase);
     file.data_converter.iter_mut().for_each(rebase);
     file.ssh.host_keys.iter_mut().flatten().for_each(rebase);
     for socket in [&mut file.unix.path, &mut file.applications.path] {

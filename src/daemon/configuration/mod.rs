@@ -47,6 +47,8 @@ pub(crate) struct Settings {
     pub(crate) yang_dirs: Vec<PathBuf>,
     pub(crate) modules: Vec<ModuleChoice>,
     pub(crate) features: Vec<FeatureChoice>,
+    pub(crate) yang_library: Option<PathBuf>,
+    pub(crate) mounts: Vec<file::MountTable>,
     /// The file with the configuration for an empty datastore.
     pub(crate) initial_config: Option<PathBuf>,
     /// The file for a recording of the agent's inputs.
@@ -199,6 +201,7 @@ pub(crate) struct Overrides {
     pub(crate) yang_dirs: Vec<PathBuf>,
     pub(crate) modules: Vec<ModuleChoice>,
     pub(crate) features: Vec<FeatureChoice>,
+    pub(crate) yang_library: Option<PathBuf>,
     pub(crate) initial_config: Option<PathBuf>,
     pub(crate) record: Option<PathBuf>,
     pub(crate) ssh: Option<ListenChoice>,
@@ -265,6 +268,8 @@ impl Settings {
             yang_dirs: list(flags.yang_dirs, file.yang_dirs),
             modules: list(flags.modules, file.modules),
             features: list(flags.features, file.features),
+            yang_library: flags.yang_library.or(file.yang_library),
+            mounts: file.mounts,
             initial_config: flags.initial_config.or(file.initial_config),
             record: flags.record,
             data_converter: file.data_converter,

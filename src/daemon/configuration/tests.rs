@@ -26,6 +26,8 @@ fn all_keys() -> BTreeSet<String> {
         yang_dirs: _,
         modules: _,
         features: _,
+        yang_library: _,
+        mounts: _,
         initial_config: _,
         data_converter: _,
         data_converter_timeout_s: _,
@@ -76,6 +78,13 @@ fn all_keys() -> BTreeSet<String> {
         "log.format",
     ]
     .into_iter()
+    .chain([
+        "yang-library",
+        "mounts.module",
+        "mounts.label",
+        "mounts.modules",
+        "mounts.parent-references",
+    ])
     .chain(ssh_keys(&ssh))
     .chain(application_keys(&applications))
     .chain(session_keys(&sessions))

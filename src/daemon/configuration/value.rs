@@ -124,8 +124,14 @@ impl FromStr for ModuleChoice {
             Some((name, revision)) => (name, Some(revision)),
             None => (text, None),
         };
-        if !is_identifier(name) || !revision.is_none_or(is_date) {
-            return Err(format!("`{text}` is not NAME or NAME@YYYY-MM-DD"));
+        // A pattern has no revision.
+        let is_name = is_identifier(name)
+            || revision.is_none()
+                && is_identifier(&name.strip_prefix('!').unwrap_or(name).replace('*', "_"));
+        if !is_name || !revision.is_none_or(is_date) {
+            return Err(format!(
+                "`{text}` is not NAME or NAME@YYYY-MM-DD, or a pattern such as ietf-*"
+            ));
         }
         Ok(Self { name: name.to_owned(), revision: revision.map(str::to_owned) })
     }
@@ -143,10 +149,12 @@ impl FromStr for FeatureChoice {
 
     fn from_str(text: &str) -> Result<Self, String> {
         match text.split_once(':') {
-            Some((module, "*")) if is_identifier(module) => {
+            Some((module, "*")) if is_identifier(&module.replace('*', "_")) => {
                 Ok(Self { module: module.to_owned(), feature: None })
             }
-            Some((module, feature)) if is_identifier(module) && is_identifier(feature) => {
+            Some((module, feature))
+                if is_identifier(&module.replace('*', "_")) && is_identifier(feature) =>
+            {
                 Ok(Self { module: module.to_owned(), feature: Some(feature.to_owned()) })
             }
             Some(_) | None => Err(format!("`{text}` is not MODULE:NAME or MODULE:*")),
@@ -493,16 +501,27 @@ mod tests {
     #[test]
     fn a_module_is_a_name_with_an_optional_revision() {
         check::<ModuleChoice>(
-            &["ietf-interfaces", "a@2018-02-20", "_a.b-c"],
-            &["", "1a", "a b", "a@", "a@2018-2-20", "a@2018-02-20x", "@2018-02-20", "../a"],
+            &["ietf-interfaces", "a@2018-02-20", "_a.b-c", "*", "!a-*"],
+            &[
+                "",
+                "!",
+                "*@2018-02-20",
+                "1a",
+                "a b",
+                "a@",
+                "a@2018-2-20",
+                "a@2018-02-20x",
+                "@2018-02-20",
+                "../a",
+            ],
         );
     }
 
     #[test]
     fn a_feature_choice_is_one_or_all_features_of_a_module() {
         check::<FeatureChoice>(
-            &["m:f", "ietf-netconf:*"],
-            &["m", "m:", ":f", "m:f:g", "*:*", "m:**"],
+            &["m:f", "ietf-netconf:*", "*:*"],
+            &["m", "m:", ":f", "m:f:g", "*", "m:**"],
         );
     }
 

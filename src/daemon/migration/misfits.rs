@@ -4,6 +4,8 @@ use crate::api::change::{Change, Configuration};
 use crate::base::ids::Revision;
 use crate::base::limits::VALIDATION_ERRORS_MAX;
 use crate::base::steps::Steps;
+use crate::datastore::apply::apply_edit;
+use crate::document::{DocumentError, read_fitting_document};
 use crate::yang::error::DataError;
 use crate::yang::schema::Schema;
 use crate::yang::tree::DiffBase;
@@ -24,6 +26,19 @@ pub(crate) fn misfits(schema: &Arc<Schema>, tree: &Tree) -> Vec<String> {
         misfits.extend(faults.iter().map(|fault| located(schema, fault)));
     }
     misfits
+}
+
+/// Does the same for a file in XML or JSON.
+pub(crate) fn misfits_of_text(
+    schema: &Arc<Schema>,
+    text: &str,
+) -> Result<Vec<String>, DocumentError> {
+    let (edit, mut found) = read_fitting_document(text, schema)?;
+    found.extend(
+        apply_edit(schema, &Tree::default(), &edit)
+            .map_or_else(|error| vec![error.message], |edited| misfits(schema, &edited.tree)),
+    );
+    Ok(found)
 }
 
 /// Lists the instances that change when the data are written as XML and read again.

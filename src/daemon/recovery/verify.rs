@@ -12,6 +12,7 @@ use crate::daemon::configuration::{Overrides, Settings};
 use crate::daemon::migration::directory;
 use crate::daemon::migration::former;
 use crate::daemon::migration::misfits::misfits;
+use crate::daemon::migration::misfits::misfits_of_text;
 use crate::daemon::startup::member::name_of;
 use crate::daemon::startup::models;
 use crate::daemon::startup::replay::last_state;
@@ -57,6 +58,9 @@ pub(crate) struct VerificationReport {
     pub(crate) datastores: Vec<DatastoreReport>,
     /// Remarkable facts that are no problems.
     pub(crate) notes: Vec<String>,
+    /// The notes about data that do not fit, without their advice.
+    #[serde(skip)]
+    pub(crate) misfit_reasons: Vec<String>,
     /// Problems, each with advice.
     pub(crate) findings: Vec<String>,
 }
@@ -145,7 +149,10 @@ pub(crate) fn verify(
     let mut verification = Verification { directory, disk, schema, save, report };
     verification.check_all()?;
     let mut report = verification.report;
-    if settings.modules.is_empty() && report.misfits().next().is_some() {
+    if settings.modules.is_empty()
+        && settings.yang_library.is_none()
+        && report.misfits().next().is_some()
+    {
         let note =
             "no modules were given, so nothing fits: add --config with the settings of the agent";
         report.notes.insert(0, note.to_owned());
@@ -429,8 +436,16 @@ impl Verification<'_> {
         });
         let misfits_of = |view: &Tree| match &state.former {
             None => misfits(&self.schema, view),
-            Some(former) => renumbered(view, former, &self.schema)
-                .map_or_else(|reason| vec![reason], |view| misfits(&self.schema, &view)),
+            Some(former) => renumbered(view, former, &self.schema).map_or_else(
+                |reason| {
+                    let all = misfits_of_text(
+                        &self.schema,
+                        &String::from_utf8_lossy(&write_document(former, view)),
+                    );
+                    all.ok().filter(|it| !it.is_empty()).unwrap_or(vec![reason])
+                },
+                |view| misfits(&self.schema, &view),
+            ),
         };
         let mut misfits: Vec<String> = Vec::new();
         for misfit in state.valid_views(running).iter().flat_map(misfits_of) {
@@ -445,6 +460,7 @@ impl Verification<'_> {
                      the whole configuration for the earlier models, to files"
                 )
             };
+            self.report.misfit_reasons.extend(misfits.iter().map(|it| format!("{name}: {it}")));
             return self.report.notes.extend(misfits.into_iter().map(note));
         }
         let advice = match same_models {

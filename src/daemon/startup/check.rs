@@ -15,6 +15,7 @@ use crate::storage::{Disk, IDENTITY_FILE};
 use crate::yang::schema::Schema;
 use crate::yang::tree::Tree;
 use anyhow::{anyhow, ensure};
+use std::path::Path;
 use std::sync::Arc;
 
 /// How often the data are read. A running agent can replace a file, or write while it is read.
@@ -31,11 +32,7 @@ pub(crate) fn problems(settings: &Settings) -> anyhow::Result<Vec<anyhow::Error>
     let mut problems = Vec::from_iter(start::check_first_configuration(settings).err());
     problems.extend(settings.applications.required_in(&schema).err());
     problems.extend(listeners::check_ssh(settings).err());
-    let is_sound = |it: &anyhow::Result<VerificationReport>| {
-        it.as_ref().is_ok_and(|it| it.findings.is_empty())
-    };
-    let report = (1..ATTEMPTS).map(|_| stored(settings, &schema)).find(is_sound);
-    let report = report.unwrap_or_else(|| stored(settings, &schema)).unwrap_or_else(|error| {
+    let report = stored(&settings.data_dir, &schema).unwrap_or_else(|error| {
         problems.push(error);
         VerificationReport::default()
     });
@@ -49,12 +46,24 @@ pub(crate) fn problems(settings: &Settings) -> anyhow::Result<Vec<anyhow::Error>
     Ok(problems)
 }
 
-fn stored(settings: &Settings, schema: &Arc<Schema>) -> anyhow::Result<VerificationReport> {
-    let (directory, report) = (&settings.data_dir, VerificationReport::default());
+/// Checks a data directory, which may be in use, or a backup.
+pub(super) fn stored(directory: &Path, schema: &Arc<Schema>) -> anyhow::Result<VerificationReport> {
+    let sound = (1..ATTEMPTS)
+        .map(|_| read_once(directory, schema))
+        .find(|it| it.as_ref().is_ok_and(|it| it.findings.is_empty()));
+    sound.unwrap_or_else(|| read_once(directory, schema))
+}
+
+fn read_once(directory: &Path, schema: &Arc<Schema>) -> anyhow::Result<VerificationReport> {
+    let report = VerificationReport::default();
     if matches!(directory.try_exists(), Ok(false)) {
         return Ok(report);
     }
-    let disk = ReadOnlyDisk::without_lock(directory)?;
+    let disk = if directory.is_file() {
+        ReadOnlyDisk::open(directory)?
+    } else {
+        ReadOnlyDisk::without_lock(directory)?
+    };
     if !disk.list()?.iter().any(|file| file == IDENTITY_FILE || file.starts_with("log-")) {
         return Ok(report);
     }

@@ -6,6 +6,7 @@ pub(super) mod listeners;
 pub(super) mod member;
 pub(super) mod models;
 pub(super) mod replay;
+pub(crate) mod review;
 pub(crate) mod start;
 pub(crate) mod trial;
 pub(crate) mod users;

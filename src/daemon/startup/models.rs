@@ -4,10 +4,15 @@
 use crate::base::limits::VALIDATION_STEPS_MAX;
 use crate::base::steps::Steps;
 use crate::daemon::configuration::Settings;
+use crate::daemon::configuration::value::ModuleChoice;
 use crate::datastore::layout::Layout;
 use crate::datastore::store::Datastores;
+use crate::management::operational::library;
 use crate::yang::error::DataError;
+use crate::yang::libyang::library::{ListedModule, read_library};
+use crate::yang::libyang::selection::{is_excluded, name_matches};
 use crate::yang::libyang::{CompileOptions, compile};
+use crate::yang::mounts::{self, MountChoice};
 use crate::yang::path_text;
 use crate::yang::schema::Schema;
 use crate::yang::tree::DiffBase;
@@ -40,7 +45,7 @@ const OWN_MODULES: [&str; 14] = [
 /// The texts of these modules and of everything that they import, so that the program needs no
 /// files. Directories can provide other texts. The newest revision is used; if the revisions are
 /// equal, the text in this list is used.
-const SOURCES: [(&str, &str); 18] = [
+const SOURCES: [(&str, &str); 20] = [
     ("notifications", include_str!("../../../yang/notifications.yang")),
     ("nc-notifications", include_str!("../../../yang/nc-notifications.yang")),
     ("quorate-notifications", include_str!("../../../yang/quorate-notifications.yang")),
@@ -49,6 +54,7 @@ const SOURCES: [(&str, &str); 18] = [
     ("quorate-cluster", include_str!("../../../yang/quorate-cluster.yang")),
     ("ietf-datastores", include_str!("../../../yang/ietf/ietf-datastores.yang")),
     ("ietf-inet-types", include_str!("../../../yang/ietf/ietf-inet-types.yang")),
+    ("ietf-inet-types", include_str!("../../../yang/ietf/ietf-inet-types@2025-12-22.yang")),
     ("ietf-netconf", include_str!("../../../yang/ietf/ietf-netconf.yang")),
     ("ietf-netconf-acm", include_str!("../../../yang/ietf/ietf-netconf-acm.yang")),
     ("ietf-netconf-monitoring", include_str!("../../../yang/ietf/ietf-netconf-monitoring.yang")),
@@ -65,6 +71,20 @@ const SOURCES: [(&str, &str); 18] = [
     ("ietf-yang-library", include_str!("../../../yang/ietf/ietf-yang-library.yang")),
     ("ietf-yang-metadata", include_str!("../../../yang/ietf/ietf-yang-metadata.yang")),
     ("ietf-yang-types", include_str!("../../../yang/ietf/ietf-yang-types.yang")),
+    ("ietf-yang-types", include_str!("../../../yang/ietf/ietf-yang-types@2025-12-22.yang")),
+];
+
+/// The modules with which other servers describe themselves. In a YANG library, they are skipped.
+const OTHER_SERVERS: [&str; 9] = [
+    "yang",
+    "default",
+    "sysrepo*",
+    "netopeer*",
+    "libnetconf2-*",
+    "tailf-*",
+    "confd_*",
+    "clixon-lib",
+    "clixon-restconf",
 ];
 
 /// The directory where a package installs further standard modules.
@@ -79,12 +99,46 @@ pub(crate) fn load(settings: &Settings, datastores: Datastores) -> anyhow::Resul
     let names: Vec<&str> = settings.modules.iter().map(|module| &*module.name).collect();
     tracing::info!(modules = names.join(" "), "compiling the models");
     let schema = compile(&options)?;
-    if let Err(why) = Layout::changed(&schema, None, &Vec::new()) {
-        anyhow::bail!("the extension node-local is used where it cannot be: {why}");
-    }
+    check_layout(&schema)?;
+    schema
+        .warnings
+        .iter()
+        .map(ToString::to_string)
+        .chain(lacking(settings, &schema))
+        .for_each(|warning| tracing::warn!("{warning}"));
     // The first change must not wait for this analysis.
     ValidationRules::of(&schema);
     Ok(Arc::new(schema))
+}
+
+/// Checks the places of the extension `node-local`.
+pub(super) fn check_layout(schema: &Schema) -> anyhow::Result<()> {
+    Layout::changed(schema, None, &Vec::new()).map(drop).map_err(|why| {
+        anyhow::anyhow!("the extension node-local is used where it cannot be: {why}")
+    })
+}
+
+/// Returns a warning if the settings ask for parts of the protocol that the agent does not have.
+pub(super) fn lacking(settings: &Settings, schema: &Schema) -> Option<String> {
+    let is_on = |module: &str, feature: &str| {
+        schema
+            .module_by_name(module)
+            .is_some_and(|id| schema.module(id).features.iter().any(|it| **it == *feature))
+    };
+    let features = settings.features.iter().filter(|it| {
+        OWN_MODULES.contains(&&*it.module)
+            && it.feature.as_ref().is_some_and(|name| !is_on(&it.module, name))
+    });
+    let modules =
+        schema.modules.iter().filter(|it| it.implemented && library::is_lacking(&it.name));
+    let names: Vec<String> =
+        features.map(ToString::to_string).chain(modules.map(|it| it.name.to_string())).collect();
+    (!names.is_empty()).then(|| {
+        format!(
+            "the agent lacks these parts of the protocol, so it does not announce them: {}",
+            names.join(", ")
+        )
+    })
 }
 
 /// Warns of the constraints that an empty configuration violates. They can be in a container without
@@ -114,19 +168,26 @@ pub(in crate::daemon) fn options(
     settings: &Settings,
     datastores: Datastores,
 ) -> anyhow::Result<CompileOptions> {
-    let own = OWN_MODULES.iter().map(|name| ((*name).to_owned(), None));
-    let chosen =
-        settings.modules.iter().map(|module| (module.name.clone(), module.revision.clone()));
-    let asked = settings.features.iter().map(|choice| {
-        let feature = choice.feature.clone().unwrap_or_else(|| "*".to_owned());
-        (choice.module.clone(), feature)
-    });
-    let features = netconf_features(datastores)
-        .into_iter()
-        .map(|feature| ("ietf-netconf", feature))
-        .chain([("ietf-netconf-nmda", "origin"), ("ietf-netconf-nmda", "with-defaults")])
-        .map(|(module, feature)| (module.to_owned(), feature.to_owned()))
-        .chain(asked)
+    let named = |modules: &[ModuleChoice]| {
+        modules.iter().map(|it| (it.name.clone(), it.revision.clone())).collect::<Vec<_>>()
+    };
+    let of_mounts = settings.mounts.iter().flat_map(|it| [mounts::MODULE, &it.module]);
+    let own = OWN_MODULES.into_iter().chain(of_mounts).map(|name| (name.to_owned(), None));
+    let modules = own.chain(named(&settings.modules)).collect();
+    let features = settings
+        .features
+        .iter()
+        .map(|it| (it.module.clone(), it.feature.clone().unwrap_or_else(|| "*".to_owned())))
+        .collect();
+    let mounts = settings
+        .mounts
+        .iter()
+        .map(|it| MountChoice {
+            module: it.module.clone(),
+            label: it.label.clone(),
+            modules: named(&it.modules),
+            parent_references: it.parent_references.clone(),
+        })
         .collect();
     let mut dirs = settings.yang_dirs.clone();
     if let Some(missing) = dirs.iter().find(|dir| !dir.is_dir()) {
@@ -134,7 +195,39 @@ pub(in crate::daemon) fn options(
     }
     dirs.extend(Some(PathBuf::from(STANDARD_DIR)).filter(|dir| dir.is_dir()));
     let sources = SOURCES.map(|(name, text)| (name.to_owned(), text.to_owned())).to_vec();
-    Ok(CompileOptions { dirs, modules: own.chain(chosen).collect(), features, sources })
+    let mut options =
+        CompileOptions { dirs, modules, features, sources, mounts, ..CompileOptions::default() };
+    if let Some(file) = &settings.yang_library {
+        add_library(&mut options, read_library(file)?);
+    }
+    options.select_modules(&settings.yang_dirs)?;
+    options.select_features();
+    options.features.retain(|(module, _)| !OWN_MODULES.contains(&&**module));
+    let own = netconf_features(datastores)
+        .into_iter()
+        .map(|feature| ("ietf-netconf", feature))
+        .chain([("ietf-netconf-nmda", "origin"), ("ietf-netconf-nmda", "with-defaults")]);
+    options.features.extend(own.map(|(module, feature)| (module.to_owned(), feature.to_owned())));
+    Ok(options)
+}
+
+/// Adds the modules of another server. The setting `modules` can name another revision of one, or exclude it.
+fn add_library(options: &mut CompileOptions, listed: Vec<ListedModule>) {
+    for ListedModule { name, revision, is_implemented, features } in listed {
+        let is_of_server = SOURCES.iter().any(|it| it.0 == name)
+            || OTHER_SERVERS.iter().any(|it| name_matches(it, &name))
+            || library::is_lacking(&name);
+        if is_of_server || is_excluded(&options.modules, &name) {
+            continue;
+        }
+        options
+            .features
+            .extend(features.into_iter().filter(|_| is_implemented).map(|it| (name.clone(), it)));
+        if options.modules.iter().all(|it| it.0 != name) {
+            options.revisions.extend(revision.clone().map(|it| (name.clone(), it)));
+            options.modules.extend(is_implemented.then_some((name, revision)));
+        }
+    }
 }
 
 /// Returns the features of ietf-netconf that match the capabilities in the hello. Clients compare

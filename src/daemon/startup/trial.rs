@@ -10,6 +10,7 @@
 
 use super::{models, start};
 use crate::daemon::configuration::Settings;
+use crate::yang::libyang::CompileError;
 use crate::yang::libyang::{
     CompilationRecord, CompileOptions, compile, compile_and_record, features_off,
 };
@@ -150,11 +151,13 @@ fn explain(child: &dyn Fn() -> Command, options: &CompileOptions) -> anyhow::Res
     }
     let names: Vec<String> =
         needed.iter().map(|(module, feature)| format!("\"{module}:{feature}\"")).collect();
-    Err(anyhow::anyhow!(
-        "{error}. The module {module} needs features that are not enabled: for example, add {} to \
+    let reason = format!(
+        "{}. The module {module} needs features that are not enabled: for example, add {} to \
          the setting features",
+        error.reason,
         names.join(" and ")
-    ))
+    );
+    Err(CompileError { reason, ..error }.into())
 }
 
 /// The names of a module and of one of its features.
@@ -234,7 +237,7 @@ fn crashing_module(
 /// If the models are not valid.
 pub(crate) fn run_child() -> anyhow::Result<()> {
     let options: CompileOptions = serde_json::from_reader(std::io::stdin().lock())?;
-    let (_, compiled) = compile_and_record(&options)?;
+    let compiled = compile_and_record(&options)?;
     std::io::stdout().write_all(&serde_json::to_vec(&compiled)?)?;
     Ok(())
 }

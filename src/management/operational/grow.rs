@@ -19,7 +19,17 @@ impl<'s> Grow<'s> {
     /// Returns the top-level container `name` of the module `module`, or `None` if the schema does
     /// not implement it.
     pub(super) fn top(schema: &'s Schema, module: &str, name: &str) -> Option<Self> {
-        let node = found(schema.child_in_module(None, module, name))?;
+        Self::below(schema, None, module, name)
+    }
+
+    /// Does the same for a child of `parent`.
+    pub(super) fn below(
+        schema: &'s Schema,
+        parent: Option<NodeId>,
+        module: &str,
+        name: &str,
+    ) -> Option<Self> {
+        let node = found(schema.child_in_module(parent, module, name))?;
         Some(Self { schema, node, content: Container::default() })
     }
 
@@ -81,6 +91,14 @@ impl<'s> Grow<'s> {
             }
         }
         self
+    }
+
+    /// Adds a container with `presence`, even if it stays empty.
+    pub(super) fn present(&mut self, name: &str, fill: impl FnOnce(&mut Grow<'s>)) -> &mut Self {
+        if let Some(node) = self.child(name) {
+            self.content.set(node, Child::Container(Container::default()));
+        }
+        self.container(name, fill)
     }
 
     /// Adds a list with one entry for each item. An entry without all of its keys is left out.

@@ -4,6 +4,7 @@
 use super::grow::Grow;
 use crate::management::access::NMDA_MODULE;
 use crate::management::server::Features;
+use crate::yang::schema::{Module, ModuleId, NodeId};
 use crate::yang::schema::{Schema, Submodule};
 use crate::yang::tree::Container;
 
@@ -13,22 +14,63 @@ pub(crate) const MODULE: &str = "ietf-yang-library";
 /// The name of the only module set and of the only schema.
 const COMPLETE: &str = "complete";
 
-/// Adds both containers to `root`, if the schema has them.
-pub(crate) fn build(schema: &Schema, features: Features, root: &mut Container) {
-    if let Some(mut library) = Grow::top(schema, MODULE, "yang-library") {
-        yang_library(schema, features, &mut library);
-        library.finish(root);
+/// Returns whether a module describes a part of the protocol that the agent does not have. It can be
+/// compiled, so that other modules and stored data keep working, but it is listed as imported.
+pub(crate) fn is_lacking(module: &str) -> bool {
+    const BEGINNINGS: [&str; 11] = [
+        "ietf-subscribed-notif",
+        "ietf-yang-push",
+        "ietf-udp-notif",
+        "ietf-restconf-monitoring",
+        "ietf-restconf-subscribed",
+        "ietf-netconf-partial-lock",
+        "ietf-netconf-time",
+        "ietf-netconf-txid",
+        "ietf-netconf-private-candidate",
+        "ietf-nmda-compare",
+        "ietf-list-pagination",
+    ];
+    BEGINNINGS.iter().any(|it| module.starts_with(it))
+}
+
+/// Returns the modules of the top-level schema or of a mounted one, and whether each is implemented there.
+pub(crate) fn announced(
+    schema: &Schema,
+    mount: Option<usize>,
+) -> impl Iterator<Item = (&Module, bool)> {
+    let mounted = mount.and_then(|at| schema.mounts.schemas.get(at));
+    let modules = (0..)
+        .map(ModuleId)
+        .zip(&schema.modules)
+        .filter(move |(id, _)| mounted.is_none_or(|it| it.reached.contains(id)));
+    modules.map(move |(id, it)| {
+        (it, it.implemented && schema.mounts.has_module(mount, id) && !is_lacking(&it.name))
+    })
+}
+
+/// Adds both containers to the content of the root or of a mount point, if the schema has them there.
+pub(crate) fn build(
+    schema: &Schema,
+    features: Features,
+    point: Option<(NodeId, usize)>,
+    content: &mut Container,
+) {
+    let (parent, mount) = point.unzip();
+    if let Some(mut library) = Grow::below(schema, parent, MODULE, "yang-library") {
+        yang_library(schema, features, mount, &mut library);
+        library.finish(content);
     }
-    if let Some(mut state) = Grow::top(schema, MODULE, "modules-state") {
-        modules_state(schema, &mut state);
-        state.finish(root);
+    if let Some(mut state) = Grow::below(schema, parent, MODULE, "modules-state") {
+        modules_state(schema, mount, &mut state);
+        state.finish(content);
     }
 }
 
-fn yang_library(schema: &Schema, features: Features, library: &mut Grow<'_>) {
+fn yang_library(schema: &Schema, features: Features, mount: Option<usize>, library: &mut Grow<'_>) {
     library.list("module-set", [COMPLETE], |set, name| {
         set.leaf("name", name);
-        let implemented = schema.modules.iter().filter(|module| module.implemented);
+        let [implemented, imported] = [true, false]
+            .map(|wanted| announced(schema, mount).filter(move |it| it.1 == wanted).map(|it| it.0));
         set.list("module", implemented, |entry, module| {
             entry.leaf("name", &module.name);
             entry.leaf_if("revision", stated(&module.revision));
@@ -39,7 +81,7 @@ fn yang_library(schema: &Schema, features: Features, library: &mut Grow<'_>) {
             entry.leaf_list("feature", texts(&module.features));
             entry.leaf_list("deviation", texts(&module.deviated_by));
         });
-        let imported = schema.modules.iter().filter(|module| !module.implemented);
+
         set.list("import-only-module", imported, |entry, module| {
             entry.leaf("name", &module.name);
             entry.leaf("revision", &module.revision);
@@ -79,18 +121,18 @@ fn datastores(schema: &Schema, features: Features) -> Vec<&'static str> {
     .collect()
 }
 
-fn modules_state(schema: &Schema, state: &mut Grow<'_>) {
+fn modules_state(schema: &Schema, mount: Option<usize>, state: &mut Grow<'_>) {
     state.leaf("module-set-id", schema.content_id.to_string());
-    state.list("module", &schema.modules, |entry, module| {
+    state.list("module", announced(schema, mount), |entry, (module, is_implemented)| {
         entry.leaf("name", &module.name);
         entry.leaf("revision", &module.revision);
         entry.leaf("namespace", &module.namespace);
-        entry.leaf_list("feature", texts(&module.features));
+        entry.leaf_list("feature", texts(&module.features).filter(|_| is_implemented));
         entry.list("deviation", &module.deviated_by, |entry, name| {
             entry.leaf("name", name);
             entry.leaf("revision", implemented_revision(schema, name));
         });
-        entry.leaf("conformance-type", if module.implemented { "implement" } else { "import" });
+        entry.leaf("conformance-type", if is_implemented { "implement" } else { "import" });
         entry.list("submodule", &module.submodules, |entry, submodule| {
             entry.leaf("name", &submodule.name).leaf("revision", &submodule.revision);
         });

@@ -6,5 +6,6 @@ pub(crate) mod cluster;
 mod grow;
 pub(crate) mod library;
 pub(crate) mod monitoring;
+pub(crate) mod mounts;
 pub(crate) mod nacm;
 pub(crate) mod streams;

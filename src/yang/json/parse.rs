@@ -26,6 +26,9 @@ use std::borrow::Cow;
 use std::cell::Cell;
 use std::fmt;
 
+/// The errors in the members of a text, each with the address of its place.
+pub(crate) type SkippedMembers = std::cell::RefCell<Vec<(usize, DataError)>>;
+
 /// A parser for one kind of content. The paths of its errors begin at the node that it parses.
 pub(crate) struct JsonParser<'s> {
     schema: &'s Schema,
@@ -40,6 +43,8 @@ pub(crate) struct JsonParser<'s> {
     is_file: bool,
     /// The address in the text of the last name or value of a leaf-list.
     last_address: Cell<usize>,
+    /// If it exists, a member with an error is skipped, and the error is added here with its address.
+    skipped: Option<&'s SkippedMembers>,
 }
 
 impl<'s> JsonParser<'s> {
@@ -54,6 +59,7 @@ impl<'s> JsonParser<'s> {
             fault: Cell::new(None),
             is_file: false,
             last_address: Cell::new(0),
+            skipped: None,
         }
     }
 
@@ -61,9 +67,11 @@ impl<'s> JsonParser<'s> {
     pub(crate) fn file(
         schema: &'s Schema,
         text: &str,
+        skipped: Option<&'s SkippedMembers>,
     ) -> Result<Container, (usize, Box<DataError>)> {
         let parser = Self {
             is_file: true,
+            skipped,
             ..Self::new(schema, Seed::default(), ParsedContent::Configuration)
         };
         let offset = || parser.last_address.get().saturating_sub(text.as_ptr().addr());
@@ -209,6 +217,18 @@ impl Object<'_, '_> {
                 Some(node) => check_content(schema, content, node).map(|()| node),
                 None => self.look_up(&name),
             };
+            if let Some(skipped) = parser.skipped {
+                let text = map.next_value::<&RawValue>()?.get();
+                let added = node.and_then(|node| {
+                    parser
+                        .value(node, text)?
+                        .map_or(Ok(()), |child| siblings.put(schema, node, child))
+                });
+                skipped
+                    .borrow_mut()
+                    .extend(added.err().map(|error| (parser.last_address.get(), error)));
+                continue;
+            }
             let (node, mut data) = (node.map_err(|f| parser.fail(f))?, ParsedNode::default());
             map.next_value_seed(Value { parser, node, data: &mut data })?;
             if let Some(child) = data.finish(schema, seed, node).map_err(|f| parser.fail(f))? {

@@ -12,6 +12,7 @@ use crate::yang::schema::{
     ForeignText, IdentityId, ModuleId, Pattern, PrefixMap, Restriction, SchemaIdentity, Type,
     TypeId,
 };
+use crate::yang::schema::{NodeId, StringForm};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The types and identities that have been converted so far.
@@ -22,7 +23,11 @@ pub(super) struct Types<'a, 'c> {
     pub(super) names: BTreeMap<TypeId, Box<str>>,
     /// The converted types by their address in libyang and by the module that uses them, because
     /// names without a prefix belong to that module.
-    by_address: BTreeMap<(usize, ModuleId), TypeId>,
+    by_address: BTreeMap<(usize, ModuleId, Option<NodeId>), TypeId>,
+    /// The mounted node that is being converted. Its references depend on its place, so it shares none.
+    pub(super) mounted: Option<NodeId>,
+    /// The types whose values can be secrets.
+    pub(super) secret: BTreeSet<TypeId>,
     foreign_types: Vec<ForeignType>,
     /// The translated patterns by their source, because many types have the same pattern.
     regexes: BTreeMap<Box<str>, Option<PatternMatcher>>,
@@ -53,6 +58,8 @@ impl<'a, 'c> Types<'a, 'c> {
             modules,
             types: Vec::new(),
             names: BTreeMap::new(),
+            mounted: None,
+            secret: BTreeSet::new(),
             by_address: BTreeMap::new(),
             foreign_types: Vec::new(),
             regexes: BTreeMap::new(),
@@ -96,14 +103,27 @@ impl<'a, 'c> Types<'a, 'c> {
         node: NodeView<'c>,
         module: ModuleId,
     ) -> Result<TypeId, CompileError> {
-        if let Some(known) = self.by_address.get(&(view.address(), module)) {
+        let key = (
+            view.address(),
+            module,
+            self.mounted.filter(|_| {
+                matches!(view.facts(), TypeFacts::Leafref { .. } | TypeFacts::Union(_))
+            }),
+        );
+        if let Some(known) = self.by_address.get(&key) {
             return Ok(*known);
         }
         let type_ = self.convert(view, node, module)?;
         let id = TypeId(number(self.types.len())?);
+        if matches!(view.facts(), TypeFacts::String { patterns, .. } if patterns.iter().any(|it| mark(it) == Some(StringForm::Secret)))
+            || matches!(&type_, Type::Union(members) if members.iter().any(|it| self.secret.contains(it)))
+            || matches!(&type_, Type::Leafref { target_type, .. } if self.secret.contains(target_type))
+        {
+            self.secret.insert(id);
+        }
         self.types.push(type_);
         self.names.extend(view.name().map(|name| (id, name)));
-        self.by_address.insert((view.address(), module), id);
+        self.by_address.insert(key, id);
         Ok(id)
     }
 
@@ -128,14 +148,19 @@ impl<'a, 'c> Types<'a, 'c> {
                 error: restriction(range),
             },
             TypeFacts::String { length, patterns } => {
-                let patterns: Option<Vec<Pattern>> =
-                    patterns.into_iter().map(|view| self.pattern(view)).collect();
+                let form = patterns.iter().find_map(mark);
+                let patterns: Option<Vec<Pattern>> = patterns
+                    .into_iter()
+                    .filter(|it| mark(it).is_none())
+                    .map(|view| self.pattern(view))
+                    .collect();
                 let Some(patterns) = patterns else { return self.foreign(view, node) };
                 let is_large = patterns.iter().any(|pattern| pattern.matcher.is_reduced());
                 Type::String {
                     stored: is_large.then(|| self.handle(view, node)).transpose()?,
                     lengths: length.map_or_else(Vec::new, RangeView::unsigned),
                     length_error: restriction(length),
+                    form,
                     patterns,
                 }
             }
@@ -205,7 +230,11 @@ impl<'a, 'c> Types<'a, 'c> {
                     || [r"\w", r"\W", r"\s"].iter().any(|class| source.contains(class))
                     || patterns::original(source.clone()) != source
             };
-            patterns.extend(all.into_iter().filter(is_unchecked).filter_map(|it| self.pattern(it)));
+            patterns.extend(
+                all.into_iter()
+                    .filter(|it| mark(it).is_none() && is_unchecked(it))
+                    .filter_map(|it| self.pattern(it)),
+            );
         }
         Ok(Type::Foreign { handle, text, patterns })
     }
@@ -219,6 +248,10 @@ impl<'a, 'c> Types<'a, 'c> {
         self.foreign_types.push(ForeignType::new(view, node));
         Ok(handle)
     }
+}
+
+fn mark(pattern: &PatternView<'_>) -> Option<StringForm> {
+    super::typedefs::form_of(&pattern.source())
 }
 
 /// Returns all enabled identities that are derived from `view`, directly or indirectly. Sorted.

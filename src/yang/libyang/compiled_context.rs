@@ -5,7 +5,9 @@ use super::context::Context;
 use super::view::NodeView;
 use super::view_types::TypeView;
 use crate::yang::schema::NodeId;
+use smol_str::SmolStr;
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 use yang2::ffi;
 #[cfg(test)]
 use {
@@ -24,6 +26,8 @@ pub(crate) struct CompiledContext {
     foreign_types: Vec<ForeignType>,
     /// The description of each schema node, by number. The texts stay in the context, to save memory.
     descriptions: Vec<Description>,
+    /// The texts that are shown instead.
+    help: BTreeMap<NodeId, SmolStr>,
 }
 
 /// A text of the context, or a null pointer.
@@ -60,12 +64,16 @@ impl CompiledContext {
         context: Context,
         foreign_types: Vec<ForeignType>,
         descriptions: Vec<Description>,
+        help: BTreeMap<NodeId, SmolStr>,
     ) -> Self {
-        Self { context, foreign_types, descriptions }
+        Self { context, foreign_types, descriptions, help }
     }
 
     /// Returns the description of a schema node, or an empty text.
     pub(crate) fn description(&self, node: NodeId) -> Cow<'_, str> {
+        if let Some(help) = self.help.get(&node) {
+            return help.as_str().into();
+        }
         let found = usize::try_from(node.0).ok().and_then(|at| self.descriptions.get(at));
         found.map(|description| super::view::text(&self.context, description.0)).unwrap_or_default()
     }

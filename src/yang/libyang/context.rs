@@ -64,7 +64,8 @@ impl Context {
                 ffi::ly_log_level(ffi::LY_LOG_LEVEL::LY_LLERR);
             }
         });
-        Some(Self { raw: context.into_raw() })
+        let mut context = Self { raw: context.into_raw() };
+        super::plugin::add_for_rfc_9911(&mut context).then_some(context)
     }
 
     pub(super) fn as_ptr(&self) -> *mut ffi::ly_ctx {
@@ -123,11 +124,36 @@ impl Context {
 
     /// Compiles all modules that were loaded.
     pub(super) fn compile(&mut self, sources: &mut Sources) -> Result<(), Vec<LibyangError>> {
+        self.restore_versions(sources);
         self.add_empty_compiled_modules();
         self.with_sources(sources, |raw| {
             // SAFETY: the context is valid and mutably borrowed.
             unsafe { ffi::ly_ctx_compile(raw) == ffi::LY_ERR::LY_SUCCESS }
         })
+    }
+
+    /// Makes the texts that were only parsed as YANG 1.1 follow the rules of their own version again.
+    fn restore_versions(&mut self, sources: &Sources) {
+        let Ok(version) = u8::try_from(ffi::LYS_VERSION::LYS_VERSION_1_0) else { return };
+        let raised: Vec<_> = sources
+            .served
+            .iter()
+            .filter(|it| it.adaptation.is_raised)
+            .map(|it| (&*it.name, &*it.revision))
+            .collect();
+        let is_raised = |it: &ModuleView<'_>| raised.contains(&(&*it.name(), &*it.revision()));
+        for module in self.modules().filter(is_raised).map(ModuleView::as_ptr).collect::<Vec<_>>() {
+            // SAFETY: the module was parsed, and belongs to this context, which is mutably borrowed.
+            unsafe { (*(*module).parsed).version = version };
+        }
+        for name in raised.iter().filter_map(|(name, _)| c_string(name).ok()) {
+            // SAFETY: the result is null or a submodule of this context, which is mutably borrowed.
+            if let Some(submodule) = unsafe {
+                ffi::ly_ctx_get_submodule_latest(self.raw, name.as_ptr()).cast_mut().as_mut()
+            } {
+                submodule.version = version;
+            }
+        }
     }
 
     /// Gives each implemented module an empty compiled form, which libyang replaces when it

@@ -1,10 +1,11 @@
 //! Finds what libyang drops when it compiles: the extensions of RFC 8341 on statements that are not
-//! schema nodes, and the nodes that a feature or a deviation removes.
+//! schema nodes, those of ConfD, and the nodes that a feature or a deviation removes.
 //!
 //! The statements of the modules are followed beside the compiled tree. libyang has accepted them,
 //! so groupings are not circular, and the recursion is as deep as its own.
 
 use super::CompileError;
+use super::confd::{self, UniqueSelector};
 use super::outline::{OutlineStatement, defines_node};
 use super::view::{ModuleView, NodeView, StatementKind};
 use crate::yang::schema::{ACCESS_CONTROL, Module, NacmExtension};
@@ -14,6 +15,10 @@ use std::collections::BTreeMap;
 #[derive(Default)]
 pub(super) struct Expansion {
     pub(super) protected: BTreeMap<usize, NacmExtension>,
+    /// The texts of `tailf:info`.
+    pub(super) help: BTreeMap<usize, smol_str::SmolStr>,
+    /// `None` is the root.
+    pub(super) selectors: BTreeMap<Option<usize>, Vec<UniqueSelector>>,
     /// The `if-feature` conditions of each removed node, by its parent in the data and its name.
     pub(super) removed: BTreeMap<(Option<usize>, Box<str>), Vec<String>>,
 }
@@ -127,11 +132,28 @@ impl<'a> CompiledPlace<'a> {
 impl<'a> Expander<'a> {
     /// Follows the substatements of `scope`, whose nodes are children of `place`.
     fn body(&mut self, scope: &LexicalScope<'_>, place: &CompiledPlace<'_>, passed: &PassedOn) {
+        let around = &*scope.statement.keyword;
         for statement in &scope.statement.children {
             let scope = scope.enter(statement);
-            match &*statement.keyword {
+            match self.of_confd(&scope).unwrap_or(&statement.keyword) {
+                "unique-selector" => {
+                    let leafs =
+                        statement.children.iter().map(|it| it.argument.to_string()).collect();
+                    self.found
+                        .selectors
+                        .entry(place.parent)
+                        .or_default()
+                        .push(UniqueSelector { path: statement.argument.to_string(), leafs });
+                }
+                "info"
+                    if !matches!(around, "grouping" | "uses" | "augment" | "input" | "output") =>
+                {
+                    self.found
+                        .help
+                        .extend(place.node.map(|it| (it.address(), statement.argument.clone())))
+                }
                 "uses" => self.uses(&scope, place, &self.added(&scope, passed)),
-                "augment" | "refine" | "deviation" => self.amend(&scope, place),
+                "augment" | "refine" | "deviation" | "annotate" => self.amend(&scope, place),
                 side @ ("input" | "output") => {
                     if let Some(inner) = place.child(self.owner, side) {
                         self.body(&scope, &inner, &self.added(&scope, passed));
@@ -203,7 +225,10 @@ impl<'a> Expander<'a> {
             Some(target) if scope.statement.keyword == "augment" => {
                 self.body(scope, &target, &passed)
             }
-            Some(target) => self.protect(&target, &passed),
+            Some(target) => {
+                self.protect(&target, &passed);
+                self.body(scope, &target, &PassedOn::default());
+            }
             None => {}
         }
     }
@@ -215,6 +240,12 @@ impl<'a> Expander<'a> {
         }
     }
 
+    /// Returns the keyword of a statement without its prefix, if it is one of `tailf-common`.
+    fn of_confd<'s>(&self, scope: &LexicalScope<'s>) -> Option<&'s str> {
+        let (module, name) = self.resolve(scope, &scope.statement.keyword);
+        (*module?.facts.name == *confd::MODULE).then_some(name)
+    }
+
     /// Returns `passed` with the properties of the statement itself.
     fn added(&self, scope: &LexicalScope<'_>, passed: &PassedOn) -> PassedOn {
         let mut passed = passed.clone();
@@ -223,6 +254,9 @@ impl<'a> Expander<'a> {
             let is_nacm = module.is_some_and(|it| *it.facts.name == *ACCESS_CONTROL);
             match keyword {
                 "default-deny-all" if is_nacm => passed.nacm = Some(NacmExtension::DefaultDenyAll),
+                "hidden" if module.is_some_and(|it| *it.facts.name == *confd::MODULE) => {
+                    passed.nacm = Some(NacmExtension::DefaultDenyAll)
+                }
                 "default-deny-write" if is_nacm => {
                     passed.nacm = passed.nacm.or(Some(NacmExtension::DefaultDenyWrite));
                 }

@@ -5,14 +5,20 @@
 //! canonical values of some types and, in tests, validates whole configurations.
 #![allow(unsafe_code, reason = "libyang is C; every block says why it is sound")]
 
+mod catalog;
 mod compile;
+mod compile_nodes;
 mod compile_types;
 mod compiled_context;
+mod confd;
 mod context;
 mod derived;
+mod errors;
+pub(crate) mod examination;
 mod expansion;
 #[cfg(test)]
 mod faults;
+pub(crate) mod library;
 #[cfg(test)]
 mod locate;
 mod modules;
@@ -20,17 +26,24 @@ mod outline;
 mod patterns;
 mod plugin;
 mod reader;
+pub(crate) mod selection;
+mod size;
 mod sources;
+mod statements;
 mod texts;
+mod typedefs;
 mod value;
 mod view;
 mod view_types;
 #[cfg(test)]
 pub(crate) mod xpath_oracle;
+pub(crate) mod yin;
 
+use super::mounts::MountChoice;
 use super::schema::Schema;
 use crate::base::ids::Digest;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 pub(crate) use compiled_context::CompiledContext;
@@ -41,7 +54,7 @@ pub(crate) use texts::ModelTexts;
 /// The modules and features to compile.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct CompileOptions {
-    /// The directories with the files `name.yang` and `name@revision.yang`.
+    /// The directories with the files of modules (see `catalog.rs`).
     pub(crate) dirs: Vec<PathBuf>,
     /// The modules to implement: name, and revision if a certain one is required. Imported modules
     /// are found automatically.
@@ -51,10 +64,19 @@ pub(crate) struct CompileOptions {
     pub(crate) features: Vec<(String, String)>,
     /// The texts of modules and submodules, by name. They take precedence over files.
     pub(crate) sources: Vec<(String, String)>,
+    /// The revisions that an `import` or `include` without a date gets, if they exist.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) revisions: BTreeMap<String, String>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) mounts: Vec<MountChoice>,
+    /// The modules that only mounted schemas implement. By default, these are the ones that `modules` do
+    /// not import.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) not_at_top: Option<Vec<String>>,
 }
 
-/// The reason why the YANG modules cannot be used. `Display` gives one line.
-#[derive(Debug, Clone, PartialEq, Eq)]
+/// An error in the YANG modules, or another finding. `Display` gives one line.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct CompileError {
     /// The name of a file, or of a text in `CompileOptions::sources`.
     pub(crate) file: Option<String>,
@@ -67,7 +89,20 @@ pub(crate) struct CompileError {
 impl CompileError {
     /// Returns an error without a location.
     fn without_location(reason: &str) -> Self {
-        Self { file: None, line: None, reason: reason.to_owned(), module: None }
+        Self {
+            file: None,
+            line: None,
+            reason: reason.split_whitespace().collect::<Vec<_>>().join(" "),
+            module: None,
+        }
+    }
+
+    fn at(file: &str, line: usize, reason: &str) -> Self {
+        Self {
+            file: Some(file.to_owned()),
+            line: u64::try_from(line).ok(),
+            ..Self::without_location(reason)
+        }
     }
 }
 
@@ -95,7 +130,37 @@ pub(crate) struct TypeHandle(pub(crate) u32);
 /// # Errors
 /// The first error in these modules.
 pub(crate) fn compile(options: &CompileOptions) -> Result<Schema, CompileError> {
-    compile_and_record(options).map(|(schema, _)| schema)
+    let mut sources = sources::Sources::new(options);
+    let loaded = modules::load(options, &mut sources).map_err(|fault| fault.error)?;
+    let (schema, errors) = convert(loaded, &sources, options)?;
+    errors.into_iter().next().map_or(Ok(schema), Err)
+}
+
+/// Returns the schema, and an error for each expression that cannot be evaluated. It must not be served then.
+fn convert(
+    (context, tolerated): (context::Context, Vec<CompileError>),
+    sources: &sources::Sources,
+    options: &CompileOptions,
+) -> Result<(Schema, Vec<CompileError>), CompileError> {
+    let mut schema = compile::schema(context, sources, options)?;
+    let index = std::cell::LazyCell::new(|| statements::StatementIndex::new(sources));
+    let expressions = schema.expressions();
+    let errors = expressions
+        .refused
+        .iter()
+        .map(|(text, error)| {
+            index.note("", text, &format!("the expression \"{text}\" is not supported: {error}"))
+        })
+        .collect();
+    let repaired: Vec<_> = expressions
+        .repaired
+        .iter()
+        .map(|(text, error)| {
+            index.note("", text, &format!("{error}; it is read as libyang reads it"))
+        })
+        .collect();
+    schema.warnings.extend(tolerated.into_iter().chain(repaired));
+    Ok((schema, errors))
 }
 
 /// All inputs of a compilation. If two records are equal, the compilations have the same result.
@@ -114,7 +179,13 @@ impl CompilationRecord {
     fn new(options: &CompileOptions, sources: &sources::Sources) -> Self {
         Self {
             version: env!("CARGO_PKG_VERSION").to_owned(),
-            modules: options.modules.clone(),
+            modules: options
+                .mounts
+                .iter()
+                .flat_map(|it| &it.modules)
+                .chain(&options.modules)
+                .cloned()
+                .collect(),
             features: options.features.clone(),
             asked: sources.asked().to_vec(),
             texts: sources.digest(),
@@ -131,21 +202,13 @@ impl CompilationRecord {
     }
 }
 
-/// Does the same as `compile`, and also returns a record of the inputs.
+/// Lets libyang alone compile the modules, and returns a record of the inputs.
 pub(crate) fn compile_and_record(
     options: &CompileOptions,
-) -> Result<(Schema, CompilationRecord), CompileError> {
+) -> Result<CompilationRecord, CompileError> {
     let mut sources = sources::Sources::new(options);
-    let loaded = modules::load(options, &mut sources);
-    let context = sources.unreadable().map_or(loaded, Err)?;
-    let schema = compile::schema(context, &sources, options)?;
-    match schema.expressions().refused().first() {
-        None => Ok((schema, CompilationRecord::new(options, &sources))),
-        Some((expression, error)) => {
-            let reason = format!("the expression \"{expression}\" is not supported: {error}");
-            Err(CompileError::without_location(&reason))
-        }
-    }
+    modules::load(options, &mut sources).map_err(|fault| fault.error)?;
+    Ok(CompilationRecord::new(options, &sources))
 }
 
 /// Returns the disabled features of all modules that `options` reach: module, and name of the
@@ -172,6 +235,7 @@ pub(crate) fn compile_for_test(modules: &[(&str, &str)]) -> std::sync::Arc<Schem
         modules: implemented.clone().map(|(name, _)| ((*name).to_owned(), None)).collect(),
         features: implemented.map(|(name, _)| ((*name).to_owned(), "*".to_owned())).collect(),
         sources: modules.iter().map(|(n, t)| ((*n).to_owned(), (*t).to_owned())).collect(),
+        ..CompileOptions::default()
     };
     match compile(&options) {
         Ok(schema) => std::sync::Arc::new(schema),

@@ -13,6 +13,8 @@ const FIRST: char = '\u{10FF00}';
 const REPLACED: &str = r"\[](){}*+?|^$.-";
 /// The beginning of a pattern that matches every value.
 const ANY: &str = "[^\u{10FF00}]*|";
+/// The beginning of a pattern that matches every value, and marks a typedef (`typedefs.rs`).
+pub(super) const MARK: &str = "[^\u{10FF00}]*|\u{10FF00}";
 /// The beginning of a pattern that matches no value.
 const NONE: &str = "\u{10FF00}";
 

@@ -6,6 +6,7 @@ use yang2::ffi;
 /// `struct lyplg_type` of plugins_types.h, which is opaque in the bindings. `libyang2-sys` is
 /// pinned to the bundled libyang 2.2.8. The tests of `yang/types` call `store` and `free` of many
 /// types, and would crash if this layout were wrong.
+#[derive(Clone, Copy)]
 #[repr(C)]
 pub(super) struct TypePlugin {
     pub(super) id: *const c_char,
@@ -44,4 +45,78 @@ pub(super) fn of(type_: &ffi::lysc_type) -> Option<&TypePlugin> {
     // SAFETY: this function is called only for types of a compiled context. Their `plugin` points
     // to a static table with the layout of `TypePlugin`.
     unsafe { type_.plugin.cast::<TypePlugin>().as_ref() }
+}
+
+/// `struct lyplg_type_record` of plugins_types.h.
+#[repr(C)]
+struct PluginRecord {
+    module: *const c_char,
+    revision: *const c_char,
+    name: *const c_char,
+    plugin: TypePlugin,
+}
+
+// SAFETY: all pointers of a record lead to constants.
+unsafe impl Send for PluginRecord {}
+// SAFETY: as above.
+unsafe impl Sync for PluginRecord {}
+
+unsafe extern "C" {
+    /// Declared in plugins_internal.h. libyang is linked statically.
+    fn lyplg_type_plugin_find(
+        context: *const ffi::ly_ctx,
+        module: *const c_char,
+        revision: *const c_char,
+        name: *const c_char,
+    ) -> *const TypePlugin;
+    /// Declared in plugins.h, but missing in the bindings.
+    fn lyplg_add_type_plugin(
+        context: *mut ffi::ly_ctx,
+        version: u32,
+        records: *const PluginRecord,
+    ) -> ffi::LY_ERR::Type;
+}
+
+/// `LYPLG_TYPE_API_VERSION`.
+const API_VERSION: u32 = 2;
+
+/// Lets the plugins for the types of RFC 6991 also serve those that RFC 9911 has kept.
+pub(super) fn add_for_rfc_9911(context: &mut super::context::Context) -> bool {
+    static RECORDS: std::sync::OnceLock<Vec<PluginRecord>> = std::sync::OnceLock::new();
+    let records = RECORDS.get_or_init(|| {
+        let inet = [
+            c"ipv4-address",
+            c"ipv4-address-no-zone",
+            c"ipv4-prefix",
+            c"ipv6-address",
+            c"ipv6-address-no-zone",
+            c"ipv6-prefix",
+        ];
+        let yang = [c"phys-address", c"mac-address", c"hex-string", c"uuid", c"xpath1.0"];
+        let types = inet
+            .map(|it| (c"ietf-inet-types", it))
+            .into_iter()
+            .chain(yang.map(|it| (c"ietf-yang-types", it)));
+        let records = types.filter_map(|(module, name)| {
+            let (module, name) = (module.as_ptr(), name.as_ptr());
+            // SAFETY: the context is valid, and the texts end with NUL. The result is null or a static table.
+            let plugin = *unsafe {
+                lyplg_type_plugin_find(context.as_ptr(), module, c"2013-07-15".as_ptr(), name)
+                    .as_ref()
+            }?;
+            Some(PluginRecord {
+                module,
+                revision: super::typedefs::REVISION.as_ptr(),
+                name,
+                plugin,
+            })
+        });
+        // SAFETY: all fields are pointers, optional functions or numbers. A zeroed record ends the array.
+        records.chain([unsafe { std::mem::zeroed() }]).collect()
+    });
+    // SAFETY: the context is valid and mutably borrowed, and the records are never freed.
+    unsafe {
+        lyplg_add_type_plugin(context.as_ptr(), API_VERSION, records.as_ptr())
+            == ffi::LY_ERR::LY_SUCCESS
+    }
 }

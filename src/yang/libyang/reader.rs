@@ -10,6 +10,8 @@
 //! - In `key "prefix:name"`, the prefix of the module itself is removed.
 //! - The extensions of RFC 8341 are removed from `grouping` and `uses`, because libyang crashes on
 //!   them at the top level. `expansion.rs` reads them from the original text.
+//! - `status` is removed. It has no effect here, and libyang refuses a child that is less obsolete than
+//!   its parent. So are `input` and `output` without nodes.
 //! - Some patterns are replaced (`patterns.rs`).
 //! - `include` statements of submodules are removed. Instead, the module includes all submodules,
 //!   also those that only another submodule includes (YANG version 1). libyang searches for
@@ -31,7 +33,7 @@ pub(super) struct ModuleText<'t> {
     pub(super) features: Vec<String>,
     /// The included submodules, in the order of the text.
     pub(super) includes: Vec<Include>,
-    is_yang_1_1: bool,
+    pub(super) is_yang_1_1: bool,
     /// The prefix of the module itself.
     prefix: String,
     edits: Vec<TextEdit>,
@@ -188,8 +190,16 @@ impl<'t> ModuleText<'t> {
 
     /// Records the end of a statement with this range inside the statements `open`.
     fn end_statement(&mut self, keyword: &str, open: &[(&str, usize)], range: Range<usize>) {
+        let holds_only = |words: &[&str]| {
+            let rest = self.text.get(range.start + keyword.len()..range.end).unwrap_or_default();
+            words.contains(
+                &rest.trim_matches(|it: char| it.is_whitespace() || "\"';{}".contains(it)),
+            )
+        };
         if keyword.contains(":default-deny-")
             && matches!(open.last(), Some(("grouping" | "uses", _)))
+            || keyword == "status" && holds_only(&["current", "deprecated", "obsolete"])
+            || matches!(keyword, "input" | "output") && holds_only(&[""])
         {
             return self.edits.push(TextEdit { range, replacement: Replacement::Blank });
         }
@@ -309,7 +319,7 @@ impl<'t> ModuleText<'t> {
 
 /// Returns the value of a string in double quotes (RFC 7950, 6.1.3). Other backslashes stand for
 /// themselves (RFC 6020).
-fn unescaped(text: &str) -> String {
+pub(super) fn unescaped(text: &str) -> String {
     let mut characters = text.chars().peekable();
     let mut value = String::new();
     while let Some(character) = characters.next() {
@@ -337,8 +347,10 @@ fn quoted(text: &str) -> String {
 /// Returns a text as libyang receives it, or `None` if it is not well-formed.
 #[cfg(test)]
 pub(crate) fn rewritten(text: &str) -> Option<String> {
-    // The fuzz target covers both readers of modules.
+    // The fuzz target covers all readers of modules.
     drop(super::outline::OutlineStatement::of(text));
+    drop(super::outline::newest_revision(text));
+    drop(super::outline::patched(text, super::sources::adaptation("m", text).patches));
     ModuleText::read(text).map(|module| module.write(&[]))
 }
 
@@ -389,7 +401,7 @@ impl<'t> Lexer<'t> {
     /// `None` if the comment has no end.
     pub(super) fn skip_to_token(&mut self) -> Option<Option<Range<usize>>> {
         let rest = self.rest();
-        self.take(rest.len() - rest.trim_start().len());
+        self.take(rest.len() - rest.trim_ascii_start().trim_start().len());
         let rest = self.rest();
         if rest.starts_with("//") {
             return Some(Some(self.take(rest.find('\n').unwrap_or(rest.len()))));
@@ -442,7 +454,12 @@ fn word(text: &str) -> usize {
             || matches!(c, ';' | '{' | '}')
             || *c == '/' && *at > 0 && (rest().starts_with("//") || rest().starts_with("/*"))
     };
-    text.char_indices().find(ends).map_or(text.len(), |(at, _)| at)
+    let plain = text
+        .bytes()
+        .take_while(|it| it.is_ascii_alphanumeric() || matches!(it, b'-' | b':'))
+        .count();
+    let rest = text.get(plain..).unwrap_or_default().char_indices();
+    rest.map(|(at, c)| (plain + at, c)).find(ends).map_or(text.len(), |(at, _)| at)
 }
 
 #[cfg(test)]

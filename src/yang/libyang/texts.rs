@@ -29,10 +29,19 @@ impl ModelTexts {
             std::iter::once((module.name.to_string(), module.source.to_string())).chain(submodules)
         });
         let options = CompileOptions {
-            dirs: Vec::new(),
+            mounts: schema.mounts.schemas.iter().map(|it| it.choice.clone()).collect(),
+            not_at_top: schema.mounts.schemas.first().map(|_| {
+                schema
+                    .mounts
+                    .not_at_top
+                    .iter()
+                    .map(|id| schema.module(*id).name.to_string())
+                    .collect()
+            }),
             features: features.collect(),
             modules: implemented.map(named).collect(),
             sources: sources.collect(),
+            ..CompileOptions::default()
         };
         Self { schema_id: schema.schema_id, options }
     }

@@ -383,17 +383,18 @@ impl<'c> NodeView<'c> {
             .collect()
     }
 
-    /// Returns whether the node itself has this extension. The copies that libyang adds for
+    /// Returns the argument if the node itself has this extension. The copies that libyang adds for
     /// inherited extensions do not count.
-    pub(super) fn has_extension(self, module: &str, name: &str) -> bool {
-        array(self.context, self.header().exts.cast_const()).iter().any(|instance| {
+    pub(super) fn extension(self, module: &str, name: &str) -> Option<Box<str>> {
+        let found = array(self.context, self.header().exts.cast_const()).iter().find(|instance| {
             // SAFETY: the pointer is the definition of an extension of a compiled context.
             let Some(definition) = (unsafe { instance.def.as_ref() }) else { return false };
             !instance.module.is_null()
                 && text(self.context, definition.name) == name
                 && ModuleView::new(self.context, definition.module)
                     .is_some_and(|defining| &*defining.name() == module)
-        })
+        });
+        found.map(|instance| text(self.context, instance.argument).into())
     }
 
     pub(super) fn leaf(self) -> Option<&'c ffi::lysc_node_leaf> {

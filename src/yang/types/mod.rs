@@ -6,6 +6,7 @@
 
 pub(crate) mod date_time;
 pub(crate) mod decimal;
+mod forms;
 mod identity;
 mod instance;
 mod lexical;
@@ -241,7 +242,7 @@ impl Schema {
             Type::Decimal64 { fraction_digits, ranges, error } => {
                 number::decimal64(text, *fraction_digits, ranges, error)
             }
-            Type::String { lengths, length_error, patterns, stored } => {
+            Type::String { lengths, length_error, patterns, stored, form } => {
                 let check = |text: &str| {
                     text::string(text, lengths, length_error, patterns, self.type_name(type_id))
                 };
@@ -252,7 +253,12 @@ impl Schema {
                     (Err(_), Strictness::Stored, Some(handle)) => {
                         self.libyang.canonical(*handle, text).map(Text::from)
                     }
-                    (result, ..) => result,
+                    (result, ..) => match (result?, form) {
+                        (value, Some(form)) => {
+                            form.canonical(&value).map(|it| check(&it).unwrap_or(value))
+                        }
+                        (value, None) => Ok(value),
+                    },
                 }
             }
             Type::Binary { lengths, error } => text::binary(text, lengths, error),

@@ -275,7 +275,10 @@ impl ValidationRule {
     /// additional node cannot break a reference (RFC 7950, 9.9.2), unless it replaces a default.
     fn affected_by(&self, schema: &Schema, trails: &Trails) -> AffectedBy {
         let mut nodes = trails.reads.iter().filter_map(|(it, _)| it.node);
+        // A parent reference can have any predicate.
+        let is_mounted = self.at.is_some_and(|id| schema.mounts.around(schema, id).is_some());
         match matches!(self.kind, RuleKind::Reference(_))
+            && !is_mounted
             && nodes.all(|id| schema.node(id).defaults().is_empty())
         {
             true => AffectedBy::Removal,

@@ -83,7 +83,7 @@ impl<'a> Evaluator<'a> {
             Defaults::Hidden | Defaults::Trimmed => false,
             Defaults::Reported => {
                 self.charge(1)?;
-                node.config && node.has_defaults
+                (node.config || self.reports_state) && node.has_defaults
             }
             Defaults::OfConfiguration => node.config,
             Defaults::All => true,
@@ -139,7 +139,8 @@ impl<'a> Evaluator<'a> {
         }
         // A `when` also sees empty containers, as it does in the validation. It also sees the defaults of
         // hidden nodes, which everybody can find in the schema.
-        self.defaults = Defaults::OfConfiguration;
+        self.defaults =
+            if self.schema.node(id).config { Defaults::OfConfiguration } else { Defaults::All };
         let visibility = self.visibility.take();
         let whens_hold = self.whens_hold(id, node);
         (self.defaults, self.visibility) = (Defaults::Reported, visibility);

@@ -58,6 +58,8 @@ pub(crate) enum XpathValue<'a> {
 pub(crate) struct Evaluator<'a> {
     pub(super) schema: &'a Schema,
     pub(super) defaults: Defaults,
+    /// True if `Defaults::Reported` includes those of state data.
+    pub(super) reports_state: bool,
     /// Restricts the nodes that exist by default.
     pub(super) visibility: Option<&'a dyn Visibility>,
     /// The operation whose children are those of its output, and not of its input.
@@ -130,6 +132,7 @@ impl<'a> Evaluator<'a> {
             schema,
             defaults,
             visibility: None,
+            reports_state: false,
             output_of: None,
             is_event: false,
             arena: Arena::new(root),

@@ -30,7 +30,7 @@ const SYMBOLS: [&str; 21] = [
 ];
 
 /// Names that are operators if they follow an operand.
-const OPERATOR_NAMES: [&str; 4] = ["and", "or", "mod", "div"];
+pub(super) const OPERATOR_NAMES: [&str; 4] = ["and", "or", "mod", "div"];
 
 /// Reads tokens from left to right.
 #[derive(Debug)]

@@ -62,6 +62,7 @@ fn all_expressions_of_the_standard_modules_can_be_parsed() {
             modules: vec![(name.clone(), None)],
             features: vec![(name.clone(), "*".to_owned())],
             sources: Vec::new(),
+            ..CompileOptions::default()
         };
         // Submodules and modules with missing imports cannot be compiled alone.
         let Ok(schema) = compile(&options) else { continue };

@@ -1,6 +1,7 @@
 //! Recognizes paths that select list entries only by the values of their keys, or that begin with a name.
 
 use super::ast::{Axis, ComparisonOperator, CompiledExpression, Expr, NodeTest, Start};
+use crate::yang::schema::Type;
 use crate::yang::schema::{NodeId, Schema};
 use crate::yang::tree::Text;
 
@@ -45,6 +46,29 @@ impl CompiledExpression {
             );
         }
         Some(tops.filter(|id| tests.iter().any(|test| test.names(schema, *id))).collect())
+    }
+}
+
+impl Schema {
+    /// Returns the way from a list entry to the leaf in it to which a key must refer.
+    pub(crate) fn copy_of_key(&self, key: NodeId) -> Option<Vec<NodeId>> {
+        let type_id = self.type_of(key).filter(|it| {
+            matches!(self.type_facts(*it), Type::Leafref { require_instance: true, .. })
+        })?;
+        let Expr::Path(path) = &self.expressions().leafref(type_id)?.root else { return None };
+        let (_, down) = path
+            .steps
+            .split_first()
+            .filter(|(up, _)| path.start == Start::Context && up.is_along(Axis::Parent))?;
+        let (mut node, is_single) = (self.node(key).parent, |id: &NodeId| {
+            self.node(*id).elements().is_none() && !self.node(*id).is_key()
+        });
+        down.iter()
+            .map(|step| {
+                node = only_child(self, node, &step.test).filter(is_single);
+                node
+            })
+            .collect()
     }
 }
 

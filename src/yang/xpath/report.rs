@@ -1,8 +1,8 @@
 //! A tree as a read reports it: with or without default values (RFC 6243, 3).
 //!
 //! Where the RFC leaves a choice:
-//! - State data get no defaults, because only their source knows which values are in use. A state
-//!   leaf that has its default value is tagged in `report-all-tagged`, and left out in `trim`.
+//! - State data get their defaults only if the request says `report-all` or `report-all-tagged`. A state
+//!   leaf that has its default value is tagged in the latter, and left out in `trim`.
 //! - `trim` leaves a leaf-list out only if all of it equals its defaults. Otherwise the reply would
 //!   mean other data.
 //! - A non-presence container is reported only if something in it is reported.
@@ -105,6 +105,12 @@ impl<'a> ReportedTree<'a> {
             narrowing,
             with_state,
         }
+    }
+
+    /// Adds the defaults of state data, too (RFC 6243, 2.3.1).
+    pub(crate) fn with_state_defaults(mut self) -> Self {
+        self.evaluator.reports_state = true;
+        self
     }
 
     /// Returns the tree as the operational datastore. It has the values in use, so there is no mode
@@ -296,13 +302,16 @@ impl<'a> ReportedTree<'a> {
         let mut is_same = true;
         for child in schema.children(Some(id)).iter().filter(|it| schema.node(**it).has_defaults) {
             let node = schema.node(*child);
-            if !node.config && self.mode == RetrievalMode::ReportAll {
+            if !node.config
+                && self.mode == RetrievalMode::ReportAll
+                && !self.evaluator.reports_state
+            {
                 continue;
             }
             let has_values = node.type_id().is_some();
             let is_implied = has_values || node.is_non_presence_container();
             is_same = is_same
-                && node.config
+                && (node.config || self.mode == RetrievalMode::ReportAll)
                 && (!is_implied || node.cases.is_empty() && node.whens.is_empty())
                 && visibility.is_none_or(|visibility| visibility.of_node(*child).is_some())
                 && (has_values || self.prints_defaults(empty, *child)?);
@@ -329,7 +338,8 @@ impl<'a> ReportedTree<'a> {
         }
         let is_set_by_client = stored.is_some() && node.config && self.origins.is_none();
         let is_tagged = self.mode == RetrievalMode::ReportAllTagged && !is_set_by_client;
-        let has_default_origin = self.origins == Some(Origins::Shown) && stored.is_none();
+        let has_default_origin =
+            self.origins == Some(Origins::Shown) && stored.is_none() && node.config;
         let text = |value: &str| Annotations { is_tagged, has_default_origin }.on(value);
         let values = self.values(parent, id)?;
         let Some(first) = values.first() else { return Ok(None) };

@@ -24,8 +24,19 @@ pub(crate) struct SharedPart {
 /// Marks the shared parts of a condition whose context node is `context`.
 pub(super) fn mark(schema: &Schema, context: Option<NodeId>, expr: &mut Expr) {
     if lists_to(schema, context) > 0 {
+        start_at_context(expr);
         mark_part(schema, &schema.path_to(context), expr, true);
     }
+}
+
+/// Removes `current()` from the beginning of paths outside of predicates, where it changes nothing.
+fn start_at_context(expr: &mut Expr) {
+    if let Expr::Path(path) = expr
+        && path.start == LocationPath::from_current(Vec::new()).start
+    {
+        path.start = Start::Context;
+    }
+    expr.operands().into_iter().for_each(start_at_context);
 }
 
 fn mark_part(schema: &Schema, way: &[NodeId], expr: &mut Expr, is_condition: bool) {

@@ -1,6 +1,7 @@
 //! The parsed expressions of a schema.
 
 use super::ast::{CompiledExpression, Expr, Function, LocationPath, Predicate};
+use super::mounted::confine;
 use super::rewrite::Rewriter;
 use super::{ExpressionPrefixes, NameResolution, SyntaxError, Unprefixed};
 use crate::yang::schema::{ChoiceId, ModuleId, NodeId, PrefixMap, Schema, Type, TypeId};
@@ -21,7 +22,9 @@ pub(crate) struct Expressions {
     plain_leafrefs: BTreeSet<TypeId>,
     /// Expressions that libyang accepts, but that cannot be parsed here, for example because of a
     /// limit.
-    refused: Vec<(Box<str>, SyntaxError)>,
+    pub(crate) refused: BTreeMap<Box<str>, SyntaxError>,
+    /// Expressions with a fault that libyang tolerates, too.
+    pub(crate) repaired: BTreeMap<Box<str>, SyntaxError>,
 }
 
 impl Expressions {
@@ -50,12 +53,6 @@ impl Expressions {
         self.plain_leafrefs.contains(&type_id)
     }
 
-    /// Returns the expressions that cannot be evaluated. The agent must not serve a schema with
-    /// such expressions.
-    pub(crate) fn refused(&self) -> &[(Box<str>, SyntaxError)] {
-        &self.refused
-    }
-
     fn of(schema: &Schema) -> Self {
         let mut all = Self::default();
         for (id, facts) in (0..).map(TypeId).zip(&schema.types) {
@@ -70,6 +67,7 @@ impl Expressions {
                 all.leafrefs.insert(id, equal_to_current(path));
             }
         }
+        all.confine_leafrefs(schema);
         for (id, node) in (0..).map(NodeId).zip(&schema.nodes) {
             let whens = node.whens.iter().filter_map(|when| {
                 let parsed = all.parse(schema, &when.expression, when.module, &when.prefixes)?;
@@ -105,6 +103,24 @@ impl Expressions {
         all
     }
 
+    /// Rewrites the paths of mounted leafs. Each of these has its own types.
+    fn confine_leafrefs(&mut self, schema: &Schema) {
+        for id in (0..)
+            .map(NodeId)
+            .take(schema.nodes.len())
+            .filter(|id| schema.mounts.around(schema, *id).is_some())
+        {
+            let (mut open, mut seen) = (Vec::from_iter(schema.type_of(id)), BTreeSet::new());
+            while let Some(type_id) = open.pop() {
+                if let Type::Union(members) = schema.type_facts(type_id) {
+                    open.extend(members.iter().filter(|it| seen.insert(**it)));
+                } else if let Some(path) = self.leafrefs.get_mut(&type_id) {
+                    confine(schema, id, Some(id), &mut path.root);
+                }
+            }
+        }
+    }
+
     /// Returns a condition of the node `owner` in the form that is evaluated.
     fn prepared(
         &self,
@@ -113,6 +129,7 @@ impl Expressions {
         owner: Option<NodeId>,
         context: Option<NodeId>,
     ) -> CompiledExpression {
+        owner.into_iter().for_each(|id| confine(schema, id, context, &mut parsed.root));
         if owner.is_some_and(|id| schema.node(id).config) {
             Rewriter { schema, expressions: self, current: context }.rewrite(&mut parsed.root);
             super::shared::mark(schema, context, &mut parsed.root);
@@ -129,13 +146,16 @@ impl Expressions {
     ) -> Option<CompiledExpression> {
         let unprefixed = Unprefixed::Of(module);
         let names = NameResolution { prefixes: ExpressionPrefixes::Modules(prefixes), unprefixed };
-        match CompiledExpression::parse(schema, text, names) {
-            Ok(compiled) => Some(compiled),
-            Err(error) => {
-                self.refused.push((text.into(), error));
-                None
-            }
-        }
+        CompiledExpression::parse(schema, text, names).map_or_else(
+            |error| {
+                let repaired = super::repair::repaired(text)
+                    .and_then(|it| CompiledExpression::parse(schema, &it, names).ok());
+                if repaired.is_some() { &mut self.repaired } else { &mut self.refused }
+                    .insert(text.into(), error);
+                repaired
+            },
+            Some,
+        )
     }
 }
 

@@ -24,6 +24,7 @@ fn options(modules: &[(&str, &str)], features: &[(&str, &str)]) -> CompileOption
             .collect(),
         features: owned(features),
         sources: owned(modules),
+        ..CompileOptions::default()
     }
 }
 
@@ -77,6 +78,7 @@ fn standard_modules_compile() {
         modules: modules.iter().map(|name| ((*name).to_owned(), None)).collect(),
         features: modules.iter().map(|name| ((*name).to_owned(), "*".to_owned())).collect(),
         sources: Vec::new(),
+        ..CompileOptions::default()
     };
     let schema = compile(&options).unwrap_or_else(|error| panic!("{error}"));
     for name in modules {
@@ -130,6 +132,7 @@ fn every_standard_module_compiles_on_its_own() {
                 .collect(),
             modules: vec![(name, None)],
             sources: Vec::new(),
+            ..CompileOptions::default()
         };
         compile(&options).unwrap_or_else(|error| panic!("{file}: {error}"));
         compiled += 1;

@@ -36,6 +36,7 @@ fn standard_models_are_validated_as_by_libyang() {
         modules: MODULES.iter().chain(&["alarm-types"]).map(|m| ((*m).into(), None)).collect(),
         features: MODULES.map(|name| (name.to_owned(), "*".to_owned())).to_vec(),
         sources: vec![("alarm-types".to_owned(), ALARMS.to_owned())],
+        ..CompileOptions::default()
     });
     let schema = Arc::new(schema.unwrap());
     assert_eq!(RandomData::new(&schema, 0).without_values(), Vec::<String>::new());

@@ -1,0 +1,248 @@
+//! Whole sets of modules as they are published, and the settings that choose among them.
+
+use super::{c, edit, module, read, refused, schema_text, serve, with_content};
+use crate::shell::script;
+use crate::support::agent::{Agent, Settings};
+
+/// Returns a stopped agent whose directory `yang` has these files.
+pub(super) fn with_files(files: &[(&str, &str)], flags: &str) -> Agent {
+    let mut agent = Agent::stopped(Settings { modules: Some(Vec::new()), ..Settings::default() });
+    for (name, text) in files {
+        let path = agent.path("yang").join(name);
+        std::fs::create_dir_all(path.parent().unwrap()).unwrap();
+        std::fs::write(path, text).unwrap();
+    }
+    let flags =
+        format!("--yang-dir DIR {flags}").replace("DIR", agent.path("yang").to_str().unwrap());
+    agent.add_arguments(&flags.split_whitespace().collect::<Vec<_>>());
+    agent
+}
+
+/// Returns the implemented modules with this beginning, each with its revision and features.
+fn implemented(agent: &Agent, beginning: &str) -> Vec<String> {
+    let reply = agent.session().request("<get><filter><yang-library xmlns='urn:ietf:params:xml:ns:yang:ietf-yang-library'/></filter></get>");
+    let modules = reply.data().child("yang-library").child("module-set").all("module");
+    let lines = modules.map(|it| {
+        it.all("name")
+            .chain(it.all("revision"))
+            .chain(it.all("feature"))
+            .map(|it| &*it.text)
+            .collect::<Vec<_>>()
+            .join(" ")
+    });
+    lines.filter(|it| it.starts_with(beginning)).collect()
+}
+
+fn acme(flags: &str, library: &str) -> Agent {
+    let yin = "<module name='acme-yin' xmlns='urn:ietf:params:xml:ns:yang:yin:1'><namespace uri='urn:y'/><prefix value='y'/>
+        <leaf name='l'><type name='uint8'/><must condition=\". &lt; '3'\"><error-message><value>it's \"big\"</value></error-message></must></leaf></module>";
+    let main = "import types { prefix t; } import other { prefix o; } include acme-part; revision 2020-01-01; feature f; feature g;";
+    let mut agent = with_files(
+        &[
+            ("acme-a.yang", &module("acme-a", main)),
+            (
+                "acme-a@old.yang",
+                &module(
+                    "acme-a",
+                    "/* revision 2030-01-01; */ description 'revision 2031-01-01'; revision 2019-01-01; feature f;",
+                ),
+            ),
+            ("drafts/acme-a.yang", &module("acme-a", "revision 2029-01-01;")),
+            (
+                "x/y/acme-part.yang",
+                "submodule acme-part { yang-version 1.1; belongs-to acme-a { prefix a; } feature h; }",
+            ),
+            ("x/types.yang", &module("types", "feature t;")),
+            ("x/other.yang", &module("other", "feature o; container data;")),
+            ("x/acme-yin.yin", yin),
+            ("x/acme-broken.yang", "module"),
+            (".git/acme-hidden.yang", "module"),
+            ("library", library),
+        ],
+        flags,
+    );
+    std::os::unix::fs::symlink("..", agent.path("yang/x/loop")).unwrap();
+    agent.run();
+    agent
+}
+
+#[test]
+fn patterns_select_modules_and_features_at_any_depth() {
+    let agent = acme("--module acme-*,!*-broken --feature *:*", "");
+    assert_eq!(implemented(&agent, "acme"), ["acme-a 2020-01-01 f g h", "acme-yin"]);
+    assert_eq!([implemented(&agent, "types"), implemented(&agent, "other")].concat(), ["types t"]);
+    assert_eq!(
+        agent.session().edit("running", "<l xmlns='urn:y'>3</l>").error().message,
+        "it's \"big\""
+    );
+    assert!(schema_text(&mut agent.session(), "acme-yin").starts_with("module"));
+    for (flags, reason) in [
+        ("--module none-*", "matches \"none-*\""),
+        ("--module none", "no none.yang or none.yin in or below"),
+    ] {
+        let log = with_files(&[("x", "")], flags).try_run().unwrap_err().log;
+        assert!(log.contains(reason), "{log}");
+    }
+}
+
+#[test]
+fn the_library_of_another_server_selects_its_modules() {
+    let xml = "<?xml version='1.0'?><rpc-reply><data><yang-library xmlns='urn:l'><module-set>
+        <module><name>acme-a</name><revision>2019-01-01</revision><feature>f</feature></module>
+        <module><name>sysrepo-monitoring</name></module><module><name>ietf-netconf</name><revision>2013-09-29</revision><feature>url</feature></module>
+        <import-only-module><name>acme-yin</name></import-only-module></module-set></yang-library></data></rpc-reply>";
+    let json = r#"{"ietf-yang-library:modules-state": {"module": [{"name": "acme-a", "revision": "2019-01-01", "feature": ["f"]},
+        {"name": "acme-yin", "revision": "", "conformance-type": "import"}]}}"#;
+    for library in [xml, json] {
+        assert_eq!(
+            implemented(&acme("--yang-library DIR/library", library), "acme"),
+            ["acme-a 2019-01-01 f"]
+        );
+    }
+}
+
+#[test]
+fn a_missing_part_of_the_protocol_is_not_announced() {
+    let agent = acme(
+        "--module ietf-yang-push --feature ietf-netconf:url,ietf-netconf:*,ietf-yang-push:on-change",
+        "",
+    );
+    let announced = implemented(&agent, "ietf").join("\n");
+    assert!(
+        ["url", "startup", "push", "subscribed"].iter().all(|it| !announced.contains(it))
+            && announced.contains("xpath"),
+        "{announced}"
+    );
+    assert!(agent.log().contains("does not announce them: ietf-netconf:url, ietf-subscribed-notifications, ietf-yang-push"), "{}", agent.log());
+}
+
+#[test]
+fn faults_that_other_tools_tolerate_cause_a_warning() {
+    let rings = "module k { namespace urn:k; prefix k;\n typedef ring { type leafref { path '/k:rings/ring/k:name'; } }
+        container rings { list ring { key name; leaf name { type string; } } } }";
+    let body = r#"import k { prefix k; } import ietf-restconf { prefix rc; } grouping old { leaf speed { status deprecated; type string; } }
+        container c { leaf a { type string; must "starts-with(., 'x') or" + "starts-with(., 'y')"; }
+          leaf b { type string; must "re-match(., 'x\\:|[a-c-e]]')"; } leaf r { type k:ring; } container gone { status obsolete; uses old; } }
+        rc:yang-data d { container d { uses unknown; } }"#;
+    let agent = serve(&[("k", rings), ("m", &module("m", body))]);
+    for place in [
+        "k.yang:2: the path",
+        "m.yang:2: an operator",
+        "m.yang:3: the pattern",
+        "m.yang:4: rc:yang-data",
+    ] {
+        assert!(agent.log().contains(place), "{place}: {}", agent.log());
+    }
+    ["<a>y</a><b>b]</b>", "<b>x:</b>", "<b>-]</b>"]
+        .into_iter()
+        .for_each(|it| edit(&agent, it).ok());
+    ["<a>z</a>", "<b>b</b>", "<b>d]</b>"]
+        .into_iter()
+        .for_each(|it| refused(&agent, it, "not satisfied"));
+    refused(&agent, "<r>one</r>", "does not exist");
+    agent
+        .session()
+        .edit(
+            "running",
+            &(c("<r>one</r>") + "<rings xmlns='urn:k'><ring><name>one</name></ring></rings>"),
+        )
+        .ok();
+}
+
+#[test]
+fn the_name_of_a_node_does_not_depend_on_its_content() {
+    let repeated = |count, text: &str| {
+        (0..count).map(|n: u32| text.replace('#', &n.to_string())).collect::<String>()
+    };
+    let peers = repeated(
+        15,
+        "leaf peer# { type string; must '/c/*[concat(local-name(.), name) = current()]'; }",
+    );
+    let (options, lists) = (
+        repeated(300, "leaf option# { type string; }"),
+        repeated(20, "list kind# { key name; uses g; }"),
+    );
+    let agent = with_content(&format!(
+        "grouping g {{ leaf name {{ type string; }} {options} {peers} }} {lists}"
+    ));
+    let [large, small] = [&agent, &with_content("")].map(|it| crate::support::resident(it.pid()));
+    assert!(large < 2 * small, "{large} {small}");
+    edit(&agent, "<kind1><name>a</name><peer0>kind2b</peer0></kind1><kind2><name>b</name></kind2>")
+        .ok();
+    refused(&agent, "<kind2 nc:operation='delete'><name>b</name></kind2>", "not satisfied");
+}
+
+#[test]
+fn the_types_of_rfc_9911_have_canonical_forms() {
+    let cases = [
+        ("i:ip-address-and-prefix", "2001:DB8:0::1/64", "2001:db8::1/64"),
+        ("i:ipv6-address-link-local", "FE80:0::1", "fe80::1"),
+        ("i:ipv4-prefix", "192.0.2.1/24", "192.0.2.0/24"),
+        ("i:host-name", "Lab.Example", "lab.example"),
+        ("i:email-address", "Ann@Example.COM", "Ann@example.com"),
+        ("y:mac-address", "AA:00:00:00:00:01", "aa:00:00:00:00:01"),
+        ("y:language-tag", "de-CH", "de-ch"),
+        ("y:time", "00:30:00+01:00", "23:30:00+00:00"),
+        ("y:date", "2026-01-31-00:00", "2026-01-31Z"),
+        ("y:date-and-time", "2026-01-31T10:00:00", "2026-01-31T10:00:00"),
+        ("y:date-and-time", "2026-01-31T10:00:00-00:00", "2026-01-31T10:00:00Z"),
+    ];
+    let leafs: String =
+        cases.iter().enumerate().map(|(n, it)| format!("leaf l{n} {{ type {}; }}", it.0)).collect();
+    let agent = serve(&[(
+        "m",
+        &module(
+            "m",
+            &format!(
+                "import ietf-inet-types {{ prefix i; }} import ietf-yang-types {{ prefix y; }} container c {{ {leafs} }}"
+            ),
+        ),
+    )]);
+    for (n, (_, written, canonical)) in cases.into_iter().enumerate() {
+        edit(&agent, &format!("<l{n}>{written}</l{n}>")).ok();
+        assert!(read(&agent, "").contains(&format!("<l{n}>{canonical}<")), "{}", read(&agent, ""));
+    }
+    refused(&agent, "<l8>2026-02-30</l8>", "not a date");
+}
+
+const PORTS: &str = "list port { key name; leaf name { type leafref { path ../config/name; } }
+    container config { leaf name { type string; } leaf mtu { type uint16; } }
+    container state { config false; leaf drops { type uint8; default 0; } } }";
+
+#[test]
+fn the_command_line_fills_in_the_leaf_that_equals_the_key() {
+    let agent = with_content(PORTS);
+    script(&agent, "configure\nset c port a config mtu 9000\nset c port b\ncommit").ok();
+    let port = |name, more| {
+        format!("<port><name>{name}</name><config><name>{name}</name>{more}</config></port>")
+    };
+    agent.session().holds("running", &c(&(port("a", "<mtu>9000</mtu>") + &port("b", ""))));
+    assert!(
+        format!("{:?}", script(&agent, "configure\nset c port d config name e\ncommit"))
+            .contains("does not exist")
+    );
+}
+
+#[test]
+fn state_leafs_get_their_defaults_with_report_all() {
+    let agent = with_content(PORTS);
+    edit(&agent, "<port><name>a</name><config><name>a</name></config></port>").ok();
+    for (operation, source, mode, expected) in [
+        ("get", "", "report-all", "<drops>0"),
+        ("get", "", "report-all-tagged", "default=\"true\">0</drops>"),
+        ("get", "", "explicit", "</config></port>"),
+        ("get-config", "<source><running/></source>", "report-all", "</config></port>"),
+    ] {
+        let mode = format!(
+            "<with-defaults xmlns='urn:ietf:params:xml:ns:yang:ietf-netconf-with-defaults'>{mode}</with-defaults>"
+        );
+        let reply = agent
+            .session()
+            .request(&format!(
+                "<{operation}>{source}<filter>{}</filter>{mode}</{operation}>",
+                c("")
+            ))
+            .raw;
+        assert!(reply.contains(expected), "{mode}: {reply}");
+    }
+}

@@ -1,0 +1,71 @@
+//! `quorate models`: commands for the authors of YANG modules.
+
+use super::run::ModelArguments;
+use crate::daemon::configuration::{Overrides, Settings};
+use crate::daemon::startup::review::{FindingKind, review};
+use crate::shell::words::printable;
+use clap::{Args, Subcommand};
+use std::io::{self, Write as _};
+use std::path::PathBuf;
+use std::process::ExitCode;
+
+const AFTER_HELP: &str = "\
+If no modules are named, it checks all that are in the directories. Each finding is one line:
+  error    the agent would not start
+  warning  a fault that is tolerated, or something that the agent lacks
+  cost     a constraint whose cost grows with the configuration
+  ignored  an extension that has no effect
+  misfit   data that do not fit the modules
+
+The exit status is 1 if there is an error or a misfit, and otherwise 0.
+
+Examples:
+  quorate models check --yang-dir ./models --feature '*:*'
+  quorate models check --config new.toml /var/lib/quorate";
+
+/// Work with YANG modules, without a running agent.
+#[derive(Debug, Subcommand)]
+pub(super) enum ModelsCommand {
+    Check(ModelCheckArguments),
+}
+
+/// List errors, costly constraints and ignored extensions, and data that would not fit.
+#[derive(Debug, Args)]
+#[command(after_long_help = AFTER_HELP)]
+pub(super) struct ModelCheckArguments {
+    #[command(flatten)]
+    models: ModelArguments,
+
+    /// A data directory, a backup, or a configuration in XML or JSON. It is only read.
+    #[arg(value_name = "DATA")]
+    data: Option<PathBuf>,
+}
+
+impl ModelsCommand {
+    pub(super) fn run(self) -> anyhow::Result<ExitCode> {
+        let Self::Check(ModelCheckArguments { models, data }) = self;
+        let findings =
+            review(Settings::load(models.overrides(Overrides::default()))?, data.as_deref())?;
+        let (mut text, mut counts) = (String::new(), Vec::new());
+        for (kind, name, plural) in [
+            (FindingKind::Error, "error", "errors"),
+            (FindingKind::Warning, "warning", "warnings"),
+            (FindingKind::Cost, "cost", "costly constraints"),
+            (FindingKind::Ignored, "ignored", "ignored extensions"),
+            (FindingKind::Misfit, "misfit", "misfits"),
+        ] {
+            let Some(lines) = findings.get(&kind) else { continue };
+            text.extend(
+                lines.iter().map(|line| format!("{name}: {}\n", printable(&super::one_line(line)))),
+            );
+            counts.push(format!("{plural}: {}", lines.len()));
+        }
+        writeln!(io::stdout(), "{text}{}", counts.join(", ")).or_else(|error| {
+            if error.kind() == io::ErrorKind::BrokenPipe { Ok(()) } else { Err(error) }
+        })?;
+        let is_fit = [FindingKind::Error, FindingKind::Misfit]
+            .iter()
+            .all(|kind| findings.get(kind).is_none_or(Vec::is_empty));
+        Ok(if is_fit { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+    }
+}

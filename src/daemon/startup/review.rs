@@ -1,0 +1,94 @@
+//! `quorate models check`: examines YANG modules, and whether data fit them. It writes nothing.
+
+use super::trial::{self, Remember};
+use super::{check, models, start};
+use crate::daemon::configuration::Settings;
+use crate::daemon::configuration::value::ModuleChoice;
+use crate::daemon::migration::misfits::misfits_of_text;
+use crate::yang::libyang::CompileError;
+use crate::yang::libyang::examination::{Examination, examine};
+use crate::yang::schema::Schema;
+use anyhow::{Context, ensure};
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::Arc;
+
+/// The kinds of findings. The help of the command explains them.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum FindingKind {
+    Error,
+    Warning,
+    Cost,
+    Ignored,
+    Misfit,
+}
+
+/// Returns the findings of each kind that could be checked.
+///
+/// # Errors
+/// The settings have an error, libyang crashes, or the data cannot be read.
+pub(crate) fn review(
+    mut settings: Settings,
+    data: Option<&Path>,
+) -> anyhow::Result<BTreeMap<FindingKind, Vec<String>>> {
+    if settings.modules.is_empty() && settings.yang_library.is_none() && settings.mounts.is_empty()
+    {
+        ensure!(
+            !settings.yang_dirs.is_empty(),
+            "there are no modules to check: add --yang-dir or --config"
+        );
+        settings.modules.push(ModuleChoice { name: "*".to_owned(), revision: None });
+    }
+    let options = models::options(&settings, start::datastores(&settings)?)?;
+    // This error also names the features that would resolve it.
+    let first = trial::try_models(&settings, Remember::No)
+        .err()
+        .map(anyhow::Error::downcast::<CompileError>)
+        .transpose()?;
+    let Examination { schema, growing, ignored } = match examine(options) {
+        Ok(examination) => examination,
+        Err(mut errors) => {
+            errors.splice(..usize::from(first.is_some()), first);
+            errors.sort();
+            return Ok(BTreeMap::from([(FindingKind::Error, lines(errors))]));
+        }
+    };
+    let mut findings = BTreeMap::from([
+        (FindingKind::Error, lines(models::check_layout(&schema).err())),
+        (
+            FindingKind::Warning,
+            [lines(&schema.warnings), lines(models::lacking(&settings, &schema))].concat(),
+        ),
+        (FindingKind::Cost, lines(growing)),
+        (FindingKind::Ignored, lines(ignored)),
+    ]);
+    if let Some(data) = data {
+        findings.insert(
+            FindingKind::Misfit,
+            misfits_in(data, &Arc::new(schema))
+                .with_context(|| format!("cannot check {}", data.display()))?,
+        );
+    }
+    Ok(findings)
+}
+
+fn lines(findings: impl IntoIterator<Item = impl ToString>) -> Vec<String> {
+    findings.into_iter().map(|it| it.to_string()).collect()
+}
+
+fn misfits_in(data: &Path, schema: &Arc<Schema>) -> anyhow::Result<Vec<String>> {
+    let bytes = (!data.is_dir()).then(|| std::fs::read(data)).transpose()?;
+    let text = bytes
+        .as_deref()
+        .and_then(|it| crate::base::text::decode(it).ok())
+        .filter(|it| !it.contains('\0'));
+    let Some(text) = text else {
+        let report = check::stored(data, schema)?;
+        ensure!(
+            report.revision.is_some() || !report.findings.is_empty(),
+            "it has no data of an agent; for a directory with modules, use --yang-dir"
+        );
+        return Ok(lines(report.findings.iter().chain(&report.misfit_reasons)));
+    };
+    Ok(misfits_of_text(schema, &text)?)
+}

@@ -1,0 +1,184 @@
+//! Finds the files of modules.
+//!
+//! The given texts and the `.yang` files directly in the directories come first. Subdirectories and YIN files
+//! are used only for what these lack, so a folder of drafts does not replace the modules beside it.
+
+use super::outline::newest_revision;
+use super::yin::yang_of_yin;
+use super::{CompileError, CompileOptions, confd};
+use crate::base::limits::{MODULE_BYTES_MAX, MODULE_FILES_MAX};
+use std::cell::OnceCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::Read;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+/// The texts and files of modules.
+pub(super) struct Catalog {
+    texts: Vec<(String, Arc<str>)>,
+    pub(super) dirs: Vec<PathBuf>,
+    revisions: BTreeMap<String, String>,
+    direct: OnceCell<ModuleFiles>,
+    all: OnceCell<ModuleFiles>,
+    /// The first directory, or file of a requested module, that could not be read.
+    pub(super) unreadable: OnceCell<CompileError>,
+}
+
+/// The files of each module or submodule, in the order of the directories.
+type ModuleFiles = BTreeMap<String, Vec<PathBuf>>;
+
+/// A text that matches a request.
+pub(super) struct CandidateText {
+    pub(super) revision: String,
+    /// The name of a file, or of a text in memory.
+    pub(super) origin: String,
+    pub(super) text: Arc<str>,
+}
+
+impl CandidateText {
+    fn new(origin: String, text: Arc<str>) -> Self {
+        Self { revision: newest_revision(&text), origin, text }
+    }
+}
+
+impl Catalog {
+    pub(super) fn new(options: &CompileOptions) -> Self {
+        let texts = options
+            .sources
+            .iter()
+            .map(|(name, text)| (name.clone(), Arc::from(text.as_str())))
+            .collect();
+        let (direct, all, unreadable) = Default::default();
+        Self {
+            texts,
+            dirs: options.dirs.clone(),
+            revisions: options.revisions.clone(),
+            direct,
+            all,
+            unreadable,
+        }
+    }
+
+    /// Returns the text of `revision` if it is given. Otherwise it is the preferred or the newest one.
+    pub(super) fn find(&self, name: &str, revision: Option<&str>) -> Option<CandidateText> {
+        let of = |revision: Option<&str>| {
+            [false, true].into_iter().find_map(|is_deep| {
+                let fitting = self
+                    .candidates(name, is_deep)
+                    .filter(|it| revision.is_none_or(|wanted| it.revision == wanted));
+                // Of several texts with the newest revision, the first one counts.
+                fitting.reduce(|best, next| if next.revision > best.revision { next } else { best })
+            })
+        };
+        let preferred =
+            self.revisions.get(name).filter(|_| revision.is_none()).and_then(|it| of(Some(it)));
+        let stand_in = || {
+            (name == confd::MODULE)
+                .then(|| CandidateText::new(name.to_owned(), confd::stand_in(revision).into()))
+        };
+        preferred.or_else(|| of(revision)).or_else(stand_in)
+    }
+
+    pub(super) fn candidates(
+        &self,
+        name: &str,
+        is_deep: bool,
+    ) -> impl Iterator<Item = CandidateText> {
+        let in_memory = self
+            .texts
+            .iter()
+            .filter(move |(known, _)| known == name)
+            .map(|(name, text)| CandidateText::new(name.clone(), Arc::clone(text)));
+        let files = self.files(is_deep).get(name).into_iter().flatten();
+        in_memory.chain(files.filter_map(|path| {
+            Some(CandidateText::new(path.display().to_string(), self.noted(read(path))?.into()))
+        }))
+    }
+
+    /// Returns the `.yang` files directly in the directories, or all files at any depth.
+    pub(super) fn files(&self, is_deep: bool) -> &ModuleFiles {
+        let known = if is_deep { &self.all } else { &self.direct };
+        known.get_or_init(|| {
+            let mut files = ModuleFiles::new();
+            for dir in &self.dirs {
+                self.noted(list(dir, is_deep, &mut files));
+            }
+            files
+        })
+    }
+
+    fn noted<T>(&self, result: Result<T, CompileError>) -> Option<T> {
+        result.map_err(|error| self.unreadable.get_or_init(|| error)).ok()
+    }
+}
+
+fn failed(path: &Path, error: &dyn std::fmt::Display) -> CompileError {
+    CompileError {
+        file: Some(path.display().to_string()),
+        ..CompileError::without_location(&format!("cannot be read: {error}"))
+    }
+}
+
+/// Adds the files `name.yang` and `name@revision.yang`, those near the top first. Hidden names are skipped.
+fn list(top: &Path, is_deep: bool, files: &mut ModuleFiles) -> Result<(), CompileError> {
+    let (mut open, mut seen, mut count) =
+        (std::collections::VecDeque::from([top.to_owned()]), BTreeSet::new(), 0);
+    while let Some(dir) = open.pop_front() {
+        let entries = std::fs::read_dir(&dir).and_then(|entries| {
+            entries.take(MODULE_FILES_MAX + 1).map(|it| Ok(it?.path())).collect()
+        });
+        let entries: BTreeSet<PathBuf> = match entries {
+            Ok(entries) if seen.insert(dir.canonicalize().ok()) => entries,
+            Err(error) if dir == top || error.kind() != std::io::ErrorKind::PermissionDenied => {
+                return Err(failed(&dir, &error));
+            }
+            Ok(_) | Err(_) => continue,
+        };
+        count += entries.len();
+        if count > MODULE_FILES_MAX {
+            return Err(failed(
+                top,
+                &format!("there are more than {MODULE_FILES_MAX} files in and below it"),
+            ));
+        }
+        for path in entries {
+            let Some(name) =
+                path.file_name().and_then(|it| it.to_str()).filter(|it| !it.starts_with('.'))
+            else {
+                continue;
+            };
+            if is_deep && path.is_dir() {
+                open.push_back(path);
+            } else if let Some(stem) =
+                name.strip_suffix(".yang").or(name.strip_suffix(".yin").filter(|_| is_deep))
+            {
+                files
+                    .entry(stem.split_once('@').map_or(stem, |(name, _)| name).to_owned())
+                    .or_default()
+                    .push(path);
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Returns the content of a file as a text.
+pub(super) fn read_text(path: &Path) -> Result<String, CompileError> {
+    let mut bytes = Vec::new();
+    let mut file =
+        std::fs::File::open(path).map_err(|error| failed(path, &error))?.take(MODULE_BYTES_MAX + 1);
+    file.read_to_end(&mut bytes).map_err(|error| failed(path, &error))?;
+    if file.limit() == 0 {
+        return Err(failed(path, &format!("it has more than {MODULE_BYTES_MAX} bytes")));
+    }
+    Ok(crate::base::text::decode(&bytes).map_err(|error| failed(path, &error))?.into_owned())
+}
+
+fn read(path: &Path) -> Result<String, CompileError> {
+    let text = read_text(path)?;
+    if path.extension().is_some_and(|it| it == "yang") {
+        return Ok(text);
+    }
+    yang_of_yin(&text)
+        .map_err(|(line, reason)| CompileError::at(&path.display().to_string(), line, &reason))
+}

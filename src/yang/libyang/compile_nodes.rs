@@ -1,0 +1,386 @@
+//! Converts a compiled context into our `Schema`: the schema nodes.
+
+use super::CompileError;
+use super::compile::{number, too_large};
+use super::compile_types::Types;
+use super::compiled_context::Description;
+use super::confd::UniqueSelector;
+use super::expansion::Expansion;
+use super::view::{ConditionView, ModuleView, NodeView, StatementKind};
+use crate::base::limits::DEPTH_MAX;
+use crate::yang::mounts::{self, Mounts};
+use crate::yang::schema::{
+    ACCESS_CONTROL, CaseOf, Choice, ChoiceId, Leaf, LeafList, List, ModuleId, Must, NacmExtension,
+    NodeId, NodeKind, OrderedBy, SchemaNode, When,
+};
+use smol_str::SmolStr;
+use std::collections::BTreeMap;
+use yang2::ffi;
+
+/// Converts the schema trees of all modules.
+pub(super) struct SchemaConverter<'a, 'c> {
+    pub(super) types: Types<'a, 'c>,
+    pub(super) views: &'a [ModuleView<'c>],
+    pub(super) modules: &'a BTreeMap<usize, ModuleId>,
+    pub(super) expansion: Expansion,
+    pub(super) mounts: Mounts,
+    pub(super) nodes: Vec<SchemaNode>,
+    pub(super) descriptions: Vec<Description>,
+    pub(super) help: BTreeMap<NodeId, SmolStr>,
+    pub(super) selectors: Vec<(Option<NodeId>, UniqueSelector)>,
+    pub(super) choices: Vec<Choice>,
+    pub(super) by_address: BTreeMap<usize, NodeId>,
+}
+
+/// The properties that a schema node gets from the nodes above it.
+#[derive(Clone, Default)]
+struct ParentContext {
+    parent: Option<NodeId>,
+    depth: usize,
+    /// The choices between the parent and the current node, each with its case.
+    cases: Vec<CaseOf>,
+    /// The `when` conditions of these choices and cases, which apply to each node in them.
+    whens: Vec<When>,
+    nacm: Option<NacmExtension>,
+    /// The position in `Mounts::schemas`, if the node is mounted.
+    mount: Option<usize>,
+    /// True below a node that is no configuration.
+    is_state: bool,
+}
+
+impl<'c> SchemaConverter<'_, 'c> {
+    /// Converts the nodes below `parent` with all their descendants, and returns their numbers.
+    pub(super) fn siblings(
+        &mut self,
+        parent: Option<NodeId>,
+        views: Vec<NodeView<'c>>,
+    ) -> Result<Vec<NodeId>, CompileError> {
+        self.level(views, &ParentContext { parent, ..ParentContext::default() })
+    }
+
+    fn level(
+        &mut self,
+        views: Vec<NodeView<'c>>,
+        above: &ParentContext,
+    ) -> Result<Vec<NodeId>, CompileError> {
+        if above.depth > DEPTH_MAX {
+            return Err(too_large("the nodes of a YANG module are nested too deeply"));
+        }
+        let mut ids = Vec::new();
+        for view in views {
+            if !self.mounts.has_module(above.mount, self.module_of(view)) {
+                continue;
+            }
+            match view.kind() {
+                StatementKind::Choice => ids.extend(self.choice(view, above)?),
+                StatementKind::Unknown | StatementKind::Case => {}
+                StatementKind::Container
+                | StatementKind::Leaf
+                | StatementKind::LeafList
+                | StatementKind::List
+                | StatementKind::Anydata
+                | StatementKind::Anyxml
+                | StatementKind::Rpc
+                | StatementKind::Action
+                | StatementKind::Notification => ids.push(self.node(view, above)?),
+            }
+        }
+        Ok(ids)
+    }
+
+    /// Converts the nodes in all cases of a choice.
+    fn choice(
+        &mut self,
+        view: NodeView<'c>,
+        above: &ParentContext,
+    ) -> Result<Vec<NodeId>, CompileError> {
+        let id = ChoiceId(number(self.choices.len())?);
+        let mut outer = above.clone();
+        outer.depth += 1;
+        self.enter(view, &mut outer);
+        let cases: Vec<NodeView<'c>> = view.children();
+        let default_case = view
+            .default_case()
+            .and_then(|default| cases.iter().position(|case| case.address() == default.address()));
+        self.choices.push(Choice {
+            name: view.name(),
+            parent: above.parent,
+            mandatory: view.has(ffi::LYS_MAND_TRUE),
+            config: view.has(ffi::LYS_CONFIG_W) && !above.is_state,
+            cases: cases.iter().map(|case| case.name()).collect(),
+            default_case: default_case.and_then(|at| u16::try_from(at).ok()),
+            within: above.cases.last().copied(),
+            whens: outer.whens.clone(),
+        });
+        let mut ids = Vec::new();
+        for (at, case) in (0..).zip(cases) {
+            let mut inner = outer.clone();
+            inner.cases.push(CaseOf { choice: id, case: at });
+            self.enter(case, &mut inner);
+            ids.extend(self.level(case.children(), &inner)?);
+        }
+        Ok(ids)
+    }
+
+    /// Adds to `above` the properties of a choice or case that apply to the nodes in it.
+    fn enter(&self, view: NodeView<'c>, above: &mut ParentContext) {
+        let module = self.module_of(view);
+        for when in view.whens() {
+            let prefixes = self.types.prefix_map(&when.prefixes);
+            let expression = when.expression;
+            above.whens.push(When { expression, module, prefixes, context_up: 1 });
+        }
+        above.nacm = self.protection(view, above);
+    }
+
+    fn node(&mut self, view: NodeView<'c>, above: &ParentContext) -> Result<NodeId, CompileError> {
+        let id = NodeId(number(self.nodes.len())?);
+        self.types.mounted = above.mount.map(|_| id);
+        let kind = self.kind(view)?;
+        self.help.extend(self.expansion.help.get(&view.address()).map(|text| (id, text.clone())));
+        self.selectors.extend(
+            self.expansion
+                .selectors
+                .get(&Some(view.address()))
+                .into_iter()
+                .flatten()
+                .map(|it| (Some(id), it.clone())),
+        );
+        self.by_address.insert(view.address(), id);
+        self.descriptions.push(view.description());
+        self.nodes.push(SchemaNode {
+            name: view.name(),
+            module: self.module_of(view),
+            parent: above.parent,
+            kind,
+            config: view.has(ffi::LYS_CONFIG_W) && !above.is_state,
+            children: Vec::new(),
+            cases: above.cases.clone(),
+            digest_rank: 0,
+            has_defaults: false,
+            musts: self.musts(view),
+            whens: self.whens(view, above),
+            nacm: self.protection(view, above).unwrap_or(NacmExtension::None),
+            is_node_local: view.extension("quorate-extensions", "node-local").is_some(),
+            actions: Vec::new(),
+            notifications: Vec::new(),
+        });
+        self.complete(id, view, above).map(|()| id)
+    }
+
+    /// Converts the children of a node, and adds the properties that depend on them.
+    fn complete(
+        &mut self,
+        id: NodeId,
+        view: NodeView<'c>,
+        above: &ParentContext,
+    ) -> Result<(), CompileError> {
+        let is_state = above.is_state || !view.has(ffi::LYS_CONFIG_W);
+        let below = ParentContext {
+            parent: Some(id),
+            depth: above.depth + 1,
+            mount: above.mount,
+            is_state,
+            ..ParentContext::default()
+        };
+        let children =
+            [self.level(view.children(), &below)?, self.mounted(view, ModuleView::data, &below)?]
+                .concat();
+        let output = self.level(view.output(), &below)?;
+        let actions =
+            [self.level(view.actions(), &below)?, self.mounted(view, ModuleView::rpcs, &below)?]
+                .concat();
+        let notifications = [
+            self.level(view.notifications(), &below)?,
+            self.mounted(view, ModuleView::notifications, &below)?,
+        ]
+        .concat();
+        let keys = self.mark_keys(view, &children)?;
+        let uniques = self.uniques(view);
+        let Some(node) = usize::try_from(id.0).ok().and_then(|at| self.nodes.get_mut(at)) else {
+            return Err(too_large("the YANG modules are too large"));
+        };
+        if node.type_id().is_some_and(|it| self.types.secret.contains(&it)) {
+            node.nacm = NacmExtension::DefaultDenyAll;
+        }
+        node.children = children;
+        node.actions = actions;
+        node.notifications = notifications;
+        match &mut node.kind {
+            NodeKind::List(list) => (list.keys, list.uniques) = (keys, uniques),
+            NodeKind::Rpc { output: nodes } | NodeKind::Action { output: nodes } => *nodes = output,
+            NodeKind::Container { .. }
+            | NodeKind::Leaf(_)
+            | NodeKind::LeafList(_)
+            | NodeKind::Anydata { .. }
+            | NodeKind::Anyxml { .. }
+            | NodeKind::Notification => {}
+        }
+        Ok(())
+    }
+
+    /// Converts these top-level nodes of the modules that are mounted at `point`.
+    fn mounted(
+        &mut self,
+        point: NodeView<'c>,
+        tops: fn(ModuleView<'c>) -> Vec<NodeView<'c>>,
+        below: &ParentContext,
+    ) -> Result<Vec<NodeId>, CompileError> {
+        let is_here = |it: &mounts::MountedSchema| {
+            point
+                .extension(mounts::MODULE, "mount-point")
+                .is_some_and(|label| *label == *it.choice.label)
+                && point.module().is_some_and(|module| *module.name() == *it.choice.module)
+        };
+        let Some(mount) =
+            self.mounts.schemas.iter().position(is_here).filter(|_| below.mount.is_none())
+        else {
+            return Ok(Vec::new());
+        };
+        let roots = self.level(
+            self.views.iter().copied().flat_map(tops).collect(),
+            &ParentContext { mount: Some(mount), ..below.clone() },
+        )?;
+        self.mounts.roots.extend(roots.iter().map(|id| (*id, mount)));
+        Ok(roots)
+    }
+
+    /// Returns the kind of a node. Some of its properties are added later, when its children are
+    /// known.
+    fn kind(&mut self, view: NodeView<'c>) -> Result<NodeKind, CompileError> {
+        let module = self.module_of(view);
+        let mandatory = view.has(ffi::LYS_MAND_TRUE);
+        let order = if view.has(ffi::LYS_ORDBY_USER) { OrderedBy::User } else { OrderedBy::System };
+        Ok(match view.kind() {
+            StatementKind::Leaf => NodeKind::Leaf(Leaf {
+                type_id: self.types.of_node(view, module)?,
+                default: view.defaults().into_iter().next(),
+                mandatory,
+                key: None,
+            }),
+            StatementKind::LeafList => {
+                let (min, max) = view.leaf_list().map_or((0, 0), |raw| (raw.min, raw.max));
+                NodeKind::LeafList(LeafList {
+                    type_id: self.types.of_node(view, module)?,
+                    defaults: view.defaults(),
+                    order,
+                    min_elements: min,
+                    max_elements: bounded(max),
+                })
+            }
+            StatementKind::List => {
+                let (min, max) = view.list().map_or((0, 0), |raw| (raw.min, raw.max));
+                NodeKind::List(List {
+                    keys: Vec::new(),
+                    order,
+                    min_elements: min,
+                    max_elements: bounded(max),
+                    uniques: Vec::new(),
+                })
+            }
+            StatementKind::Anydata => NodeKind::Anydata { mandatory },
+            StatementKind::Anyxml => NodeKind::Anyxml { mandatory },
+            StatementKind::Rpc if self.types.mounted.is_none() => {
+                NodeKind::Rpc { output: Vec::new() }
+            }
+            // A mounted rpc is called as an action (RFC 8528, 5).
+            StatementKind::Rpc | StatementKind::Action => NodeKind::Action { output: Vec::new() },
+            StatementKind::Notification => NodeKind::Notification,
+            StatementKind::Container
+            | StatementKind::Choice
+            | StatementKind::Case
+            | StatementKind::Unknown => {
+                NodeKind::Container { presence: view.has(ffi::LYS_PRESENCE) }
+            }
+        })
+    }
+
+    /// Returns the key leafs of a list, and stores in each its position. libyang sorts them before
+    /// the other children, in the order of the `key` statement.
+    fn mark_keys(
+        &mut self,
+        view: NodeView<'c>,
+        children: &[NodeId],
+    ) -> Result<Vec<NodeId>, CompileError> {
+        if view.kind() != StatementKind::List {
+            return Ok(Vec::new());
+        }
+        let key_count = view.children().iter().take_while(|child| child.has(ffi::LYS_KEY)).count();
+        let keys: Vec<NodeId> = children.iter().copied().take(key_count).collect();
+        for (position, key) in keys.iter().enumerate() {
+            let position = u16::try_from(position)
+                .ok()
+                .ok_or_else(|| too_large("a list has too many keys"))?;
+            let node = usize::try_from(key.0).ok().and_then(|at| self.nodes.get_mut(at));
+            if let Some(SchemaNode { kind: NodeKind::Leaf(leaf), .. }) = node {
+                leaf.key = Some(position);
+            }
+        }
+        Ok(keys)
+    }
+
+    fn uniques(&self, view: NodeView<'c>) -> Vec<Vec<NodeId>> {
+        let of_leafs = |leafs: Vec<usize>| {
+            leafs.iter().filter_map(|leaf| self.by_address.get(leaf).copied()).collect()
+        };
+        view.uniques().into_iter().map(of_leafs).collect()
+    }
+
+    fn musts(&self, view: NodeView<'c>) -> Vec<Must> {
+        let module = self.module_of(view);
+        let must = |must: ConditionView<'c>, is_of_output| Must {
+            prefixes: self.types.prefix_map(&must.prefixes),
+            expression: must.expression,
+            module,
+            error_message: must.error_message,
+            error_app_tag: must.error_app_tag,
+            is_of_output,
+        };
+        let of_output = view.output_musts().into_iter().map(|it| must(it, true));
+        view.musts().into_iter().map(|it| must(it, false)).chain(of_output).collect()
+    }
+
+    /// Returns the `when` conditions of a node, including those of the choices that contain it.
+    /// libyang has already added those of `uses` and `augment`.
+    fn whens(&self, view: NodeView<'c>, above: &ParentContext) -> Vec<When> {
+        let module = self.module_of(view);
+        let own = view.whens().into_iter().map(|when| When {
+            prefixes: self.types.prefix_map(&when.prefixes),
+            expression: when.expression,
+            module,
+            context_up: u16::from(!when.on_itself),
+        });
+        own.chain(above.whens.iter().cloned()).collect()
+    }
+
+    fn protection(&self, view: NodeView<'c>, above: &ParentContext) -> Option<NacmExtension> {
+        nacm(view).max(self.expansion.protected.get(&view.address()).copied()).max(above.nacm)
+    }
+
+    fn module_of(&self, view: NodeView<'c>) -> ModuleId {
+        // `self.modules` contains the module of every node. This is also true for a node that an
+        // `augment` adds: the module with the `augment` was requested, or a requested module
+        // imports it, directly or indirectly.
+        view.module()
+            .and_then(|module| self.modules.get(&module.address()).copied())
+            .unwrap_or(ModuleId(0))
+    }
+}
+
+/// Returns the limit, or `None` for `unbounded`, which libyang expresses as 0 or as the largest
+/// number.
+fn bounded(max_elements: u32) -> Option<u32> {
+    (max_elements != 0 && max_elements != u32::MAX).then_some(max_elements)
+}
+
+/// Returns the extension of RFC 8341 on this node.
+fn nacm(view: NodeView<'_>) -> Option<NacmExtension> {
+    let has = |name| view.extension(ACCESS_CONTROL, name).is_some();
+    if has("default-deny-all") {
+        Some(NacmExtension::DefaultDenyAll)
+    } else if has("default-deny-write") {
+        Some(NacmExtension::DefaultDenyWrite)
+    } else {
+        None
+    }
+}

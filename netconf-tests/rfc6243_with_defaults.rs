@@ -55,11 +55,14 @@ fn check(session: &mut Session, mode: &str, filter: &str, expected: &str) {
     // Without a filter, `get` also returns the state of the agent.
     let get = (!filter.is_empty()).then(|| format!("<get>{parameters}</get>"));
     for request in get.into_iter().chain([get_config(&parameters)]) {
-        assert_eq!(
-            session.request(&request).without_nacm().data().canonical(),
-            data(&xml(expected)),
-            "{request}"
-        );
+        let found = session.request(&request).without_nacm().data().canonical();
+        // `state_leafs_get_their_defaults_with_report_all` covers the state leaf.
+        let has_state = request.starts_with("<get>") && mode.starts_with("report-all");
+        let found: String = found
+            .split_inclusive('\n')
+            .filter(|line| !(has_state && line.contains("}:status")))
+            .collect();
+        assert_eq!(found, data(&xml(expected)), "{request}");
     }
 }
 

@@ -296,7 +296,7 @@ fn data_that_do_not_fit_other_models_are_named_with_their_paths() {
     for (later, path) in [
         ("leaf a { type string { length 1..2; } } leaf b { type int32; }", "/changing:c/a"),
         ("leaf a { type string; } leaf b { type int32; must '. < 100'; }", "/changing:c/b"),
-        ("leaf b { type int32; }", "/changing:c/changing:a"),
+        ("leaf b { type int32; }", "/changing:c/a"),
     ] {
         write(&model(later));
         let text = verify(&agent, &data, &more, 0);

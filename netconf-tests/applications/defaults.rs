@@ -16,11 +16,15 @@ const TRIMMED: &str = "ports{port{name=a speed=10 counters{in=1}}} \
 /// Reads in all modes, with `<get>` and `<get-data>`. `answer` is called after each request.
 fn check(session: &mut Session, mut answer: impl FnMut()) {
     let (filter, explicit) = ("a:ports{port{name=a}} a:health", ALL.replace("mtu=1500", ""));
+    let (all, tagged) = (
+        ALL.replace("id=3", "id=3 unit=celsius"),
+        TAGGED.replace("id=3", "id=3 unit@tagged=celsius"),
+    );
     for (mode, of_get, of_get_data) in [
         ("", &*explicit, ALL),
         ("wd:with-defaults=explicit", &explicit, ALL),
-        ("wd:with-defaults=report-all", ALL, ALL),
-        ("wd:with-defaults=report-all-tagged", TAGGED, TAGGED),
+        ("wd:with-defaults=report-all", &all, &all),
+        ("wd:with-defaults=report-all-tagged", &tagged, &tagged),
         ("wd:with-defaults=trim", TRIMMED, TRIMMED),
     ] {
         session.send(&xml(&format!("nc:get{{filter{{{filter}}} {mode}}}")));

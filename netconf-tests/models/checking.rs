@@ -125,3 +125,19 @@ fn data_that_would_not_fit_are_listed() {
         );
     }
 }
+
+#[test]
+fn unknown_names_in_constraints_are_listed() {
+    let text = module(
+        "m",
+        "leaf a { type string; must '../typo = 1';\n must 'derived-from(../a, \"none\")'; }",
+    );
+    let (status, output) = check(&[("m.yang", &text)], None);
+    assert!(
+        status == 0
+            && ["1: must of /m:a: there is no typo", "2: must of /m:a: there is no none"]
+                .iter()
+                .all(|it| output.contains(it)),
+        "{output}"
+    );
+}

@@ -73,6 +73,16 @@ fn each_instance_has_its_own_routing_on_all_members() {
 fn mounted_data_survive_wrong_settings_and_other_models() {
     let mut agent = Agent::start_with(settings(MOUNT));
     agent.session().edit("running", &(port("a", "red") + &route("red", "a"))).ok();
+    agent
+        .session()
+        .edit(
+            "running",
+            &format!(
+                "<network-instances xmlns='{IETF}-network-instance'>
+        <network-instance><name>empty</name><vrf-root/></network-instance></network-instances>"
+            ),
+        )
+        .ok();
     let stored = agent.session().read("running");
     agent.kill();
     for (right, wrong, reason) in

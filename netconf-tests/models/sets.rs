@@ -218,8 +218,14 @@ fn the_command_line_fills_in_the_leaf_that_equals_the_key() {
     };
     agent.session().holds("running", &c(&(port("a", "<mtu>9000</mtu>") + &port("b", ""))));
     assert!(
-        format!("{:?}", script(&agent, "configure\nset c port d config name e\ncommit"))
-            .contains("does not exist")
+        format!(
+            "{:?}",
+            script(
+                &agent,
+                "configure\nset c port d config name e mtu 1\nset c port d config mtu 2\ncommit"
+            )
+        )
+        .contains("does not exist")
     );
 }
 
@@ -229,7 +235,7 @@ fn state_leafs_get_their_defaults_with_report_all() {
     edit(&agent, "<port><name>a</name><config><name>a</name></config></port>").ok();
     for (operation, source, mode, expected) in [
         ("get", "", "report-all", "<drops>0"),
-        ("get", "", "report-all-tagged", "default=\"true\">0</drops>"),
+        ("get", "", "report-all-tagged", "<drops wd:default=\"true\""),
         ("get", "", "explicit", "</config></port>"),
         ("get-config", "<source><running/></source>", "report-all", "</config></port>"),
     ] {

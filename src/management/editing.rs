@@ -19,6 +19,7 @@ use crate::yang::schema::Schema;
 use crate::yang::tree::Child;
 use crate::yang::tree::{DiffBase, Tree};
 use crate::yang::validate::check_values;
+use std::collections::BTreeSet;
 
 /// Returns whether an edit deletes a list without naming an entry.
 pub(crate) fn clears_list(schema: &Schema, edit: &PathEdit) -> bool {
@@ -38,15 +39,21 @@ pub(crate) fn edit_of(
     edits: Vec<PathEdit>,
 ) -> Result<Edit, RequestError> {
     let (mut single, mut only_merges) = (Vec::with_capacity(edits.len()), true);
+    let mut filled = BTreeSet::new();
     for edit in edits {
-        only_merges &= edit.operation == EditOperation::Merge;
+        if edit.operation != EditOperation::Merge {
+            (only_merges, filled) = (false, BTreeSet::new());
+        }
         if !clears_list(schema, &edit) {
             let is_missing = |it: &PathEdit| {
                 !only_merges
                     || content_at(schema, &shown.root, &it.parent.0)
                         .is_none_or(|content| content.leaf(it.target.node).is_none())
             };
-            let copies: Vec<_> = key_copies(schema, &edit).into_iter().filter(is_missing).collect();
+            let copies: Vec<_> = key_copies(schema, &edit)
+                .into_iter()
+                .filter(|it| is_missing(it) && filled.insert((it.parent.clone(), it.target.node)))
+                .collect();
             // A value that the user has written replaces the copy, so that the commit reports a wrong one.
             let (before, after) = if edit.operation == EditOperation::Merge && edit.insert.is_none()
             {

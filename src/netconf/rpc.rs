@@ -410,6 +410,10 @@ impl RpcInput<'_, '_> {
                 Some(Operation::Subscribe(self.create_subscription()?))
             }
             (Some(YANG_NAMESPACE), "action") => Some(Operation::Call(self.action()?)),
+            (Some("http://tail-f.com/ns/netconf/actions/1.0"), "action") => {
+                let advice = format!("send action in the namespace {YANG_NAMESPACE}, without data");
+                return Err(RequestError::not_supported(advice).into());
+            }
             (Some(namespace), _) => match self.schema.rpc(Some(namespace), name).found() {
                 Some(rpc) => Some(Operation::Call(self.call(InstancePath::default(), rpc)?)),
                 None => None,

@@ -7,7 +7,6 @@ use crate::daemon::configuration::Settings;
 use crate::daemon::configuration::value::ModuleChoice;
 use crate::datastore::layout::Layout;
 use crate::datastore::store::Datastores;
-use crate::management::operational::library;
 use crate::yang::error::DataError;
 use crate::yang::libyang::library::{ListedModule, read_library};
 use crate::yang::libyang::selection::{is_excluded, name_matches};
@@ -15,6 +14,7 @@ use crate::yang::libyang::{CompileOptions, compile};
 use crate::yang::mounts::{self, MountChoice};
 use crate::yang::path_text;
 use crate::yang::schema::Schema;
+use crate::yang::schema::is_lacking;
 use crate::yang::tree::DiffBase;
 use crate::yang::tree::Tree;
 use crate::yang::validate::rules::ValidationRules;
@@ -75,7 +75,8 @@ const SOURCES: [(&str, &str); 20] = [
 ];
 
 /// The modules with which other servers describe themselves. In a YANG library, they are skipped.
-const OTHER_SERVERS: [&str; 9] = [
+const OTHER_SERVERS: [&str; 10] = [
+    "netconf_netmod",
     "yang",
     "default",
     "sysrepo*",
@@ -129,8 +130,7 @@ pub(super) fn lacking(settings: &Settings, schema: &Schema) -> Option<String> {
         OWN_MODULES.contains(&&*it.module)
             && it.feature.as_ref().is_some_and(|name| !is_on(&it.module, name))
     });
-    let modules =
-        schema.modules.iter().filter(|it| it.implemented && library::is_lacking(&it.name));
+    let modules = schema.modules.iter().filter(|it| it.implemented && is_lacking(&it.name));
     let names: Vec<String> =
         features.map(ToString::to_string).chain(modules.map(|it| it.name.to_string())).collect();
     (!names.is_empty()).then(|| {
@@ -191,6 +191,11 @@ pub(in crate::daemon) fn options(
         .collect();
     let mut dirs = settings.yang_dirs.clone();
     if let Some(missing) = dirs.iter().find(|dir| !dir.is_dir()) {
+        anyhow::ensure!(
+            !missing.exists(),
+            "{} is a file: name the directory with the YANG modules",
+            missing.display()
+        );
         anyhow::bail!("the directory with YANG modules {} does not exist", missing.display());
     }
     dirs.extend(Some(PathBuf::from(STANDARD_DIR)).filter(|dir| dir.is_dir()));
@@ -216,7 +221,7 @@ fn add_library(options: &mut CompileOptions, listed: Vec<ListedModule>) {
     for ListedModule { name, revision, is_implemented, features } in listed {
         let is_of_server = SOURCES.iter().any(|it| it.0 == name)
             || OTHER_SERVERS.iter().any(|it| name_matches(it, &name))
-            || library::is_lacking(&name);
+            || is_lacking(&name);
         if is_of_server || is_excluded(&options.modules, &name) {
             continue;
         }

@@ -31,7 +31,9 @@ pub(crate) fn review(
     mut settings: Settings,
     data: Option<&Path>,
 ) -> anyhow::Result<BTreeMap<FindingKind, Vec<String>>> {
-    if settings.modules.is_empty() && settings.yang_library.is_none() && settings.mounts.is_empty()
+    if settings.modules.iter().all(|it| it.name.starts_with('!'))
+        && settings.yang_library.is_none()
+        && settings.mounts.is_empty()
     {
         ensure!(
             !settings.yang_dirs.is_empty(),
@@ -90,5 +92,9 @@ fn misfits_in(data: &Path, schema: &Arc<Schema>) -> anyhow::Result<Vec<String>> 
         );
         return Ok(lines(report.findings.iter().chain(&report.misfit_reasons)));
     };
+    ensure!(
+        text.trim_start().starts_with(['<', '{']),
+        "it is neither XML nor JSON; for modules, use --yang-dir"
+    );
     Ok(misfits_of_text(schema, &text)?)
 }

@@ -4,6 +4,7 @@
 use super::grow::Grow;
 use crate::management::access::NMDA_MODULE;
 use crate::management::server::Features;
+use crate::yang::schema::is_lacking;
 use crate::yang::schema::{Module, ModuleId, NodeId};
 use crate::yang::schema::{Schema, Submodule};
 use crate::yang::tree::Container;
@@ -13,25 +14,6 @@ pub(crate) const MODULE: &str = "ietf-yang-library";
 
 /// The name of the only module set and of the only schema.
 const COMPLETE: &str = "complete";
-
-/// Returns whether a module describes a part of the protocol that the agent does not have. It can be
-/// compiled, so that other modules and stored data keep working, but it is listed as imported.
-pub(crate) fn is_lacking(module: &str) -> bool {
-    const BEGINNINGS: [&str; 11] = [
-        "ietf-subscribed-notif",
-        "ietf-yang-push",
-        "ietf-udp-notif",
-        "ietf-restconf-monitoring",
-        "ietf-restconf-subscribed",
-        "ietf-netconf-partial-lock",
-        "ietf-netconf-time",
-        "ietf-netconf-txid",
-        "ietf-netconf-private-candidate",
-        "ietf-nmda-compare",
-        "ietf-list-pagination",
-    ];
-    BEGINNINGS.iter().any(|it| module.starts_with(it))
-}
 
 /// Returns the modules of the top-level schema or of a mounted one, and whether each is implemented there.
 pub(crate) fn announced(

@@ -249,7 +249,15 @@ impl Object<'_, '_> {
             Some((module, name)) => (schema.module_by_name(module), name),
             None => (self.node.map(|node| schema.node(node).module), member),
         };
-        find_child(schema, content, self.node, module, name)
+        find_child(schema, content, self.node, module, name).map_err(|error| {
+            match member.split_once(':') {
+                Some((unknown, _)) if module.is_none() => DataError {
+                    message: format!("{}: the module {unknown} is not served", error.message),
+                    ..error
+                },
+                Some(_) | None => error,
+            }
+        })
     }
 
     /// Adds the keys of the path to an entry.

@@ -73,8 +73,7 @@ impl Catalog {
         let preferred =
             self.revisions.get(name).filter(|_| revision.is_none()).and_then(|it| of(Some(it)));
         let stand_in = || {
-            (name == confd::MODULE)
-                .then(|| CandidateText::new(name.to_owned(), confd::stand_in(revision).into()))
+            confd::stand_in(name, revision).map(|it| CandidateText::new(name.to_owned(), it.into()))
         };
         preferred.or_else(|| of(revision)).or_else(stand_in)
     }

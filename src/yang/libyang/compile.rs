@@ -17,10 +17,12 @@ use super::statements::StatementIndex;
 use super::view::{ModuleView, NodeView};
 use super::{CompileError, CompileOptions};
 use crate::yang::mounts::Mounts;
+use crate::yang::schema::is_lacking;
 use crate::yang::schema::{
     ACCESS_CONTROL, Choice, Module, ModuleId, NodeId, RemovedNodes, Schema, SchemaIdentity,
     SchemaNode, Submodule, Type, TypeId,
 };
+use sha2::{Digest as _, Sha256};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use yang2::ffi;
@@ -66,20 +68,27 @@ pub(super) fn schema(
         tags: std::sync::OnceLock::new(),
         earlier: std::sync::OnceLock::new(),
     };
+    for module in schema.modules.iter().filter(|it| it.implemented && is_lacking(&it.name)) {
+        schema.content_id.0 = Sha256::new()
+            .chain_update(schema.content_id.0)
+            .chain_update(&*module.name)
+            .finalize()
+            .into();
+    }
     set_digest_ranks(&mut schema);
     set_defaults(&mut schema);
     mark_nodes_with_defaults(&mut schema);
+    let index = std::cell::LazyCell::new(|| StatementIndex::new(sources));
+    schema.warnings.extend(draft.unapplied.iter().map(|path| {
+        index.note("annotate", path, "tailf:annotate has no effect: there is no such node")
+    }));
     for (context, selector) in draft.selectors {
         let Some((id, must)) = selector.as_must(&schema, context) else {
             let reason = format!(
                 "tailf:unique-selector \"{}\" has no effect: it and its leafs must be paths to existing nodes, without predicates",
                 selector.path
             );
-            schema.warnings.push(StatementIndex::new(sources).note(
-                "unique-selector",
-                &selector.path,
-                &reason,
-            ));
+            schema.warnings.push(index.note("unique-selector", &selector.path, &reason));
             continue;
         };
         if let Some(node) = usize::try_from(id.0).ok().and_then(|at| schema.nodes.get_mut(at)) {
@@ -104,6 +113,7 @@ pub(super) struct Draft {
     descriptions: Vec<Description>,
     pub(super) identities: Vec<SchemaIdentity>,
     choices: Vec<Choice>,
+    unapplied: Vec<smol_str::SmolStr>,
     mounts: Mounts,
     help: BTreeMap<NodeId, smol_str::SmolStr>,
     selectors: Vec<(Option<NodeId>, UniqueSelector)>,
@@ -177,6 +187,7 @@ impl Draft {
             descriptions,
             identities,
             choices,
+            unapplied: converter.expansion.unapplied,
             imports,
             mounts,
             help,

@@ -203,6 +203,13 @@ impl<'c> SchemaConverter<'_, 'c> {
         if node.type_id().is_some_and(|it| self.types.secret.contains(&it)) {
             node.nacm = NacmExtension::DefaultDenyAll;
         }
+        // Otherwise, its case could not be chosen without mounted data.
+        if node.is_non_presence_container()
+            && !node.cases.is_empty()
+            && children.iter().any(|it| self.mounts.roots.contains_key(it))
+        {
+            node.kind = NodeKind::Container { presence: true };
+        }
         node.children = children;
         node.actions = actions;
         node.notifications = notifications;

@@ -34,13 +34,14 @@ const COSMETIC: [&str; 14] = [
 ];
 
 /// Returns the text that is used if the directories lack the module, or this revision of it.
-pub(super) fn stand_in(revision: Option<&str>) -> String {
+pub(super) fn stand_in(name: &str, revision: Option<&str>) -> Option<String> {
+    let text = match name {
+        MODULE => include_str!("../../../yang/stand-ins/tailf-common.yang"),
+        "tailf-xsd-types" => include_str!("../../../yang/stand-ins/tailf-xsd-types.yang"),
+        _ => return None,
+    };
     let revision = revision.map(|date| format!("\n  revision {date};")).unwrap_or_default();
-    include_str!("../../../yang/stand-ins/tailf-common.yang").replacen(
-        "\n\n",
-        &format!("{revision}\n\n"),
-        1,
-    )
+    Some(text.replacen("\n\n", &format!("{revision}\n\n"), 1))
 }
 
 /// Adds the changes for a module or submodule that may import `tailf-common`.

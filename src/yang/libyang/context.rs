@@ -43,10 +43,12 @@ pub(super) struct LibyangError {
 
 /// The options of a context. Only `Sources` supplies modules, and all modules are compiled
 /// together. yang-library is an ordinary module. Modules that `must`, `when` and default values
-/// refer to are implemented too (RFC 7950, 5.6.5).
+/// refer to are implemented too (RFC 7950, 5.6.5). The path of a leafref can begin with `deref()`, as in
+/// pyang and ConfD.
 const OPTIONS: u32 = ffi::LY_CTX_NO_YANGLIBRARY
     | ffi::LY_CTX_DISABLE_SEARCHDIRS
     | ffi::LY_CTX_REF_IMPLEMENTED
+    | ffi::LY_CTX_LEAFREF_EXTENDED
     | ffi::LY_CTX_EXPLICIT_COMPILE;
 
 impl Context {

@@ -3,6 +3,7 @@
 use super::CompileError;
 use super::context::LibyangError;
 use super::outline::TextPatch;
+use super::outline::local_name;
 use super::sources::ServedText;
 use super::sources::Sources;
 use super::statements::{PlacedStatement, StatementIndex};
@@ -68,6 +69,7 @@ impl ModelFault {
         {
             let cause = cause_in_line(&index, source, line, message);
             return Box::new(Self {
+                tolerated: cause.and_then(|it| tolerated(&index, it, message)),
                 removal: cause.and_then(|it| removal(&index, it)),
                 ..*unrepaired(CompileError::at(&source.origin, line, message))
             });
@@ -114,7 +116,8 @@ fn cause_in_line<'i, 's>(
     let begun =
         || index.all.iter().filter(|it| it.source.origin == source.origin && it.range.start < end);
     let is_here = |it: &&PlacedStatement<'_>| line_at(&source.text, it.range.end) >= line;
-    let is_named = |it: &&PlacedStatement<'_>| message.contains(&format!("\"{}\"", it.keyword));
+    let is_named =
+        |it: &&PlacedStatement<'_>| message.contains(&format!("\"{}\"", local_name(&it.keyword)));
     begun()
         .rev()
         .filter(is_named)

@@ -8,7 +8,7 @@ use super::{CompileError, CompileOptions, confd, modules};
 use crate::base::text::line_at;
 use crate::yang::mounts;
 use crate::yang::schema::{ACCESS_CONTROL, Schema};
-use crate::yang::validate::growth::{GrowingConstraint, growing_constraints};
+use crate::yang::validate::growth::{NotedConstraint, growing_constraints, misspelt_constraints};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// libyang stops at an error, so each one needs another compilation. The search ends after this many, or when
@@ -35,12 +35,13 @@ pub(crate) fn examine(mut options: CompileOptions) -> Result<Examination, Vec<Co
         let ModelFault { error, removal, asked, .. } = match modules::load(&options, &mut sources)
             .map(|it| super::convert(it, &sources, &options))
         {
-            Ok(Ok((schema, more))) if errors.is_empty() && more.is_empty() => {
-                return Ok(Examination {
-                    growing: growing(&schema, &sources),
-                    ignored: ignored(&sources, &options),
-                    schema,
-                });
+            Ok(Ok((mut schema, more))) if errors.is_empty() && more.is_empty() => {
+                let index = StatementIndex::new(&sources);
+                let [growing, misspelt] =
+                    [growing_constraints(&schema), misspelt_constraints(&schema)]
+                        .map(|it| located(&schema, &index, it));
+                schema.warnings.extend(misspelt);
+                return Ok(Examination { growing, ignored: ignored(&sources, &options), schema });
             }
             Ok(Ok((_, more))) => return Err([errors, more].concat()),
             Ok(Err(error)) => return Err([errors, vec![error]].concat()),
@@ -75,9 +76,13 @@ pub(crate) fn examine(mut options: CompileOptions) -> Result<Examination, Vec<Co
 }
 
 /// A statement in a grouping is named once, with its first node.
-fn growing(schema: &Schema, sources: &Sources) -> BTreeSet<CompileError> {
-    let (index, mut found) = (StatementIndex::new(sources), BTreeMap::new());
-    for GrowingConstraint { node, keyword, expression, reason } in growing_constraints(schema) {
+fn located(
+    schema: &Schema,
+    index: &StatementIndex<'_>,
+    constraints: Vec<NotedConstraint<'_>>,
+) -> BTreeSet<CompileError> {
+    let mut found = BTreeMap::new();
+    for NotedConstraint { node, keyword, expression, reason } in constraints {
         let path = schema.path_names(node);
         let statement = index.nearest(
             if expression.is_empty() { &schema.node(node).name } else { expression },

@@ -15,6 +15,8 @@ use std::collections::BTreeMap;
 #[derive(Default)]
 pub(super) struct Expansion {
     pub(super) protected: BTreeMap<usize, NacmExtension>,
+    /// The paths of `tailf:annotate` that lead to no node.
+    pub(super) unapplied: Vec<smol_str::SmolStr>,
     /// The texts of `tailf:info`.
     pub(super) help: BTreeMap<usize, smol_str::SmolStr>,
     /// `None` is the root.
@@ -153,7 +155,10 @@ impl<'a> Expander<'a> {
                         .extend(place.node.map(|it| (it.address(), statement.argument.clone())))
                 }
                 "uses" => self.uses(&scope, place, &self.added(&scope, passed)),
-                "augment" | "refine" | "deviation" | "annotate" => self.amend(&scope, place),
+                "augment" | "refine" | "deviation" => self.amend(&scope, place),
+                "annotate" if !self.annotate(&scope, place, &statement.argument) => {
+                    self.found.unapplied.push(statement.argument.clone())
+                }
                 side @ ("input" | "output") => {
                     if let Some(inner) = place.child(self.owner, side) {
                         self.body(&scope, &inner, &self.added(&scope, passed));
@@ -231,6 +236,42 @@ impl<'a> Expander<'a> {
             }
             None => {}
         }
+    }
+
+    /// Applies a `tailf:annotate` at the end of `path`, and returns whether there is such a node. A step can be
+    /// `*`, can lack its prefix, and can skip choices and cases.
+    fn annotate(
+        &mut self,
+        scope: &LexicalScope<'_>,
+        place: &CompiledPlace<'_>,
+        path: &str,
+    ) -> bool {
+        let path = path.trim().trim_start_matches('/');
+        if path.is_empty() {
+            self.protect(place, &self.added(scope, &PassedOn::default()));
+            self.body(scope, place, &PassedOn::default());
+            return true;
+        }
+        let (step, rest) = path.split_once('/').unwrap_or((path, ""));
+        let (imported, wanted) = self.resolve(scope, step.trim());
+        if let Some(side) = place.child(self.owner, wanted).filter(|_| place.children.is_empty()) {
+            return self.annotate(scope, &side, rest);
+        }
+        let mut is_found = false;
+        for ((address, name), node) in &place.children {
+            let is_named = wanted == "*"
+                || **name == *wanted && imported.is_none_or(|it| it.view.address() == *address);
+            if (is_named || matches!(node.kind(), StatementKind::Choice | StatementKind::Case))
+                && let Some(inner) = self
+                    .modules
+                    .iter()
+                    .find(|it| it.view.address() == *address)
+                    .and_then(|it| place.child(it, name))
+            {
+                is_found |= self.annotate(scope, &inner, if is_named { rest } else { path });
+            }
+        }
+        is_found
     }
 
     fn protect(&mut self, place: &CompiledPlace<'_>, passed: &PassedOn) {

@@ -41,7 +41,7 @@ const MARKED: [(&str, &str, StringForm); 11] = [
     (confd::MODULE, "aes-cfb-128-encrypted-string", StringForm::Secret),
     (confd::MODULE, "aes-256-cfb-128-encrypted-string", StringForm::Secret),
     (confd::MODULE, "md5-digest-string", StringForm::Secret),
-    (confd::MODULE, "quorate-ipv6-and-length", StringForm::Ipv6AndLength),
+    (confd::MODULE, "ipv6-address-and-length", StringForm::Ipv6AndLength),
 ];
 
 /// Returns false if `adapt` has certainly nothing to do for RFC 9911.

@@ -37,7 +37,7 @@ impl StringForm {
 
 fn address_and_length(text: &str) -> Option<String> {
     let (address, length) = text.split_once('/')?;
-    Some(format!("{}/{}", address.parse::<std::net::Ipv6Addr>().ok()?, length.parse::<u8>().ok()?))
+    Some(format!("{}/{}", address.parse::<core::net::Ipv6Addr>().ok()?, length.parse::<u8>().ok()?))
 }
 
 /// The time zone is optional, and `Z` means that it is unknown.

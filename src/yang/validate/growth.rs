@@ -1,16 +1,17 @@
-//! Finds the constraints whose cost grows with the configuration.
+//! Finds the constraints whose cost grows with the configuration, and those with a misspelt name.
 
 use super::rules::{RuleKind, ValidationRules};
 use crate::yang::rows::lists_to;
 use crate::yang::schema::{NodeId, Schema};
 use crate::yang::xpath::trails::Tracer;
 use crate::yang::xpath::trails::Trail;
+use crate::yang::xpath::trails::Trails;
 
 /// A list whose `max-elements` is not above this number does not count as growing.
 const SHORT_LIST_MAX: u32 = 64;
 
-/// A constraint whose cost grows.
-pub(crate) struct GrowingConstraint<'a> {
+/// A constraint that its author should look at.
+pub(crate) struct NotedConstraint<'a> {
     pub(crate) node: NodeId,
     /// `must`, `when` or `type`.
     pub(crate) keyword: &'static str,
@@ -20,38 +21,75 @@ pub(crate) struct GrowingConstraint<'a> {
 }
 
 /// Returns the constraints that search a list, or that are checked where their result cannot have changed.
-pub(crate) fn growing_constraints(schema: &Schema) -> Vec<GrowingConstraint<'_>> {
-    let ValidationRules { whens, constraints, .. } = ValidationRules::of(schema);
+pub(crate) fn growing_constraints(schema: &Schema) -> Vec<NotedConstraint<'_>> {
+    noted(schema, &|node, trails| why_growing(schema, node, trails))
+}
+
+/// Returns the constraints with a name that the modules do not define. After `*`, that is usual.
+pub(crate) fn misspelt_constraints(schema: &Schema) -> Vec<NotedConstraint<'_>> {
+    let mut all = noted(schema, &|_, trails| {
+        Some(format!("there is no {} where it looks", trails?.unknown.first()?))
+    });
+    all.retain(|it| !it.expression.contains('*'));
+    all
+}
+
+fn why_growing(schema: &Schema, node: NodeId, trails: Option<&Trails>) -> Option<String> {
+    let lists = lists_to(schema, Some(node));
+    let Some(trails) = trails else {
+        return (lists > 0)
+            .then(|| "it can read any node, so every change checks all its instances".to_owned());
+    };
     let is_long = |id: &&NodeId| {
         schema.node(**id).elements().and_then(|it| it.max).is_none_or(|max| max > SHORT_LIST_MAX)
     };
+    if let Some(list) = trails.scanned.iter().find(is_long) {
+        return Some(format!("it visits all entries of {}", schema.path_names(*list)));
+    }
+    let far = trails.reads.iter().filter(|(it, _)| lists_to(schema, it.anchor) < lists);
+    let list = schema.path_names(
+        far.flat_map(|(it, _)| schema.path_to(it.node)).find(|id| trails.untraced.contains(id))?,
+    );
+    Some(format!(
+        "it looks up a computed value in {list}, so a change there checks all its instances"
+    ))
+}
+
+fn noted<'a>(
+    schema: &'a Schema,
+    why: &dyn Fn(NodeId, Option<&Trails>) -> Option<String>,
+) -> Vec<NotedConstraint<'a>> {
+    let ValidationRules { whens, constraints, .. } = ValidationRules::of(schema);
     let rules = whens.iter().chain([constraints]).flat_map(|set| {
-        set.numbered().map(|(id, rule)| (rule, set.unbounded.binary_search(&id).is_ok()))
+        set.numbered().map(|(id, rule)| (rule, set.unbounded.binary_search(&id).is_err()))
     });
-    let growing = rules.filter_map(|(rule, is_unbounded)| {
-        let (node, is_in_list) = (rule.at?, lists_to(schema, rule.at) > 0);
-        let mut tracer = Tracer::new(schema);
+    let found = rules.filter_map(|(rule, is_bounded)| {
+        let (node, mut tracer) = (rule.at?, Tracer::new(schema));
         let (keyword, expression, trails) = match rule.kind {
             RuleKind::Must(number) => {
-                let traced = tracer.condition(schema.expressions().musts(node).get(number)?, &Trail::own(rule.at));
-                ("must", &*schema.node(node).musts.get(number)?.expression, traced.map(|()| tracer.found))
+                let traced = tracer
+                    .condition(schema.expressions().musts(node).get(number)?, &Trail::own(rule.at));
+                (
+                    "must",
+                    &*schema.node(node).musts.get(number)?.expression,
+                    traced.map(|()| tracer.found),
+                )
             }
-            RuleKind::When => ("when", &*schema.node(node).whens.first()?.expression, rule.trails(schema)),
-            RuleKind::Reference(_) if is_in_list => ("type", "", rule.trails(schema)),
-            RuleKind::Reference(_) | RuleKind::Unique(_) | RuleKind::Mandatory(_) | RuleKind::Elements(_) | RuleKind::Choice(_) => return None,
+            RuleKind::When => {
+                ("when", &*schema.node(node).whens.first()?.expression, rule.trails(schema))
+            }
+            RuleKind::Reference(_) => ("type", "", rule.trails(schema)),
+            RuleKind::Unique(_)
+            | RuleKind::Mandatory(_)
+            | RuleKind::Elements(_)
+            | RuleKind::Choice(_) => return None,
         };
-        let reason = match trails.filter(|_| !is_unbounded) {
-            None => "it can read any node, so every change checks all its instances".to_owned(),
-            Some(trails) => match trails.scanned.iter().find(is_long) {
-                Some(list) => format!("it visits all entries of {}", schema.path_names(*list)),
-                None => {
-                    let is_outside = |list: &&NodeId| trails.reads.iter().any(|(it, _)| lists_to(schema, it.anchor) < lists_to(schema, rule.at) && schema.path_to(it.node).contains(list));
-                    let list = schema.path_names(*trails.untraced.iter().find(is_outside)?);
-                    format!("it looks up a computed value in {list}, so a change there checks all its instances")
-                }
-            },
-        };
-        Some(GrowingConstraint { node, keyword, expression, reason })
+        Some(NotedConstraint {
+            node,
+            keyword,
+            expression,
+            reason: why(node, trails.as_ref().filter(|_| is_bounded))?,
+        })
     });
-    growing.collect()
+    found.collect()
 }

@@ -160,11 +160,8 @@ impl ValueTest<'_> {
                 Some(vec![number_value(schema, type_id, *number)?])
             }
             WantedValue::Equal(_) => None,
-            WantedValue::Derived(Literal { text, with_modules }) => {
-                let base = match with_modules.as_deref().unwrap_or(text).split_once(':') {
-                    Some((module, name)) => schema.identity_of(module, name),
-                    None => schema.find_identity(module, text),
-                };
+            WantedValue::Derived(name) => {
+                let base = identity_named(schema, module, name);
                 let all = base
                     .iter()
                     .flat_map(|base| schema.identity(*base).derived.iter().chain([base]));
@@ -175,5 +172,17 @@ impl ValueTest<'_> {
                 )
             }
         }
+    }
+}
+
+/// Returns the identity that a literal in `module` names.
+pub(super) fn identity_named(
+    schema: &Schema,
+    module: ModuleId,
+    Literal { text, with_modules }: &Literal,
+) -> Option<crate::yang::schema::IdentityId> {
+    match with_modules.as_deref().unwrap_or(text).split_once(':') {
+        Some((module, name)) => schema.identity_of(module, name),
+        None => schema.find_identity(module, text),
     }
 }

@@ -59,8 +59,10 @@ impl Expressions {
             if let Type::Leafref { path, module, prefixes, .. } = facts
                 && let Some(path) = all.parse(schema, path, *module, prefixes)
             {
-                let is_plain =
-                    |path: &LocationPath| path.steps.iter().all(|s| s.predicates.is_empty());
+                let is_plain = |path: &LocationPath| {
+                    !matches!(path.start, super::ast::Start::Expr(..))
+                        && path.steps.iter().all(|s| s.predicates.is_empty())
+                };
                 if matches!(&path.root, Expr::Path(path) if is_plain(path)) {
                     all.plain_leafrefs.insert(id);
                 }

@@ -5,6 +5,7 @@ use super::ast::{
     Axis, CompiledExpression, Expr, Function, LocationPath, LocationStep, NodeTest, Predicate,
     Start,
 };
+use super::conditions::identity_named;
 use super::conditions::{ValueCondition, ValueTest, WantedValue, conditions, of_keys};
 use super::shared::SharedPart;
 use crate::base::limits::{XPATH_ANALYSIS_NODES_MAX, XPATH_DEPTH_MAX};
@@ -58,6 +59,8 @@ pub(crate) struct Trails {
     pub(crate) scanned: BTreeSet<NodeId>,
     /// The lists in which it looks up a computed value, from which no trail leads back.
     pub(crate) untraced: BTreeSet<NodeId>,
+    /// The names of nodes and identities in it that the modules do not define there.
+    pub(crate) unknown: BTreeSet<Box<str>>,
 }
 
 /// Collects the trails of one constraint. Its functions return `None` if that can read any node.
@@ -219,6 +222,12 @@ impl<'a> Tracer<'a> {
         expr: &Expr,
         context: &Trail,
     ) -> Option<BTreeSet<Trail>> {
+        if let Expr::Call(Function::DerivedFrom | Function::DerivedFromOrSelf, arguments) = expr
+            && let Some(Expr::Literal(base)) = arguments.last()
+            && identity_named(self.schema, frame.compiled.module?, base).is_none()
+        {
+            self.found.unknown.insert(base.text.clone());
+        }
         let mut nodes = BTreeSet::new();
         match expr {
             Expr::Path(path) => return self.path(frame, path, context, false),
@@ -349,6 +358,16 @@ impl<'a> Tracer<'a> {
         };
         let mut steps = path.steps.as_slice();
         while let Some((step, rest)) = steps.split_first() {
+            let is_defined = |from: &Trail, name: &str| {
+                step.test.children(self.schema, from.node).next().is_some()
+                    || self.schema.removed.contains_key(&(from.node, name.into()))
+            };
+            if let (NodeTest::Name(_, name), Axis::Child, false) =
+                (&step.test, step.axis, nodes.is_empty())
+                && !nodes.iter().any(|it| is_defined(it, name))
+            {
+                self.found.unknown.insert(name.clone());
+            }
             let mut reached = BTreeSet::new();
             for from in nodes {
                 if step.is_along(Axis::Parent) {

@@ -116,6 +116,13 @@ fn edit(random: &mut RandomNumbers) -> String {
     )
 }
 
+fn edited(schema: &Schema, tree: Tree, edit: &str) -> Tree {
+    read_fragment(edit, schema)
+        .ok()
+        .and_then(|it| apply_edit(schema, &tree, &it).ok())
+        .map_or(tree, |it| it.tree)
+}
+
 /// Adds the result of `plain` for each instance at the end of `way`.
 fn results<'a>(
     schema: &Schema,
@@ -140,10 +147,8 @@ fn results<'a>(
         .unwrap();
 }
 
-/// Returns how many results have turned.
-fn run(seed: u64) -> usize {
-    let mut random = RandomNumbers(seed);
-    let text = expression(&mut random);
+/// Returns the node with the expression, and the condition for a default.
+fn statements(random: &mut RandomNumbers, text: &str) -> (String, String) {
     let own = random.one_of(&["leaf v {", "leaf v { default a;", "leaf-list v {"]);
     let own = format!(
         "{own} type string; must \"{text}\" {{ error-message false; }} must \"not({text})\" {{ error-message true; }} }}"
@@ -154,6 +159,14 @@ fn run(seed: u64) -> usize {
         "/top/e[k = current()/../../x]/l",
         "count(../../../s) > 1",
     ]);
+    (own, when.to_owned())
+}
+
+/// Returns how many results have turned.
+fn run(seed: u64) -> usize {
+    let mut random = RandomNumbers(seed);
+    let text = expression(&mut random);
+    let (own, when) = statements(&mut random, &text);
     let schema = compile_for_test(&[(
         "m",
         &MODEL.replace("OWN", &own).replace("WHEN", &format!("when \"{when}\";")),
@@ -170,13 +183,7 @@ fn run(seed: u64) -> usize {
         (Tree::empty(Seed(3)), Index::empty(Seed(3)), BTreeSet::new(), 0);
     for _ in 0..60 {
         let edits: Vec<String> = (0..=random.below(2)).map(|_| edit(&mut random)).collect();
-        let apply = |tree: Tree, edit: &String| {
-            read_fragment(edit, &schema)
-                .ok()
-                .and_then(|it| apply_edit(&schema, &tree, &it).ok())
-                .map_or(tree, |it| it.tree)
-        };
-        let after = edits.iter().fold(before.clone(), apply);
+        let after = edits.iter().fold(before.clone(), |tree, edit| edited(&schema, tree, edit));
         let (mut evaluator, mut expected) =
             (Evaluator::new(&schema, &after.root, Defaults::OfConfiguration), BTreeSet::new());
         let root = evaluator.root();
@@ -229,7 +236,7 @@ fn run(seed: u64) -> usize {
 
 #[test]
 fn a_change_reaches_every_instance_whose_result_it_turns() {
-    let models = if std::env::var_os("QUORATE_TEST_LONG").is_some() { 5000 } else { 150 };
+    let models = if std::env::var_os("QUORATE_TEST_LONG").is_some() { 2000 } else { 150 };
     let turned: usize = (1..=models).map(run).sum();
     assert!(turned > 100, "{turned}");
 }

@@ -159,7 +159,7 @@ fn statements(random: &mut RandomNumbers, text: &str) -> (String, String) {
         "/top/e[k = current()/../../x]/l",
         "count(../../../s) > 1",
     ]);
-    (own, when.to_owned())
+    (own, when.to_string())
 }
 
 /// Returns how many results have turned.

@@ -69,8 +69,8 @@ pub(crate) enum Record<'a> {
 /// An agent's start in the form for a recording.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct StartRecord {
-    models: ModelTexts,
-    earlier_models: Vec<ModelTexts>,
+    /// The `ModelTexts` of the schema and of the earlier ones. They are JSON, because they omit fields.
+    models: String,
     parameters: Parameters,
     raft: RaftConfig,
     log: RecoveredLog,
@@ -150,6 +150,8 @@ pub(crate) enum RecordingError {
     Record(#[from] postcard::Error),
     #[error(transparent)]
     State(#[from] SnapshotError),
+    #[error(transparent)]
+    Models(#[from] serde_json::Error),
 }
 
 impl StartRecord {
@@ -159,9 +161,9 @@ impl StartRecord {
         let data = |(data, why): &(Running, String)| {
             (tree_bytes(&data.shared, schema), LocalDifference::of(data, schema), why.clone())
         };
+        let earlier: Vec<_> = schema.earlier_models().iter().map(|it| ModelTexts::of(it)).collect();
         Ok(Self {
-            models: ModelTexts::of(schema),
-            earlier_models: schema.earlier_models().iter().map(|it| ModelTexts::of(it)).collect(),
+            models: serde_json::to_string(&(ModelTexts::of(schema), earlier))?,
             parameters: parameters.clone(),
             raft: raft.clone(),
             log: log.clone(),

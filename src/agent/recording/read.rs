@@ -13,7 +13,7 @@ use crate::management::request::Request;
 use crate::replication::message::PeerMessage;
 use crate::replication::snapshot::{SnapshotDecoder, SnapshotError};
 use crate::replication::state::State;
-use crate::yang::libyang::CompileError;
+use crate::yang::libyang::{CompileError, ModelTexts};
 use crate::yang::schema::Schema;
 use crate::yang::tree::TreeDecoder;
 use std::sync::Arc;
@@ -36,8 +36,11 @@ pub(crate) enum ReplayError {
 impl StartRecord {
     /// Returns the `AgentStart` for an agent that repeats what the recorded one did.
     pub(crate) fn start(self) -> Result<AgentStart, ReplayError> {
-        let schema = self.models.compile()?;
-        let earlier = self.earlier_models.iter().map(|it| it.compile().map(Arc::new));
+        let (models, earlier): (ModelTexts, Vec<ModelTexts>) =
+            serde_json::from_str(&self.models)
+                .map_err(|error| ReplayError::Data(error.to_string()))?;
+        let schema = models.compile()?;
+        let earlier = earlier.iter().map(|it| it.compile().map(Arc::new));
         schema.set_earlier_models(earlier.collect::<Result<_, _>>()?);
         let state = state_of(&self.state, &schema)?;
         let seed = state.running.shared.seed;

@@ -127,7 +127,8 @@ impl PrivateCandidate<'_> {
         let visible = if clears {
             self.readable(&access, self.candidate.tree()).await?
         } else {
-            Tree::default()
+            // It only says whether the copy of a key exists.
+            self.candidate.tree().clone()
         };
         let is_short =
             !clears && edits.len() <= SHORT_EDIT_NODES && edits.iter().all(PathEdit::is_short);

@@ -355,7 +355,7 @@ fn errors_are_reported_in_one_line() {
     check_refused(
         "data-dri = 'x'",
         "/etc/q/q.toml:1: data-dri: unknown field `data-dri`, expected one of `data-dir`, \
-         `yang-dirs`, `modules`, `features`, `initial-config`, `data-converter`, \
+         `yang-dirs`, `modules`, `features`, `yang-library`, `mounts`, `initial-config`, `data-converter`, \
          `data-converter-timeout-s`, `ssh`, `call-home`, `unix`, `applications`, `users`, `datastores`, `sessions`, `cluster`, \
          `storage`, `monitor`, `log`",
     );

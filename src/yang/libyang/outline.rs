@@ -143,7 +143,9 @@ pub(super) fn newest_revision(text: &str) -> String {
                 return newest;
             }
             (_, None) => keyword = Some(word),
-            (_, Some("revision")) if depth == 1 => {
+            (_, Some("revision"))
+                if depth == 1 && word.contains(|it: char| it.is_ascii_digit()) =>
+            {
                 newest = newest.max(string_value(word).into_owned())
             }
             (_, Some(_)) => {}

@@ -219,14 +219,18 @@ mod tests {
     #[test]
     fn the_newest_revision_statement_counts() {
         for (text, expected) in [
-            ("module a { }", ""),
+            ("", ""),
             ("revision 2020-01-02;\n revision \"2021-01-02\" { }\n", "2021-01-02"),
-            ("revision '2020-01-02'{", "2020-01-02"),
+            ("revision '2020-01-02'{}", "2020-01-02"),
             ("import b { revision-date 2022-01-01; }", ""),
+            ("/* revision 2021-01-02; */ revision 2020-01-02;", "2020-01-02"),
             ("revision next;", ""),
-            ("module a{prefix a;revision 2020-01-02;}", "2020-01-02"),
         ] {
-            assert_eq!(newest_revision(text), expected, "{text}");
+            assert_eq!(
+                newest_revision(&format!("module a{{prefix a;{text}}}")),
+                expected,
+                "{text}"
+            );
         }
     }
 }

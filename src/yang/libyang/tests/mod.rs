@@ -510,7 +510,7 @@ fn an_invalid_module_gives_an_error_of_one_line() {
         ("  leaf b { type strin; }", "a:4: Referenced type \"strin\" not found (at /a:b)"),
         (
             "  container c { leaf b { type strin; } } list l { key b;\n  leaf b { type string; } }",
-            "a: Referenced type \"strin\" not found (at /a:c/b)",
+            "a:4: Referenced type \"strin\" not found (at /a:c/b)",
         ),
         ("  import absent { prefix x; }", "a: module \"absent\" was not found"),
         (

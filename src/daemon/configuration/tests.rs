@@ -374,7 +374,7 @@ fn errors_are_reported_in_one_line() {
     );
     check_refused(
         "modules = [\n  'a',\n  'b c',\n]\n",
-        "/etc/q/q.toml:1: modules: `b c` is not NAME or NAME@YYYY-MM-DD",
+        "/etc/q/q.toml:1: modules: `b c` is not NAME or NAME@YYYY-MM-DD, or a pattern such as ietf-*",
     );
     check_refused(
         "[[users]]\npassword-hash = 'secret'",

@@ -512,17 +512,17 @@ fn an_invalid_module_gives_an_error_of_one_line() {
             "  container c { leaf b { type strin; } } list l { key b;\n  leaf b { type string; } }",
             "a:4: Referenced type \"strin\" not found (at /a:c/b)",
         ),
-        ("  import absent { prefix x; }", "a: module \"absent\" was not found"),
+        ("  import absent { prefix x; }", "a:4: module \"absent\" was not found"),
         (
             "  import dated { prefix x; revision-date 2019-01-01; }",
-            "a: revision 2019-01-01 of module \"dated\" was not found, only 2020-01-01, 2021-01-01",
+            "a:4: revision 2019-01-01 of module \"dated\" was not found, only 2020-01-01, 2021-01-01",
         ),
         (
             "  import broken { prefix x; revision-date 2019-01-01; }",
-            "a: revision 2019-01-01 of module \"broken\" was not found, \
+            "a:4: revision 2019-01-01 of module \"broken\" was not found, \
              only one without a revision",
         ),
-        ("  include absent;", "a: module \"absent\" was not found"),
+        ("  include absent;", "a:4: module \"absent\" was not found"),
         ("  import broken { prefix x; }", "broken:2: Invalid character sequence \"}\", expected"),
         (
             "  leaf b { type leafref { path '../c'; } }",

@@ -10,6 +10,7 @@ mod fault;
 mod following;
 mod limits;
 mod notifications;
+mod operational;
 mod operations;
 mod protocol;
 mod required;

@@ -99,6 +99,7 @@ fn missing_state_is_always_reported() {
         send_get(&mut session, "health{sensor}");
         provide(&mut sensors, data);
         check_failed(&session.reply(), reason);
+        assert!(sensors.expect("invalid")["params"]["message"].as_str().unwrap().contains(reason));
     }
     send_get(&mut session, "ports{port{name=b}} health");
     let read = sensors.expect("read");
@@ -121,11 +122,6 @@ fn missing_state_is_always_reported() {
     assert_eq!(agent.log().matches("a provider has failed").count(), 3, "the log is limited");
     let _without_provider = Socket::attach(&agent, "sensors", json!({ "states": [LOAD] }));
     has(&get(&mut session, "health"), "", None);
-
-    let mut ports = provider(&agent, "ports", json!({ "path": PORT }));
-    send_get(&mut session, "ports{port{up}}");
-    provide(&mut ports, json!([{ "name": "a", "speed": 1 }]));
-    check_failed(&session.reply(), "speed is configuration");
 }
 
 #[test]
@@ -274,7 +270,7 @@ fn wrong_offers_are_refused() {
         (json!({ "providers": [{ "path": SENSOR, "deadline-ms": 60_001 }] }), "to 60000"),
         (json!({ "providers": [{ "path": SENSOR, "parallel": 1025 }] }), "to 1024"),
         (json!({ "providers": [{ "path": SENSOR, "cache-ms": 86_400_001 }] }), "to 86400000"),
-        (json!({ "providers": [{ "path": "/box:ports/port/speed" }] }), "no state"),
+        (json!({ "providers": [{ "path": "/box:ports/port/name" }] }), "is a key"),
         (json!({ "states": ["/box:health/event/text"] }), "without keys"),
         (json!({ "states": ["/ietf-netconf-monitoring:netconf-state"] }), "of the agent"),
         (json!({ "states": [LOAD], "linger-ms": 86_400_001 }), "to 86400000"),

@@ -5,6 +5,7 @@ use crate::management::error::RequestError;
 use crate::management::path_edit::{PathEdit, combined, key_of, removes};
 use crate::yang::build::{ParsedContent, add_entry, add_value, check_content};
 use crate::yang::error::{DataError, DataErrorKind};
+use crate::yang::json::notes::StateNotes;
 use crate::yang::json::parse::{JsonParser, parse_path};
 use crate::yang::path::{InstancePath, InstanceStep, Selector};
 use crate::yang::schema::Schema;
@@ -29,16 +30,17 @@ struct Written<'a> {
 /// # Errors
 /// An element is not valid, or contradicts an earlier one.
 pub(crate) fn edit_of(schema: &Schema, edits: &str) -> Result<Edit, RequestError> {
-    combined(schema, parse_edits(schema, Seed::default(), ParsedContent::Configuration, edits)?)
+    let edits = parse_edits(schema, Seed::default(), ParsedContent::Configuration, edits)?;
+    combined(schema, edits.into_iter().map(|(edit, _)| edit).collect())
 }
 
-/// Parses the JSON array `edits`.
+/// Parses the JSON array `edits`. The paths in the notes begin at the root.
 pub(crate) fn parse_edits(
     schema: &Schema,
     seed: Seed,
     content: ParsedContent,
     edits: &str,
-) -> Result<Vec<PathEdit>, DataError> {
+) -> Result<Vec<(PathEdit, StateNotes)>, DataError> {
     let written: Vec<Written<'_>> = serde_json::from_str(edits)
         .map_err(|error| invalid(format!("the edits are not valid: {error}")))?;
     written.iter().map(|written| parse_edit(schema, seed, content, written)).collect()
@@ -49,7 +51,7 @@ fn parse_edit(
     seed: Seed,
     content: ParsedContent,
     written: &Written<'_>,
-) -> Result<PathEdit, DataError> {
+) -> Result<(PathEdit, StateNotes), DataError> {
     let path = parse_path(schema, &written.path)?;
     let mut parent = path.clone();
     let target = parent.0.pop().ok_or_else(|| invalid("the path is empty".into()))?;
@@ -92,7 +94,9 @@ fn parse_edit(
         return Err(invalid("only the configuration has insert".into()).at(path));
     }
     let insert = insert_of(schema, written, &parent, &target).map_err(|error| error.at(path))?;
-    Ok(PathEdit { parent, target, operation, value, insert })
+    let mut notes = StateNotes::default();
+    notes.add_below(&parent, parser.notes.take());
+    Ok((PathEdit { parent, target, operation, value, insert }, notes))
 }
 
 fn insert_of(

@@ -122,7 +122,6 @@ fn state_node(schema: &Schema, path: &str) -> Result<NodeId, RequestError> {
     let is_keyless = |id: NodeId| schema.node(id).list().is_some_and(|list| list.keys.is_empty());
     let fault = match parse_schema_path(schema, path).and_then(|mut nodes| nodes.pop()) {
         None => "is not the path of a data node without keys",
-        Some(node) if !schema.has_state(node) => "contains no state",
         Some(node) if is_own(schema, node) => "is state of the agent",
         Some(node) if schema.node(node).is_key() => "is a key",
         Some(node) if schema.ancestors(node).any(is_keyless) => "is inside a list without keys",

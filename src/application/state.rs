@@ -6,16 +6,18 @@ use super::state_tree::StateTree;
 use crate::datastore::edit::EditOperation;
 use crate::management::error::{ErrorInfo, ErrorTag, ErrorType, RequestError};
 use crate::management::filter::demand::{KeyValues, is_inside};
+use crate::management::operational::device::DeviceReport;
 use crate::management::path_edit::{PathEdit, key_of, removes};
 use crate::yang::build::rooted;
 use crate::yang::build::{ParsedContent, ParsedNode};
 use crate::yang::error::{DataError, DataErrorKind};
+use crate::yang::json::notes::StateNotes;
 use crate::yang::json::parse::JsonParser;
 use crate::yang::json::print::{push_string, push_value};
 use crate::yang::path::{InstancePath, Selector};
 use crate::yang::path_text;
 use crate::yang::schema::{NodeId, Schema};
-use crate::yang::tree::{Container, KeyPath, Seed, Tree};
+use crate::yang::tree::{KeyPath, Seed, Tree};
 use serde::Deserialize;
 use serde_json::json;
 use serde_json::value::RawValue;
@@ -30,6 +32,15 @@ pub(crate) struct ProviderAnswer {
     instances: Vec<(InstancePath, ParsedNode)>,
     /// The positions in `instances`, which keeps the order of the provider.
     positions: BTreeMap<InstancePath, usize>,
+    notes: StateNotes,
+}
+
+/// The valid part of the answer of a provider.
+#[derive(Debug, Clone)]
+pub(crate) struct ProvidedState {
+    pub(crate) report: DeviceReport,
+    /// The reason why something is left out.
+    pub(crate) loss: Option<String>,
 }
 
 /// A provider whose state is missing from a reply.
@@ -58,13 +69,19 @@ struct KeyedValue<'a> {
 impl ProviderAnswer {
     /// Returns an answer without data for the provider of `node`.
     pub(crate) fn new(node: NodeId, seed: Seed) -> Self {
-        Self { node, seed, instances: Vec::new(), positions: BTreeMap::new() }
+        Self {
+            node,
+            seed,
+            instances: Vec::new(),
+            positions: BTreeMap::new(),
+            notes: StateNotes::default(),
+        }
     }
 
     /// Adds the parameters of a `part`, or the result.
     ///
     /// # Errors
-    /// The text says where the data do not fit the schema.
+    /// The piece has the wrong form. Invalid data in it are only left out.
     pub(crate) fn add(&mut self, schema: &Schema, piece: &str) -> Result<(), String> {
         self.parse(schema, piece).map_err(|error| invalid_data(schema, &error))
     }
@@ -78,7 +95,13 @@ impl ProviderAnswer {
             values = from_json(data.get())?;
         }
         for KeyedValue { keys, value } in values {
-            let parent = self.parent(schema, &parser, &keys)?;
+            let parent = match self.parent(schema, &parser, &keys) {
+                Ok(parent) => parent,
+                Err(fault) => {
+                    self.notes.count_dropped(1, fault);
+                    continue;
+                }
+            };
             let at = *self.positions.entry(parent.clone()).or_insert(self.instances.len());
             if at == self.instances.len() {
                 self.instances.push((parent, ParsedNode::default()));
@@ -89,7 +112,10 @@ impl ProviderAnswer {
             if data.child.is_some() && schema.node(self.node).elements().is_none() {
                 return Err(wrong("only arrays can be sent in parts".into()).at(parent.clone()));
             }
-            parser.add(self.node, data, value.get()).map_err(|it| it.below(parent))?;
+            match (parser.add_valid(self.node, data, value.get()), parser.notes.take()) {
+                (Ok(()), notes) => self.notes.add_below(parent, notes),
+                (Err(fault), _) => self.notes.count_dropped(1, fault.below(parent)),
+            }
         }
         Ok(())
     }
@@ -123,8 +149,8 @@ impl ProviderAnswer {
     /// Returns the state as a tree from the root.
     ///
     /// # Errors
-    /// The text says which entry is repeated.
-    pub(crate) fn finish(self, schema: &Schema) -> Result<Container, String> {
+    /// An entry is repeated, or all data are invalid.
+    pub(crate) fn finish(self, schema: &Schema) -> Result<ProvidedState, String> {
         let mut tree = StateTree::default();
         for (parent, data) in self.instances {
             let child = data.finish(schema, self.seed, self.node);
@@ -132,11 +158,21 @@ impl ProviderAnswer {
             let Some(child) = child else { continue };
             let root = rooted(schema, self.seed, &parent.0, self.node, child);
             if self.positions.len() == 1 {
-                return Ok(root);
+                tree.root = root;
+            } else {
+                tree.merge(schema, &root);
             }
-            tree.merge(schema, &root);
         }
-        Ok(tree.root)
+        let loss = self.notes.dropped.map(|(count, fault)| match count {
+            1 => invalid_data(schema, &fault),
+            _ => format!("{} (the first of {count} faults)", invalid_data(schema, &fault)),
+        });
+        let marks =
+            self.notes.marks.iter().map(|(path, mark)| (key_path(schema, path), *mark)).collect();
+        match loss {
+            Some(reason) if tree.root.is_empty() => Err(reason),
+            loss => Ok(ProvidedState { report: DeviceReport { root: tree.root, marks }, loss }),
+        }
     }
 }
 
@@ -215,7 +251,7 @@ pub(crate) fn pushed(
         edits: &'a RawValue,
     }
     let StateParameters { edits } = parameters(params)?;
-    for edit in parse_edits(schema, seed, ParsedContent::State, edits.get())? {
+    for (edit, notes) in parse_edits(schema, seed, ParsedContent::State, edits.get())? {
         let PathEdit { parent, target, operation, value, .. } = edit;
         let path = parent.child(target.node, target.selector);
         if !states.iter().any(|state| is_inside(schema, target.node, *state)) {
@@ -237,6 +273,7 @@ pub(crate) fn pushed(
         if let Some(value) = value {
             tree.merge(schema, &rooted(schema, seed, &parent.0, target.node, value));
         }
+        tree.marks.extend(notes.marks.iter().map(|(path, mark)| (key_path(schema, path), *mark)));
     }
     Ok(tree)
 }

@@ -1,9 +1,11 @@
 //! A tree with state of the device, which knows its size.
 
 use crate::datastore::choices::exclude_each_other;
+use crate::management::operational::device::DeviceMarks;
 use crate::management::path_edit::key_of;
 use crate::yang::path::InstanceStep;
 use crate::yang::schema::{NodeId, Schema};
+use crate::yang::tree::KeyPath;
 use crate::yang::tree::{Child, ChildRef, Container};
 
 /// The memory of a container or entry without its values, roughly.
@@ -11,25 +13,53 @@ const BYTES_PER_NODE: usize = 64;
 /// The memory of a leaf without its value, roughly.
 const BYTES_PER_LEAF: usize = 2;
 
+/// The memory of a mark with its path, roughly.
+const BYTES_PER_MARK: usize = 256;
+
 /// A tree of state from its root. The recursion of its methods is as deep as the schema.
 ///
 /// Invariant: `bytes` is the sum of `size` over the children of `root`.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct StateTree {
     pub(crate) root: Container,
-    pub(crate) bytes: usize,
+    pub(crate) marks: DeviceMarks,
+    bytes: usize,
 }
 
 impl StateTree {
+    /// Returns its memory, roughly.
+    pub(crate) fn bytes(&self) -> usize {
+        self.bytes + self.marks.len() * BYTES_PER_MARK
+    }
+
     /// Merges `data` into the tree. A list without keys is replaced, because its entries cannot be
     /// told apart.
     pub(crate) fn merge(&mut self, schema: &Schema, data: &Container) {
         merge(schema, &mut self.root, data, &mut self.bytes);
     }
 
-    /// Removes the node at `path`, and the configuration above it that is left without state.
+    /// Removes the node at `path` with its marks, and the configuration above it that is left without state.
     pub(crate) fn remove(&mut self, schema: &Schema, path: &[InstanceStep]) {
         remove(schema, &mut self.root, path, &mut self.bytes);
+        let start = KeyPath(path.iter().map(|step| (step.node, key_of(schema, step))).collect());
+        // A step without a key stands for all entries.
+        let is_inside =
+            |other: &&KeyPath| {
+                other.0.len() >= path.len()
+                    && start.0.iter().zip(&other.0).all(|(own, other)| {
+                        own.0 == other.0 && (own.1.is_none() || own.1 == other.1)
+                    })
+            };
+        let inside: Vec<_> = self
+            .marks
+            .range(start.clone()..)
+            .map(|(path, _)| path)
+            .take_while(is_inside)
+            .cloned()
+            .collect();
+        for path in inside {
+            self.marks.remove(&path);
+        }
     }
 }
 

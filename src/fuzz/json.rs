@@ -2,14 +2,18 @@
 //! as JSON nor as XML.
 
 use super::{Chance, FuzzTarget, run};
+use crate::application::state::ProviderAnswer;
+use crate::base::steps::Steps;
 use crate::datastore::apply::tree_of;
 use crate::datastore::testing::schema;
 use crate::document::read_fragment;
+use crate::management::operational::device::{WantedConfiguration, overlaid};
 use crate::yang::build::ParsedContent;
 use crate::yang::json::any_object::push_any;
 use crate::yang::json::parse::JsonParser;
 use crate::yang::json::print::object_text;
-use crate::yang::print::print_all;
+use crate::yang::origin::DeviceMark;
+use crate::yang::print::{add_origins, print_all};
 use crate::yang::tree::{Child, ChildRef, Seed, Tree};
 
 const CORPUS: [&str; 4] = [
@@ -68,4 +72,47 @@ fn check(input: &[u8], _: &mut Chance) -> bool {
 fn json() {
     let corpus = CORPUS.map(|text| text.as_bytes().to_vec()).to_vec();
     run(&FuzzTarget { name: "json", corpus, tokens: &TOKENS, cpu_ms_max: 2_000, check: &check });
+}
+
+/// Whatever a provider answers can be laid over running, and origins change no data.
+fn check_answer(input: &[u8], _: &mut Chance) -> bool {
+    let (schema, seed) = (schema(), Seed(1));
+    let root = JsonParser::new(&schema, seed, ParsedContent::Configuration)
+        .object(None, CORPUS[2])
+        .unwrap();
+    let mut answer = ProviderAnswer::new(root.iter().next().unwrap().0, seed);
+    let added = answer.add(&schema, &format!("{{\"data\":{}}}", String::from_utf8_lossy(input)));
+    let Ok(reports) = added.and_then(|()| answer.finish(&schema)).map(|it| [it.report]) else {
+        return false;
+    };
+    let (running, wanted) = (Tree { root, seed }, WantedConfiguration::InUse(&reports));
+    let (mut tree, provenance) =
+        overlaid(&schema, &running, &reports[0].root, wanted, &Steps::only(u64::MAX)).unwrap();
+    assert!(
+        reports[0]
+            .marks
+            .iter()
+            .all(|(path, mark)| *mark != DeviceMark::NotApplied || !tree.has(path))
+    );
+    let tags = |tree: &Tree| print_all(&schema, tree).iter().filter(|byte| **byte == b'<').count();
+    let before = tags(&tree);
+    add_origins(&mut tree.root, &provenance);
+    assert_eq!(tags(&tree), before);
+    true
+}
+
+#[test]
+fn json_of_providers() {
+    let corpus = [
+        r#"{"@":{"origin":"learned"},"x":"a","@d":{"applied":false},"ll":[3,1],"p":{}}"#,
+        r#"{"u":[{"k":"z","@":{"applied":false}},{"k":"y","@v":{"applied":false}},{"k":"x","v":"2"},{"v":[]}],"a1":"a"}"#,
+    ];
+    let corpus = corpus.map(|text| text.as_bytes().to_vec()).to_vec();
+    run(&FuzzTarget {
+        name: "json_of_providers",
+        corpus,
+        tokens: &TOKENS,
+        cpu_ms_max: 2_000,
+        check: &check_answer,
+    });
 }

@@ -4,6 +4,7 @@ use super::access::{BASE_MODULE, NMDA_MODULE, WithoutNacm};
 use super::error::{ErrorTag, ErrorType, RequestError};
 use super::filter::Filter;
 use super::filter::demand::Demand;
+use super::operational::device::{DeviceReport, WantedConfiguration, joined, overlaid};
 use super::operational::mounts;
 use super::operational::{cluster, monitoring, nacm, streams};
 use super::request::Datastore;
@@ -14,9 +15,11 @@ use crate::base::steps::{Steps, Stopped};
 use crate::nacm::configuration::nacm_node;
 use crate::nacm::readable::Readable;
 use crate::nacm::rights::Rights;
+use crate::yang::origin::Provenance;
 use crate::yang::print::LateDefaults;
+use crate::yang::print::add_origins;
 use crate::yang::schema::Schema;
-use crate::yang::tree::{Child, ChildRef, Container, Tree};
+use crate::yang::tree::{Child, ChildRef, Tree};
 use crate::yang::visibility::Visibility;
 use crate::yang::xpath::{EvaluationError, Narrowing, Origins, ReportedTree, RetrievalMode};
 use std::sync::Arc;
@@ -131,8 +134,8 @@ pub(crate) struct Reading {
     pub(crate) view: Arc<View>,
     /// `None` if the user may read everything.
     pub(crate) rights: Option<Arc<Rights>>,
-    /// The state from applications as trees from the root, including what `rights` hide.
-    pub(crate) device: Vec<Container>,
+    /// The data from applications, including what `rights` hide.
+    pub(crate) device: Vec<DeviceReport>,
 }
 
 /// The data that a read returns.
@@ -211,46 +214,42 @@ fn answer(reading: &Reading, steps: &Steps<'_>) -> Result<ReadOutput, Failure> {
         .into());
     };
     if !read.has_state() {
-        return tree(reading, mode, datastore, steps);
+        return tree(reading, mode, datastore, &Provenance::default(), steps);
     }
     let mut state = operational(server, view, read.filter());
     if let Some(rights) = rights {
         state = Readable::new(rights, &state, None, steps).map_err(Failure::Stopped)?.tree;
     }
-    let mut all = with_state(datastore, &state);
-    let mut libraries = mounts::libraries(
+    let all = with_state(datastore, &state);
+    let libraries = mounts::libraries(
         server,
         datastore,
         |top| read.filter().is_none_or(|it| it.can_select(top)),
         steps,
     )
     .map_err(Failure::Stopped)?;
-    libraries.extend_from_slice(device);
-    let device = &libraries;
-    if !device.is_empty() {
-        let mut state = joined(Tree::empty(all.seed), device, steps).map_err(Failure::Stopped)?;
-        if let Some(rights) = rights {
-            state = Readable::new(rights, &state, None, steps).map_err(Failure::Stopped)?.tree;
-        }
-        all = joined(all, &[state.root], steps).map_err(Failure::Stopped)?;
+    let libraries =
+        libraries.into_iter().map(|root| DeviceReport { root, ..DeviceReport::default() });
+    let reports: Vec<_> = libraries.chain(device.iter().cloned()).collect();
+    let mut reported = joined(Tree::empty(all.seed), &reports, steps).map_err(Failure::Stopped)?;
+    if let Some(rights) = rights {
+        reported = Readable::new(rights, &reported, None, steps).map_err(Failure::Stopped)?.tree;
     }
-    tree(reading, mode, &all, steps)
-}
-
-/// Returns `tree` together with `others`, which are merged into its containers and list entries. Of
-/// two values of a leaf, the earlier one counts.
-///
-/// # Errors
-/// `steps` are used up.
-pub(crate) fn joined(tree: Tree, others: &[Container], steps: &Steps<'_>) -> Result<Tree, Stopped> {
-    let join = |root, other: &Container| Container::union(root, Some(other.clone()), steps);
-    Ok(Tree { root: others.iter().try_fold(Some(tree.root), join)?.unwrap_or_default(), ..tree })
+    let wanted = if let Read::Get { .. } = read {
+        WantedConfiguration::Running
+    } else {
+        WantedConfiguration::InUse(device)
+    };
+    let (all, provenance) =
+        overlaid(&server.schema, &all, &reported.root, wanted, steps).map_err(Failure::Stopped)?;
+    tree(reading, mode, &all, &provenance, steps)
 }
 
 fn tree(
     Reading { read, server, view, rights, .. }: &Reading,
     mode: RetrievalMode,
     tree: &Tree,
+    provenance: &Provenance,
     steps: &Steps<'_>,
 ) -> Result<ReadOutput, Failure> {
     let visibility: Option<&dyn Visibility> = match rights {
@@ -258,7 +257,8 @@ fn tree(
         None if view.has_access_control => None,
         None => Some(&WithoutNacm(&server.schema)),
     };
-    let mut reported = ReportedTree::new(&server.schema, tree, mode, visibility, steps);
+    let mut reported = ReportedTree::new(&server.schema, tree, mode, visibility, steps)
+        .with_provenance(provenance);
     if read.has_state() && read.adds_defaults() {
         reported = reported.with_state_defaults();
     }
@@ -275,7 +275,7 @@ fn tree(
         Some(filter) => filter.select(&mut reported),
         None => reported.unfiltered(),
     };
-    let selected = selected.map_err(|error| match error {
+    let mut selected = selected.map_err(|error| match error {
         EvaluationError::Stopped(stopped) => Failure::Stopped(stopped),
         EvaluationError::Steps
         | EvaluationError::Nodes
@@ -287,6 +287,9 @@ fn tree(
             error.to_string(),
         )),
     })?;
+    if nmda_origins == Some(Origins::Shown) {
+        add_origins(&mut selected.root, provenance);
+    }
     Ok(match nmda_origins {
         Some(origins) => ReadOutput::Data(selected, reported.late, origins),
         None => ReadOutput::Tree(selected, reported.late),

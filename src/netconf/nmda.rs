@@ -17,6 +17,7 @@ use crate::management::input::{bad_element, invalid_value, required, unknown_ele
 use crate::management::read::{DataSource, Read};
 use crate::management::request::{Datastore, Request};
 use crate::xml::trim;
+use crate::yang::origin::DataOrigin;
 use crate::yang::path::{InstancePath, Selector};
 use crate::yang::tree::Text;
 use crate::yang::xpath::{Narrowing, OriginFilter, Origins, RetrievalMode};
@@ -115,14 +116,14 @@ impl RpcInput<'_, '_> {
                     return Err(bad_element(name, message.to_owned()).into());
                 }
                 let is_wanted = name == "origin-filter";
-                let origins = all
-                    .narrowing
-                    .origins
-                    .get_or_insert(OriginFilter { intended: !is_wanted, default: !is_wanted });
-                match &*self.parameter_value(&["get-data", name])? {
-                    "ietf-origin:intended" => origins.intended = is_wanted,
-                    "ietf-origin:default" => origins.default = is_wanted,
-                    _ => {}
+                let origins = all.narrowing.origins.get_or_insert(OriginFilter(
+                    DataOrigin::ALL.map(|origin| (origin, !is_wanted)),
+                ));
+                let named = DataOrigin::named(&self.parameter_value(&["get-data", name])?);
+                if let Some((_, passes)) =
+                    origins.0.iter_mut().find(|(origin, _)| Some(*origin) == named)
+                {
+                    *passes = is_wanted;
                 }
             }
             "max-depth" => {

@@ -9,11 +9,13 @@ use crate::management::access::conceal;
 use crate::management::call::Call;
 use crate::management::error::RequestError;
 use crate::management::filter::demand::{Demand, is_inside};
-use crate::management::read::{Consistency, joined, operational};
+use crate::management::operational::device::{DeviceReport, WantedConfiguration, joined, overlaid};
+use crate::management::read::{Consistency, operational};
 use crate::management::view::View;
 use crate::nacm::rights::Rights;
 use crate::service::device::handler::no_handler;
 use crate::service::get_changes;
+use crate::yang::schema::Schema;
 use crate::yang::tree::{Container, Tree};
 use crate::yang::validate::operation::parameter_reads;
 use std::sync::Arc;
@@ -37,23 +39,20 @@ impl ClientSession {
         let admit = || self.service.device.admit_call(&self.user);
         let _place = (!self.is_recovery()).then(admit).transpose()?;
         self.check_instance(&view, &call, rights).await?;
-        let tree = self.accessible_tree(view, &call, rights).await?;
+        let tree = self.accessible_tree(Arc::clone(&view), &call, rights).await?;
         let caller = Caller { user: self.user.to_string(), session };
-        let (context, deadline_ms) =
-            (Arc::new((Arc::clone(&self.service.server.schema), tree, call)), handler.deadline_ms);
-        let shared = Arc::clone(&context);
-        let params = self.work(move || {
-            let (schema, tree, call) = &*shared;
-            call_parameters(schema, tree, call, &caller, deadline_ms)
-        });
+        let (call, deadline_ms) = (Arc::new(call), handler.deadline_ms);
+        let params =
+            self.check_constraints(&view, &call, tree.clone(), move |schema, tree, call| {
+                call_parameters(schema, tree, call, &caller, deadline_ms)
+            });
         let result = handler.call(&self.service.server.schema, params.await?).await.map_err(
             |mut error| {
                 rights.iter().for_each(|rights| conceal(&mut error, rights));
                 error
             },
         )?;
-        let output = self.work(move || {
-            let (schema, tree, call) = &*context;
+        let output = self.check_constraints(&view, &call, tree, move |schema, tree, call| {
             output_of(schema, tree, call, &result)
         });
         output.await.map_err(|reason| handler.invalid_output(&reason))
@@ -81,7 +80,7 @@ impl ClientSession {
         let has_it = |root| is_stored(schema, &Tree { root, seed: view.running.seed }, &path);
         let is_known =
             schema.node(last).config || state.sources.iter().any(|it| is_inside(schema, last, *it));
-        if !is_known || state.trees.into_iter().any(has_it) {
+        if !is_known || state.reports.into_iter().map(|it| it.root).any(has_it) {
             return Ok(());
         }
         self.check_providers(&state.failed, rights)?;
@@ -95,17 +94,68 @@ impl ClientSession {
         call: &Call,
         rights: Option<&Arc<Rights>>,
     ) -> Result<Tree, RequestError> {
-        let demand = Demand::reading(parameter_reads(&self.service.server.schema, call.operation));
-        if demand.read.is_empty() {
+        let schema = &*self.service.server.schema;
+        let mut reads = parameter_reads(schema, call.operation);
+        reads.retain(|id| id.is_none_or(|id| !schema.node(id).config));
+        if reads.is_empty() {
             return Ok(view.running.clone());
         }
-        let mut state = self.service.device.gather(&self.user, &demand, |_| true).await;
+        let state = self.service.device.gather(&self.user, &Demand::reading(reads), |_| true).await;
         self.check_providers(&state.failed, rights)?;
+        Ok(self.with_state(view, state.reports, false).await)
+    }
+
+    /// Runs a check of constraints on `tree`. If that fails, runs it on the operational datastore (RFC 8342,
+    /// 6.1). In this order, a reference to configured data neither waits for a provider nor fails with it.
+    pub(super) async fn check_constraints<T: Send + 'static, E: Send + 'static>(
+        &self,
+        view: &Arc<View>,
+        call: &Arc<Call>,
+        tree: Tree,
+        check: impl Fn(&Schema, &Tree, &Call) -> Result<T, E> + Send + Sync + 'static,
+    ) -> Result<T, E> {
+        let (schema, check) = (&self.service.server.schema, Arc::new(check));
+        let run = |tree: Tree| {
+            let (schema, call, check) = (Arc::clone(schema), Arc::clone(call), Arc::clone(&check));
+            self.work(move || check(&schema, &tree, &call))
+        };
+        let checked = run(tree).await;
+        if checked.is_ok() || call.input.is_err() {
+            return checked;
+        }
+        let reads = parameter_reads(schema, call.operation);
+        let is_configuration = |node| {
+            schema.node(node).config
+                && reads.iter().any(|id| {
+                    id.is_none_or(|id| schema.node(id).config && is_inside(schema, id, node))
+                })
+        };
+        if !self.service.device.has_source(is_configuration) {
+            return checked;
+        }
+        let state = self.service.device.gather(&self.user, &Demand::reading(reads), |_| true).await;
+        run(self.with_state(Arc::clone(view), state.reports, true).await).await
+    }
+
+    /// Returns running, or the configuration in use, with the state of the agent and the device.
+    async fn with_state(
+        &self,
+        view: Arc<View>,
+        reports: Vec<DeviceReport>,
+        is_in_use: bool,
+    ) -> Tree {
         let server = Arc::clone(&self.service.server);
         let join = move || {
-            state.trees.push(operational(&server, &view, None).root);
-            joined(view.running.clone(), &state.trees, &Steps::only(u64::MAX))
+            let steps = Steps::only(u64::MAX);
+            let wanted = if is_in_use {
+                WantedConfiguration::InUse(&reports)
+            } else {
+                WantedConfiguration::Running
+            };
+            let state = joined(operational(&server, &view, None), &reports, &steps)?;
+            overlaid(&server.schema, &view.running, &state.root, wanted, &steps)
+                .map(|(tree, _)| tree)
         };
-        Ok(self.work(join).await.unwrap_or_else(|_| unreachable!("no tree takes that many steps")))
+        self.work(join).await.unwrap_or_else(|_| unreachable!("no tree takes that many steps"))
     }
 }

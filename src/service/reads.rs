@@ -137,14 +137,18 @@ impl ClientSession {
         let is_wanted = |node| {
             rights.is_none_or(|rights| rights.may_read_all_of(node) != Some(false))
                 && (schema.node(node).config || !omits_state)
+                && (!matches!(reading.read, Read::Get { .. }) || schema.has_state(node))
         };
         let state = self.service.device.gather(&self.user, &demand, is_wanted).await;
         let missing: Vec<_> = state.failed.iter().map(|failed| failed.node).collect();
         if demand.is_confined_to(schema, &missing) {
             self.check_providers(&state.failed, rights)?;
         }
-        reading.device = state.trees;
-        Ok((reading, missing.iter().map(|node| schema.path_names(*node)).collect()))
+        reading.device = state.reports;
+        Ok((
+            reading,
+            missing.iter().chain(&state.partial).map(|node| schema.path_names(*node)).collect(),
+        ))
     }
 
     /// Returns the error of the first failed provider. Its reason can contain data.

@@ -92,6 +92,7 @@ impl Trusted<'_> {
         {
             return Ok(event);
         }
-        check(self.0.accessible_tree(view, &notification, None).await?).await
+        let tree = self.0.accessible_tree(Arc::clone(&view), &notification, None).await?;
+        self.0.check_constraints(&view, &notification, tree, checked_event).await
     }
 }

@@ -13,7 +13,7 @@ use super::tree::{Child, Container, Entries, Key, Seed, Text};
 pub(crate) enum ParsedContent {
     /// Nodes with `config true`.
     Configuration,
-    /// Nodes with `config false`, with the containers, lists and keys above them.
+    /// All data nodes, as in the operational datastore.
     State,
     /// The input of an operation.
     Input,
@@ -82,6 +82,11 @@ impl ParsedNode {
         self.rows.len()
     }
 
+    /// Removes all entries of a list except the first `len`.
+    pub(crate) fn truncate(&mut self, len: usize) {
+        self.rows.truncate(len);
+    }
+
     /// Returns the data of `node`, if there are any. Fails if an entry is repeated.
     pub(crate) fn finish(
         self,
@@ -132,17 +137,13 @@ pub(crate) fn check_content(
     id: NodeId,
 ) -> Result<(), DataError> {
     let node = schema.node(id);
-    let reason = match content {
-        ParsedContent::Configuration if !node.config => "is state data, which cannot be configured",
-        ParsedContent::State if node.config && node.children.is_empty() && !node.is_key() => {
-            "is configuration, not state"
-        }
-        ParsedContent::Configuration
-        | ParsedContent::State
-        | ParsedContent::Input
-        | ParsedContent::Output => return Ok(()),
-    };
-    Err(unknown(&node.name, format!("{} {reason}", node.name)))
+    if content == ParsedContent::Configuration && !node.config {
+        return Err(unknown(
+            &node.name,
+            format!("{} is state data, which cannot be configured", node.name),
+        ));
+    }
+    Ok(())
 }
 
 /// Adds an entry to the entries of `list`. The key of an entry without keys is its position.

@@ -9,6 +9,7 @@ pub(crate) mod libyang;
 mod lookup;
 mod matcher;
 pub(crate) mod mounts;
+pub(crate) mod origin;
 pub(crate) mod path;
 pub(crate) mod path_text;
 pub(crate) mod prefixes;

@@ -19,6 +19,7 @@ use long_values::{LongValue, OpenValue};
 use std::sync::{Arc, OnceLock};
 
 pub(super) use annotations::Annotations;
+pub(crate) use annotations::add_origins;
 pub(crate) use identifier::instance_identifier;
 pub(super) use identifier::push_quoted;
 pub(crate) use late_defaults::LateDefaults;
@@ -398,7 +399,7 @@ impl NodeWriter<'_> {
                     if self.try_whole(id, inner, out) {
                         continue;
                     }
-                    self.tags.of(id).start.push(out);
+                    self.start(id, inner, out);
                     OpenNode::Children(OpenChildren {
                         owner: Some(id),
                         data: inner.clone(),
@@ -432,7 +433,7 @@ impl NodeWriter<'_> {
     ) -> Stop {
         for (key, entry) in entries {
             if !self.try_whole(node, entry, out) {
-                self.tags.of(node).start.push(out);
+                self.start(node, entry, out);
                 return Stop::Inside(key.clone(), entry.clone());
             }
             if out.len() >= until {
@@ -482,7 +483,7 @@ impl NodeWriter<'_> {
     /// schema. Returns `false` if `out` would exceed `limit`. Then the text in `out` is incomplete.
     fn whole(&self, id: NodeId, data: &Container, out: &mut Vec<u8>, limit: usize) -> bool {
         let tag = self.tags.of(id);
-        tag.start.push(out);
+        self.start(id, data, out);
         let written = match (self.defaults_in(id), data.leafs_alone()) {
             (Some(defaults), _) => late_defaults::each_child(data, defaults, |id, child| {
                 self.child(id, child, out, limit)
@@ -537,6 +538,8 @@ impl NodeWriter<'_> {
     fn leaf(&self, id: NodeId, value: &str, out: &mut Vec<u8>) {
         let tag = self.tags.of(id);
         match tag.value {
+            // This is the origin of the container or entry itself.
+            _ if is_annotated(value) && self.schema.type_of(id).is_none() => return,
             _ if is_annotated(value) => self.start_with_prefixes(id, value, out),
             ValueForm::Plain => {
                 tag.start.push(out);

@@ -3,6 +3,7 @@
 mod alarms;
 mod applications;
 pub(crate) mod cluster;
+pub(crate) mod device;
 mod grow;
 pub(crate) mod library;
 pub(crate) mod monitoring;

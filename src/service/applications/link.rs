@@ -108,6 +108,11 @@ impl ApplicationLink {
         self.0.outbox.send(QueuedMessage::Line(line)).await.map_err(|_closed| Disconnected)
     }
 
+    /// Sends a notification, unless the application has stopped reading.
+    pub(crate) fn hint(&self, method: &str, params: &str) {
+        drop(self.0.outbox.try_send(QueuedMessage::Line(message::notification(method, params))));
+    }
+
     /// Hands a piece of a response to its receiver. Without a receiver, it came too late.
     pub(crate) async fn received(&self, id: u64, piece: ResponsePiece) {
         if !matches!(piece, ResponsePiece::Part(_)) {

@@ -13,9 +13,10 @@ use crate::application::state_tree::StateTree;
 use crate::base::limits::{OPERATION_CALLS_MAX, PUSHED_STATE_BYTES_MAX, SHORT_MESSAGE_BYTES};
 use crate::management::error::{ErrorTag, ErrorType, RequestError};
 use crate::management::filter::demand::Demand;
+use crate::management::operational::device::DeviceReport;
 use crate::runtime::random;
 use crate::yang::schema::{NodeId, Schema};
-use crate::yang::tree::{Container, Seed};
+use crate::yang::tree::Seed;
 use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -68,8 +69,10 @@ pub(crate) struct Offered {
 /// The state that a request needs.
 #[derive(Default)]
 pub(crate) struct GatheredState {
-    /// Trees from the root, one for each source.
-    pub(crate) trees: Vec<Container>,
+    /// One for each source.
+    pub(crate) reports: Vec<DeviceReport>,
+    /// The providers of whose answer a part is left out.
+    pub(crate) partial: Vec<NodeId>,
     pub(crate) failed: Vec<FailedProvider>,
     /// The nodes for which sources were consulted.
     pub(crate) sources: Vec<NodeId>,
@@ -138,6 +141,17 @@ impl Device {
         !table.providers.is_empty() || !table.pushed.is_empty()
     }
 
+    /// Returns whether data are provided or pushed at a node that `is_wanted`.
+    pub(super) fn has_source(&self, is_wanted: impl Fn(NodeId) -> bool) -> bool {
+        let table = lock(&self.table);
+        table
+            .providers
+            .keys()
+            .chain(table.pushed.values().flat_map(|it| &it.nodes))
+            .copied()
+            .any(is_wanted)
+    }
+
     /// Returns the handler of an operation.
     pub(super) fn handler(&self, operation: NodeId) -> Option<Handler> {
         lock(&self.table).handlers.get(&operation).cloned()
@@ -191,18 +205,27 @@ impl Device {
                 let (node, keys, provider) =
                     (*node, demand.keys_at(schema, *node), Arc::clone(provider));
                 let user = Arc::from(user);
-                reads.push(async move { provider.read(user, keys).await });
+                reads.push(async move { (node, provider.read(user, keys).await) });
                 state.sources.push(node);
             }
             for pushed in table.pushed.values().filter(|it| it.nodes.iter().any(needs)) {
-                state.trees.push(pushed.tree.root.clone());
+                state.reports.push(DeviceReport {
+                    root: pushed.tree.root.clone(),
+                    marks: pushed.tree.marks.clone(),
+                });
                 state.sources.extend(&pushed.nodes);
             }
         }
-        for answer in all_of(reads).await {
-            answer.map_or_else(|failed| state.failed.push(failed), |tree| state.trees.push(tree));
+        for (node, answer) in all_of(reads).await {
+            match answer {
+                Ok(provided) => {
+                    state.partial.extend(provided.loss.map(|_| node));
+                    state.reports.push(provided.report);
+                }
+                Err(failed) => state.failed.push(failed),
+            }
         }
-        state.trees.iter_mut().for_each(|tree| *tree = demand.narrow(schema, *seed, tree));
+        state.reports.iter_mut().for_each(|it| it.root = demand.narrow(schema, *seed, &it.root));
         state
     }
 }
@@ -221,12 +244,13 @@ impl Offered {
         };
         let (old, offers, seed) = (own(&lock(table)), Arc::clone(&self.offers), worker.seed);
         // A short request can remove much.
-        let bytes = params.len().max(old.bytes / BYTES_FREED_PER_BYTE_PARSED);
+        let bytes = params.len().max(old.bytes() / BYTES_FREED_PER_BYTE_PARSED);
         let apply = move |schema: &Schema| pushed(schema, seed, &offers.states, old, &params);
         let tree = worker.run(&self.name, bytes, apply).await?;
         let mut table = lock(table);
         let others = table.pushed.iter().filter(|(name, _)| **name != *self.name);
-        if others.map(|(_, it)| it.tree.bytes).sum::<usize>() + tree.bytes > PUSHED_STATE_BYTES_MAX
+        if others.map(|(_, it)| it.tree.bytes()).sum::<usize>() + tree.bytes()
+            > PUSHED_STATE_BYTES_MAX
         {
             let limit = PUSHED_STATE_BYTES_MAX >> 20;
             let message = format!("all pushed state together would take more than {limit} MiB");

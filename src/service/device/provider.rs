@@ -3,14 +3,14 @@
 use super::{StateWorker, lock};
 use crate::application::message::ResponsePiece;
 use crate::application::offers::ProviderOffer;
-use crate::application::state::{FailedProvider, ProviderAnswer, read_parameters};
+use crate::application::state::{FailedProvider, ProvidedState, ProviderAnswer, read_parameters};
 use crate::base::limits::{PROVIDER_ANSWER_BYTES_MAX, PROVIDER_FAILURES_LOGGED};
 use crate::management::filter::demand::KeyValues;
 use crate::runtime::clock;
 use crate::runtime::rare_line::RareLine;
 use crate::service::applications::link::ApplicationLink;
 use crate::service::fair_queue::{FairQueue, QueuePermit};
-use crate::yang::tree::Container;
+use serde_json::json;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, Weak};
@@ -24,7 +24,7 @@ const BYTES_PER_INSTANCE: usize = 128;
 /// The answer for all identical reads. The first of them that gets a turn asks the provider. If that
 /// one gives up, the next one asks again.
 struct SharedAnswer {
-    answer: SetOnce<Result<Container, String>>,
+    answer: SetOnce<Result<ProvidedState, String>>,
     /// The read that asks the provider holds this permit.
     asker: Semaphore,
     was_asked: AtomicBool,
@@ -40,7 +40,7 @@ pub(super) struct Provider {
     is_gone: AtomicBool,
     open: Mutex<BTreeMap<KeyValues, Weak<SharedAnswer>>>,
     /// The last answer, with its keys and the end of its use.
-    cache: Mutex<Option<(KeyValues, Instant, Container)>>,
+    cache: Mutex<Option<(KeyValues, Instant, ProvidedState)>>,
     log: Mutex<RareLine>,
 }
 
@@ -67,7 +67,7 @@ impl Provider {
         &self,
         user: Arc<str>,
         keys: KeyValues,
-    ) -> Result<Container, FailedProvider> {
+    ) -> Result<ProvidedState, FailedProvider> {
         if let Some(tree) = self.cached(&keys) {
             return Ok(tree);
         }
@@ -93,14 +93,28 @@ impl Provider {
                 format!("it has not answered within {deadline_ms} ms")
             }
         };
-        let (application, path) = (self.link.name(), self.worker.schema.path_names(node));
+        self.note_failure(&reason);
+        Err(FailedProvider { node, application: self.link.name().to_owned(), reason })
+    }
+
+    /// Tells the application that the agent has not taken all of an answer.
+    fn tell_invalid(&self, question: u64, reason: &str) {
+        let path = self.worker.schema.path_names(self.offer.node);
+        self.link.hint(
+            "invalid",
+            &json!({ "question": question, "path": path, "message": reason }).to_string(),
+        );
+    }
+
+    fn note_failure(&self, reason: &str) {
+        let (application, path) =
+            (self.link.name(), self.worker.schema.path_names(self.offer.node));
         if self.is_connected() {
             self.link.note_error(&format!("could not provide {path}: {reason}"));
         }
         if let Some(suppressed) = lock(&self.log).admit(clock::now()) {
             tracing::warn!(application, path, reason, suppressed, "a provider has failed");
         }
-        Err(FailedProvider { node, application: application.to_owned(), reason })
     }
 
     fn shared_answer(&self, keys: &KeyValues) -> Arc<SharedAnswer> {
@@ -116,7 +130,7 @@ impl Provider {
         })
     }
 
-    fn cached(&self, keys: &KeyValues) -> Option<Container> {
+    fn cached(&self, keys: &KeyValues) -> Option<ProvidedState> {
         let cache = lock(&self.cache);
         let (asked, end, tree) = cache.as_ref()?;
         let covers = asked.iter().all(|(key, value)| keys.get(key) == Some(value));
@@ -153,7 +167,7 @@ impl Provider {
         keys: &KeyValues,
         deadline: Instant,
         turn: &Arc<QueuePermit>,
-    ) -> Result<Container, String> {
+    ) -> Result<ProvidedState, String> {
         if !self.is_connected() {
             return Err("it is not connected".to_owned());
         }
@@ -175,7 +189,7 @@ impl Provider {
         keys: &KeyValues,
         deadline: Instant,
         turn: &Arc<QueuePermit>,
-    ) -> Result<Container, String> {
+    ) -> Result<ProvidedState, String> {
         let (worker, name, node) = (&self.worker, self.link.name(), self.offer.node);
         let left_ms = deadline.saturating_duration_since(Instant::now()).as_millis().max(1);
         let mut asking =
@@ -196,12 +210,23 @@ impl Provider {
                     PROVIDER_ANSWER_BYTES_MAX >> 20
                 ));
             }
-            let len = text.len();
-            answer =
-                worker.run(name, len, move |it| answer.add(it, &text).map(|()| answer)).await?;
+            let (len, tell) =
+                (text.len(), |reason: &String| self.tell_invalid(asking.id(), reason));
+            answer = worker
+                .run(name, len, move |it| answer.add(it, &text).map(|()| answer))
+                .await
+                .inspect_err(tell)?;
             if is_last {
                 let bytes = answer.instances() * BYTES_PER_INSTANCE;
-                return worker.run(name, bytes, |schema| answer.finish(schema)).await;
+                let state = worker
+                    .run(name, bytes, |schema| answer.finish(schema))
+                    .await
+                    .inspect_err(tell)?;
+                if let Some(reason) = &state.loss {
+                    tell(reason);
+                    self.note_failure(reason);
+                }
+                return Ok(state);
             }
         }
     }

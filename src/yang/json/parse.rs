@@ -9,6 +9,7 @@
 //! The recursion is as deep as the schema, and serde_json ends it at 128 levels.
 
 use super::any::xml_of;
+use super::notes::{StateNotes, mark_of};
 use super::scalar::scalar_of;
 use crate::yang::build::{
     ParsedContent, ParsedNode, ParsedSiblings, add_value, check_content, find_child,
@@ -23,11 +24,11 @@ use serde::Deserialize;
 use serde::de::{self, DeserializeSeed, Deserializer, MapAccess, SeqAccess, Visitor};
 use serde_json::value::RawValue;
 use std::borrow::Cow;
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::fmt;
 
 /// The errors in the members of a text, each with the address of its place.
-pub(crate) type SkippedMembers = std::cell::RefCell<Vec<(usize, DataError)>>;
+pub(crate) type SkippedMembers = RefCell<Vec<(usize, DataError)>>;
 
 /// A parser for one kind of content. The paths of its errors begin at the node that it parses.
 pub(crate) struct JsonParser<'s> {
@@ -45,6 +46,19 @@ pub(crate) struct JsonParser<'s> {
     last_address: Cell<usize>,
     /// If it exists, a member with an error is skipped, and the error is added here with its address.
     skipped: Option<&'s SkippedMembers>,
+    /// The notes in the innermost open object. In the end, they are those of the text.
+    pub(crate) notes: RefCell<StateNotes>,
+    loss: Cell<FaultCost>,
+}
+
+/// The data that are lost with a fault.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum FaultCost {
+    Everything,
+    /// Outside of lists, the member of an object.
+    Member,
+    /// The innermost list entry.
+    Entry,
 }
 
 impl<'s> JsonParser<'s> {
@@ -60,6 +74,8 @@ impl<'s> JsonParser<'s> {
             is_file: false,
             last_address: Cell::new(0),
             skipped: None,
+            notes: RefCell::default(),
+            loss: Cell::new(FaultCost::Everything),
         }
     }
 
@@ -112,6 +128,38 @@ impl<'s> JsonParser<'s> {
         text: &str,
     ) -> Result<(), DataError> {
         self.run(text, Value { parser: self, node, data })
+    }
+
+    /// Does the same, but leaves out invalid entries, and invalid members outside of lists. They are
+    /// counted in `notes`.
+    pub(crate) fn add_valid(
+        &self,
+        node: NodeId,
+        data: &mut ParsedNode,
+        text: &str,
+    ) -> Result<(), DataError> {
+        let (entries, child) = (data.entries(), data.child.clone());
+        // To skip a part, the parser must first find its end. Valid texts do not pay for that.
+        self.add(node, data, text).or_else(|_| {
+            data.truncate(entries);
+            data.child.clone_from(&child);
+            self.notes.take();
+            self.loss.set(FaultCost::Member);
+            let added = self.add(node, data, text).inspect_err(|_| data.child = child);
+            self.loss.set(FaultCost::Everything);
+            added
+        })
+    }
+
+    /// Parses a part of the text. If it is not valid, it is noted instead of its marks.
+    fn attempt(&self, loss: FaultCost, parse: impl FnOnce() -> Result<(), DataError>) {
+        let (outer, marks) = (self.loss.replace(loss), self.notes.borrow().marks.len());
+        if let Err(fault) = parse() {
+            let mut notes = self.notes.borrow_mut();
+            notes.marks.truncate(marks);
+            notes.count_dropped(1, fault);
+        }
+        self.loss.set(outer);
     }
 
     /// Returns the canonical form of a single value of the leaf or leaf-list `node`.
@@ -209,6 +257,12 @@ impl Object<'_, '_> {
                 map.next_value::<de::IgnoredAny>()?;
                 continue;
             }
+            if let Some(target) = name.strip_prefix('@').filter(|_| content == ParsedContent::State)
+            {
+                self.metadata(target, map.next_value::<&RawValue>()?.get())
+                    .map_err(|f| parser.fail(f))?;
+                continue;
+            }
             let is_it = |id: &NodeId| {
                 let node = schema.node(*id);
                 *node.name == *name && parent.is_some_and(|it| it.module == node.module)
@@ -217,16 +271,20 @@ impl Object<'_, '_> {
                 Some(node) => check_content(schema, content, node).map(|()| node),
                 None => self.look_up(&name),
             };
-            if let Some(skipped) = parser.skipped {
+            if parser.skipped.is_some() || parser.loss.get() == FaultCost::Member {
                 let text = map.next_value::<&RawValue>()?.get();
-                let added = node.and_then(|node| {
+                let add = || {
+                    let node = node?;
                     parser
                         .value(node, text)?
                         .map_or(Ok(()), |child| siblings.put(schema, node, child))
-                });
-                skipped
-                    .borrow_mut()
-                    .extend(added.err().map(|error| (parser.last_address.get(), error)));
+                };
+                if let Some(skipped) = parser.skipped {
+                    let fault = add().err().map(|error| (parser.last_address.get(), error));
+                    skipped.borrow_mut().extend(fault);
+                } else {
+                    parser.attempt(FaultCost::Member, add);
+                }
                 continue;
             }
             let (node, mut data) = (node.map_err(|f| parser.fail(f))?, ParsedNode::default());
@@ -236,6 +294,31 @@ impl Object<'_, '_> {
             }
         }
         Ok(())
+    }
+
+    /// Notes the metadata of a member, or those of the object itself if `member` is empty.
+    fn metadata(&self, member: &str, text: &str) -> Result<(), DataError> {
+        let (node, path) = match self.node.filter(|_| member.is_empty()) {
+            Some(own) => (own, InstancePath::default()),
+            None => self
+                .look_up(member)
+                .map(|node| (node, InstancePath::default().child(node, Selector::None)))?,
+        };
+        let facts = self.parser.schema.node(node);
+        if facts.list().is_some() && !member.is_empty() {
+            let message = format!("the metadata of {} belong into its entries", facts.name);
+            return Err(DataError::new(DataErrorKind::InvalidValue, message));
+        }
+        self.parser.notes.borrow_mut().marks.extend(mark_of(facts, text)?.map(|mark| (path, mark)));
+        Ok(())
+    }
+
+    fn selector(&self, node: NodeId, content: &Container) -> Selector {
+        if self.keys.is_empty() {
+            self.parser.schema.selector_of(node, content)
+        } else {
+            Selector::Keys(self.keys.to_vec())
+        }
     }
 
     fn look_up(&self, member: &str) -> Result<NodeId, DataError> {
@@ -293,17 +376,20 @@ impl<'de> Visitor<'de> for Object<'_, '_> {
     fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<Container, A::Error> {
         let parser = self.parser;
         let mut siblings = ParsedSiblings::default();
+        let outer = parser.notes.take();
         let read = self.members(map, &mut siblings);
         let content = siblings.finish();
+        let inner = parser.notes.replace(outer);
+        if let Some(node) = self.node.filter(|_| read.is_ok() && !inner.is_empty()) {
+            let own = InstancePath::default().child(node, self.selector(node, &content));
+            parser.notes.borrow_mut().add_below(&own, inner);
+        }
         if read.is_ok() && self.keys.is_empty() {
             return Ok(content);
         }
         let whole = read.and_then(|()| self.with_keys(content.clone()).map_err(|f| parser.fail(f)));
         whole.map_err(|error| match self.node {
-            Some(node) if self.keys.is_empty() => {
-                parser.inside(node, parser.schema.selector_of(node, &content), &error)
-            }
-            Some(node) => parser.inside(node, Selector::Keys(self.keys.to_vec()), &error),
+            Some(node) => parser.inside(node, self.selector(node, &content), &error),
             None => error,
         })
     }
@@ -372,7 +458,14 @@ impl<'de> Visitor<'de> for Value<'_, '_> {
     fn visit_seq<A: SeqAccess<'de>>(self, mut array: A) -> Result<(), A::Error> {
         let Self { parser, node, data } = self;
         let JsonParser { schema, seed, .. } = *parser;
-        if schema.node(node).list().is_some() {
+        let is_list = schema.node(node).list().is_some();
+        if is_list && parser.loss.get() != FaultCost::Everything {
+            while let Some(json) = array.next_element::<&RawValue>()? {
+                parser.attempt(FaultCost::Entry, || {
+                    data.push(schema, node, parser.entry(node, &[], json.get())?)
+                });
+            }
+        } else if is_list {
             while let Some(entry) =
                 array.next_element_seed(Object { parser, node: Some(node), keys: &[] })?
             {

@@ -1,19 +1,22 @@
 //! The attributes `default` (RFC 6243, 6) and `origin` (RFC 8342, 7) in replies.
 //!
 //! In the tree of a reply, a value that gets one of them begins with a character that no YANG value
-//! contains. Such a tree is only good for printing.
+//! contains. A container or entry with an origin has such a value under its own schema number, which no
+//! child can have. Such a tree is only good for printing.
 
 use super::{DEFAULT_ATTRIBUTE_NAMESPACE, NodeWriter};
 use crate::xml::Writer;
 use crate::xml::writer::push_text;
+use crate::yang::origin::{DataOrigin, Provenance};
 use crate::yang::prefixes::Declarations;
 use crate::yang::schema::{NodeId, SchemaNode};
-use crate::yang::tree::Text;
+use crate::yang::tree::{Child, Container, Text};
 use crate::yang::types::PrefixSink;
 
 /// The namespace of the attribute `origin`, and of its values.
 const ORIGIN_NAMESPACE: &str = "urn:ietf:params:xml:ns:yang:ietf-origin";
 const DEFAULT_MARK: &str = "\0";
+/// It stands before and after the name of an origin.
 const ORIGIN_MARK: &str = "\u{1}";
 
 /// The attributes of a value.
@@ -29,8 +32,49 @@ impl Annotations {
     /// Returns a value that the printer writes with these attributes.
     pub(in crate::yang) fn on(self, value: &str) -> Text {
         let tag = if self.is_tagged { DEFAULT_MARK } else { "" };
-        let origin = if self.has_default_origin { ORIGIN_MARK } else { "" };
-        [tag, origin, value].into_iter().collect()
+        let tagged: Text = [tag, value].into_iter().collect();
+        if self.has_default_origin { with_origin(DataOrigin::Default, &tagged) } else { tagged }
+    }
+}
+
+fn with_origin(origin: DataOrigin, value: &str) -> Text {
+    [ORIGIN_MARK, origin.name(), ORIGIN_MARK, value].into_iter().collect()
+}
+
+/// Returns the name of the origin of a value, and the rest.
+fn split_origin(value: &str) -> Option<(&str, &str)> {
+    value.strip_prefix(ORIGIN_MARK)?.split_once(ORIGIN_MARK)
+}
+
+/// Annotates the nodes in a reply whose origin differs from that of their parent. The recursion is as
+/// deep as the schema.
+pub(crate) fn add_origins(data: &mut Container, parent: &Provenance) {
+    for ((id, key), own) in &parent.children {
+        let Some(mut child) = data.remove(*id) else { continue };
+        let differs = own.origin != parent.origin;
+        let annotate = |inner: &mut Container| {
+            add_origins(inner, own);
+            if differs {
+                inner.set(*id, Child::Leaf(with_origin(own.origin, "")));
+            }
+        };
+        match (&mut child, key) {
+            (Child::Container(inner), _) => annotate(inner),
+            (Child::List(list), Some(key)) => {
+                if let Some(mut entry) = list.get(key).cloned() {
+                    annotate(&mut entry);
+                    list.insert(key.clone(), entry);
+                }
+            }
+            (Child::Leaf(value), _) if differs => *value = with_origin(own.origin, value),
+            (Child::LeafList(items), _) if differs => {
+                for (key, value) in items.clone().iter() {
+                    items.insert(key.clone(), with_origin(own.origin, value));
+                }
+            }
+            _ => {}
+        }
+        data.set(*id, child);
     }
 }
 
@@ -39,7 +83,7 @@ pub(super) fn is_annotated(value: &str) -> bool {
     matches!(value.as_bytes(), [0 | 1, ..])
 }
 
-/// Returns whether the node has the origin `intended` in a reply with origins, unless it is a default.
+/// Returns whether the node has the origin `intended` in a reply with origins, unless it is annotated.
 /// Other nodes inherit it.
 pub(super) fn states_origin(node: &SchemaNode) -> bool {
     node.config && node.parent.is_none()
@@ -52,22 +96,37 @@ pub(super) fn write_origin(writer: &mut Writer<'_>, declarations: &mut Declarati
 }
 
 impl NodeWriter<'_> {
+    /// Writes the start tag of a container or entry.
+    pub(super) fn start(&self, id: NodeId, data: &Container, out: &mut Vec<u8>) {
+        let own = if self.tags.has_origins { data.leaf(id) } else { None };
+        let Some((origin, _)) = own.and_then(split_origin) else {
+            return self.tags.of(id).start.push(out);
+        };
+        let mut declarations = Declarations::default();
+        self.schema.tags().of(id).start.push(out);
+        out.pop();
+        write_origin(&mut Writer::new(out), &mut declarations, origin);
+        declarations.write(out);
+        out.push(b'>');
+    }
+
     /// Writes a start tag and a value. The tag declares the prefixes that the value and its attributes
     /// need.
     pub(super) fn start_with_prefixes(&self, id: NodeId, value: &str, out: &mut Vec<u8>) {
+        let (origin, rest) = split_origin(value).unzip();
+        let value = rest.unwrap_or(value);
         let tagged = value.strip_prefix(DEFAULT_MARK);
         let value = tagged.unwrap_or(value);
-        let default = value.strip_prefix(ORIGIN_MARK);
         let mut declarations = Declarations::default();
-        let text = self.schema.lexical(id, default.unwrap_or(value), &mut declarations);
+        let text = self.schema.lexical(id, value, &mut declarations);
         let (_, start) = self.tags.of(id).start.as_bytes().split_last().unwrap_or((&b'>', &[]));
         out.extend_from_slice(start);
         if tagged.is_some() {
             let prefix = declarations.prefix(DEFAULT_ATTRIBUTE_NAMESPACE, "wd");
             Writer::new(out).attribute(&format!("{prefix}:default"), "true");
         }
-        if default.is_some() {
-            write_origin(&mut Writer::new(out), &mut declarations, "default");
+        if let Some(origin) = origin {
+            write_origin(&mut Writer::new(out), &mut declarations, origin);
         } else if self.tags.has_origins && states_origin(self.schema.node(id)) {
             write_origin(&mut Writer::new(out), &mut declarations, "intended");
         }

@@ -97,12 +97,12 @@ pub(crate) fn parameter_reads(schema: &Schema, operation: NodeId) -> BTreeSet<Op
             }
         }
     }
-    // Only state has to be fetched, and the parameters and their instance are at hand.
+    // The parameters and their instance are at hand.
     let is_at_hand = |id: NodeId| {
         let mut way = [id].into_iter().chain(schema.ancestors(id));
         way.any(|id| id == operation) || schema.ancestors(operation).any(|above| above == id)
     };
-    reads.retain(|id| id.is_none_or(|id| !schema.node(id).config && !is_at_hand(id)));
+    reads.retain(|id| id.is_none_or(|id| !is_at_hand(id)));
     reads
 }
 

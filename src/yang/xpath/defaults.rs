@@ -6,6 +6,7 @@ use super::axes::NodeVisitor;
 use super::evaluate::{EvaluationError, EvaluationFrame, Evaluator, VisitOutcome};
 use super::nodes::{ChildInstance, ChildPlace};
 use super::nodes::{Data, Instance, XpathNode};
+use crate::yang::origin::{NodeProvenance, Standing};
 use crate::yang::schema::{CaseOf, NodeId, NodeKind, OrderedBy, SchemaNode};
 use crate::yang::tree::{ChildRef, Container};
 use crate::yang::visibility::Visibility;
@@ -88,7 +89,10 @@ impl<'a> Evaluator<'a> {
             Defaults::OfConfiguration => node.config,
             Defaults::All => true,
         };
-        if !is_visible || !node.cases.iter().all(|case| self.is_case_in_use(data, *case)) {
+        if !is_visible
+            || !node.cases.iter().all(|case| self.is_case_in_use(data, *case))
+            || self.provenance_of(parent).child(id, None).standing != Standing::Configured
+        {
             return Ok(true);
         }
         if node.is_non_presence_container() {
@@ -109,6 +113,15 @@ impl<'a> Evaluator<'a> {
             }
         }
         Ok(true)
+    }
+
+    /// Returns the provenance of the root, a container or an entry. The recursion is as deep as the schema.
+    pub(super) fn provenance_of(&self, node: XpathNode) -> NodeProvenance<'a> {
+        let Some(root) = self.provenance else { return NodeProvenance::default() };
+        match self.arena.parent(node).zip(self.arena.get(node).schema) {
+            Some((parent, id)) => self.provenance_of(parent).child(id, self.key(node)),
+            None => root.own(),
+        }
     }
 
     /// Visits a node that is not stored, if it exists by default.
@@ -185,7 +198,7 @@ impl<'a> Evaluator<'a> {
 }
 
 /// Returns whether a stored leaf or leaf-list has exactly the default values of `node`.
-pub(super) fn equals_default(node: &SchemaNode, stored: ChildRef<'_>) -> bool {
+pub(crate) fn equals_default(node: &SchemaNode, stored: ChildRef<'_>) -> bool {
     let defaults = || node.defaults().iter().map(|default| &**default);
     match stored {
         ChildRef::Leaf(value) => defaults().eq([value]),

@@ -12,6 +12,7 @@ use crate::base::limits::{
     XPATH_DEPTH_MAX, XPATH_NODES_MAX, XPATH_STEPS_MAX, XPATH_TEXT_BYTES_MAX,
 };
 use crate::base::steps::{Steps, Stopped};
+use crate::yang::origin::Provenance;
 use crate::yang::rows::Rows;
 use crate::yang::schema::{ModuleId, NodeId, PrefixMap, Schema};
 use crate::yang::tree::Container;
@@ -62,6 +63,8 @@ pub(crate) struct Evaluator<'a> {
     pub(super) reports_state: bool,
     /// Restricts the nodes that exist by default.
     pub(super) visibility: Option<&'a dyn Visibility>,
+    /// `None` if all data are configured.
+    pub(super) provenance: Option<&'a Provenance>,
     /// The operation whose children are those of its output, and not of its input.
     pub(crate) output_of: Option<NodeId>,
     /// True if the tree is an event, in which a notification is stored like a container.
@@ -132,6 +135,7 @@ impl<'a> Evaluator<'a> {
             schema,
             defaults,
             visibility: None,
+            provenance: None,
             reports_state: false,
             output_of: None,
             is_event: false,

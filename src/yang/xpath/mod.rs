@@ -55,6 +55,7 @@ use crate::xml;
 pub(crate) use analysis::ReadSet;
 pub(crate) use ast::{CompiledExpression, ValueType};
 pub(super) use defaults::NOTHING;
+pub(crate) use defaults::equals_default;
 #[cfg(test)]
 pub(crate) use evaluate::XpathValue;
 pub(crate) use evaluate::{EvaluationError, Evaluator};

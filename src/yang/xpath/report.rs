@@ -22,6 +22,7 @@ use super::defaults::{NOTHING, equals_default};
 use super::evaluate::{EvaluationError, Evaluator};
 use super::nodes::{Data, Instance, ROOT, XpathNode};
 use crate::base::steps::Steps;
+use crate::yang::origin::Provenance;
 use crate::yang::print::{Annotations, LateDefaults};
 use crate::yang::schema::{NodeId, Schema};
 use crate::yang::tree::container::ContainerBuilder;
@@ -105,6 +106,12 @@ impl<'a> ReportedTree<'a> {
             narrowing,
             with_state,
         }
+    }
+
+    /// Returns the tree with these origins, and without defaults in the data that are not configured.
+    pub(crate) fn with_provenance(mut self, provenance: &'a Provenance) -> Self {
+        self.evaluator.provenance = Some(provenance).filter(|it| !it.children.is_empty());
+        self
     }
 
     /// Adds the defaults of state data, too (RFC 6243, 2.3.1).
@@ -271,6 +278,7 @@ impl<'a> ReportedTree<'a> {
             let tags_stored = self.mode == RetrievalMode::ReportAllTagged && self.origins.is_some();
             if self.mode != RetrievalMode::Trim
                 && !tags_stored
+                && self.evaluator.provenance_of(parent).is_uniform_in(id)
                 && self.prints_defaults(parent, id)?
             {
                 self.late.add_to(list);

@@ -1064,6 +1064,9 @@ static void handle_change(quorate *agent, const quorate_value *message)
         end_prepared(agent, question, ABORTED);
     } else if (!strcmp(method, "committed")) {
         end_prepared(agent, question, COMMITTED);
+    } else if (!strcmp(method, "invalid")) {
+        fprintf(stderr, "quorate: the provider of %s has failed: %s\n", quorate_text(parameters, "path"),
+                quorate_text(parameters, "message"));
     } else if (quorate_member(message, "id")) {
         quorate_call call = {.agent = agent, .id = quorate_number(message, "id")};
         fail_call(&call, UNKNOWN_METHOD, "unknown method");

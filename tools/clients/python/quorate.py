@@ -526,6 +526,8 @@ class _Connection:
         elif method in ("read", "call"):
             self.wanted.add(message["id"])
             self._start(self, message)
+        elif method == "invalid":
+            _log.warning("quorate: the provider of %(path)s has failed: %(message)s", message["params"])
         elif method == "cancel":
             self.wanted.discard(message["params"]["question"])
         else:

@@ -3,10 +3,11 @@
 //! Where the RFC leaves a choice:
 //! - Without a filter, the top-level nodes are the selected ones.
 //! - A list entry always has its keys, also at the last level of `max-depth`.
-//! - A non-presence container has no origin of its own. At the last level of `max-depth`, it counts as
-//!   `intended`, because it inherits this origin in the reply.
+//! - A non-presence container has no origin of its own. At the last level of `max-depth`, it counts with
+//!   the origin that it inherits in the reply.
 
 use super::{EvaluationError, ROOT, ReportedTree, XpathNode};
+use crate::yang::origin::DataOrigin;
 use crate::yang::schema::NodeId;
 use crate::yang::tree::container::ContainerBuilder;
 use crate::yang::tree::{Child, ChildRef, Container, EntriesBuilder};
@@ -21,12 +22,9 @@ pub(crate) struct Narrowing {
     pub(crate) depth: Option<u16>,
 }
 
-/// The origins that configuration nodes may have. The agent knows no others.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub(crate) struct OriginFilter {
-    pub(crate) intended: bool,
-    pub(crate) default: bool,
-}
+/// Says for each of `DataOrigin::ALL` whether configuration nodes may have it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct OriginFilter(pub(crate) [(DataOrigin, bool); 6]);
 
 /// The levels that are left, including that of the current node. `None` stands for all.
 type Levels = Option<u16>;
@@ -80,7 +78,10 @@ impl<'a> ReportedTree<'a> {
         let (node, stored) = (self.schema.node(id), self.stored(parent).get(id));
         let is_value = node.type_id().is_some() || matches!(stored, Some(ChildRef::Any(_)));
         let is_uniform = !node.config || self.narrowing.origins.is_none() && !self.has_state(id);
-        if (is_value || is_uniform) && !self.matches(id, stored.is_some()) {
+        let origin = stored.map_or(DataOrigin::Default, |_| {
+            self.evaluator.provenance_of(parent).child(id, None).origin
+        });
+        if (is_value || is_uniform) && !self.matches(id, origin) {
             return Ok(None);
         }
         if is_value || is_uniform && levels.is_none() {
@@ -114,7 +115,8 @@ impl<'a> ReportedTree<'a> {
         self.steps.take_count(children.len().saturating_add(1))?;
         let mut is_kept = owner.is_some_and(|owner| {
             let is_implied = schema.node(owner).is_non_presence_container();
-            (is_last || !is_implied) && self.matches(owner, true)
+            (is_last || !is_implied)
+                && self.matches(owner, self.evaluator.provenance_of(node).origin)
         });
         let mut content = ContainerBuilder::default();
         let keys = owner.map_or(&[][..], |owner| schema.keys(owner));
@@ -132,12 +134,10 @@ impl<'a> ReportedTree<'a> {
         Ok(is_kept.then(|| content.finish()))
     }
 
-    /// Returns whether an instance passes the filters for `config` and for origins. If it is not stored,
-    /// it is a default.
-    fn matches(&self, id: NodeId, is_stored: bool) -> bool {
+    /// Returns whether an instance passes the filters for `config` and for origins.
+    fn matches(&self, id: NodeId, origin: DataOrigin) -> bool {
         let is_config = self.schema.node(id).config;
-        let has_origin =
-            |wanted: OriginFilter| if is_stored { wanted.intended } else { wanted.default };
+        let has_origin = |wanted: OriginFilter| wanted.0.contains(&(origin, true));
         self.narrowing.config.is_none_or(|wanted| wanted == is_config)
             && (!is_config || self.narrowing.origins.is_none_or(has_origin))
     }

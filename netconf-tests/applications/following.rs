@@ -2,7 +2,7 @@
 
 use super::support::{NAME, RESET, ROUTE, add_route, added, agent_with_actions, follower};
 use crate::support::RandomNumbers;
-use crate::support::agent::Agent;
+use crate::support::agent::{Agent, Settings};
 use crate::support::alarms::{await_alarm, await_no_alarm};
 use crate::support::routes::{no_routes, routes};
 use crate::support::socket::{Socket, await_listed, command};
@@ -79,7 +79,11 @@ fn an_entry_at_another_place_has_moved() {
             ),
             (
                 json!([{ "path": path("b"), "value": {}, "insert": "first" }]),
-                json!([{ "path": path("b"), "before": b, "after": b, "moved": true }]),
+                json!([{ "path": path("b"), "before": b, "after": b, "moved": true, "previous": null }]),
+            ),
+            (
+                json!([{ "path": path("n"), "value": {}, "insert": "after", "point": path("c") }]),
+                json!([{ "path": path("n"), "after": { "x": "n" }, "previous": path("c") }]),
             ),
         ],
     );
@@ -290,4 +294,88 @@ fn no_ok_waits_for_an_application_that_was_refused() {
     Socket::connect(&agent).try_attach("b", params).unwrap_err();
     let edits = json!({ "edits": [{ "path": format!("{BOX}/name"), "value": "x" }] });
     assert_eq!(owner.request("edit", edits), Ok(json!({})));
+}
+
+#[test]
+fn the_places_of_entries_and_of_items_give_the_order_of_running() {
+    let path = |x: usize| format!("{BOX}/step[x='{x}']");
+    for form in ["entries", "items"] {
+        let (agent, mut random, mut order) =
+            (agent_with_actions(), RandomNumbers::new(47), Vec::<Value>::new());
+        let mut socket = Socket::attach(
+            &agent,
+            "a",
+            json!({ "subscriptions": [{ "path": format!("{BOX}/step"), "form": form }] }),
+        );
+        socket.accept("commit");
+        for round in 0..40 {
+            let mut wanted: Vec<_> =
+                (0..6).filter(|_| random.below(4) > 0).chain([10 + round]).collect();
+            wanted.sort_by_cached_key(|_| random.below(100));
+            let steps: Vec<_> = wanted.iter().map(|x| json!({ "x": x.to_string() })).collect();
+            socket.request("edit", json!({ "edits": [{ "path": BOX, "op": "replace", "value": { "step": steps } }] })).unwrap();
+            let commit = socket.accept("commit");
+            let changes = commit["params"]["changes"][0][form].as_array().unwrap();
+            for change in changes.iter().filter(|it| it["path"].as_str().unwrap().ends_with(']')) {
+                order.retain(|known| *known != change["path"]);
+                let at = match change.get("previous") {
+                    _ if change
+                        .get("op")
+                        .map_or(change["after"].is_null(), |op| op == "deleted") =>
+                    {
+                        continue;
+                    }
+                    None => order.len(),
+                    Some(Value::Null) => 0,
+                    Some(previous) => order.iter().position(|known| known == previous).unwrap() + 1,
+                };
+                order.insert(at, change["path"].clone());
+            }
+            assert_eq!(order, wanted.into_iter().map(path).collect::<Vec<_>>(), "{commit}");
+        }
+    }
+}
+
+#[test]
+fn a_container_comes_like_an_entry_and_exists_by_its_defaults() {
+    let agent = Agent::start_with(Settings {
+        modules: Some(vec!["switch".to_owned()]),
+        ..super::device::settings()
+    });
+    let (link, port) = ("/switch:link", "/switch:port[id='1']");
+    let subscriptions =
+        [link, "/switch:port/jumbo"].map(|path| json!({ "path": path, "form": "entries" }));
+    let mut socket = Socket::attach(&agent, "a", json!({ "subscriptions": subscriptions }));
+    let entries = |socket: &mut Socket| -> Vec<Value> {
+        socket.accept("commit")["params"]["changes"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .flat_map(|it| it["entries"].as_array().unwrap().clone())
+            .collect()
+    };
+    let (auto, rate) = (json!({ "auto": true }), json!({ "rate": 10 }));
+    assert_eq!(entries(&mut socket), [json!({ "path": link, "after": auto })]);
+    let jumbo = |side: &str| json!({ "path": format!("{port}/jumbo"), "keys": { "id": 1 }, side: { "buffers": 4 } });
+    for (edits, expected) in [
+        (
+            json!([{ "path": link, "value": rate }, { "path": port }]),
+            json!({ "path": link, "before": auto, "after": rate }),
+        ),
+        (
+            json!([{ "path": link, "op": "delete" }]),
+            json!({ "path": link, "before": rate, "after": auto }),
+        ),
+        (json!([{ "path": "/switch:mode", "value": "jumbo" }]), jumbo("after")),
+        (json!([{ "path": port, "op": "delete" }]), jumbo("before")),
+    ] {
+        socket.request("edit", json!({ "edits": edits })).unwrap();
+        assert_eq!(entries(&mut socket), [expected]);
+    }
+    for (defaults, data) in [(false, json!({})), (true, json!({ "switch:link": auto }))] {
+        assert_eq!(
+            socket.request("get", json!({ "path": link, "defaults": defaults })).unwrap()["data"],
+            data
+        );
+    }
 }

@@ -2,7 +2,7 @@
 
 use crate::base::ids::{Revision, SessionId};
 use crate::base::steps::Stopped;
-use crate::yang::changes::{ChangedContent, Effect, Unchanged};
+use crate::yang::changes::{ChangedContent, Effect, PreviousEntry, Unchanged};
 use crate::yang::path::{InstancePath, Selector};
 use crate::yang::schema::{NodeId, Schema};
 use crate::yang::tree::{ChildRef, Diff, Tree, diff};
@@ -151,6 +151,7 @@ pub(crate) struct NodeItem<'a> {
     pub(crate) kind: ItemKind,
     pub(crate) old: Option<&'a str>,
     pub(crate) new: Option<&'a str>,
+    pub(crate) previous: Option<PreviousEntry>,
 }
 
 /// The result of visiting items.
@@ -198,7 +199,7 @@ fn items_in(
             Effect::Kept => None,
         };
         if let (Some(kind), [old, new]) = (kind, instance.values) {
-            visit(NodeItem { path, kind, old, new })?;
+            visit(NodeItem { path, kind, old, new, previous: instance.previous(schema, content) })?;
         }
         if kind != Some(ItemKind::Deleted) {
             items_in(schema, path, instance.content, within, visit)?;

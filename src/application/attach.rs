@@ -7,7 +7,7 @@ use crate::base::limits::{
 };
 use crate::management::error::RequestError;
 use crate::yang::path_text::parse_schema_path;
-use crate::yang::schema::{NodeId, Schema};
+use crate::yang::schema::{NodeId, NodeKind, Schema};
 use crate::yang::tree::{ChildRef, Container, Tree};
 use crate::yang::xpath::Influences;
 use serde::Deserialize;
@@ -60,7 +60,7 @@ pub(crate) struct Subscription {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum ChangeForm {
-    /// Each list entry that differs, as a whole.
+    /// Each list entry or container that differs, as a whole.
     Entries,
     /// Each node that differs.
     Items,
@@ -217,9 +217,14 @@ impl Subscription {
     fn of(schema: &Schema, given: SubscriptionParameters) -> Result<Self, String> {
         let path = configuration_path(schema, &given.path)?;
         let is_list = path.last().is_some_and(|node| schema.node(*node).list().is_some());
+        let is_container =
+            |node: &NodeId| matches!(schema.node(*node).kind, NodeKind::Container { .. });
         let form = match given.form {
-            Some(ChangeForm::Entries) if !is_list => {
-                return Err(format!("{} is not a list, so its form must be items", given.path));
+            Some(ChangeForm::Entries) if !is_list && !path.last().is_some_and(is_container) => {
+                return Err(format!(
+                    "{} is not a list or container, so its form must be items",
+                    given.path
+                ));
             }
             Some(form) => form,
             None if is_list => ChangeForm::Entries,

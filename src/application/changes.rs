@@ -5,7 +5,7 @@ use super::state::key_name;
 use crate::api::change::{ItemKind, each_item};
 use crate::base::limits::APPLICATION_PART_BYTES;
 use crate::base::steps::{Steps, Stopped};
-use crate::yang::changes::{ChangedContent, ChangedInstance, Effect, Unchanged};
+use crate::yang::changes::{ChangedContent, ChangedInstance, Effect, PreviousEntry, Unchanged};
 use crate::yang::json::print::{JsonPrinter, push_string, push_value};
 use crate::yang::path::{InstancePath, InstanceStep, Selector};
 use crate::yang::path_text;
@@ -25,6 +25,8 @@ pub(crate) struct ChangeRequest<'a> {
     pub(crate) members: &'a str,
     pub(crate) before: &'a Tree,
     pub(crate) after: &'a Tree,
+    /// True for the whole content. Before it, not even defaults exist.
+    pub(crate) is_first: bool,
 }
 
 /// Receives a piece of a long text. An error ends the work.
@@ -50,6 +52,8 @@ struct EntryWriter<'a, 'p, 'w> {
     influences: &'a Influences,
     /// True if data outside the entries have changed that can change their defaults.
     compares_all: bool,
+    /// True if the subscription is for a container. Its defaults are enough to make it exist.
+    is_container: bool,
 }
 
 /// A container or list entry before and after the change.
@@ -81,7 +85,10 @@ impl ChangeRequest<'_> {
                         ItemKind::Modified => ("modified", None),
                         ItemKind::Moved => ("moved", None),
                     };
-                    parts.item(at, item.path, op, [item.old, item.new, default])
+                    parts.begin(at, item.path)?;
+                    parts.place(item.path, item.previous);
+                    parts.end_item(item.path, op, [item.old, item.new, default]);
+                    Ok(())
                 })?;
                 let (sides, difference) = ([before, after], &difference);
                 DefaultSearch {
@@ -93,11 +100,14 @@ impl ChangeRequest<'_> {
                     baseline: Baseline::Known,
                 }
                 .run(steps, &mut |path, [old, new]| {
-                    parts.item(at, path, "default", [old, new, None])
+                    parts
+                        .begin(at, path)
+                        .map(|()| parts.end_item(path, "default", [old, new, None]))
                 })?;
             } else {
                 let sides = [before, after].map(reported);
-                let roots = sides.each_ref().map(|side| Some(side.root()));
+                let mut roots = sides.each_ref().map(|side| Some(side.root()));
+                roots[0].take_if(|_| self.is_first);
                 let (parts, start) = (&mut parts, InstancePath::default());
                 let mut entries = EntryWriter {
                     parts,
@@ -106,6 +116,9 @@ impl ChangeRequest<'_> {
                     path: start,
                     influences,
                     compares_all: false,
+                    is_container: path
+                        .last()
+                        .is_some_and(|node| schema.node(*node).list().is_none()),
                 };
                 entries.descend(path, roots, ChangedContent::of([before, after], &difference))?;
             }
@@ -160,15 +173,22 @@ impl PartWriter<'_> {
         }
     }
 
-    /// Writes an item. `values` are `old`, `new` and `default`.
-    fn item(
-        &mut self,
-        at: usize,
-        path: &InstancePath,
-        op: &str,
-        values: [Option<&str>; 3],
-    ) -> Result<(), Stopped> {
-        self.begin(at, path)?;
+    /// Writes the member `previous` of the entry at `path`.
+    fn place(&mut self, path: &InstancePath, previous: Option<PreviousEntry>) {
+        let Some(PreviousEntry(selector)) = previous else { return };
+        self.text.extend_from_slice(b",\"previous\":");
+        let mut path = path.clone();
+        match path.0.pop().zip(selector) {
+            Some((own, selector)) => push_string(
+                &mut self.text,
+                &path_text::print(self.request.schema, &path.child(own.node, selector)),
+            ),
+            None => self.text.extend_from_slice(b"null"),
+        }
+    }
+
+    /// Writes the rest of an item. `values` are `old`, `new` and `default`.
+    fn end_item(&mut self, path: &InstancePath, op: &str, values: [Option<&str>; 3]) {
         self.text.extend_from_slice(b",\"op\":");
         push_string(&mut self.text, op);
         for (name, value) in [",\"old\":", ",\"new\":", ",\"default\":"].into_iter().zip(values) {
@@ -178,7 +198,6 @@ impl PartWriter<'_> {
             }
         }
         self.text.push(b'}');
-        Ok(())
     }
 }
 
@@ -206,7 +225,7 @@ impl<'a> EntryWriter<'a, '_, '_> {
         at: Both,
         content: ChangedContent<'a>,
     ) -> Result<(), Stopped> {
-        let Some((&node, rest)) = rest.split_first() else { return self.entry(at, false) };
+        let Some((&node, rest)) = rest.split_first() else { return self.entry(at, false, None) };
         let lists @ [old, new] = content.sides.map(|side| side?.list(node));
         for ((side, parent), list) in self.sides.iter_mut().zip(at).zip(lists) {
             if let Some(parent) = list.and(old.xor(new)).and(parent).filter(|_| rest.is_empty()) {
@@ -218,11 +237,22 @@ impl<'a> EntryWriter<'a, '_, '_> {
             unchanged = Unchanged::Included;
             self.sides[0].steps.take_count(old.and(new).map_or(0, ListEntries::len))?;
         }
-        for instance in content.instances(node, unchanged) {
+        let schema = self.parts.request.schema;
+        let is_implied = self.is_container
+            && schema.node(node).is_non_presence_container()
+            && content.sides.iter().flatten().all(|side| side.get(node).is_none());
+        for instance in content
+            .instances(node, unchanged)
+            .chain(is_implied.then(|| ChangedInstance::bare(node)))
+        {
             self.sides[0].steps.take(1)?;
             let inner = self.enter(at, &instance)?;
             if rest.is_empty() {
-                self.entry(inner, instance.effect() == Effect::Moved)?;
+                self.entry(
+                    inner,
+                    instance.effect() == Effect::Moved,
+                    instance.previous(schema, content),
+                )?;
             } else {
                 self.descend(rest, inner, instance.content)?;
             }
@@ -235,14 +265,14 @@ impl<'a> EntryWriter<'a, '_, '_> {
         self.path.0.push(instance.step(self.parts.request.schema));
         for ((side, at), content) in self.sides.iter_mut().zip(&mut at).zip(instance.content.sides)
         {
-            *at = match (at.zip(content), instance.key) {
-                (None, _) => None,
-                (Some((parent, entry)), Some(key)) => {
+            *at = match (*at, content, instance.key) {
+                (Some(parent), Some(entry), Some(key)) => {
                     Some(side.enter_entry(parent, instance.node, key, entry))
                 }
-                (Some((parent, _)), None) => {
+                (Some(parent), _, None) if content.is_some() || self.is_container => {
                     side.enter_container(parent, instance.node).map_err(stopped)?
                 }
+                _ => None,
             };
         }
         Ok(at)
@@ -254,15 +284,24 @@ impl<'a> EntryWriter<'a, '_, '_> {
         sides.for_each(|(side, _)| side.leave());
     }
 
-    fn entry(&mut self, entry: Both, is_moved: bool) -> Result<(), Stopped> {
+    fn entry(
+        &mut self,
+        entry: Both,
+        is_moved: bool,
+        previous: Option<PreviousEntry>,
+    ) -> Result<(), Stopped> {
+        if entry == [None; 2] {
+            return Ok(());
+        }
         if let ([Some(old), Some(new)], [before, after]) = (entry, &mut self.sides)
-            && self.compares_all
+            && (self.compares_all || self.is_container)
             && !is_moved
             && before.content(old).map_err(stopped)? == after.content(new).map_err(stopped)?
         {
             return Ok(());
         }
         self.parts.begin(self.subscription, &self.path)?;
+        self.parts.place(&self.path, previous);
         let (schema, out) = (self.parts.request.schema, &mut self.parts.text);
         let Some((own, enclosing)) = self.path.0.split_last() else { return Ok(()) };
         push_keys(out, schema, enclosing, own.node);

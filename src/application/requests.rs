@@ -63,6 +63,8 @@ struct GetParameters {
     consistency: Option<Consistency>,
     question: Option<u64>,
     side: Option<ChangeSide>,
+    #[serde(default)]
+    defaults: bool,
 }
 
 #[derive(Deserialize)]
@@ -83,7 +85,7 @@ impl Get {
     /// # Errors
     /// A parameter is wrong.
     pub(crate) fn parse(schema: &Schema, params: &str) -> Result<Self, RequestError> {
-        let GetParameters { datastore, path, xpath, consistency, question, side } =
+        let GetParameters { datastore, path, xpath, consistency, question, side, defaults } =
             parameters(params)?;
         let filter = match (path, xpath) {
             (Some(_), Some(_)) => return Err(invalid("path and xpath exclude each other")),
@@ -94,7 +96,7 @@ impl Get {
         if question.is_some() != side.is_some() {
             return Err(invalid("question and side must be used together"));
         }
-        let mode = RetrievalMode::Explicit;
+        let mode = if defaults { RetrievalMode::ReportAll } else { RetrievalMode::Explicit };
         let read = match datastore {
             DatastoreName::Running => Read::GetConfig { source: Datastore::Running, filter, mode },
             _ if question.is_some() => return Err(invalid("a question is always about running")),

@@ -37,6 +37,7 @@ fn check(path: &str, before: Value, after: Value, expected: Value) {
     attach.find_influences(schema);
     let subscriptions = &attach.subscriptions;
     let request = ChangeRequest {
+        is_first: false,
         schema,
         subscriptions,
         id: 1,

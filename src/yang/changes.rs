@@ -20,7 +20,7 @@ pub(crate) struct ChangedContent<'a> {
 
 /// A leaf, a container, or an entry of a list or leaf-list, before and after a change.
 ///
-/// Invariant: it has either `values` or `content`, on at least one side.
+/// Invariant: it has either `values` or `content`, on at least one side, unless it is `bare`.
 #[derive(Clone, Copy)]
 pub(crate) struct ChangedInstance<'a> {
     pub(crate) node: NodeId,
@@ -31,6 +31,9 @@ pub(crate) struct ChangedInstance<'a> {
     /// The place of a new or moved entry, if the user orders its list and the list existed before.
     pub(crate) place: Option<&'a Placed>,
 }
+
+/// The neighbour of an entry. The first entry has `None`.
+pub(crate) struct PreviousEntry(pub(crate) Option<Selector>);
 
 /// The effect of a change on an instance itself.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -77,13 +80,7 @@ impl<'a> ChangedContent<'a> {
         let change = self.diff.and_then(|diff| change_at(&diff.changes, &node));
         let children @ [old, new] = self.sides.map(|side| side?.get(node));
         let is_equal = change.is_none() && old.is_some() && new.is_some();
-        let bare = ChangedInstance {
-            node,
-            key: None,
-            values: [None; 2],
-            content: Self::default(),
-            place: None,
-        };
+        let bare = ChangedInstance::bare(node);
         match new.or(old).filter(|_| !is_equal || unchanged == Unchanged::Included) {
             None => Box::new(std::iter::empty()),
             Some(ChildRef::Leaf(_) | ChildRef::Any(_)) => {
@@ -122,6 +119,26 @@ impl<'a> ChangedContent<'a> {
 }
 
 impl ChangedInstance<'_> {
+    /// Returns an instance that neither side stores.
+    pub(crate) fn bare(node: NodeId) -> Self {
+        Self { node, key: None, values: [None; 2], content: ChangedContent::default(), place: None }
+    }
+
+    /// Returns the entry before a new or moved one in `parent`, if it has a `place`.
+    pub(crate) fn previous(
+        &self,
+        schema: &Schema,
+        parent: ChangedContent<'_>,
+    ) -> Option<PreviousEntry> {
+        let Some(key) = &self.place?.after else { return Some(PreviousEntry(None)) };
+        let selector = match parent.sides[1]?.get(self.node)? {
+            ChildRef::List(list) => schema.selector_of(self.node, list.get(key)?),
+            ChildRef::LeafList(values) => Selector::Value(values.get(key)?.clone()),
+            ChildRef::Leaf(_) | ChildRef::Container(_) | ChildRef::Any(_) => return None,
+        };
+        Some(PreviousEntry(Some(selector)))
+    }
+
     /// Returns what has happened to the instance.
     pub(crate) fn effect(&self) -> Effect {
         match (self.values, self.content.sides) {

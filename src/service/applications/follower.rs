@@ -99,6 +99,8 @@ enum ChangeAnswer {
 /// Whether a change that touches no subscription is sent.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum IfEmpty {
+    /// It is the whole content.
+    SendAsFirst,
     Send,
     Skip,
 }
@@ -287,7 +289,7 @@ impl Follower<'_> {
         let is_stale = is_stale && self.sessions.agent.view().cluster.leader.is_none();
         let stale = if is_stale { "\"stale\":true," } else { "" };
         let members = format!("\"first\":true,{stale}\"revision\":{},", revision.0);
-        self.ask(subject, members, [Tree::empty(tree.seed), tree], IfEmpty::Send).await
+        self.ask(subject, members, [Tree::empty(tree.seed), tree], IfEmpty::SendAsFirst).await
     }
 
     async fn commit(&mut self, commit: NewRevision) -> Result<SentChange, Disconnected> {
@@ -392,8 +394,17 @@ impl Follower<'_> {
         let mut printing = Printing::start(move |steps: &Steps<'_>, sink: PieceSink<'_>| {
             let (schema, subscriptions, method) = (&*schema, &attach.subscriptions, phase.name());
             let (members, before, after) = (&repeated, &before, &after);
-            ChangeRequest { schema, subscriptions, id, method, members, before, after }
-                .write(steps, sink)
+            ChangeRequest {
+                schema,
+                subscriptions,
+                id,
+                method,
+                members,
+                before,
+                after,
+                is_first: if_empty == IfEmpty::SendAsFirst,
+            }
+            .write(steps, sink)
         });
         let changes = loop {
             match printing.next().await.ok_or(Disconnected)? {

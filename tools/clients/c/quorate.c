@@ -1327,14 +1327,24 @@ const quorate_value *quorate_request(quorate *agent, const char *method, const c
     return request(agent, method, &parameters);
 }
 
-const quorate_value *quorate_get(quorate *agent, const char *datastore, const char *path)
+static const quorate_value *get_data(quorate *agent, const char *datastore, const char *path, int defaults)
 {
     buffer parameters = {0};
-    add(&parameters, "{");
+    add(&parameters, defaults ? "{\"defaults\":true" : "{");
     add_text_if_set(&parameters, "datastore", datastore);
     add_text_if_set(&parameters, "path", path);
     add(&parameters, "}");
     return quorate_member(request(agent, "get", &parameters), "data");
+}
+
+const quorate_value *quorate_get(quorate *agent, const char *datastore, const char *path)
+{
+    return get_data(agent, datastore, path, 0);
+}
+
+const quorate_value *quorate_get_with_defaults(quorate *agent, const char *datastore, const char *path)
+{
+    return get_data(agent, datastore, path, 1);
 }
 
 const quorate_value *quorate_get_side(quorate_call *call, const char *side, const char *path)

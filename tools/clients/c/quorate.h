@@ -65,7 +65,7 @@ void quorate_configure(quorate *agent, const quorate_settings *settings);
 /* Aborts the prepared changes and frees everything. Do not call it from a callback. */
 void quorate_close(quorate *agent);
 
-/* Subscribes to the list at `path`. The callbacks run once for each entry that differs.
+/* Subscribes to the list or container at `path`. The callbacks run once for each instance that differs.
  *
  * `prepare` checks a change and reserves what `commit` needs. Several changes can be prepared at
  * once, and each ends with `commit` or `abort`. `commit` applies a durable change; its failure
@@ -112,7 +112,8 @@ quorate *quorate_agent(const quorate_call *call);
 void *quorate_data(const quorate_call *call);
 /* Returns the parameters of the agent's request, such as "user". */
 const quorate_value *quorate_parameters(const quorate_call *call);
-/* Returns the changed entry with "path", "keys" and "moved", or the item with "path" and "op". */
+/* Returns the changed entry with "path", "keys" and "moved", or the item with "path" and "op".
+ * In a list that the user orders, "previous" is the path of the entry before it. */
 const quorate_value *quorate_entry(const quorate_call *call);
 /* Sets the message for the client. Return the result from the callback. */
 int quorate_refuse(quorate_call *call, const char *format, ...) QUORATE_PRINTF;
@@ -156,6 +157,8 @@ const char *quorate_name(const quorate_value *member);
 
 /* Returns the data at `path` as an object from the root. The default datastore is running. */
 const quorate_value *quorate_get(quorate *agent, const char *datastore, const char *path);
+/* Does the same, and adds the default values in use. */
+const quorate_value *quorate_get_with_defaults(quorate *agent, const char *datastore, const char *path);
 /* Reads the configuration "before" or "after" the change that `call` votes on. */
 const quorate_value *quorate_get_side(quorate_call *call, const char *side, const char *path);
 /* Edits running. The default `op` is merge. The agent rejects this during a vote. */

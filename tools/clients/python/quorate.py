@@ -60,7 +60,7 @@ class Application:
     $QUORATE_SOCKET, or else /run/quorate/applications.sock.
 
     Inside a registered function, `current.request` has the parameters of the agent's request.
-    `current.entry` has the `path`, `keys` and `moved` of the changed entry.
+    `current.entry` has the `path`, `keys`, `moved` and `previous` of the changed entry.
     """
 
     def __init__(self, name, *, socket=None, priority=None, deadline_ms=None, wait=None,
@@ -78,7 +78,8 @@ class Application:
 
         For a list, it is called as `function(before, after)` for each entry that differs. For
         other nodes, or with `form="items"`, it is called as `function(item)` for each node that
-        differs; an item has `path`, `op`, `old` and `new`. The same holds for the other phases.
+        differs; an item has `path`, `op`, `old` and `new`. With `form="entries"`, a container
+        comes like an entry. The same holds for the other phases.
         """
         return self._subscribe("validate", path, form)
 
@@ -135,14 +136,15 @@ class Application:
         settings = _members(path=path, deadline_ms=deadline_ms)
         return self._register(self._operations, path, lambda function: (function, settings))
 
-    def get(self, path=None, *, xpath=None, datastore=None, side=None):
+    def get(self, path=None, *, xpath=None, datastore=None, side=None, defaults=None):
         """Returns the selected data as an object from the root. The default datastore is running.
 
         During a vote, `side` ("before" or "after") reads the configuration around that change.
+        With `defaults=True`, the data contain the default values in use.
         """
         question = self.current.id if side else None
         return self.request("get", path=path, xpath=xpath, datastore=datastore, side=side,
-                            question=question).get("data", {})
+                            question=question, defaults=defaults).get("data", {})
 
     def edit(self, *edits, datastore=None, transaction=None):
         """Applies edits `{"path": ..., "op": ..., "value": ...}` as one durable transaction.

@@ -12,6 +12,7 @@ mod limits;
 mod notifications;
 mod operational;
 mod operations;
+mod order;
 mod protocol;
 mod required;
 mod state;

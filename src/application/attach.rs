@@ -26,6 +26,8 @@ pub(crate) struct Attach {
     pub(crate) phases: Vec<ChangePhase>,
     pub(crate) subscriptions: Vec<Subscription>,
     pub(crate) priority: i32,
+    /// The applications that get each commit before this one.
+    pub(crate) after: Vec<String>,
     pub(crate) deadline_ms: u64,
     /// True if the ok of a client waits for the answer to `commit`.
     pub(crate) is_awaited: bool,
@@ -77,6 +79,8 @@ struct AttachParameters {
     subscriptions: Vec<SubscriptionParameters>,
     #[serde(default)]
     priority: i32,
+    #[serde(default)]
+    after: Vec<String>,
     deadline_ms: Option<u64>,
     #[serde(default)]
     wait: bool,
@@ -120,7 +124,12 @@ impl Attach {
         if phases.is_empty() && !given.subscriptions.is_empty() {
             phases.push(ChangePhase::Commit);
         }
-        check_name(&given.application).map_err(invalid)?;
+        given
+            .after
+            .iter()
+            .chain([&given.application])
+            .try_for_each(|name| check_name(name))
+            .map_err(invalid)?;
         let fault = if given.protocol < PROTOCOL {
             format!("protocol must be at least {PROTOCOL}")
         } else if offers + given.subscriptions.len() > APPLICATION_PATHS_MAX {
@@ -131,6 +140,10 @@ impl Attach {
             "phases need a subscription: the path / stands for everything".to_owned()
         } else if given.wait && !phases.contains(&ChangePhase::Commit) {
             "wait needs the phase commit".to_owned()
+        } else if !given.after.is_empty() && !phases.contains(&ChangePhase::Commit) {
+            "after needs the phase commit".to_owned()
+        } else if given.after.len() > APPLICATION_PATHS_MAX {
+            format!("after can have at most {APPLICATION_PATHS_MAX} names")
         } else {
             let subscriptions = given.subscriptions.into_iter();
             return Ok(Self {
@@ -140,6 +153,7 @@ impl Attach {
                     .map(|it| Subscription::of(schema, it).map_err(invalid))
                     .collect::<Result<_, _>>()?,
                 priority: given.priority,
+                after: given.after,
                 deadline_ms,
                 is_awaited: given.wait,
                 has_pipeline: given.pipeline,

@@ -16,6 +16,7 @@ use crate::runtime::connection::AuthenticatedClient;
 use crate::service::ClientSession;
 use crate::service::applications::follower::Follower;
 use crate::service::applications::link::ApplicationLink;
+use crate::service::applications::order::CommitOrder;
 use crate::service::applications::output::QueuedMessage;
 use crate::service::applications::record::ApplicationRecord;
 use crate::service::applications::registry::Enrolment;
@@ -297,6 +298,7 @@ impl ApplicationConnection<'_> {
             sessions,
             prepared: BTreeMap::new(),
             has_started: false,
+            order: CommitOrder::default(),
         };
         follower.run().await.map_or(Parting::Closed, |()| Parting::Shutdown)
     }

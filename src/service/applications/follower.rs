@@ -1,6 +1,7 @@
 //! Sends an application the changes of running and the questions about them, in their order.
 
 use super::link::{ApplicationLink, Asking, OpenQuestion};
+use super::order::CommitOrder;
 use super::output::{Printed, Printing};
 use super::record::CommitOutcome;
 use super::registry::Enrolment;
@@ -36,6 +37,7 @@ pub(crate) struct Follower<'a> {
     pub(crate) prepared: BTreeMap<CallId, PreparedChange>,
     /// True if the application has processed the whole configuration once.
     pub(crate) has_started: bool,
+    pub(crate) order: CommitOrder,
 }
 
 /// A change that the application has prepared.
@@ -215,7 +217,9 @@ impl Follower<'_> {
             for request in sent {
                 self.finish(request).await?;
             }
+            // While a commit waits for its turn, the answers to earlier requests would not be handled.
             is_quick = self.enrolment.attach.has_pipeline
+                && self.enrolment.attach.after.is_empty()
                 && began.elapsed() <= Duration::from_millis(APPLICATION_PIPELINE_MS);
         }
         Ok(())
@@ -280,15 +284,22 @@ impl Follower<'_> {
         self.tell_agent(Input::Voter(*id, VoterEvent::Present(attached))).await
     }
 
-    async fn first(&self, content: WholeContent) -> Result<SentChange, Disconnected> {
+    /// Waits until a revision may be sent. Returns the member `overtaken`, if the request needs it.
+    async fn turn(&mut self, revision: Revision) -> String {
+        let names = self.order.turn(self.sessions.applications(), self.enrolment, revision).await;
+        if names.is_empty() { String::new() } else { format!("\"overtaken\":{},", json!(names)) }
+    }
+
+    async fn first(&mut self, content: WholeContent) -> Result<SentChange, Disconnected> {
         let WholeContent { revision, tree, is_stale } = content;
         let subject = ChangeSubject::Revision(revision);
         if !self.enrolment.attach.has(ChangePhase::Commit) {
             return Ok(SentChange { subject, asking: None, printed: None });
         }
+        let overtaken = self.turn(revision).await;
         let is_stale = is_stale && self.sessions.agent.view().cluster.leader.is_none();
         let stale = if is_stale { "\"stale\":true," } else { "" };
-        let members = format!("\"first\":true,{stale}\"revision\":{},", revision.0);
+        let members = format!("\"first\":true,{stale}{overtaken}\"revision\":{},", revision.0);
         self.ask(subject, members, [Tree::empty(tree.seed), tree], IfEmpty::SendAsFirst).await
     }
 
@@ -297,6 +308,7 @@ impl Follower<'_> {
         let prepared = prepared.and_then(|call| self.prepared.remove(&call));
         let (question, printed) = prepared.map(|it| (it.id, it.printed)).unzip();
         let members = [
+            self.turn(revision).await,
             format!("\"revision\":{},", revision.0),
             question.map(|id| format!("\"question\":{id},")).unwrap_or_default(),
             if is_own { "\"own\":true," } else { "" }.to_owned(),
@@ -334,6 +346,7 @@ impl Follower<'_> {
             }
         };
         self.enrolment.record.finished(revision, &outcome);
+        self.sessions.applications().progress.notify_waiters();
     }
 
     async fn vote(

@@ -17,6 +17,8 @@ struct RecordState {
     shown: ApplicationState,
     /// The newest revision that concerns the application.
     told: Revision,
+    /// The last revision that it has answered, unless it must answer this one again.
+    answered: Option<Revision>,
     /// The newest revision that concerned the application when it last missed the deadline of an ok.
     overdue: Option<Revision>,
     /// The clients that wait until a revision is applied. Dropping a sender says that it was not.
@@ -39,6 +41,7 @@ impl ApplicationRecord {
         Self(Mutex::new(RecordState {
             shown,
             told: Revision(0),
+            answered: None,
             overdue: None,
             waiting: VecDeque::new(),
         }))
@@ -98,10 +101,17 @@ impl ApplicationRecord {
         shown.alarm.is_some() || overdue.is_some() || is_absent && shown.revisions_behind > 0
     }
 
+    /// Returns whether the application has answered everything up to a revision that concerns it.
+    pub(super) fn has_passed(&self, revision: Revision) -> bool {
+        let state = lock(&self.0);
+        state.answered >= Some(state.told.min(revision))
+    }
+
     /// Notes that a revision concerns the application. `client` gets a message when it is applied.
     pub(crate) fn told(&self, revision: Revision, client: Option<oneshot::Sender<()>>) {
         let mut state = lock(&self.0);
         state.told = revision;
+        state.answered.take_if(|answered| *answered >= revision);
         state.shown.revisions_behind += 1;
         if let Some(client) = client.filter(|_| state.shown.presence != ApplicationPresence::Absent)
         {
@@ -114,7 +124,8 @@ impl ApplicationRecord {
     /// Notes the outcome of a revision, or of the whole configuration at this revision.
     pub(crate) fn finished(&self, revision: Revision, outcome: &CommitOutcome<'_>) {
         let mut state = lock(&self.0);
-        let RecordState { shown, told, overdue, waiting } = &mut *state;
+        let RecordState { shown, told, answered, overdue, waiting } = &mut *state;
+        *answered = Some(revision);
         overdue.take_if(|overdue| *overdue <= revision);
         let behind = told.0.saturating_sub(revision.0);
         shown.revisions_behind = shown.revisions_behind.saturating_sub(1).min(behind);

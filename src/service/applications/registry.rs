@@ -7,16 +7,17 @@ use crate::agent::input::Input;
 use crate::api::hook::{CallId, Hook, HookAnswer, HookCall, ParticipantId, Proposed, VoterEvent};
 use crate::application::attach::{Attach, ChangePhase, may_touch};
 use crate::application::backlog::{ChangeTask, NewRevision, WholeContent};
+use crate::application::message::invalid;
 use crate::base::ids::{Revision, SessionId};
 use crate::base::limits::APPLICATION_RECORDS_MAX;
 use crate::management::error::{ErrorTag, ErrorType, RequestError};
 use crate::management::view::{ApplicationPresence, ApplicationState};
 use crate::runtime::lock;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::mpsc::error::TrySendError;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::time::{Instant, timeout_at};
 
 /// The applications and the linked participants of this node.
@@ -25,6 +26,8 @@ pub(crate) struct Registry {
     state: Arc<Mutex<RegistryState>>,
     /// The answers and events for the agent.
     pub(crate) inputs: mpsc::Sender<Input>,
+    /// Notified whenever an application has answered a revision.
+    pub(super) progress: Arc<Notify>,
 }
 
 #[derive(Default)]
@@ -92,7 +95,7 @@ impl Registry {
         let known = |name: &str| (name.to_owned(), KnownApplication::new(name, true));
         let known = required.into_iter().map(known).collect();
         let state = RegistryState { known, ..RegistryState::default() };
-        Self { state: Arc::new(Mutex::new(state)), inputs }
+        Self { state: Arc::new(Mutex::new(state)), inputs, progress: Arc::default() }
     }
 
     /// Adds a linked participant, and returns its record. With a deadline, the ok waits for it.
@@ -120,7 +123,7 @@ impl Registry {
     /// Adds a connected application. Its first task is the whole configuration.
     ///
     /// # Errors
-    /// Another connection or a linked participant has this name.
+    /// Another connection or a linked participant has this name, or the application would wait for itself.
     pub(crate) fn enrol(&self, attach: Attach) -> Result<Enrolment, RequestError> {
         let (attach, mut state) = (Arc::new(attach), lock(&self.state));
         let name = &attach.name;
@@ -133,6 +136,11 @@ impl Registry {
             let message =
                 format!("the application {name} is already attached, as process {process}");
             return Err(RequestError::new(ErrorType::Protocol, ErrorTag::InUse, message));
+        }
+        if state.closes_circle(&attach) {
+            return Err(invalid(format!(
+                "after leads back to {name}, so it would wait for itself"
+            )));
         }
         state.make_room();
         state.is_any_awaited |= attach.is_awaited;
@@ -157,6 +165,11 @@ impl Registry {
             is_known_to_agent,
             earlier,
         })
+    }
+
+    /// Returns whether an application has answered everything up to a revision.
+    pub(super) fn has_passed(&self, name: &str, revision: Revision) -> bool {
+        lock(&self.state).known.get(name).is_some_and(|it| it.record.has_passed(revision))
     }
 
     /// Returns the state of each application and linked participant.
@@ -230,6 +243,22 @@ impl RegistryState {
     fn records(&self) -> impl Iterator<Item = &ApplicationRecord> {
         let linked = self.linked.values().map(|(record, _)| &**record);
         linked.chain(self.known.values().map(|known| &*known.record))
+    }
+
+    /// Returns whether `after` leads from a new application through connected ones back to itself.
+    fn closes_circle(&self, new: &Attach) -> bool {
+        let (mut pending, mut earlier) = (vec![new], BTreeSet::new());
+        while let Some(attach) = pending.pop() {
+            let known = attach
+                .after
+                .iter()
+                .filter(|name| earlier.insert(*name))
+                .filter_map(|name| self.known.get(name));
+            pending.extend(
+                known.filter(|it| it.mailbox.is_some()).filter_map(|it| it.attach.as_deref()),
+            );
+        }
+        earlier.contains(&new.name)
     }
 
     /// Returns an id that no connection has. An id comes again only after 2^31 connections.

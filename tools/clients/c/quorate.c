@@ -386,7 +386,7 @@ typedef struct applied {
     char path[];
 } applied;
 
-typedef enum { SUBSCRIPTION, PROVIDER, OPERATION, STATE } kind;
+typedef enum { SUBSCRIPTION, PROVIDER, OPERATION, STATE, EARLIER } kind;
 
 typedef struct registration {
     struct registration *next;
@@ -1082,7 +1082,7 @@ static void add_registrations(buffer *line, const quorate *agent, const char *na
     for (const registration *one = agent->registrations; one; one = one->next) {
         if (one->kind != wanted)
             continue;
-        if (wanted == STATE) {
+        if (wanted == STATE || wanted == EARLIER) {
             add_text_if_set(line, NULL, one->path);
             continue;
         }
@@ -1121,6 +1121,7 @@ static void send_attach(quorate *agent)
     add_registrations(&line, agent, "providers", PROVIDER);
     add_registrations(&line, agent, "operations", OPERATION);
     add_registrations(&line, agent, "states", STATE);
+    add_registrations(&line, agent, "after", EARLIER);
     add(&line, "}");
     send_line(agent, &line);
 }
@@ -1504,4 +1505,9 @@ void quorate_operation(quorate *agent, const char *path, quorate_callback *run,
 void quorate_state(quorate *agent, const char *path)
 {
     enrol(agent, path, &(registration){.kind = STATE}, NULL);
+}
+
+void quorate_after(quorate *agent, const char *application)
+{
+    enrol(agent, application, &(registration){.kind = EARLIER}, NULL);
 }

@@ -87,6 +87,8 @@ void quorate_operation(quorate *agent, const char *path, quorate_callback *run,
                        const quorate_options *options);
 /* Announces that quorate_push will be used below `path`. */
 void quorate_state(quorate *agent, const char *path);
+/* Lets another application apply each commit before this one gets it. */
+void quorate_after(quorate *agent, const char *application);
 
 /* ---- Running ---- */
 

@@ -57,19 +57,20 @@ class Application:
     Participants with a lower `priority` are asked first, and must answer within `deadline_ms`.
     With `wait`, the ok of a client waits for the `commit` functions. `states` are the paths for
     `push`; pushed state outlives the connection by `linger_ms`. The default `socket` is
-    $QUORATE_SOCKET, or else /run/quorate/applications.sock.
+    $QUORATE_SOCKET, or else /run/quorate/applications.sock. `after` lists the applications that get
+    each commit before this one.
 
     Inside a registered function, `current.request` has the parameters of the agent's request.
     `current.entry` has the `path`, `keys`, `moved` and `previous` of the changed entry.
     """
 
     def __init__(self, name, *, socket=None, priority=None, deadline_ms=None, wait=None,
-                 states=None, linger_ms=None):
+                 states=None, linger_ms=None, after=None):
         self.current = threading.local()
         self._socket = socket or os.environ.get("QUORATE_SOCKET") or _SOCKET
         self._settings = _members(protocol=1, application=name, priority=priority, wait=wait,
                                   deadline_ms=deadline_ms, states=states, linger_ms=linger_ms,
-                                  pipeline=True)
+                                  after=after, pipeline=True)
         self._subscriptions, self._providers, self._operations, self._hooks = [], {}, {}, {}
         self._connection, self._connecting = None, threading.Lock()
 

@@ -285,3 +285,13 @@ fn a_tagged_reply_can_be_sent_back_without_effect() {
         }
     }
 }
+
+/// 2.3.1.
+#[test]
+fn report_all_has_the_defaults_of_state() {
+    let (_agent, mut session) = start(PORTS);
+    let filter = xml("<port><id>1</id><status/></port>");
+    let reply = session
+        .request(&format!("<get><filter>{filter}</filter>{}</get>", parameter("report-all")));
+    assert_eq!(reply.data().canonical(), data(&xml("<port><id>1</id><status>up</status></port>")));
+}

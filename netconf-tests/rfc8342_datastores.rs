@@ -87,7 +87,8 @@ fn state_that_violates_a_syntactic_constraint_is_flagged_and_not_returned() {
         session.send(&get_data("a:ports{port{name=a speed}} a:health"));
         provide(&mut socket, sensors);
         let reply = session.reply();
-        has_data(&reply, "ports{port{name=a speed=10}}");
+        has_data(&reply, "ports{port{name=a speed=10}} health{sensor{id=1}}");
+        socket.expect("invalid");
         assert!(reply.raw.contains(&format!("incomplete=\"{SENSOR}\"")), "{}", reply.raw);
     }
 }

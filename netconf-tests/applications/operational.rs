@@ -186,9 +186,9 @@ fn an_invalid_value_costs_only_its_entry_and_the_provider_is_told() {
         (
             PORT,
             "ports{port{name=z}}",
-            json!([{ "name": "z", "up": true }, { "name": "y", "counters": { "in": -1 } }, { "up": true }]),
+            json!([{ "name": "z", "up": true }, { "name": "y", "speed": -1 }, { "up": true }]),
             "ports{port{name=z up=true}}",
-            "/box:ports/port[name='y']/counters/in",
+            "/box:ports/port[name='y']/speed",
         ),
         (
             "/box:health",

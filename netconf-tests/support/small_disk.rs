@@ -1,7 +1,8 @@
 //! A file system of 16 MiB in memory, as on small devices.
 
+use super::eventually;
+use rustix::fs::{FallocateFlags, fallocate, statvfs};
 use std::fs::File;
-use std::io::Write;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -32,15 +33,16 @@ impl SmallDisk {
         self.0.path().join("data")
     }
 
-    /// Fills the file system with a file that does not belong to the agent.
+    /// Fills the file system with a file that does not belong to the agent. It takes only the space that is
+    /// free at first: an agent that notices the shortage releases its reserve, and needs that space itself.
     #[track_caller]
     pub(crate) fn fill(&self) {
-        let mut file = File::create(self.0.path().join("filler")).expect("a file");
-        for size in [64 << 10, 4096, 1] {
-            while file.write_all(&vec![1; size]).is_ok() {}
-        }
-        let free = rustix::fs::statvfs(self.0.path()).expect("a file system").f_bavail;
-        assert_eq!(free, 0, "the file system is not full");
+        let file = File::create(self.0.path().join("filler")).expect("a file");
+        eventually("a full file system", || {
+            let space = statvfs(self.0.path()).expect("a file system");
+            let free = space.f_bavail * space.f_frsize;
+            (free == 0 || fallocate(&file, FallocateFlags::empty(), 0, free).is_ok()).then_some(())
+        });
     }
 
     /// Frees some of the space that `fill` has used.

@@ -287,6 +287,11 @@ impl<S: Service> Accepted<S> {
             place.received_data();
             std::future::pending().await
         };
+        let authenticated = async {
+            // Without a sender, the connection is about to end, and must still log its reason.
+            let Ok(handle) = authenticated.await else { return std::future::pending().await };
+            handle
+        };
         let handle = tokio::select! {
             result = &mut connection => return report(source, result),
             handle = timeout(auth_timeout, authenticated) => handle,
@@ -294,7 +299,7 @@ impl<S: Service> Accepted<S> {
             () = place.closed() => return stream.close(),
             () = shutdown.requested() => return stream.close(),
         };
-        let Ok(Ok(handle)) = handle else {
+        let Ok(handle) = handle else {
             tracing::debug!(
                 %source,
                 "the client did not authenticate in time, closing the connection"

@@ -1,5 +1,6 @@
 //! The socket for applications.
 
+mod amendments;
 mod clients;
 mod defaults;
 pub(crate) mod device;
@@ -8,7 +9,11 @@ mod device_members;
 mod failures;
 mod fault;
 mod following;
+mod keys;
 mod limits;
+mod linked;
+mod listening;
+mod logins;
 mod notifications;
 mod operational;
 mod operations;

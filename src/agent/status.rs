@@ -84,6 +84,11 @@ impl Agent {
             sessions,
             locks: self.lock_states(),
             cluster: Arc::new(self.cluster_view(now)),
+            leader_term: self
+                .node
+                .leader()
+                .filter(|it| self.state.members.len() > 1 && self.state.member(*it).is_some())
+                .map(|_| self.node.term().0),
         }
     }
 

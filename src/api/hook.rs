@@ -81,8 +81,13 @@ pub(crate) enum HookAnswer {
     Amend(Edit),
     /// The participant refuses the change. The client receives the reason.
     No(String),
-    /// The same, with the `error-app-tag` and the `error-path` for the client.
-    Refuses { reason: String, app_tag: Option<String>, path: Option<InstancePath> },
+    /// The same, with the `error-tag`, the `error-app-tag` and the `error-path` for the client.
+    Refuses {
+        reason: String,
+        tag: Option<String>,
+        app_tag: Option<String>,
+        path: Option<InstancePath>,
+    },
 }
 
 /// An event of the connection of an application that votes or is required.
@@ -106,6 +111,7 @@ pub(crate) struct Attached {
     pub(crate) deadline_ms: u64,
     pub(crate) validates: bool,
     pub(crate) prepares: bool,
+    pub(crate) rewrites: bool,
 }
 
 /// An application without which some data must not change.

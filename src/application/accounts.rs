@@ -12,6 +12,8 @@ use std::collections::BTreeMap;
 pub(crate) struct AccountRules {
     /// The accounts that may take part, besides root and the account of the agent.
     pub(crate) accounts: Vec<String>,
+    /// The only application that may check logins.
+    pub(crate) logins: Option<String>,
     /// The required applications by their names.
     pub(crate) required: BTreeMap<String, Requirement>,
 }
@@ -45,6 +47,9 @@ impl AccountRules {
             _ if !self.trusts(identity) => format!(
                 "the account {account} may only get, edit and call: to let it take part, add it to \
                  accounts in [applications]"
+            ),
+            _ if attach.checks_logins && self.logins.as_ref() != Some(name) => format!(
+                "to let this application check logins, set logins = \"{name}\" in [applications]"
             ),
             Some(Requirement { account: Some(owner), .. }) if owner != account => {
                 format!("only the account {owner} may attach as the application {name}")

@@ -6,13 +6,15 @@ use crate::base::limits::{
     PARTICIPANT_DEADLINE_MS,
 };
 use crate::management::error::RequestError;
-use crate::yang::path_text::parse_schema_path;
-use crate::yang::schema::{NodeId, NodeKind, Schema};
-use crate::yang::tree::{ChildRef, Container, Tree};
+use crate::management::keyed_path::{KeyedPath, PathKeys, is_data};
+use crate::yang::schema::{NodeId, NodeKind, OrderedBy, Schema};
+use crate::yang::tree::Key;
+use crate::yang::tree::{ChildRef, Tree};
 use crate::yang::xpath::Influences;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::json;
+use std::collections::BTreeMap;
 
 /// The version of the protocol.
 const PROTOCOL: u64 = 1;
@@ -35,12 +37,16 @@ pub(crate) struct Attach {
     pub(crate) has_pipeline: bool,
     /// True if the application offers state or operations.
     pub(crate) has_offers: bool,
+    pub(crate) checks_logins: bool,
+    /// The paths and streams whose notifications it gets.
+    pub(crate) notifications: Vec<String>,
 }
 
 /// A step of a change in which an application can take part.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum ChangePhase {
+    Amend,
     Validate,
     Prepare,
     Commit,
@@ -53,6 +59,9 @@ pub(crate) struct Subscription {
     pub(crate) text: String,
     /// The schema nodes from the top. There are none for the whole configuration.
     pub(crate) path: Vec<NodeId>,
+    pub(super) keys: PathKeys,
+    /// The entries that the keys name, by their lists, if no other entry can influence them.
+    entries: BTreeMap<NodeId, Key>,
     pub(crate) form: ChangeForm,
     /// Empty until `Attach::find_influences` is called.
     pub(super) influences: Influences,
@@ -92,6 +101,10 @@ struct AttachParameters {
     operations: Vec<IgnoredAny>,
     #[serde(default)]
     states: Vec<IgnoredAny>,
+    #[serde(default)]
+    logins: bool,
+    #[serde(default)]
+    notifications: Vec<String>,
 }
 
 #[derive(Deserialize)]
@@ -104,6 +117,7 @@ impl ChangePhase {
     /// Returns the method of the request.
     pub(crate) fn name(self) -> &'static str {
         match self {
+            Self::Amend => "amend",
             Self::Validate => "validate",
             Self::Prepare => "prepare",
             Self::Commit => "commit",
@@ -132,7 +146,9 @@ impl Attach {
             .map_err(invalid)?;
         let fault = if given.protocol < PROTOCOL {
             format!("protocol must be at least {PROTOCOL}")
-        } else if offers + given.subscriptions.len() > APPLICATION_PATHS_MAX {
+        } else if offers + given.subscriptions.len() + given.notifications.len()
+            > APPLICATION_PATHS_MAX
+        {
             format!("an application can have at most {APPLICATION_PATHS_MAX} paths")
         } else if !(1..=APPLICATION_DEADLINE_MS_MAX).contains(&deadline_ms) {
             format!("deadline-ms must be from 1 to {APPLICATION_DEADLINE_MS_MAX}")
@@ -158,6 +174,8 @@ impl Attach {
                 is_awaited: given.wait,
                 has_pipeline: given.pipeline,
                 has_offers: offers > 0,
+                checks_logins: given.logins,
+                notifications: given.notifications,
             });
         };
         Err(invalid(fault))
@@ -165,15 +183,34 @@ impl Attach {
 
     /// Returns whether the application does more than a user does.
     pub(crate) fn takes_part(&self) -> bool {
-        self.has_offers || !self.subscriptions.is_empty()
+        self.has_offers || self.checks_logins || !self.subscriptions.is_empty()
     }
 
     /// Finds the data that decide about the defaults in its subscriptions. That takes time with large
     /// models, so it is done only for an application that is admitted.
     pub(crate) fn find_influences(&mut self, schema: &Schema) {
-        for Subscription { path, influences, .. } in &mut self.subscriptions {
+        for Subscription { path, influences, keys, entries, .. } in &mut self.subscriptions {
             *influences = Influences::of(schema, path);
+            let lists = path.iter().filter(|list| !influences.cross_entries_of(**list));
+            *entries = lists.filter_map(|list| Some((*list, keys.entry(schema, *list)?))).collect();
         }
+    }
+
+    /// Returns false if a change certainly does not concern the application.
+    pub(crate) fn may_be_concerned(&self, before: &Tree, after: &Tree) -> bool {
+        self.subscriptions.iter().any(|it| {
+            may_touch(&it.path, &it.entries, before, after)
+                || it
+                    .influences
+                    .outside()
+                    .iter()
+                    .any(|path| may_touch(path, &BTreeMap::new(), before, after))
+        })
+    }
+
+    /// Returns whether it follows only some entries of a list.
+    pub(crate) fn has_keys(&self) -> bool {
+        self.subscriptions.iter().any(|it| !it.keys.0.is_empty())
     }
 
     /// Returns the paths whose changes concern the application. An empty one is the whole configuration.
@@ -208,13 +245,22 @@ pub(crate) fn check_name(name: &str) -> Result<(), String> {
 /// # Errors
 /// The text says why the path names no such node.
 pub(crate) fn configuration_path(schema: &Schema, text: &str) -> Result<Vec<NodeId>, String> {
-    let path = if text == "/" { Some(Vec::new()) } else { parse_schema_path(schema, text) };
-    let text = printable(text);
-    match path {
-        Some(path) if path.iter().all(|node| schema.node(*node).config) => Ok(path),
-        Some(_) => Err(format!("{text} is state data, not configuration")),
-        None if text.contains('[') => Err(format!("{text} must be a path without keys")),
-        None => Err(format!("{text} is not a data node of the models")),
+    let (path, keys) = keyed_configuration(schema, text)?;
+    keys.0
+        .is_empty()
+        .then_some(path)
+        .ok_or_else(|| format!("{} must be a path without keys", printable(text)))
+}
+
+fn keyed_configuration(schema: &Schema, text: &str) -> Result<(Vec<NodeId>, PathKeys), String> {
+    let path = KeyedPath::parse(schema, text).map_err(|why| printable(&why))?;
+    match path.filter(|it| is_data(schema, it.node)) {
+        Some(path) if schema.node(path.node).config => {
+            Ok((schema.path_to(Some(path.node)), path.keys))
+        }
+        Some(_) => Err(format!("{} is state data, not configuration", printable(text))),
+        None if text == "/" => Ok(Default::default()),
+        None => Err(format!("{} is not a data node of the models", printable(text))),
     }
 }
 
@@ -229,7 +275,7 @@ pub(crate) fn welcome(schema: &Schema, node: &str) -> String {
 
 impl Subscription {
     fn of(schema: &Schema, given: SubscriptionParameters) -> Result<Self, String> {
-        let path = configuration_path(schema, &given.path)?;
+        let (path, keys) = keyed_configuration(schema, &given.path)?;
         let is_list = path.last().is_some_and(|node| schema.node(*node).list().is_some());
         let is_container =
             |node: &NodeId| matches!(schema.node(*node).kind, NodeKind::Container { .. });
@@ -244,25 +290,53 @@ impl Subscription {
             None if is_list => ChangeForm::Entries,
             None => ChangeForm::Items,
         };
-        Ok(Self { text: given.path, path, form, influences: Influences::default() })
+        Ok(Self {
+            text: given.path,
+            path,
+            keys,
+            entries: BTreeMap::new(),
+            form,
+            influences: Influences::default(),
+        })
     }
 }
 
 /// Returns false if a change certainly changes nothing at or below a schema path. It compares only
-/// pointers, and does not look into lists, so its time does not depend on the change.
-pub(crate) fn may_touch(path: &[NodeId], before: &Tree, after: &Tree) -> bool {
-    let mut sides: (&Container, &Container) = (&before.root, &after.root);
+/// pointers, and looks only into these `entries` of lists, so its time does not depend on the change.
+fn may_touch(
+    path: &[NodeId],
+    entries: &BTreeMap<NodeId, Key>,
+    before: &Tree,
+    after: &Tree,
+) -> bool {
+    let mut sides = [Some(&before.root), Some(&after.root)];
     for node in path {
-        sides = match (sides.0.get(*node), sides.1.get(*node)) {
-            (None, None) => return false,
-            (Some(ChildRef::Container(old)), Some(ChildRef::Container(new))) => (old, new),
-            (Some(ChildRef::List(old)), Some(ChildRef::List(new))) => return !old.known_equal(new),
-            (Some(ChildRef::Leaf(old)), Some(ChildRef::Leaf(new))) => return old != new,
-            (Some(ChildRef::LeafList(old)), Some(ChildRef::LeafList(new))) => {
+        let children = sides.map(|side| side?.get(*node));
+        let [old, new] = sides.map(|side| side?.list(*node));
+        // A moved entry is the same as before, so only the list shows the change.
+        let key = entries
+            .get(node)
+            .filter(|_| old.or(new).is_some_and(|it| it.order() != OrderedBy::User));
+        sides = match (children, key) {
+            ([None, None], _) => {
+                return sides[0].is_some() != sides[1].is_some() && !entries.contains_key(node);
+            }
+            (_, Some(key)) => [old, new].map(|list| list?.get(key)),
+            ([Some(ChildRef::List(old)), Some(ChildRef::List(new))], _) => {
                 return !old.known_equal(new);
+            }
+            ([Some(ChildRef::Leaf(old)), Some(ChildRef::Leaf(new))], _) => return old != new,
+            ([Some(ChildRef::LeafList(old)), Some(ChildRef::LeafList(new))], _) => {
+                return !old.known_equal(new);
+            }
+            ([None | Some(ChildRef::Container(_)), None | Some(ChildRef::Container(_))], _) => {
+                sides.map(|side| side?.container(*node))
             }
             _ => return true,
         };
     }
-    !sides.0.known_equal(sides.1)
+    match sides {
+        [Some(old), Some(new)] => !old.known_equal(new),
+        [old, new] => old.or(new).is_some(),
+    }
 }

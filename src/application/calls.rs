@@ -9,6 +9,7 @@ use crate::base::steps::Steps;
 use crate::management::call::Call;
 use crate::management::error::{ErrorTag, ErrorType, RequestError};
 use crate::management::filter::demand::Demand;
+use crate::management::keyed_path::KeyedPath;
 use crate::management::notification::notification_at;
 use crate::notification::event::StreamEvent;
 use crate::yang::build::ParsedContent;
@@ -25,21 +26,6 @@ use serde::Deserialize;
 use serde_json::json;
 use serde_json::value::RawValue;
 use std::collections::BTreeMap;
-
-/// The tags that an application can give to its error. The others belong to the protocol.
-const TAGS: [ErrorTag; 11] = [
-    ErrorTag::InUse,
-    ErrorTag::InvalidValue,
-    ErrorTag::TooBig,
-    ErrorTag::MissingElement,
-    ErrorTag::BadElement,
-    ErrorTag::UnknownElement,
-    ErrorTag::AccessDenied,
-    ErrorTag::ResourceDenied,
-    ErrorTag::DataExists,
-    ErrorTag::DataMissing,
-    ErrorTag::OperationNotSupported,
-];
 
 /// The user who calls an operation.
 #[derive(Debug, Clone)]
@@ -161,13 +147,13 @@ pub(crate) fn call_parameters(
     tree: &Tree,
     call: &Call,
     Caller { user, session }: &Caller,
-    deadline_ms: u64,
+    (offered, deadline_ms): &(KeyedPath, u64),
 ) -> Result<String, RequestError> {
     let input =
         checked(schema, tree, call, call.input.clone().map_err(|it| *it)?, ParsedContent::Input)?;
     let input = object_text(schema, Some(call.operation), &input);
     let path = json!(path_text::print(schema, &call.path()));
-    let (operation, user) = (json!(schema.path_names(call.operation)), json!(user));
+    let (operation, user) = (json!(offered.text), json!(user));
     let keys = Demand::of_instance(schema, &call.instance).keys_at(schema, call.operation);
     let (keys, session) = (keys_text(schema, call.operation, &keys), session.unwrap_or(0));
     Ok(format!(
@@ -217,11 +203,7 @@ fn checked(
 /// Returns the error with which an application has answered a call.
 pub(crate) fn refusal(schema: &Schema, failure: ApplicationError) -> RequestError {
     let ApplicationError { message, tag, app_tag, path, .. } = failure;
-    let tag = TAGS.into_iter().find(|known| Some(known.as_str()) == tag.as_deref());
-    let error = RequestError::new(
-        ErrorType::Application,
-        tag.unwrap_or(ErrorTag::OperationFailed),
-        message,
-    );
+    let tag = ErrorTag::of_application(tag.as_deref().unwrap_or_default());
+    let error = RequestError::new(ErrorType::Application, tag, message);
     RequestError { app_tag, path: path.and_then(|path| parse_path(schema, &path).ok()), ..error }
 }

@@ -5,6 +5,7 @@ use super::state::key_name;
 use crate::api::change::{ItemKind, each_item};
 use crate::base::limits::APPLICATION_PART_BYTES;
 use crate::base::steps::{Steps, Stopped};
+use crate::management::keyed_path::PathKeys;
 use crate::yang::changes::{ChangedContent, ChangedInstance, Effect, PreviousEntry, Unchanged};
 use crate::yang::json::print::{JsonPrinter, push_string, push_value};
 use crate::yang::path::{InstancePath, InstanceStep, Selector};
@@ -49,6 +50,7 @@ struct EntryWriter<'a, 'p, 'w> {
     /// The configuration before and after the change, with its defaults.
     sides: [ReportedTree<'a>; 2],
     path: InstancePath,
+    keys: &'a PathKeys,
     influences: &'a Influences,
     /// True if data outside the entries have changed that can change their defaults.
     compares_all: bool,
@@ -69,7 +71,7 @@ impl ChangeRequest<'_> {
         let Self { schema, before, after, .. } = *self;
         let difference = diff_within(before, after, steps)?;
         let mut parts = PartWriter { request: self, sink, text: Vec::new(), open: None };
-        for (at, Subscription { path, form, influences, .. }) in
+        for (at, Subscription { path, keys, form, influences, .. }) in
             self.subscriptions.iter().enumerate()
         {
             let reported =
@@ -77,6 +79,9 @@ impl ChangeRequest<'_> {
             if *form == ChangeForm::Items {
                 each_item(schema, [before, after], &difference, path, &mut |item| {
                     steps.take(1)?;
+                    if !keys.allow(schema, item.path) {
+                        return Ok(());
+                    }
                     let (op, default) = match item.kind {
                         ItemKind::Created => ("created", None),
                         ItemKind::Deleted => {
@@ -100,6 +105,9 @@ impl ChangeRequest<'_> {
                     baseline: Baseline::Known,
                 }
                 .run(steps, &mut |path, [old, new]| {
+                    if !keys.allow(schema, path) {
+                        return Ok(());
+                    }
                     parts
                         .begin(at, path)
                         .map(|()| parts.end_item(path, "default", [old, new, None]))
@@ -114,6 +122,7 @@ impl ChangeRequest<'_> {
                     subscription: at,
                     sides,
                     path: start,
+                    keys,
                     influences,
                     compares_all: false,
                     is_container: path
@@ -153,11 +162,10 @@ impl PartWriter<'_> {
             (open, Some(Subscription { text, form, .. })) if open != Some(subscription) => {
                 let end = if open.is_some() { "]}," } else { "" };
                 let name = if *form == ChangeForm::Items { "items" } else { "entries" };
-                // A path that the schema has needs no escaping.
-                let head = format!(
-                    "{end}{{\"subscription\":{subscription},\"path\":\"{text}\",\"{name}\":["
-                );
+                let head = format!("{end}{{\"subscription\":{subscription},\"path\":");
                 self.text.extend_from_slice(head.as_bytes());
+                push_string(&mut self.text, text);
+                self.text.extend([",\"", name, "\":["].into_iter().flat_map(str::bytes));
             }
             _ => self.text.push(b','),
         }
@@ -247,14 +255,14 @@ impl<'a> EntryWriter<'a, '_, '_> {
         {
             self.sides[0].steps.take(1)?;
             let inner = self.enter(at, &instance)?;
-            if rest.is_empty() {
-                self.entry(
+            match rest {
+                _ if !self.keys.allow(schema, &self.path) => {}
+                [] => self.entry(
                     inner,
                     instance.effect() == Effect::Moved,
                     instance.previous(schema, content),
-                )?;
-            } else {
-                self.descend(rest, inner, instance.content)?;
+                )?,
+                _ => self.descend(rest, inner, instance.content)?,
             }
             self.leave(inner);
         }

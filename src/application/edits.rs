@@ -34,6 +34,24 @@ pub(crate) fn edit_of(schema: &Schema, edits: &str) -> Result<Edit, RequestError
     combined(schema, edits.into_iter().map(|(edit, _)| edit).collect())
 }
 
+/// Returns the edit in the result of `amend`, if it has one.
+///
+/// # Errors
+/// As `edit_of`.
+pub(crate) fn amendment(schema: &Schema, result: &str) -> Result<Option<Edit>, RequestError> {
+    #[derive(Deserialize)]
+    struct AmendResult<'a> {
+        #[serde(borrow)]
+        edits: Option<&'a RawValue>,
+    }
+    let result: Option<AmendResult<'_>> = super::message::parameters(result)?;
+    result
+        .and_then(|it| it.edits)
+        .filter(|it| it.get() != "[]")
+        .map(|edits| edit_of(schema, edits.get()))
+        .transpose()
+}
+
 /// Parses the JSON array `edits`. The paths in the notes begin at the root.
 pub(crate) fn parse_edits(
     schema: &Schema,

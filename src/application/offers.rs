@@ -3,13 +3,13 @@
 use super::message::{invalid, parameters, printable};
 use crate::base::limits::{
     APPLICATION_DEADLINE_MS_MAX, OPERATION_DEADLINE_MS, OPERATION_DEADLINE_MS_MAX,
-    PROVIDER_DEADLINE_MS, PROVIDER_PARALLEL_MAX, STATE_AGE_MS_MAX,
+    PARTICIPANT_DEADLINE_MS, PROVIDER_DEADLINE_MS, PROVIDER_PARALLEL_MAX, STATE_AGE_MS_MAX,
 };
 use crate::management::access::{BASE_MODULE, NMDA_MODULE};
 use crate::management::error::RequestError;
+use crate::management::keyed_path::{KeyedPath, is_data};
 use crate::management::operational::{cluster, monitoring};
-use crate::yang::path_text::parse_schema_path;
-use crate::yang::schema::{ACCESS_CONTROL, NodeId, Schema};
+use crate::yang::schema::{ACCESS_CONTROL, NodeId, NodeKind, Schema};
 use serde::Deserialize;
 use std::ops::RangeInclusive;
 
@@ -32,16 +32,18 @@ const OWN_MODULES: [&str; 10] = [
 pub(crate) struct Offers {
     pub(crate) providers: Vec<ProviderOffer>,
     /// The operations with their deadlines in milliseconds.
-    pub(crate) operations: Vec<(NodeId, u64)>,
+    pub(crate) operations: Vec<(KeyedPath, u64)>,
     /// The nodes at and below which the application pushes state.
-    pub(crate) states: Vec<NodeId>,
+    pub(crate) states: Vec<KeyedPath>,
     pub(crate) linger_ms: u64,
+    /// The deadline for `login` in milliseconds, if the application checks logins.
+    pub(crate) logins: Option<u64>,
 }
 
 /// A node whose state the application returns when it is asked (APPLICATIONS P13 and P14).
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone)]
 pub(crate) struct ProviderOffer {
-    pub(crate) node: NodeId,
+    pub(crate) path: KeyedPath,
     pub(crate) deadline_ms: u64,
     pub(crate) parallel: u64,
     pub(crate) cache_ms: u64,
@@ -54,6 +56,8 @@ struct OfferParameters {
     operations: Vec<PathParameters>,
     states: Vec<String>,
     linger_ms: Option<u64>,
+    logins: bool,
+    deadline_ms: Option<u64>,
 }
 
 #[derive(Deserialize)]
@@ -73,27 +77,31 @@ impl Offers {
     pub(crate) fn parse(schema: &Schema, params: &str) -> Result<Self, RequestError> {
         let given: OfferParameters = parameters(params)?;
         let linger_ms = within("linger-ms", given.linger_ms, 0, 0..=STATE_AGE_MS_MAX)?;
-        let mut offers = Self { linger_ms, ..Self::default() };
+        let logins = given.logins.then_some(given.deadline_ms.unwrap_or(PARTICIPANT_DEADLINE_MS));
+        let mut offers = Self { linger_ms, logins, ..Self::default() };
         for PathParameters { path, deadline_ms, parallel, cache_ms } in given.providers {
             let deadlines = 1..=APPLICATION_DEADLINE_MS_MAX;
             offers.providers.push(ProviderOffer {
-                node: state_node(schema, &path)?,
+                path: state_path(schema, &path)?,
                 deadline_ms: within("deadline-ms", deadline_ms, PROVIDER_DEADLINE_MS, deadlines)?,
                 parallel: within("parallel", parallel, 1, 1..=PROVIDER_PARALLEL_MAX)?,
                 cache_ms: within("cache-ms", cache_ms, 0, 0..=STATE_AGE_MS_MAX)?,
             });
         }
         for PathParameters { path, deadline_ms, .. } in given.operations {
-            let parent = |text: &str| parse_schema_path(schema, text)?.pop();
-            let node = operation_at(schema, &path, parent).ok_or_else(|| {
+            let is_operation = |it: &KeyedPath| {
+                matches!(schema.node(it.node).kind, NodeKind::Rpc { .. } | NodeKind::Action { .. })
+                    && !is_own(schema, it.node)
+            };
+            let path = keyed(schema, &path)?.filter(is_operation).ok_or_else(|| {
                 invalid(format!("{} is not an rpc or action of the device", printable(&path)))
             })?;
             let deadlines = 1..=OPERATION_DEADLINE_MS_MAX;
             let deadline_ms = within("deadline-ms", deadline_ms, OPERATION_DEADLINE_MS, deadlines)?;
-            offers.operations.push((node, deadline_ms));
+            offers.operations.push((path, deadline_ms));
         }
         for path in given.states {
-            offers.states.push(state_node(schema, &path)?);
+            offers.states.push(state_path(schema, &path)?);
         }
         Ok(offers)
     }
@@ -118,14 +126,18 @@ pub(super) fn operation_at(
     found.found().filter(|node| !is_own(schema, *node))
 }
 
-fn state_node(schema: &Schema, path: &str) -> Result<NodeId, RequestError> {
+fn keyed(schema: &Schema, path: &str) -> Result<Option<KeyedPath>, RequestError> {
+    KeyedPath::parse(schema, path).map_err(|why| invalid(printable(&why)))
+}
+
+fn state_path(schema: &Schema, path: &str) -> Result<KeyedPath, RequestError> {
     let is_keyless = |id: NodeId| schema.node(id).list().is_some_and(|list| list.keys.is_empty());
-    let fault = match parse_schema_path(schema, path).and_then(|mut nodes| nodes.pop()) {
-        None => "is not the path of a data node without keys",
-        Some(node) if is_own(schema, node) => "is state of the agent",
-        Some(node) if schema.node(node).is_key() => "is a key",
-        Some(node) if schema.ancestors(node).any(is_keyless) => "is inside a list without keys",
-        Some(node) => return Ok(node),
+    let fault = match keyed(schema, path)?.filter(|it| is_data(schema, it.node)) {
+        None => "is not the path of a data node",
+        Some(it) if is_own(schema, it.node) => "is state of the agent",
+        Some(it) if schema.node(it.node).is_key() => "is a key",
+        Some(it) if schema.ancestors(it.node).any(is_keyless) => "is inside a list without keys",
+        Some(it) => return Ok(it),
     };
     Err(invalid(format!("{} {fault}", printable(path))))
 }

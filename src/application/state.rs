@@ -6,6 +6,7 @@ use super::state_tree::StateTree;
 use crate::datastore::edit::EditOperation;
 use crate::management::error::{ErrorInfo, ErrorTag, ErrorType, RequestError};
 use crate::management::filter::demand::{KeyValues, is_inside};
+use crate::management::keyed_path::{KeyedPath, PathKeys};
 use crate::management::operational::device::DeviceReport;
 use crate::management::path_edit::{PathEdit, key_of, removes};
 use crate::yang::build::rooted;
@@ -21,12 +22,15 @@ use crate::yang::tree::{KeyPath, Seed, Tree};
 use serde::Deserialize;
 use serde_json::json;
 use serde_json::value::RawValue;
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 /// The answer of a provider while its parts arrive.
 #[derive(Debug)]
 pub(crate) struct ProviderAnswer {
     node: NodeId,
+    /// The keys in the path of the provider.
+    keys: PathKeys,
     seed: Seed,
     /// The data of `node`, by the instance of its parent.
     instances: Vec<(InstancePath, ParsedNode)>,
@@ -46,7 +50,7 @@ pub(crate) struct ProvidedState {
 /// A provider whose state is missing from a reply.
 #[derive(Debug, Clone)]
 pub(crate) struct FailedProvider {
-    pub(crate) node: NodeId,
+    pub(crate) path: KeyedPath,
     pub(crate) application: String,
     pub(crate) reason: String,
 }
@@ -68,9 +72,10 @@ struct KeyedValue<'a> {
 
 impl ProviderAnswer {
     /// Returns an answer without data for the provider of `node`.
-    pub(crate) fn new(node: NodeId, seed: Seed) -> Self {
+    pub(crate) fn new(node: NodeId, keys: PathKeys, seed: Seed) -> Self {
         Self {
             node,
+            keys,
             seed,
             instances: Vec::new(),
             positions: BTreeMap::new(),
@@ -91,7 +96,11 @@ impl ProviderAnswer {
         let Some(data) = piece.and_then(|piece| piece.data) else { return Ok(()) };
         let parser = JsonParser::new(schema, self.seed, ParsedContent::State);
         let mut values = vec![KeyedValue { keys: BTreeMap::new(), value: Some(data) }];
-        if schema.ancestors(self.node).any(|above| schema.node(above).list().is_some()) {
+        if schema
+            .ancestors(self.node)
+            .flat_map(|above| schema.keys(above))
+            .any(|key| !self.keys.0.contains_key(key))
+        {
             values = from_json(data.get())?;
         }
         for KeyedValue { keys, value } in values {
@@ -102,6 +111,7 @@ impl ProviderAnswer {
                     continue;
                 }
             };
+            let value = value.map(|it| self.own_entries(schema, &parser, it.get())).transpose()?;
             let at = *self.positions.entry(parent.clone()).or_insert(self.instances.len());
             if at == self.instances.len() {
                 self.instances.push((parent, ParsedNode::default()));
@@ -112,12 +122,41 @@ impl ProviderAnswer {
             if data.child.is_some() && schema.node(self.node).elements().is_none() {
                 return Err(wrong("only arrays can be sent in parts".into()).at(parent.clone()));
             }
-            match (parser.add_valid(self.node, data, value.get()), parser.notes.take()) {
+            match (parser.add_valid(self.node, data, &value), parser.notes.take()) {
                 (Ok(()), notes) => self.notes.add_below(parent, notes),
                 (Err(fault), _) => self.notes.count_dropped(1, fault.below(parent)),
             }
         }
         Ok(())
+    }
+
+    /// If the path has keys of the provider's own list, returns the array of the entries that belong to the
+    /// provider, with these keys. `value` can also be a single entry.
+    fn own_entries<'a>(
+        &mut self,
+        schema: &Schema,
+        parser: &JsonParser<'_>,
+        value: &'a str,
+    ) -> Result<Cow<'a, str>, DataError> {
+        let keys: Vec<_> =
+            self.keys.0.iter().filter(|(key, _)| schema.keys(self.node).contains(key)).collect();
+        if keys.is_empty() {
+            return Ok(value.into());
+        }
+        let mut entries: Vec<BTreeMap<String, Box<RawValue>>> =
+            if value.starts_with('{') { vec![from_json(value)?] } else { from_json(value)? };
+        for (key, own) in keys {
+            let (name, mut text) = (&*schema.node(*key).name, Vec::new());
+            push_value(&mut text, schema, *key, own);
+            let text: Box<RawValue> = from_json(&String::from_utf8_lossy(&text))?;
+            entries.retain_mut(|entry| {
+                let found = parser
+                    .scalar(*key, entry.entry(name.to_owned()).or_insert_with(|| text.clone()));
+                let other = found.ok().filter(|found| found != own);
+                other.inspect(|other| self.notes.count_dropped(1, foreign(name, other))).is_none()
+            });
+        }
+        Ok(serde_json::to_string(&entries).unwrap_or_default().into())
     }
 
     fn parent(
@@ -128,8 +167,15 @@ impl ProviderAnswer {
     ) -> Result<InstancePath, DataError> {
         let value = |key: &NodeId| {
             let name = key_name(schema, *key, self.node);
-            let text = given.get(&name).ok_or_else(|| wrong(format!("keys lacks {name}")))?;
-            parser.scalar(*key, text)
+            match (
+                given.get(&name).map(|text| parser.scalar(*key, text)).transpose()?,
+                self.keys.0.get(key),
+            ) {
+                (Some(value), Some(own)) if value != *own => Err(foreign(&name, &value)),
+                (value, own) => {
+                    value.or(own.cloned()).ok_or_else(|| wrong(format!("keys lacks {name}")))
+                }
+            }
         };
         let mut parent = schema_path(schema, self.node);
         parent.0.pop();
@@ -179,8 +225,7 @@ impl ProviderAnswer {
 impl FailedProvider {
     /// Returns the error for a request that cannot do without this provider.
     pub(crate) fn error(&self, schema: &Schema) -> RequestError {
-        let Self { node, application, reason } = self;
-        let path = schema.path_names(*node);
+        let Self { path: KeyedPath { node, text: path, .. }, application, reason } = self;
         let message = format!("the application {application} has not provided {path}: {reason}");
         let info = |element: &'static str, text: &String| ErrorInfo::Quorate {
             element: element.into(),
@@ -194,14 +239,14 @@ impl FailedProvider {
     }
 }
 
-/// Returns the parameters of a `read` of `node`.
+/// Returns the parameters of a `read` of `path`.
 pub(crate) fn read_parameters(
     schema: &Schema,
-    node: NodeId,
+    path: &KeyedPath,
     keys: &KeyValues,
     deadline_ms: u128,
 ) -> String {
-    let path = json!(schema.path_names(node));
+    let (node, path) = (path.node, json!(path.text));
     let mut text = format!("{{\"path\":{path},\"deadline-ms\":{deadline_ms}");
     if !keys.is_empty() {
         text += &format!(",\"keys\":{}", keys_text(schema, node, keys));
@@ -241,7 +286,7 @@ pub(super) fn key_name(schema: &Schema, key: NodeId, node: NodeId) -> String {
 pub(crate) fn pushed(
     schema: &Schema,
     seed: Seed,
-    states: &[NodeId],
+    states: &[KeyedPath],
     mut tree: StateTree,
     params: &str,
 ) -> Result<StateTree, RequestError> {
@@ -254,7 +299,9 @@ pub(crate) fn pushed(
     for (edit, notes) in parse_edits(schema, seed, ParsedContent::State, edits.get())? {
         let PathEdit { parent, target, operation, value, .. } = edit;
         let path = parent.child(target.node, target.selector);
-        if !states.iter().any(|state| is_inside(schema, target.node, *state)) {
+        if !states.iter().any(|state| {
+            is_inside(schema, target.node, state.node) && state.keys.are_in(schema, &path)
+        }) {
             return Err(invalid("the path is not below the states of this application").at(path));
         }
         let exists = || Tree { root: tree.root.clone(), seed }.has(&key_path(schema, &path));
@@ -305,4 +352,8 @@ pub(super) fn from_json<'a, T: Deserialize<'a>>(text: &'a str) -> Result<T, Data
 
 fn wrong(message: String) -> DataError {
     DataError::new(DataErrorKind::InvalidValue, message)
+}
+
+fn foreign(key: &str, value: &str) -> DataError {
+    wrong(format!("the {key} {value} is outside the path of the provider"))
 }

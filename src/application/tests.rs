@@ -1,6 +1,6 @@
 //! Tests of the requests that a change gives for a subscription.
 
-use super::attach::{Attach, may_touch};
+use super::attach::Attach;
 use super::changes::{ChangeRequest, last_line};
 use crate::base::steps::Steps;
 use crate::yang::build::ParsedContent;
@@ -51,8 +51,8 @@ fn check(path: &str, before: Value, after: Value, expected: Value) {
     let change = &serde_json::from_slice::<Value>(&line).unwrap()["params"]["changes"][0];
     assert_eq!(*change.get("entries").unwrap_or(&change["items"]), expected);
     assert_eq!(last.is_empty(), expected.is_null());
-    assert_eq!(attach.paths().any(|it| may_touch(it, before, after)), !expected.is_null());
-    assert!(!may_touch(&subscriptions[0].path, after, &after.clone()));
+    assert_eq!(attach.may_be_concerned(before, after), !expected.is_null());
+    assert!(!attach.may_be_concerned(after, &after.clone()));
 }
 
 #[test]

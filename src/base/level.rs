@@ -33,9 +33,11 @@ pub(crate) const LOCAL_DATA: FeatureLevel = FeatureLevel(10);
 pub(crate) const ROLES: FeatureLevel = FeatureLevel(11);
 /// From this level on, a former leader tells the next one that it has removed the virtual addresses.
 pub(crate) const ADDRESSES: FeatureLevel = FeatureLevel(12);
+/// From this level on, applications can amend changes, and a refusal can name an error-tag.
+pub(crate) const AMENDMENTS: FeatureLevel = FeatureLevel(13);
 
 /// The newest level that this program supports.
-pub(crate) const NEWEST: FeatureLevel = ADDRESSES;
+pub(crate) const NEWEST: FeatureLevel = AMENDMENTS;
 
 impl FeatureLevel {
     pub(crate) const fn next(self) -> Self {

@@ -168,6 +168,8 @@ pub(crate) enum Rule {
     EachTermVacates,
     /// A former leader vacates its term only when its addresses are removed (VA3).
     VacatedAfterRelease,
+    /// A refusal with its own error-tag counts like any other (M7).
+    TaggedIsNo,
 }
 
 /// The rules of the protocol that are in force. A released program always obeys all of them.
@@ -281,5 +283,6 @@ impl Rule {
         (Rule::AddressOutlasted, "address-outlasted"),
         (Rule::EachTermVacates, "each-term-vacates"),
         (Rule::VacatedAfterRelease, "vacated-after-release"),
+        (Rule::TaggedIsNo, "tagged-is-no"),
     ];
 }

@@ -1,6 +1,7 @@
 //! The public API for running the agent inside another program.
 
 use super::configuration::{Overrides, Settings};
+use super::linked::Application;
 use super::node::{RunningNode, StartupStage};
 use super::startup::start::Registered;
 use crate::api::participant::{Participant, Registration};
@@ -27,7 +28,14 @@ use std::process::ExitCode;
 /// ```
 pub struct Agent {
     settings: Settings,
-    participants: Vec<Registered>,
+    code: LinkedCode,
+}
+
+/// The code of a program that embeds the agent.
+#[derive(Default)]
+pub(crate) struct LinkedCode {
+    pub(super) participants: Vec<Registered>,
+    pub(super) applications: Vec<Application>,
 }
 
 /// A running agent.
@@ -45,7 +53,7 @@ impl Agent {
     }
 
     pub(crate) fn new(settings: Settings) -> Self {
-        Self { settings, participants: Vec::new() }
+        Self { settings, code: LinkedCode::default() }
     }
 
     /// Adds a participant.
@@ -55,7 +63,14 @@ impl Agent {
         registration: Registration,
         participant: impl Participant,
     ) -> Self {
-        self.participants.push((registration, Box::new(participant)));
+        self.code.participants.push((registration, Box::new(participant)));
+        self
+    }
+
+    /// Adds an application. If the models lack one of its paths, the agent does not start.
+    #[must_use]
+    pub fn application(mut self, application: Application) -> Self {
+        self.code.applications.push(application);
         self
     }
 
@@ -64,7 +79,7 @@ impl Agent {
     /// # Errors
     /// If the agent cannot start; then it has served nothing. If its log can no longer be written.
     pub fn run(self) -> anyhow::Result<ExitCode> {
-        super::run(&self.settings, self.participants)
+        super::run(&self.settings, self.code)
     }
 
     /// Starts the agent, and returns when NETCONF is open. The application handles signals and
@@ -78,7 +93,7 @@ impl Agent {
     /// # Errors
     /// If the agent cannot start; then it has served nothing.
     pub fn start(self) -> anyhow::Result<RunningAgent> {
-        let mut node = RunningNode::start(&self.settings, self.participants)?;
+        let mut node = RunningNode::start(&self.settings, self.code)?;
         match node.next_stage(std::future::pending::<std::convert::Infallible>())? {
             Err(never) => match never {},
             Ok(StartupStage::Unfounded | StartupStage::Open) => {

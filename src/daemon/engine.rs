@@ -44,6 +44,7 @@ use crate::base::limits::{
 use crate::base::time::{Now, Timestamp};
 use crate::management::metrics::Durations;
 use crate::management::view::View;
+use crate::notification::event::StreamEvent;
 use crate::notification::feed::FeedItem;
 use crate::peer::{LargeEntryPermit, PeerEvent, PeerEvents, PeerHandle, ReceivedSnapshot};
 use crate::raft::{LogPosition, ReadyNumber};
@@ -463,7 +464,10 @@ impl Environment for Engine {
     }
 
     fn publish(&mut self, view: Arc<View>) -> Result<(), EngineError> {
-        self.views.send_replace(view);
+        let before = self.views.send_replace(Arc::clone(&view));
+        if before.leader_term != view.leader_term {
+            self.events.tell(StreamEvent::leader_change(&view.cluster));
+        }
         Ok(())
     }
 

@@ -6,6 +6,7 @@ pub(crate) mod embed;
 pub(crate) mod engine;
 mod evaluations;
 mod kept_files;
+pub(crate) mod linked;
 pub(crate) mod logging;
 pub(crate) mod migration;
 mod node;
@@ -26,7 +27,7 @@ use self::logging::LogControl;
 use self::node::{RunningNode, StartupStage};
 use self::readiness::{SignalMeaning, StartSignals, Supervisor};
 use crate::agent::UNFOUNDED;
-use crate::daemon::startup::start::Registered;
+use crate::daemon::embed::LinkedCode;
 use crate::daemon::startup::trial;
 use crate::runtime::descriptors;
 use std::process::ExitCode;
@@ -46,10 +47,10 @@ const NOT_OPEN_YET: &str = "NETCONF is not open yet: see `quorate cluster status
 /// # Errors
 /// If the agent cannot start; then it has served nothing. If the log can no longer be written; then
 /// requests without a reply may or may not be in the log.
-pub(crate) fn run(settings: &Settings, participants: Vec<Registered>) -> anyhow::Result<ExitCode> {
+pub(crate) fn run(settings: &Settings, code: LinkedCode) -> anyhow::Result<ExitCode> {
     let log = logging::start(settings.log)?;
     let signals = StartSignals::catch()?;
-    exit_code(serve_with_restarts(settings, participants, &log, signals))
+    exit_code(serve_with_restarts(settings, code, &log, signals))
 }
 
 /// Runs the agent as the program `quorate`, which first compiles the models in a child process.
@@ -60,7 +61,7 @@ pub(crate) fn run_program(settings: &Settings) -> anyhow::Result<ExitCode> {
     let log = logging::start(settings.log)?;
     let signals = StartSignals::catch()?;
     trial::try_models(settings, trial::Remember::Yes)?;
-    exit_code(serve_with_restarts(settings, Vec::new(), &log, signals))
+    exit_code(serve_with_restarts(settings, LinkedCode::default(), &log, signals))
 }
 
 fn exit_code(served: anyhow::Result<()>) -> anyhow::Result<ExitCode> {
@@ -74,16 +75,16 @@ fn exit_code(served: anyhow::Result<()>) -> anyhow::Result<ExitCode> {
     }
 }
 
-/// Serves, and starts the node again after a takeover or a factory reset. Participants cannot be
-/// started twice, so with them, the process ends, and its supervisor starts it again.
+/// Serves, and starts the node again after a takeover or a factory reset. Linked code cannot be
+/// started twice, so with it, the process ends, and its supervisor starts it again.
 fn serve_with_restarts(
     settings: &Settings,
-    participants: Vec<Registered>,
+    code: LinkedCode,
     log: &LogControl,
     during_start: StartSignals,
 ) -> anyhow::Result<()> {
-    let may_restart = participants.is_empty();
-    let mut served = serve(settings, participants, log, during_start);
+    let may_restart = code.participants.is_empty() && code.applications.is_empty();
+    let mut served = serve(settings, code, log, during_start);
     // The join token is used up, and a recording belongs to one start.
     let mut again = settings.clone();
     (again.cluster.join, again.record) = (None, None);
@@ -93,7 +94,7 @@ fn serve_with_restarts(
     {
         tracing::info!("{why}, so it starts again");
         again.users = again.read_again().map_or(again.users, |newer| newer.users);
-        served = serve(&again, Vec::new(), log, StartSignals::catch()?);
+        served = serve(&again, LinkedCode::default(), log, StartSignals::catch()?);
     }
     // Every user can read the status, so it does not repeat the error.
     served.inspect_err(|_| {
@@ -103,7 +104,7 @@ fn serve_with_restarts(
 
 fn serve(
     settings: &Settings,
-    participants: Vec<Registered>,
+    code: LinkedCode,
     log: &LogControl,
     during_start: StartSignals,
 ) -> anyhow::Result<()> {
@@ -114,7 +115,7 @@ fn serve(
     let supervisor = Supervisor::from_environment();
     supervisor.status("starting: reading the models, the log and the configuration");
     let watchdog = watchdog::Watchdog::start(supervisor.clone())?;
-    let mut node = RunningNode::start(settings, participants)?;
+    let mut node = RunningNode::start(settings, code)?;
     if let Some(watchdog) = &watchdog {
         watchdog.watch(node.agent.clone());
     }

@@ -1,7 +1,9 @@
 //! A node that runs in this process, from start to shutdown.
 
 use super::configuration::{Settings, User};
+use super::embed::LinkedCode;
 use super::engine::{self, EngineError};
+use super::linked::{self, line::Connector};
 use super::readiness::Signals;
 use super::startup::listeners;
 use super::startup::listeners::Addresses;
@@ -9,9 +11,11 @@ use super::startup::start::{Registered, Started};
 use super::startup::users::UsersError;
 use super::startup::{models, start, users};
 use crate::datastore::store::Datastores;
+use crate::frontend::application::ApplicationService;
 use crate::frontend::monitor::Monitor;
 use crate::management::server::Features;
 use crate::management::server::Server;
+use crate::management::streams::Streams;
 use crate::runtime::admission::AdmissionControl;
 use crate::runtime::handle::AgentHandle;
 use crate::runtime::shutdown::{Shutdown, ShutdownSender};
@@ -69,6 +73,7 @@ pub(crate) struct RunningNode {
 /// The sockets for applications and for `quorate attend`. They stay open until all sessions have ended,
 /// because their last changes need the applications, and their last replies may need a virtual address.
 struct LateSockets {
+    connector: Connector,
     shutdown: ShutdownSender,
     serving: Vec<JoinHandle<()>>,
 }
@@ -81,18 +86,33 @@ impl LateSockets {
         runtime: &Runtime,
     ) -> anyhow::Result<Self> {
         let (shutdown, signal) = shutdown::channel();
-        let opened = listeners::open_applications(
-            settings,
+        let (rules, node) = (
+            settings.applications.rules(&sessions.server().schema),
+            settings.cluster.name_or_default(),
+        );
+        let service = ApplicationService::new(
             sessions.clone(),
+            rules,
+            &node,
             admission.clone(),
             signal.clone(),
         );
+        let (connector, linked) = linked::server::open(service.clone(), signal.clone());
+        let opened = listeners::open_applications(settings, service, admission.clone());
         let applications =
             runtime.block_on(opened)?.map(|server| runtime.spawn(server.serve(signal.clone())));
         let opened =
             listeners::open_attend(settings, sessions.clone(), admission.clone(), signal.clone());
         let attend = runtime.block_on(opened)?.map(|server| runtime.spawn(server.serve(signal)));
-        Ok(Self { shutdown, serving: applications.into_iter().chain(attend).collect() })
+        Ok(Self {
+            connector,
+            shutdown,
+            serving: applications
+                .into_iter()
+                .chain(attend)
+                .chain([runtime.spawn(linked)])
+                .collect(),
+        })
     }
 
     async fn close(self) -> Result<(), JoinError> {
@@ -194,14 +214,16 @@ fn peer_runtime() -> std::io::Result<Runtime> {
     builder.worker_threads(1).thread_name("members").enable_all().build()
 }
 
-fn server(schema: &Arc<Schema>, datastores: Datastores) -> Arc<Server> {
+fn server(schema: &Arc<Schema>, datastores: Datastores, streams: Streams) -> Arc<Server> {
     let features = Features {
         candidate: datastores.may_commit(),
         startup: false,
         writable_running: datastores.writable_running(),
     };
     let capabilities = crate::netconf::hello::capabilities(schema, features);
-    Server::new(Arc::clone(schema), features, capabilities, clock::wall())
+    let server = Server::new(Arc::clone(schema), features, capabilities, clock::wall());
+    server.streams.get_or_init(|| streams);
+    server
 }
 
 /// Opens the local sockets for NETCONF and for the command line. Returns their task, and the path of the
@@ -251,13 +273,21 @@ impl RunningNode {
     /// If the node cannot start; then it has served nothing.
     pub(crate) fn start(
         settings: &Settings,
-        participants: Vec<Registered>,
+        LinkedCode { participants, applications }: LinkedCode,
     ) -> anyhow::Result<Self> {
+        let node = Self::start_agent(settings, participants)?;
+        match applications.into_iter().try_for_each(|it| it.start(&node.applications.connector)) {
+            Ok(()) => Ok(node),
+            Err(error) => node.stop().and(Err(error)),
+        }
+    }
+
+    fn start_agent(settings: &Settings, participants: Vec<Registered>) -> anyhow::Result<Self> {
         // This comes first, because it also deletes the host key.
         super::recovery::factory_reset::complete(&settings.data_dir)?;
         let datastores = start::datastores(settings)?;
         let schema = models::load(settings, datastores)?;
-        let server = server(&schema, datastores);
+        let server = server(&schema, datastores, settings.streams_in(&schema)?);
         let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
         // Reserve the address before joining. A node that joins can become a voter before it is
         // ready. If it ended then because SSH cannot open, the others might have no majority.

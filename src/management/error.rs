@@ -125,7 +125,30 @@ impl ErrorType {
     }
 }
 
+/// The tags that an application can give to its error. The others belong to the protocol.
+const APPLICATION_TAGS: [ErrorTag; 11] = [
+    ErrorTag::InUse,
+    ErrorTag::InvalidValue,
+    ErrorTag::TooBig,
+    ErrorTag::MissingElement,
+    ErrorTag::BadElement,
+    ErrorTag::UnknownElement,
+    ErrorTag::AccessDenied,
+    ErrorTag::ResourceDenied,
+    ErrorTag::DataExists,
+    ErrorTag::DataMissing,
+    ErrorTag::OperationNotSupported,
+];
+
 impl ErrorTag {
+    /// Returns the tag that an application has named, or `OperationFailed` if it may not use that one.
+    pub(crate) fn of_application(name: &str) -> Self {
+        APPLICATION_TAGS
+            .into_iter()
+            .find(|known| known.as_str() == name)
+            .unwrap_or(Self::OperationFailed)
+    }
+
     /// Returns the value of `error-tag`.
     pub(crate) fn as_str(self) -> &'static str {
         match self {

@@ -13,6 +13,7 @@ pub(crate) mod filter;
 pub(crate) mod health;
 pub(crate) mod input;
 pub(crate) mod instances;
+pub(crate) mod keyed_path;
 pub(crate) mod metrics;
 pub(crate) mod notification;
 pub(crate) mod operational;
@@ -21,6 +22,7 @@ pub(crate) mod path_edit;
 pub(crate) mod read;
 pub(crate) mod request;
 pub(crate) mod server;
+pub(crate) mod streams;
 #[cfg(test)]
 pub(crate) mod test_server;
 pub(crate) mod view;

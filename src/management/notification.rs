@@ -13,7 +13,7 @@ pub(crate) const MODULE: &str = "notifications";
 pub(crate) const NAMESPACE: &str = "urn:ietf:params:xml:ns:netconf:notification:1.0";
 /// The name of the operation.
 pub(crate) const OPERATION: &str = "create-subscription";
-/// The name of the only stream.
+/// The name of the stream with all events.
 pub(crate) const STREAM: &str = "NETCONF";
 
 /// A `<create-subscription>` (RFC 5277, 2.1.1).
@@ -21,6 +21,7 @@ pub(crate) const STREAM: &str = "NETCONF";
 /// Invariant: there is a `stop` only with a `start` that is not later.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct Subscribe {
+    pub(crate) stream: Option<String>,
     pub(crate) filter: Option<EventFilter>,
     pub(crate) start: Option<EventTime>,
     pub(crate) stop: Option<EventTime>,

@@ -7,6 +7,7 @@ use super::operational::{library, monitoring};
 use super::request::Datastore;
 use super::view::{ApplicationState, ClusterState, Statistics};
 use crate::base::time::WallTime;
+use crate::management::streams::Streams;
 use crate::yang::schema::Schema;
 use crate::yang::tree::Container;
 use std::sync::{Arc, OnceLock};
@@ -25,6 +26,8 @@ pub(crate) struct Server {
     pub(crate) applications: OnceLock<Box<dyn Fn() -> Vec<ApplicationState> + Send + Sync>>,
     /// Returns the state of the event log. It is set at the same time.
     pub(crate) replay_log: OnceLock<Box<dyn Fn() -> ReplayLog + Send + Sync>>,
+    /// Set before the first session, if the settings have streams.
+    pub(crate) streams: OnceLock<Streams>,
     /// Adds to an alarm the time at which its cause began. It is set when the agent has started.
     pub(crate) date_alarm: OnceLock<Box<dyn Fn(NodeAlarm) -> DatedAlarm + Send + Sync>>,
 }
@@ -52,8 +55,14 @@ impl Server {
             fixed_state,
             applications,
             replay_log,
+            streams: OnceLock::new(),
             date_alarm,
         })
+    }
+
+    /// Returns the event streams.
+    pub(crate) fn streams(&self) -> &Streams {
+        self.streams.get_or_init(Streams::default)
     }
 
     /// Returns the applications of this node.

@@ -32,6 +32,8 @@ pub(crate) struct View {
     pub(crate) sessions: Arc<Vec<SessionState>>,
     pub(crate) locks: Vec<LockState>,
     pub(crate) cluster: Arc<ClusterView>,
+    /// The term of the leader that this node knows, if there are other members.
+    pub(crate) leader_term: Option<u64>,
 }
 
 impl View {

@@ -2,6 +2,7 @@
 
 use crate::base::ids::SessionId;
 use crate::base::time::EventTime;
+use crate::management::view::ClusterState;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
@@ -46,6 +47,15 @@ impl StreamEvent {
     /// Returns the event for a start, which ends all earlier alarms of this member.
     pub(crate) fn alarms_reset() -> Self {
         Self::new("/quorate-cluster:alarms-reset", "{}".to_owned())
+    }
+
+    /// Returns the event for a leader that this member has found or lost.
+    pub(crate) fn leader_change(cluster: &ClusterState) -> Self {
+        let ClusterState { node_name, leader, term, .. } = cluster;
+        Self::new(
+            "/quorate-cluster:leader-change",
+            json!({ "member": node_name, "leader": leader, "term": term.to_string() }).to_string(),
+        )
     }
 
     /// Returns the events for a start with other capabilities than the start before.

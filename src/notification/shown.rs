@@ -33,6 +33,10 @@ pub(crate) struct ShownEvent {
     pub(crate) time: EventTime,
     /// The notification below its ancestors.
     pub(crate) tree: Tree,
+    /// The instance that contains the notification `node`.
+    pub(crate) instance: InstancePath,
+    pub(crate) node: NodeId,
+    pub(crate) content: Container,
     /// True if encoding it takes no noticeable time.
     pub(crate) is_short: bool,
     messages: Mutex<BTreeMap<&'static str, Arc<[u8]>>>,
@@ -111,8 +115,17 @@ impl SharedEvent {
             return Ok(EventDelivery::Skip);
         }
         let (time, is_short) = (self.event.time, self.event.content.len() <= SHORT_MESSAGE_BYTES);
-        let show =
-            || Arc::new(ShownEvent { time, tree: tree(), is_short, messages: Mutex::default() });
+        let show = || {
+            Arc::new(ShownEvent {
+                time,
+                tree: tree(),
+                instance: instance.clone(),
+                node: *node,
+                content: shown.as_ref().unwrap_or(content).clone(),
+                is_short,
+                messages: Mutex::default(),
+            })
+        };
         Ok(EventDelivery::Send(if shown.is_some() {
             show()
         } else {

@@ -423,6 +423,8 @@ pub(crate) enum Verdict {
     },
     /// A refusal with details for the client. Only from the feature level `SEPARATE_VOTES` on.
     Refuses(Box<DetailedRefusal>),
+    /// The same with an `error-tag`. Only from the feature level `AMENDMENTS` on.
+    RefusesWithTag(Box<DetailedRefusal>, String),
 }
 
 /// The refusal of a participant, with the `error-app-tag` and the `error-path` for the client.

@@ -34,17 +34,17 @@ impl ClientSession {
         if get_changes::is_called(&self.service.server.schema, &call) {
             return Box::pin(self.get_changes(call)).await;
         }
-        let handler = self.service.device.handler(call.operation).ok_or_else(no_handler)?;
+        let handler = self.service.device.handler(&call).ok_or_else(no_handler)?;
         call.input.as_ref().map_err(|error| RequestError::clone(error))?;
         let admit = || self.service.device.admit_call(&self.user);
         let _place = (!self.is_recovery()).then(admit).transpose()?;
         self.check_instance(&view, &call, rights).await?;
         let tree = self.accessible_tree(Arc::clone(&view), &call, rights).await?;
         let caller = Caller { user: self.user.to_string(), session };
-        let (call, deadline_ms) = (Arc::new(call), handler.deadline_ms);
+        let (call, offer) = (Arc::new(call), (handler.path.clone(), handler.deadline_ms));
         let params =
             self.check_constraints(&view, &call, tree.clone(), move |schema, tree, call| {
-                call_parameters(schema, tree, call, &caller, deadline_ms)
+                call_parameters(schema, tree, call, &caller, &offer)
             });
         let result = handler.call(&self.service.server.schema, params.await?).await.map_err(
             |mut error| {

@@ -6,6 +6,7 @@ use super::computations::filter_failed;
 use crate::application::requests::ChangeSide;
 use crate::application::state::FailedProvider;
 use crate::management::error::RequestError;
+use crate::management::keyed_path::KeyedPath;
 use crate::management::read::{Consistency, Read, ReadOutput, Reading};
 use crate::management::request::{Datastore, ViewScope};
 use crate::management::view::{ClusterView, View};
@@ -140,15 +141,22 @@ impl ClientSession {
                 && (!matches!(reading.read, Read::Get { .. }) || schema.has_state(node))
         };
         let state = self.service.device.gather(&self.user, &demand, is_wanted).await;
-        let missing: Vec<_> = state.failed.iter().map(|failed| failed.node).collect();
+        let failed = state.failed.iter().map(|failed| &failed.path);
+        let missing: Vec<_> = failed
+            .clone()
+            .map(|path| path.node)
+            .filter(|node| !state.answered.contains(node))
+            .collect();
         if demand.is_confined_to(schema, &missing) {
             self.check_providers(&state.failed, rights)?;
         }
+        let shown = |path: &KeyedPath| {
+            if hides_data(rights, path) { schema.path_names(path.node) } else { path.text.clone() }
+        };
+        let mut incomplete: Vec<_> = failed.chain(&state.partial).map(shown).collect();
+        incomplete.dedup();
         reading.device = state.reports;
-        Ok((
-            reading,
-            missing.iter().chain(&state.partial).map(|node| schema.path_names(*node)).collect(),
-        ))
+        Ok((reading, incomplete))
     }
 
     /// Returns the error of the first failed provider. Its reason can contain data.
@@ -158,9 +166,14 @@ impl ClientSession {
         rights: Option<&Arc<Rights>>,
     ) -> Result<(), RequestError> {
         let Some(mut failed) = failed.first().cloned() else { return Ok(()) };
-        if rights.is_some_and(|rights| rights.may_read_all_of(failed.node) != Some(true)) {
+        if hides_data(rights, &failed.path) {
+            failed.path = KeyedPath::of(self.schema(), failed.path.node);
             "`quorate applications` shows the reason".clone_into(&mut failed.reason);
         }
         Err(failed.error(&self.service.server.schema))
     }
+}
+
+fn hides_data(rights: Option<&Arc<Rights>>, path: &KeyedPath) -> bool {
+    rights.is_some_and(|rights| rights.may_read_all_of(path.node) != Some(true))
 }

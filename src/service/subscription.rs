@@ -5,7 +5,10 @@ use crate::base::steps::Steps;
 use crate::base::time::EventTime;
 use crate::management::error::{ErrorTag, ErrorType, RequestError};
 use crate::management::filter::event::EventFilter;
-use crate::management::notification::{MODULE, OPERATION, Subscribe, bad_time};
+use crate::management::notification::{
+    MODULE, OPERATION, STREAM, Subscribe, bad_time, notification_at,
+};
+use crate::management::streams::EventSelection;
 use crate::management::view::count;
 use crate::nacm::rights::Rights;
 use crate::notification::event::StreamEvent;
@@ -39,10 +42,15 @@ pub(crate) enum Notice {
 #[error("{0}")]
 pub(crate) struct SubscriptionFailed(String);
 
+/// The number of the first record of a subscription that access control has permitted.
+#[derive(Clone, Copy)]
+pub(crate) struct SubscriptionStart(u64);
+
 /// A subscription. A session can have several.
 pub(crate) struct Subscription<'a> {
     session: &'a ClientSession,
     reader: EventReader,
+    events: EventSelection,
     filter: Option<Arc<EventFilter>>,
     start: EventTime,
     /// In the records with lower numbers, only the events after `start` are sent.
@@ -74,15 +82,19 @@ impl ClientSession {
         &self,
         request: Subscribe,
     ) -> Result<Subscription<'_>, RequestError> {
-        let (Subscribe { filter, start, stop }, sessions) = (request, &self.service);
+        let (Subscribe { stream, filter, start, stop }, sessions) = (request, &self.service);
+        let events =
+            sessions.server.streams().events(self.schema(), stream.as_deref().unwrap_or(STREAM))?;
         // Another member may have told the client more than this one has applied. Without a leader, the
         // subscription still begins, because its alarms are needed most then.
         let is_current = start.is_some()
             && sessions.agent.view().cluster.leader.is_some()
             && sessions.agent.linearizable_view(sessions.limits.reads.wait).await.is_ok();
-        self.authorize(&sessions.agent.view(), MODULE, OPERATION).await?;
-        let next = sessions.events.caught_up().await?;
-        let kinds = filter.as_ref().and_then(|filter| filter.tops(&sessions.server.schema));
+        let SubscriptionStart(next) = self.subscription_start().await?;
+        let kinds = filter
+            .as_ref()
+            .and_then(|filter| filter.tops(&sessions.server.schema))
+            .or_else(|| events.tops(self.schema()));
         let mut reader = EventReader::new(&sessions.events, kinds, next);
         let (mut compared, mut has_gap) = (0, false);
         if let Some(start) = start {
@@ -103,8 +115,6 @@ impl ClientSession {
         let (replay_end, start, filter) =
             (start.map(|_| next), start.unwrap_or_default(), filter.map(Arc::new));
         Ok(Subscription {
-            session: self,
-            reader,
             filter,
             start,
             compared,
@@ -112,12 +122,51 @@ impl ClientSession {
             has_gap,
             stop,
             replay_end,
-            end: None,
+            ..Subscription::new(self, reader, events)
         })
+    }
+
+    /// Returns the place after all events so far, for `subscribe_at`.
+    ///
+    /// # Errors
+    /// Access is denied, or the event log is busy.
+    pub(crate) async fn subscription_start(&self) -> Result<SubscriptionStart, RequestError> {
+        self.authorize(&self.service.agent.view(), MODULE, OPERATION).await?;
+        Ok(SubscriptionStart(self.service.events.caught_up().await?))
+    }
+
+    /// Begins a subscription without filter, replay and end.
+    pub(crate) fn subscribe_at(
+        &self,
+        start: SubscriptionStart,
+        events: EventSelection,
+    ) -> Subscription<'_> {
+        Subscription::new(
+            self,
+            EventReader::new(&self.service.events, events.tops(self.schema()), start.0),
+            events,
+        )
     }
 }
 
-impl Subscription<'_> {
+impl<'a> Subscription<'a> {
+    fn new(session: &'a ClientSession, reader: EventReader, events: EventSelection) -> Self {
+        let (filter, start, stop, replay_end, end) = Default::default();
+        Self {
+            session,
+            reader,
+            events,
+            filter,
+            start,
+            compared: 0,
+            reached: start,
+            has_gap: false,
+            stop,
+            replay_end,
+            end,
+        }
+    }
+
     /// Waits until there is something to send. Nothing is lost if this is cancelled.
     pub(crate) async fn ready(&mut self) {
         while self.replay_end.is_none() && self.end.is_none() {
@@ -132,8 +181,12 @@ impl Subscription<'_> {
     }
 
     fn covers(&self, record: &SharedRecord, event: &StreamEvent) -> bool {
+        let schema = self.session.schema();
+        let is_selected = |(instance, node)| self.events.has(schema, &instance, node);
         (record.number >= self.compared || event.time > self.start)
             && self.stop.is_none_or(|stop| event.time <= stop)
+            && (self.events.is_everything()
+                || notification_at(schema, &event.path).is_some_and(is_selected))
     }
 
     /// Returns the next few notices, after `ready`. They are lost if this is cancelled.

@@ -35,6 +35,8 @@ pub(super) type SeenValues = Vec<Option<String>>;
 pub(super) enum Cast {
     Nobody,
     Optional,
+    /// Optional ones, of which one is asked for amendments.
+    Amending,
     Required,
 }
 
@@ -92,6 +94,7 @@ impl Cast {
     /// Returns the applications for a seed.
     pub(super) fn of(seed: u64) -> Self {
         match seed % 20 {
+            8 if matches!(seed / 20 % 5, 3 | 4) => Self::Amending,
             8 => Self::Optional,
             18 => Self::Required,
             _ => Self::Nobody,
@@ -115,7 +118,16 @@ impl World {
             SUBSCRIPTIONS[application].iter().map(|spot| self.model.path(*spot)).collect();
         paths.dedup();
         let (name, validates) = (format!("a{application}"), application != 2);
-        Attached { name, paths, priority, deadline_ms: DEADLINE_MS, validates, prepares: true }
+        let rewrites = self.habits.cast == Cast::Amending && application == 1;
+        Attached {
+            name,
+            paths,
+            priority,
+            deadline_ms: DEADLINE_MS,
+            rewrites,
+            validates,
+            prepares: true,
+        }
     }
 
     fn part(&self, application: usize, tree: &Tree) -> SeenValues {
@@ -283,7 +295,8 @@ impl World {
             1 | 2 => self.schedule(n, takes / 2, ApplicationEvent::Dies(connection)),
             3..8 if self.habits.refusals > 0 => {
                 let (reason, app_tag) = ("rejected".to_owned(), Some("simulated".to_owned()));
-                answer = HookAnswer::Refuses { reason, app_tag, path: None };
+                let tag = call.0.is_multiple_of(2).then(|| "in-use".to_owned());
+                answer = HookAnswer::Refuses { reason, tag, app_tag, path: None };
             }
             8..16 => takes *= 10,
             _ => {}

@@ -214,6 +214,7 @@ fn planted_bugs_of_votes_of_applications_are_detected() {
     for (rule, seeds) in [
         ("newcomers-wait", (8, 200)),
         ("dead-is-no", (28, 200)),
+        ("tagged-is-no", (8, 200)),
         ("required-blocks", (58, 200)),
         ("votes-in-order", (8, 200)),
         ("voted-is-committed", (108, 400)),

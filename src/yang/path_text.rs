@@ -109,7 +109,7 @@ fn selector(schema: &Schema, node: NodeId, predicates: &[(&str, &str)]) -> Optio
 }
 
 /// Returns the predicates `[name='value']` at the beginning of the text, and the text after them.
-fn predicates(mut text: &str) -> Option<(Vec<(&str, &str)>, &str)> {
+pub(crate) fn predicates(mut text: &str) -> Option<(Vec<(&str, &str)>, &str)> {
     let mut found = Vec::new();
     while let Some(open) = text.strip_prefix('[') {
         let (name, value) = open.split_once('=')?;

@@ -7,7 +7,7 @@
 use crate::agent::asked::{LeaderRequest, RequestContent, RequestedChange};
 use crate::agent::evaluated::Evaluated;
 use crate::agent::evaluation::Outcome;
-use crate::agent::leader::concerned::{Concern, Voter, Voters};
+use crate::agent::leader::concerned::{Concern, Voters};
 use crate::agent::leader::evaluations::Attempt;
 use crate::agent::leader::slot_queue::{BlockedRequest, Slot, VoteStage, WaitingRequest};
 use crate::agent::{Agent, fault};
@@ -180,8 +180,8 @@ impl Agent {
         let Some((number, top)) = top.filter(|_| self.rules.hold(Rule::VotesInOrder)) else {
             return Place::Free;
         };
-        // A linked participant prepares one change at a time.
-        let may_stack = voters.iter().all(Voter::is_application)
+        // A linked participant prepares one change at a time, and an amendment can add voters.
+        let may_stack = voters.iter().all(|voter| voter.is_application() && !voter.rewrites)
             && attempt.may_stack
             && attempt.overtaken < VOTES_OVERTAKEN_MAX
             && !attempt.is_costly()

@@ -21,10 +21,11 @@ use crate::base::limits::{
     PREPARE_TIMEOUT_MS, VOTE_MARGIN_MS, VOTE_SILENCE_MS, VOTES_OVERTAKEN_MAX,
 };
 use crate::base::policy::Policy;
+use crate::base::rules::Rule;
 use crate::base::steps::{Steps, Stopped};
 use crate::base::time::Now;
 use crate::datastore::edit::Edit;
-use crate::management::error::RequestError;
+use crate::management::error::{ErrorTag, RequestError};
 use crate::replication::message::{
     DetailedRefusal, PeerMessage, Prepare, PrepareAsk, Verdict, VoteScope,
 };
@@ -248,6 +249,15 @@ impl Agent {
                 self.refuse_slot(now, number, member, refusal);
             }
             Verdict::Refuses(refusal) => self.refuse_slot(now, number, member, *refusal),
+            Verdict::RefusesWithTag(..) if !self.rules.hold(Rule::TaggedIsNo) => {}
+            Verdict::RefusesWithTag(refusal, tag) => {
+                self.refuse_slot(now, number, member, *refusal);
+                if let Some(Slot { stage: VoteStage::Refused(error), .. }) =
+                    self.leader.decisions.slots.open.get_mut(&number)
+                {
+                    error.tag = ErrorTag::of_application(&tag);
+                }
+            }
         }
         self.next_work(now);
     }

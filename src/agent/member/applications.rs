@@ -53,7 +53,7 @@ pub(super) enum Attendance {
 impl Application {
     /// Returns whether it can refuse changes. Otherwise it is known only because it is required.
     pub(super) fn votes(&self) -> bool {
-        self.registration.validates || self.registration.prepares
+        self.registration.validates || self.registration.prepares || self.registration.rewrites
     }
 
     /// Records a call that it must answer.

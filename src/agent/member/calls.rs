@@ -204,13 +204,18 @@ impl Agent {
                 HookAnswer::Yes => None,
                 HookAnswer::Amend(edit) => Some(Verdict::Amend(edit)),
                 HookAnswer::No(reason) => Some(Verdict::No { participant: name(), reason }),
-                HookAnswer::Refuses { reason, app_tag, path } => {
+                HookAnswer::Refuses { reason, tag, app_tag, path } => {
                     let refusal = DetailedRefusal { participant: name(), reason, app_tag, path };
-                    Some(Verdict::Refuses(Box::new(refusal)))
+                    Some(match tag {
+                        Some(tag) => Verdict::RefusesWithTag(Box::new(refusal), tag),
+                        None => Verdict::Refuses(Box::new(refusal)),
+                    })
                 }
             };
             let application = participants.applications.attached.get(&voter);
-            if let Some(it) = application.filter(|_| verdict.is_some()) {
+            if let Some(it) =
+                application.filter(|_| !matches!(verdict, None | Some(Verdict::Amend(_))))
+            {
                 self.effects
                     .hooks
                     .push(HookCall { participant: it.connection, call: Hook::Refused });

@@ -256,7 +256,12 @@ impl Agent {
         let voters = attached.iter().filter(|(_, it)| it.votes()).map(|(number, it)| {
             let it = &it.registration;
             let (priority, deadline_ms) = (it.priority, it.deadline_ms);
-            RegisteredParticipant { priority, deadline_ms, ..record(*number, &it.name, &it.paths) }
+            RegisteredParticipant {
+                priority,
+                deadline_ms,
+                rewrites: it.rewrites,
+                ..record(*number, &it.name, &it.paths)
+            }
         });
         linked.chain(required).chain(voters).collect()
     }

@@ -6,7 +6,7 @@ use crate::agent::effects::ToPeer;
 use crate::agent::member::participants::{Answering, AskingStage};
 use crate::agent::question::{ArrivedQuestion, Question, QuestionId, changed_paths};
 use crate::base::ids::Incarnation;
-use crate::base::level::SEPARATE_VOTES;
+use crate::base::level::{AMENDMENTS, SEPARATE_VOTES};
 use crate::base::limits::{PREPARE_LEASE_MS, TX_QUEUE_MAX};
 use crate::base::policy::Policy;
 use crate::base::rules::Rule;
@@ -198,6 +198,9 @@ impl Agent {
             return self.leader.add_own_vote(question, verdict);
         }
         let verdict = match verdict {
+            Verdict::RefusesWithTag(refusal, _) if self.state.level < AMENDMENTS => {
+                return self.send_verdict(to, question, Verdict::Refuses(refusal));
+            }
             Verdict::Refuses(refusal) if self.state.level < SEPARATE_VOTES => {
                 Verdict::No { participant: refusal.participant, reason: refusal.reason }
             }
@@ -205,7 +208,8 @@ impl Agent {
             | Verdict::Amend(_)
             | Verdict::Stale
             | Verdict::No { .. }
-            | Verdict::Refuses(_) => verdict,
+            | Verdict::Refuses(_)
+            | Verdict::RefusesWithTag(..) => verdict,
         };
         let QuestionId { term, slot, ask } = question;
         let message = PeerMessage::Vote { term, slot, ask, verdict };

@@ -65,5 +65,13 @@ pub(crate) const OPERATION_DEADLINE_MS: u64 = 30_000;
 pub(crate) const OPERATION_DEADLINE_MS_MAX: u64 = 3_600_000;
 /// Open rpcs and actions of the device for one user, unless the session is a recovery session.
 pub(crate) const OPERATION_CALLS_MAX: usize = 8;
+/// Functions of a linked application that run at once.
+pub(crate) const LINKED_THREADS_MAX: usize = 256;
+/// Logins that an application has not answered.
+pub(crate) const APPLICATION_LOGINS_MAX: usize = 16;
+/// Groups that an application can give to a user.
+pub(crate) const LOGIN_GROUPS_MAX: usize = 64;
+/// Bytes in the name of such a user or group.
+pub(crate) const LOGIN_NAME_BYTES_MAX: usize = 255;
 /// Bytes of a NETCONF request for an rpc or action of the device.
 pub(crate) const OPERATION_INPUT_BYTES_MAX: usize = 4 << 20;

@@ -19,6 +19,8 @@ pub(crate) struct ApplicationSettings {
     pub(crate) accounts: Vec<String>,
     /// True if NETCONF opens only when the cluster has a configuration.
     pub(crate) first_configuration: bool,
+    /// The name of the application that checks logins.
+    pub(crate) logins: Option<String>,
     /// Invariant: the names differ.
     pub(crate) required: Vec<RequiredTable>,
 }
@@ -30,13 +32,19 @@ impl ApplicationSettings {
         file: ApplicationsTable,
         netconf: &UnixListen,
     ) -> Result<Self, String> {
-        let ApplicationsTable { path, group, accounts, first_configuration, required } = file;
+        let ApplicationsTable { path, group, accounts, first_configuration, logins, required } =
+            file;
         let path = flag.or(path).unwrap_or_else(|| beside(netconf));
         if first_configuration && path == UnixListen::Off {
             return Err(
                 "applications.first-configuration: the socket for applications is off".to_owned()
             );
         }
+        logins
+            .as_deref()
+            .map(check_name)
+            .transpose()
+            .map_err(|fault| format!("applications.logins: {fault}"))?;
         let mut names = BTreeSet::new();
         for RequiredTable { name, paths, .. } in &required {
             let fault = if let Err(fault) = check_name(name) {
@@ -54,7 +62,7 @@ impl ApplicationSettings {
             };
             return Err(format!("applications.required: {fault}"));
         }
-        Ok(Self { path, group, accounts, first_configuration, required })
+        Ok(Self { path, group, accounts, first_configuration, logins, required })
     }
 
     /// Returns the required applications with their schema nodes.
@@ -81,7 +89,7 @@ impl ApplicationSettings {
             (name.clone(), Requirement { account: user.clone(), paths })
         };
         let required = self.required.iter().map(requirement).collect();
-        AccountRules { accounts: self.accounts.clone(), required }
+        AccountRules { accounts: self.accounts.clone(), logins: self.logins.clone(), required }
     }
 }
 

@@ -24,6 +24,8 @@ pub(super) struct ConfigurationFile {
     pub(super) yang_library: Option<PathBuf>,
     #[serde(default)]
     pub(super) mounts: Vec<MountTable>,
+    #[serde(default)]
+    pub(super) streams: Vec<super::streams::StreamTable>,
     pub(super) initial_config: Option<PathBuf>,
     pub(super) data_converter: Option<PathBuf>,
     pub(super) data_converter_timeout_s: Option<Bounded<1, 3600>>,
@@ -99,6 +101,7 @@ pub(super) struct ApplicationsTable {
     pub(super) accounts: Vec<String>,
     #[serde(default)]
     pub(super) first_configuration: bool,
+    pub(super) logins: Option<String>,
     #[serde(default)]
     pub(super) required: Vec<RequiredTable>,
 }

@@ -3,6 +3,7 @@
 
 mod applications;
 mod file;
+mod streams;
 #[cfg(test)]
 mod tests;
 pub(crate) mod value;
@@ -49,6 +50,7 @@ pub(crate) struct Settings {
     pub(crate) features: Vec<FeatureChoice>,
     pub(crate) yang_library: Option<PathBuf>,
     pub(crate) mounts: Vec<file::MountTable>,
+    streams: Vec<streams::StreamTable>,
     /// The file with the configuration for an empty datastore.
     pub(crate) initial_config: Option<PathBuf>,
     /// The file for a recording of the agent's inputs.
@@ -270,6 +272,7 @@ impl Settings {
             features: list(flags.features, file.features),
             yang_library: flags.yang_library.or(file.yang_library),
             mounts: file.mounts,
+            streams: file.streams,
             initial_config: flags.initial_config.or(file.initial_config),
             record: flags.record,
             data_converter: file.data_converter,

@@ -28,6 +28,7 @@ fn all_keys() -> BTreeSet<String> {
         features: _,
         yang_library: _,
         mounts: _,
+        streams: _,
         initial_config: _,
         data_converter: _,
         data_converter_timeout_s: _,
@@ -78,13 +79,8 @@ fn all_keys() -> BTreeSet<String> {
         "log.format",
     ]
     .into_iter()
-    .chain([
-        "yang-library",
-        "mounts.module",
-        "mounts.label",
-        "mounts.modules",
-        "mounts.parent-references",
-    ])
+    .chain(["yang-library", "streams.name", "streams.description", "streams.notifications"])
+    .chain(["mounts.module", "mounts.label", "mounts.modules", "mounts.parent-references"])
     .chain(ssh_keys(&ssh))
     .chain(application_keys(&applications))
     .chain(session_keys(&sessions))
@@ -127,12 +123,13 @@ fn session_keys(sessions: &file::SessionsTable) -> [&'static str; 5] {
     ]
 }
 
-fn application_keys(applications: &file::ApplicationsTable) -> [&'static str; 7] {
+fn application_keys(applications: &file::ApplicationsTable) -> [&'static str; 8] {
     let file::ApplicationsTable {
         path: _,
         group: _,
         accounts: _,
         first_configuration: _,
+        logins: _,
         required: _,
     } = applications;
     [
@@ -140,6 +137,7 @@ fn application_keys(applications: &file::ApplicationsTable) -> [&'static str; 7]
         "applications.group",
         "applications.accounts",
         "applications.first-configuration",
+        "applications.logins",
         "applications.required.name",
         "applications.required.paths",
         "applications.required.user",
@@ -355,7 +353,7 @@ fn errors_are_reported_in_one_line() {
     check_refused(
         "data-dri = 'x'",
         "/etc/q/q.toml:1: data-dri: unknown field `data-dri`, expected one of `data-dir`, \
-         `yang-dirs`, `modules`, `features`, `yang-library`, `mounts`, `initial-config`, `data-converter`, \
+         `yang-dirs`, `modules`, `features`, `yang-library`, `mounts`, `streams`, `initial-config`, `data-converter`, \
          `data-converter-timeout-s`, `ssh`, `call-home`, `unix`, `applications`, `users`, `datastores`, `sessions`, `cluster`, \
          `storage`, `monitor`, `log`",
     );

@@ -31,6 +31,7 @@ pub(crate) fn problems(settings: &Settings) -> anyhow::Result<Vec<anyhow::Error>
     let schema = models::load(settings, start::datastores(settings)?)?;
     let mut problems = Vec::from_iter(start::check_first_configuration(settings).err());
     problems.extend(settings.applications.required_in(&schema).err());
+    problems.extend(settings.streams_in(&schema).err());
     problems.extend(listeners::check_ssh(settings).err());
     let report = stored(&settings.data_dir, &schema).unwrap_or_else(|error| {
         problems.push(error);

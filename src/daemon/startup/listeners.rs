@@ -17,6 +17,7 @@ use crate::runtime::shutdown::Shutdown;
 use crate::service::auth::accounts::Accounts;
 use crate::service::auth::system_users::SystemUsers;
 use crate::service::computations::Computations;
+use crate::service::device::logins::DeviceLogins;
 use crate::service::{ReadPolicy, SessionLimits, SessionService};
 use crate::transport::ssh::call_home::IsCaller;
 use crate::transport::ssh::{ReservedSsh, SshServer, SshSettings};
@@ -114,9 +115,12 @@ pub(crate) fn open_ssh(
     admission: AdmissionControl,
 ) -> anyhow::Result<Option<SshServer<LimitedService<NetconfOrShell>>>> {
     let Some((ssh, accounts)) = reserved else { return Ok(None) };
+    if settings.applications.logins.is_some() {
+        accounts.include_device(DeviceLogins::new(sessions.device().clone()));
+    }
     if let Some(system_users) = SystemUsers::of(&sessions) {
         accounts.include(system_users);
-    } else if settings.users.is_empty() {
+    } else if settings.users.is_empty() && settings.applications.logins.is_none() {
         tracing::warn!("no users are configured, so all SSH logins will be refused");
     }
     let service = sessions.clone();
@@ -181,16 +185,10 @@ pub(crate) async fn open_attend(
 /// If another process listens on the socket, or if it cannot be created for its group.
 pub(crate) async fn open_applications(
     settings: &Settings,
-    sessions: SessionService,
+    service: ApplicationService,
     admission: AdmissionControl,
-    shutdown: Shutdown,
 ) -> anyhow::Result<Option<UnixServer<ApplicationService>>> {
     let UnixListen::At(path) = &settings.applications.path else { return Ok(None) };
-    let (rules, node) = (
-        settings.applications.rules(&sessions.server().schema),
-        settings.cluster.name_or_default(),
-    );
-    let service = ApplicationService::new(sessions, rules, &node, admission.clone(), shutdown);
     let server = UnixServer::open(path, 0o600, service, admission).await?;
     if let Some(group) = &settings.applications.group {
         server.share_with(group).with_context(|| {

@@ -370,6 +370,7 @@ fn view_of(state: &State, own: Incarnation, datastores: Datastores) -> View {
         members: None,
         startup: None,
         has_access_control: state.has_access_control(),
+        leader_term: None,
         sessions: Arc::default(),
         locks: Vec::new(),
         cluster: Arc::default(),

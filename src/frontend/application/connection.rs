@@ -2,18 +2,19 @@
 
 use super::ApplicationService;
 use super::input::MessageReader;
+use super::listening::Listening;
 use super::requests::{ApplicationUser, is_for_agent};
 use crate::agent::event::EndCause;
-use crate::application::attach::{Attach, welcome};
+use crate::application::attach::{Attach, ChangePhase, welcome};
 use crate::application::message::{self, ApplicationRequest, ReceivedMessage, invalid};
 use crate::application::offers::Offers;
+use crate::base::level::AMENDMENTS;
 use crate::base::limits::{
     APPLICATION_ATTACH_TIMEOUT_S, APPLICATION_LINE_BYTES_MAX, APPLICATION_REQUESTS_MAX,
     APPLICATION_STOP_MS,
 };
-use crate::management::error::RequestError;
+use crate::management::error::{ErrorTag, ErrorType, RequestError};
 use crate::runtime::connection::AuthenticatedClient;
-use crate::service::ClientSession;
 use crate::service::applications::follower::Follower;
 use crate::service::applications::link::ApplicationLink;
 use crate::service::applications::order::CommitOrder;
@@ -21,6 +22,7 @@ use crate::service::applications::output::QueuedMessage;
 use crate::service::applications::record::ApplicationRecord;
 use crate::service::applications::registry::Enrolment;
 use crate::service::device::Offered;
+use crate::service::{ClientSession, SessionService};
 use std::collections::BTreeMap;
 use std::future::pending;
 use std::sync::Arc;
@@ -45,6 +47,7 @@ struct AttachedApplication {
     offered: Option<Offered>,
     /// `None` unless the application takes part.
     enrolment: Option<Enrolment>,
+    listening: Option<Listening>,
 }
 
 /// The reason why a connection ends.
@@ -108,6 +111,7 @@ impl ApplicationConnection<'_> {
                 biased;
                 parting = self.read(reader, &attached, for_agent, &mut others) => parting,
                 parting = self.follow(&attached) => parting,
+                parting = Box::pin(attached.listen()) => parting,
             };
             let parting = parting.noted(&user.link);
             drop(attached);
@@ -189,6 +193,8 @@ impl ApplicationConnection<'_> {
         let takes_part = rules.admit(&attach, &self.client.identity).inspect_err(|error| {
             sessions.applications().note_refused_attach(&name, &error.message);
         })?;
+        let listening = Listening::begin(&session, &attach.notifications).await?;
+        check_level(sessions, &attach)?;
         if takes_part {
             let schema = Arc::clone(&sessions.server().schema);
             let analyse = move || {
@@ -220,7 +226,7 @@ impl ApplicationConnection<'_> {
             let (account, process) = (account.as_str(), self.process);
             tracing::info!(application = name, account, process, "application attached");
         }
-        Ok(AttachedApplication { user: Arc::new(user), offered, enrolment })
+        Ok(AttachedApplication { user: Arc::new(user), offered, enrolment, listening })
     }
 
     /// Reads messages, and hands them on. It stops reading while too many requests have no response.
@@ -296,12 +302,38 @@ impl ApplicationConnection<'_> {
             link,
             schema,
             sessions,
+            session: &user.session,
             prepared: BTreeMap::new(),
             has_started: false,
             order: CommitOrder::default(),
         };
         follower.run().await.map_or(Parting::Closed, |()| Parting::Shutdown)
     }
+}
+
+impl AttachedApplication {
+    async fn listen(&self) -> Parting {
+        let Some(listening) = &self.listening else { return pending().await };
+        listening
+            .run(&self.user.session, &self.user.link)
+            .await
+            .unwrap_or_else(|error| Parting::Fault(error.to_string().into()))
+    }
+}
+
+/// Refuses the phase `amend` while a member of an earlier version can lead.
+fn check_level(sessions: &SessionService, attach: &Attach) -> Result<(), RequestError> {
+    let cluster = sessions.cluster();
+    if attach.has(ChangePhase::Amend)
+        && cluster.members.len() > 1
+        && cluster.feature_level < AMENDMENTS.0
+    {
+        let message = format!(
+            "the phase amend needs feature level {AMENDMENTS}: run `quorate cluster finish-upgrade`"
+        );
+        return Err(RequestError::new(ErrorType::Protocol, ErrorTag::ResourceDenied, message));
+    }
+    Ok(())
 }
 
 async fn answer(user: &ApplicationUser, outbox: &mpsc::Sender<QueuedMessage>, admitted: Admitted) {

@@ -2,6 +2,7 @@
 
 mod connection;
 mod input;
+mod listening;
 mod requests;
 
 use self::connection::{ApplicationConnection, Parting};

@@ -2,7 +2,6 @@
 
 use super::grow::Grow;
 use crate::base::time::EventTime;
-use crate::management::notification::STREAM;
 use crate::management::server::Server;
 use crate::yang::schema::NodeId;
 use crate::yang::tree::Container;
@@ -24,10 +23,11 @@ pub(crate) fn add_current(server: &Server, wanted: impl Fn(NodeId) -> bool, root
     let Some((log, mut top)) = log.zip(Grow::top(&server.schema, MODULE, "netconf")) else {
         return;
     };
+    let ReplayLog { created, aged } = log();
     top.container("streams", |streams| {
-        streams.list("stream", [log()], |entry, ReplayLog { created, aged }| {
-            entry.leaf("name", STREAM).leaf("replaySupport", "true");
-            entry.leaf("description", "All events of this server");
+        streams.list("stream", &server.streams().0, |entry, stream| {
+            entry.leaf("name", &stream.name).leaf("replaySupport", "true");
+            entry.leaf("description", &stream.description);
             entry.leaf("replayLogCreationTime", created.date_and_time());
             entry.leaf_if("replayLogAgedTime", aged.map(EventTime::date_and_time));
         });

@@ -8,23 +8,22 @@ use super::registry::Enrolment;
 use crate::agent::input::Input;
 use crate::api::hook::{Attached, CallId, HookAnswer, Proposed, VoterEvent, registered_paths};
 use crate::application::attach::ChangePhase;
-use crate::application::backlog::{Backlog, ChangeTask, NewRevision, WholeContent};
+use crate::application::backlog::{ChangeTask, NewRevision, WholeContent};
 use crate::application::changes::{ChangeRequest, PieceSink, last_line};
+use crate::application::edits::amendment;
 use crate::application::message::{self, ApplicationError, ResponsePiece};
-use crate::base::ids::{Revision, SessionId};
+use crate::base::ids::Revision;
 use crate::base::limits::{APPLICATION_PIPELINE_MAX, APPLICATION_PIPELINE_MS};
 use crate::base::steps::Steps;
 use crate::management::view::ApplicationPresence;
-use crate::runtime::lock;
-use crate::service::SessionService;
+use crate::service::{ClientSession, SessionService};
 use crate::yang::path_text;
 use crate::yang::schema::Schema;
 use crate::yang::tree::Tree;
 use serde_json::json;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::Notify;
 use tokio::time::Instant;
 
 /// Carries out the tasks of one connected application.
@@ -33,6 +32,7 @@ pub(crate) struct Follower<'a> {
     pub(crate) link: &'a ApplicationLink,
     pub(crate) schema: &'a Arc<Schema>,
     pub(crate) sessions: &'a SessionService,
+    pub(crate) session: &'a ClientSession,
     /// The changes that the application has prepared.
     pub(crate) prepared: BTreeMap<CallId, PreparedChange>,
     /// True if the application has processed the whole configuration once.
@@ -51,24 +51,6 @@ pub(crate) struct PreparedChange {
 struct PrintedChange {
     sides: [Tree; 2],
     changes: Vec<u8>,
-}
-
-/// The tasks that wait for one connected application.
-#[derive(Default)]
-pub(crate) struct Mailbox {
-    state: Mutex<MailboxState>,
-    filled: Notify,
-}
-
-#[derive(Default)]
-struct MailboxState {
-    backlog: Backlog,
-    /// The call in which the application has prepared the revision that comes next.
-    decided: Option<CallId>,
-    /// The session of the application, while it edits running.
-    editing: Option<SessionId>,
-    /// True if no more tasks are waited for.
-    is_closed: bool,
 }
 
 /// The connection has ended, or must end.
@@ -93,8 +75,8 @@ enum ChangeSubject {
 enum ChangeAnswer {
     /// The change touches no subscription, so the request was not sent.
     NotAsked,
-    /// The application has accepted the request with this id.
-    Accepted(u64),
+    /// The application has accepted the request with this id, with this result.
+    Accepted(u64, String),
     Failed(ApplicationError),
 }
 
@@ -105,93 +87,6 @@ enum IfEmpty {
     SendAsFirst,
     Send,
     Skip,
-}
-
-impl Mailbox {
-    /// Adds a task. Returns false if the application is too far behind.
-    pub(crate) fn push(&self, task: ChangeTask) -> bool {
-        let keeps_up = lock(&self.state).backlog.push(task);
-        self.filled.notify_one();
-        keeps_up
-    }
-
-    /// Adds a vote. An application is not asked about its own edit, because it may be waiting for the
-    /// result. Then `agree` answers in its name, and returns whether it could.
-    pub(crate) fn vote(
-        &self,
-        phase: ChangePhase,
-        call: CallId,
-        change: Proposed,
-        agree: impl FnOnce() -> bool,
-    ) {
-        let is_own = lock(&self.state).is_own(&change);
-        if !(is_own && agree()) {
-            self.push(ChangeTask::Vote { phase, call, change: Box::new(change) });
-        }
-    }
-
-    /// Ends the vote or the prepared change of a call.
-    pub(crate) fn abort(&self, of: CallId) {
-        if !self.withdraw(of) {
-            self.push(ChangeTask::Abort(of));
-        }
-    }
-
-    /// Spares the application a vote that it has not been asked for yet, if there is one.
-    pub(crate) fn withdraw(&self, of: CallId) -> bool {
-        lock(&self.state).backlog.withdraw(of)
-    }
-
-    /// Removes the votes that the application has not been asked for, and returns their calls.
-    pub(crate) fn take_votes(&self) -> Vec<CallId> {
-        lock(&self.state).backlog.take_votes()
-    }
-
-    /// Notes that the next revision is the change that was prepared in this call.
-    pub(crate) fn decided(&self, of: CallId) {
-        lock(&self.state).decided = Some(of);
-    }
-
-    /// Returns the call in which a committed change was prepared, and whether the application has
-    /// requested it.
-    pub(crate) fn begin_commit(&self, change: &Proposed) -> (Option<CallId>, bool) {
-        let mut state = lock(&self.state);
-        (state.decided.take(), state.is_own(change))
-    }
-
-    /// Notes the session in which the application edits running now, or that it no longer does.
-    pub(crate) fn set_editing(&self, session: Option<SessionId>) {
-        lock(&self.state).editing = session;
-    }
-
-    /// Lets the follower end when it has carried out all tasks.
-    pub(crate) fn close(&self) {
-        lock(&self.state).is_closed = true;
-        self.filled.notify_one();
-    }
-
-    fn next_change(&self) -> Option<ChangeTask> {
-        lock(&self.state).backlog.pop_change()
-    }
-
-    async fn next(&self) -> Option<ChangeTask> {
-        loop {
-            let (task, is_closed) = {
-                let mut state = lock(&self.state);
-                (state.backlog.pop(), state.is_closed)
-            };
-            if task.is_some() || is_closed {
-                return task;
-            }
-            self.filled.notified().await;
-        }
-    }
-}
-
-impl MailboxState {
-    fn is_own(&self, change: &Proposed) -> bool {
-        self.editing.is_some() && self.editing == change.session
-    }
 }
 
 impl Follower<'_> {
@@ -280,6 +175,7 @@ impl Follower<'_> {
             deadline_ms: attach.deadline_ms,
             validates: attach.has(ChangePhase::Validate),
             prepares: attach.has(ChangePhase::Prepare),
+            rewrites: attach.has(ChangePhase::Amend),
         };
         self.tell_agent(Input::Voter(*id, VoterEvent::Present(attached))).await
     }
@@ -333,7 +229,7 @@ impl Follower<'_> {
     fn finished(&self, revision: Revision, answer: &ChangeAnswer) {
         let outcome = match answer {
             ChangeAnswer::NotAsked => CommitOutcome::Skipped,
-            ChangeAnswer::Accepted(_) => CommitOutcome::Applied,
+            ChangeAnswer::Accepted(..) => CommitOutcome::Applied,
             ChangeAnswer::Failed(ApplicationError { message, .. }) => {
                 tracing::error!(
                     application = self.enrolment.attach.name,
@@ -369,18 +265,38 @@ impl Follower<'_> {
         printed: Option<PrintedChange>,
     ) -> Result<(), Disconnected> {
         let answer = match answer {
-            ChangeAnswer::Accepted(id) if phase == ChangePhase::Prepare => {
+            ChangeAnswer::Accepted(_, result) if phase == ChangePhase::Amend => {
+                Box::pin(self.amendment(result)).await
+            }
+            ChangeAnswer::Accepted(id, _) if phase == ChangePhase::Prepare => {
                 self.prepared.insert(call, PreparedChange { id, printed });
                 HookAnswer::Yes
             }
-            ChangeAnswer::Accepted(_) | ChangeAnswer::NotAsked => HookAnswer::Yes,
-            ChangeAnswer::Failed(ApplicationError { message: reason, app_tag, path, .. }) => {
+            ChangeAnswer::Accepted(..) | ChangeAnswer::NotAsked => HookAnswer::Yes,
+            ChangeAnswer::Failed(ApplicationError {
+                message: reason, tag, app_tag, path, ..
+            }) => {
                 self.enrolment.record.note_error(&format!("refused a change: {reason}"));
                 let path = path.and_then(|path| path_text::parse(self.schema, &path));
-                HookAnswer::Refuses { reason, app_tag, path }
+                HookAnswer::Refuses { reason, tag, app_tag, path }
             }
         };
         self.tell_agent(Input::Participant(call, answer)).await
+    }
+
+    async fn amendment(&self, result: String) -> HookAnswer {
+        let schema = Arc::clone(self.schema);
+        let edit = match self.session.work(move || amendment(&schema, &result)).await {
+            Ok(None) => return HookAnswer::Yes,
+            Ok(Some(edit)) => self.session.hashed(edit).await,
+            Err(error) => Err(error),
+        };
+        edit.map(HookAnswer::Amend).unwrap_or_else(|error| {
+            let reason =
+                format!("its amendment is not valid: {}", message::printable(&error.message));
+            self.enrolment.record.note_error(&reason);
+            HookAnswer::No(reason)
+        })
     }
 
     async fn end(&mut self, method: &str, call: CallId) -> Result<(), Disconnected> {
@@ -445,7 +361,7 @@ async fn answer_to(asking: Option<Asking>) -> Result<ChangeAnswer, Disconnected>
     loop {
         match asking.next().await {
             ResponsePiece::Part(_) => {}
-            ResponsePiece::Done(_) => return Ok(ChangeAnswer::Accepted(asking.id())),
+            ResponsePiece::Done(result) => return Ok(ChangeAnswer::Accepted(asking.id(), result)),
             ResponsePiece::Failed(failure) => return Ok(ChangeAnswer::Failed(failure)),
             ResponsePiece::Gone => return Err(Disconnected),
         }

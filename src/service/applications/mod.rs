@@ -2,6 +2,7 @@
 
 pub(crate) mod follower;
 pub(crate) mod link;
+pub(crate) mod mailbox;
 pub(crate) mod order;
 pub(crate) mod output;
 pub(crate) mod record;

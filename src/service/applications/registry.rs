@@ -1,11 +1,11 @@
 //! The applications of this node. The thread of the agent hands them their tasks here, and never
 //! waits for one of them.
 
-use super::follower::Mailbox;
+use super::mailbox::Mailbox;
 use super::record::ApplicationRecord;
 use crate::agent::input::Input;
 use crate::api::hook::{CallId, Hook, HookAnswer, HookCall, ParticipantId, Proposed, VoterEvent};
-use crate::application::attach::{Attach, ChangePhase, may_touch};
+use crate::application::attach::{Attach, ChangePhase};
 use crate::application::backlog::{ChangeTask, NewRevision, WholeContent};
 use crate::application::message::invalid;
 use crate::base::ids::{Revision, SessionId};
@@ -145,7 +145,7 @@ impl Registry {
         state.make_room();
         state.is_any_awaited |= attach.is_awaited;
         let id = state.next_id();
-        let (mailbox, newest) = (Arc::new(Mailbox::default()), state.newest.clone());
+        let (mailbox, newest) = (Arc::new(Mailbox::new(&attach)), state.newest.clone());
         let known = state.known.entry(name.clone());
         let known = known.or_insert_with(|| KnownApplication::new(name, false));
         let earlier = known.attach.replace(Arc::clone(&attach));
@@ -154,7 +154,7 @@ impl Registry {
         record.becomes(ApplicationPresence::Starting);
         newest.iter().for_each(|content| known.start(content));
         state.connected.insert(id, Arc::clone(&mailbox));
-        let votes = attach.has(ChangePhase::Validate) || attach.has(ChangePhase::Prepare);
+        let votes = attach.phases.iter().any(|phase| *phase != ChangePhase::Commit);
         let is_known_to_agent = votes || record.shown().is_required;
         Ok(Enrolment {
             registry: self.clone(),
@@ -206,8 +206,7 @@ impl Registry {
                 let record = state.connection(call.participant).map(|(record, _)| record);
                 record.inspect(|it| it.update(|shown| shown.refusals += 1));
             }
-            // Applications cannot rewrite changes.
-            Hook::Rewrite { .. } => {}
+            Hook::Rewrite { id, change } => vote(ChangePhase::Amend, id, change),
         }
         None
     }
@@ -298,7 +297,7 @@ impl RegistryState {
         for KnownApplication { record, attach, mailbox } in self.known.values() {
             let Some(attach) = attach else { continue };
             let is_concerned = attach.has(ChangePhase::Commit)
-                && attach.paths().any(|path| may_touch(path, &change.before, &change.after));
+                && attach.may_be_concerned(&change.before, &change.after);
             if !is_concerned && !attach.has(ChangePhase::Prepare) {
                 continue;
             }

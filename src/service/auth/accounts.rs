@@ -8,6 +8,8 @@ use crate::runtime::connection::AuthenticatedClient;
 use crate::runtime::rare_line::RareLine;
 use crate::runtime::{clock, operator_file};
 use crate::service::auth::password::{PasswordEffort, PasswordHash};
+use crate::service::device::logins::DeviceLogins;
+use smol_str::SmolStr;
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io;
@@ -39,6 +41,7 @@ pub(crate) struct Account {
 pub(crate) struct Accounts {
     users: RwLock<Arc<Users>>,
     system_users: OnceLock<SystemUsers>,
+    device_logins: OnceLock<Arc<DeviceLogins>>,
     unreadable_keys: RareLine,
     refused_lines: RareLine,
     defined_twice: RareLine,
@@ -46,10 +49,12 @@ pub(crate) struct Accounts {
 
 /// The place that defines a user. A connection remembers it, so that a user of running never gets
 /// the rights of a user with the same name who is later added to the file.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum DefinedIn {
     File,
     Running,
+    /// An application has admitted the user, with these groups.
+    Application(Vec<SmolStr>),
 }
 
 /// The users of one such place.
@@ -64,12 +69,35 @@ impl Accounts {
     pub(crate) fn new(accounts: Vec<Account>) -> Self {
         let users = RwLock::new(Arc::new(Users::new(accounts)));
         let (unreadable_keys, refused_lines, defined_twice) = Default::default();
-        Self { users, system_users: OnceLock::new(), unreadable_keys, refused_lines, defined_twice }
+        Self {
+            users,
+            system_users: OnceLock::new(),
+            device_logins: OnceLock::new(),
+            unreadable_keys,
+            refused_lines,
+            defined_twice,
+        }
     }
 
     /// Lets the users in running log in, too. Only the first call has an effect.
     pub(crate) fn include(&self, system_users: SystemUsers) {
         self.system_users.get_or_init(|| system_users);
+    }
+
+    /// Leaves all other users to an application. Only the first call has an effect.
+    pub(crate) fn include_device(&self, logins: DeviceLogins) {
+        self.device_logins.get_or_init(|| Arc::new(logins));
+    }
+
+    /// Returns the way to the application, if it decides about this name.
+    pub(crate) fn device_logins(&self, user: &str) -> Option<Arc<DeviceLogins>> {
+        self.device_logins
+            .get()
+            .filter(|_| {
+                self.defined_in(user) != DefinedIn::File
+                    && !self.system_users.get().is_some_and(|it| it.has(user))
+            })
+            .cloned()
     }
 
     /// Replaces the users of the file. Open sessions continue.
@@ -126,7 +154,11 @@ impl Accounts {
                 account.admin
             }
             (DefinedIn::Running, None) if self.system_users.get()?.has(user) => false,
-            (DefinedIn::File | DefinedIn::Running, _) => return None,
+            (DefinedIn::Application(groups), None) if self.device_logins(user).is_some() => {
+                identity.groups = groups;
+                false
+            }
+            (DefinedIn::File | DefinedIn::Running | DefinedIn::Application(_), _) => return None,
         };
         Some(AuthenticatedClient { identity, transport: Transport::Ssh, source_host: None, admin })
     }

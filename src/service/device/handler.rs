@@ -3,6 +3,7 @@
 use crate::application::calls::refusal;
 use crate::application::message::ResponsePiece;
 use crate::management::error::{ErrorInfo, ErrorTag, ErrorType, RequestError};
+use crate::management::keyed_path::KeyedPath;
 use crate::service::applications::link::ApplicationLink;
 use crate::yang::schema::Schema;
 use std::time::Duration;
@@ -12,6 +13,7 @@ use tokio::time::timeout;
 #[derive(Clone)]
 pub(crate) struct Handler {
     pub(super) link: ApplicationLink,
+    pub(crate) path: KeyedPath,
     pub(crate) deadline_ms: u64,
 }
 

@@ -1,6 +1,7 @@
 //! The table of the state and the operations that applications offer (APPLICATIONS P13 to P17).
 
 pub(crate) mod handler;
+pub(crate) mod logins;
 mod provider;
 
 use self::handler::Handler;
@@ -11,10 +12,13 @@ use crate::application::offers::Offers;
 use crate::application::state::{FailedProvider, pushed};
 use crate::application::state_tree::StateTree;
 use crate::base::limits::{OPERATION_CALLS_MAX, PUSHED_STATE_BYTES_MAX, SHORT_MESSAGE_BYTES};
+use crate::management::call::Call;
 use crate::management::error::{ErrorTag, ErrorType, RequestError};
 use crate::management::filter::demand::Demand;
+use crate::management::keyed_path::KeyedPath;
 use crate::management::operational::device::DeviceReport;
 use crate::runtime::random;
+use crate::service::device::logins::LoginChecker;
 use crate::yang::schema::{NodeId, Schema};
 use crate::yang::tree::Seed;
 use std::collections::BTreeMap;
@@ -44,8 +48,9 @@ struct StateWorker {
 #[derive(Default)]
 struct DeviceTable {
     /// A provider stays when its application goes, so that its state is reported as missing.
-    providers: BTreeMap<NodeId, Arc<Provider>>,
-    handlers: BTreeMap<NodeId, Handler>,
+    providers: Vec<Arc<Provider>>,
+    handlers: Vec<Handler>,
+    logins: Option<LoginChecker>,
     /// The pushed state by the name of its application.
     pushed: BTreeMap<String, PushedState>,
     /// The places for the open calls of each user.
@@ -72,7 +77,9 @@ pub(crate) struct GatheredState {
     /// One for each source.
     pub(crate) reports: Vec<DeviceReport>,
     /// The providers of whose answer a part is left out.
-    pub(crate) partial: Vec<NodeId>,
+    pub(crate) partial: Vec<KeyedPath>,
+    /// The nodes of the providers that have answered.
+    pub(crate) answered: Vec<NodeId>,
     pub(crate) failed: Vec<FailedProvider>,
     /// The nodes for which sources were consulted.
     pub(crate) sources: Vec<NodeId>,
@@ -112,25 +119,44 @@ impl Device {
         offers: Offers,
     ) -> Result<Offered, RequestError> {
         let (mut table, name) = (lock(&self.table), link.name());
-        let providers = offers.providers.iter().filter_map(|offer| {
-            let known = table.providers.get(&offer.node).filter(|it| it.is_connected())?;
-            Some((offer.node, known.link.name()))
-        });
-        let handlers = offers.operations.iter().map(|(node, _)| node);
-        let handlers =
-            handlers.filter_map(|node| Some((*node, table.handlers.get(node)?.link.name())));
-        if let Some((node, owner)) = providers.chain(handlers).next() {
-            let path = self.worker.schema.path_names(node);
-            let message = format!("{path} belongs to the application {owner}");
+        let providers = table
+            .providers
+            .iter()
+            .filter(|it| it.is_connected())
+            .map(|it| (&it.offer.path, &it.link));
+        let wanted = offers
+            .providers
+            .iter()
+            .map(|it| &it.path)
+            .chain(offers.operations.iter().map(|(path, _)| path));
+        let is_wanted = |path: &KeyedPath| wanted.clone().any(|it| it.overlaps(path));
+        if let Some((path, owner)) = providers
+            .chain(table.handlers.iter().map(|it| (&it.path, &it.link)))
+            .find(|(path, _)| is_wanted(path))
+        {
+            let message = format!("{} belongs to the application {}", path.text, owner.name());
             return Err(RequestError::new(ErrorType::Protocol, ErrorTag::InUse, message));
         }
-        table.providers.retain(|_, provider| provider.link.name() != name);
+        table.providers.retain(|it| it.link.name() != name && !is_wanted(&it.offer.path));
         for offer in &offers.providers {
-            let provider = Provider::new(*offer, link.clone(), self.worker.clone());
-            table.providers.insert(offer.node, Arc::new(provider));
+            table.providers.retain(|it| it.offer.path != offer.path);
+            table.providers.push(Arc::new(Provider::new(
+                offer.clone(),
+                link.clone(),
+                self.worker.clone(),
+            )));
         }
-        for &(node, deadline_ms) in &offers.operations {
-            table.handlers.insert(node, Handler { link: link.clone(), deadline_ms });
+        // The state of an inner node is merged last.
+        table.providers.sort_by_key(|it| it.offer.path.node);
+        table.handlers.extend(
+            offers.operations.iter().cloned().map(|(path, deadline_ms)| Handler {
+                link: link.clone(),
+                path,
+                deadline_ms,
+            }),
+        );
+        if let Some(deadline_ms) = offers.logins {
+            table.logins = Some(LoginChecker::new(link.clone(), deadline_ms));
         }
         Ok(Offered { device: self.clone(), name: name.into(), offers: Arc::new(offers) })
     }
@@ -146,15 +172,25 @@ impl Device {
         let table = lock(&self.table);
         table
             .providers
-            .keys()
+            .iter()
+            .map(|it| &it.offer.path.node)
             .chain(table.pushed.values().flat_map(|it| &it.nodes))
             .copied()
             .any(is_wanted)
     }
 
-    /// Returns the handler of an operation.
-    pub(super) fn handler(&self, operation: NodeId) -> Option<Handler> {
-        lock(&self.table).handlers.get(&operation).cloned()
+    /// Returns the handler of a call.
+    pub(super) fn handler(&self, call: &Call) -> Option<Handler> {
+        let is_it = |it: &&Handler| {
+            it.path.node == call.operation
+                && it.path.keys.are_in(&self.worker.schema, &call.instance)
+        };
+        lock(&self.table).handlers.iter().rfind(is_it).cloned()
+    }
+
+    /// Returns the application that checks logins, if it is connected.
+    pub(super) fn login_checker(&self) -> Option<LoginChecker> {
+        lock(&self.table).logins.clone()
     }
 
     /// Returns a place for a call of a user, so that one user cannot keep a handler from the others.
@@ -201,12 +237,15 @@ impl Device {
         self.remove_expired();
         {
             let table = lock(&self.table);
-            for (node, provider) in table.providers.iter().filter(|(node, _)| needs(node)) {
-                let (node, keys, provider) =
-                    (*node, demand.keys_at(schema, *node), Arc::clone(provider));
-                let user = Arc::from(user);
-                reads.push(async move { (node, provider.read(user, keys).await) });
-                state.sources.push(node);
+            for provider in table.providers.iter().filter(|it| needs(&it.offer.path.node)) {
+                let path = provider.offer.path.clone();
+                let mut keys = demand.keys_at(schema, path.node);
+                if path.keys.agree_with(&keys) {
+                    keys.extend(path.keys.0.clone());
+                    state.sources.push(path.node);
+                    let (user, provider) = (Arc::from(user), Arc::clone(provider));
+                    reads.push(async move { (path, provider.read(user, keys).await) });
+                }
             }
             for pushed in table.pushed.values().filter(|it| it.nodes.iter().any(needs)) {
                 state.reports.push(DeviceReport {
@@ -216,10 +255,11 @@ impl Device {
                 state.sources.extend(&pushed.nodes);
             }
         }
-        for (node, answer) in all_of(reads).await {
+        for (path, answer) in all_of(reads).await {
             match answer {
                 Ok(provided) => {
-                    state.partial.extend(provided.loss.map(|_| node));
+                    state.answered.push(path.node);
+                    state.partial.extend(provided.loss.map(|_| path));
                     state.reports.push(provided.report);
                 }
                 Err(failed) => state.failed.push(failed),
@@ -260,7 +300,11 @@ impl Offered {
                 message,
             ));
         }
-        let state = PushedState { tree, nodes: self.offers.states.clone(), expires: None };
+        let state = PushedState {
+            tree,
+            nodes: self.offers.states.iter().map(|it| it.node).collect(),
+            expires: None,
+        };
         let old = table.pushed.insert(self.name.to_string(), state);
         drop(table);
         if old.as_ref().is_some_and(|old| old.expires.is_some() || bytes > SHORT_MESSAGE_BYTES) {
@@ -276,8 +320,9 @@ const BYTES_FREED_PER_BYTE_PARSED: usize = 32;
 impl Drop for Offered {
     fn drop(&mut self) {
         let mut table = lock(&self.device.table);
-        table.handlers.retain(|_, handler| *handler.link.name() != *self.name);
-        let own = table.providers.values().filter(|it| *it.link.name() == *self.name);
+        table.logins.take_if(|_| self.offers.logins.is_some());
+        table.handlers.retain(|handler| *handler.link.name() != *self.name);
+        let own = table.providers.iter().filter(|it| *it.link.name() == *self.name);
         own.for_each(|provider| provider.disconnect());
         if let Some(state) = table.pushed.get_mut(&*self.name) {
             state

@@ -32,7 +32,7 @@ struct SharedAnswer {
 
 /// A node whose state an application returns on request.
 pub(super) struct Provider {
-    offer: ProviderOffer,
+    pub(super) offer: ProviderOffer,
     pub(super) link: ApplicationLink,
     worker: StateWorker,
     /// The reads that the application may have open. The users take turns.
@@ -71,7 +71,7 @@ impl Provider {
         if let Some(tree) = self.cached(&keys) {
             return Ok(tree);
         }
-        let ProviderOffer { node, deadline_ms, .. } = self.offer;
+        let deadline_ms = self.offer.deadline_ms;
         let deadline = Instant::now() + Duration::from_millis(deadline_ms);
         let shared = self.shared_answer(&keys);
         let answer = async {
@@ -94,12 +94,16 @@ impl Provider {
             }
         };
         self.note_failure(&reason);
-        Err(FailedProvider { node, application: self.link.name().to_owned(), reason })
+        Err(FailedProvider {
+            path: self.offer.path.clone(),
+            application: self.link.name().to_owned(),
+            reason,
+        })
     }
 
     /// Tells the application that the agent has not taken all of an answer.
     fn tell_invalid(&self, question: u64, reason: &str) {
-        let path = self.worker.schema.path_names(self.offer.node);
+        let path = &self.offer.path.text;
         self.link.hint(
             "invalid",
             &json!({ "question": question, "path": path, "message": reason }).to_string(),
@@ -107,8 +111,7 @@ impl Provider {
     }
 
     fn note_failure(&self, reason: &str) {
-        let (application, path) =
-            (self.link.name(), self.worker.schema.path_names(self.offer.node));
+        let (application, path) = (self.link.name(), &self.offer.path.text);
         if self.is_connected() {
             self.link.note_error(&format!("could not provide {path}: {reason}"));
         }
@@ -190,12 +193,13 @@ impl Provider {
         deadline: Instant,
         turn: &Arc<QueuePermit>,
     ) -> Result<ProvidedState, String> {
-        let (worker, name, node) = (&self.worker, self.link.name(), self.offer.node);
+        let (worker, name, path) = (&self.worker, self.link.name(), &self.offer.path);
         let left_ms = deadline.saturating_duration_since(Instant::now()).as_millis().max(1);
         let mut asking =
-            self.link.ask("read", read_parameters(&worker.schema, node, keys, left_ms));
+            self.link.ask("read", read_parameters(&worker.schema, path, keys, left_ms));
         asking.keep(Arc::clone(turn));
-        let (mut answer, mut bytes) = (ProviderAnswer::new(node, worker.seed), 0);
+        let (mut answer, mut bytes) =
+            (ProviderAnswer::new(path.node, path.keys.clone(), worker.seed), 0);
         loop {
             let (text, is_last) = match asking.next().await {
                 ResponsePiece::Part(text) => (text, false),

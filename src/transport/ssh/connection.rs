@@ -10,10 +10,12 @@ use crate::management::view::Transport;
 use crate::runtime::admission::{ConnectionPlace, InSession};
 use crate::runtime::clock;
 use crate::runtime::connection::{AuthenticatedClient, Service, ShellRequest};
+use crate::runtime::lock;
 use crate::runtime::tasks::Tasks;
 use crate::service::auth::accounts::DefinedIn;
 use crate::service::auth::authorized_keys::{AuthorizedKey, KeyUse};
 use crate::service::auth::backoff::Backoff;
+use crate::service::device::logins::Credential;
 use russh::keys::{Algorithm, Certificate, HashAlg, PublicKey};
 use russh::server::{
     Auth, ChannelOpenHandle, Handle, Handler, Msg, PublicKeyOffer, Response, Session,
@@ -24,7 +26,7 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 use tokio::sync::{oneshot, watch};
 use tokio::time::timeout;
@@ -49,6 +51,8 @@ pub(super) struct SshConnection<S> {
     has_one_attempt: bool,
     link: Arc<ConnectionLink>,
     user: Option<(String, DefinedIn)>,
+    /// The last user and key that an application has admitted, so that it is not asked again after the signature.
+    admitted_key: Option<(String, String, DefinedIn)>,
     place: Arc<ConnectionPlace>,
     /// Notified when the user has authenticated.
     authenticated: Option<oneshot::Sender<Handle>>,
@@ -113,6 +117,7 @@ impl<S: Service> SshConnection<S> {
             has_one_attempt: false,
             link: Arc::default(),
             user: None,
+            admitted_key: None,
             place,
             authenticated: Some(authenticated),
             allows_terminal: true,
@@ -171,8 +176,12 @@ impl<S: Service> SshConnection<S> {
     }
 
     fn accept(&mut self, user: &str, method: &str) -> Auth {
+        self.accept_as(user, method, self.shared.accounts.defined_in(user))
+    }
+
+    fn accept_as(&mut self, user: &str, method: &str, defined_in: DefinedIn) -> Auth {
         tracing::info!(user, source = %self.source, method, "authenticated");
-        self.user = Some((user.to_owned(), self.shared.accounts.defined_in(user)));
+        self.user = Some((user.to_owned(), defined_in));
         Auth::Accept
     }
 
@@ -183,8 +192,10 @@ impl<S: Service> SshConnection<S> {
         self.place.keys_exchanged();
         let source = self.source.ip();
         let short: String = user.chars().take(STRANGER_NAME_CHARS_MAX).collect();
-        let turn = |backoff: &mut Backoff| backoff.turn(clock::now(), source, &short);
-        while let delay_ms @ 1.. = self.with_backoff(turn) {
+        let logins = self.shared.accounts.device_logins(user);
+        let backoff = Arc::clone(logins.as_ref().map_or(&self.shared.backoff, |it| &it.backoff));
+        let turn = || lock(&backoff).turn(clock::now(), source, &short);
+        while let delay_ms @ 1.. = turn() {
             // Nobody waits for the authentication any more if the server has closed the connection.
             let Some(authenticated) = &mut self.authenticated else {
                 return self.reject_password().await;
@@ -193,22 +204,27 @@ impl<S: Service> SshConnection<S> {
                 return self.reject_password().await;
             }
         }
-        let (accounts, backoff) =
-            (Arc::clone(&self.shared.accounts), Arc::clone(&self.shared.backoff));
+        let accounts = Arc::clone(&self.shared.accounts);
         let (name, password, counted) = (user.to_owned(), password.to_owned(), short.clone());
         // This task reports the result even if the connection ends in the meantime.
-        let check = tokio::task::spawn_blocking(move || {
-            let is_right = accounts.is_password(&name, &password);
-            let mut backoff = backoff.lock().unwrap_or_else(PoisonError::into_inner);
-            if is_right {
-                backoff.succeeded(source, &counted);
-            } else {
-                backoff.failed(clock::now(), source, &counted);
+        let check = tokio::spawn(async move {
+            let (user, credential) = (name.clone(), Credential::Password(password.clone()));
+            let local = move || {
+                Some(accounts.defined_in(&name)).filter(|_| accounts.is_password(&name, &password))
+            };
+            let mut defined_in = tokio::task::spawn_blocking(local).await.unwrap_or_default();
+            if let Some(logins) = logins.filter(|_| defined_in.is_none()) {
+                defined_in =
+                    logins.check(&user, credential, source).await.map(DefinedIn::Application);
             }
-            is_right
+            match defined_in {
+                Some(_) => lock(&backoff).succeeded(source, &counted),
+                None => lock(&backoff).failed(clock::now(), source, &counted),
+            }
+            defined_in
         });
-        if check.await.unwrap_or(false) {
-            return self.accept(user, method);
+        if let Ok(Some(defined_in)) = check.await {
+            return self.accept_as(user, method, defined_in);
         }
         if let Some(suppressed) = self.shared.failed_logins.admit(clock::now()) {
             let source = self.source;
@@ -236,7 +252,7 @@ impl<S: Service> SshConnection<S> {
         else {
             return session.channel_failure(id);
         };
-        let Some(client) = self.shared.accounts.client(user, *defined_in) else {
+        let Some(client) = self.shared.accounts.client(user, defined_in.clone()) else {
             tracing::warn!(%user, source = %self.source, "refused a session: the user was removed");
             return session.channel_failure(id);
         };
@@ -255,8 +271,18 @@ impl<S: Service> SshConnection<S> {
         Ok(())
     }
 
-    fn with_backoff<T>(&self, act: impl FnOnce(&mut Backoff) -> T) -> T {
-        act(&mut self.shared.backoff.lock().unwrap_or_else(PoisonError::into_inner))
+    /// Asks the application for logins about a key, if it decides about this user.
+    async fn device_admits(&mut self, user: &str, key: &PublicKey) -> Option<DefinedIn> {
+        let logins = self.shared.accounts.device_logins(user)?;
+        let key = PublicKey::from(key.key_data().clone()).to_openssh().ok()?;
+        let defined_in = match self.admitted_key.take() {
+            Some((name, admitted, defined_in)) if name == user && admitted == key => defined_in,
+            _ => DefinedIn::Application(
+                logins.check(user, Credential::Key(key.clone()), self.source.ip()).await?,
+            ),
+        };
+        self.admitted_key = Some((user.to_owned(), key, defined_in.clone()));
+        Some(defined_in)
     }
 }
 
@@ -313,7 +339,10 @@ impl<S: Service> Handler for SshConnection<S> {
         // The library shows a certificate only after the client has signed.
         let may_be_certificate = patch::is_certificate(&offer)
             .unwrap_or_else(|| keys.iter().any(|key| key.usage != KeyUse::Login));
-        if may_be_certificate || keys.iter().any(|key| key.admits(offer.public_key)) {
+        if may_be_certificate
+            || keys.iter().any(|key| key.admits(offer.public_key))
+            || self.device_admits(user, offer.public_key).await.is_some()
+        {
             return Ok(Auth::Accept);
         }
         Ok(self.reject_key(user, offer.public_key, UNKNOWN_KEY).await)
@@ -328,6 +357,9 @@ impl<S: Service> Handler for SshConnection<S> {
         if let Some(key) = keys.iter().find(|known| known.admits(key.public_key)) {
             self.allows_terminal = key.allows_terminal;
             return Ok(self.accept(user, "publickey"));
+        }
+        if let Some(defined_in) = self.device_admits(user, key.public_key).await {
+            return Ok(self.accept_as(user, "publickey", defined_in));
         }
         Ok(self.reject_key(user, key.public_key, UNKNOWN_KEY).await)
     }

@@ -56,6 +56,7 @@ impl Cluster {
             deadline_ms: DEADLINE_MS,
             validates: false,
             prepares: true,
+            rewrites: false,
         }
     }
 
@@ -189,6 +190,7 @@ fn the_app_tag_and_the_path_of_a_refusal_reach_the_client() {
     cluster.told(voter);
     let (app_tag, path) = (Some("too-hot".to_owned()), Some(InstancePath::default()));
     let refusal = HookAnswer::Refuses {
+        tag: None,
         reason: "no".to_owned(),
         app_tag: app_tag.clone(),
         path: path.clone(),

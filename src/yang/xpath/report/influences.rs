@@ -71,6 +71,11 @@ impl Influences {
         &self.outside
     }
 
+    /// Returns whether one entry of `list` can influence the defaults of another.
+    pub(crate) fn cross_entries_of(&self, list: NodeId) -> bool {
+        self.reads.values().flatten().any(|path| path.contains(&list))
+    }
+
     /// Returns whether defaults anywhere in an instance of `node` can have changed, because of these
     /// changes of its children. `None` is the root.
     pub(crate) fn have_changed(&self, node: Option<NodeId>, diff: &Diff) -> bool {

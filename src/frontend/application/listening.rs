@@ -1,0 +1,100 @@
+//! Sends an application the notifications that it has asked for in `attach`.
+
+use super::connection::Parting;
+use crate::application::message::{self, invalid, printable};
+use crate::management::error::RequestError;
+use crate::management::streams::{EventPattern, EventSelection};
+use crate::notification::shown::ShownEvent;
+use crate::service::ClientSession;
+use crate::service::applications::link::ApplicationLink;
+use crate::service::subscription::{Notice, SubscriptionFailed, SubscriptionStart};
+use crate::yang::json::print::object_text;
+use crate::yang::path_text;
+use crate::yang::schema::Schema;
+use serde_json::json;
+use std::sync::Arc;
+
+/// The `notifications` of one application. They share a subscription, so that their events keep their order.
+pub(super) struct Listening {
+    wanted: Vec<EventSelection>,
+    start: SubscriptionStart,
+}
+
+impl Listening {
+    /// Fixes the first event. Returns `None` if nothing is wanted.
+    pub(super) async fn begin(
+        session: &ClientSession,
+        texts: &[String],
+    ) -> Result<Option<Self>, RequestError> {
+        if texts.is_empty() {
+            return Ok(None);
+        }
+        let (schema, streams) = (session.schema(), session.service().server().streams());
+        let select = |text: &String| match streams.events(schema, text) {
+            Ok(events) => Ok(events),
+            Err(error) => EventPattern::parse(schema, text)
+                .map(|it| EventSelection(vec![it]))
+                .map_err(|why| {
+                    invalid(printable(&if text.starts_with('/') {
+                        why
+                    } else {
+                        format!("{why}, and {}", error.message)
+                    }))
+                }),
+        };
+        let wanted = texts.iter().map(select).collect::<Result<_, _>>()?;
+        Ok(Some(Self { wanted, start: session.subscription_start().await? }))
+    }
+
+    /// Sends the events, as fast as the application reads them.
+    pub(super) async fn run(
+        &self,
+        session: &ClientSession,
+        link: &ApplicationLink,
+    ) -> Result<Parting, SubscriptionFailed> {
+        let all = EventSelection(self.wanted.iter().flat_map(|it| it.0.clone()).collect());
+        let mut subscription = session.subscribe_at(self.start, all);
+        loop {
+            subscription.ready().await;
+            for notice in subscription.take().await? {
+                let event = match notice {
+                    Notice::Event(event) => event,
+                    Notice::Missing(_) => {
+                        return Ok(Parting::Fault(
+                            "it would miss events that could not be stored".to_owned().into(),
+                        ));
+                    }
+                    Notice::ReplayComplete(_) | Notice::Complete(_) => continue,
+                };
+                let matching = self
+                    .wanted
+                    .iter()
+                    .enumerate()
+                    .filter(|(_, it)| it.has(session.schema(), &event.instance, event.node));
+                let matches: Vec<usize> = matching.map(|(at, _)| at).collect();
+                let members = subscription.encoded(event, "application", members).await?;
+                let params = format!(
+                    "{{\"matches\":{},{}}}",
+                    json!(matches),
+                    String::from_utf8_lossy(&members)
+                );
+                if link.send(message::notification("notification", &params)).await.is_err() {
+                    return Ok(Parting::Closed);
+                }
+            }
+        }
+    }
+}
+
+/// Returns the members `time`, `path` and `event`.
+fn members(
+    schema: &Arc<Schema>,
+    ShownEvent { time, instance, node, content, .. }: &ShownEvent,
+) -> Vec<u8> {
+    let path =
+        if instance.0.is_empty() { json!("/") } else { json!(path_text::print(schema, instance)) };
+    let (module, name) = (&schema.module_of(*node).name, &schema.node(*node).name);
+    let (time, content) = (time.date_and_time(), object_text(schema, Some(*node), content));
+    format!("\"time\":\"{time}\",\"path\":{path},\"event\":{{\"{module}:{name}\":{content}}}")
+        .into_bytes()
+}

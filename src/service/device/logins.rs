@@ -1,0 +1,135 @@
+//! Asks an application whether a user of the device's own user model may log in.
+
+use super::Device;
+use crate::application::message::{ResponsePiece, printable};
+use crate::base::limits::{APPLICATION_LOGINS_MAX, LOGIN_GROUPS_MAX, LOGIN_NAME_BYTES_MAX};
+use crate::runtime::clock;
+use crate::runtime::rare_line::RareLine;
+use crate::service::applications::link::ApplicationLink;
+use crate::service::auth::backoff::Backoff;
+use crate::service::fair_queue::FairQueue;
+use serde::Deserialize;
+use serde_json::{Value, json};
+use smol_str::SmolStr;
+use std::net::IpAddr;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+use tokio::time::timeout;
+
+/// The logins that the settings leave to an application, whether or not it is connected.
+pub(crate) struct DeviceLogins {
+    device: Device,
+    /// These users have their own delays, so that a failed application delays no other user.
+    pub(crate) backoff: Arc<Mutex<Backoff>>,
+    failures: RareLine,
+}
+
+/// The connected application that checks logins.
+#[derive(Clone)]
+pub(crate) struct LoginChecker {
+    link: ApplicationLink,
+    deadline_ms: u64,
+    /// The addresses of the clients take turns.
+    turns: Arc<FairQueue>,
+}
+
+/// The proof that a client offers.
+pub(crate) enum Credential {
+    Password(String),
+    /// A public key in the format of OpenSSH. The transport checks the signature.
+    Key(String),
+}
+
+#[derive(Deserialize)]
+struct LoginResult {
+    groups: Vec<SmolStr>,
+}
+
+impl DeviceLogins {
+    /// Returns the logins for the application of this device.
+    pub(crate) fn new(device: Device) -> Self {
+        Self { device, backoff: Arc::default(), failures: RareLine::default() }
+    }
+
+    /// Returns the groups of the user, or `None` if the login is refused.
+    pub(crate) async fn check(
+        &self,
+        user: &str,
+        credential: Credential,
+        source: IpAddr,
+    ) -> Option<Vec<SmolStr>> {
+        let answer = match self.device.login_checker() {
+            _ if !is_name(user) => return None,
+            None => Err("it is not connected".to_owned()),
+            Some(checker) => {
+                let answer =
+                    checker.ask(user, credential, source.to_canonical().to_string().into()).await;
+                answer.inspect_err(|reason| {
+                    checker.link.note_error(&format!("could not check a login: {reason}"))
+                })
+            }
+        };
+        answer.unwrap_or_else(|reason| {
+            let suppressed = self.failures.admit(clock::now())?;
+            tracing::warn!(
+                reason,
+                suppressed,
+                "refused a login, because its application has failed"
+            );
+            None
+        })
+    }
+}
+
+impl LoginChecker {
+    pub(super) fn new(link: ApplicationLink, deadline_ms: u64) -> Self {
+        Self {
+            link,
+            deadline_ms,
+            turns: Arc::new(FairQueue::new(APPLICATION_LOGINS_MAX, usize::MAX)),
+        }
+    }
+
+    async fn ask(
+        &self,
+        user: &str,
+        credential: Credential,
+        source: Arc<str>,
+    ) -> Result<Option<Vec<SmolStr>>, String> {
+        let (name, proof) = match credential {
+            Credential::Password(password) => ("password", password),
+            Credential::Key(key) => ("key", key),
+        };
+        let params: Value = json!({ "user": user, "proof": name, name: proof, "source": *source, "deadline-ms": self.deadline_ms });
+        let answer = async {
+            // The limit of unauthenticated connections is that of this queue.
+            let Ok(turn) = self.turns.enter(&source).await else { return ResponsePiece::Gone };
+            let mut asking = self.link.ask("login", params.to_string());
+            asking.keep(Arc::new(turn));
+            asking.next().await
+        };
+        match timeout(Duration::from_millis(self.deadline_ms), answer).await {
+            Ok(ResponsePiece::Done(result)) => groups_in(&result).map(Some).ok_or_else(|| {
+                format!("its result needs groups, an array of up to {LOGIN_GROUPS_MAX} names")
+            }),
+            Ok(ResponsePiece::Failed(_) | ResponsePiece::Part(_)) => Ok(None),
+            Ok(ResponsePiece::Gone) => Err("it has disconnected".to_owned()),
+            Err(_) => {
+                self.link.note_missed_deadline();
+                Err(format!("it has not answered within {} ms", self.deadline_ms))
+            }
+        }
+    }
+}
+
+fn groups_in(result: &str) -> Option<Vec<SmolStr>> {
+    let LoginResult { groups } = serde_json::from_str(result).ok()?;
+    // A name with `*` could make an administrator.
+    (groups.len() <= LOGIN_GROUPS_MAX
+        && groups.iter().all(|it| is_name(it) && !it.starts_with('*')))
+    .then_some(groups)
+}
+
+fn is_name(name: &str) -> bool {
+    (1..=LOGIN_NAME_BYTES_MAX).contains(&name.len()) && printable(name) == name
+}

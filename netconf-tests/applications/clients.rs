@@ -6,11 +6,14 @@ mod examples;
 mod program;
 mod scripted;
 
+use super::device::{get, has, xml};
+use super::logins;
 use crate::support::agent::{Agent, Settings};
 use crate::support::events::ALL;
 use crate::support::eventually;
 use crate::support::routes::routes;
 use crate::support::session::Session;
+use crate::support::socket::await_listed;
 use program::{Language, Program};
 
 const PORTS: &str = r#"<get><filter><ports xmlns="urn:bench:device"/></filter></get>"#;
@@ -92,6 +95,27 @@ fn the_python_library_votes_applies_provides_and_calls() {
 #[test]
 fn the_c_library_votes_applies_provides_and_calls() {
     check_features(Language::C);
+}
+
+#[test]
+fn the_libraries_own_an_entry_amend_check_logins_and_listen() {
+    for language in [Language::Python, Language::C] {
+        let agent = logins::agent();
+        let card = Program::start(language.card(), &agent.path("applications.sock"));
+        await_listed(&agent, "users", "presence", "present".into());
+        assert!(logins::session(&agent, "olga", "wrong").is_none());
+        let mut session = logins::session(&agent, "olga", "secret").unwrap();
+        session.edit("running", &xml("ports{port{name=b speed=13}}")).ok();
+        session.edit("running", &xml("ports{port{name=a speed=13}}")).fails_with("invalid-value");
+        session.edit("running", &xml("ports{port{name=a speed=100}}")).ok();
+        has(
+            &get(&mut session, "ports"),
+            "ports{port{name=a speed=100 mtu=100 counters{in=7}}}",
+            None,
+        );
+        session.close();
+        card.prints_sometime("ended olga");
+    }
 }
 
 #[test]

@@ -29,6 +29,14 @@ impl Language {
         }
     }
 
+    /// Returns the command for the program with keys, amendments, logins and notifications.
+    pub(super) fn card(self) -> Command {
+        match self {
+            Self::Python => python(&format!("{SOURCES}/card.py")),
+            Self::C => Command::new(compiled().join("card")),
+        }
+    }
+
     /// Returns the command for the example that the manual shows.
     pub(super) fn example(self) -> Command {
         match self {
@@ -59,6 +67,8 @@ fn compiled() -> &'static Path {
         $cc -c tools/clients/c/quorate.c -o "$2/$$.o"
         $cc "$2/$$.o" "$1/probe.c" "$1/damaged.c" -o "$2/$$"
         mv "$2/$$" "$2/probe"
+        $cc "$2/$$.o" "$1/card.c" -o "$2/$$"
+        mv "$2/$$" "$2/card"
         $cc -Wno-unused-parameter "$2/$$.o" tools/clients/c/example.c -o "$2/$$"
         mv "$2/$$" "$2/example"
         rm "$2/$$.o""#;
@@ -99,6 +109,14 @@ impl Program {
             let line = self.lines.recv_timeout(PATIENCE);
             assert_eq!(line.as_deref(), Ok(*expected), "{}", self.errors());
         }
+    }
+
+    /// Waits for a line, and skips those before it.
+    #[track_caller]
+    pub(super) fn prints_sometime(&self, expected: &str) {
+        while self.lines.recv_timeout(PATIENCE).unwrap_or_else(|_| panic!("{}", self.errors()))
+            != expected
+        {}
     }
 
     pub(super) fn errors(&self) -> String {

@@ -386,13 +386,13 @@ typedef struct applied {
     char path[];
 } applied;
 
-typedef enum { SUBSCRIPTION, PROVIDER, OPERATION, STATE, EARLIER } kind;
+typedef enum { SUBSCRIPTION, PROVIDER, OPERATION, STATE, EARLIER, NOTIFICATION, LOGIN } kind;
 
 typedef struct registration {
     struct registration *next;
     kind kind;
     int has_items, has_retries;
-    quorate_change *prepare, *commit;
+    quorate_change *amend, *prepare, *commit;
     quorate_callback *answer;
     quorate_options options;
     applied **buckets; /* A hash table by path. */
@@ -733,12 +733,31 @@ void quorate_put_json(quorate_call *call, const char *name, const char *json)
     add_json_if_set(&call->out, name, json);
 }
 
-/* Answers a read or a call. */
+static void add_edit(buffer *out, const char *path, const char *op, const char *json)
+{
+    add_json_if_set(out, NULL, "{");
+    add_text_if_set(out, "path", path);
+    add_text_if_set(out, "op", op);
+    add_json_if_set(out, "value", json);
+    add(out, "}");
+}
+
+void quorate_amend(quorate_call *call, const char *path, const char *op, const char *json)
+{
+    call->shape = ROWS;
+    add_edit(&call->out, path, op, json);
+}
+
+void quorate_group(quorate_call *call, const char *group) { quorate_put_text(call, NULL, group); }
+
+/* Answers a read, a call or a login. */
 static void answer(quorate *agent, const quorate_value *message, kind wanted)
 {
     quorate_call call = {.agent = agent, .id = quorate_number(message, "id")};
     call.parameters = quorate_member(message, "params");
-    const char *path = quorate_text(call.parameters, wanted == PROVIDER ? "path" : "operation");
+    call.shape = wanted == LOGIN ? ROWS : NOTHING;
+    const char *name = wanted == PROVIDER ? "path" : wanted == LOGIN ? "proof" : "operation";
+    const char *path = quorate_text(call.parameters, name);
     registration *found = agent->registrations;
     while (found && (found->kind != wanted || strcmp(found->path, path)))
         found = found->next;
@@ -750,7 +769,7 @@ static void answer(quorate *agent, const quorate_value *message, kind wanted)
         call.data = found->options.data;
         succeeded(&call, found->answer(&call));
     }
-    respond(&call, wanted == PROVIDER ? "data" : "output");
+    respond(&call, wanted == PROVIDER ? "data" : wanted == LOGIN ? "groups" : "output");
 }
 
 /* ---- Applied entries ---- */
@@ -993,11 +1012,11 @@ static void end_prepared(quorate *agent, long long question, outcome how)
     }
 }
 
-static registration *subscription_at(quorate *agent, long long index)
+static registration *registration_at(quorate *agent, kind wanted, long long index)
 {
     registration *found = agent->registrations;
     for (long long at = 0; found; found = found->next)
-        if (found->kind == SUBSCRIPTION && at++ == index)
+        if (found->kind == wanted && at++ == index)
             break;
     return found;
 }
@@ -1017,7 +1036,7 @@ static void handle_part(quorate *agent, long long id, const char *phase,
     if (is_commit && quorate_member(parameters, "question"))
         end_prepared(agent, quorate_number(parameters, "question"), COMMITTED);
     EACH(change, quorate_member(parameters, "changes")) {
-        registration *to = subscription_at(agent, quorate_number(change, "subscription"));
+        registration *to = registration_at(agent, SUBSCRIPTION, quorate_number(change, "subscription"));
         if (!to)
             continue;
         EACH(entry, quorate_member(change, to->has_items ? "items" : "entries")) {
@@ -1029,6 +1048,8 @@ static void handle_part(quorate *agent, long long id, const char *phase,
                 prepare_entry(call, to, entry);
             else if (!strcmp(phase, "validate") && to->options.validate && !call->code)
                 deliver(call, to, to->options.validate, entry);
+            else if (!strcmp(phase, "amend") && to->amend && !call->code)
+                deliver(call, to, to->amend, entry);
         }
     }
 }
@@ -1046,7 +1067,19 @@ static void finish_change(quorate *agent, const char *phase)
     }
     if (call->code)
         end_prepared(agent, call->id, ABORTED);
-    respond(call, NULL);
+    respond(call, strcmp(phase, "amend") ? NULL : "edits");
+}
+
+static void handle_notification(quorate *agent, const quorate_value *parameters)
+{
+    EACH(index, quorate_member(parameters, "matches")) {
+        registration *to = registration_at(agent, NOTIFICATION, quorate_number(index, NULL));
+        if (!to)
+            continue;
+        quorate_call call = {.agent = agent, .id = NO_ID, .data = to->options.data, .parameters = parameters};
+        to->answer(&call);
+        reset_call(&call);
+    }
 }
 
 static void handle_change(quorate *agent, const quorate_value *message)
@@ -1057,13 +1090,16 @@ static void handle_change(quorate *agent, const quorate_value *message)
     if (!strcmp(method, "part")) {
         handle_part(agent, quorate_number(parameters, "request"), quorate_text(parameters, "method"),
                     parameters);
-    } else if (!strcmp(method, "validate") || !strcmp(method, "prepare") || !strcmp(method, "commit")) {
+    } else if (!strcmp(method, "validate") || !strcmp(method, "prepare") || !strcmp(method, "commit") ||
+               !strcmp(method, "amend")) {
         handle_part(agent, quorate_number(message, "id"), method, parameters);
         finish_change(agent, method);
     } else if (!strcmp(method, "abort")) {
         end_prepared(agent, question, ABORTED);
     } else if (!strcmp(method, "committed")) {
         end_prepared(agent, question, COMMITTED);
+    } else if (!strcmp(method, "notification")) {
+        handle_notification(agent, parameters);
     } else if (!strcmp(method, "invalid")) {
         fprintf(stderr, "quorate: the provider of %s has failed: %s\n", quorate_text(parameters, "path"),
                 quorate_text(parameters, "message"));
@@ -1082,7 +1118,7 @@ static void add_registrations(buffer *line, const quorate *agent, const char *na
     for (const registration *one = agent->registrations; one; one = one->next) {
         if (one->kind != wanted)
             continue;
-        if (wanted == STATE || wanted == EARLIER) {
+        if (wanted == STATE || wanted == EARLIER || wanted == NOTIFICATION) {
             add_text_if_set(line, NULL, one->path);
             continue;
         }
@@ -1099,8 +1135,9 @@ static void add_registrations(buffer *line, const quorate *agent, const char *na
 
 static void send_attach(quorate *agent)
 {
-    const char *validate = NULL, *prepare = NULL, *commit = NULL;
+    const char *amend = NULL, *validate = NULL, *prepare = NULL, *commit = NULL;
     for (const registration *one = agent->registrations; one; one = one->next) {
+        amend = one->amend ? "amend" : amend;
         validate = one->options.validate ? "validate" : validate;
         prepare = one->prepare ? "prepare" : prepare;
         commit = one->commit ? "commit" : commit;
@@ -1113,6 +1150,7 @@ static void send_attach(quorate *agent)
     add_number_if_set(&line, "linger-ms", agent->settings.linger_ms);
     add_json_if_set(&line, "wait", agent->settings.wait ? "true" : NULL);
     add(&line, ",\"phases\":[");
+    add_text_if_set(&line, NULL, amend);
     add_text_if_set(&line, NULL, validate);
     add_text_if_set(&line, NULL, prepare);
     add_text_if_set(&line, NULL, commit);
@@ -1122,6 +1160,8 @@ static void send_attach(quorate *agent)
     add_registrations(&line, agent, "operations", OPERATION);
     add_registrations(&line, agent, "states", STATE);
     add_registrations(&line, agent, "after", EARLIER);
+    add_registrations(&line, agent, "notifications", NOTIFICATION);
+    add_json_if_set(&line, "logins", registration_at(agent, LOGIN, 0) ? "true" : NULL);
     add(&line, "}");
     send_line(agent, &line);
 }
@@ -1199,6 +1239,8 @@ static void sort_message(quorate *agent, document *message)
         answer(agent, root, PROVIDER);
     } else if (has_text(root, "method", "call")) {
         answer(agent, root, OPERATION);
+    } else if (has_text(root, "method", "login")) {
+        answer(agent, root, LOGIN);
     } else if (quorate_member(root, "method")) {
         *(agent->queue ? agent->queue_end : &agent->queue) = message;
         agent->queue_end = &message->next;
@@ -1363,11 +1405,9 @@ static const quorate_value *send_edit(quorate *agent, const char *method, const 
                                       const char *op, const char *json)
 {
     buffer parameters = {0};
-    add(&parameters, "{\"edits\":[{");
-    add_text_if_set(&parameters, "path", path);
-    add_text_if_set(&parameters, "op", op);
-    add_json_if_set(&parameters, "value", json);
-    add(&parameters, "}]}");
+    add(&parameters, "{\"edits\":[");
+    add_edit(&parameters, path, op, json);
+    add(&parameters, "]}");
     return request(agent, method, &parameters);
 }
 
@@ -1510,4 +1550,25 @@ void quorate_state(quorate *agent, const char *path)
 void quorate_after(quorate *agent, const char *application)
 {
     enrol(agent, application, &(registration){.kind = EARLIER}, NULL);
+}
+
+void quorate_amendments(quorate *agent, const char *path, quorate_change *amend,
+                        const quorate_options *options)
+{
+    enrol(agent, path, &(registration){.kind = SUBSCRIPTION, .amend = amend}, options);
+}
+
+void quorate_notifications(quorate *agent, const char *wanted, quorate_callback *callback,
+                           const quorate_options *options)
+{
+    enrol(agent, wanted, &(registration){.kind = NOTIFICATION, .answer = callback}, options);
+}
+
+void quorate_logins(quorate *agent, quorate_callback *password, quorate_callback *key,
+                    const quorate_options *options)
+{
+    if (password)
+        enrol(agent, "password", &(registration){.kind = LOGIN, .answer = password}, options);
+    if (key)
+        enrol(agent, "key", &(registration){.kind = LOGIN, .answer = key}, options);
 }

@@ -35,7 +35,8 @@ typedef int quorate_change(quorate_call *call, const quorate_value *before,
 /* ---- Registration. Complete it before the first request, quorate_run or quorate_dispatch. ----
  *
  * The library copies all arguments. If memory runs out, quorate_run and quorate_dispatch fail, so
- * there is nothing to check here. Members that are 0 or NULL select the default. */
+ * there is nothing to check here. Members that are 0 or NULL select the default. All paths can
+ * have keys: /chassis:cards/card[slot='1']/port. */
 
 typedef struct {
     int priority;    /* Participants with a lower number are asked first. */
@@ -79,7 +80,20 @@ void quorate_entries(quorate *agent, const char *path, quorate_change *prepare,
  * has its "path" and "op". Items are not remembered: after a reconnect, all of them come again. */
 void quorate_items(quorate *agent, const char *path, quorate_change *prepare,
                    quorate_change *commit, const quorate_options *options);
-/* Provides the state at `path`. If it is inside lists, each row has "keys" and "value". */
+/* Lets `amend` add edits to each change of the list or container at `path`, with quorate_amend. */
+void quorate_amendments(quorate *agent, const char *path, quorate_change *amend,
+                        const quorate_options *options);
+/* Receives the notifications at or below a path, or of a stream or module. quorate_parameters has
+ * the "event", its "time", and the "path" around it. */
+void quorate_notifications(quorate *agent, const char *wanted, quorate_callback *receive,
+                           const quorate_options *options);
+/* Checks logins, if the setting `logins` of the agent names this application. quorate_parameters has
+ * the "user", and the "password" or the "key" ("ssh-ed25519 AAAA..."). The result 0 admits the user:
+ * see quorate_group. A callback that is NULL admits nobody. */
+void quorate_logins(quorate *agent, quorate_callback *password, quorate_callback *key,
+                    const quorate_options *options);
+/* Provides the state at `path`. If it is inside lists and lacks their keys, each row has "keys" and
+ * "value". */
 void quorate_provide(quorate *agent, const char *path, quorate_callback *read,
                      const quorate_options *options);
 /* Answers an RPC or action. quorate_parameters has its "input", and the "keys" of an action. */
@@ -119,8 +133,12 @@ const quorate_value *quorate_parameters(const quorate_call *call);
 const quorate_value *quorate_entry(const quorate_call *call);
 /* Sets the message for the client. Return the result from the callback. */
 int quorate_refuse(quorate_call *call, const char *format, ...) QUORATE_PRINTF;
-/* Adds "app-tag" or "path" to the refusal, or "tag" for an operation. */
+/* Adds "tag", "app-tag" or "path" to the refusal. */
 void quorate_detail(quorate_call *call, const char *name, const char *text);
+/* Adds an edit to the change, in a callback of quorate_amendments. The default `op` is merge. */
+void quorate_amend(quorate_call *call, const char *path, const char *op, const char *json);
+/* Puts the user of a login into a group of the access rules. */
+void quorate_group(quorate_call *call, const char *group);
 
 /* These functions write the state of a provider, or the output of an operation.
  *

@@ -3,8 +3,8 @@
 Create an `Application`, register functions with its decorators, and call `run`. Data follow
 RFC 7951, so numbers of 64 bits and decimals are strings.
 
-The functions for changes run one after the other in the thread that called `run`. Each request to
-a provider or an operation has a thread of its own, so it never delays a vote; but it may begin only
+The functions for changes and notifications run in turn in the thread that called `run`. Each read,
+operation or login has a thread of its own, so it never delays a vote; but it may begin only
 when a running function for a change has returned. A function rejects a request by raising `Refused`.
 Any other exception is logged, and reported as a failure.
 """
@@ -35,7 +35,7 @@ _decode = json.JSONDecoder().raw_decode
 
 class Refused(Exception):
     """Rejects a change or an operation. The client reads the message and the other arguments in
-    its rpc-error. `tag` applies only to operations.
+    its rpc-error.
     """
 
     def __init__(self, message, *, app_tag=None, path=None, tag=None):
@@ -58,7 +58,7 @@ class Application:
     With `wait`, the ok of a client waits for the `commit` functions. `states` are the paths for
     `push`; pushed state outlives the connection by `linger_ms`. The default `socket` is
     $QUORATE_SOCKET, or else /run/quorate/applications.sock. `after` lists the applications that get
-    each commit before this one.
+    each commit before this one. All paths can have keys: /chassis:cards/card[slot='1']/port.
 
     Inside a registered function, `current.request` has the parameters of the agent's request.
     `current.entry` has the `path`, `keys`, `moved` and `previous` of the changed entry.
@@ -72,6 +72,7 @@ class Application:
                                   deadline_ms=deadline_ms, states=states, linger_ms=linger_ms,
                                   after=after, pipeline=True)
         self._subscriptions, self._providers, self._operations, self._hooks = [], {}, {}, {}
+        self._notifications, self._logins = {}, {}
         self._connection, self._connecting = None, threading.Lock()
 
     def validate(self, path, form=None):
@@ -83,6 +84,13 @@ class Application:
         comes like an entry. The same holds for the other phases.
         """
         return self._subscribe("validate", path, form)
+
+    def amend(self, path, form=None):
+        """Registers a function that returns or yields further edits for a change, as for `edit`.
+
+        They become part of the same transaction, before it is validated.
+        """
+        return self._subscribe("amend", path, form)
 
     def prepare(self, path, form=None):
         """Registers a function that checks a change, and reserves what `commit` needs.
@@ -124,7 +132,8 @@ class Application:
         """Registers `function()`, which returns the state at `path`, or None.
 
         For a list, it returns or yields the entries; a generator needs little memory. If `path`
-        is inside lists, it returns or yields `{"keys": {...}, "value": ...}` for each instance.
+        is inside lists and lacks their keys, it returns or yields `{"keys": {...}, "value": ...}` for
+        each instance.
         """
         settings = _members(path=path, deadline_ms=deadline_ms, parallel=parallel, cache_ms=cache_ms)
         return self._register(self._providers, path, lambda function: (function, settings))
@@ -136,6 +145,23 @@ class Application:
         """
         settings = _members(path=path, deadline_ms=deadline_ms)
         return self._register(self._operations, path, lambda function: (function, settings))
+
+    def notification(self, wanted):
+        """Registers `function(event)` for the notifications at or below a path, or of a stream or module.
+
+        `event` is {"module:name": {...}}. `current.request` has its `time`, and the `path` around it.
+        """
+        return self._register(self._notifications, wanted)
+
+    def password(self, function):
+        """Registers `function(user, password)`, which returns a list with the groups of the user, or
+        None to refuse the login. The setting `logins` of the agent must name this application.
+        """
+        return self._register(self._logins, "password")(function)
+
+    def key(self, function):
+        """Does the same for a public key such as "ssh-ed25519 AAAA...". The agent checks the signature."""
+        return self._register(self._logins, "key")(function)
 
     def get(self, path=None, *, xpath=None, datastore=None, side=None, defaults=None):
         """Returns the selected data as an object from the root. The default datastore is running.
@@ -241,6 +267,7 @@ class Application:
             try:
                 connection.request("attach", {
                     **self._settings,
+                    **_members(notifications=list(self._notifications) or None, logins=bool(self._logins) or None),
                     "phases": sorted(phases),
                     "subscriptions": [one.settings for one in self._subscriptions],
                     "providers": [settings for _, settings in self._providers.values()],
@@ -259,13 +286,23 @@ class Application:
         self.current.connection = connection
         try:
             while True:
-                answer = changes.handle(connection.next_change())
-                if answer:
+                message = connection.next_change()
+                if message["method"] == "notification":
+                    self._tell(message["params"])
+                elif answer := changes.handle(message):
                     connection.write(answer)
         finally:
             connection.close()
             changes.abort_all()
             self.current.connection = None
+
+    def _tell(self, notification):
+        self.current.request, functions = notification, list(self._notifications.values())
+        for index in notification["matches"]:
+            try:
+                functions[index](notification["event"])
+            except Exception:
+                _log.exception("quorate: a function for notifications failed")
 
     def _greet(self, connection):
         self.current.connection = connection
@@ -280,7 +317,7 @@ class Application:
         threading.Thread(target=self._answer, args=(connection, message), daemon=True).start()
 
     def _answer(self, connection, message):
-        """Answers a `read` or a `call`."""
+        """Answers a `read`, `call` or `login`."""
         id, request = message["id"], message["params"]
         self.current.connection, self.current.request = connection, request
         try:
@@ -291,6 +328,11 @@ class Application:
                 if isinstance(data, collections.abc.Iterable) and not is_single:
                     data = connection.stream(id, iter(data))
                 result = _members(data=data)
+            elif message["method"] == "login":
+                function = self._logins.get(request["proof"])
+                result = {"groups": function and function(request["user"], request[request["proof"]])}
+                if result["groups"] in (None, False):
+                    raise Refused("the login is refused")
             else:
                 function = self._operations[request["operation"]][0]
                 result = _members(output=function(request.get("keys", {}), request.get("input", {})))
@@ -312,9 +354,8 @@ class _Subscription:
     def call(self, phase, entry):
         self._current.entry = entry
         if "op" in entry:
-            self.functions[phase](entry)
-        else:
-            self.functions[phase](entry.get("before"), entry.get("after"))
+            return self.functions[phase](entry)
+        return self.functions[phase](entry.get("before"), entry.get("after"))
 
     def commit(self, entry):
         """Calls the `commit` function, unless it has applied the same entry before."""
@@ -354,7 +395,7 @@ class _Changes:
 
     def __init__(self, subscriptions, applied, current):
         self._subscriptions, self._applied, self._current = subscriptions, applied, current
-        self._prepared = {}
+        self._prepared, self._edits = {}, []
         # The first error of the request that has begun to arrive, and the paths of its entries.
         self._error, self._seen = None, collections.defaultdict(set)
 
@@ -364,7 +405,7 @@ class _Changes:
         question = request.get("question")
         if method == "part":
             self._part(request["request"], request["method"], request)
-        elif method in ("validate", "prepare", "commit"):
+        elif method in ("amend", "validate", "prepare", "commit"):
             self._part(message["id"], method, request)
             return self._finish(message["id"], method, request)
         elif method == "abort":
@@ -391,10 +432,16 @@ class _Changes:
                 if phase == "commit":
                     self._seen[subscription].add(entry["path"])
                     self._attempt(subscription.commit, entry)
+                elif phase == "amend" and not self._error:
+                    self._attempt(self._amend, subscription, entry)
                 elif not self._error:
                     self._attempt(subscription.call, phase, entry)
                     if phase == "prepare" and not self._error and "abort" in subscription.functions:
                         self._prepared.setdefault(id, []).append((subscription, entry))
+
+    def _amend(self, subscription, entry):
+        edits = subscription.call("amend", entry) or ()
+        self._edits += map(_encode, [edits] if isinstance(edits, dict) else edits)
 
     def _finish(self, id, phase, request):
         first = request.get("first", False)
@@ -405,10 +452,15 @@ class _Changes:
         if phase == "commit" and self._applied:
             self._attempt(self._applied, first)
         error, self._error = self._error, None
+        edits, self._edits = ",".join(self._edits), []
+        if len(edits) > _LINE_BYTES_MAX - _ERROR_CHARS_MAX:
+            error = _error(Refused("its amendment is too long for one message", tag="too-big"))
         self._seen.clear()
         if error:
             self._abort(id)
             return _line(id=id, error=error)
+        if edits:
+            return f'{{"jsonrpc":"2.0","id":{id},"result":{{"edits":[{edits}]}}}}'
         # The encoder would take a large share of the time of a vote.
         return f'{{"jsonrpc":"2.0","id":{id},"result":{{}}}}'
 
@@ -526,7 +578,7 @@ class _Connection:
             _log.error("quorate: the agent closes the connection: %s", message["error"]["message"])
         elif method is None:
             self._responses[message["id"]] = message
-        elif method in ("read", "call"):
+        elif method in ("read", "call", "login"):
             self.wanted.add(message["id"])
             self._start(self, message)
         elif method == "invalid":

@@ -37,6 +37,7 @@ mod interop;
 mod joining;
 mod large_models;
 mod limits;
+mod linux;
 mod models;
 mod monitor;
 mod musts;

@@ -1,0 +1,177 @@
+//! The configuration, as the agent sends it (RFC 8343, RFC 8344, RFC 8349).
+
+use serde::Deserialize;
+use serde_json::value::RawValue;
+use std::collections::BTreeMap;
+use std::fmt;
+use std::net::IpAddr;
+use std::sync::Arc;
+
+/// The path of the list of interfaces.
+pub(crate) const INTERFACE: &str = "/ietf-interfaces:interfaces/interface";
+/// The path of the host name.
+pub(crate) const HOSTNAME: &str = "/ietf-system:system/hostname";
+/// The path of the static routes for IPv4.
+pub(crate) const IPV4_ROUTE: &str = "/ietf-routing:routing/control-plane-protocols/control-plane-protocol/static-routes/ietf-ipv4-unicast-routing:ipv4/route";
+/// The same for IPv6.
+pub(crate) const IPV6_ROUTE: &str = "/ietf-routing:routing/control-plane-protocols/control-plane-protocol/static-routes/ietf-ipv6-unicast-routing:ipv6/route";
+
+/// The interfaces by their names.
+pub(crate) type Interfaces = BTreeMap<String, Arc<Interface>>;
+
+/// The parameters of a request with a change, or of its part.
+#[derive(Deserialize)]
+pub(crate) struct Changes {
+    #[serde(default)]
+    pub(crate) first: bool,
+    #[serde(default)]
+    pub(crate) changes: Vec<Change>,
+}
+
+/// The change of one subscription.
+#[derive(Deserialize)]
+pub(crate) struct Change {
+    pub(crate) path: String,
+    #[serde(alias = "items")]
+    pub(crate) entries: Box<RawValue>,
+}
+
+/// A list entry or leaf that differs.
+#[derive(Deserialize)]
+pub(crate) struct Entry<T> {
+    /// The control-plane protocol of a route.
+    pub(crate) keys: Option<Named>,
+    pub(crate) before: Option<T>,
+    #[serde(alias = "new")]
+    pub(crate) after: Option<T>,
+}
+
+/// The key `name`.
+#[derive(Deserialize)]
+pub(crate) struct Named {
+    pub(crate) name: smol_str::SmolStr,
+}
+
+/// An interface.
+#[derive(Deserialize)]
+pub(crate) struct Interface {
+    pub(crate) name: String,
+    #[serde(rename = "type")]
+    pub(crate) kind: String,
+    pub(crate) description: Option<String>,
+    pub(crate) enabled: bool,
+    #[serde(rename = "ietf-ip:ipv4", default)]
+    pub(crate) ipv4: Ip,
+    #[serde(rename = "ietf-ip:ipv6", default)]
+    pub(crate) ipv6: Ip,
+}
+
+/// The container `ipv4` or `ipv6`. It has `enabled` if it exists.
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "kebab-case")]
+pub(crate) struct Ip {
+    pub(crate) enabled: Option<bool>,
+    pub(crate) forwarding: Option<bool>,
+    pub(crate) mtu: Option<u32>,
+    pub(crate) dup_addr_detect_transmits: Option<u32>,
+    pub(crate) autoconf: Autoconf,
+    pub(crate) address: Vec<Prefix>,
+    pub(crate) neighbor: Vec<StaticNeighbour>,
+}
+
+/// The container `autoconf`.
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) struct Autoconf {
+    pub(crate) create_global_addresses: Option<bool>,
+}
+
+/// An address with the length of its prefix.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
+pub(crate) struct Prefix {
+    pub(crate) ip: IpAddr,
+    #[serde(rename = "prefix-length")]
+    pub(crate) len: u8,
+}
+
+/// An entry of the list `neighbor`.
+#[derive(PartialEq, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) struct StaticNeighbour {
+    pub(crate) ip: IpAddr,
+    link_layer_address: String,
+}
+
+/// A static route.
+#[derive(Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) struct StaticRoute {
+    destination_prefix: smol_str::SmolStr,
+    pub(crate) next_hop: NextHop,
+}
+
+/// The container `next-hop`, or an entry of its list.
+#[derive(Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) struct NextHop {
+    pub(crate) outgoing_interface: Option<smol_str::SmolStr>,
+    /// It can have a zone.
+    pub(crate) next_hop_address: Option<smol_str::SmolStr>,
+    pub(crate) special_next_hop: Option<SpecialNextHop>,
+    pub(crate) next_hop_list: Option<Box<NextHopList>>,
+}
+
+/// The container `next-hop-list`.
+#[derive(Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) struct NextHopList {
+    pub(crate) next_hop: Vec<NextHop>,
+}
+
+/// The leaf `special-next-hop`.
+#[derive(Clone, Copy, PartialEq, Eq, Deserialize, serde::Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum SpecialNextHop {
+    Blackhole,
+    Unreachable,
+    Prohibit,
+    Receive,
+}
+
+impl Change {
+    /// Parses the entries or items.
+    pub(crate) fn entries<'a, T: Deserialize<'a>>(&'a self) -> serde_json::Result<Vec<Entry<T>>> {
+        serde_json::from_str(self.entries.get())
+    }
+}
+
+impl Interface {
+    /// Returns the versions of IP that are enabled.
+    pub(crate) fn versions(&self) -> impl Iterator<Item = &Ip> {
+        [&self.ipv4, &self.ipv6].into_iter().filter(|it| it.enabled == Some(true))
+    }
+}
+
+impl StaticNeighbour {
+    /// Returns the bytes of the link-layer address.
+    pub(crate) fn hardware_address(&self) -> Vec<u8> {
+        self.link_layer_address
+            .split(':')
+            .filter_map(|byte| u8::from_str_radix(byte, 16).ok())
+            .collect()
+    }
+}
+
+impl StaticRoute {
+    /// Returns the destination.
+    pub(crate) fn prefix(&self) -> Option<Prefix> {
+        let (ip, len) = self.destination_prefix.split_once('/')?;
+        Some(Prefix { ip: ip.parse().ok()?, len: len.parse().ok()? })
+    }
+}
+
+impl fmt::Display for Prefix {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}/{}", self.ip, self.len)
+    }
+}

@@ -1,0 +1,220 @@
+//! The routes in the main table of the kernel.
+
+use crate::configuration::{NextHop, Prefix, SpecialNextHop};
+use crate::netlink::{Netlink, OWN_PROTOCOL, Request, family_of};
+use netlink_packet_core::{NLM_F_CREATE, Parseable};
+use netlink_packet_route::route::{
+    RouteAddress, RouteAttribute, RouteHeader, RouteMessage, RouteNextHop, RouteProtocol,
+    RouteScope, RouteType,
+};
+use netlink_packet_route::{AddressFamily, RouteNetlinkMessage};
+use std::collections::BTreeMap;
+use std::io;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+
+/// The protocol of our routes.
+pub(crate) const OWN: RouteProtocol = RouteProtocol::Other(OWN_PROTOCOL);
+/// The metric of our routes. With a metric of their own, they stand beside those of others for the same prefix.
+pub(crate) const METRIC: u32 = 50;
+const LOOPBACK: u32 = 1;
+const SPECIAL: [(SpecialNextHop, RouteType); 4] = [
+    (SpecialNextHop::Blackhole, RouteType::BlackHole),
+    (SpecialNextHop::Unreachable, RouteType::Unreachable),
+    (SpecialNextHop::Prohibit, RouteType::Prohibit),
+    (SpecialNextHop::Receive, RouteType::Local),
+];
+
+/// A route.
+pub(crate) struct Route {
+    pub(crate) prefix: Prefix,
+    pub(crate) protocol: RouteProtocol,
+    pub(crate) metric: u32,
+    pub(crate) special: Option<SpecialNextHop>,
+    pub(crate) hops: Vec<Hop>,
+}
+
+/// A next hop.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Hop {
+    pub(crate) gateway: Option<IpAddr>,
+    /// 0 leaves the choice to the kernel.
+    pub(crate) link: u32,
+}
+
+impl Route {
+    /// Returns the routes of a family and a protocol. `Unspec` stands for all.
+    pub(crate) fn all(
+        kernel: &mut Netlink,
+        family: AddressFamily,
+        protocol: RouteProtocol,
+    ) -> io::Result<Vec<Self>> {
+        let mut message = RouteMessage::default();
+        message.header = RouteHeader { address_family: family, protocol, ..RouteHeader::default() };
+        kernel.dump(&RouteNetlinkMessage::GetRoute(message), Self::parse)
+    }
+
+    /// Decodes a message. Returns `None` unless it is about a route of the main table.
+    pub(crate) fn parse(payload: &[u8]) -> Option<Self> {
+        let RouteMessage { header, attributes, .. } = RouteMessage::parse(payload).ok()?;
+        let special =
+            SPECIAL.iter().find(|(_, kind)| *kind == header.kind).map(|(special, _)| *special);
+        let ip = match header.address_family {
+            _ if header.table != RouteHeader::RT_TABLE_MAIN
+                || special.is_none() && header.kind != RouteType::Unicast =>
+            {
+                return None;
+            }
+            AddressFamily::Inet => Ipv4Addr::UNSPECIFIED.into(),
+            AddressFamily::Inet6 => Ipv6Addr::UNSPECIFIED.into(),
+            _ => return None,
+        };
+        let prefix = Prefix { ip, len: header.destination_prefix_length };
+        let mut route =
+            Self { prefix, protocol: header.protocol, metric: 0, special, hops: Vec::new() };
+        for attribute in &attributes {
+            match attribute {
+                RouteAttribute::Destination(address) => route.prefix.ip = ip_of(address)?,
+                RouteAttribute::Priority(metric) => route.metric = *metric,
+                RouteAttribute::Oif(link) if special.is_none() => {
+                    route.hops = vec![Hop::of(*link, &attributes)]
+                }
+                RouteAttribute::MultiPath(all) => {
+                    route.hops =
+                        all.iter().map(|it| Hop::of(it.interface_index, &it.attributes)).collect()
+                }
+                _ => {}
+            }
+        }
+        Some(route)
+    }
+
+    /// Returns a configured route with the next hops whose links are among `links`, or `None` if there is none.
+    pub(crate) fn configured(
+        prefix: Prefix,
+        next: &NextHop,
+        links: &BTreeMap<String, u32>,
+    ) -> Option<Self> {
+        let all =
+            next.next_hop_list.as_ref().map_or(std::slice::from_ref(next), |list| &list.next_hop);
+        let (hops, special): (Vec<_>, _) = (
+            all.iter().filter_map(|it| Hop::configured(it, links)).collect(),
+            next.special_next_hop,
+        );
+        (special.is_some() || !hops.is_empty()).then_some(Self {
+            prefix,
+            protocol: OWN,
+            metric: METRIC,
+            special,
+            hops,
+        })
+    }
+
+    /// Returns whether a route of the kernel is this configured one.
+    pub(crate) fn is(&self, present: &Self) -> bool {
+        let has = |own: &Hop| {
+            present
+                .hops
+                .iter()
+                .any(|it| it.gateway == own.gateway && [0, it.link].contains(&own.link))
+        };
+        self.special == present.special
+            && self.hops.len() == present.hops.len()
+            && self.hops.iter().all(has)
+    }
+
+    /// Returns whether it has no gateway. Such a route can make the gateways of others reachable.
+    pub(crate) fn is_on_link(&self) -> bool {
+        self.special.is_none() && self.hops.iter().all(|hop| hop.gateway.is_none())
+    }
+
+    /// Returns the request that installs it, with `NLM_F_EXCL` or `NLM_F_REPLACE`.
+    pub(crate) fn addition(&self, flag: u16) -> Request {
+        let mut message = message(self.prefix);
+        message.header.kind = SPECIAL
+            .iter()
+            .find(|(it, _)| Some(*it) == self.special)
+            .map_or(RouteType::Unicast, |(_, kind)| *kind);
+        message.header.scope =
+            if self.is_on_link() { RouteScope::Link } else { RouteScope::Universe };
+        match &*self.hops {
+            [] if self.special == Some(SpecialNextHop::Receive) => {
+                message.header.scope = RouteScope::Host;
+                message.attributes.push(RouteAttribute::Oif(LOOPBACK));
+            }
+            [] => {}
+            [hop] => message
+                .attributes
+                .extend(hop.gateway().into_iter().chain([RouteAttribute::Oif(hop.link)])),
+            hops => message
+                .attributes
+                .push(RouteAttribute::MultiPath(hops.iter().map(Hop::in_list).collect())),
+        }
+        (RouteNetlinkMessage::NewRoute(message), NLM_F_CREATE | flag)
+    }
+
+    /// Returns the request that deletes our route to a prefix, and no other one.
+    pub(crate) fn deletion(prefix: Prefix) -> Request {
+        (RouteNetlinkMessage::DelRoute(message(prefix)), 0)
+    }
+}
+
+impl Hop {
+    fn of(link: u32, attributes: &[RouteAttribute]) -> Self {
+        Self {
+            link,
+            gateway: attributes.iter().find_map(|it| {
+                if let RouteAttribute::Gateway(address) = it { ip_of(address) } else { None }
+            }),
+        }
+    }
+
+    fn configured(next: &NextHop, links: &BTreeMap<String, u32>) -> Option<Self> {
+        let mut address = next.next_hop_address.iter().flat_map(|it| it.split('%'));
+        let gateway = address
+            .next()
+            .and_then(|it| it.parse().ok())
+            .filter(|it: &IpAddr| !it.is_unspecified());
+        match (next.outgoing_interface.as_deref(), address.next()) {
+            (Some(name), _) => Some(Self { gateway, link: *links.get(name)? }),
+            (None, Some(zone)) => {
+                Some(Self { gateway, link: links.get(zone).copied().or(zone.parse().ok())? })
+            }
+            (None, None) => gateway.map(|_| Self { gateway, link: 0 }),
+        }
+    }
+
+    fn gateway(&self) -> Option<RouteAttribute> {
+        self.gateway.map(|ip| RouteAttribute::Gateway(ip.into()))
+    }
+
+    fn in_list(&self) -> RouteNextHop {
+        let mut hop = RouteNextHop::default();
+        hop.interface_index = self.link;
+        hop.attributes.extend(self.gateway());
+        hop
+    }
+}
+
+fn message(Prefix { ip, len }: Prefix) -> RouteMessage {
+    let mut message = RouteMessage::default();
+    message.header = RouteHeader {
+        address_family: family_of(ip),
+        destination_prefix_length: len,
+        table: RouteHeader::RT_TABLE_MAIN,
+        protocol: OWN,
+        scope: RouteScope::NoWhere,
+        ..RouteHeader::default()
+    };
+    message
+        .attributes
+        .extend([RouteAttribute::Destination(ip.into()), RouteAttribute::Priority(METRIC)]);
+    message
+}
+
+fn ip_of(address: &RouteAddress) -> Option<IpAddr> {
+    match address {
+        RouteAddress::Inet(ip) => Some((*ip).into()),
+        RouteAddress::Inet6(ip) => Some((*ip).into()),
+        _ => None,
+    }
+}

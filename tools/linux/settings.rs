@@ -1,0 +1,255 @@
+//! Single values, such as an MTU or the host name. The kernel knows no owner of these. So a file has the earlier
+//! value of each one that we have changed, which comes back when it is no longer configured.
+
+use crate::configuration::Interface;
+use crate::links::{Link, Links};
+use crate::netlink::Netlink;
+use anyhow::{Context, Result, anyhow, bail};
+use netlink_packet_route::RouteNetlinkMessage;
+use netlink_packet_route::link::{LinkAttribute, LinkFlags, LinkMessage};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
+
+/// The kernel keeps no longer alias.
+const ALIAS_BYTES_MAX: usize = 255;
+const ALL_FORWARDING: &str = "/proc/sys/net/ipv6/conf/all/forwarding";
+
+/// The settings that are or were configured.
+pub(crate) struct Settings {
+    file: PathBuf,
+    changed: BTreeMap<Place, ChangedValue>,
+    /// The values that are applied. They are not set again, so that a later change by hand stays.
+    pub(crate) settled: BTreeMap<Place, String>,
+    _lock: File,
+}
+
+/// A setting with the index of its link, which is 0 for the host name.
+pub(crate) type Place = (u32, Setting);
+
+/// A kind of setting. They are applied in this order. The names are part of the file.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) enum Setting {
+    Hostname,
+    Description,
+    Mtu,
+    Ipv4Forwarding,
+    Ipv6Forwarding,
+    DadTransmits,
+    Autoconf,
+    Ipv6Disabled,
+    Enabled,
+    Ipv6Mtu,
+}
+
+#[derive(Serialize, Deserialize)]
+struct ChangedValue {
+    earlier: String,
+    /// The value that we set, and the one before it, because a crash can come between the file and the kernel.
+    own: [String; 2],
+}
+
+impl Settings {
+    /// Reads the file in `directory`, and locks it.
+    pub(crate) fn open(directory: &Path) -> Result<Self> {
+        let lock =
+            fs::create_dir_all(directory).and_then(|()| File::create(directory.join("lock")));
+        let lock = lock.with_context(|| format!("cannot write into {}", directory.display()))?;
+        lock.try_lock().map_err(|_held| {
+            anyhow!(
+                "another quorate-linux uses {}: give each one its own --state-dir",
+                directory.display()
+            )
+        })?;
+        let file = directory.join("earlier.json");
+        let changed: Vec<_> = serde_json::from_slice(&fs::read(&file).unwrap_or_else(|_| b"[]".into())).unwrap_or_else(|error| {
+            tracing::warn!(file = %file.display(), %error, "ignored the earlier values: the file is damaged");
+            Vec::new()
+        });
+        Ok(Self {
+            file,
+            changed: changed.into_iter().collect(),
+            settled: BTreeMap::new(),
+            _lock: lock,
+        })
+    }
+
+    /// Sets the wanted values, and restores the others unless somebody has changed them since. Returns the faults.
+    pub(crate) fn synchronize(
+        &mut self,
+        kernel: &mut Netlink,
+        links: &Links,
+        wanted: &BTreeMap<Place, String>,
+    ) -> Result<Vec<String>> {
+        let host = Link::default();
+        let links: BTreeMap<u32, &Link> =
+            links.values().chain([&host]).map(|link| (link.index, link)).collect();
+        // The kernel resets the MTU of IPv6 with that of the link, and when the link comes up.
+        self.settled
+            .retain(|place, value| wanted.get(place) == Some(value) && place.1 != Setting::Ipv6Mtu);
+        let read = |(index, setting): &Place| setting.read(links.get(index)?);
+        let ended = self.changed.iter().filter(|(place, it)| {
+            !wanted.contains_key(place) && read(place).is_some_and(|value| it.own.contains(&value))
+        });
+        let mut writes: BTreeMap<Place, String> =
+            ended.map(|(place, it)| (*place, it.earlier.clone())).collect();
+        for (place, value) in wanted {
+            if self.settled.get(place) == Some(value) {
+                continue;
+            }
+            let present = read(place);
+            if present.as_ref() == Some(value)
+                && !(place.1 == Setting::Ipv6Mtu && writes.contains_key(&(place.0, Setting::Mtu)))
+            {
+                self.settled.insert(*place, value.clone());
+                continue;
+            }
+            if let Some(present) = present {
+                let earlier =
+                    self.changed.remove(place).map_or_else(|| present.clone(), |it| it.earlier);
+                self.changed
+                    .insert(*place, ChangedValue { earlier, own: [value.clone(), present] });
+            }
+            writes.insert(*place, value.clone());
+        }
+        if writes.is_empty() && self.changed.keys().all(|place| wanted.contains_key(place)) {
+            return Ok(Vec::new());
+        }
+        self.store()?;
+        let mut faults = Vec::new();
+        for (place @ (index, setting), value) in writes {
+            let Some(link) = links.get(&index) else { continue };
+            match setting.write(kernel, link, &value) {
+                Ok(()) => {
+                    self.settled.extend(wanted.contains_key(&place).then_some((place, value)))
+                }
+                Err(error) => faults.push(
+                    format!("{} {}: {error}", link.name, setting.leaf()).trim_start().to_owned(),
+                ),
+            }
+        }
+        self.changed.retain(|place, _| wanted.contains_key(place));
+        self.store().map(|()| faults)
+    }
+
+    /// The file needs no sync, because the values in the kernel do not outlast a reboot either.
+    fn store(&self) -> Result<()> {
+        let (new, text) =
+            (self.file.with_extension("new"), serde_json::to_vec(&Vec::from_iter(&self.changed))?);
+        fs::write(&new, text)
+            .and_then(|()| fs::rename(&new, &self.file))
+            .with_context(|| format!("cannot write {}", self.file.display()))
+    }
+}
+
+impl Setting {
+    /// Returns the settings of a configured interface.
+    pub(crate) fn of(
+        Interface { description, enabled, ipv4, ipv6, .. }: &Interface,
+    ) -> impl Iterator<Item = (Self, String)> {
+        let numbers = [
+            (Self::Enabled, Some(u32::from(*enabled))),
+            (Self::Mtu, ipv4.mtu),
+            (Self::Ipv4Forwarding, ipv4.forwarding.map(u32::from)),
+            (Self::Ipv6Disabled, ipv6.enabled.map(|enabled| u32::from(!enabled))),
+            (Self::Ipv6Forwarding, ipv6.forwarding.map(u32::from)),
+            (Self::Ipv6Mtu, ipv6.mtu),
+            (Self::DadTransmits, ipv6.dup_addr_detect_transmits),
+            (Self::Autoconf, ipv6.autoconf.create_global_addresses.map(u32::from)),
+        ];
+        let alias = description
+            .as_ref()
+            .and_then(|text| (0..=ALIAS_BYTES_MAX).rev().find_map(|end| text.get(..end)));
+        numbers
+            .into_iter()
+            .filter_map(|(setting, value)| Some((setting, value?.to_string())))
+            .chain(alias.map(|text| (Self::Description, text.to_owned())))
+    }
+
+    /// Returns the value in the kernel.
+    pub(crate) fn read(self, link: &Link) -> Option<String> {
+        match self {
+            Self::Description => Some(link.alias.clone()),
+            Self::Mtu => Some(link.mtu.to_string()),
+            Self::Enabled => Some(u8::from(link.is_enabled()).to_string()),
+            Self::Ipv6Forwarding => {
+                [read(ALL_FORWARDING), read(&self.file(link)?)].into_iter().flatten().max()
+            }
+            _ => read(&self.file(link)?),
+        }
+    }
+
+    fn write(self, kernel: &mut Netlink, link: &Link, value: &str) -> Result<()> {
+        let mut message = LinkMessage::default();
+        message.header.index = link.index;
+        let mut kept = None;
+        match (self, self.file(link)) {
+            // The call needs CAP_SYS_ADMIN, and the file only root.
+            (Self::Hostname, _) if rustix::system::sethostname(value.as_bytes()).is_ok() => {
+                return Ok(());
+            }
+            (Self::Ipv6Forwarding, Some(file))
+                if read(ALL_FORWARDING).is_some_and(|all| all != "0") || read(&file).is_none() =>
+            {
+                bail!(
+                    "here it can be set only for all interfaces, with `sysctl net.ipv6.conf.all.forwarding={value}`"
+                )
+            }
+            (_, Some(file)) => return Ok(fs::write(file, value)?),
+            (Self::Description, None) => message.attributes.push(alias(value)),
+            (Self::Mtu, None) => message.attributes.push(LinkAttribute::Mtu(value.parse()?)),
+            (_, None) => {
+                message.header.change_mask = LinkFlags::Up;
+                message.header.flags.set(LinkFlags::Up, value == "1");
+                // Otherwise a link that goes down loses the IPv6 addresses that others have set.
+                let file = format!("/proc/sys/net/ipv6/conf/{}/keep_addr_on_down", link.name);
+                kept = (value == "0"
+                    && read(&file).is_some_and(|it| it == "0")
+                    && fs::write(&file, "1").is_ok())
+                .then_some(file);
+            }
+        }
+        let failed = kernel.change([((), (RouteNetlinkMessage::SetLink(message), 0))]);
+        kept.map(|file| fs::write(file, "0")).transpose()?;
+        failed?.pop().map_or(Ok(()), |((), error)| Err(error.into()))
+    }
+
+    fn file(self, link: &Link) -> Option<String> {
+        let (version, name) = match self {
+            Self::Description | Self::Mtu | Self::Enabled => return None,
+            Self::Hostname => return Some("/proc/sys/kernel/hostname".to_owned()),
+            Self::Ipv4Forwarding => (4, "forwarding"),
+            Self::Ipv6Forwarding => (6, "force_forwarding"),
+            Self::DadTransmits => (6, "dad_transmits"),
+            Self::Autoconf => (6, "autoconf"),
+            Self::Ipv6Disabled => (6, "disable_ipv6"),
+            Self::Ipv6Mtu => (6, "mtu"),
+        };
+        Some(format!("/proc/sys/net/ipv{version}/conf/{}/{name}", link.name))
+    }
+
+    fn leaf(self) -> &'static str {
+        match self {
+            Self::Hostname => "hostname",
+            Self::Description => "description",
+            Self::Mtu => "ipv4/mtu",
+            Self::Ipv4Forwarding => "ipv4/forwarding",
+            Self::Ipv6Forwarding => "ipv6/forwarding",
+            Self::DadTransmits => "ipv6/dup-addr-detect-transmits",
+            Self::Autoconf => "ipv6/autoconf",
+            Self::Ipv6Disabled => "ipv6/enabled",
+            Self::Enabled => "enabled",
+            Self::Ipv6Mtu => "ipv6/mtu",
+        }
+    }
+}
+
+/// The kernel would count the zero byte of `LinkAttribute::IfAlias` as part of the text.
+fn alias(text: &str) -> LinkAttribute {
+    LinkAttribute::Other(netlink_packet_core::DefaultNla::new(nix::libc::IFLA_IFALIAS, text.into()))
+}
+
+fn read(file: &str) -> Option<String> {
+    Some(fs::read_to_string(file).ok()?.trim_end().to_owned())
+}

@@ -1,0 +1,129 @@
+//! The job that answers reads. It asks the kernel each time.
+
+use crate::agent::{Agent, Job, Rows};
+use crate::configuration::{HOSTNAME, INTERFACE, IPV4_ROUTE, IPV6_ROUTE, Interfaces, Prefix};
+use crate::links::Link;
+use crate::netlink::Netlink;
+use crate::routes::{Hop, OWN, Route};
+use crate::{clock, interface_state};
+use anyhow::Result;
+use netlink_packet_route::AddressFamily;
+use netlink_packet_route::route::RouteProtocol;
+use serde_json::{Value, json};
+use smol_str::SmolStr;
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::sync::{Arc, Mutex, PoisonError};
+
+const SYSTEM: &str = "/ietf-system:system-state";
+const RIB: &str = "/ietf-routing:routing/ribs/rib";
+const IPV4_RIB: &str = "/ietf-routing:routing/ribs/rib[name='ipv4-main']/routes/route";
+const IPV6_RIB: &str = "/ietf-routing:routing/ribs/rib[name='ipv6-main']/routes/route";
+
+/// The job.
+pub(crate) struct Reporter(pub(crate) Arc<Mutex<Intended>>);
+
+/// The facts about the configuration that tell which parts of it are not applied.
+#[derive(Clone, Default)]
+pub(crate) struct Intended {
+    pub(crate) interfaces: Arc<Interfaces>,
+    /// The name of the control-plane protocol with the static routes.
+    pub(crate) instance: SmolStr,
+    pub(crate) missing_routes: Arc<BTreeSet<Prefix>>,
+}
+
+impl Job for Reporter {
+    fn attach(&self) -> Value {
+        let providers =
+            [HOSTNAME, SYSTEM, INTERFACE, IPV4_ROUTE, IPV6_ROUTE, RIB, IPV4_RIB, IPV6_RIB]
+                .map(|path| json!({ "path": path }));
+        json!({ "protocol": 1, "application": "linux-state", "providers": providers })
+    }
+
+    fn serve(&mut self, agent: &mut Agent) -> Result<()> {
+        let kernel = &mut Netlink::open(&[])?;
+        loop {
+            let message = agent.next()?;
+            let params: Value = message.params()?;
+            let text = |pointer| params.pointer(pointer).and_then(Value::as_str);
+            if message.method == "invalid" {
+                tracing::warn!(reason = text("/message"), "the agent has left out some state");
+            }
+            let Some((id, path)) = message.id.zip(text("/path")) else { continue };
+            let intended = self.0.lock().unwrap_or_else(PoisonError::into_inner).clone();
+            match path {
+                HOSTNAME => agent.answer(id, Ok(json!({ "data": hostname() }))),
+                SYSTEM => agent.answer(id, Ok(json!({ "data": system() }))),
+                RIB => agent.answer(id, Ok(json!({ "data": [rib("ipv4"), rib("ipv6")] }))),
+                INTERFACE => agent.answer_rows(id, |rows| interface_state::report(kernel, &intended.interfaces, text("/keys/name"), rows)),
+                IPV4_RIB => agent.answer_rows(id, |rows| routes(kernel, AddressFamily::Inet, rows)),
+                IPV6_RIB => agent.answer_rows(id, |rows| routes(kernel, AddressFamily::Inet6, rows)),
+                _ => agent.answer_rows(id, |rows| {
+                    let keys = json!({ "type": "ietf-routing:static", "name": intended.instance });
+                    let mut missing = intended.missing_routes.iter().filter(|it| it.ip.is_ipv4() == (path == IPV4_ROUTE));
+                    missing.try_for_each(|it| rows.add(&json!({ "keys": keys, "value": [{ "destination-prefix": it.to_string(), "@": { "applied": false } }] })))
+                }),
+            }?;
+        }
+    }
+}
+
+/// Returns `None` unless it is a domain name. The kernel starts with `(none)`.
+fn hostname() -> Option<String> {
+    let name = rustix::system::uname().nodename().to_str().ok()?.to_owned();
+    (!name.is_empty() && name.chars().all(|it| it.is_ascii_alphanumeric() || "-_.".contains(it)))
+        .then_some(name)
+}
+
+fn system() -> Value {
+    let system = rustix::system::uname();
+    let [name, release, version, machine] =
+        [system.sysname(), system.release(), system.version(), system.machine()]
+            .map(|it| it.to_string_lossy());
+    json!({
+        "platform": { "os-name": name, "os-release": release, "os-version": version, "machine": machine },
+        "clock": { "current-datetime": clock::now(), "boot-datetime": clock::boot() },
+    })
+}
+
+fn rib(version: &str) -> Value {
+    json!({ "name": format!("{version}-main"), "address-family": format!("ietf-{version}-unicast-routing:{version}-unicast") })
+}
+
+fn routes(kernel: &mut Netlink, family: AddressFamily, rows: &mut Rows<'_>) -> io::Result<()> {
+    let names: BTreeMap<u32, String> =
+        Link::all(kernel)?.into_values().map(|it| (it.index, it.name)).collect();
+    let module = if family == AddressFamily::Inet {
+        "ietf-ipv4-unicast-routing"
+    } else {
+        "ietf-ipv6-unicast-routing"
+    };
+    let hop = |it: &Hop, leaf| json!({ "outgoing-interface": names.get(&it.link), format!("{module}:{leaf}"): it.gateway });
+    let mut previous = None;
+    // The kernel lists the routes of a prefix by their metric. Without IPv6, it answers with the other families.
+    for route in Route::all(kernel, family, RouteProtocol::Unspec)?
+        .iter()
+        .filter(|it| crate::netlink::family_of(it.prefix.ip) == family)
+    {
+        let next_hop = match &*route.hops {
+            [] => json!({ "special-next-hop": route.special }),
+            [only] => hop(only, "next-hop-address"),
+            all => {
+                json!({ "next-hop-list": { "next-hop": all.iter().map(|it| hop(it, "address")).collect::<Value>() } })
+            }
+        };
+        let protocol = match route.protocol {
+            RouteProtocol::Kernel => "ietf-routing:direct",
+            RouteProtocol::Boot | RouteProtocol::Static | OWN => "ietf-routing:static",
+            _ => "quorate-linux:dynamic",
+        };
+        rows.add(&json!({
+            format!("{module}:destination-prefix"): route.prefix.to_string(),
+            "route-preference": route.metric,
+            "next-hop": next_hop,
+            "source-protocol": protocol,
+            "active": (previous.replace(route.prefix) != Some(route.prefix)).then_some([()]),
+        }))?;
+    }
+    Ok(())
+}

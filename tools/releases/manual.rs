@@ -2,7 +2,11 @@
 //!
 //! `cargo run --example manual -- DIRECTORY`
 
+#[path = "../linux/arguments.rs"]
+mod linux;
+
 use anyhow::Context;
+use clap::CommandFactory;
 use clap_complete::Shell;
 use std::fmt::Write;
 use std::path::PathBuf;
@@ -15,6 +19,7 @@ fn main() -> anyhow::Result<()> {
     std::fs::create_dir_all(&directory)?;
     let definition = quorate::cli::definition();
     clap_mangen::generate_to(definition.clone(), &directory)?;
+    clap_mangen::generate_to(linux::Arguments::command(), &directory)?;
     for shell in [Shell::Bash, Shell::Zsh, Shell::Fish] {
         clap_complete::generate_to(shell, &mut definition.clone(), "quorate", &directory)?;
     }

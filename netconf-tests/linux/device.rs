@@ -58,7 +58,9 @@ pub(super) fn cli(agent: &Agent, script: &str) -> Result<(), String> {
 #[track_caller]
 pub(super) fn operational(agent: &Agent, xpath: &str, origin: Option<&str>) -> Reply {
     let yang = "urn:ietf:params:xml:ns:yang:ietf";
-    let origin = origin.map(|it| format!("<config-filter>true</config-filter><origin-filter xmlns:or='{yang}-origin'>or:{it}</origin-filter>")).unwrap_or_default();
+    let origin =
+        origin.map(|it| format!("<origin-filter xmlns:or='{yang}-origin'>or:{it}</origin-filter>"));
+    let origin = origin.map(|it| it + "<config-filter>true</config-filter>").unwrap_or_default();
     let datastore = format!("<datastore xmlns:ds='{yang}-datastores'>ds:operational</datastore>");
     let reply = agent.session().request(&format!("<get-data xmlns='{yang}-netconf-nmda'>{datastore}<xpath-filter>{xpath}</xpath-filter>{origin}</get-data>"));
     assert!(!reply.raw.contains("incomplete"), "{}", command(agent, &["applications"]).1);
@@ -78,9 +80,16 @@ impl Device {
         Self { holder, application: None }
     }
 
+    /// Returns the program and the arguments that run another program in the device.
+    pub(super) fn runner(&self) -> Vec<String> {
+        ["nsenter", "--net", "--uts", "--target", &self.holder.id().to_string()]
+            .map(str::to_owned)
+            .to_vec()
+    }
+
     fn command(&self) -> Command {
-        let mut command = Command::new("nsenter");
-        command.args(["--net", "--uts", "--target", &self.holder.id().to_string()]);
+        let mut command = Command::new("env");
+        command.args(self.runner());
         command
     }
 

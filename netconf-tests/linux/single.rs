@@ -3,7 +3,7 @@
 use super::device::{Device, ETH0, STATIC, add_models, commit, operational, try_commit};
 use crate::support::agent::{Agent, Settings};
 use crate::support::bridge::Bridge;
-use crate::support::socket::await_listed;
+use crate::support::socket::{await_listed, command};
 
 /// Prints everything that the application can change.
 const KERNEL: &str = "hostname; ip link show eth0 | grep -E -o 'mtu [0-9]+|alias.*|,UP'; ip -brief address show scope global | cut -c 30-
@@ -82,7 +82,8 @@ fn a_deletion_leaves_the_kernel_as_others_had_set_it_also_after_a_crash() {
 fn what_the_kernel_drops_comes_back() {
     let Some((_bridge, agent, device)) = start() else { return };
     commit(&agent, &everything());
-    let complete = "[ $(ip route show proto 113 | wc -l) = 4 ]; ip -6 route | grep db8::b; ip neigh | grep PERMANENT; grep 1300 /proc/sys/net/ipv6/conf/eth0/mtu";
+    let complete = "[ $(ip route show proto 113 | wc -l) = 4 ]; ip -6 route | grep db8::b; ip neigh | grep PERMANENT
+        grep 1300 /proc/sys/net/ipv6/conf/eth0/mtu";
     commit(&agent, &format!("set {ETH0} enabled false"));
     commit(&agent, &format!("delete {ETH0} enabled"));
     device.sh("ip address | grep fd77::1");
@@ -184,4 +185,45 @@ fn what_the_kernel_cannot_take_is_refused() {
         let error = try_commit(&agent, &format!("set interfaces interface {command}")).unwrap_err();
         assert!(error.contains(reason), "{error}");
     }
+}
+
+#[test]
+fn routes_follow_their_gateway_to_another_link() {
+    let Some((_bridge, agent, device)) = start() else { return };
+    device.sh("ip link add peer1 up type veth peer eth1");
+    commit(&agent, &everything());
+    commit(&agent, &format!("delete {ETH0} ipv4 address 192.0.2.1; delete {ETH0} ipv6
+             set {STATIC} ipv6 route fd01::/16 next-hop next-hop-list next-hop c next-hop-address 2001:db8::a
+             edit interfaces interface eth1; set type ethernetCsmacd
+             set ipv4 address 192.0.2.1 prefix-length 24; set ipv6 address 2001:db8::1 prefix-length 64"));
+    device.sh("ip route | grep 'via 192.0.2.9 dev eth1'; ip -6 route | grep 'db8::a dev eth1'; grep 1400 /proc/sys/net/ipv6/conf/eth0/mtu");
+    commit(&agent, &format!("delete {STATIC} ipv4 route 10.3.0.0/16"));
+    assert_eq!(device.sh("ip route show 10.2.0.0/16"), "");
+    let error = try_commit(
+        &agent,
+        &format!("set {STATIC} ipv6 route ::/0 next-hop next-hop-address fe80::1"),
+    )
+    .unwrap_err();
+    assert!(error.contains("needs outgoing-interface"), "{error}");
+}
+
+#[test]
+fn a_member_starts_before_it_has_its_address_and_keeps_its_name() {
+    let Some(bridge) = Bridge::new(1) else { return };
+    let mut device = Device::new(&bridge, 0);
+    let file = "[cluster]\nlisten = '192.0.2.1:8830'\n[monitor]\nlisten = '[2001:db8::1]:8831'\n"
+        .to_owned();
+    let mut settings = Settings { file, runner: device.runner(), ..Settings::default() };
+    add_models(&mut settings);
+    let mut agent = Agent::stopped(settings);
+    agent.spawn();
+    crate::support::eventually("a cluster", || {
+        (command(&agent, &["cluster", "init", "--name", "lab"]).0 == 0).then_some(())
+    });
+    device.start(&agent);
+    commit(&agent, &everything());
+    device.until("bash -c 'echo >/dev/tcp/192.0.2.1/8830 >/dev/tcp/2001:db8::1/8831'");
+    agent.crash();
+    let (_, status) = command(&agent, &["cluster", "status"]);
+    assert!(status.contains("factory") && !status.contains("edge"), "{status}");
 }

@@ -7,7 +7,7 @@ use crate::configuration::{
 use crate::links::Link;
 use crate::neighbours::Neighbour;
 use crate::netlink::{Netlink, Packet};
-use crate::routes::{METRIC, Route};
+use crate::routes::{Route, metric};
 use crate::settings::{Setting, Settings};
 use crate::state::Intended;
 use crate::static_routes::StaticRoutes;
@@ -107,7 +107,7 @@ impl Applier {
         match event.message_type() {
             _ if event.port_number() == self.kernel.port => false,
             RTM_NEWROUTE | RTM_DELROUTE => Route::parse(event.payload())
-                .is_some_and(|it| it.metric == METRIC || it.is_on_link()),
+                .is_some_and(|it| it.metric == metric(it.prefix) || it.is_on_link()),
             RTM_NEWNEIGH | RTM_DELNEIGH => {
                 Neighbour::parse(event.payload()).is_some_and(|it| it.is_own)
             }
@@ -120,7 +120,12 @@ impl Applier {
             (self.hostname, self.interfaces, self.routes, self.settings.settled) =
                 Default::default();
         }
-        if is_first || !hostname.is_empty() || !interfaces.is_empty() || !self.faults.is_empty() {
+        if self.routes.configure(routes)
+            || is_first
+            || !hostname.is_empty()
+            || !interfaces.is_empty()
+            || !self.faults.is_empty()
+        {
             self.due = Some(Duration::ZERO);
         }
         if let Some(item) = hostname.pop() {
@@ -131,7 +136,6 @@ impl Applier {
             before.and_then(|it| all.remove(&it.name));
             all.extend(after.map(|it| (it.name.clone(), Arc::new(it))));
         }
-        self.routes.configure(routes);
     }
 
     fn synchronize(&mut self) {

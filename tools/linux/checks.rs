@@ -11,6 +11,8 @@ use serde_json::{Value, json};
 /// Below this MTU, the kernel removes IPv6 from a link (RFC 8200, 5).
 const IPV6_MTU_MIN: u32 = 1280;
 
+const ETHERNET_MTU: u32 = 1500;
+
 /// The job.
 pub(crate) struct Checker;
 
@@ -26,12 +28,21 @@ impl Job for Checker {
             for change in message.params::<Changes>()?.changes {
                 for Entry { before, after, .. } in change.entries::<Interface>()? {
                     let Some(after) = after.filter(|_| refusal.is_none()) else { continue };
-                    let link = Link::named(&mut kernel, &after.name)?;
+                    let mut link = Link::named(&mut kernel, &after.name)?;
                     // A fault that came with other hardware must not block other changes.
-                    let known =
-                        before.map(|before| faults(&before, link.as_ref())).unwrap_or_default();
+                    let known = before
+                        .as_ref()
+                        .map(|before| faults(before, link.as_ref()))
+                        .unwrap_or_default();
+                    if let Some(link) =
+                        link.as_mut().filter(|_| before.is_some_and(|it| it.ipv4.mtu.is_some()))
+                    {
+                        // The MTU that would come back is probably the usual one.
+                        link.mtu = ETHERNET_MTU;
+                    }
                     refusal = faults(&after, link.as_ref()).into_iter().find(|it| !known.contains(it)).map(|(node, message)| {
-                        json!({ "code": 1, "message": message, "data": { "tag": "invalid-value", "path": format!("{INTERFACE}[name='{}']/{node}", after.name) } })
+                        let path = format!("{INTERFACE}[name='{}']/{node}", after.name);
+                        json!({ "code": 1, "message": message, "data": { "tag": "invalid-value", "path": path } })
                     });
                 }
             }

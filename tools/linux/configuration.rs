@@ -170,6 +170,21 @@ impl StaticRoute {
     }
 }
 
+impl Prefix {
+    /// Returns whether an address is in it.
+    pub(crate) fn contains(self, other: IpAddr) -> bool {
+        match (self.ip, other) {
+            (IpAddr::V4(own), IpAddr::V4(other)) => {
+                (own.to_bits() ^ other.to_bits()).leading_zeros() >= self.len.into()
+            }
+            (IpAddr::V6(own), IpAddr::V6(other)) => {
+                (own.to_bits() ^ other.to_bits()).leading_zeros() >= self.len.into()
+            }
+            _ => false,
+        }
+    }
+}
+
 impl fmt::Display for Prefix {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}/{}", self.ip, self.len)

@@ -14,8 +14,6 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 /// The protocol of our routes.
 pub(crate) const OWN: RouteProtocol = RouteProtocol::Other(OWN_PROTOCOL);
-/// The metric of our routes. With a metric of their own, they stand beside those of others for the same prefix.
-pub(crate) const METRIC: u32 = 50;
 const LOOPBACK: u32 = 1;
 const SPECIAL: [(SpecialNextHop, RouteType); 4] = [
     (SpecialNextHop::Blackhole, RouteType::BlackHole),
@@ -34,11 +32,17 @@ pub(crate) struct Route {
 }
 
 /// A next hop.
-#[derive(Clone, Copy, Default)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Hop {
     pub(crate) gateway: Option<IpAddr>,
     /// 0 leaves the choice to the kernel.
     pub(crate) link: u32,
+}
+
+/// Returns the metric of our route to a prefix. With a metric of its own, it stands beside those of others, and
+/// behind that of a connected subnet, which has 256 in IPv6.
+pub(crate) fn metric(prefix: Prefix) -> u32 {
+    if prefix.ip.is_ipv4() { 50 } else { 500 }
 }
 
 impl Route {
@@ -96,26 +100,34 @@ impl Route {
     ) -> Option<Self> {
         let all =
             next.next_hop_list.as_ref().map_or(std::slice::from_ref(next), |list| &list.next_hop);
-        let (hops, special): (Vec<_>, _) = (
+        let (mut hops, special): (Vec<_>, _) = (
             all.iter().filter_map(|it| Hop::configured(it, links)).collect(),
             next.special_next_hop,
         );
+        hops.sort_unstable();
+        hops.dedup_by(|later, earlier| {
+            later.gateway == earlier.gateway && [0, later.link].contains(&earlier.link)
+        });
         (special.is_some() || !hops.is_empty()).then_some(Self {
             prefix,
             protocol: OWN,
-            metric: METRIC,
+            metric: metric(prefix),
             special,
             hops,
         })
     }
 
-    /// Returns whether a route of the kernel is this configured one.
-    pub(crate) fn is(&self, present: &Self) -> bool {
+    /// Returns whether a route of the kernel is this configured one. The kernel chooses a link for a gateway only once,
+    /// so `link_to` must confirm its choice.
+    pub(crate) fn is(
+        &self,
+        present: &Self,
+        link_to: &mut impl FnMut(IpAddr) -> Option<u32>,
+    ) -> bool {
         let has = |own: &Hop| {
-            present
-                .hops
-                .iter()
-                .any(|it| it.gateway == own.gateway && [0, it.link].contains(&own.link))
+            let link =
+                own.gateway.filter(|_| own.link == 0).and_then(&mut *link_to).unwrap_or(own.link);
+            present.hops.contains(&Hop { link, ..*own })
         };
         self.special == present.special
             && self.hops.len() == present.hops.len()
@@ -195,7 +207,7 @@ impl Hop {
     }
 }
 
-fn message(Prefix { ip, len }: Prefix) -> RouteMessage {
+fn message(prefix @ Prefix { ip, len }: Prefix) -> RouteMessage {
     let mut message = RouteMessage::default();
     message.header = RouteHeader {
         address_family: family_of(ip),
@@ -207,7 +219,7 @@ fn message(Prefix { ip, len }: Prefix) -> RouteMessage {
     };
     message
         .attributes
-        .extend([RouteAttribute::Destination(ip.into()), RouteAttribute::Priority(METRIC)]);
+        .extend([RouteAttribute::Destination(ip.into()), RouteAttribute::Priority(metric(prefix))]);
     message
 }
 

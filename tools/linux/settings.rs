@@ -118,8 +118,12 @@ impl Settings {
         }
         self.store()?;
         let mut faults = Vec::new();
-        for (place @ (index, setting), value) in writes {
+        for (place @ (index, setting), mut value) in writes {
             let Some(link) = links.get(&index) else { continue };
+            if setting == Setting::Ipv6Mtu && !wanted.contains_key(&place) {
+                // Without a value of its own, it follows the link.
+                value = Link::named(kernel, &link.name)?.map_or(value, |it| it.mtu.to_string());
+            }
             match setting.write(kernel, link, &value) {
                 Ok(()) => {
                     self.settled.extend(wanted.contains_key(&place).then_some((place, value)))

@@ -55,14 +55,14 @@ impl Job for Reporter {
                 HOSTNAME => agent.answer(id, Ok(json!({ "data": hostname() }))),
                 SYSTEM => agent.answer(id, Ok(json!({ "data": system() }))),
                 RIB => agent.answer(id, Ok(json!({ "data": [rib("ipv4"), rib("ipv6")] }))),
-                INTERFACE => agent.answer_rows(id, |rows| interface_state::report(kernel, &intended.interfaces, text("/keys/name"), rows)),
-                IPV4_RIB => agent.answer_rows(id, |rows| routes(kernel, AddressFamily::Inet, rows)),
-                IPV6_RIB => agent.answer_rows(id, |rows| routes(kernel, AddressFamily::Inet6, rows)),
-                _ => agent.answer_rows(id, |rows| {
-                    let keys = json!({ "type": "ietf-routing:static", "name": intended.instance });
-                    let mut missing = intended.missing_routes.iter().filter(|it| it.ip.is_ipv4() == (path == IPV4_ROUTE));
-                    missing.try_for_each(|it| rows.add(&json!({ "keys": keys, "value": [{ "destination-prefix": it.to_string(), "@": { "applied": false } }] })))
+                INTERFACE => agent.answer_rows(id, |rows| {
+                    interface_state::report(kernel, &intended.interfaces, text("/keys/name"), rows)
                 }),
+                IPV4_RIB => agent.answer_rows(id, |rows| routes(kernel, AddressFamily::Inet, rows)),
+                IPV6_RIB => {
+                    agent.answer_rows(id, |rows| routes(kernel, AddressFamily::Inet6, rows))
+                }
+                _ => agent.answer_rows(id, |rows| missing_routes(&intended, path, rows)),
             }?;
         }
     }
@@ -105,6 +105,11 @@ fn routes(kernel: &mut Netlink, family: AddressFamily, rows: &mut Rows<'_>) -> i
         .iter()
         .filter(|it| crate::netlink::family_of(it.prefix.ip) == family)
     {
+        let (_, best) = *previous.insert(
+            previous
+                .filter(|(prefix, _)| *prefix == route.prefix)
+                .unwrap_or((route.prefix, route.metric)),
+        );
         let next_hop = match &*route.hops {
             [] => json!({ "special-next-hop": route.special }),
             [only] => hop(only, "next-hop-address"),
@@ -122,8 +127,19 @@ fn routes(kernel: &mut Netlink, family: AddressFamily, rows: &mut Rows<'_>) -> i
             "route-preference": route.metric,
             "next-hop": next_hop,
             "source-protocol": protocol,
-            "active": (previous.replace(route.prefix) != Some(route.prefix)).then_some([()]),
+            "active": (best == route.metric).then_some([()]),
         }))?;
+    }
+    Ok(())
+}
+
+fn missing_routes(intended: &Intended, path: &str, rows: &mut Rows<'_>) -> io::Result<()> {
+    let keys = json!({ "type": "ietf-routing:static", "name": intended.instance });
+    for prefix in
+        intended.missing_routes.iter().filter(|it| it.ip.is_ipv4() == (path == IPV4_ROUTE))
+    {
+        let route = json!({ "destination-prefix": prefix.to_string(), "@": { "applied": false } });
+        rows.add(&json!({ "keys": keys, "value": [route] }))?;
     }
     Ok(())
 }

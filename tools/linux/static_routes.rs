@@ -3,9 +3,10 @@
 use crate::configuration::{Entry, NextHop, Prefix, StaticRoute};
 use crate::links::Links;
 use crate::netlink::{KernelError, Netlink};
-use crate::routes::{METRIC, OWN, Route};
+use crate::routes::{OWN, Route, metric};
 use netlink_packet_core::{NLM_F_EXCL, NLM_F_REPLACE};
 use netlink_packet_route::AddressFamily;
+use netlink_packet_route::route::RouteProtocol;
 use nix::libc::{EEXIST, EHOSTUNREACH, ENETDOWN, ENETUNREACH, ENODEV, ESRCH};
 use smol_str::SmolStr;
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,8 +28,12 @@ pub(crate) struct StaticRoutes {
 }
 
 impl StaticRoutes {
-    /// Notes the entries of a commit.
-    pub(crate) fn configure(&mut self, mut entries: Vec<Entry<StaticRoute>>) {
+    /// Notes the entries of a commit. Returns true if they can change which gateways are in reach.
+    pub(crate) fn configure(&mut self, mut entries: Vec<Entry<StaticRoute>>) -> bool {
+        let has_on_link =
+            entries.iter().flat_map(|it| [&it.before, &it.after]).flatten().any(|it| {
+                it.next_hop.next_hop_address.is_none() && it.next_hop.outgoing_interface.is_some()
+            });
         // A renamed instance deletes and creates the same prefixes.
         entries.sort_by_key(|entry| entry.after.is_some());
         for Entry { keys, before, after } in entries {
@@ -45,6 +50,7 @@ impl StaticRoutes {
             };
             self.changed.entry(prefix).or_insert(old.is_some() && !self.missing.contains(&prefix));
         }
+        has_on_link
     }
 
     /// Finds all differences from the kernel, which drops routes with their links without saying so.
@@ -53,12 +59,29 @@ impl StaticRoutes {
         self.changed = self.configured.keys().map(|prefix| (*prefix, false)).collect();
         self.missing = Arc::default();
         for family in [AddressFamily::Inet, AddressFamily::Inet6] {
+            let (mut direct, mut known) =
+                (Route::all(kernel, family, RouteProtocol::Kernel)?, BTreeMap::new());
+            direct.extend(
+                self.configured
+                    .iter()
+                    .filter(|(_, next)| next.next_hop_address.is_none())
+                    .filter_map(|(prefix, _)| self.wanted(*prefix))
+                    .filter(Route::is_on_link),
+            );
+            direct.sort_by_key(|it| std::cmp::Reverse(it.prefix.len));
+            let mut link_to = |ip| {
+                *known.entry(ip).or_insert_with(|| {
+                    Some(direct.iter().find(|it| it.prefix.contains(ip))?.hops.first()?.link)
+                })
+            };
             for present in Route::all(kernel, family, OWN)?
                 .iter()
-                .filter(|it| it.protocol == OWN && it.metric == METRIC)
+                .filter(|it| it.protocol == OWN && it.metric == metric(it.prefix))
             {
                 match self.wanted(present.prefix) {
-                    Some(wanted) if wanted.is(present) => self.changed.remove(&present.prefix),
+                    Some(wanted) if wanted.is(present, &mut link_to) => {
+                        self.changed.remove(&present.prefix)
+                    }
                     Some(_) | None => self.changed.insert(present.prefix, true),
                 };
             }
@@ -68,14 +91,8 @@ impl StaticRoutes {
 
     /// Changes the kernel, and returns the faults. A route whose next hop is out of reach is none: it waits.
     pub(crate) fn apply(&mut self, kernel: &mut Netlink) -> io::Result<Vec<String>> {
-        let mut changed = std::mem::take(&mut self.changed);
-        if !self.missing.is_empty()
-            && changed.keys().any(|it| self.wanted(*it).is_some_and(|it| it.is_on_link()))
-        {
-            changed.extend(self.missing.iter().map(|prefix| (*prefix, false)));
-        }
-        let (mut additions, mut unwanted, mut faults) = (Vec::new(), Vec::new(), Vec::new());
-        for (prefix, is_present) in changed {
+        let (mut additions, mut unwanted) = (Vec::new(), Vec::new());
+        for (prefix, is_present) in std::mem::take(&mut self.changed) {
             if self.missing.contains(&prefix) {
                 Arc::make_mut(&mut self.missing).remove(&prefix);
             }
@@ -84,22 +101,34 @@ impl StaticRoutes {
                 None => unwanted.push((prefix, is_present)),
             }
         }
+        // A gateway must not be reached by a route that is about to go.
+        let mut faults = self.withdraw(kernel, &std::mem::take(&mut unwanted))?;
         additions.sort_by_key(|(route, _)| !route.is_on_link());
         for ((route, is_present), error) in
             kernel.change(additions.iter().map(|it| (it, it.0.addition(flag(it.1)))))?
         {
             if error.errno == EEXIST && route.hops.len() <= 1 {
                 faults.push(format!(
-                    "route {}: another program has one with the metric {METRIC}",
-                    route.prefix
+                    "route {}: another program has one with the metric {}",
+                    route.prefix, route.metric
                 ));
             } else if !is_out_of_reach(&error) {
                 faults.push(format!("route {}: {error}", route.prefix));
-            } else if route.hops.len() > 1 && add_reachable_hops(kernel, route, *is_present)? {
+            }
+            if route.hops.len() > 1 && add_reachable_hops(kernel, route, *is_present)? {
                 continue;
             }
             unwanted.push((route.prefix, *is_present));
         }
+        faults.extend(self.withdraw(kernel, &unwanted)?);
+        Ok(faults)
+    }
+
+    fn withdraw(
+        &mut self,
+        kernel: &mut Netlink,
+        unwanted: &[(Prefix, bool)],
+    ) -> io::Result<Vec<String>> {
         for (prefix, _) in
             unwanted.iter().filter(|(prefix, _)| self.configured.contains_key(prefix))
         {
@@ -111,13 +140,11 @@ impl StaticRoutes {
                 .filter(|(_, is_present)| *is_present)
                 .map(|(prefix, _)| (prefix, Route::deletion(*prefix))),
         )?;
-        faults.extend(
-            failed
-                .iter()
-                .filter(|(_, error)| error.errno != ESRCH)
-                .map(|(prefix, error)| format!("route {prefix}: {error}")),
-        );
-        Ok(faults)
+        Ok(failed
+            .iter()
+            .filter(|(_, error)| error.errno != ESRCH)
+            .map(|(prefix, error)| format!("route {prefix}: {error}"))
+            .collect())
     }
 
     fn wanted(&self, prefix: Prefix) -> Option<Route> {

@@ -81,19 +81,17 @@ struct LateSockets {
 impl LateSockets {
     fn open(
         settings: &Settings,
+        node: &str,
         sessions: &SessionService,
         admission: &AdmissionControl,
         runtime: &Runtime,
     ) -> anyhow::Result<Self> {
         let (shutdown, signal) = shutdown::channel();
-        let (rules, node) = (
-            settings.applications.rules(&sessions.server().schema),
-            settings.cluster.name_or_default(),
-        );
+        let rules = settings.applications.rules(&sessions.server().schema);
         let service = ApplicationService::new(
             sessions.clone(),
             rules,
-            &node,
+            node,
             admission.clone(),
             signal.clone(),
         );
@@ -298,7 +296,7 @@ impl RunningNode {
             monitor.clone().serve(listeners::reserve_monitor(settings)?, shutdown_signal.clone());
         let mut serving = vec![runtime.spawn(pages)];
         let accounts = reserved.as_ref().map(|(_, accounts)| Arc::clone(accounts));
-        let Started { running, peers, joining, applications, events } =
+        let Started { running, peers, joining, name, applications, events } =
             start::start(settings, &schema, participants, &runtime)?;
         let engine::RunningEngine { handle, replayed, unfounded, ready, stop, ended } = running;
         let (close_peers, peers_shutdown) = shutdown::channel();
@@ -319,7 +317,7 @@ impl RunningNode {
         let local = open_local(settings, &sessions, &admission, is_open, &shutdown_signal);
         let (local, unix) = runtime.block_on(local)?.unzip();
         serving.extend(local);
-        let applications = LateSockets::open(settings, &sessions, &admission, &runtime)?;
+        let applications = LateSockets::open(settings, &name, &sessions, &admission, &runtime)?;
         let (sender, stages) = mpsc::channel(STAGES);
         let ssh = Arc::new(OnceLock::new());
         let ssh_opener = SshOpener {

@@ -120,14 +120,23 @@ pub(crate) trait Service: Clone + Send + Sync + 'static {
     ) -> impl Future<Output = Result<EndCause, SessionRefusal>> + Send;
 }
 
-/// Reserves an address. The socket accepts none until it listens.
+/// Reserves an address. The socket accepts none until it listens. The machine need not have the address yet,
+/// because an application may have to set it from the configuration.
 ///
 /// # Errors
-/// If the address is in use, or does not belong to this machine.
+/// If the address is in use.
 pub(crate) fn bind(address: SocketAddr) -> io::Result<TcpSocket> {
     let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
     // Old connections of an earlier process must not block the address.
     socket.set_reuseaddr(true)?;
-    socket.bind(address)?;
+    match socket.bind(address) {
+        Err(error) if error.kind() == io::ErrorKind::AddrNotAvailable => {
+            // This option also holds for IPv6.
+            rustix::net::sockopt::set_ip_freebind(&socket, true)?;
+            socket.bind(address)?;
+            tracing::warn!(%address, "nobody can connect to this address until the machine has it");
+        }
+        bound => bound?,
+    }
     Ok(socket)
 }

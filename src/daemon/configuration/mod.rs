@@ -131,6 +131,8 @@ pub(crate) struct SessionSettings {
 /// The settings for the cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct ClusterSettings {
+    /// The host name that the data directory has kept. `None` means the present one.
+    pub(crate) host_name: Option<String>,
     /// `None` means the host name.
     pub(crate) node_name: Option<String>,
     /// The address where this node listens for other members. `None` means the default address,
@@ -381,6 +383,7 @@ impl ClusterSettings {
         let node_name = flags.node_name.as_ref().or(file.node_name.as_ref());
         let advertise = flags.advertise.as_ref().or(file.advertise.as_ref());
         Ok(Self {
+            host_name: None,
             node_name: node_name.map(|name| text(name)),
             listen: flags.peer.or(file.listen).map(|listen| listen.0),
             advertise: advertise.map(|address| text(address)),
@@ -405,7 +408,11 @@ impl ClusterSettings {
 
     /// Returns the name of this node.
     pub(crate) fn name_or_default(&self) -> String {
-        self.node_name.clone().unwrap_or_else(crate::runtime::host::name)
+        self.node_name.clone().unwrap_or_else(|| self.host())
+    }
+
+    fn host(&self) -> String {
+        self.host_name.clone().unwrap_or_else(crate::runtime::host::name)
     }
 
     /// Returns the `host:port` where other members reach this node. `listen` is the address where
@@ -414,7 +421,7 @@ impl ClusterSettings {
         match &self.advertise {
             Some(address) => address.clone(),
             None if listen.ip().is_unspecified() => {
-                format!("{}:{}", crate::runtime::host::name(), listen.port())
+                format!("{}:{}", self.host(), listen.port())
             }
             None => listen.to_string(),
         }

@@ -272,6 +272,7 @@ fn every_setting_is_read_from_the_file() {
     assert_eq!(all.storage.log_segment_bytes, Some(64 << 10));
     assert_eq!(all.storage.reserve_bytes, Some(7 << 20));
     let expected = ClusterSettings {
+        host_name: None,
         node_name: Some("n1".to_owned()),
         listen: Some("[::1]:1".parse().unwrap()),
         advertise: Some("n1.example:2".to_owned()),

@@ -15,6 +15,7 @@ const OWN_FILES: &[&str] = &[
     "events-",
     "former-",
     "identity",
+    "host-name",
     "introduction",
     "joined-with",
     "log-",

@@ -24,10 +24,14 @@ use crate::transport::ssh::{ReservedSsh, SshServer, SshSettings};
 use crate::transport::unix::UnixServer;
 use anyhow::Context;
 use std::net::{SocketAddr, TcpListener};
+use std::os::fd::AsFd;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::runtime::Handle;
+
+/// Connections for health checks that the operating system queues.
+const MONITOR_BACKLOG: i32 = 128;
 
 /// The addresses where clients can reach the node.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -115,7 +119,8 @@ pub(crate) fn open_ssh(
     admission: AdmissionControl,
 ) -> anyhow::Result<Option<SshServer<LimitedService<NetconfOrShell>>>> {
     let Some((ssh, accounts)) = reserved else { return Ok(None) };
-    if settings.applications.logins.is_some() {
+    if let Some(name) = &settings.applications.logins {
+        sessions.applications().expect_logins(name);
         accounts.include_device(DeviceLogins::new(sessions.device().clone()));
     }
     if let Some(system_users) = SystemUsers::of(&sessions) {
@@ -209,7 +214,10 @@ pub(crate) async fn open_applications(
 /// If the address cannot be used.
 pub(crate) fn reserve_monitor(settings: &Settings) -> anyhow::Result<Option<TcpListener>> {
     let ListenChoice::At(address) = settings.monitor else { return Ok(None) };
-    let listener = TcpListener::bind(address);
+    let listener = crate::runtime::connection::bind(address).and_then(|socket| {
+        rustix::net::listen(&socket, MONITOR_BACKLOG)?;
+        socket.as_fd().try_clone_to_owned().map(TcpListener::from)
+    });
     let listener = listener.with_context(|| format!("cannot listen on {address} for [monitor]"))?;
     listener.set_nonblocking(true)?;
     let address = listener.local_addr()?;

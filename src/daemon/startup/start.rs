@@ -69,6 +69,7 @@ pub(crate) struct Started {
     pub(crate) peers: PeerServer,
     /// True for a new member that has not received the replicated state yet.
     pub(crate) joining: bool,
+    pub(crate) name: String,
     pub(crate) applications: Registry,
     pub(crate) events: EventStream,
 }
@@ -94,6 +95,7 @@ pub(crate) fn start(
     former::save_and_load(&*disk, schema)?;
     directory::migrate(&disk, schema, settings.cluster.join.as_ref())?;
     takeover::complete(&disk, schema)?;
+    let settings = &super::host_name::settle(settings, schema, &*disk)?;
     let socket = bind(settings, &*disk)?;
     let address = address(settings, socket.as_ref());
     let listen = socket.as_ref().and_then(|socket| socket.local_addr().ok());
@@ -205,7 +207,14 @@ pub(crate) fn start(
         usage,
     })
     .inspect_err(|_| events.stop())?;
-    Ok(Started { running, peers, joining, applications, events })
+    Ok(Started {
+        running,
+        peers,
+        joining,
+        name: settings.cluster.name_or_default(),
+        applications,
+        events,
+    })
 }
 
 /// Opens the event log. A node that joins again begins a new one.

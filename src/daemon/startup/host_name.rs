@@ -1,0 +1,32 @@
+//! The host name is the default for the name and the address of a member. If clients can configure it, a member keeps
+//! the one with which it joined. Otherwise each edit and each reboot would rename it.
+
+use crate::daemon::configuration::Settings;
+use crate::peer::read_credentials;
+use crate::storage::{Disk, replace_file};
+use crate::yang::path_text::parse_schema_path;
+use crate::yang::schema::Schema;
+
+/// The name of the file in the data directory.
+const FILE: &str = "host-name";
+
+/// Returns the settings with the host name that counts for this node.
+pub(super) fn settle(
+    settings: &Settings,
+    schema: &Schema,
+    disk: &dyn Disk,
+) -> anyhow::Result<Settings> {
+    let mut settings = settings.clone();
+    if settings.cluster.listen.is_some()
+        && parse_schema_path(schema, "/ietf-system:system/hostname").is_some()
+    {
+        let kept = std::fs::read_to_string(settings.data_dir.join(FILE)).ok();
+        settings.cluster.host_name = read_credentials(disk)?.and(kept);
+        if settings.cluster.host_name.is_none()
+            && let Err(error) = replace_file(disk, FILE, crate::runtime::host::name().as_bytes())
+        {
+            tracing::warn!(%error, "could not save the host name");
+        }
+    }
+    Ok(settings)
+}

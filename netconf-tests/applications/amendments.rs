@@ -1,8 +1,9 @@
 //! Applications that amend changes, or refuse them with an error-tag, on another member than the leader.
 
 use super::support::{ROUTE, add_route, added, follower, route_edit};
+use crate::support::agent::Settings;
 use crate::support::cluster::Cluster;
-use crate::support::socket::await_listed;
+use crate::support::socket::{Socket, await_listed};
 use serde_json::json;
 
 #[test]
@@ -33,7 +34,9 @@ fn amendments_are_part_of_the_transaction() {
         socket.answer(&amend, json!({ "edits": [edit] }));
         assert!(sessions[0].reply().error().message.contains(reason));
     }
-    assert!(!cluster.await_same_data().contains("0000004"));
+    cluster.await_same_data();
+    let running = sessions[0].read("running");
+    assert!(running.contains("0000011") && !running.contains("0000004"), "{running}");
 }
 
 #[test]
@@ -53,4 +56,39 @@ fn a_refusal_has_its_own_tag() {
         socket.fail(&vote, json!({ "code": 1, "message": "full", "data": { "tag": tag } }));
         assert_eq!(session.reply().fails_with(expected).info("reason").unwrap(), "full");
     }
+}
+
+#[test]
+fn an_amendment_can_make_a_change_valid() {
+    let cluster = Cluster::start_like(
+        3,
+        &Settings {
+            modules: Some(vec!["ietf-interfaces".to_owned(), "iana-if-type".to_owned()]),
+            ..Settings::default()
+        },
+    );
+    let list = "/ietf-interfaces:interfaces/interface";
+    let mut socket = Socket::attach(
+        &cluster.nodes[cluster.follower()].agent,
+        "types",
+        json!({ "phases": ["amend", "validate"], "subscriptions": [{ "path": list }] }),
+    );
+    socket.expect("voting");
+    let mut session = cluster.session(cluster.leader());
+    session.edit("candidate", "<interfaces xmlns='urn:ietf:params:xml:ns:yang:ietf-interfaces'><interface><name>a</name></interface></interfaces>").ok();
+    for request in ["<validate><source><candidate/></source></validate>", "<commit/>"] {
+        for leaf in [None, Some("description"), Some("type")] {
+            session.send(request);
+            let (amend, edit) = (socket.expect("amend"), leaf.map(|it| json!({ "path": format!("{list}[name='a']/{it}"), "value": "iana-if-type:other" })));
+            socket.answer(&amend, json!({ "edits": Vec::from_iter(edit) }));
+            if leaf == Some("type") {
+                socket.accept("validate");
+                session.reply().ok();
+            } else {
+                assert!(session.reply().error().message.starts_with("Mandatory node \"type\""));
+            }
+        }
+    }
+    cluster.await_same_data();
+    assert!(session.read("running").contains(":other\n"));
 }

@@ -5,6 +5,7 @@ use super::views::{ChangedPaths, Views};
 use crate::base::ids::{Digest, Revision};
 use crate::datastore::footprint::Footprint;
 use crate::datastore::running::Running;
+use crate::management::error::RequestError;
 use crate::nacm::rights::Rights;
 use crate::raft::EntryPayload;
 use crate::replication::entry::{Body, Entry};
@@ -15,7 +16,7 @@ use smol_str::SmolStr;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// A valid change of running.
+/// A change of running. It is valid unless it has `faults`.
 #[derive(Debug, Clone)]
 pub(crate) struct Evaluated {
     /// The revision on which the change was evaluated, and its content.
@@ -36,6 +37,8 @@ pub(crate) struct Evaluated {
     pub(super) rights: Option<Arc<Rights>>,
     /// True if the user only validates a change that it may not be able to make.
     pub(super) is_unchecked: bool,
+    /// The violated constraints. Only applications that amend see such a change (PROTOCOL L5).
+    pub(super) faults: Vec<RequestError>,
 }
 
 /// A change in the form in which the log contains it and participants receive it.
@@ -95,6 +98,7 @@ impl Evaluated {
             difference,
             rights,
             is_unchecked,
+            faults: Vec::new(),
         }
     }
 }

@@ -54,6 +54,8 @@ pub(crate) struct Evaluation {
     /// The user whose rights in `before` must permit the change, if it is checked.
     pub(super) requester: Option<Requester>,
     pub(super) subject: Subject,
+    /// True if an application may still make the change valid, so that violated constraints are not final.
+    pub(super) is_amendable: bool,
 }
 
 /// The change to evaluate.
@@ -112,11 +114,12 @@ pub(crate) enum Outcome {
 /// `None` if the result also depends on other data.
 type Requested = Result<(Tree, Option<Footprint>), Vec<RequestError>>;
 
-/// A valid tree with its validation index, and the data that the change touched.
-struct ValidChange {
+/// A validated tree with its validation index, and the data that the change touched.
+struct ValidatedChange {
     after: Tree,
     index: Index,
     footprint: Option<Footprint>,
+    faults: Vec<RequestError>,
 }
 
 impl Evaluation {
@@ -187,7 +190,7 @@ impl Evaluation {
     fn completed(
         &self,
         before: &DiffBase<'_>,
-        ValidChange { mut after, mut index, footprint }: ValidChange,
+        ValidatedChange { mut after, mut index, footprint, faults }: ValidatedChange,
         rights: Option<Arc<Rights>>,
         steps: &Steps<'_>,
     ) -> Result<Outcome, Stopped> {
@@ -196,18 +199,19 @@ impl Evaluation {
         let bytes = encode_diff_within(&diff, &**schema, steps)?;
         // A request that replaces data builds them anew, even those that stay the same.
         let fair_bytes = UNSHARED_BYTES_MIN + UNSHARED_BYTES_PER_CHANGED * bytes.len();
-        if after.bytes_beside(before, fair_bytes) > fair_bytes
+        if faults.is_empty()
+            && after.bytes_beside(before, fair_bytes) > fair_bytes
             && let Ok(shared) = diff.apply(before)
         {
             index = index.for_equal(&shared);
             after = shared;
         }
         let others = OtherViews { schema, views, indexes, rules: self.rules };
-        let SpreadChange { result, paths, indexes } =
-            match others.spread(&after, diff.roots(FOOTPRINT_ROOTS_MAX), steps)? {
-                Ok(spread) => spread,
-                Err(errors) => return Ok(Outcome::Errors(errors)),
-            };
+        let SpreadChange { result, paths, indexes, faults } =
+            others.spread(&after, diff.roots(FOOTPRINT_ROOTS_MAX), faults, steps)?;
+        if !faults.is_empty() && !self.is_amendable {
+            return Ok(Outcome::Errors(faults));
+        }
         // The digests are not counted as steps, because they take little time compared with the diff.
         let (base_digest, result_digest) = (views.running.digest(schema), result.digest(schema));
         let only_removes = diff.only_removes();
@@ -219,7 +223,8 @@ impl Evaluation {
             is_unchecked: self.is_unchecked(before, &after, limits, steps)?,
             before: self.before.clone(),
             after,
-            index: Some(index),
+            index: faults.is_empty().then_some(index),
+            faults,
             other_indexes: indexes,
             footprint,
             difference: Difference { paths, bytes, only_removes, base_digest, result_digest },
@@ -400,7 +405,7 @@ impl Evaluation {
         before: &DiffBase<'_>,
         requested: Requested,
         steps: &Steps<'_>,
-    ) -> Result<Result<ValidChange, Vec<RequestError>>, Stopped> {
+    ) -> Result<Result<ValidatedChange, Vec<RequestError>>, Stopped> {
         let (requested, footprint) = match requested {
             Ok(requested) => requested,
             Err(errors) => return Ok(Err(errors)),
@@ -408,8 +413,14 @@ impl Evaluation {
         Ok(match self.settled(before, &requested, &|| self.stated(steps), steps)? {
             Ok((after, index)) => {
                 let footprint = footprint.filter(|_| after == requested);
-                Ok(ValidChange { after, index, footprint })
+                Ok(ValidatedChange { after, index, footprint, faults: Vec::new() })
             }
+            Err(faults) if self.is_amendable => Ok(ValidatedChange {
+                after: requested,
+                index: self.index().clone(),
+                footprint: None,
+                faults: fault::of_data(faults),
+            }),
             Err(faults) => Err(fault::of_data(faults)),
         })
     }
@@ -497,7 +508,7 @@ impl Evaluation {
         earlier: &Evaluated,
         limits: Option<&Rights>,
         steps: &Steps<'_>,
-    ) -> Result<Option<ValidChange>, Stopped> {
+    ) -> Result<Option<ValidatedChange>, Stopped> {
         let (Some(footprint), Some(index)) = (&earlier.footprint, &earlier.index) else {
             return Ok(None);
         };
@@ -508,7 +519,12 @@ impl Evaluation {
         {
             return Ok(None);
         }
-        let valid = |after, index| ValidChange { after, index, footprint: Some(footprint.clone()) };
+        let valid = |after, index| ValidatedChange {
+            after,
+            index,
+            footprint: Some(footprint.clone()),
+            faults: Vec::new(),
+        };
         if replaces || !self.rules.hold(Rule::MergedWithHead) {
             // The result replaces all data, so it does not contain the changes of others.
             return Ok(Some(valid(earlier.after.clone(), index.clone())));

@@ -44,6 +44,8 @@ pub(super) struct SpreadChange {
     pub(super) paths: ChangedPaths,
     /// The indexes of the other views that had to be validated.
     pub(super) indexes: BTreeMap<SmolStr, Index>,
+    /// The errors of the first view that would become invalid.
+    pub(super) faults: Vec<RequestError>,
 }
 
 /// Everything that is needed to validate the views of other members.
@@ -111,30 +113,35 @@ impl Indexes {
 }
 
 impl OtherViews<'_> {
-    /// Returns the effect of a change that leads to the valid view `after`, and touches `paths` in it.
-    /// Returns errors if the view of another member would become invalid.
+    /// Returns the effect of a change that leads to the view `after`, and touches `paths` in it. The other
+    /// views are validated unless this one has `faults`.
     pub(super) fn spread(
         &self,
         after: &Tree,
         paths: Vec<KeyPath>,
+        mut faults: Vec<RequestError>,
         steps: &Steps<'_>,
-    ) -> Result<Result<SpreadChange, Vec<RequestError>>, Stopped> {
+    ) -> Result<SpreadChange, Stopped> {
         let Views { running, member, members } = self.views;
         let (result, mut indexes) =
             (running.with_view(member, after.clone(), self.rules), BTreeMap::new());
         let Some(layout) = running.layout() else {
-            return Ok(Ok(SpreadChange {
+            return Ok(SpreadChange {
                 result,
                 paths: ChangedPaths::Everywhere(paths),
                 indexes,
-            }));
+                faults,
+            });
         };
         let mut by_member = BTreeMap::from([(member.clone(), paths)]);
         let is_shared = !running.shared.root.known_equal(&result.shared.root);
         for (name, incarnation) in members.iter().filter(|(name, _)| is_shared && name != member) {
             let (before, after) = (running.view(name), result.view(name));
             let paths = diff_within(&before, &after, steps)?.roots(FOOTPRINT_ROOTS_MAX);
-            if layout.is_crossed_by(self.schema, &paths) && self.rules.hold(Rule::EveryViewValid) {
+            if faults.is_empty()
+                && layout.is_crossed_by(self.schema, &paths)
+                && self.rules.hold(Rule::EveryViewValid)
+            {
                 let may_be_invalid = !running.is_valid_for(name, Some(*incarnation))
                     && self.rules.hold(Rule::InvalidBlocksNobody);
                 match self.settled(name, [&before, &after], Before::Valid, steps)? {
@@ -144,15 +151,14 @@ impl OtherViews<'_> {
                             && self
                                 .settled(name, [&before; 2], Before::Unknown, steps)?
                                 .is_err() => {}
-                    Err(faults) => {
-                        let errors = fault::of_data(faults).into_iter();
-                        return Ok(Err(errors.map(|it| fault::in_other_view(name, it)).collect()));
-                    }
+                    Err(errors) => faults.extend(
+                        fault::of_data(errors).into_iter().map(|it| fault::in_other_view(name, it)),
+                    ),
                 }
             }
             by_member.insert(name.clone(), paths);
         }
-        Ok(Ok(SpreadChange { result, paths: ChangedPaths::ByMember(by_member), indexes }))
+        Ok(SpreadChange { result, paths: ChangedPaths::ByMember(by_member), indexes, faults })
     }
 
     /// Validates a view. A false `when` is an error here, because a change must not delete the data of

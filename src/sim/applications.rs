@@ -94,7 +94,7 @@ impl Cast {
     /// Returns the applications for a seed.
     pub(super) fn of(seed: u64) -> Self {
         match seed % 20 {
-            8 if matches!(seed / 20 % 5, 3 | 4) => Self::Amending,
+            8 if seed / 20 % 5 == 4 => Self::Amending,
             8 => Self::Optional,
             18 => Self::Required,
             _ => Self::Nobody,

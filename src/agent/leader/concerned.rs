@@ -1,6 +1,7 @@
 //! Finds the participants that a change concerns, on all members (PROTOCOL L5).
 
 use crate::agent::Agent;
+use crate::agent::evaluated::Evaluated;
 use crate::agent::question::concerns;
 use crate::agent::views::ChangedPaths;
 use crate::base::ids::Incarnation;
@@ -28,6 +29,11 @@ pub(super) struct Voter {
 pub(super) type Voters = BTreeSet<Voter>;
 
 impl Voter {
+    /// Returns whether it may be asked to amend a change. Linked participants rely on valid data.
+    pub(super) fn may_amend(&self, change: &Evaluated) -> bool {
+        self.rewrites && (change.faults.is_empty() || self.is_application())
+    }
+
     /// Returns whether it is an application, which can have prepared several changes at once.
     pub(super) fn is_application(&self) -> bool {
         self.participant >= FIRST_APPLICATION

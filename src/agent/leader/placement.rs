@@ -113,7 +113,9 @@ impl Agent {
             return self.abort(now, asked.txid(), vec![error]);
         }
         let voters: Voters = concerned.iter().filter_map(Concern::voter).collect();
-        if voters.is_empty() {
+        if !evaluated.faults.is_empty() && !voters.iter().any(|it| it.may_amend(&evaluated)) {
+            self.abort(now, asked.txid(), evaluated.faults.clone());
+        } else if voters.is_empty() {
             self.decide_change(now, attempt.asked, evaluated, step);
         } else {
             self.place_vote(now, attempt, evaluated, Arc::new(voters));

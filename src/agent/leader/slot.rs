@@ -7,7 +7,7 @@
 
 use crate::agent::effects::ToPeer;
 use crate::agent::evaluated::Evaluated;
-use crate::agent::evaluation::{Outcome, Subject};
+use crate::agent::evaluation::{Evaluation, Outcome, Subject};
 use crate::agent::leader::LeaderRole;
 use crate::agent::leader::concerned::{Voter, Voters};
 use crate::agent::leader::decisions::Decisions;
@@ -103,7 +103,7 @@ impl Agent {
             }
             VoteStage::Refused(error) => {
                 let error = (**error).clone();
-                self.fail_slot(now, number, error);
+                self.fail_slot(now, number, vec![error]);
             }
         }
     }
@@ -121,7 +121,13 @@ impl Agent {
         let Some(slot) = self.leader.decisions.slots.open.get_mut(&number) else { return };
         slot.voters = voters;
         let VoteStage::Rewrite { asked, waits_for } = &mut slot.stage else { return };
-        let Some(&next) = slot.voters.iter().find(|it| it.rewrites && !asked.contains(it)) else {
+        let Some(&next) =
+            slot.voters.iter().find(|it| it.may_amend(&slot.evaluated) && !asked.contains(it))
+        else {
+            if !slot.evaluated.faults.is_empty() {
+                let errors = slot.evaluated.faults.clone();
+                return self.fail_slot(now, number, errors);
+            }
             self.begin_vote(now, number);
             return self.advance_if_unopposed(now, number);
         };
@@ -272,7 +278,10 @@ impl Agent {
             change: slot.attempt.asked.content.clone(),
             amendments: slot.amendments.clone(),
         };
-        let evaluation = self.evaluation_on(evaluated.base, evaluated.views.clone(), subject);
+        let evaluation = Evaluation {
+            is_amendable: !evaluated.faults.is_empty(),
+            ..self.evaluation_on(evaluated.base, evaluated.views.clone(), subject)
+        };
         match evaluation.run(&Steps::only(self.parameters.steps_at_once)) {
             Ok(outcome) => self.amended(now, number, member, outcome),
             Err(Stopped) => {

@@ -174,11 +174,11 @@ impl Agent {
     }
 
     /// Ends a vote with an error for the client.
-    pub(super) fn fail_slot(&mut self, now: Now, number: u64, error: RequestError) {
+    pub(super) fn fail_slot(&mut self, now: Now, number: u64, errors: Vec<RequestError>) {
         self.restart_above(now, number);
         let Some(slot) = self.leader.decisions.slots.take(number) else { return };
         self.release(now, number, &slot.asked);
-        self.abort(now, slot.attempt.asked.txid(), vec![error]);
+        self.abort(now, slot.attempt.asked.txid(), errors);
     }
 
     /// Ends the votes that began before `revision`, which undoes a confirmed commit and is applied
@@ -195,7 +195,7 @@ impl Agent {
         let is_its = |asked: &LeaderRequest| asked.session() == Some(session);
         let over = || fault::operation_failed("the session is over");
         let open = self.leader.decisions.slots.numbers(|slot| is_its(&slot.attempt.asked));
-        open.into_iter().rev().for_each(|number| self.fail_slot(now, number, over()));
+        open.into_iter().rev().for_each(|number| self.fail_slot(now, number, vec![over()]));
         let mut dropped = self.stop_changes_of(session);
         let mut goes = |asked: &LeaderRequest| {
             let goes = is_its(asked);

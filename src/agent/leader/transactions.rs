@@ -19,7 +19,7 @@ use crate::nacm::write::WriteDenied;
 use crate::replication::confirmed::{ConfirmedStep, NotYours, cancel_step, commit_step};
 use crate::replication::entry::{Author, Body, Decision};
 use crate::replication::message::Room;
-use crate::replication::state::{LockTarget, State};
+use crate::replication::state::{FIRST_APPLICATION, LockTarget, State};
 use crate::yang::path::InstancePath;
 use crate::yang::tree::Tree;
 use smol_str::SmolStr;
@@ -174,7 +174,10 @@ impl Agent {
         earlier: Option<Arc<Evaluated>>,
     ) -> Option<Evaluation> {
         let RequestContent::Change(change) = &asked.content else { return None };
-        self.evaluation_on_head(asked, self.subject(asked, change, earlier).ok()?)
+        Some(Evaluation {
+            is_amendable: false,
+            ..self.evaluation_on_head(asked, self.subject(asked, change, earlier).ok()?)?
+        })
     }
 
     /// Returns the input for evaluating a change on the head, or `None` if this node does not lead.
@@ -182,7 +185,16 @@ impl Agent {
         let head = self.to_decide_on()?;
         let views = Views::of(head, self.member_for(head, asked, Rule::ViewOfOrigin));
         let requester = asked.session().and_then(|_| self.rights.requester(head, &asked.identity));
-        Some(Evaluation { requester, ..self.evaluation_on(head.revision, views, subject) })
+        let is_amendable = head
+            .members
+            .iter()
+            .flat_map(|it| it.participants.iter())
+            .any(|it| it.rewrites && it.number >= FIRST_APPLICATION);
+        Some(Evaluation {
+            requester,
+            is_amendable,
+            ..self.evaluation_on(head.revision, views, subject)
+        })
     }
 
     pub(in crate::agent) fn evaluation_on(
@@ -201,6 +213,7 @@ impl Agent {
             indexes,
             rules: self.rules,
             requester: None,
+            is_amendable: false,
             subject,
         }
     }
@@ -234,6 +247,7 @@ impl Agent {
         evaluated: Arc<Evaluated>,
         step: Option<ConfirmedStep>,
     ) -> Decided {
+        assert!(evaluated.faults.is_empty(), "only valid changes are decided");
         let Some(head) = self.to_decide_on() else { return Decided::Lost };
         if head.revision != evaluated.base || !evaluated.views.hold_for(head) {
             return Decided::HeadMoved;

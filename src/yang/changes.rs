@@ -3,7 +3,7 @@
 //! Every report of a change is made from these. Its writer decides only how deep it goes.
 
 use crate::yang::path::{InstanceStep, Selector};
-use crate::yang::schema::{NodeId, Schema};
+use crate::yang::schema::{NodeId, OrderedBy, Schema};
 use crate::yang::tree::diff::Placed;
 use crate::yang::tree::{
     ChildRef, Container, Diff, Entries, EntriesChange, EntryChange, Key, NodeChange, Text, Tree,
@@ -30,6 +30,8 @@ pub(crate) struct ChangedInstance<'a> {
     pub(crate) content: ChangedContent<'a>,
     /// The place of a new or moved entry, if the user orders its list and the list existed before.
     pub(crate) place: Option<&'a Placed>,
+    /// The key of the entry before it, if the user orders its list and the list is new.
+    follows: Option<Option<&'a Key>>,
 }
 
 /// The neighbour of an entry. The first entry has `None`.
@@ -100,8 +102,14 @@ impl<'a> ChangedContent<'a> {
             Some(ChildRef::List(_)) => {
                 let change = if let Some(NodeChange::List(it)) = change { Some(it) } else { None };
                 let found = entries(self.sides.map(|side| side?.list(node)), change, unchanged);
-                Box::new(found.map(move |ChangedEntry { key, sides, diff, place }| {
-                    ChangedInstance { key: Some(key), content: Self { sides, diff }, place, ..bare }
+                Box::new(found.map(move |ChangedEntry { key, sides, diff, place, follows }| {
+                    ChangedInstance {
+                        key: Some(key),
+                        content: Self { sides, diff },
+                        place,
+                        follows,
+                        ..bare
+                    }
                 }))
             }
             Some(ChildRef::LeafList(_)) => {
@@ -109,9 +117,9 @@ impl<'a> ChangedContent<'a> {
                     if let Some(NodeChange::LeafList(it)) = change { Some(it) } else { None };
                 let found =
                     entries(self.sides.map(|side| side?.leaf_list(node)), change, unchanged);
-                Box::new(found.map(move |ChangedEntry { key, sides, place, .. }| {
+                Box::new(found.map(move |ChangedEntry { key, sides, place, follows, .. }| {
                     let values = sides.map(|side| side.map(Text::as_str));
-                    ChangedInstance { key: Some(key), values, place, ..bare }
+                    ChangedInstance { key: Some(key), values, place, follows, ..bare }
                 }))
             }
         }
@@ -121,16 +129,25 @@ impl<'a> ChangedContent<'a> {
 impl ChangedInstance<'_> {
     /// Returns an instance that neither side stores.
     pub(crate) fn bare(node: NodeId) -> Self {
-        Self { node, key: None, values: [None; 2], content: ChangedContent::default(), place: None }
+        Self {
+            node,
+            key: None,
+            values: [None; 2],
+            content: ChangedContent::default(),
+            place: None,
+            follows: None,
+        }
     }
 
-    /// Returns the entry before a new or moved one in `parent`, if it has a `place`.
+    /// Returns the entry before a new or moved one in `parent`, if the user orders the list.
     pub(crate) fn previous(
         &self,
         schema: &Schema,
         parent: ChangedContent<'_>,
     ) -> Option<PreviousEntry> {
-        let Some(key) = &self.place?.after else { return Some(PreviousEntry(None)) };
+        let Some(key) = self.place.map(|it| it.after.as_ref()).or(self.follows)? else {
+            return Some(PreviousEntry(None));
+        };
         let selector = match parent.sides[1]?.get(self.node)? {
             ChildRef::List(list) => schema.selector_of(self.node, list.get(key)?),
             ChildRef::LeafList(values) => Selector::Value(values.get(key)?.clone()),
@@ -166,6 +183,7 @@ struct ChangedEntry<'a, V, D> {
     key: &'a Key,
     sides: [Option<&'a V>; 2],
     diff: Option<&'a D>,
+    follows: Option<Option<&'a Key>>,
     place: Option<&'a Placed>,
 }
 
@@ -175,11 +193,13 @@ fn entries<'a, V, D>(
     unchanged: Unchanged,
 ) -> Found<'a, ChangedEntry<'a, V, D>> {
     if let Some(only) = old.xor(new) {
+        let (is_placed, mut last) = (new.is_some() && only.order() == OrderedBy::User, None);
         return Box::new(only.iter().map(move |(key, entry)| ChangedEntry {
             key,
             sides: lists.map(|list| list.map(|_| entry)),
             diff: None,
             place: None,
+            follows: is_placed.then(|| last.replace(key)),
         }));
     }
     let (changes, placed): (&[_], &[_]) = match change {
@@ -199,7 +219,13 @@ fn entries<'a, V, D>(
                 Some(EntryChange::Changed(diff)) => Some(diff),
                 _ => None,
             };
-            ChangedEntry { key, sides: lists.map(|list| list?.get(key)), diff, place }
+            ChangedEntry {
+                key,
+                sides: lists.map(|list| list?.get(key)),
+                diff,
+                place,
+                follows: None,
+            }
         },
     ))
 }

@@ -64,10 +64,16 @@ impl Script {
         serde_json::from_str(&line).unwrap_or_else(|_| panic!("{read:?} {}", self.probe.errors()))
     }
 
-    /// Sends a part with one new route, given as "ID=DESCRIPTION".
+    /// Sends a part with one new route, given as "ID=DESCRIPTION" or "PREVIOUS<ID=DESCRIPTION".
     fn part(&mut self, id: u64, method: &str, route: &str) {
+        let (previous, route) = route
+            .split_once('<')
+            .map_or((None, route), |(previous, route)| (Some(previous), route));
         let (key, description) = route.split_once('=').unwrap();
-        let entry = json!({"path": key, "after": {"id": key, "description": description}});
+        let mut entry = json!({"path": key, "after": {"id": key, "description": description}});
+        if let Some(previous) = previous {
+            entry["previous"] = json!(Some(previous).filter(|it| !it.is_empty()));
+        }
         let changes = json!([{"subscription": 0, "entries": [entry]}]);
         let parameters = json!({"request": id, "method": method, "changes": changes});
         self.send(&json!({"method": "part", "params": parameters}));
@@ -209,4 +215,19 @@ fn a_stuck_provider_in_python_does_not_delay_a_vote() {
     script
         .send(&json!({"id": 1, "method": "read", "params": {"path": "/bench-device:ports/port"}}));
     assert_eq!(script.ask(2, "prepare", "1=refuse", &json!({})), 1);
+}
+
+#[test]
+fn entries_that_have_moved_during_a_disconnection_come_again() {
+    check(|script| {
+        for (routes, expected) in [
+            ("<1=a 1<2=b 2<3=c", &["commit 1 - a", "commit 2 - b", "commit 3 - c"][..]),
+            ("<1=a 1<2=b 2<3=c", &[]),
+            ("<2=b 2<3=c 3<1=a", &["commit 1 a a"]),
+        ] {
+            script.reconnect();
+            assert_eq!(script.ask(1, "commit", routes, &json!({"first": true})), 0);
+            script.probe.prints(&[expected, &["whole"]].concat());
+        }
+    });
 }

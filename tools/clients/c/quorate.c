@@ -380,6 +380,9 @@ static void add_value_if_set(buffer *out, const char *name, const quorate_value 
 typedef struct applied {
     struct applied *next;
     unsigned long long seen_in; /* The last request that contained this entry. */
+    /* Each placement by "previous" gets a number. An entry is behind another one as long as its
+     * anchor is the placement of that one. */
+    unsigned placement, anchor;
     int has_failed;             /* The callback failed for a later version. */
     document *retry;            /* That version, for the next commit. */
     char *deletion;             /* The entry that would delete it, as JSON, after the path. */
@@ -392,6 +395,7 @@ typedef struct registration {
     struct registration *next;
     kind kind;
     int has_items, has_retries;
+    unsigned placements;
     quorate_change *amend, *prepare, *commit;
     quorate_callback *answer;
     quorate_options options;
@@ -915,10 +919,20 @@ static void commit_entry(quorate_call *call, registration *list, const quorate_v
         return;
     }
     applied **link = find_applied(list, quorate_text(entry, "path")), *known = *link;
-    int is_applied;
+    const quorate_value *previous = quorate_member(entry, "previous");
+    const applied *neighbour = previous ? *find_applied(list, previous->text) : NULL;
+    unsigned anchor = neighbour ? neighbour->placement : 0;
+    int is_applied, is_same = known && !known->has_failed && record && !before &&
+                              (!anchor || anchor == known->anchor) && has_version(known, after);
+    if (record && previous && !is_same) {
+        record->placement = ++list->placements;
+        record->anchor = anchor;
+    } else if (record && known) {
+        record->placement = known->placement;
+        record->anchor = known->anchor;
+    }
     if (known && (known->has_failed || (record && !before)))
-        is_applied = (!known->has_failed && has_version(known, after)) ||
-                     deliver_again(call, list, known, entry);
+        is_applied = is_same || deliver_again(call, list, known, entry);
     else
         is_applied = !(after || before) || deliver(call, list, list->commit, entry);
     if (!is_applied) {

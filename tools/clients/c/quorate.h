@@ -71,8 +71,8 @@ void quorate_close(quorate *agent);
  * `prepare` checks a change and reserves what `commit` needs. Several changes can be prepared at
  * once, and each ends with `commit` or `abort`. `commit` applies a durable change; its failure
  * raises an alarm. At first, it gets the whole content. After a reconnect, it gets the entries that
- * differ from those that it has applied, and those for which it failed; it does not hear of a new
- * order, which quorate_get returns. An entry that has failed comes again with each later commit,
+ * differ from those that it has applied, and those for which it failed. Entries that may have moved
+ * come again, with "previous". An entry that has failed comes again with each later commit,
  * and its `before` is the last applied version. */
 void quorate_entries(quorate *agent, const char *path, quorate_change *prepare,
                      quorate_change *commit, const quorate_options *options);

@@ -108,8 +108,8 @@ class Application:
 
         At first, it gets the whole content. After a reconnect, it gets the entries that differ
         from those that it has applied, and those for which it failed. Items are not remembered:
-        all of them come again, and `applied` tells when that was the case. Neither is the order of
-        a list remembered: `get` it then. An entry that has failed comes again with each later
+        all of them come again, and `applied` tells when that was the case. In a list that the user
+        orders, entries that may have moved come again. An entry that has failed comes again with each later
         commit, and its `before` is the last applied version.
         """
         return self._subscribe("commit", path, form)
@@ -350,6 +350,9 @@ class _Subscription:
         self.settings, self.functions, self._current = settings, {}, current
         # Entries are stored as bytes: these are small, and the application cannot modify them.
         self._applied, self._failed = {}, {}
+        # Each placement of an entry gets a number. An entry is behind another one as long as it has
+        # been placed after the latest placement of that one. These are its own number and the other.
+        self._places, self._placements = {}, itertools.count(1)
 
     def call(self, phase, entry):
         self._current.entry = entry
@@ -363,9 +366,12 @@ class _Subscription:
             return self.call("commit", entry)
         path, after = entry["path"], entry.get("after")
         has_failed = self._failed.pop(path, None)
+        anchor = self._places.get(entry.get("previous"), (0, 0))[0]
         if path in self._applied and (has_failed or "before" not in entry):
             entry["before"] = marshal.loads(self._applied[path])[1]
-            if entry["before"] == after and not has_failed:
+            if anchor and anchor != self._places.get(path, (0, 0))[1]:
+                entry["moved"] = True
+            elif entry["before"] == after and not has_failed:
                 return
         elif has_failed:
             entry.pop("before", None)
@@ -376,8 +382,11 @@ class _Subscription:
         del self._failed[path]
         if after is None:
             self._applied.pop(path, None)
+            self._places.pop(path, None)
         else:
             self._applied[path] = stored
+            if "previous" in entry:
+                self._places[path] = next(self._placements), anchor
 
     def unseen(self, seen, first):
         """Yields the entries that a commit has not mentioned, but that still need a call.

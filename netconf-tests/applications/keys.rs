@@ -97,3 +97,32 @@ fn an_action_goes_to_the_application_of_its_entry() {
         user.response(id).unwrap();
     }
 }
+
+#[test]
+fn a_silent_or_dead_card_hinders_no_other() {
+    let (agent, sensor) = (
+        agent(),
+        |id| json!([{ "path": format!("/box:health/sensor[id='{id}']"), "deadline-ms": 60_000 }]),
+    );
+    let mut card = Socket::attach(
+        &agent,
+        "one",
+        json!({ "providers": sensor(1), "operations": [{ "path": "/box:ping" }] }),
+    );
+    let (mut other, mut session) =
+        (Socket::attach(&agent, "two", json!({ "providers": sensor(2) })), agent.session());
+    let id = card.send_request(
+        "notify",
+        json!({ "event": { "box:overheated": { "celsius": 50, "sensor": 1 } } }),
+    );
+    provide(&mut card, json!({}));
+    card.response(id).unwrap();
+    send_get(&mut session, "/health/sensor[id=1]");
+    provide(&mut card, json!({}));
+    has(&session.reply(), "health{sensor{id=1}}", None);
+    assert!(other.catch_up().is_empty());
+    drop(other);
+    session.send(&xml("ping{host=h sensor=1}"));
+    provide(&mut card, json!({}));
+    assert_eq!(card.expect("call")["params"]["input"]["sensor"], 1);
+}

@@ -91,6 +91,11 @@ fn the_application_is_asked_once_about_a_key() {
 fn a_missing_or_silent_application_keeps_out_only_its_own_users() {
     let agent = agent();
     assert!(session(&agent, "olga", "secret").is_none());
+    assert!(
+        crate::support::socket::command(&agent, &["cluster", "status", "--json"])
+            .1
+            .contains("Its users cannot log in")
+    );
     let error = Socket::connect(&agent).try_attach("other", json!({ "logins": true })).unwrap_err();
     assert_eq!(error["data"]["tag"], "access-denied");
     let mut users = Socket::attach(&agent, "users", json!({ "logins": true, "deadline-ms": 20 }));

@@ -274,6 +274,8 @@ pub(crate) struct MemberProgress {
 pub(crate) struct ApplicationState {
     pub(crate) name: String,
     pub(crate) is_required: bool,
+    /// True if the settings leave logins to it.
+    pub(crate) checks_logins: bool,
     pub(crate) presence: ApplicationPresence,
     /// The time of the last change of `presence`.
     pub(crate) since: WallTime,

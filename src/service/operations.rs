@@ -101,7 +101,13 @@ impl ClientSession {
             return Ok(view.running.clone());
         }
         let state = self.service.device.gather(&self.user, &Demand::reading(reads), |_| true).await;
-        self.check_providers(&state.failed, rights)?;
+        // The entries of a failed line card count as absent, so that the others go on working.
+        let failed: Vec<_> = state
+            .failed
+            .into_iter()
+            .filter(|it| it.path.keys.are_in(schema, &call.instance))
+            .collect();
+        self.check_providers(&failed, rights)?;
         Ok(self.with_state(view, state.reports, false).await)
     }
 
@@ -138,7 +144,7 @@ impl ClientSession {
     }
 
     /// Returns running, or the configuration in use, with the state of the agent and the device.
-    async fn with_state(
+    pub(super) async fn with_state(
         &self,
         view: Arc<View>,
         reports: Vec<DeviceReport>,

@@ -7,6 +7,7 @@ use crate::application::calls::checked_event;
 use crate::datastore::edit::Edit;
 use crate::management::call::Call;
 use crate::management::error::{ErrorTag, ErrorType, RequestError};
+use crate::management::filter::demand::Demand;
 use crate::notification::event::StreamEvent;
 use crate::service::requests::first_error;
 use crate::yang::tree::Tree;
@@ -69,30 +70,56 @@ impl Trusted<'_> {
     /// It violates a constraint or is too long, or the event log is busy.
     pub(crate) async fn notify(
         &self,
+        application: &str,
         notification: Call,
         queued: impl FnOnce(),
     ) -> Result<bool, RequestError> {
         let events = &self.0.service.events;
-        let receipt = events.offer(Some(self.event_of(notification).await?))?;
+        let receipt = events.offer(Some(self.event_of(application, notification).await?))?;
         queued();
         Ok(events.made_durable(receipt).await)
     }
 
-    async fn event_of(&self, notification: Call) -> Result<StreamEvent, RequestError> {
+    async fn event_of(
+        &self,
+        application: &str,
+        notification: Call,
+    ) -> Result<StreamEvent, RequestError> {
         let (view, notification) = (self.0.service.agent.view(), Arc::new(notification));
         let check = |tree: Tree| {
             let (schema, notification) =
                 (Arc::clone(&self.0.service.server.schema), Arc::clone(&notification));
             self.0.work(move || checked_event(&schema, &tree, &notification))
         };
+        let reads = parameter_reads(self.0.schema(), notification.operation);
         // An instance-identifier can refer to any state. Events are needed most when a part of the device
         // is broken, so all providers are asked only if running is not enough.
-        if parameter_reads(&self.0.service.server.schema, notification.operation).contains(&None)
+        if reads.contains(&None)
             && let Ok(event) = check(view.running.clone()).await
         {
             return Ok(event);
         }
-        let tree = self.0.accessible_tree(Arc::clone(&view), &notification, None).await?;
-        self.0.check_constraints(&view, &notification, tree, checked_event).await
+        // A line card usually tells of its own entries, so it does not wait for the others.
+        if let Some(near) = self
+            .0
+            .service
+            .device
+            .gather_near(application, &self.0.user, &Demand::reading(reads))
+            .await
+            && !near.reports.is_empty()
+            && let Ok(event) =
+                check(self.0.with_state(Arc::clone(&view), near.reports, true).await).await
+        {
+            return Ok(event);
+        }
+        match self.0.accessible_tree(Arc::clone(&view), &notification, None).await {
+            Ok(tree) => self.0.check_constraints(&view, &notification, tree, checked_event).await,
+            // This event may not need the provider that has failed.
+            Err(error) => self
+                .0
+                .check_constraints(&view, &notification, view.running.clone(), checked_event)
+                .await
+                .or(Err(error)),
+        }
     }
 }

@@ -90,7 +90,7 @@ impl ApplicationUser {
             (self.session.trusted(&self.rules, "send notifications")?, self.session.seed());
         let parsed =
             self.parse(params, move |it, params| notification_of(&it.schema, seed, params));
-        trusted.notify(parsed.await?, || drop(turn)).await
+        trusted.notify(self.link.name(), parsed.await?, || drop(turn)).await
     }
 
     /// Parses parameters, on another thread if they are long.

@@ -33,6 +33,12 @@ fn away(application: &ApplicationState, consequence: &str) -> Option<NodeAlarm> 
             );
             return Some(Major.alarm("application-late", name, cause, restart));
         }
+        (ApplicationPresence::Absent, false) if application.checks_logins => {
+            let cause = format!(
+                "The application {name} has not been connected since {since}. Its users cannot log in."
+            );
+            return Some(Major.alarm("application-missing", name, cause, start));
+        }
         (ApplicationPresence::Absent, false) if *revisions_behind > 0 => {
             let cause = format!(
                 "The application {name} has not been connected since {since}, and has not got the \

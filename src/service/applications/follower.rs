@@ -15,6 +15,7 @@ use crate::application::message::{self, ApplicationError, ResponsePiece};
 use crate::base::ids::Revision;
 use crate::base::limits::{APPLICATION_PIPELINE_MAX, APPLICATION_PIPELINE_MS};
 use crate::base::steps::Steps;
+use crate::management::error::ErrorTag;
 use crate::management::view::ApplicationPresence;
 use crate::service::{ClientSession, SessionService};
 use crate::yang::path_text;
@@ -276,7 +277,14 @@ impl Follower<'_> {
             ChangeAnswer::Failed(ApplicationError {
                 message: reason, tag, app_tag, path, ..
             }) => {
-                self.enrolment.record.note_error(&format!("refused a change: {reason}"));
+                let ignored = tag
+                    .as_ref()
+                    .filter(|it| ErrorTag::of_application(it).as_str() != *it)
+                    .map(|it| format!(" (applications cannot use the tag {it})"));
+                self.enrolment.record.note_error(&format!(
+                    "refused a change: {reason}{}",
+                    ignored.unwrap_or_default()
+                ));
                 let path = path.and_then(|path| path_text::parse(self.schema, &path));
                 HookAnswer::Refuses { reason, tag, app_tag, path }
             }
@@ -295,7 +303,7 @@ impl Follower<'_> {
             let reason =
                 format!("its amendment is not valid: {}", message::printable(&error.message));
             self.enrolment.record.note_error(&reason);
-            HookAnswer::No(reason)
+            HookAnswer::Refuses { reason, tag: None, app_tag: None, path: error.path }
         })
     }
 

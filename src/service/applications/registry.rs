@@ -98,6 +98,16 @@ impl Registry {
         Self { state: Arc::new(Mutex::new(state)), inputs, progress: Arc::default() }
     }
 
+    /// Lists the application that checks logins, also before it attaches.
+    pub(crate) fn expect_logins(&self, name: &str) {
+        let known = &mut lock(&self.state).known;
+        known
+            .entry(name.to_owned())
+            .or_insert_with(|| KnownApplication::new(name, false))
+            .record
+            .update(|it| it.checks_logins = true);
+    }
+
     /// Adds a linked participant, and returns its record. With a deadline, the ok waits for it.
     pub(crate) fn link(
         &self,
@@ -277,7 +287,9 @@ impl RegistryState {
     fn make_room(&mut self) {
         if self.known.len() >= APPLICATION_RECORDS_MAX {
             let absent = self.known.values().filter(|known| known.mailbox.is_none());
-            let optional = absent.map(|known| known.record.shown()).filter(|it| !it.is_required);
+            let optional = absent
+                .map(|known| known.record.shown())
+                .filter(|it| !it.is_required && !it.checks_logins);
             if let Some(oldest) = optional.min_by_key(|it| it.since) {
                 self.known.remove(&oldest.name);
             }
@@ -412,7 +424,11 @@ impl Enrolment {
     pub(crate) fn take_back(&mut self) {
         let known = &mut lock(&self.registry.state).known;
         match known.get_mut(&self.attach.name) {
-            Some(it) if self.earlier.is_some() || it.record.shown().is_required => {
+            Some(it)
+                if self.earlier.is_some()
+                    || it.record.shown().is_required
+                    || it.record.shown().checks_logins =>
+            {
                 it.attach = self.earlier.take();
             }
             Some(_) | None => drop(known.remove(&self.attach.name)),

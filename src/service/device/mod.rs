@@ -223,6 +223,30 @@ impl Device {
         });
     }
 
+    /// Returns the state that `demand` needs, without that of the other applications with keys. Returns `None`
+    /// unless this application has keys itself.
+    pub(super) async fn gather_near(
+        &self,
+        application: &str,
+        user: &str,
+        demand: &Demand,
+    ) -> Option<GatheredState> {
+        let has_keys = |it: &Provider| !it.offer.path.keys.0.is_empty();
+        lock(&self.table)
+            .providers
+            .iter()
+            .find(|it| it.link.name() == application && has_keys(it))?;
+        Some(
+            self.gather_from(
+                user,
+                demand,
+                |_| true,
+                |it| it.link.name() == application || !has_keys(it),
+            )
+            .await,
+        )
+    }
+
     /// Returns the state that `demand` needs, from the sources whose node `is_wanted`. All providers
     /// are asked at once.
     pub(super) async fn gather(
@@ -231,13 +255,25 @@ impl Device {
         demand: &Demand,
         is_wanted: impl Fn(NodeId) -> bool,
     ) -> GatheredState {
+        self.gather_from(user, demand, is_wanted, |_| true).await
+    }
+
+    async fn gather_from(
+        &self,
+        user: &str,
+        demand: &Demand,
+        is_wanted: impl Fn(NodeId) -> bool,
+        is_asked: impl Fn(&Provider) -> bool,
+    ) -> GatheredState {
         let StateWorker { schema, seed, .. } = &self.worker;
         let needs = |node: &NodeId| demand.needs(schema, *node) && is_wanted(*node);
         let (mut state, mut reads) = (GatheredState::default(), Vec::new());
         self.remove_expired();
         {
             let table = lock(&self.table);
-            for provider in table.providers.iter().filter(|it| needs(&it.offer.path.node)) {
+            for provider in
+                table.providers.iter().filter(|it| needs(&it.offer.path.node) && is_asked(it))
+            {
                 let path = provider.offer.path.clone();
                 let mut keys = demand.keys_at(schema, path.node);
                 if path.keys.agree_with(&keys) {

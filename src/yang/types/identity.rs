@@ -39,7 +39,14 @@ impl Schema {
                 self.module_by_namespace(namespace).ok_or_else(|| self.no_module(namespace))
             }
             None if prefix.is_empty() => Ok(scope.module),
-            None => Err(ValueError::new(format!("prefix \"{prefix}\" is not declared"))),
+            None => Err(
+                match self.modules.iter().find(|it| {
+                    *it.name == *prefix && self.module_by_namespace(&it.namespace).is_none()
+                }) {
+                    Some(imported) => self.no_module(&imported.namespace),
+                    None => ValueError::new(format!("prefix \"{prefix}\" is not declared")),
+                },
+            ),
         }
     }
 

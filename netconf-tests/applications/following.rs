@@ -68,7 +68,8 @@ fn entries_of_an_inner_list_have_the_keys_around_them() {
 #[test]
 fn an_entry_at_another_place_has_moved() {
     let path = |x: &str| format!("{BOX}/step[x='{x}']");
-    let created = [("c", None), ("a", Some("c")), ("b", Some("a"))].map(|(x, previous)| json!({ "path": path(x), "after": { "x": x }, "previous": previous.map(path) }));
+    let order = [("c", None), ("a", Some("c")), ("b", Some("a"))];
+    let created = order.map(|(x, previous)| json!({ "path": path(x), "after": { "x": x }, "previous": previous.map(path) }));
     let b = json!({ "x": "b" });
     check(
         &format!("{BOX}/step"),

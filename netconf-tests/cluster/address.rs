@@ -302,6 +302,25 @@ fn an_endless_answer_ends_the_connection() {
 }
 
 #[test]
+fn other_addresses_raise_an_alarm() {
+    let cluster = Cluster::start_with(2, ATTENDED);
+    // There is no such interface, so nothing is set.
+    let start = |node: usize, address| {
+        attend(
+            Command::new(program()),
+            &cluster.nodes[node].agent,
+            &["--address", address, "--interface", "quorate-none"],
+        )
+    };
+    let _attends = [start(0, "203.0.113.1/24"), start(1, "203.0.113.2/24")];
+    await_alarm(
+        &cluster.nodes[0].agent,
+        "settings-differ",
+        "*virtual addresses ([203.0.113.2/24] there, [203.0.113.1/24] here).\n*",
+    );
+}
+
+#[test]
 fn an_endless_report_or_silence_ends_the_connection() {
     let agent = Agent::start_with(Settings { file: ATTENDED.to_owned(), ..Settings::default() });
     let connect = || UnixStream::connect(agent.path("attend.sock")).unwrap();

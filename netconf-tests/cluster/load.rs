@@ -33,6 +33,10 @@ pub(super) struct Ledger {
 }
 
 impl Ledger {
+    pub(super) fn failures(&self) -> usize {
+        self.refused.len() + self.unknown.len()
+    }
+
     fn note(&mut self, id: u32, reply: Option<&Reply>) {
         match reply {
             Some(reply) if reply.is_ok() => {
@@ -72,7 +76,7 @@ impl Ledger {
     }
 
     /// Returns the longest time between two ok answers of which the second came after `since`.
-    fn longest_gap(&self, since: Instant) -> Duration {
+    pub(super) fn longest_gap(&self, since: Instant) -> Duration {
         let pairs = self.answered.iter().zip(self.answered.iter().skip(1));
         let gaps =
             pairs.filter(|(_, after)| **after > since).map(|(before, after)| *after - *before);

@@ -22,6 +22,7 @@ use crate::replication::state::{Authority, Member, State};
 use crate::replication::takeover::Takeover;
 use crate::yang::tree::Tree;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// A message to another member.
@@ -81,7 +82,7 @@ pub(crate) struct MemberList {
     /// The feature level in force.
     pub(crate) level: FeatureLevel,
     pub(crate) members: Vec<PeerAddress>,
-    /// The other members that have no vote, as far as this node knows. They are not sent or stored.
+    /// The other members that have no vote, as far as this node knows. Only a node that joins receives and stores them, after the list.
     #[serde(skip)]
     pub(crate) learners: Vec<Incarnation>,
 }
@@ -145,6 +146,8 @@ pub(crate) struct Effects {
     pub(crate) backup_wanted: bool,
     /// The members with their addresses and keys, if they have changed.
     pub(crate) peers: Option<MemberList>,
+    /// The members whose links need no signs of life, if they have changed (PROTOCOL G4).
+    pub(crate) resting: Option<BTreeSet<Incarnation>>,
     /// The authority of the cluster, when this node learns it. It signs the certificate of this
     /// node, if the node has none.
     pub(crate) authority: Option<Authority>,
@@ -180,6 +183,8 @@ pub(crate) enum NextStart {
     Superseded { lineage: Lineage, by: String, address: String },
     /// Delete all data.
     FactoryReset,
+    /// Join through the seeds, because this member was removed.
+    JoinAgain(Incarnation),
 }
 
 /// The data with which a quarantined node joins the cluster again.
@@ -270,6 +275,8 @@ pub(crate) trait Environment {
     fn set_authority(&mut self, authority: Authority) -> Result<(), Self::End>;
     /// Connects to these members and closes all other connections.
     fn set_peers(&mut self, members: MemberList) -> Result<(), Self::End>;
+    /// Neither sends nor expects signs of life on the links to these members.
+    fn set_resting(&mut self, members: BTreeSet<Incarnation>);
     /// Sends a snapshot in the background. `Agent::snapshot_sent` gets the result.
     fn send_snapshot(&mut self, snapshot: SendSnapshot) -> Result<(), Self::End>;
     /// Takes a snapshot as soon as possible.
@@ -440,7 +447,10 @@ impl Course {
             }
             Kind::Authority => once(&mut effects.authority, |one| world.set_authority(one)),
             Kind::Messages => world.send(std::mem::take(&mut effects.sends)),
-            Kind::Peers => once(&mut effects.peers, |peers| world.set_peers(peers)),
+            Kind::Peers => {
+                effects.resting.take().into_iter().for_each(|it| world.set_resting(it));
+                once(&mut effects.peers, |peers| world.set_peers(peers))
+            }
             Kind::Snapshots => {
                 each(&mut effects.snapshots, |snapshot| world.send_snapshot(snapshot))?;
                 match (effects.snapshot_wanted, effects.backup_wanted) {

@@ -11,6 +11,7 @@ use crate::management::error::RequestError;
 use crate::management::request::ViewScope;
 use crate::management::request::{ClientName, ClusterRequest, Request, RevisionName};
 use crate::management::view::{Counters, Transport};
+use crate::replication::message::Invitee;
 use crate::replication::state::Authority;
 use crate::yang::tree::Tree;
 use serde::{Deserialize, Serialize};
@@ -193,6 +194,8 @@ pub(crate) enum SessionEvent {
     Attend(Option<AttendReport>),
     /// A question for an earlier content of running. The answer is `Earlier` or `Errors`.
     Earlier(RevisionName),
+    /// A node has proved the secret of the cluster. The answer is `Output` with a token of these random bytes, `Refused` or `Errors`.
+    Invite([u8; 16], Invitee),
 }
 
 /// A session that the agent ends. Its connection must be closed without another reply.

@@ -128,6 +128,8 @@ impl AgentStart {
                 key: Digest([8; 32]),
                 rejoin_secret: [9; 16],
                 was_quarantined: false,
+                common: Default::default(),
+                seeds: Default::default(),
                 datastores: datastores.unwrap(),
                 session_lease_ms: 30_000,
                 initial: None,

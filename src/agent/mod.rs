@@ -20,6 +20,7 @@ pub(crate) mod inspect;
 pub(crate) mod leader;
 pub(crate) mod member;
 mod own_data;
+mod parameters;
 mod peers;
 mod question;
 mod read_index;
@@ -34,14 +35,11 @@ mod views;
 mod tests;
 
 use self::own_data::OwnData;
-use crate::api::hook::{CallId, HookAnswer, RequiredApplication};
-use crate::base::ids::{Boot, ClusterId, Digest, Incarnation, Lineage, LogIndex, Revision, Term};
-use crate::base::level::FeatureLevel;
+use crate::api::hook::{CallId, HookAnswer};
+use crate::base::ids::{Incarnation, LogIndex, Revision, Term};
 use crate::base::limits::ACK_TIMEOUT_MS;
 use crate::base::rules::{Rule, Rules};
 use crate::base::time::{Now, Timestamp};
-use crate::datastore::edit::Edit;
-use crate::datastore::store::Datastores;
 use crate::management::view::JoinProgress;
 use crate::raft::{Delivery, LogPosition, RaftNode, RaftStartError, Ready, SnapshotMeta};
 use crate::replication::entry::Entry;
@@ -60,61 +58,14 @@ use leader::decisions::{Ack, Conclusion};
 use member::MemberRole;
 use member::divergence::Claim;
 use member::long_entries::RaftFrame;
-use member::participants::{LocalParticipant, Participants};
+use member::participants::Participants;
+pub(crate) use parameters::{Parameters, SeedParameters};
 use peers::Peers;
 use question::{ArrivedQuestion, QuestionId};
-use serde::{Deserialize, Serialize};
 use session::SessionRole;
 use std::sync::Arc;
 
 const RESTORED: &str = "the log contains a later boot of this member, so its disk is an older copy";
-
-/// The identity and the settings of this node.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-pub(crate) struct Parameters {
-    pub(crate) cluster: ClusterId,
-    pub(crate) lineage: Lineage,
-    pub(crate) incarnation: Incarnation,
-    pub(crate) boot: Boot,
-    pub(crate) name: String,
-    /// The newest feature level that this program supports.
-    pub(crate) newest_level: FeatureLevel,
-    /// True if the configuration contains a listener for members. A cluster needs one.
-    pub(crate) listens: bool,
-    /// False for a witness, which leads only if no other voter can (PROTOCOL W5).
-    pub(crate) leads: bool,
-    /// True if this member should lead only while `quorate attend` reports no problem (PROTOCOL VA5).
-    pub(crate) is_attended: bool,
-    /// The absolute path of the data directory, for backups.
-    pub(crate) data_directory: String,
-    /// `host:port` at which the other members reach this one. Empty if they know it already.
-    pub(crate) address: String,
-    /// The digest of this node's public key.
-    pub(crate) key: Digest,
-    /// The secret of the token with which this node joins again if it is quarantined.
-    pub(crate) rejoin_secret: [u8; 16],
-    /// True if an earlier boot was quarantined and the node has not joined again yet.
-    pub(crate) was_quarantined: bool,
-    pub(crate) datastores: Datastores,
-    /// Milliseconds without a keepalive from a member after which the leader releases the locks of
-    /// that member's sessions.
-    pub(crate) session_lease_ms: u64,
-    /// The initial configuration for an empty running datastore.
-    pub(crate) initial: Option<Edit>,
-    /// True if NETCONF stays closed until running has its first configuration.
-    pub(crate) awaits_configuration: bool,
-    /// The provisional change of an earlier boot, as `Effects::provisional` contained it.
-    pub(crate) provisional: Vec<u8>,
-    /// The last line of the commit history that earlier boots have stored in the event log.
-    pub(crate) fed_line: u64,
-    /// The participants on this node, by number.
-    pub(crate) participants: Vec<LocalParticipant>,
-    /// The applications without which some data must not change.
-    pub(crate) required: Vec<RequiredApplication>,
-    /// The number of computation steps that an evaluation may take on the agent's thread. A longer
-    /// evaluation runs on a thread of its own.
-    pub(crate) steps_at_once: u64,
-}
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Phase {
@@ -245,6 +196,7 @@ impl Agent {
             }
             SessionEvent::Read { wait_ms } => self.read(now, reply, wait_ms),
             SessionEvent::Join(join) => self.join_request(now, reply, join),
+            SessionEvent::Invite(secret, invitee) => self.invite(now, reply, secret, invitee),
             SessionEvent::Initial { user, edit } => {
                 self.first_configuration(now, reply, user, edit)
             }
@@ -323,6 +275,7 @@ impl Agent {
             PeerMessage::Restored => self.accused(RESTORED),
             PeerMessage::Quarantined { token } => self.replace_member(now, from, token),
             PeerMessage::Vacated { term } => self.heard_vacated(term),
+            PeerMessage::Settings(settings) => self.peers.settings.heard(from, settings),
             PeerMessage::Reaches(members) => self.peers.links.heard(now, from, members),
         }
         self.look_around(now);

@@ -10,6 +10,7 @@ mod address;
 mod contacts;
 mod disks;
 mod links;
+mod settings;
 
 use crate::agent::access::UnloggedChanges;
 use crate::agent::effects::{Lease, MemberList, ToPeer};
@@ -37,6 +38,7 @@ pub(in crate::agent) struct Peers {
     boots: BTreeMap<Incarnation, u64>,
     pub(in crate::agent) links: links::KnownLinks,
     address: address::AddressState,
+    pub(in crate::agent) settings: settings::SettingsExchange,
     /// The ends of the logs that members have reported since this node has last known a leader.
     pub(in crate::agent) logs: BTreeMap<Incarnation, LogPosition>,
     /// Only a leader uses it.
@@ -97,6 +99,7 @@ impl Peers {
             connected: BTreeSet::new(),
             links: links::KnownLinks::default(),
             address: address::AddressState::default(),
+            settings: settings::SettingsExchange::default(),
             logs: BTreeMap::new(),
             strangers: false,
             keepalive_at: Timestamp::default(),
@@ -242,6 +245,9 @@ impl Agent {
     /// Begins a new connection: sends `Hello`, and sends again what may have been lost.
     pub(super) fn greet(&mut self, now: Now, peer: Incarnation) {
         self.peers.connected.insert(peer);
+        if self.rules.hold(Rule::SettingsAgain) {
+            self.peers.settings.tell_again(peer);
+        }
         self.facts.refused.remove(&peer);
         self.peers.strangers = false;
         self.view_is_stale = true;

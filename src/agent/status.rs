@@ -123,6 +123,7 @@ impl Agent {
             connected: self.peers.connected().clone(),
             broken_links: self.peers.links.broken().to_vec(),
             disks_full: self.disks_full(),
+            differences: self.peers.settings.differences(),
             own_data: self.own_data_state(),
             before_unconfirmed: self.before_unconfirmed(),
             slowness: self.slowness(),
@@ -152,6 +153,12 @@ impl Agent {
             Phase::Unfounded => NodePhase::Unfounded,
             Phase::Ready if self.member.is_diverged() => NodePhase::Diverged,
             Phase::Ready if self.node.lacks_room() => NodePhase::Syncing,
+            Phase::Ready
+                if !self.is_open
+                    && self.parameters.seeds.are_awaited(&self.state, &self.node.conf_state()) =>
+            {
+                NodePhase::Recovering
+            }
             Phase::Ready if !self.is_open => NodePhase::Subscribers,
             Phase::Ready if self.leaderless_since.is_some() => NodePhase::Stale,
             Phase::Ready => NodePhase::Ready,
@@ -183,6 +190,7 @@ struct Snapshot {
     connected: BTreeSet<Incarnation>,
     broken_links: Vec<[Incarnation; 2]>,
     disks_full: BTreeSet<Incarnation>,
+    differences: Arc<BTreeMap<Incarnation, String>>,
     own_data: OwnDataState,
     before_unconfirmed: Option<Revision>,
     slowness: Slowness,
@@ -304,6 +312,7 @@ impl Snapshot {
             newest_feature_level: member.newest_level.0,
             active: own || connected && heard.is_none_or(|ms| ms <= ACTIVE_MS),
             last_contact_ms: heard,
+            other_settings: self.differences.get(&member.incarnation).cloned(),
             disk_full: self.disks_full.contains(&member.incarnation),
             refused: self.facts.refusal_of(member.incarnation, self.now).unwrap_or_default(),
             progress: progress.map(|peer| MemberProgress {

@@ -202,7 +202,7 @@ impl Agent {
         self.end_for(NextStart::FactoryReset, "the return to factory settings is prepared");
     }
 
-    fn end_for(&mut self, next: NextStart, what: &str) {
+    pub(super) fn end_for(&mut self, next: NextStart, what: &str) {
         self.answer_pending();
         self.effects.next_start = Some(next);
         self.give_up(format!("{what}: the next start of the agent completes it"));

@@ -18,6 +18,8 @@ pub(crate) struct AttendReport {
     /// set, and that none will be set unless a later answer permits it.
     pub(crate) held: Option<String>,
     pub(crate) trouble: Option<AttendTrouble>,
+    /// All configured addresses, sorted. Earlier versions do not report them.
+    pub(crate) configured: Option<String>,
 }
 
 /// A reason why a member should not lead.

@@ -35,9 +35,11 @@ pub(crate) const ROLES: FeatureLevel = FeatureLevel(11);
 pub(crate) const ADDRESSES: FeatureLevel = FeatureLevel(12);
 /// From this level on, applications can amend changes, and a refusal can name an error-tag.
 pub(crate) const AMENDMENTS: FeatureLevel = FeatureLevel(13);
+/// From this level on, a token can admit a learner, members compare their settings, and links between learners rest.
+pub(crate) const SEEDS: FeatureLevel = FeatureLevel(14);
 
 /// The newest level that this program supports.
-pub(crate) const NEWEST: FeatureLevel = AMENDMENTS;
+pub(crate) const NEWEST: FeatureLevel = SEEDS;
 
 impl FeatureLevel {
     pub(crate) const fn next(self) -> Self {

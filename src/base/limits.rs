@@ -422,6 +422,12 @@ pub(crate) const STRANGER_NAME_CHARS_MAX: usize = NODE_NAME_BYTES_MAX;
 /// Seconds that a node that wants to join waits for a member to accept its request, and then for
 /// the answer.
 pub(crate) const JOIN_TIMEOUT_S: u64 = 60;
+/// The default for the seconds after which a cluster with seeds removes a silent learner.
+pub(crate) const LEARNER_TIMEOUT_S: u64 = 300;
+/// Milliseconds for which a member must be silent before a node with its name replaces it.
+pub(crate) const REPLACE_SILENCE_MS: u64 = 1_000;
+/// The least length of the secret of a cluster. Whoever answers at the address of a seed can test guesses offline.
+pub(crate) const SEED_SECRET_BYTES_MIN: usize = 32;
 /// The expected round trip between members in milliseconds, from which the Raft timers follow: the
 /// default and the minimum.
 pub(crate) const ROUND_TRIP_MS: u64 = 25;

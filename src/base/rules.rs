@@ -170,6 +170,14 @@ pub(crate) enum Rule {
     VacatedAfterRelease,
     /// A refusal with its own error-tag counts like any other (M7).
     TaggedIsNo,
+    /// A seed founds only if every other seed has no data (G1).
+    AllSeedsEmpty,
+    /// The role in a token becomes that of the member (G2).
+    TokenGivesRole,
+    /// The leader removes no voter because of its silence (G3).
+    VotersStay,
+    /// A member tells its settings on each new connection (G5).
+    SettingsAgain,
 }
 
 /// The rules of the protocol that are in force. A released program always obeys all of them.
@@ -284,5 +292,9 @@ impl Rule {
         (Rule::EachTermVacates, "each-term-vacates"),
         (Rule::VacatedAfterRelease, "vacated-after-release"),
         (Rule::TaggedIsNo, "tagged-is-no"),
+        (Rule::AllSeedsEmpty, "all-seeds-empty"),
+        (Rule::TokenGivesRole, "token-gives-role"),
+        (Rule::VotersStay, "voters-stay"),
+        (Rule::SettingsAgain, "settings-again"),
     ];
 }

@@ -169,6 +169,23 @@ pub(super) struct RunArguments {
     #[arg(long, value_name = "HOST:PORT", env = "QUORATE_ADVERTISE", hide_env_values = true)]
     advertise: Option<HostPort>,
 
+    /// The addresses of the voters, with commas, for a cluster that forms by itself.
+    ///
+    /// Requires --secret-file. Both are the same on all nodes. Other nodes become learners.
+    #[arg(
+        long,
+        value_name = "HOST:PORT",
+        env = "QUORATE_SEEDS",
+        hide_env_values = true,
+        value_delimiter = ','
+    )]
+    #[arg(value_parser = |text: &str| text.trim().parse::<HostPort>())]
+    seeds: Vec<HostPort>,
+
+    /// The file with the secret for --seeds: 32 random characters or more.
+    #[arg(long, value_name = "FILE", env = "QUORATE_SECRET_FILE", hide_env_values = true)]
+    secret_file: Option<PathBuf>,
+
     /// Join the cluster of the member that listens at this address. Every member of the cluster is
     /// suitable.
     ///
@@ -299,6 +316,8 @@ impl RunArguments {
             node_name: self.node_name,
             peer: self.peer,
             advertise: self.advertise,
+            seeds: self.seeds,
+            secret_file: self.secret_file,
             join: self.join,
             token: self.token,
             discard_local_data: self.discard_local_data,

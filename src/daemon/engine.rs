@@ -55,6 +55,7 @@ use crate::service::events::EventStream;
 use crate::storage::{Disk, Log, LogError, WrittenLongRecord};
 use crate::yang::schema::Schema;
 use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::thread::JoinHandle;
 use tokio::sync::oneshot::error::TryRecvError;
@@ -504,6 +505,10 @@ impl Environment for Engine {
     fn set_authority(&mut self, authority: Authority) -> Result<(), EngineError> {
         self.peers.set_authority(authority);
         Ok(())
+    }
+
+    fn set_resting(&mut self, members: BTreeSet<Incarnation>) {
+        self.peers.set_resting(members);
     }
 
     fn set_peers(&mut self, members: MemberList) -> Result<(), EngineError> {

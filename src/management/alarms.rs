@@ -83,6 +83,7 @@ pub(crate) const ALARM_IDS: &[&str] = &[
     "majority-needs-snapshot",
     "policy-needs-member",
     "member-behind",
+    "settings-differ",
     "unattended",
     "disk-slow",
     "thread-slow",

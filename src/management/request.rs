@@ -173,7 +173,7 @@ pub(crate) enum ClusterRequest {
     /// used.
     Init { name: String, address: String },
     /// Creates a token with which one node can join. The reply contains `token`.
-    Token { valid_for_s: u32 },
+    Token { valid_for_s: u32, is_learner: bool },
     /// Removes a member. Without a name, this is the member that receives the request. The reply is
     /// sent after the member has been removed.
     Remove { member: Option<String> },

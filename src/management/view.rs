@@ -256,6 +256,8 @@ pub(crate) struct MemberState {
     /// The reason why this node and the member refuse to work together, although the member runs.
     /// Empty if they do work together.
     pub(crate) refused: String,
+    /// The settings in which the member differs from this node, with both values.
+    pub(crate) other_settings: Option<String>,
     /// `None` if this node is not the leader.
     pub(crate) progress: Option<MemberProgress>,
 }

@@ -58,14 +58,16 @@ impl Opinion {
                 contradict += 1;
             }
         }
-        // A learner has no part in a removal. If it counted while it is away, a majority of the voters
-        // might never accept each other.
-        let is_away = |learner: &&Incarnation| {
-            **learner != peer && greetings.iter().all(|(greeter, _)| greeter != *learner)
-        };
-        let opinion = Self::new(log, agree, contradict);
-        let unknown = opinion.unknown.saturating_sub(log.learners.iter().filter(is_away).count());
-        Self { unknown, ..opinion }
+        Self::new(log, agree, contradict).without_learners(log, |it| {
+            it == peer || greetings.iter().any(|(greeter, _)| *greeter == it)
+        })
+    }
+
+    /// Leaves out the learners that are away, because they have no part in a removal. Otherwise, a majority of the voters
+    /// might never be enough.
+    fn without_learners(self, log: &MemberList, is_there: impl Fn(Incarnation) -> bool) -> Self {
+        let away = log.learners.iter().filter(|it| !is_there(**it)).count();
+        Self { unknown: self.unknown.saturating_sub(away), ..self }
     }
 
     /// Returns whether the statement is accepted. It is accepted immediately if the unknown
@@ -139,7 +141,13 @@ impl Links {
         removals.retain(|member, _| log.members.iter().any(|known| known.incarnation == *member));
         let since = removals.values().min().map_or(Duration::ZERO, Instant::elapsed);
         // A member that has a link to this node considers this node a member.
-        Opinion::new(&log, removals.len(), self.greetings().len()).holds(since)
+        let greetings = self.greetings();
+        let opinion = Opinion::new(&log, removals.len(), greetings.len());
+        opinion
+            .without_learners(&log, |it| {
+                removals.contains_key(&it) || greetings.iter().any(|(greeter, _)| *greeter == it)
+            })
+            .holds(since)
     }
 }
 

@@ -40,12 +40,12 @@ use tokio::time::{Instant, sleep, timeout};
 use tokio_rustls::{TlsConnector, TlsStream};
 
 /// The time that the member has to answer.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(JOIN_TIMEOUT_S);
+pub(super) const ANSWER_TIMEOUT: Duration = Duration::from_secs(JOIN_TIMEOUT_S);
 /// The time between two attempts to connect to a member.
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 /// The limit for each step of the connection (TCP, TLS, sending the request). The answer has its
 /// own limit.
-const STEP_TIMEOUT: Duration = Duration::from_secs(3);
+pub(super) const STEP_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The settings of a node that wants to join.
 #[derive(Debug)]
@@ -63,6 +63,8 @@ pub(crate) struct JoinSettings {
     pub(crate) listen: Option<SocketAddr>,
     pub(crate) version: String,
     pub(crate) schema_id: Digest,
+    /// The settings under `[datastores]`, as a text for people.
+    pub(crate) datastores: String,
 }
 
 /// The identity of a node that has joined the cluster.
@@ -107,7 +109,7 @@ pub(crate) enum JoinError {
 }
 
 /// The request of a node that wants to join, encoded with postcard. The byte `ANSWERS` follows if the
-/// node answers at its address: nodes of earlier versions do not. New data must follow that byte.
+/// node answers at its address: nodes of earlier versions do not. Its `[datastores]` follow that byte.
 #[derive(Serialize, Deserialize)]
 struct JoinRequestFrame {
     masked_secret: Secret,
@@ -119,6 +121,7 @@ struct JoinRequestFrame {
     newest_level: FeatureLevel,
 }
 
+/// The learners among the members follow a grant, except from earlier versions.
 #[derive(Serialize, Deserialize)]
 enum JoinReply {
     Granted(Box<JoinGrant>),
@@ -148,10 +151,10 @@ const ANSWERS: u8 = 1;
 const QUESTION: u8 = b'?';
 
 /// A secret that only the two sides of one connection know (RFC 5705).
-struct ExportedSecret([u8; 32]);
+pub(super) struct ExportedSecret([u8; 32]);
 
 impl ExportedSecret {
-    fn of(stream: &TlsStream<TcpStream>) -> Result<Self, rustls::Error> {
+    pub(super) fn of(stream: &TlsStream<TcpStream>) -> Result<Self, rustls::Error> {
         let (output, label) = ([0; 32], b"EXPORTER-quorate-join");
         let secret = match stream {
             TlsStream::Client(stream) => {
@@ -164,7 +167,7 @@ impl ExportedSecret {
         secret.map(Self)
     }
 
-    fn digest(&self, purpose: &[u8], of: &[u8]) -> Digest {
+    pub(super) fn digest(&self, purpose: &[u8], of: &[u8]) -> Digest {
         Digest(
             Sha256::new()
                 .chain_update(purpose)
@@ -229,8 +232,9 @@ pub(crate) async fn join(applicant: &JoinSettings) -> Result<Joined, JoinError> 
     };
     let lost = |reason: String| JoinError::Lost { member: member(), reason };
     // Postcard only fails for sequences of unknown length, and the request contains none.
-    let mut request = postcard::to_stdvec(&request).unwrap_or_default();
-    request.extend(listener.as_ref().map(|_| ANSWERS));
+    let answers = if listener.is_some() { ANSWERS } else { 0 };
+    let request =
+        postcard::to_stdvec(&(request, answers, &applicant.datastores)).unwrap_or_default();
     let exchange = async {
         frame::write(&mut stream, &request, ANSWER_TIMEOUT).await?;
         frame::read(&mut stream, PEER_OPENING_BYTES_MAX, ANSWER_TIMEOUT).await
@@ -240,15 +244,16 @@ pub(crate) async fn join(applicant: &JoinSettings) -> Result<Joined, JoinError> 
         never = greet(listener, session.greeting(&secret)) => match never {},
     };
     let answer = answer.map_err(|error| lost(error.to_string()))?;
-    match postcard::from_bytes(&answer) {
-        Ok(JoinReply::Granted(grant)) if grant.receipt == session.receipt(&secret) => {
+    match postcard::take_from_bytes(&answer) {
+        Ok((JoinReply::Granted(mut grant), rest)) if grant.receipt == session.receipt(&secret) => {
+            grant.members.learners = postcard::from_bytes(rest).unwrap_or_default();
             Ok(joined(*grant, key, random::number()?))
         }
-        Ok(JoinReply::Granted(_)) => {
+        Ok((JoinReply::Granted(_), _)) => {
             let source = io::Error::other("the member does not know the token");
             Err(JoinError::OtherCluster { member: member(), source })
         }
-        Ok(JoinReply::Refused(reason)) => {
+        Ok((JoinReply::Refused(reason), _)) => {
             Err(JoinError::Refused { member: member(), reason: one_line(&reason) })
         }
         Err(error) => Err(lost(error.to_string())),
@@ -318,7 +323,7 @@ async fn reach(applicant: &JoinSettings) -> Result<TlsStream<TcpStream>, JoinErr
     let deadline = Instant::now() + applicant.wait;
     let mut waits = false;
     loop {
-        let source = match connect(applicant, &connector).await {
+        let source = match connect(&applicant.member, &connector, applicant.wait).await {
             Ok(stream) => return Ok(stream),
             Err(error) => error,
         };
@@ -342,20 +347,30 @@ async fn reach(applicant: &JoinSettings) -> Result<TlsStream<TcpStream>, JoinErr
     }
 }
 
-async fn connect(
-    applicant: &JoinSettings,
+pub(super) async fn connect(
+    member: &str,
     connector: &TlsConnector,
+    wait: Duration,
 ) -> io::Result<TlsStream<TcpStream>> {
     let late = |elapsed| io::Error::new(io::ErrorKind::TimedOut, elapsed);
-    let stream = timeout(STEP_TIMEOUT, TcpStream::connect(&applicant.member)).await;
+    let stream = timeout(STEP_TIMEOUT, TcpStream::connect(member)).await;
     let stream = stream.map_err(late)??;
     set_options(&stream);
     // Any member is accepted. It is identified by the authority that signed its certificate, not by
     // its name.
     let name = ServerName::IpAddress(std::net::IpAddr::from([0, 0, 0, 0]).into());
-    let patience = applicant.wait.max(STEP_TIMEOUT);
+    let patience = wait.max(STEP_TIMEOUT);
     let stream = timeout(patience, connector.connect(name, stream)).await;
     Ok(TlsStream::from(stream.map_err(late)??))
+}
+
+/// The conditions under which a member admits nodes.
+#[derive(Default)]
+pub(crate) struct JoinTerms {
+    /// See `JoinSettings::datastores`.
+    pub(crate) datastores: String,
+    /// Without it, only tokens admit nodes.
+    pub(crate) secret: Option<super::seeds::ClusterSecret>,
 }
 
 /// The data of the member that answers a join request.
@@ -363,12 +378,42 @@ pub(super) struct JoinContext<'a> {
     pub(super) own: &'a LocalMember,
     pub(super) tree_seed: [u8; 16],
     pub(super) source: SocketAddr,
+    pub(super) terms: &'a JoinTerms,
     pub(super) refusals: &'a RareLine,
 }
 
 impl JoinContext<'_> {
+    /// Checks that the node has the models and the datastores of this member.
+    pub(super) fn check_fit(
+        &self,
+        name: &str,
+        version: &str,
+        schema_id: Digest,
+        datastores: Option<&str>,
+    ) -> Result<(), String> {
+        let (own, ours) = (self.own, &self.terms.datastores);
+        if let Some(theirs) = datastores.filter(|it| it != ours).map(one_line) {
+            return Err(format!(
+                "the new node has other settings under [datastores] ({theirs}) than this member ({ours}): make them equal"
+            ));
+        }
+        if schema_id != own.schema_id {
+            return Err(format!(
+                "node {} has other YANG modules (schema-id {schema_id}, version {}) than member {} \
+             (schema-id {}, version {}): start it with the same modules, features, deviations and \
+             [datastores] settings",
+                brief(name),
+                brief(version),
+                own.name.incarnation,
+                own.schema_id,
+                own.version
+            ));
+        }
+        Ok(())
+    }
+
     /// Logs that a join request was refused, but only once in a while.
-    fn refused(&self, name: &str, reason: &str) {
+    pub(super) fn refused(&self, name: &str, reason: &str) {
         let (source, reason) = (self.source, one_line(reason));
         match self.refusals.admit(clock::now()) {
             Some(suppressed) => {
@@ -388,7 +433,7 @@ pub(super) async fn admit(
     let source = context.source;
     let request = match frame::read(&mut stream, PEER_OPENING_BYTES_MAX, STEP_TIMEOUT).await {
         Ok(frame) => postcard::take_from_bytes::<JoinRequestFrame>(&frame)
-            .map(|(request, rest)| (request, rest.first() == Some(&ANSWERS))),
+            .map(|(request, rest)| (request, rest.to_vec())),
         Err(error) => {
             return tracing::debug!(
                 %source,
@@ -397,7 +442,7 @@ pub(super) async fn admit(
             );
         }
     };
-    let Ok((request, answers)) = request else {
+    let Ok((request, rest)) = request else {
         return context.refused("", "the join request is not valid");
     };
     let session = match ExportedSecret::of(&stream) {
@@ -407,9 +452,11 @@ pub(super) async fn admit(
         }
     };
     let name = brief(&request.name);
-    let reply = match grant(request, answers, &session, &context, agent).await {
+    let mut learners = Vec::new();
+    let reply = match grant(request, &rest, &session, &context, agent).await {
         Ok(grant) => {
             let incarnation = grant.incarnation.0;
+            learners.clone_from(&grant.members.learners);
             tracing::info!(%source, name, incarnation, "a node joined the cluster");
             JoinReply::Granted(Box::new(grant))
         }
@@ -420,7 +467,7 @@ pub(super) async fn admit(
     };
     let is_granted = matches!(reply, JoinReply::Granted(_));
     // Postcard only fails for sequences of unknown length, and the reply contains none.
-    let reply = postcard::to_stdvec(&reply).unwrap_or_default();
+    let reply = postcard::to_stdvec(&(reply, learners)).unwrap_or_default();
     match frame::write(&mut stream, &reply, STEP_TIMEOUT).await {
         Ok(()) => {}
         Err(error) if is_granted => {
@@ -455,7 +502,7 @@ fn refusal(error: RequestError) -> String {
 
 async fn grant(
     request: JoinRequestFrame,
-    answers: bool,
+    rest: &[u8],
     session: &ExportedSecret,
     context: &JoinContext<'_>,
     agent: &AgentHandle,
@@ -475,19 +522,9 @@ async fn grant(
     let find = |view: &View| session.unmask(&view.cluster.tokens, masked_secret);
     let secret = agent.seen(STEP_TIMEOUT, find).await.ok_or(TOKEN_REFUSED)?;
     // Only a node with a token may learn anything about this cluster.
-    if schema_id != own.schema_id {
-        return Err(format!(
-            "node {} has other YANG modules (schema-id {schema_id}, version {}) than member {} \
-             (schema-id {}, version {}): start it with the same modules, features, deviations and \
-             [datastores] settings",
-            brief(&name),
-            brief(&version),
-            own.name.incarnation,
-            own.schema_id,
-            own.version
-        ));
-    }
-    if answers {
+    let datastores = rest.get(1..).and_then(|it| postcard::from_bytes(it).ok());
+    context.check_fit(&name, &version, schema_id, datastores)?;
+    if rest.first() == Some(&ANSWERS) {
         check_address(&address, session.greeting(&secret)).await?;
     }
     let join = JoinRequest { secret, name, address, version, schema_id, key, newest_level };

@@ -5,6 +5,7 @@ use super::copies::Copies;
 use super::frame::{self, FrameError, FrameHeader};
 use super::outlet::{COPY_BYTES_MAX, LaneSender, OpenOutlet};
 use super::queue::{Parcel, SendQueue};
+use super::rest::RestingLinks;
 use super::roster::Roster;
 use super::work::Work;
 use super::{LargeEntryPermit, PeerEvent, PeerEventSender};
@@ -97,6 +98,7 @@ pub(super) struct Links {
     /// The members that report the removal of this node, with the time of the first report.
     removals: Mutex<BTreeMap<Incarnation, Instant>>,
     copies: Copies,
+    pub(super) resting: RestingLinks,
 }
 
 impl Link {
@@ -175,6 +177,7 @@ impl Links {
             begun: watch::Sender::default(),
             removals: Mutex::default(),
             copies: Copies::default(),
+            resting: RestingLinks::default(),
         }
     }
 
@@ -386,7 +389,7 @@ impl Links {
         let (from, lane) = (link.identity.peer, input.lane);
         link.reached(LinkStage::Announced).await;
         loop {
-            let (message, room) = match input.next().await {
+            let (message, room) = match input.next(&self.resting, from).await {
                 Ok(next) => next,
                 Err(error) => return error,
             };
@@ -402,7 +405,7 @@ impl Links {
         let stall = Duration::from_millis(PEER_WRITE_STALL_MS);
         let LaneSender { queue, outlet } = link.sender(lane);
         loop {
-            let sign = self.wait(queue, lane).await;
+            let sign = self.wait(queue, lane, link.identity.peer).await;
             // Lock before taking the messages, so that no later message is sent before them.
             let mut open = outlet.lock().await;
             let Some(OpenOutlet { writer, rest }) = open.as_mut() else {
@@ -418,7 +421,13 @@ impl Links {
 
     /// Waits until there are messages to send. If there are none for a while, returns a sign of
     /// life, or the message that the agent is busy.
-    async fn wait(&self, queue: &SendQueue, lane: Lane) -> Option<Parcel> {
+    async fn wait(&self, queue: &SendQueue, lane: Lane, peer: Incarnation) -> Option<Parcel> {
+        if self.resting.contains(peer) {
+            return tokio::select! {
+                () = queue.ready() => None,
+                () = self.resting.woken(peer) => Some(Parcel::default()),
+            };
+        }
         let pause = Duration::from_millis(PEER_WORKING_MS);
         for _ in 0..PEER_PING_MS / PEER_WORKING_MS {
             if timeout(pause, queue.ready()).await.is_ok() {
@@ -482,10 +491,18 @@ impl<R: AsyncRead + Unpin> LaneReader<R> {
     }
 
     /// Returns the next message, and the permit for the memory of its attachments.
-    async fn next(&mut self) -> Result<(PeerMessage, Option<LargeEntryPermit>), LaneError> {
+    async fn next(
+        &mut self,
+        resting: &RestingLinks,
+        from: Incarnation,
+    ) -> Result<(PeerMessage, Option<LargeEntryPermit>), LaneError> {
         let silence = Duration::from_millis(PEER_SILENCE_MS);
         loop {
-            let announced = frame::read_header(&mut self.reader, silence).await?;
+            let announced = tokio::select! {
+                biased;
+                header = frame::read_header(&mut self.reader, Duration::MAX) => header?,
+                () = resting.awake_for(from, silence) => return Err(FrameError::Silence(silence).into()),
+            };
             self.frame_received.notify_waiters();
             match announced {
                 FrameHeader::Message(0) => {}

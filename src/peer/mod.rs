@@ -18,7 +18,10 @@ mod link;
 mod notes;
 mod outlet;
 mod queue;
+mod rest;
 mod roster;
+pub(crate) mod search;
+pub(crate) mod seeds;
 mod server;
 mod snapshot;
 pub(crate) mod snapshot_files;
@@ -44,6 +47,7 @@ use crate::base::limits::{PEER_LONG_MESSAGE_BYTES, PEER_SILENCE_MS};
 use crate::raft::Delivery;
 use crate::replication::message::{Lane, PeerMessage};
 use crate::replication::state::Authority;
+use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, mpsc, watch};
@@ -159,6 +163,11 @@ impl PeerHandle {
     /// of all others.
     pub(crate) fn set_peers(&self, members: MemberList) {
         self.roster.follow(members);
+    }
+
+    /// Sets the members whose links carry no signs of life.
+    pub(crate) fn set_resting(&self, members: BTreeSet<Incarnation>) {
+        self.links.resting.set(members);
     }
 
     /// Sets the certificate authority of the cluster. It certifies this node if the node has no

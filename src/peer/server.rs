@@ -10,7 +10,7 @@ use super::greeting::{ConnectionPurpose, Greeting, LocalMember, Opening, PeerMis
 use super::link::{Declined, Link, LinkIdentity, Links};
 use super::notes::Notes;
 use super::roster::{Roster, Standing};
-use super::tls::{JOIN_PROTOCOL, PEER_PROTOCOL, Tls, is_certificate_of};
+use super::tls::{JOIN_PROTOCOL, PEER_PROTOCOL, SEED_PROTOCOL, Tls, is_certificate_of};
 use super::{PeerEvent, PeerEventSender, PeerEvents, PeerHandle, SentSnapshots, join, snapshot};
 use crate::admission::connections::Listener;
 use crate::admission::memory::Owner;
@@ -57,6 +57,7 @@ pub(crate) struct PeerSettings {
     pub(crate) members: MemberList,
     /// Addresses to try if a member does not answer at its known address.
     pub(crate) contacts: Vec<String>,
+    pub(crate) terms: join::JoinTerms,
     pub(crate) disk: Arc<dyn Disk>,
     pub(crate) schema: Arc<Schema>,
 }
@@ -87,6 +88,7 @@ pub(super) struct PeerContext {
     /// The known members. Only their connections are accepted.
     pub(super) roster: Arc<Roster>,
     pub(super) contacts: Vec<String>,
+    terms: join::JoinTerms,
     agent: AgentHandle,
     /// Allows one incoming snapshot at a time.
     receiving: Semaphore,
@@ -152,6 +154,7 @@ impl PeerServer {
             admission,
             roster,
             contacts,
+            terms: settings.terms,
             agent,
             receiving: Semaphore::new(1),
             notes: Mutex::default(),
@@ -415,14 +418,16 @@ impl PeerContext {
         };
         place.keys_exchanged();
         let protocol = stream.get_ref().1.alpn_protocol();
+        let (own, tree_seed, refusals) = (&self.own, self.tree_seed, &self.refusals);
+        let request = join::JoinContext { own, tree_seed, source, terms: &self.terms, refusals };
         if protocol == Some(PEER_PROTOCOL) {
             if let Err(reason) = self.serve_member(stream, place).await {
                 tracing::debug!(%source, %reason, "could not accept the connection of a member");
             }
         } else if protocol == Some(JOIN_PROTOCOL) {
-            let (own, tree_seed, refusals) = (&self.own, self.tree_seed, &self.refusals);
-            let request = join::JoinContext { own, tree_seed, source, refusals };
             join::admit(stream, request, &self.agent).await;
+        } else if protocol == Some(SEED_PROTOCOL) {
+            super::seeds::serve(stream, request, &self.agent).await;
         } else {
             tracing::debug!(%source, "closing a connection with an unknown protocol");
         }

@@ -21,6 +21,8 @@ use std::sync::Arc;
 pub(super) const PEER_PROTOCOL: &[u8] = b"quorate-peer/1";
 /// The protocol for nodes that want to join.
 pub(super) const JOIN_PROTOCOL: &[u8] = b"quorate-join/1";
+/// The protocol for nodes that know the secret of the cluster.
+pub(super) const SEED_PROTOCOL: &[u8] = b"quorate-seed/1";
 
 /// The reason why credentials cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -67,7 +69,8 @@ impl Tls {
             .with_protocol_versions(&[&TLS13])?
             .with_client_cert_verifier(clients)
             .with_single_cert(chain.clone(), credentials.key())?;
-        server.alpn_protocols = vec![PEER_PROTOCOL.to_vec(), JOIN_PROTOCOL.to_vec()];
+        server.alpn_protocols =
+            [PEER_PROTOCOL, JOIN_PROTOCOL, SEED_PROTOCOL].map(<[u8]>::to_vec).into();
         server.send_tls13_tickets = 0;
         let servers =
             WebPkiServerVerifier::builder_with_provider(roots, Arc::clone(&provider)).build()?;
@@ -102,6 +105,18 @@ pub(super) fn key_of(certificate: &CertificateDer<'_>) -> Option<Digest> {
 /// # Errors
 /// Never with the cryptography provider that is used here.
 pub(super) fn join_client(authority: Digest) -> Result<ClientConfig, TlsError> {
+    client_without_key(Some(authority), JOIN_PROTOCOL)
+}
+
+/// Returns the TLS settings for questions to seeds. They accept any certificate, because the secret is the proof.
+pub(super) fn seed_client() -> Result<ClientConfig, TlsError> {
+    client_without_key(None, SEED_PROTOCOL)
+}
+
+fn client_without_key(
+    authority: Option<Digest>,
+    protocol: &[u8],
+) -> Result<ClientConfig, TlsError> {
     let provider = Arc::new(ring::default_provider());
     let verifier = Arc::new(AnyMember { authority, provider: Arc::clone(&provider) });
     let mut client = ClientConfig::builder_with_provider(provider)
@@ -109,16 +124,16 @@ pub(super) fn join_client(authority: Digest) -> Result<ClientConfig, TlsError> {
         .dangerous()
         .with_custom_certificate_verifier(verifier)
         .with_no_client_auth();
-    client.alpn_protocols = vec![JOIN_PROTOCOL.to_vec()];
+    client.alpn_protocols = vec![protocol.to_vec()];
     client.resumption = Resumption::disabled();
     client.enable_sni = false;
     Ok(client)
 }
 
-/// Accepts every member of the cluster whose authority has this digest.
+/// Accepts every member of the cluster whose authority has this digest, or of any cluster.
 #[derive(Debug)]
 struct AnyMember {
-    authority: Digest,
+    authority: Option<Digest>,
     provider: Arc<CryptoProvider>,
 }
 
@@ -133,7 +148,7 @@ impl ServerCertVerifier for AnyMember {
     ) -> Result<ServerCertVerified, rustls::Error> {
         let authority = intermediates
             .iter()
-            .find(|certificate| fingerprint(certificate) == self.authority)
+            .find(|certificate| self.authority.is_none_or(|it| it == fingerprint(certificate)))
             .ok_or(rustls::Error::InvalidCertificate(CertificateError::UnknownIssuer))?;
         let mut roots = RootCertStore::empty();
         roots.add(authority.clone().into_owned())?;

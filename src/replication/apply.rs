@@ -143,7 +143,8 @@ fn apply_body(
         Body::Init { request, cluster_identity, address } => {
             init(state, request, cluster_identity, address)
         }
-        Body::Token { request, token } => add_token(state, request, token),
+        Body::Token { request, token } => add_token(state, request, token, false),
+        Body::LearnerToken { request, token } => add_token(state, request, token, true),
         Body::Policy { request, policy } => set_policy(state, request, *policy),
         Body::Level { request, level } => raise_level(state, request, *level, knowledge.schema),
         Body::Seat { request, change } => seat(state, request, change, knowledge.rules),

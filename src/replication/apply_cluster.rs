@@ -37,7 +37,12 @@ pub(super) fn init(
     Applied::Done(Effect::default())
 }
 
-pub(super) fn add_token(state: &mut State, request: &RequestHead, token: &Token) -> Applied {
+pub(super) fn add_token(
+    state: &mut State,
+    request: &RequestHead,
+    token: &Token,
+    is_learner: bool,
+) -> Applied {
     if is_closed(state, request) {
         return Applied::Known;
     }
@@ -47,7 +52,7 @@ pub(super) fn add_token(state: &mut State, request: &RequestHead, token: &Token)
     if state.tokens.len() >= TOKENS_MAX {
         state.tokens.remove(0);
     }
-    state.tokens.push(token.clone());
+    state.tokens.push(Token { is_learner, ..token.clone() });
     state.applied_requests.insert(request.txid);
     Applied::Done(Effect::default())
 }
@@ -128,12 +133,14 @@ pub(super) fn seat(
             if !is_free {
                 return Applied::Void;
             }
+            let mut joining = Member::joining(*incarnation, name, address);
             // The node may be interrupted before it has stored its identity, so its token stays
             // valid until the node has started.
             if let Some(known) = state.tokens.iter_mut().find(|known| known.digest == *token) {
                 known.replaces = Some(*incarnation);
+                joining.role.stays_learner = known.is_learner && rules.hold(Rule::TokenGivesRole);
             }
-            let joining = Member::joining(*incarnation, name, address);
+
             state.members.push(Member { key: *key, ..joining });
             state.next_incarnation = state.incarnation_after(*incarnation);
             format!("member {name} joined")

@@ -122,6 +122,11 @@ pub(crate) enum Body {
         request: RequestHead,
         switch: Switch,
     },
+    /// A new join token for a learner. From the feature level `SEEDS` on.
+    LearnerToken {
+        request: RequestHead,
+        token: Token,
+    },
 }
 
 /// Something that is switched on or off.
@@ -189,6 +194,7 @@ impl Body {
             | Self::SessionEnd { request, .. }
             | Self::Init { request, .. }
             | Self::Token { request, .. }
+            | Self::LearnerToken { request, .. }
             | Self::Policy { request, .. }
             | Self::Level { request, .. }
             | Self::Layout { request, .. }

@@ -17,7 +17,7 @@ use crate::replication::state::{ClusterIdentity, LockTarget, RegisteredParticipa
 use crate::yang::path::InstancePath;
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// One message to another member.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -99,7 +99,12 @@ pub(crate) enum PeerMessage {
     /// To all members: the virtual addresses of this term and all earlier ones are gone for good
     /// (PROTOCOL VA3). From the feature level `ADDRESSES` on.
     Vacated { term: Term },
+    /// To all members: the settings of the sender (PROTOCOL G5). From the feature level `SEEDS` on.
+    Settings(CommonSettings),
 }
+
+/// The settings that should be equal on all members, by name, as texts for people.
+pub(crate) type CommonSettings = BTreeMap<String, String>;
 
 /// The connection for a message. Bulk data have a connection of their own, so that they never delay
 /// a heartbeat (PROTOCOL F12).
@@ -325,6 +330,25 @@ pub(crate) enum Control {
         member: Incarnation,
         stays_learner: bool,
     },
+    /// From the feature level `SEEDS` on.
+    LearnerToken(Token),
+    /// A token for a node that knows the secret (PROTOCOL G2). From the feature level `SEEDS` on.
+    Invite(Token, Invitee),
+}
+
+impl Control {
+    /// Returns the request for a token with this role.
+    pub(crate) fn token(token: Token, is_learner: bool) -> Self {
+        if is_learner { Self::LearnerToken(token) } else { Self::Token(token) }
+    }
+}
+
+/// A node that knows the secret of the cluster, and asks for a token.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Invitee {
+    pub(crate) name: String,
+    pub(crate) address: String,
+    pub(crate) is_seed: bool,
 }
 
 /// A node that asks to join.
@@ -498,6 +522,7 @@ impl PeerMessage {
             | Self::Restored
             | Self::Reaches(_)
             | Self::Vacated { .. }
+            | Self::Settings(_)
             | Self::Quarantined { .. } => Lane::Prompt,
             Self::Request(_)
             | Self::Abort { .. }

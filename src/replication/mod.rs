@@ -6,6 +6,7 @@ mod apply_layout;
 mod apply_sessions;
 pub(crate) mod confirmed;
 pub(crate) mod entry;
+pub(crate) mod founding;
 pub(crate) mod limits;
 pub(crate) mod message;
 pub(crate) mod models;

@@ -176,6 +176,10 @@ pub(crate) fn encode(
         let roles = RolesHead { members, is_read_only: state.is_read_only };
         head = postcard::to_extend(&roles, head).map_err(error)?;
     }
+    if state.level >= level::SEEDS {
+        let of_learners = state.tokens.iter().filter(|it| it.is_learner).map(|it| it.digest);
+        head = postcard::to_extend(&Vec::from_iter(of_learners), head).map_err(error)?;
+    }
     // Earlier programs ignore the end of the head, so this needs no feature level.
     head = postcard::to_extend(&state.event_time, head).map_err(error)?;
     write(MAGIC);
@@ -432,6 +436,13 @@ impl<'a> SnapshotDecoder<'a> {
                         .zip(roles.members)
                         .for_each(|(it, role)| it.role = role);
                     self.is_read_only = roles.is_read_only;
+                }
+                if level >= level::SEEDS {
+                    let of_learners: Vec<Digest>;
+                    (of_learners, rest) = postcard::take_from_bytes(rest).map_err(error)?;
+                    head.tokens
+                        .iter_mut()
+                        .for_each(|it| it.is_learner = of_learners.contains(&it.digest));
                 }
                 let times = head.history.iter().map(|line| line.at);
                 self.event_time = postcard::from_bytes(rest)

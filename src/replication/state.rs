@@ -152,6 +152,16 @@ pub(crate) struct Token {
     /// The member that the node with this token replaces: a quarantined member, or the member that
     /// the node became when it joined with this token, but did not start.
     pub(crate) replaces: Option<Incarnation>,
+    /// True if it admits a learner. The log says so by the kind of entry, and a snapshot in a later part of its head.
+    #[serde(skip)]
+    pub(crate) is_learner: bool,
+}
+
+impl Token {
+    /// Returns a token that admits a voter.
+    pub(crate) fn new(digest: Digest, expires: WallTime) -> Self {
+        Self { digest, expires, replaces: None, is_learner: false }
+    }
 }
 
 /// A line of the commit history.

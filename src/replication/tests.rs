@@ -530,7 +530,7 @@ fn a_member_that_joins_never_gets_the_reserved_session_ids_of_another() {
     let second = Incarnation(u64::from(EARLY_SESSION_MEMBERS));
     log.state.next_incarnation = second.0;
     let mut join = |incarnation, name: &str| {
-        let token = Token { digest: SCHEMA, expires: WallTime::default(), replaces: None };
+        let token = Token::new(SCHEMA, WallTime::default());
         log.state.tokens.push(token);
         let (name, address, key) = (name.to_owned(), String::new(), Digest::default());
         let change = Seat::Joined { incarnation, name, address, token: SCHEMA, key };

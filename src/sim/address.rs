@@ -114,7 +114,7 @@ impl World {
         if life.is_some() && attendant.asked.is_none() {
             let trouble = attendant.trouble.filter(|_| self.time < attendant.trouble_until);
             let held = attendant.holder.report().then(String::new);
-            let reply = self.send_report(n, Some(AttendReport { held, trouble }));
+            let reply = self.send_report(n, Some(AttendReport { held, trouble, configured: None }));
             self.attendants[n].asked = Some((reply, self.nodes[n].clock.now(self.time).monotonic));
         }
         Ok(())

@@ -11,10 +11,12 @@ use crate::agent::effects::{
 use crate::agent::event::{Answer, End, ReplyTo};
 use crate::agent::leader::evaluations::EvaluationId;
 use crate::api::hook::HookCall;
+use crate::base::ids::Incarnation;
 use crate::management::view::View;
 use crate::notification::feed::FeedItem;
 use crate::raft::{LogPosition, ReadyNumber};
 use crate::replication::state::Authority;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// The node whose agent has the effects.
@@ -152,6 +154,9 @@ impl crate::agent::effects::Environment for Host<'_> {
     fn set_authority(&mut self, _: Authority) -> Result<(), Self::End> {
         Ok(())
     }
+
+    /// Does nothing: the simulated links have no signs of life.
+    fn set_resting(&mut self, _: BTreeSet<Incarnation>) {}
 
     fn set_peers(&mut self, members: MemberList) -> Result<(), Self::End> {
         self.world.wants_peers(self.n, &members);

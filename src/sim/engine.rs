@@ -231,6 +231,8 @@ impl World {
             key: Digest([8; 32]),
             rejoin_secret: [9; 16],
             was_quarantined: false,
+            common: self.common_settings(n),
+            seeds: self.seed_parameters(),
             datastores: datastores.expect("a valid configuration of the datastores"),
             session_lease_ms: crate::base::limits::SESSION_LEASE_S * 1000,
             initial: None,

@@ -49,6 +49,7 @@ pub(super) fn first_state(size: usize, seed: Seed, level: level::FeatureLevel) -
             expires: WallTime(u64::MAX),
             // A token that replaces a member stays valid when another member is removed.
             replaces: Some(Incarnation(u64::MAX)),
+            is_learner: false,
         };
         state.tokens = (0..TOKENS).map(token).collect();
     }
@@ -71,29 +72,40 @@ impl World {
         self.after(wait, WorldEvent::Join);
         let n = self.chance.place(self.nodes.len());
         let seats = self.oracle.history.last_state().members.len();
-        let Some(life) = self.nodes[n].life.as_ref().filter(|life| life.ready) else { return };
-        if seats >= SEATS_MAX || self.tokens_used >= TOKENS {
+        if !self.nodes[n].life.as_ref().is_some_and(|life| life.ready)
+            || seats >= SEATS_MAX
+            || self.tokens_used >= TOKENS
+        {
             return;
         }
-        let asked = (n, life.number);
+
         let name = self
             .free_name()
             .unwrap_or_else(|| format!("node-{}", self.founders + usize::from(self.tokens_used)));
-        self.next_reply += 1;
-        let reply = ReplyTo(self.next_reply);
+        self.tokens_used += 1;
+        self.join_with(n, name, secret(self.tokens_used - 1));
+    }
+
+    pub(super) fn join_with(&mut self, n: usize, name: String, secret: [u8; 16]) {
         self.say(format_args!("{name} wants to join and asks {n}"));
         let request = JoinRequest {
             newest_level: level::NEWEST,
-            secret: secret(self.tokens_used),
+            secret,
             name: name.clone(),
             address: String::new(),
             version: String::new(),
             schema_id: self.model.schema.schema_id,
             key: Digest([8; 32]),
         };
-        self.tokens_used += 1;
+        self.ask_for_node(n, name, SessionEvent::Join(request));
+    }
+
+    /// Passes the request of a node that is no member to node `n`.
+    pub(super) fn ask_for_node(&mut self, n: usize, name: String, event: SessionEvent) {
+        self.next_reply += 1;
+        let (reply, asked) = (ReplyTo(self.next_reply), (n, self.nodes[n].lives));
         self.applicants.insert(reply, JoiningNode { name, asked });
-        self.give(n, NodeInput::Question(reply, SessionEvent::Join(request)));
+        self.give(n, NodeInput::Question(reply, event));
     }
 
     /// Handles an answer to a join request. Returns false if `reply` belongs to another request.

@@ -24,6 +24,7 @@ mod electorate;
 mod engine;
 mod faults;
 mod feed;
+mod founding;
 mod history;
 mod journal;
 mod members;
@@ -37,6 +38,7 @@ mod participants;
 mod plans;
 mod reads;
 mod roles;
+mod seeds;
 mod separation;
 mod trace;
 mod views;
@@ -194,6 +196,10 @@ impl World {
         self.converge()?;
         self.wait_for_applications()?;
         self.oracle.conclude()?;
+        if self.has_seeds() {
+            founding::check(&mut self.chance, self.founders, self.rules)?;
+            self.scale()?;
+        }
         if self.has_disaster() { self.disaster() } else { Ok(()) }
     }
 

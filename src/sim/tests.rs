@@ -264,6 +264,28 @@ fn planted_bugs_of_the_ways_out_of_trouble_are_detected() {
     }
 }
 
+#[test]
+fn planted_bugs_of_seeds_are_detected() {
+    let (model, seeds) = (Model::new(), (1012..1200).step_by(17));
+    for seed in seeds.clone() {
+        check(3, seed..seed + 1);
+    }
+    for (rule, by) in [
+        ("all-seeds-empty", "S31"),
+        ("token-gives-role", "S32"),
+        ("voters-stay", "S32"),
+        ("settings-again", "V13"),
+    ] {
+        let options = Options::new(3).planted(rule).expect("the rule exists");
+        let found: Vec<_> = seeds
+            .clone()
+            .filter_map(|seed| simulate(seed, options, &model, None).violation)
+            .take(2)
+            .collect();
+        assert!(found.iter().any(|it| it.property == by), "{rule}: {found:?}");
+    }
+}
+
 fn attended() -> Options {
     Options { is_attended: true, ..Options::new(3) }
 }

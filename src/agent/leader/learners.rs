@@ -25,7 +25,7 @@ const CAUGHT_UP_ENTRIES: u64 = 64;
 /// The part of the leader.
 impl Agent {
     /// Leaves a joint configuration, or gives their votes to learners that are up and have caught
-    /// up (PROTOCOL L8).
+    /// up (PROTOCOL L8). Removes learners that stay silent (G3).
     pub(super) fn look_after_votes(&mut self, now: Now) {
         if self.peers.alone
             || self.leader.head.state().is_none()
@@ -37,6 +37,15 @@ impl Agent {
         if conf.is_joint() {
             let leave = |context| MembershipChange::LeaveJoint { context };
             return self.propose_votes(now, leave, Seat::Settled);
+        }
+        let may_go = |it: &Incarnation| {
+            conf.learners.contains(it) || conf.contains(*it) && !self.rules.hold(Rule::VotersStay)
+        };
+        let timeout_ms = self.parameters.seeds.learner_timeout_ms;
+        if let Some(silent) =
+            timeout_ms.and_then(|ms| self.leader.silence.lasting(now.monotonic, ms).find(may_go))
+        {
+            return self.remove_silent(now, silent);
         }
         let members = self.next_voters(now, &conf);
         let roles: Vec<RoleChange> = members.iter().copied().map(RoleChange::Voter).collect();
@@ -83,6 +92,13 @@ impl Agent {
             && matched > 0
             && matched.saturating_add(CAUGHT_UP_ENTRIES) > self.node.last_index().0
             && last_keepalive.is_some_and(|at| now.monotonic.ms_since(at) < VOTE_SILENCE_MS)
+    }
+
+    /// Proposes the removal at once or not at all, because the member may come back.
+    pub(super) fn remove_silent(&mut self, now: Now, incarnation: Incarnation) {
+        let change =
+            |context| MembershipChange::Simple { role: RoleChange::Removed(incarnation), context };
+        self.propose_votes(now, change, Seat::Removed { incarnation });
     }
 
     fn propose_votes(

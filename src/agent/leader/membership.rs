@@ -4,6 +4,7 @@
 use crate::agent::asked::{LeaderRequest, RequestContent};
 use crate::agent::leader::LeaderRole;
 use crate::agent::leader::head::NotProposed;
+use crate::agent::leader::silence::Place;
 use crate::agent::status::{lock_holder, pending_commit};
 use crate::agent::{Agent, fault};
 use crate::base::advice::{LISTEN_LINE, TOKEN_REFUSED};
@@ -16,7 +17,7 @@ use crate::management::error::RequestError;
 use crate::raft::{MembershipChange, RoleChange};
 use crate::replication::apply::first_rules;
 use crate::replication::entry::{Body, Seat, Switch};
-use crate::replication::message::{Applicant, Control};
+use crate::replication::message::{Applicant, Control, Invitee};
 use crate::replication::state::{LockTarget, Member, RegisteredParticipant};
 
 /// The content of a `NodeUp` request.
@@ -50,12 +51,16 @@ impl Agent {
                 }
                 Body::Init { request, cluster_identity, address }
             }
-            Control::Token(token) => {
-                if self.leader.head.state().is_none_or(|head| head.cluster_identity.is_none()) {
-                    return self.abort(now, request.txid, vec![fault::not_founded()]);
-                }
-                Body::Token { request, token }
+            Control::Token(_) | Control::LearnerToken(_)
+                if self.state.cluster_identity.is_none() =>
+            {
+                return self.abort(now, request.txid, vec![fault::not_founded()]);
             }
+            Control::Token(token) => Body::Token { request, token },
+            Control::LearnerToken(token) => Body::LearnerToken { request, token },
+            Control::Invite(_, invitee) if !self.has_place(now, request.txid, &invitee) => return,
+            Control::Invite(token, it) if it.is_seed => Body::Token { request, token },
+            Control::Invite(token, _) => Body::LearnerToken { request, token },
             Control::Policy(policy) => {
                 if self.leader.head.state().is_some_and(|head| head.policy == policy) {
                     return self.unchanged(now, request.txid);
@@ -141,6 +146,21 @@ impl Agent {
             }
             Err(error) => self.abort(now, txid, vec![fault::not_proposed(&error)]),
         }
+    }
+
+    /// Returns whether the name and the address of the node are free. If a silent member has them, removes it, and
+    /// the origin asks again (PROTOCOL G2).
+    fn has_place(&mut self, now: Now, txid: TxId, invitee: &Invitee) -> bool {
+        let members = self.leader.head.state().map_or(&[][..], |head| &head.members);
+        match self.leader.silence.place_of(now.monotonic, members, invitee) {
+            Place::Free => return true,
+            Place::Taken(why) => self.abort(now, txid, vec![fault::operation_failed(why)]),
+            Place::Left(member) => {
+                self.remove_silent(now, member);
+                self.leader.decisions.forget(txid);
+            }
+        }
+        false
     }
 
     fn may_init(&self, name: &str, address: &str) -> Result<(), RequestError> {

@@ -10,6 +10,7 @@ mod learners;
 mod membership;
 mod named;
 mod placement;
+mod silence;
 mod slot;
 mod slot_end;
 mod slot_queue;
@@ -39,6 +40,7 @@ pub(super) struct LeaderRole {
     evaluations: Evaluations,
     /// The time at which this node began to lead.
     since: Timestamp,
+    silence: silence::Silence,
     /// The validation indexes of running. On the leader, they belong to the head.
     indexes: Indexes,
     /// The members with applications whose connection was lost, and until when votes wait for them.
@@ -52,6 +54,7 @@ impl LeaderRole {
             decisions: Decisions::new(SlotQueue::new()),
             evaluations: Evaluations::default(),
             since: Timestamp::default(),
+            silence: silence::Silence::default(),
             indexes: Indexes { own: Index::empty(seed), others: BTreeMap::new() },
             reconnecting: BTreeMap::new(),
         }
@@ -60,6 +63,16 @@ impl LeaderRole {
     /// Records that this node was elected.
     pub(super) fn elected(&mut self, now: Timestamp) {
         self.since = now;
+        self.silence = silence::Silence::default();
+    }
+
+    /// Records the members that nobody reaches now.
+    pub(super) fn note_silent(
+        &mut self,
+        now: Timestamp,
+        members: impl Iterator<Item = Incarnation>,
+    ) {
+        self.silence.note(now, members);
     }
 
     /// Returns the time at which this node began to lead.

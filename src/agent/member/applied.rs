@@ -2,6 +2,7 @@
 //! updates the candidate and tells participants (PROTOCOL N1 to N3).
 
 use crate::agent::asked::RequestContent;
+use crate::agent::effects::NextStart;
 use crate::agent::evaluated::{ReadEntry, Successor};
 use crate::agent::member::start::unreadable;
 use crate::agent::{Agent, Phase};
@@ -343,6 +344,7 @@ impl Agent {
             | Body::SessionEnd { .. }
             | Body::Init { .. }
             | Body::Token { .. }
+            | Body::LearnerToken { .. }
             | Body::Policy { .. }
             | Body::Level { .. }
             | Body::Layout { .. }
@@ -378,7 +380,19 @@ impl Agent {
     pub(in crate::agent) fn was_removed(&mut self) {
         let own = Control::Remove(self.parameters.incarnation);
         let is_it = |content: &RequestContent| matches!(content, RequestContent::Control(body) if **body == own);
-        for txid in self.session.pending_with(is_it) {
+        let leaving = self.session.pending_with(is_it);
+        if leaving.is_empty()
+            && self.parameters.seeds.count > 0
+            && self.takes_part()
+            && !self.session.leaves_for_reset()
+        {
+            let next = NextStart::JoinAgain(self.parameters.incarnation);
+            return self.end_for(
+                next,
+                "this node was removed, and its return through the seeds is prepared",
+            );
+        }
+        for txid in leaving {
             self.succeed(txid);
         }
         if self.session.leaves_for_reset() {
@@ -428,6 +442,7 @@ fn author(body: &Body) -> (String, Option<crate::base::ids::SessionId>) {
         | Body::Unlock { .. }
         | Body::Init { .. }
         | Body::Token { .. }
+        | Body::LearnerToken { .. }
         | Body::Policy { .. }
         | Body::Level { .. }
         | Body::Layout { .. }

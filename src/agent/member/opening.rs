@@ -173,7 +173,7 @@ impl Agent {
         let has_started =
             delivered.starting.is_empty() && (goes_on_without_leader || delivered.is_known);
         let may_open = is_up && (has_started || is_late);
-        if !may_open {
+        if !may_open || self.parameters.seeds.are_awaited(&self.state, &self.node.conf_state()) {
             return;
         }
         for participant in delivered.starting.values() {
@@ -195,6 +195,7 @@ impl Agent {
     /// Returns when NETCONF opens even if participants have not started.
     pub(in crate::agent) fn opening_due(&self) -> Option<Timestamp> {
         let delivered = self.member.participants.delivered.as_ref().filter(|_| !self.is_open)?;
-        Some(delivered.at.plus_ms(START_TIMEOUT_MS))
+        let awaits_seeds = self.parameters.seeds.are_awaited(&self.state, &self.node.conf_state());
+        (!awaits_seeds).then(|| delivered.at.plus_ms(START_TIMEOUT_MS))
     }
 }

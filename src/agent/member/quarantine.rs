@@ -15,6 +15,7 @@ use crate::agent::session::pending::Order;
 use crate::agent::{Agent, Phase, fault};
 use crate::base::advice::shell_operand;
 use crate::base::ids::{Digest, Incarnation};
+use crate::base::level::SEEDS;
 use crate::base::limits::{JOIN_TOKEN_MAX_S, QUARANTINED_AGAIN_MS, REJOIN_PAUSE_MS};
 use crate::base::time::{Now, Timestamp, WallTime};
 use crate::base::token::{JoinToken, secret_digest};
@@ -145,7 +146,11 @@ impl Agent {
             // the member wants to join.
             let ms = u64::from(JOIN_TOKEN_MAX_S).saturating_mul(1000);
             let expires = WallTime(now.wall.0.saturating_add(ms));
-            let body = Control::Token(Token { digest: token, expires, replaces: Some(from) });
+            let is_learner = head.role_of(from).stays_learner && head.level >= SEEDS;
+            let body = Control::token(
+                Token { replaces: Some(from), ..Token::new(token, expires) },
+                is_learner,
+            );
             self.order(
                 now,
                 Order::of_agent(now, Task::Membership, RequestContent::Control(Box::new(body))),
@@ -187,7 +192,7 @@ impl Agent {
             | SessionEvent::Cluster { .. }
             | SessionEvent::Earlier(_)
             | SessionEvent::Initial { .. } => Answer::Errors(vec![fault::not_ready()]),
-            SessionEvent::Read { .. } | SessionEvent::Join(_) => {
+            SessionEvent::Read { .. } | SessionEvent::Join(_) | SessionEvent::Invite(..) => {
                 Answer::Refused(QUARANTINED.to_owned())
             }
         };

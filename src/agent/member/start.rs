@@ -14,6 +14,7 @@ use crate::datastore::edit::Edit;
 use crate::datastore::running::{LocalDifference, Running};
 use crate::management::error::RequestError;
 use crate::replication::entry::{Body, NewData, Task};
+use crate::replication::message::Control;
 use crate::yang::tree::encode_tree;
 use smol_str::SmolStr;
 
@@ -230,6 +231,7 @@ impl Agent {
             | Body::SessionEnd { .. }
             | Body::Init { .. }
             | Body::Token { .. }
+            | Body::LearnerToken { .. }
             | Body::Policy { .. }
             | Body::Level { .. }
             | Body::Layout { .. }
@@ -245,6 +247,17 @@ impl Agent {
         let is_new = self.phase == Phase::Recovering;
         if is_new {
             self.take_session_ids();
+            let founds = self.parameters.seeds.founds.take();
+            if let Some(cluster_identity) = founds.filter(|_| self.state.cluster_identity.is_none())
+            {
+                self.phase = Phase::Unfounded;
+                let body =
+                    Control::Init { cluster_identity, address: self.parameters.address.clone() };
+                return self.order(
+                    now,
+                    Order::of_agent(now, Task::Membership, RequestContent::Control(Box::new(body))),
+                );
+            }
             if self.is_unfounded() {
                 self.phase = Phase::Unfounded;
                 self.effects.unfounded = true;

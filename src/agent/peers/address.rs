@@ -32,6 +32,14 @@ pub(super) struct AddressState {
     has_passed_on: bool,
 }
 
+impl AddressState {
+    /// Returns the addresses that this member would hold as the leader, if they are known.
+    pub(super) fn configured(&self, is_attended: bool) -> Option<String> {
+        let list = if is_attended { self.report.as_ref()?.configured.as_deref()? } else { "" };
+        Some(format!("[{list}]"))
+    }
+}
+
 impl Agent {
     /// Answers a report of `quorate attend` with its permit. `None` means that its connection is lost.
     pub(in crate::agent) fn attend(

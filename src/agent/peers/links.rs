@@ -12,6 +12,7 @@ use crate::base::limits::{
 use crate::base::rules::Rule;
 use crate::base::time::{Now, Timestamp};
 use crate::replication::message::PeerMessage;
+use crate::replication::state::State;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The connections between the members, as far as this node knows them.
@@ -29,6 +30,8 @@ pub(in crate::agent) struct KnownLinks {
     broken: Vec<[Incarnation; 2]>,
     /// The time since when a voter that is fit to lead is better connected than this leader.
     outdone_since: Option<Timestamp>,
+    /// The members with which this one exchanges neither reports nor signs of life.
+    resting: BTreeSet<Incarnation>,
 }
 
 #[derive(Debug)]
@@ -72,6 +75,27 @@ impl KnownLinks {
         &self.broken
     }
 
+    /// Lets the link between two learners rest while a voter reaches both (PROTOCOL G4). Returns the members at the
+    /// ends of such links, if they have changed.
+    fn rest(&mut self, own: Incarnation, state: &State) -> Option<BTreeSet<Incarnation>> {
+        let is_learner = |it: &Incarnation| state.role_of(*it).stays_learner;
+        // A node that waits for its first snapshot does not know its role.
+        let has_started =
+            |it: &Incarnation| state.member(*it).is_some_and(|it| !it.has_not_started());
+        let may_rest = state.level >= level::SEEDS && is_learner(&own) && has_started(&own);
+        let of_voters = self.reports.iter().filter(|(from, report)| {
+            may_rest && !is_learner(from) && report.reached.contains(&own)
+        });
+        let resting = of_voters
+            .flat_map(|(_, report)| &report.reached)
+            .copied()
+            .filter(is_learner)
+            .filter(has_started)
+            .collect();
+        (std::mem::replace(&mut self.resting, resting) != self.resting)
+            .then(|| self.resting.clone())
+    }
+
     /// Finds the broken links between these members. Returns whether they have changed.
     fn update(&mut self, now: Timestamp, members: &BTreeSet<Incarnation>) -> bool {
         let is_recent = |at| now.ms_since(at) < LINKS_REPORT_COUNTS_MS;
@@ -113,7 +137,11 @@ impl Agent {
         let members: BTreeSet<_> = self.state.members.iter().map(|it| it.incarnation).collect();
         let reached: BTreeSet<_> = members.iter().copied().filter(|it| self.reaches(*it)).collect();
         for to in reached.iter().copied().filter(|to| *to != own) {
-            self.effects.sends.push(ToPeer { to, message: PeerMessage::Reaches(reached.clone()) });
+            if !self.peers.links.resting.contains(&to) {
+                self.effects
+                    .sends
+                    .push(ToPeer { to, message: PeerMessage::Reaches(reached.clone()) });
+            }
             // For a takeover, the members must know who has the longest log.
             if self.leaderless_ms(now) >= LOG_REPORT_AFTER_MS {
                 self.say_hello(to);
@@ -121,6 +149,21 @@ impl Agent {
         }
         self.peers.links.heard(now, own, reached);
         self.view_is_stale |= self.peers.links.update(now.monotonic, &members);
+        if let Some(resting) = self.peers.links.rest(own, &self.state) {
+            self.effects.resting = Some(resting);
+        }
+        let silent =
+            members.iter().copied().filter(|it| self.peers.links.reacher_of(*it).is_none());
+        self.leader.note_silent(now.monotonic, silent);
+        if self.state.level >= level::SEEDS && !self.parameters.common.is_empty() {
+            let mut common = self.parameters.common.clone();
+            let may_lead = self.parameters.leads && !self.state.role_of(own).stays_learner;
+            let addresses =
+                self.peers.address.configured(self.parameters.is_attended).filter(|_| may_lead);
+            common.extend(addresses.map(|it| ("virtual addresses".to_owned(), it)));
+            self.view_is_stale |=
+                self.peers.settings.update(common, &self.peers.connected, &mut self.effects.sends);
+        }
         if self.rules.hold(Rule::BestConnectedLeads) {
             self.hand_over_if_outdone(now);
         }

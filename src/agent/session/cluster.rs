@@ -8,7 +8,8 @@ use crate::agent::session::SessionRole;
 use crate::agent::session::pending::Order;
 use crate::agent::{Agent, Phase, fault};
 use crate::base::ids::{Digest, Incarnation, Revision, SessionId, TxId};
-use crate::base::level::{LOCAL_DATA, ROLES};
+use crate::base::level::{LOCAL_DATA, ROLES, SEEDS};
+use crate::base::limits::JOIN_TOKEN_DEFAULT_S;
 use crate::base::time::{Now, WallTime};
 use crate::base::token::{JoinToken, secret_digest};
 use crate::management::error::RequestError;
@@ -16,7 +17,7 @@ use crate::management::operational::cluster::NAMESPACE;
 use crate::management::request::{ClusterRequest, TransactionName};
 use crate::replication::entry::Task;
 use crate::replication::entry::{Author, LayoutChange, Switch};
-use crate::replication::message::{Applicant, Control};
+use crate::replication::message::{Applicant, Control, Invitee};
 use crate::replication::state::{ClusterIdentity, Token};
 use sha2::Digest as _;
 
@@ -54,12 +55,8 @@ impl Agent {
                 let address = if address.is_empty() { own } else { address };
                 Control::Init { cluster_identity: ClusterIdentity { name, authority }, address }
             }
-            ClusterRequest::Token { valid_for_s } => {
-                let ms = u64::from(valid_for_s).saturating_mul(1000);
-                let expires = WallTime(now.wall.0.saturating_add(ms));
-                self.session.token_secrets.insert(secret_digest(&fresh.random), fresh.random);
-                let digest = secret_digest(&fresh.random);
-                Control::Token(Token { digest, expires, replaces: None })
+            ClusterRequest::Token { valid_for_s, is_learner } => {
+                Control::token(self.session.new_token(now, fresh.random, valid_for_s), is_learner)
             }
             ClusterRequest::Remove { member } => {
                 let name = member.unwrap_or_else(|| self.parameters.name.clone());
@@ -163,6 +160,7 @@ impl Agent {
             ClusterRequest::FallBack { .. } => (LOCAL_DATA, "fall-back"),
             ClusterRequest::SetRole { .. } => (ROLES, "choice of roles"),
             ClusterRequest::SetReadOnly { .. } => (ROLES, "read-only"),
+            ClusterRequest::Token { is_learner: true, .. } => (SEEDS, "token for learners"),
             ClusterRequest::Init { .. }
             | ClusterRequest::Token { .. }
             | ClusterRequest::Remove { .. }
@@ -259,6 +257,32 @@ impl Agent {
         self.order(now, order);
     }
 
+    /// Requests a token for a node that knows the secret of the cluster.
+    pub(in crate::agent) fn invite(
+        &mut self,
+        now: Now,
+        reply: ReplyTo,
+        secret: [u8; 16],
+        invitee: Invitee,
+    ) {
+        let refusal = if self.phase != Phase::Ready || self.node.leader().is_none() {
+            "this member is not ready, or has no leader"
+        } else if self.state.level < SEEDS {
+            "the cluster admits nobody by its secret before `quorate cluster finish-upgrade`"
+        } else if !invitee.is_seed
+            && self.parameters.seeds.are_awaited(&self.state, &self.node.conf_state())
+        {
+            "the seeds join first"
+        } else {
+            let body =
+                Control::Invite(self.session.new_token(now, secret, JOIN_TOKEN_DEFAULT_S), invitee);
+            let order =
+                Order::of_agent(now, Task::Membership, RequestContent::Control(Box::new(body)));
+            return self.order(now, Order { reply: Some(reply), ..order });
+        };
+        self.answer(reply, Answer::Refused(refusal.to_owned()));
+    }
+
     /// Returns the answer to a committed request of this node.
     pub(super) fn answer_of(&mut self, asked: &LeaderRequest) -> Answer {
         if asked.head.author == Author::Agent(Task::InitialConfiguration)
@@ -270,7 +294,7 @@ impl Agent {
             return Answer::Ok;
         };
         match &**body {
-            Control::Token(token) => {
+            Control::Token(token) | Control::LearnerToken(token) | Control::Invite(token, _) => {
                 let secret = self.session.token_secrets.remove(&token.digest).unwrap_or_default();
                 let authority = match &self.state.cluster_identity {
                     Some(cluster_identity) => {
@@ -285,10 +309,14 @@ impl Agent {
                 let member = self.state.member_named(name).map(|member| member.incarnation);
                 match (member, &self.state.cluster_identity) {
                     (Some(incarnation), Some(cluster_identity)) => {
+                        let learners = self.node.conf_state().learners.into_iter();
                         Answer::Admitted(Box::new(Admission {
                             incarnation,
                             authority: cluster_identity.authority.clone(),
-                            members: MemberList::of(&self.state, self.applied),
+                            members: MemberList {
+                                learners: learners.filter(|it| *it != incarnation).collect(),
+                                ..MemberList::of(&self.state, self.applied)
+                            },
                         }))
                     }
                     _ => Answer::Refused("the new member was already removed".to_owned()),
@@ -326,6 +354,13 @@ impl Agent {
 }
 
 impl SessionRole {
+    /// Returns the token with this secret, and keeps the secret for the answer.
+    fn new_token(&mut self, now: Now, secret: [u8; 16], valid_for_s: u32) -> Token {
+        let (digest, ms) = (secret_digest(&secret), u64::from(valid_for_s).saturating_mul(1000));
+        self.token_secrets.insert(digest, secret);
+        Token::new(digest, WallTime(now.wall.0.saturating_add(ms)))
+    }
+
     /// Returns the lowest session-id that is open, or the next one that this node will assign.
     pub(super) fn lowest_session(&self) -> SessionId {
         let next = SessionId(self.ids.start);

@@ -429,7 +429,10 @@ impl Agent {
         self.facts.failed = self.facts.failed.saturating_add(1);
         self.view_is_stale = true;
         if let RequestContent::Control(body) = &pending.asked.content {
-            if let Control::Token(token) = &**body {
+            if let Control::Token(token)
+            | Control::LearnerToken(token)
+            | Control::Invite(token, _) = &**body
+            {
                 self.session.token_secrets.remove(&token.digest);
             }
             self.session.leaves_for_reset &= **body != Control::Remove(txid.incarnation);

@@ -449,7 +449,7 @@ impl Cluster {
     }
 
     fn token(&mut self, at: At) -> JoinToken {
-        let reply = self.cluster(at, ClusterRequest::Token { valid_for_s: 600 });
+        let reply = self.cluster(at, ClusterRequest::Token { valid_for_s: 600, is_learner: false });
         let Some(Answer::Output(output)) = self.answer(at.0, reply) else { panic!("no token") };
         let [("token", token)] = &*output else { panic!("{output:?}") };
         token.parse().unwrap()

@@ -216,9 +216,10 @@ fn an_empty_node_that_listens_for_members_serves_nobody_until_cluster_init() {
         let session = world.open();
         let edit = world.set(Datastore::Running, "a", Some("x"));
         assert_eq!(world.error(session, edit).0, ErrorTag::ResourceDenied);
-        for request in
-            [ClusterRequest::Rollback { revision: 0 }, ClusterRequest::Token { valid_for_s: 600 }]
-        {
+        for request in [
+            ClusterRequest::Rollback { revision: 0 },
+            ClusterRequest::Token { valid_for_s: 600, is_learner: false },
+        ] {
             let answer = cluster_request(&mut world, session, request);
             assert!(matches!(answer, Answer::Errors(_)), "{answer:?}");
         }

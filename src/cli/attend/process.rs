@@ -146,7 +146,11 @@ impl AgentLink<'_> {
         ];
         let trouble = troubles.into_iter().find_map(|(applies, it)| applies.then_some(it));
         let may_hold = self.holder.report() || self.network.may_have_leftovers();
-        AttendReport { held: may_hold.then(|| self.network.describe()), trouble }
+        AttendReport {
+            held: may_hold.then(|| self.network.describe()),
+            trouble,
+            configured: Some(self.network.configured()),
+        }
     }
 
     /// Carries out the steps that are due, and tells the hooks.

@@ -98,6 +98,9 @@ enum ClusterCommand {
         /// The time for which the token is valid: a number of seconds, or a number with s, m or h.
         #[arg(long, value_name = "TIME", default_value = "10m", value_parser = seconds)]
         valid_for: u32,
+        /// The role of the node. The default is voter.
+        #[arg(long, value_parser = ["voter", "learner"])]
+        role: Option<String>,
     },
     /// Show the state of the cluster, and advice if something is wrong.
     ///
@@ -298,7 +301,9 @@ fn carry_out(
         ClusterCommand::History { limit, json } => {
             return Ok(history::text(client, limit, json)?.into());
         }
-        ClusterCommand::Token { valid_for } => return token(client, valid_for),
+        ClusterCommand::Token { valid_for, role } => {
+            return token(client, valid_for, role.as_deref());
+        }
         ClusterCommand::Init { name, address } => {
             let mut leafs = vec![("name", name.as_str())];
             leafs.extend(address.as_deref().map(|address| ("address", address)));
@@ -441,15 +446,20 @@ fn replace(client: &mut NetconfClient, name: &str) -> anyhow::Result<CommandOutp
         shell_operand(name)
     );
     call(client, "remove-member", vec![("name", name)])?;
-    let output = token(client, JOIN_TOKEN_DEFAULT_S)?;
+    let output = token(client, JOIN_TOKEN_DEFAULT_S, None)?;
     let note = format!("Removed {name} from the cluster. {}", output.note);
     Ok(CommandOutput { note, ..output })
 }
 
 /// Creates a token, and describes how to use it.
-fn token(client: &mut NetconfClient, valid_for_s: u32) -> anyhow::Result<CommandOutput> {
+fn token(
+    client: &mut NetconfClient,
+    valid_for_s: u32,
+    role: Option<&str>,
+) -> anyhow::Result<CommandOutput> {
     let text = valid_for_s.to_string();
-    let reply = call(client, "create-join-token", vec![("valid-for", &text)])?;
+    let leafs = [("valid-for", text.as_str())].into_iter().chain(role.map(|it| ("role", it)));
+    let reply = call(client, "create-join-token", leafs.collect())?;
     let token = reply.value("token").context("the agent did not return a token")?;
     let state = state::read(client, "")?.map(|state| ClusterStatus::of(&state));
     let member = state.as_ref().and_then(ClusterStatus::own_address).unwrap_or("HOST:PORT");

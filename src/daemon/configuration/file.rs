@@ -157,6 +157,9 @@ pub(super) struct ClusterTable {
     pub(super) advertise: Option<HostPort>,
     #[serde(default)]
     pub(super) contacts: Vec<HostPort>,
+    pub(super) seeds: Option<Vec<HostPort>>,
+    pub(super) secret_file: Option<PathBuf>,
+    pub(super) learner_timeout_s: Option<Bounded<0, DAY_S>>,
     pub(super) leads: Option<bool>,
     pub(super) attended: Option<bool>,
     pub(super) reads: Option<Consistency>,
@@ -200,6 +203,7 @@ pub(super) fn parse(path: &Path, text: &str) -> Result<ConfigurationFile, String
     let base = path.parent().unwrap_or(Path::new(""));
     let rebase = |path: &mut PathBuf| *path = base.join(&*path);
     file.data_dir.iter_mut().for_each(rebase);
+    file.cluster.secret_file.iter_mut().for_each(rebase);
     file.yang_dirs.iter_mut().flatten().for_each(rebase);
     file.initial_config.iter_mut().for_each(rebase);
     file.yang_library.iter_mut().for_each(rebase);

@@ -3,6 +3,7 @@
 
 mod applications;
 mod file;
+pub(crate) mod seeds;
 mod streams;
 #[cfg(test)]
 mod tests;
@@ -20,6 +21,7 @@ use crate::base::limits::{
 };
 use crate::base::token::JoinToken;
 use crate::management::read::Consistency;
+use crate::replication::message::CommonSettings;
 use crate::service::MinorityReads;
 use crate::service::auth::authorized_keys::AuthorizedKey;
 use crate::service::auth::password::PasswordHash;
@@ -143,6 +145,7 @@ pub(crate) struct ClusterSettings {
     pub(crate) advertise: Option<String>,
     /// Addresses where members may listen that cannot be reached at their last known address.
     pub(crate) contacts: Vec<String>,
+    pub(crate) seeds: Option<seeds::SeedSettings>,
     /// False for a witness.
     pub(crate) leads: bool,
     /// True if `quorate attend` runs beside this node.
@@ -214,6 +217,8 @@ pub(crate) struct Overrides {
     pub(crate) node_name: Option<NodeName>,
     pub(crate) peer: Option<PeerListen>,
     pub(crate) advertise: Option<HostPort>,
+    pub(crate) seeds: Vec<HostPort>,
+    pub(crate) secret_file: Option<PathBuf>,
     pub(crate) join: Option<HostPort>,
     pub(crate) token: Option<JoinToken>,
     pub(crate) discard_local_data: bool,
@@ -256,6 +261,17 @@ impl Settings {
     /// As `load`.
     pub(crate) fn read_again(&self) -> Result<Self, SettingsError> {
         Self::load(self.overrides.clone())
+    }
+
+    /// Returns the settings that members compare. A witness never calls home.
+    pub(crate) fn common(&self) -> CommonSettings {
+        let call_home = self
+            .cluster
+            .leads
+            .then(|| ("call-home", format!("{:?}", Vec::from_iter(&self.call_home))));
+        let seeds = self.cluster.seeds.as_ref().map(|it| ("seeds", format!("{:?}", it.addresses)));
+        let all = [Some(("datastores", self.datastores.to_string())), call_home, seeds];
+        all.into_iter().flatten().map(|(name, value)| (name.to_owned(), value)).collect()
     }
 
     fn merge(flags: Overrides, file: file::ConfigurationFile) -> Result<Self, String> {
@@ -338,6 +354,17 @@ impl LocalSocketSettings {
     }
 }
 
+impl std::fmt::Display for DatastoreSettings {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        // Members compare this text, so it must not change.
+        f.write_str(match (self.running_access, self.candidate) {
+            (RunningAccessChoice::ThroughCandidate, _) => "through-candidate",
+            (RunningAccessChoice::ReadWrite, true) => "read-write",
+            (RunningAccessChoice::ReadWrite, false) => "no candidate",
+        })
+    }
+}
+
 impl DatastoreSettings {
     fn merge(file: &file::DatastoresTable) -> Result<Self, String> {
         let running_access = file.running_access.unwrap_or(RunningAccessChoice::ReadWrite);
@@ -379,13 +406,19 @@ impl ClusterSettings {
         if join.is_none() && (flags.token.is_some() || flags.discard_local_data) {
             return Err("--token and --discard-local-data need --join".to_owned());
         }
+        let seeds = seeds::SeedSettings::merge(flags, &file)?;
         let text = |value: &dyn std::fmt::Display| value.to_string();
         let node_name = flags.node_name.as_ref().or(file.node_name.as_ref());
         let advertise = flags.advertise.as_ref().or(file.advertise.as_ref());
         Ok(Self {
             host_name: None,
             node_name: node_name.map(|name| text(name)),
-            listen: flags.peer.or(file.listen).map(|listen| listen.0),
+            listen: flags
+                .peer
+                .or(file.listen)
+                .map(|listen| listen.0)
+                .or_else(|| seeds.as_ref()?.listen()),
+            seeds,
             advertise: advertise.map(|address| text(address)),
             contacts: file.contacts.iter().map(|address| text(address)).collect(),
             leads: file.leads.unwrap_or(true),

@@ -144,12 +144,15 @@ fn application_keys(applications: &file::ApplicationsTable) -> [&'static str; 8]
     ]
 }
 
-fn cluster_keys(cluster: &file::ClusterTable) -> [&'static str; 11] {
+fn cluster_keys(cluster: &file::ClusterTable) -> [&'static str; 14] {
     let file::ClusterTable {
         node_name: _,
         listen: _,
         advertise: _,
         contacts: _,
+        seeds: _,
+        secret_file: _,
+        learner_timeout_s: _,
         leads: _,
         attended: _,
         reads: _,
@@ -163,6 +166,9 @@ fn cluster_keys(cluster: &file::ClusterTable) -> [&'static str; 11] {
         "cluster.listen",
         "cluster.advertise",
         "cluster.contacts",
+        "cluster.seeds",
+        "cluster.secret-file",
+        "cluster.learner-timeout-s",
         "cluster.leads",
         "cluster.attended",
         "cluster.reads",
@@ -273,6 +279,7 @@ fn every_setting_is_read_from_the_file() {
     assert_eq!(all.storage.reserve_bytes, Some(7 << 20));
     let expected = ClusterSettings {
         host_name: None,
+        seeds: None,
         node_name: Some("n1".to_owned()),
         listen: Some("[::1]:1".parse().unwrap()),
         advertise: Some("n1.example:2".to_owned()),

@@ -24,6 +24,7 @@ const OWN_FILES: &[&str] = &[
     "provisional",
     "rejoin",
     "reserve",
+    "seed",
     "set-aside-",
     "snapshot-",
     "spare",

@@ -360,6 +360,9 @@ impl Verification<'_> {
 
     fn next_start(&mut self, identity: &MemberIdentity) {
         let note = match next_start::read(&*self.disk) {
+            Ok(Some(NextStart::JoinAgain(_))) => {
+                "this member was removed: at its next start, it joins again through the seeds"
+            }
             Ok(Some(NextStart::Superseded { lineage, by, address }))
                 if lineage == identity.lineage =>
             {

@@ -12,7 +12,11 @@ const FILE: &str = "introduction";
 /// Writes the file durably.
 pub(in crate::daemon) fn write(disk: &dyn Disk, members: &MemberList) -> Result<(), DiskError> {
     // Postcard fails only for sequences of unknown length, and the list contains none.
-    replace_file(disk, FILE, &postcard::to_stdvec(members).unwrap_or_default())
+    replace_file(
+        disk,
+        FILE,
+        &postcard::to_stdvec(&(members, &members.learners)).unwrap_or_default(),
+    )
 }
 
 /// Reads the member list from the file. It is empty if the file is missing or damaged.
@@ -23,7 +27,11 @@ pub(in crate::daemon) fn read(disk: &dyn Disk) -> Result<MemberList, DiskError> 
         Err(error) => return Err(error),
     };
     let bytes = disk.read(FILE, 0, size)?;
-    Ok(postcard::from_bytes(&bytes).unwrap_or_else(|error| {
+    let with_learners = |(list, rest): (MemberList, &[u8])| MemberList {
+        learners: postcard::from_bytes(rest).unwrap_or_default(),
+        ..list
+    };
+    Ok(postcard::take_from_bytes(&bytes).map(with_learners).unwrap_or_else(|error| {
         tracing::error!(%error, "ignored the damaged file {FILE} in the data directory");
         MemberList::default()
     }))
@@ -54,7 +62,7 @@ mod tests {
             next_incarnation: 5,
             level: OLDEST,
             members: vec![member],
-            learners: Vec::new(),
+            learners: vec![Incarnation(3)],
         };
         write(&disk, &list).unwrap();
         assert_eq!(read(&disk).unwrap(), list);

@@ -99,6 +99,11 @@ impl MembershipSetup<'_> {
         {
             return Ok(member);
         }
+        if let (Some(seeds), None) = (&self.settings.cluster.seeds, &self.settings.cluster.join)
+            && let Some(member) = super::seeds::join(self, seeds, known.as_ref())?
+        {
+            return Ok(member);
+        }
         match (known, &self.settings.cluster.join) {
             (None, None) => found_cluster(&**self.disk),
             (Some((_, credentials)), None) => start_again(&**self.disk, credentials),
@@ -181,7 +186,7 @@ impl MembershipSetup<'_> {
 
     /// Asks a member to admit this node. If the member cannot be reached, retries for the duration
     /// `wait`. Changes nothing on this node.
-    fn request_membership(
+    pub(super) fn request_membership(
         &self,
         member: &str,
         token: JoinToken,
@@ -196,13 +201,14 @@ impl MembershipSetup<'_> {
             listen: self.listen,
             version: env!("CARGO_PKG_VERSION").to_owned(),
             schema_id: self.schema.schema_id,
+            datastores: self.settings.datastores.to_string(),
         };
         self.runtime.block_on(join(&applicant)).context("this node cannot join the cluster")
     }
 
     /// Turns the directory into that of a new member. It saves the configuration of the directory
     /// to a file before it deletes anything.
-    fn become_member(
+    pub(super) fn become_member(
         &self,
         joined: Joined,
         token: JoinToken,
@@ -240,7 +246,7 @@ impl MembershipSetup<'_> {
     }
 
     /// Fails if the directory holds a configuration.
-    fn ensure_no_configuration(&self, former: &MemberIdentity) -> anyhow::Result<()> {
+    pub(super) fn ensure_no_configuration(&self, former: &MemberIdentity) -> anyhow::Result<()> {
         let Revision(revision) = self.local_state(former)?.revision;
         anyhow::ensure!(
             revision == 0,

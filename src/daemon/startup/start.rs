@@ -87,6 +87,7 @@ pub(crate) fn start(
 ) -> anyhow::Result<Started> {
     check_first_configuration(settings)?;
     let initial = read_initial(settings, schema);
+    let secret = settings.cluster.seeds.as_ref().map(|it| it.secret()).transpose()?;
     let registrations = register(schema, &participants)?;
     let required = settings.applications.required_in(schema)?;
     let disk = RealDisk::open(&settings.data_dir)?;
@@ -109,6 +110,7 @@ pub(crate) fn start(
     };
     let member::OwnMembership { identity, credentials, members, rejoin_secret, was_quarantined } =
         setup.determine()?;
+    let address = super::seeds::address(settings, address);
     takeover::ensure_current(&*disk, &identity)?;
     let Recovered { log, raft, .. } = recovered(settings, &disk)?;
     let has_key = credentials.is_some() || is_alone(&identity, &raft);
@@ -161,6 +163,8 @@ pub(crate) fn start(
         participants: registrations,
         required,
         steps_at_once: EVALUATION_STEPS_AT_ONCE,
+        common: settings.common(),
+        seeds: super::seeds::parameters(settings, &proof)?,
     };
     let start = AgentStart {
         schema: Arc::clone(schema),
@@ -182,6 +186,7 @@ pub(crate) fn start(
         listen: settings.cluster.listen_or_default(),
         members,
         contacts: settings.cluster.contacts.clone(),
+        terms: peer::join::JoinTerms { datastores: settings.datastores.to_string(), secret },
         disk: Arc::clone(&disk),
         schema: Arc::clone(schema),
     });

@@ -14,6 +14,7 @@ pub(super) fn alarms(state: &ClusterState) -> Vec<NodeAlarm> {
     all.extend(without_contact(state).map(|member| silent(state, member)));
     for member in &state.members {
         all.extend(refused(member).into_iter().chain(broken_links(member)).chain(behind(member)));
+        all.extend(other_settings(member));
     }
     all
 }
@@ -176,6 +177,16 @@ fn full_disks(state: &ClusterState) -> Option<NodeAlarm> {
         (Major, "", "")
     };
     Some(severity.alarm("disk-full", CLUSTER, fact + consequence, format!("{FREE}{more}")))
+}
+
+fn other_settings(MemberState { name, other_settings, .. }: &MemberState) -> Option<NodeAlarm> {
+    let cause = format!("{name} has other settings than this node: {}.", other_settings.as_ref()?);
+    Some(Major.alarm(
+        "settings-differ",
+        name,
+        cause,
+        "Make them equal, and restart the services whose settings have changed.",
+    ))
 }
 
 fn refused(member: &MemberState) -> Option<NodeAlarm> {

@@ -105,6 +105,10 @@ fn of_members() -> Vec<Situation> {
         ("a snapshot", with(silent("n2"), third(progress(5000, "snapshot")))),
         ("a small lag", with(member("n2"), third(progress(ALARM_LAG_ENTRIES - 1, "replicate")))),
         ("a large lag", with(member("n2"), third(progress(ALARM_LAG_ENTRIES, "replicate")))),
+        (
+            "other settings",
+            changed(|it| it.members[1].other_settings = Some("seeds (a there, b here)".to_owned())),
+        ),
         ("a new version", changed(|it| it.members.iter_mut().for_each(newer))),
     ]
 }

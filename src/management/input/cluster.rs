@@ -71,15 +71,19 @@ pub(crate) trait ClusterInput: OperationInput {
     }
 
     fn create_join_token(&mut self) -> Result<ClusterRequest, Self::Fault> {
-        let mut valid_for_s = JOIN_TOKEN_DEFAULT_S;
+        let (mut valid_for_s, mut is_learner) = (JOIN_TOKEN_DEFAULT_S, false);
         self.parameters("create-join-token", NAMESPACE, &mut |input, name| match name {
+            "role" => {
+                is_learner = input.one_of(name, &[("voter", false), ("learner", true)])?;
+                Ok(())
+            }
             "valid-for" => {
                 valid_for_s = input.number(name, 1..=JOIN_TOKEN_MAX_S)?;
                 Ok(())
             }
             _ => Err(unknown_element(name).into()),
         })?;
-        Ok(ClusterRequest::Token { valid_for_s })
+        Ok(ClusterRequest::Token { valid_for_s, is_learner })
     }
 
     /// Parses an operation whose only parameter is the optional name of a member.

@@ -349,7 +349,10 @@ fn damaged_input_never_panics() {
 fn output_is_in_the_namespace_of_its_module() {
     let token = rpc("<create-join-token xmlns=\"urn:quorate:cluster\"/>");
     let done = talk(&[format!("{HELLO_1_0}{token}]]>]]>").as_bytes()]);
-    assert_eq!(done.asked_of_cluster, [ClusterRequest::Token { valid_for_s: 600 }]);
+    assert_eq!(
+        done.asked_of_cluster,
+        [ClusterRequest::Token { valid_for_s: 600, is_learner: false }]
+    );
     let output = reply("<token xmlns=\"urn:quorate:cluster\">a&lt;b</token>");
     assert_eq!(done.sent, format!("{output}]]>]]>"));
 }

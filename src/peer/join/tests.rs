@@ -31,6 +31,7 @@ async fn a_removed_member_cannot_read_the_secret_or_admit_a_node() {
     let tls = Tls::new(&Credentials::issue(&authority, &name).unwrap(), &name).unwrap();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let applicant = JoinSettings {
+        datastores: String::new(),
         member: listener.local_addr().unwrap().to_string(),
         wait: ANSWER_TIMEOUT,
         token: JoinToken { secret: [7; 16], authority: fingerprint(&authority.certificate) },

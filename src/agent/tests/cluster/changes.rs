@@ -122,7 +122,8 @@ fn only_an_administrator_changes_the_cluster() {
     let mut cluster = Cluster::new(1);
     let reply = cluster.send(1, SessionEvent::Open(Client { admin: false, ..client() }));
     let Some(Answer::Opened(session)) = cluster.answer(1, reply) else { panic!("no session") };
-    let reply = cluster.cluster((1, session), ClusterRequest::Token { valid_for_s: 600 });
+    let reply = cluster
+        .cluster((1, session), ClusterRequest::Token { valid_for_s: 600, is_learner: false });
     let Some(Answer::Errors(errors)) = cluster.answer(1, reply) else { panic!("no errors") };
     assert_eq!(errors[0].tag, ErrorTag::AccessDenied);
 }

@@ -106,6 +106,13 @@ impl AddressedNetwork {
         self.places.iter().filter_map(describe).collect::<Vec<_>>().join(", ")
     }
 
+    /// Returns the addresses without their interfaces, which may differ between members.
+    pub(super) fn configured(&self) -> String {
+        let mut addresses = Vec::from_iter(self.places.iter().map(|it| it.address.to_string()));
+        addresses.sort();
+        addresses.join(", ")
+    }
+
     pub(super) fn set(&mut self) {
         let Some([netlink, _]) = &self.sockets else { return };
         for place in &mut self.places {

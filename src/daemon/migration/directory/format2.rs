@@ -327,7 +327,7 @@ impl From<OldSeat> for Seat {
 
 impl From<OldToken> for Token {
     fn from(OldToken(digest, expires): OldToken) -> Self {
-        Self { digest, expires, replaces: None }
+        Self::new(digest, expires)
     }
 }
 

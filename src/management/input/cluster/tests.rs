@@ -40,11 +40,11 @@ fn every_operation_is_parsed() {
         "<name>x</name>",
         ClusterRequest::Init { name: text("x"), address: String::new() },
     );
-    check("create-join-token", "", ClusterRequest::Token { valid_for_s: 600 });
+    check("create-join-token", "", ClusterRequest::Token { valid_for_s: 600, is_learner: false });
     check(
         "create-join-token",
         "<valid-for> 86400 </valid-for>",
-        ClusterRequest::Token { valid_for_s: 86_400 },
+        ClusterRequest::Token { valid_for_s: 86_400, is_learner: false },
     );
     check("remove-member", "", ClusterRequest::Remove { member: None });
     check("remove-member", "<name>n2</name>", ClusterRequest::Remove { member: Some(text("n2")) });

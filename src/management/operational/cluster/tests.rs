@@ -16,6 +16,7 @@ fn xml(cluster: &ClusterState) -> String {
 
 fn member(name: &str, incarnation: u64, progress: Option<MemberProgress>) -> MemberState {
     MemberState {
+        other_settings: None,
         connected: true,
         newest_feature_level: 4,
         name: name.to_owned(),

@@ -1,0 +1,69 @@
+# The first three pods vote, and further ones are learners. src/docs/seeds.md has the commands.
+apiVersion: v1
+kind: Service
+metadata: {name: quorate}
+spec:
+  clusterIP: None
+  # No pod is ready before the seeds have found each other.
+  publishNotReadyAddresses: true
+  selector: {app: quorate}
+  ports:
+    - {name: netconf, port: 8300}
+    - {name: members, port: 8830}
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata: {name: quorate}
+spec:
+  maxUnavailable: 1
+  selector: {matchLabels: {app: quorate}}
+---
+apiVersion: apps/v1
+kind: StatefulSet
+metadata: {name: quorate}
+spec:
+  serviceName: quorate
+  replicas: 3
+  podManagementPolicy: Parallel
+  selector: {matchLabels: {app: quorate}}
+  template:
+    metadata: {labels: {app: quorate}}
+    spec:
+      # Otherwise, services would set variables that begin with QUORATE_.
+      enableServiceLinks: false
+      # With the default policy, each start would open the files of the agent to the group.
+      securityContext: {runAsNonRoot: true, fsGroup: 65532, fsGroupChangePolicy: OnRootMismatch}
+      topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: kubernetes.io/hostname
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector: {matchLabels: {app: quorate}}
+      containers:
+        - name: quorate
+          image: quorate:x86_64
+          env:
+            - {name: QUORATE_NODE_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+            - {name: QUORATE_ADVERTISE, value: "$(QUORATE_NODE_NAME).quorate:8830"}
+          livenessProbe: {httpGet: {path: /livez, port: 8831}, timeoutSeconds: 5}
+          readinessProbe: {httpGet: {path: /readyz, port: 8831}, timeoutSeconds: 5}
+          volumeMounts:
+            - {name: data, mountPath: /var/lib/quorate}
+            - {name: settings, mountPath: /etc/quorate}
+      volumes:
+        - name: settings
+          projected: {sources: [{configMap: {name: quorate}}, {secret: {name: quorate}}]}
+  volumeClaimTemplates:
+    - metadata: {name: data}
+      spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}
+---
+apiVersion: v1
+kind: ConfigMap
+metadata: {name: quorate}
+data:
+  quorate.toml: |
+    yang-dirs = ["/usr/share/quorate/yang"]
+    modules = ["ietf-interfaces", "iana-if-type"]
+    monitor.listen = "0.0.0.0:8831"
+    [cluster]
+    seeds = ["quorate-0.quorate:8830", "quorate-1.quorate:8830", "quorate-2.quorate:8830"]
+    secret-file = "secret"

@@ -1,0 +1,82 @@
+//! The values that an agent gets at its start.
+
+use crate::agent::member::participants::LocalParticipant;
+use crate::api::hook::RequiredApplication;
+use crate::base::ids::{Boot, ClusterId, Digest, Incarnation, Lineage};
+use crate::base::level::FeatureLevel;
+use crate::datastore::edit::Edit;
+use crate::datastore::store::Datastores;
+use crate::raft::ConfState;
+use crate::replication::message::CommonSettings;
+use crate::replication::state::{ClusterIdentity, State};
+use serde::{Deserialize, Serialize};
+
+/// The identity and the settings of this node.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct Parameters {
+    pub(crate) cluster: ClusterId,
+    pub(crate) lineage: Lineage,
+    pub(crate) incarnation: Incarnation,
+    pub(crate) boot: Boot,
+    pub(crate) name: String,
+    /// The newest feature level that this program supports.
+    pub(crate) newest_level: FeatureLevel,
+    /// True if the configuration contains a listener for members. A cluster needs one.
+    pub(crate) listens: bool,
+    /// False for a witness, which leads only if no other voter can (PROTOCOL W5).
+    pub(crate) leads: bool,
+    /// True if this member should lead only while `quorate attend` reports no problem (PROTOCOL VA5).
+    pub(crate) is_attended: bool,
+    /// The absolute path of the data directory, for backups.
+    pub(crate) data_directory: String,
+    /// `host:port` at which the other members reach this one. Empty if they know it already.
+    pub(crate) address: String,
+    /// The digest of this node's public key.
+    pub(crate) key: Digest,
+    /// The secret of the token with which this node joins again if it is quarantined.
+    pub(crate) rejoin_secret: [u8; 16],
+    /// True if an earlier boot was quarantined and the node has not joined again yet.
+    pub(crate) was_quarantined: bool,
+    pub(crate) datastores: Datastores,
+    /// Milliseconds without a keepalive from a member after which the leader releases the locks of
+    /// that member's sessions.
+    pub(crate) session_lease_ms: u64,
+    /// The initial configuration for an empty running datastore.
+    pub(crate) initial: Option<Edit>,
+    /// True if NETCONF stays closed until running has its first configuration.
+    pub(crate) awaits_configuration: bool,
+    /// The provisional change of an earlier boot, as `Effects::provisional` contained it.
+    pub(crate) provisional: Vec<u8>,
+    /// The last line of the commit history that earlier boots have stored in the event log.
+    pub(crate) fed_line: u64,
+    /// The participants on this node, by number.
+    pub(crate) participants: Vec<LocalParticipant>,
+    /// The applications without which some data must not change.
+    pub(crate) required: Vec<RequiredApplication>,
+    /// The number of computation steps that an evaluation may take on the agent's thread. A longer
+    /// evaluation runs on a thread of its own.
+    pub(crate) steps_at_once: u64,
+    /// The settings that are compared with those of the other members.
+    pub(crate) common: CommonSettings,
+    pub(crate) seeds: SeedParameters,
+}
+
+/// The consequences of the setting `seeds`. The default is for a node without it.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(crate) struct SeedParameters {
+    pub(crate) count: u64,
+    /// The silence after which a leader removes a learner.
+    pub(crate) learner_timeout_ms: Option<u64>,
+    /// The cluster that this node founds, unless its log has one.
+    pub(crate) founds: Option<ClusterIdentity>,
+}
+
+impl SeedParameters {
+    /// Returns whether the founder is still the only voter, so that the loss of its disk would take an ok back (PROTOCOL G1).
+    pub(super) fn are_awaited(&self, state: &State, conf: &ConfState) -> bool {
+        let is_on_way = conf.learners.iter().any(|it| !state.role_of(*it).stays_learner);
+        self.count > 1
+            && conf.voters.len() == 1
+            && (state.next_incarnation <= self.count || is_on_way)
+    }
+}

@@ -1,0 +1,87 @@
+//! Compares the settings of this member with those of the others (PROTOCOL G5).
+
+use crate::agent::effects::ToPeer;
+use crate::base::ids::Incarnation;
+use crate::replication::message::{CommonSettings, PeerMessage};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+/// The settings of the connected members, and who knows those of this one.
+#[derive(Debug, Default)]
+pub(in crate::agent) struct SettingsExchange {
+    own: CommonSettings,
+    told: BTreeSet<Incarnation>,
+    others: BTreeMap<Incarnation, CommonSettings>,
+    differences: Arc<BTreeMap<Incarnation, String>>,
+}
+
+impl SettingsExchange {
+    pub(in crate::agent) fn heard(&mut self, from: Incarnation, settings: CommonSettings) {
+        self.others.insert(from, settings);
+    }
+
+    pub(super) fn tell_again(&mut self, member: Incarnation) {
+        self.told.remove(&member);
+    }
+
+    /// Returns the members that differ, with the settings and both values.
+    pub(in crate::agent) fn differences(&self) -> Arc<BTreeMap<Incarnation, String>> {
+        Arc::clone(&self.differences)
+    }
+
+    /// Compares the settings, and tells them to the members that do not know them. Returns whether the differences have changed.
+    pub(super) fn update(
+        &mut self,
+        own: CommonSettings,
+        connected: &BTreeSet<Incarnation>,
+        sends: &mut Vec<ToPeer>,
+    ) -> bool {
+        if own != self.own {
+            (self.own, self.told) = (own, BTreeSet::new());
+        }
+        self.others.retain(|member, _| connected.contains(member));
+        let tell =
+            |to: &Incarnation| ToPeer { to: *to, message: PeerMessage::Settings(self.own.clone()) };
+        sends.extend(connected.difference(&self.told).map(tell));
+        self.told.extend(connected);
+        let differences =
+            self.others.iter().filter_map(|(it, other)| Some((*it, difference(&self.own, other)?)));
+        std::mem::replace(&mut self.differences, Arc::new(differences.collect()))
+            != self.differences
+    }
+}
+
+/// Compares the settings that both have. A member leaves out those that mean nothing in its role.
+fn difference(own: &CommonSettings, other: &CommonSettings) -> Option<String> {
+    let differs = |(name, here): (&String, &String)| {
+        other
+            .get(name)
+            .filter(|it| *it != here)
+            .map(|there| format!("{name} ({there} there, {here} here)"))
+    };
+    own.iter().filter_map(differs).reduce(|all, next| format!("{all}; {next}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn settings_are_told_once_and_compared_as_far_as_both_have_them() {
+        let of = |pairs: &[(&str, &str)]| {
+            pairs.iter().map(|(name, it)| ((*name).to_owned(), (*it).to_owned())).collect()
+        };
+        let (mut exchange, other, mut sends) =
+            (SettingsExchange::default(), Incarnation(2), Vec::new());
+        exchange.heard(other, of(&[("a", "1"), ("b", "1")]));
+        for (value, sent, expected) in
+            [("1", 1, None), ("1", 1, None), ("2", 2, Some("a (1 there, 2 here)"))]
+        {
+            exchange.update(of(&[("a", value), ("c", "1")]), &[other].into(), &mut sends);
+            assert_eq!(
+                (sends.len(), exchange.differences().get(&other).map(String::as_str)),
+                (sent, expected)
+            );
+        }
+    }
+}

@@ -1,0 +1,66 @@
+//! The settings with which a cluster forms by itself.
+
+use super::{Overrides, file, list, read};
+use crate::base::limits::{LEARNER_TIMEOUT_S, MEMBERS_MAX, SEED_SECRET_BYTES_MIN};
+use crate::peer::authority::fingerprint;
+use crate::peer::seeds::ClusterSecret;
+use anyhow::Context;
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+
+/// `seeds`, and the settings that belong to it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct SeedSettings {
+    // Invariant: not empty.
+    pub(crate) addresses: Vec<String>,
+    secret_file: PathBuf,
+    /// 0 means never.
+    pub(crate) learner_timeout_s: u64,
+}
+
+impl SeedSettings {
+    pub(super) fn merge(
+        flags: &Overrides,
+        file: &file::ClusterTable,
+    ) -> Result<Option<Self>, String> {
+        let addresses = Vec::from_iter(
+            list(flags.seeds.clone(), file.seeds.clone()).iter().map(ToString::to_string),
+        );
+        let secret_file = flags.secret_file.as_ref().or(file.secret_file.as_ref()).cloned();
+        if addresses.is_empty() != secret_file.is_none() {
+            return Err("cluster: seeds and secret-file need each other".to_owned());
+        }
+        if BTreeSet::from_iter(&addresses).len().min(MEMBERS_MAX) < addresses.len() {
+            return Err(format!(
+                "cluster.seeds: list at most {MEMBERS_MAX} addresses, each of them once"
+            ));
+        }
+        let learner_timeout_s =
+            file.learner_timeout_s.as_ref().map_or(LEARNER_TIMEOUT_S, |s| s.get());
+        Ok(secret_file.map(|secret_file| Self { addresses, secret_file, learner_timeout_s }))
+    }
+
+    /// Returns the default for `listen`: all addresses, with the port of the first seed.
+    pub(super) fn listen(&self) -> Option<SocketAddr> {
+        let (host, port) = self.addresses.first()?.rsplit_once(':')?;
+        let any = if host.starts_with('[') { "[::]" } else { "0.0.0.0" };
+        format!("{any}:{port}").parse().ok()
+    }
+
+    /// Reads the secret. White space does not count, so that an editor cannot change it.
+    ///
+    /// # Errors
+    /// If the file cannot be read, or is too short.
+    pub(crate) fn secret(&self) -> anyhow::Result<ClusterSecret> {
+        let name = self.secret_file.display();
+        let text = read(&self.secret_file)
+            .with_context(|| format!("cannot read the secret-file {name}"))?;
+        let text: String = text.split_whitespace().collect();
+        anyhow::ensure!(
+            text.len() >= SEED_SECRET_BYTES_MIN,
+            "the secret-file {name} needs {SEED_SECRET_BYTES_MIN} random characters or more: `head -c 32 /dev/urandom | base64` prints some"
+        );
+        Ok(ClusterSecret(fingerprint(text.as_bytes())))
+    }
+}

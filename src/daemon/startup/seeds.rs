@@ -1,0 +1,138 @@
+//! The start of a node with the setting `seeds` (PROTOCOL G1, G2).
+
+use super::member::{MembershipSetup, OwnMembership};
+use super::start::FOUNDER;
+use crate::agent::SeedParameters;
+use crate::agent::effects::NextStart;
+use crate::base::time::Timestamp;
+use crate::daemon::configuration::Settings;
+use crate::daemon::configuration::seeds::SeedSettings;
+use crate::daemon::readiness::Supervisor;
+use crate::daemon::recovery::next_start;
+use crate::peer::authority::{self, Credentials, Proof};
+use crate::peer::search::Search;
+use crate::peer::seeds::TokenWish;
+use crate::replication::message::Invitee;
+use crate::replication::state::ClusterIdentity;
+use crate::runtime::clock;
+use crate::storage::{MemberIdentity, replace_file};
+use anyhow::Context;
+use std::time::Duration;
+
+/// The file in the data directory with the entry of `seeds` that has led to this node.
+const FILE: &str = "seed";
+const CLUSTER_NAME: &str = "quorate";
+/// Shorter waits are usual, and are not reported.
+const REPORT_AFTER_MS: u64 = 2_000;
+/// The bounds of the pause after a refusal. It grows, because each attempt may write a token to the log.
+const PAUSE_MS: (u64, u64) = (50, 30_000);
+
+/// Tells the operator why the node waits.
+struct Waiting {
+    since: Timestamp,
+    reason: String,
+}
+
+impl Waiting {
+    fn ms(&self) -> u64 {
+        clock::now().ms_since(self.since)
+    }
+
+    fn report(&mut self, reason: String) {
+        if self.ms() >= REPORT_AFTER_MS && reason != self.reason {
+            tracing::warn!("waiting for the seeds: {reason}");
+            // The same supervisor or script may have to start the other nodes first.
+            Supervisor::from_environment()
+                .ready("NETCONF is not open yet: waiting for the seeds, see the log");
+            self.reason = reason;
+        }
+    }
+}
+
+/// Joins through the seeds, however long that takes. Returns `None` if the node is a member, or must found the cluster.
+pub(super) fn join(
+    setup: &MembershipSetup<'_>,
+    seeds: &SeedSettings,
+    known: Option<&(MemberIdentity, Option<Credentials>)>,
+) -> anyhow::Result<Option<OwnMembership>> {
+    let (disk, former) = (&**setup.disk, known.map(|(identity, _)| identity));
+    let next = next_start::read(disk)?;
+    let was_member = former.is_some_and(|it| next == Some(NextStart::JoinAgain(it.incarnation)));
+    if !was_member
+        && known.is_some_and(|(it, credentials)| credentials.is_some() || it.incarnation != FOUNDER)
+    {
+        return Ok(None);
+    }
+    let (secret, listen) =
+        (seeds.secret()?, setup.listen.context("seeds need the setting listen")?);
+    let search =
+        Search { seeds: &seeds.addresses, secret, listen, address: &setup.address, was_member };
+    let (mut waiting, mut pause_ms) =
+        (Waiting { since: clock::now(), reason: String::new() }, PAUSE_MS.0);
+    loop {
+        let found = setup.runtime.block_on(search.run(|reason| waiting.report(reason)))?;
+        replace_file(disk, FILE, found.own.as_deref().unwrap_or_default().as_bytes())?;
+        if found.members.is_empty() {
+            tracing::info!("no other seed has data, founding the cluster");
+            return Ok(None);
+        }
+        if let Some(former) = former.filter(|_| !was_member) {
+            setup
+                .ensure_no_configuration(former)
+                .context("a node with data of its own needs --join and --token")?;
+        }
+        let setup =
+            MembershipSetup { address: address(setup.settings, setup.address.clone()), ..*setup };
+        let mut reasons = Vec::new();
+        for member in &found.members {
+            let token =
+                setup.runtime.block_on(secret.token(member, wish(&setup, found.own.is_some())));
+            match token
+                .and_then(|it| Ok((setup.request_membership(member, it, Duration::ZERO)?, it)))
+            {
+                Ok((joined, token)) => return setup.become_member(joined, token, former).map(Some),
+                Err(error) => reasons.push(format!("{member}: {error:#}")),
+            }
+        }
+        waiting.report(reasons.join("; "));
+        setup.runtime.block_on(async { tokio::time::sleep(Duration::from_millis(pause_ms)).await });
+        pause_ms = (pause_ms + pause_ms / 4).min(PAUSE_MS.1);
+    }
+}
+
+fn wish(setup: &MembershipSetup<'_>, is_seed: bool) -> TokenWish {
+    TokenWish {
+        node: Invitee {
+            name: setup.settings.cluster.name_or_default(),
+            address: setup.address.clone(),
+            is_seed,
+        },
+        version: env!("CARGO_PKG_VERSION").to_owned(),
+        schema_id: setup.schema.schema_id,
+        datastores: setup.settings.datastores.to_string(),
+    }
+}
+
+/// Returns the entry of a seed without the setting `advertise`, and `usual` for all other nodes.
+pub(super) fn address(settings: &Settings, usual: String) -> String {
+    let seeds = settings.cluster.seeds.as_ref().filter(|_| settings.cluster.advertise.is_none());
+    let own = |seeds: &SeedSettings| {
+        std::fs::read_to_string(settings.data_dir.join(FILE))
+            .ok()
+            .filter(|it| seeds.addresses.contains(it))
+    };
+    seeds.and_then(own).unwrap_or(usual)
+}
+
+/// Returns the parameters for the agent. After `join`, only the founder has no certificate.
+pub(super) fn parameters(settings: &Settings, proof: &Proof) -> anyhow::Result<SeedParameters> {
+    let Some(seeds) = &settings.cluster.seeds else { return Ok(SeedParameters::default()) };
+    let authority =
+        matches!(proof, Proof::Key(_)).then(|| authority::create(CLUSTER_NAME)).transpose()?;
+    Ok(SeedParameters {
+        count: seeds.addresses.len().try_into()?,
+        learner_timeout_ms: Some(seeds.learner_timeout_s.saturating_mul(1000)).filter(|ms| *ms > 0),
+        founds: authority
+            .map(|authority| ClusterIdentity { name: CLUSTER_NAME.to_owned(), authority }),
+    })
+}

@@ -1,0 +1,53 @@
+//! Links without signs of life (PROTOCOL G4). They cost no timers and no messages while they are idle.
+
+use crate::base::ids::Incarnation;
+use std::collections::BTreeSet;
+use std::time::Duration;
+use tokio::sync::watch;
+use tokio::time::timeout;
+
+/// The members whose links rest.
+#[derive(Debug, Default)]
+pub(super) struct RestingLinks(watch::Sender<BTreeSet<Incarnation>>);
+
+impl RestingLinks {
+    pub(super) fn set(&self, members: BTreeSet<Incarnation>) {
+        self.0.send_replace(members);
+    }
+
+    pub(super) fn contains(&self, member: Incarnation) -> bool {
+        self.0.borrow().contains(&member)
+    }
+
+    /// Waits until the link to the member does not rest.
+    pub(super) async fn woken(&self, member: Incarnation) {
+        // The wait cannot fail, because `self` contains the sender.
+        drop(self.0.subscribe().wait_for(|it| !it.contains(&member)).await);
+    }
+
+    /// Waits until the link to the member has not rested for this time.
+    pub(super) async fn awake_for(&self, member: Incarnation, time: Duration) {
+        let mut resting = self.0.subscribe();
+        while timeout(time, resting.wait_for(|it| it.contains(&member))).await.is_ok() {
+            self.woken(member).await;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn the_time_for_a_sign_of_life_counts_from_the_end_of_the_rest() {
+        let (links, member, seconds) =
+            (RestingLinks::default(), Incarnation(2), Duration::from_secs);
+        let mut silent = std::pin::pin!(links.awake_for(member, seconds(3)));
+        for (resting, time, is_silent) in
+            [(None, 2, false), (Some(member), 60, false), (None, 2, false), (None, 2, true)]
+        {
+            links.set(resting.into_iter().collect());
+            assert_eq!(timeout(seconds(time), &mut silent).await.is_ok(), is_silent);
+        }
+    }
+}

@@ -1,0 +1,138 @@
+//! One question to a seed, and its answer. Both begin with a proof of the secret that holds only on their TLS
+//! connection, so a node between the two cannot pass it on. A seed proves nothing to a node without the secret.
+
+use super::frame;
+use super::greeting::{brief, one_line};
+use super::join::{ANSWER_TIMEOUT, ExportedSecret, JoinContext, STEP_TIMEOUT, connect};
+use super::tls::seed_client;
+use crate::agent::event::{Answer, SessionEvent};
+use crate::base::ids::Digest;
+use crate::base::limits::PEER_OPENING_BYTES_MAX;
+use crate::base::token::JoinToken;
+use crate::replication::message::Invitee;
+use crate::runtime::handle::AgentHandle;
+use crate::runtime::random;
+use anyhow::{Context, bail};
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+use tokio::net::TcpStream;
+use tokio::time::timeout;
+use tokio_rustls::{TlsConnector, TlsStream};
+
+const OTHER_SECRET: &str = "it has another secret, or none";
+
+/// The digest of the text in `secret-file`.
+#[derive(Clone, Copy)]
+pub(crate) struct ClusterSecret(pub(crate) Digest);
+
+/// A request for a token. It has all that could fail the join, because it may cost another member its place.
+#[derive(Clone, Serialize, Deserialize)]
+pub(crate) struct TokenWish {
+    pub(crate) node: Invitee,
+    pub(crate) version: String,
+    pub(crate) schema_id: Digest,
+    pub(crate) datastores: String,
+}
+
+#[derive(Serialize, Deserialize)]
+pub(super) enum Question {
+    State,
+    Token(TokenWish),
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) enum SeedReply {
+    /// The node looks for its cluster too. `number` identifies this search.
+    Searching {
+        number: u64,
+        was_member: bool,
+        seeds: Vec<String>,
+    },
+    Member,
+    Token(String),
+    Refused(String),
+}
+
+impl ClusterSecret {
+    /// Returns the proofs for the question and for the answer.
+    fn proofs(self, stream: &TlsStream<TcpStream>) -> anyhow::Result<[[u8; 32]; 2]> {
+        let session = ExportedSecret::of(stream)?;
+        Ok(["question", "answer"].map(|purpose| session.digest(purpose.as_bytes(), &self.0.0).0))
+    }
+
+    pub(super) async fn ask(self, seed: &str, question: Question) -> anyhow::Result<SeedReply> {
+        let mut stream =
+            connect(seed, &TlsConnector::from(Arc::new(seed_client()?)), STEP_TIMEOUT).await?;
+        let [ours, theirs] = self.proofs(&stream)?;
+        frame::write(&mut stream, &postcard::to_extend(&question, ours.to_vec())?, STEP_TIMEOUT)
+            .await?;
+        let reply = frame::read(&mut stream, PEER_OPENING_BYTES_MAX, ANSWER_TIMEOUT).await?;
+        Ok(postcard::from_bytes(reply.strip_prefix(&theirs).context(OTHER_SECRET)?)?)
+    }
+
+    /// Asks a member for a token.
+    ///
+    /// # Errors
+    /// If it cannot be reached, or refuses.
+    pub(crate) async fn token(self, member: &str, wish: TokenWish) -> anyhow::Result<JoinToken> {
+        match self.ask(member, Question::Token(wish)).await? {
+            SeedReply::Token(token) => Ok(token.parse()?),
+            SeedReply::Refused(why) => bail!(one_line(&why)),
+            SeedReply::Searching { .. } | SeedReply::Member => bail!("it is no member any more"),
+        }
+    }
+}
+
+/// Reads one question, and answers it if it proves the secret.
+pub(super) async fn answer<F: Future<Output = SeedReply>>(
+    mut stream: TlsStream<TcpStream>,
+    secret: Option<ClusterSecret>,
+    reply: impl FnOnce(Question) -> F,
+) -> anyhow::Result<()> {
+    let question = frame::read(&mut stream, PEER_OPENING_BYTES_MAX, STEP_TIMEOUT).await?;
+    let proofs = secret.map(|it| it.proofs(&stream)).transpose()?;
+    let Some((question, ours)) =
+        proofs.and_then(|[theirs, ours]| Some((question.strip_prefix(&theirs)?, ours)))
+    else {
+        frame::write(&mut stream, &[0], STEP_TIMEOUT).await?;
+        bail!(OTHER_SECRET);
+    };
+    let reply = reply(postcard::from_bytes(question)?).await;
+    Ok(frame::write(&mut stream, &postcard::to_extend(&reply, ours.to_vec())?, STEP_TIMEOUT)
+        .await?)
+}
+
+/// Answers one question as a member.
+pub(super) async fn serve(
+    stream: TlsStream<TcpStream>,
+    context: JoinContext<'_>,
+    agent: &AgentHandle,
+) {
+    let context = &context;
+    let reply = |question| async move {
+        let Question::Token(wish) = question else { return SeedReply::Member };
+        let name = brief(&wish.node.name);
+        let token =
+            invite(wish, context, agent).await.inspect_err(|why| context.refused(&name, why));
+        token.map_or_else(SeedReply::Refused, SeedReply::Token)
+    };
+    if let Err(error) = answer(stream, context.terms.secret, reply).await {
+        context.refused("", &error.to_string());
+    }
+}
+
+async fn invite(
+    wish: TokenWish,
+    context: &JoinContext<'_>,
+    agent: &AgentHandle,
+) -> Result<String, String> {
+    context.check_fit(&wish.node.name, &wish.version, wish.schema_id, Some(&wish.datastores))?;
+    let event =
+        SessionEvent::Invite(random::bytes().map_err(|error| error.to_string())?, wish.node);
+    match timeout(ANSWER_TIMEOUT, agent.ask(event)).await {
+        Ok(Some(Answer::Output(leafs))) => Ok(leafs.into_iter().map(|(_, token)| token).collect()),
+        Ok(Some(Answer::Refused(why))) => Err(why),
+        Ok(Some(Answer::Errors(errors))) => Err(errors.into_iter().map(|it| it.message).collect()),
+        Ok(_) | Err(_) => Err("the cluster did not decide in time".to_owned()),
+    }
+}

@@ -1,0 +1,53 @@
+//! Seeds that stop, start and lose their disks between any two questions of a search (PROTOCOL G1). No agent runs yet.
+
+use super::oracle::{Violation, ensure};
+use crate::base::rules::Rules;
+use crate::raft::SplitMix64;
+use crate::replication::founding::{Founding, SeedState};
+
+const STEPS: u64 = 20_000;
+
+#[derive(Default)]
+struct SimSeed {
+    runs: bool,
+    has_data: bool,
+    number: u64,
+    founding: Founding,
+    round: Vec<SeedState>,
+}
+
+/// Checks that no cluster is founded while a seed has the data of another one (S31).
+pub(super) fn check(chance: &mut SplitMix64, count: usize, rules: Rules) -> Result<(), Violation> {
+    let mut seeds = Vec::from_iter((0..count).map(|_| SimSeed::default()));
+    let mut is_founded = false;
+    for number in 0..STEPS {
+        let n = chance.place(count);
+        if chance.below(40) == 0 {
+            let has_data = seeds[n].has_data && chance.below(2) == 0;
+            seeds[n] =
+                SimSeed { runs: chance.below(3) > 0, has_data, number, ..SimSeed::default() };
+        }
+        if !seeds[n].runs || seeds[n].has_data {
+            continue;
+        }
+        let asked = seeds[n].round.len();
+        let answer = match seeds[asked] {
+            _ if asked == n => SeedState::Own,
+            SimSeed { runs: false, .. } => SeedState::Unknown,
+            SimSeed { has_data: true, .. } => SeedState::Member,
+            SimSeed { number, .. } => SeedState::Empty(number),
+        };
+        seeds[n].has_data = answer == SeedState::Member;
+        seeds[n].round.push(answer);
+        if asked + 1 == count && !seeds[n].has_data {
+            let round = std::mem::take(&mut seeds[n].round);
+            if seeds[n].founding.is_due(&round, rules) {
+                ensure("S31", seeds.iter().all(|it| !it.has_data), || {
+                    format!("a second cluster after {round:?}")
+                })?;
+                (seeds[n].has_data, is_founded) = (true, true);
+            }
+        }
+    }
+    ensure("V12", is_founded, || "no cluster was founded".to_owned())
+}

@@ -176,7 +176,7 @@ pub(crate) enum Rule {
     TokenGivesRole,
     /// The leader removes no voter because of its silence (G3).
     VotersStay,
-    /// A member tells its settings on each new connection (G5).
+    /// A member tells its settings again, also on each new connection (G5).
     SettingsAgain,
 }
 

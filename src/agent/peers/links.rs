@@ -156,6 +156,9 @@ impl Agent {
             members.iter().copied().filter(|it| self.peers.links.reacher_of(*it).is_none());
         self.leader.note_silent(now.monotonic, silent);
         if self.state.level >= level::SEEDS && !self.parameters.common.is_empty() {
+            if self.rules.hold(Rule::SettingsAgain) {
+                self.peers.settings.repeat();
+            }
             let mut common = self.parameters.common.clone();
             let may_lead = self.parameters.leads && !self.state.role_of(own).stays_learner;
             let addresses =

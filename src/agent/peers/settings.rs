@@ -11,6 +11,8 @@ use std::sync::Arc;
 pub(in crate::agent) struct SettingsExchange {
     own: CommonSettings,
     told: BTreeSet<Incarnation>,
+    /// The member that `repeat` has chosen last.
+    repeated: Option<Incarnation>,
     others: BTreeMap<Incarnation, CommonSettings>,
     differences: Arc<BTreeMap<Incarnation, String>>,
 }
@@ -22,6 +24,12 @@ impl SettingsExchange {
 
     pub(super) fn tell_again(&mut self, member: Incarnation) {
         self.told.remove(&member);
+    }
+
+    /// Tells one member after the other again, because a message can be lost.
+    pub(super) fn repeat(&mut self) {
+        self.repeated = self.told.iter().copied().find(|it| Some(*it) > self.repeated);
+        self.told.retain(|it| Some(*it) != self.repeated);
     }
 
     /// Returns the members that differ, with the settings and both values.

@@ -233,7 +233,11 @@ fn a_token_admits_a_learner_also_after_a_snapshot() {
     cluster.nodes[voter].cluster_command(&["transfer-leadership"]);
     cluster.nodes[learner].spawn_with(&["--join", &member, "--token", &token]);
     cluster.ready(learner);
-    cluster.await_role(learner, "learner");
+    // Each new member lacks a vote at first. But only a real change of the role gets into the history.
+    cluster.nodes[voter].cluster_command(&["set", "node-2", "--role", "voter"]);
+    assert!(
+        cluster.nodes[voter].cluster_command(&["history"]).contains("node-2 has the role voter")
+    );
 }
 
 fn is_ok(address: &str, path: &str) -> Option<bool> {

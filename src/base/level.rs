@@ -37,9 +37,12 @@ pub(crate) const ADDRESSES: FeatureLevel = FeatureLevel(12);
 pub(crate) const AMENDMENTS: FeatureLevel = FeatureLevel(13);
 /// From this level on, a token can admit a learner, members compare their settings, and links between learners rest.
 pub(crate) const SEEDS: FeatureLevel = FeatureLevel(14);
+/// From this level on, the cluster switches to new models when all members offer them, and members
+/// share host keys, the candidate, alarms and operational data.
+pub(crate) const ONE_DEVICE: FeatureLevel = FeatureLevel(15);
 
 /// The newest level that this program supports.
-pub(crate) const NEWEST: FeatureLevel = SEEDS;
+pub(crate) const NEWEST: FeatureLevel = ONE_DEVICE;
 
 impl FeatureLevel {
     pub(crate) const fn next(self) -> Self {

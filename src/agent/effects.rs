@@ -9,8 +9,9 @@ use crate::agent::event::{Answer, End, ReplyTo};
 use crate::agent::leader::evaluations::EvaluationId;
 use crate::api::hook::HookCall;
 use crate::base::ids::Lineage;
-use crate::base::ids::{Digest, Incarnation, LogIndex, Revision};
+use crate::base::ids::{Digest, Incarnation, LogIndex, Revision, Term};
 use crate::base::level::FeatureLevel;
+use crate::base::models::ServedModels;
 use crate::base::rules::{Rule, Rules};
 use crate::base::time::Timestamp;
 use crate::base::token::JoinToken;
@@ -167,6 +168,8 @@ pub(crate) struct Effects {
     pub(crate) provisional: Option<Vec<u8>>,
     /// The task of the next start. The agent ends with these effects.
     pub(crate) next_start: Option<NextStart>,
+    /// The models for the next start. The agent ends with these effects.
+    pub(crate) models: Option<ModelsNote>,
     /// The reason why the agent cannot continue, for the operator.
     pub(crate) fatal: Option<String>,
     /// True if the agent cannot continue because this node was removed from the cluster. A restart
@@ -185,6 +188,16 @@ pub(crate) enum NextStart {
     FactoryReset,
     /// Join through the seeds, because this member was removed.
     JoinAgain(Incarnation),
+}
+
+/// The models with which a node starts again, and what it must remember from the switch (PROTOCOL K3, K4).
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct ModelsNote {
+    pub(crate) models: ServedModels,
+    /// The latest term whose virtual addresses are gone for good.
+    pub(crate) vacated: Option<Term>,
+    /// True if this member has ordered the switch.
+    pub(crate) was_leader: bool,
 }
 
 /// The data with which a quarantined node joins the cluster again.
@@ -257,6 +270,8 @@ pub(crate) trait Environment {
     fn keep_provisional(&mut self, record: Vec<u8>) -> Result<(), Self::End>;
     /// Stores the task of the next start durably.
     fn plan_start(&mut self, next: NextStart) -> Result<(), Self::End>;
+    /// Stores the models for the next start durably, for `ModelParameters::note`.
+    fn plan_models(&mut self, note: ModelsNote) -> Result<(), Self::End>;
     /// Publishes a new state for readers.
     fn publish(&mut self, view: Arc<View>) -> Result<(), Self::End>;
     /// Passes items of the feed on, without waiting.
@@ -431,6 +446,7 @@ impl Course {
             Kind::OwnFiles => {
                 once(&mut effects.rejoin, |rejoin| world.remember(rejoin))?;
                 once(&mut effects.next_start, |next| world.plan_start(next))?;
+                once(&mut effects.models, |note| world.plan_models(note))?;
                 once(&mut effects.provisional, |record| world.keep_provisional(record))
             }
             Kind::View => once(&mut effects.view, |view| world.publish(view)),

@@ -197,6 +197,13 @@ pub(super) fn not_ready() -> RequestError {
     resource_denied("quorate:not-ready", "the node is starting")
 }
 
+pub(super) fn switching() -> RequestError {
+    resource_denied(
+        "quorate:not-ready",
+        "the cluster switches to new YANG modules, and has not carried out this request: connect again, and repeat it",
+    )
+}
+
 /// Returns an error for each path where running and the candidate were both changed.
 pub(super) fn conflicts(paths: Vec<InstancePath>) -> Vec<RequestError> {
     let conflict = |path| {

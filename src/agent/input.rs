@@ -1,12 +1,14 @@
 //! The inputs of the agent as plain data. The daemon and the simulator both use them, and
 //! `recording.rs` can store them.
 
+use crate::agent::effects::ModelsNote;
 use crate::agent::event::{ReplyTo, SessionEvent};
 use crate::agent::member::overload::Measured;
 use crate::agent::member::start::Conversion;
 use crate::agent::{Agent, Parameters};
 use crate::api::hook::{CallId, HookAnswer, ParticipantId, VoterEvent};
 use crate::base::ids::Incarnation;
+use crate::base::models::ServedModels;
 use crate::base::rules::Rules;
 use crate::base::time::Now;
 use crate::raft::{Delivery, RaftConfig, ReadyNumber, RecoveredLog, SnapshotMeta};
@@ -74,6 +76,8 @@ pub(crate) enum Input {
     Voter(ParticipantId, VoterEvent),
     /// This member has begun a new lineage without this node.
     TakenOver(Incarnation),
+    /// A member serves these models, and this node has their texts.
+    OtherModels(ServedModels),
 }
 
 impl Agent {
@@ -87,6 +91,9 @@ impl Agent {
             Input::PeerLost(peer) => self.peer_lost(now, peer),
             Input::PeerRefused { peer, why } => self.peer_refused(now, peer, why),
             Input::TakenOver(by) => self.was_taken_over(by),
+            Input::OtherModels(models) => {
+                self.serve_other_models(ModelsNote { models, ..ModelsNote::default() })
+            }
             Input::Stranger(peer) => self.stranger_came(peer),
             Input::SnapshotSent(to, delivery) => self.snapshot_sent(now, to, delivery),
             Input::SnapshotProgress { arrived, of } => self.snapshot_progress(arrived, of),
@@ -130,6 +137,7 @@ impl AgentStart {
                 was_quarantined: false,
                 common: Default::default(),
                 seeds: Default::default(),
+                models: Default::default(),
                 datastores: datastores.unwrap(),
                 session_lease_ms: 30_000,
                 initial: None,

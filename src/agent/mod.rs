@@ -28,6 +28,7 @@ pub(crate) mod recording;
 pub(crate) mod replay;
 mod session;
 mod status;
+mod switchover;
 pub(crate) mod takeover;
 mod views;
 
@@ -59,7 +60,7 @@ use member::MemberRole;
 use member::divergence::Claim;
 use member::long_entries::RaftFrame;
 use member::participants::Participants;
-pub(crate) use parameters::{Parameters, SeedParameters};
+pub(crate) use parameters::{ModelParameters, Parameters, SeedParameters};
 use peers::Peers;
 use question::{ArrivedQuestion, QuestionId};
 use session::SessionRole;
@@ -112,6 +113,7 @@ pub(crate) struct Agent {
     leader: LeaderRole,
     member: MemberRole,
     own_data: OwnData,
+    switchover: switchover::Switchover,
     rights: access::KnownRights,
     view_is_stale: bool,
     facts: status::Facts,
@@ -141,6 +143,12 @@ impl Agent {
             leader: LeaderRole::new(seed),
             member: MemberRole::new(participants, conversion),
             own_data: OwnData::default(),
+            switchover: switchover::Switchover::new(
+                parameters.incarnation,
+                schema.schema_id,
+                &parameters.models,
+            ),
+            peers: Peers::new(parameters.models.note.and_then(|it| it.vacated)),
             schema,
             parameters,
             misfits,
@@ -153,7 +161,6 @@ impl Agent {
             is_open: false,
             watched: (Term(0), None),
             leaderless_since: None,
-            peers: Peers::new(true),
             room,
             rights: access::KnownRights::default(),
             view_is_stale: true,
@@ -276,6 +283,10 @@ impl Agent {
             PeerMessage::Quarantined { token } => self.replace_member(now, from, token),
             PeerMessage::Vacated { term } => self.heard_vacated(term),
             PeerMessage::Settings(settings) => self.peers.settings.heard(from, settings),
+            PeerMessage::Offer { boot, offer } => {
+                self.view_is_stale |= self.switchover.hear(from, boot, offer)
+            }
+            PeerMessage::SwitchModels(order) => self.switchover.obey(now.monotonic, order),
             PeerMessage::Reaches(members) => self.peers.links.heard(now, from, members),
         }
         self.look_around(now);
@@ -363,6 +374,7 @@ impl Agent {
             self.session.kill_due(),
             self.session.reads_due(),
             self.opening_due(),
+            self.switchover.due(now.monotonic).filter(|_| self.peers.alone),
             self.own_data_due(),
             self.member.commit_index_due(),
         ];
@@ -382,6 +394,10 @@ impl Agent {
             self.duties(now);
             self.ready_when_started(now);
             self.go_on_after_events(now);
+        }
+        // A switch ends this agent, so it comes after all entries that Raft has ready.
+        if self.takes_part() && !self.writes_long() && self.effects.persist.is_empty() {
+            self.look_after_models(now);
         }
         if self.node.take_snapshot_wanted() {
             self.effects.snapshot_wanted = true;
@@ -485,6 +501,7 @@ impl Agent {
         self.leader.stop_deciding();
         self.stop_leading_evaluations();
         self.leader.new_decisions();
+        self.switchover.stop_leading();
         self.member.forget_transfers();
     }
 

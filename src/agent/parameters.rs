@@ -1,9 +1,11 @@
 //! The values that an agent gets at its start.
 
+use crate::agent::effects::ModelsNote;
 use crate::agent::member::participants::LocalParticipant;
 use crate::api::hook::RequiredApplication;
 use crate::base::ids::{Boot, ClusterId, Digest, Incarnation, Lineage};
 use crate::base::level::FeatureLevel;
+use crate::base::models::ModelOffer;
 use crate::datastore::edit::Edit;
 use crate::datastore::store::Datastores;
 use crate::raft::ConfState;
@@ -59,6 +61,17 @@ pub(crate) struct Parameters {
     /// The settings that are compared with those of the other members.
     pub(crate) common: CommonSettings,
     pub(crate) seeds: SeedParameters,
+    pub(crate) models: ModelParameters,
+}
+
+/// The models of this node besides the served ones. The default is for a node that has never had others.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(crate) struct ModelParameters {
+    pub(crate) offer: Option<ModelOffer>,
+    /// The last `Effects::models` of an earlier boot.
+    pub(crate) note: Option<ModelsNote>,
+    /// Models that this node should serve, but cannot compile.
+    pub(crate) unusable: Option<Digest>,
 }
 
 /// The consequences of the setting `seeds`. The default is for a node without it.

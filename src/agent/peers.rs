@@ -37,7 +37,7 @@ pub(in crate::agent) struct Peers {
     /// The boot counters of the connected members that have sent their `Hello`.
     boots: BTreeMap<Incarnation, u64>,
     pub(in crate::agent) links: links::KnownLinks,
-    address: address::AddressState,
+    pub(in crate::agent) address: address::AddressState,
     pub(in crate::agent) settings: settings::SettingsExchange,
     /// The ends of the logs that members have reported since this node has last known a leader.
     pub(in crate::agent) logs: BTreeMap<Incarnation, LogPosition>,
@@ -92,13 +92,14 @@ struct Contact {
 }
 
 impl Peers {
-    pub(in crate::agent) fn new(alone: bool) -> Self {
+    /// Returns the state before the log is read. The virtual addresses up to the term `vacated` are gone.
+    pub(in crate::agent) fn new(vacated: Option<Term>) -> Self {
         Self {
-            alone,
+            alone: true,
             ticked: Timestamp::default(),
             connected: BTreeSet::new(),
             links: links::KnownLinks::default(),
-            address: address::AddressState::default(),
+            address: address::AddressState::new(vacated),
             settings: settings::SettingsExchange::default(),
             logs: BTreeMap::new(),
             strangers: false,
@@ -252,6 +253,10 @@ impl Agent {
         self.peers.strangers = false;
         self.view_is_stale = true;
         self.say_hello(peer);
+        let has_majority = self.node.conf_state().is_majority(|voter| self.reaches(voter));
+        if self.switchover.is_eager(&self.state, self.node.leader().is_some()) && has_majority {
+            self.node.hurry();
+        }
         self.ask_again_without(now, peer);
         if self.node.leader() == Some(peer) {
             self.peers.keepalive_at = now.monotonic;

@@ -7,6 +7,7 @@ use crate::agent::{Agent, Phase};
 use crate::attend::AttendTrouble;
 use crate::base::ids::{Incarnation, LogIndex, Revision, SessionKey, Term};
 use crate::base::limits::{EVENT_SKEW_MS_MAX, HISTORY_SHOWN_MAX, KEEPALIVE_MS, REFUSAL_COUNTS_MS};
+use crate::base::models::{ModelOffer, ServedModels};
 use crate::base::time::{Now, Timestamp, WallTime};
 use crate::datastore::store::Datastore;
 use crate::management::request::family_of;
@@ -124,6 +125,8 @@ impl Agent {
             broken_links: self.peers.links.broken().to_vec(),
             disks_full: self.disks_full(),
             differences: self.peers.settings.differences(),
+            served_models: self.switchover.served(&self.state, self.applied),
+            offers: self.switchover.offers(&self.state),
             own_data: self.own_data_state(),
             before_unconfirmed: self.before_unconfirmed(),
             slowness: self.slowness(),
@@ -191,6 +194,8 @@ struct Snapshot {
     broken_links: Vec<[Incarnation; 2]>,
     disks_full: BTreeSet<Incarnation>,
     differences: Arc<BTreeMap<Incarnation, String>>,
+    served_models: ServedModels,
+    offers: BTreeMap<Incarnation, ModelOffer>,
     own_data: OwnDataState,
     before_unconfirmed: Option<Revision>,
     slowness: Slowness,
@@ -248,6 +253,7 @@ impl Snapshot {
             revision: state.revision.0,
             digest: state.running.digest(state.models(&self.schema)).to_string(),
             schema_id: state.schema_id.to_string(),
+            served_models: self.served_models,
             feature_level: state.level.0,
             access_control: enforcement(state, &self.schema),
             outgoing_voters: (status.conf_state.voters_outgoing.iter())
@@ -313,6 +319,7 @@ impl Snapshot {
             active: own || connected && heard.is_none_or(|ms| ms <= ACTIVE_MS),
             last_contact_ms: heard,
             other_settings: self.differences.get(&member.incarnation).cloned(),
+            offer: self.offers.get(&member.incarnation).cloned(),
             disk_full: self.disks_full.contains(&member.incarnation),
             refused: self.facts.refusal_of(member.incarnation, self.now).unwrap_or_default(),
             progress: progress.map(|peer| MemberProgress {

@@ -36,8 +36,8 @@ pub struct Alarm(pub String);
 pub trait Participant: Send + 'static {
     /// Receives the whole configuration, before NETCONF opens. Every later revision that concerns
     /// the participant is passed to `commit`, exactly once and in order. `start` is called again if
-    /// the node takes over all data from another member, or if the participant is thousands of
-    /// revisions behind.
+    /// the node takes over all data from another member, if its cluster switches to new models, or if
+    /// the participant is thousands of revisions behind.
     ///
     /// The participant is asked about changes as soon as `start` returns. `start` may take long:
     /// the node takes part in its cluster in the meantime.

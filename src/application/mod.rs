@@ -8,6 +8,7 @@ pub(crate) mod changes;
 pub(crate) mod edits;
 #[cfg(test)]
 mod edits_tests;
+pub(crate) mod later_paths;
 pub(crate) mod message;
 pub(crate) mod offers;
 pub(crate) mod requests;

@@ -5,8 +5,9 @@ mod applications;
 mod events;
 mod operators;
 mod recovery;
+mod upgrades;
 
-pub(crate) use {applications::*, events::*, operators::*, recovery::*};
+pub(crate) use {applications::*, events::*, operators::*, recovery::*, upgrades::*};
 
 /// Bytes of the key values of a new list entry in the configuration. Applications get them again in
 /// the path of each changed node below the entry.

@@ -6,6 +6,7 @@ pub(crate) mod ids;
 pub(crate) mod level;
 pub(crate) mod limits;
 pub(crate) mod maps;
+pub(crate) mod models;
 pub(crate) mod policy;
 pub(crate) mod rules;
 pub(crate) mod screen;

@@ -178,6 +178,13 @@ pub(crate) enum Rule {
     VotersStay,
     /// A member tells its settings again, also on each new connection (G5).
     SettingsAgain,
+    /// A member that has missed a switch learns of it from the others (K4).
+    #[cfg(any(test, feature = "sim"))]
+    SwitchIsFollowed,
+    /// The leader orders a switch only when no request is open (K3).
+    SwitchDrains,
+    /// The cluster switches to new models only when every member offers them (K2).
+    AllOffer,
 }
 
 /// The rules of the protocol that are in force. A released program always obeys all of them.
@@ -296,5 +303,8 @@ impl Rule {
         (Rule::TokenGivesRole, "token-gives-role"),
         (Rule::VotersStay, "voters-stay"),
         (Rule::SettingsAgain, "settings-again"),
+        (Rule::SwitchIsFollowed, "switch-is-followed"),
+        (Rule::SwitchDrains, "switch-drains"),
+        (Rule::AllOffer, "all-offer"),
     ];
 }

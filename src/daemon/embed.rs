@@ -2,12 +2,16 @@
 
 use super::configuration::{Overrides, Settings};
 use super::linked::Application;
-use super::node::{RunningNode, StartupStage};
-use super::startup::start::Registered;
+use super::node::RunningNode;
+use super::program::Program;
 use crate::api::participant::{Participant, Registration};
+use crate::runtime::lock;
+use crate::runtime::shutdown::{self, ShutdownSender};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+use std::sync::{Arc, Mutex, OnceLock};
+use std::thread::JoinHandle;
 
 /// An agent that has not started yet, with the participants of the application.
 ///
@@ -27,19 +31,20 @@ use std::process::ExitCode;
 /// # Ok::<(), anyhow::Error>(())
 /// ```
 pub struct Agent {
-    settings: Settings,
-    code: LinkedCode,
-}
-
-/// The code of a program that embeds the agent.
-#[derive(Default)]
-pub(crate) struct LinkedCode {
-    pub(super) participants: Vec<Registered>,
-    pub(super) applications: Vec<Application>,
+    program: Program,
 }
 
 /// A running agent.
-pub struct RunningAgent(RunningNode);
+pub struct RunningAgent {
+    /// The address of SSH in the present start of the node.
+    ssh: Arc<Mutex<Arc<OnceLock<SocketAddr>>>>,
+    unix: Option<PathBuf>,
+    #[cfg(test)]
+    sessions: crate::service::SessionService,
+    stop: ShutdownSender,
+    /// Owns the node, and starts it again when its cluster needs that.
+    keeper: Option<JoinHandle<anyhow::Result<()>>>,
+}
 
 impl Agent {
     /// Creates an agent with the settings of a configuration file.
@@ -53,7 +58,7 @@ impl Agent {
     }
 
     pub(crate) fn new(settings: Settings) -> Self {
-        Self { settings, code: LinkedCode::default() }
+        Self { program: Program::new(settings) }
     }
 
     /// Adds a participant.
@@ -63,14 +68,14 @@ impl Agent {
         registration: Registration,
         participant: impl Participant,
     ) -> Self {
-        self.code.participants.push((registration, Box::new(participant)));
+        self.program.participants.push((registration, Arc::new(Mutex::new(participant))));
         self
     }
 
     /// Adds an application. If the models lack one of its paths, the agent does not start.
     #[must_use]
     pub fn application(mut self, application: Application) -> Self {
-        self.code.applications.push(application);
+        self.program.applications.push(application);
         self
     }
 
@@ -79,7 +84,7 @@ impl Agent {
     /// # Errors
     /// If the agent cannot start; then it has served nothing. If its log can no longer be written.
     pub fn run(self) -> anyhow::Result<ExitCode> {
-        super::run(&self.settings, self.code)
+        super::run(self.program)
     }
 
     /// Starts the agent, and returns when NETCONF is open. The application handles signals and
@@ -93,34 +98,66 @@ impl Agent {
     /// # Errors
     /// If the agent cannot start; then it has served nothing.
     pub fn start(self) -> anyhow::Result<RunningAgent> {
-        let mut node = RunningNode::start(&self.settings, self.code)?;
-        match node.next_stage(std::future::pending::<std::convert::Infallible>())? {
-            Err(never) => match never {},
-            Ok(StartupStage::Unfounded | StartupStage::Open) => {
-                node.stop_reporting();
-                Ok(RunningAgent(node))
-            }
+        let mut program = self.program;
+        let mut node = program.start()?;
+        while let Err(error) = node.next_stage(std::future::pending::<()>()) {
+            node = start_again(&mut program, node, error)?;
         }
+        let (ssh, (stop, mut stopping)) =
+            (Arc::new(Mutex::new(node.ssh_address())), shutdown::channel());
+        let (unix, shown) = (node.addresses().unix, Arc::clone(&ssh));
+        #[cfg(test)]
+        let sessions = node.sessions.clone();
+        node.stop_reporting();
+        let keeper = std::thread::Builder::new().name("keeper".to_owned()).spawn(move || {
+            while let Err(error) = node.wait_for_resume(stopping.requested()) {
+                node = start_again(&mut program, node, error)
+                    .inspect_err(|error| tracing::error!("the agent has stopped: {error:#}"))?;
+                node.stop_reporting();
+                *lock(&shown) = node.ssh_address();
+            }
+            node.stop()
+        })?;
+        Ok(RunningAgent {
+            ssh,
+            unix,
+            #[cfg(test)]
+            sessions,
+            stop,
+            keeper: Some(keeper),
+        })
     }
+}
+
+/// Replaces a node that has ended with this error, if the error permits that.
+fn start_again(
+    program: &mut Program,
+    node: RunningNode,
+    error: anyhow::Error,
+) -> anyhow::Result<RunningNode> {
+    program.keep_address_of(&node);
+    node.discard();
+    program.recover_from(error)?;
+    program.start()
 }
 
 impl RunningAgent {
     /// Returns the service on which a test can put a front end.
     #[cfg(test)]
     pub(crate) fn sessions(&self) -> crate::service::SessionService {
-        self.0.sessions.clone()
+        self.sessions.clone()
     }
 
     /// Returns the address where SSH listens, or `None` if SSH is not open.
     #[must_use]
     pub fn ssh_address(&self) -> Option<SocketAddr> {
-        self.0.addresses().ssh
+        lock(&self.ssh).get().copied()
     }
 
     /// Returns the path of the local socket, or `None` if it is off.
     #[must_use]
     pub fn unix_path(&self) -> Option<&Path> {
-        self.0.unix_path()
+        self.unix.as_deref()
     }
 
     /// Answers the pending requests, closes all sessions and the log, and returns when that is
@@ -128,7 +165,21 @@ impl RunningAgent {
     ///
     /// # Errors
     /// If the agent has failed in the meantime. The text gives the reason.
-    pub fn stop(self) -> anyhow::Result<()> {
-        self.0.stop()
+    pub fn stop(mut self) -> anyhow::Result<()> {
+        self.end()
+    }
+
+    fn end(&mut self) -> anyhow::Result<()> {
+        self.stop.request();
+        let ended = self.keeper.take().map_or(Ok(Ok(())), JoinHandle::join);
+        ended.unwrap_or_else(|_panic| Err(anyhow::anyhow!("the agent's thread has panicked")))
+    }
+}
+
+impl Drop for RunningAgent {
+    fn drop(&mut self) {
+        if let Err(error) = self.end() {
+            tracing::error!("the agent has stopped: {error:#}");
+        }
     }
 }

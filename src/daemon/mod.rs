@@ -11,6 +11,7 @@ pub(crate) mod logging;
 pub(crate) mod migration;
 mod node;
 pub(crate) mod participants;
+mod program;
 mod provisional;
 pub(crate) mod readiness;
 mod recorder;
@@ -25,9 +26,9 @@ use self::configuration::Settings;
 use self::engine::EngineError;
 use self::logging::LogControl;
 use self::node::{RunningNode, StartupStage};
-use self::readiness::{SignalMeaning, StartSignals, Supervisor};
+use self::program::Program;
+use self::readiness::{SignalMeaning, Signals, StartSignals, Supervisor};
 use crate::agent::UNFOUNDED;
-use crate::daemon::embed::LinkedCode;
 use crate::daemon::startup::trial;
 use crate::runtime::descriptors;
 use std::process::ExitCode;
@@ -47,10 +48,10 @@ const NOT_OPEN_YET: &str = "NETCONF is not open yet: see `quorate cluster status
 /// # Errors
 /// If the agent cannot start; then it has served nothing. If the log can no longer be written; then
 /// requests without a reply may or may not be in the log.
-pub(crate) fn run(settings: &Settings, code: LinkedCode) -> anyhow::Result<ExitCode> {
-    let log = logging::start(settings.log)?;
+fn run(program: Program) -> anyhow::Result<ExitCode> {
+    let log = logging::start(program.settings.log)?;
     let signals = StartSignals::catch()?;
-    exit_code(serve_with_restarts(settings, code, &log, signals))
+    exit_code(serve_with_restarts(program, &log, signals))
 }
 
 /// Runs the agent as the program `quorate`, which first compiles the models in a child process.
@@ -61,7 +62,7 @@ pub(crate) fn run_program(settings: &Settings) -> anyhow::Result<ExitCode> {
     let log = logging::start(settings.log)?;
     let signals = StartSignals::catch()?;
     trial::try_models(settings, trial::Remember::Yes)?;
-    exit_code(serve_with_restarts(settings, LinkedCode::default(), &log, signals))
+    exit_code(serve_with_restarts(Program::new(settings.clone()), &log, signals))
 }
 
 fn exit_code(served: anyhow::Result<()>) -> anyhow::Result<ExitCode> {
@@ -75,36 +76,24 @@ fn exit_code(served: anyhow::Result<()>) -> anyhow::Result<ExitCode> {
     }
 }
 
-/// Serves, and starts the node again after a takeover or a factory reset. Linked code cannot be
-/// started twice, so with it, the process ends, and its supervisor starts it again.
+/// Serves, and starts the node again whenever it ends for that purpose.
 fn serve_with_restarts(
-    settings: &Settings,
-    code: LinkedCode,
+    mut program: Program,
     log: &LogControl,
-    during_start: StartSignals,
+    mut during_start: StartSignals,
 ) -> anyhow::Result<()> {
-    let may_restart = code.participants.is_empty() && code.applications.is_empty();
-    let mut served = serve(settings, code, log, during_start);
-    // The join token is used up, and a recording belongs to one start.
-    let mut again = settings.clone();
-    (again.cluster.join, again.record) = (None, None);
-    while let Some(EngineError::Restart(why)) =
-        served.as_ref().err().and_then(|it| it.downcast_ref())
-        && may_restart
-    {
-        tracing::info!("{why}, so it starts again");
-        again.users = again.read_again().map_or(again.users, |newer| newer.users);
-        served = serve(&again, LinkedCode::default(), log, StartSignals::catch()?);
+    while let Err(error) = serve(&mut program, log, during_start) {
+        // Every user can read the status, so it does not repeat the error.
+        let stopped =
+            |_: &_| Supervisor::from_environment().status("stopped: the end of the log says why");
+        program.recover_from(error).inspect_err(stopped)?;
+        during_start = StartSignals::catch()?;
     }
-    // Every user can read the status, so it does not repeat the error.
-    served.inspect_err(|_| {
-        Supervisor::from_environment().status("stopped: the end of the log says why")
-    })
+    Ok(())
 }
 
 fn serve(
-    settings: &Settings,
-    code: LinkedCode,
+    program: &mut Program,
     log: &LogControl,
     during_start: StartSignals,
 ) -> anyhow::Result<()> {
@@ -115,18 +104,41 @@ fn serve(
     let supervisor = Supervisor::from_environment();
     supervisor.status("starting: reading the models, the log and the configuration");
     let watchdog = watchdog::Watchdog::start(supervisor.clone())?;
-    let mut node = RunningNode::start(settings, code)?;
+    let mut node = program.start()?;
     if let Some(watchdog) = &watchdog {
         watchdog.watch(node.agent.clone());
     }
-    let mut signals = node.catch_signals()?;
+    let signals = node.catch_signals()?;
     drop(during_start);
+    let signal = match await_stop(&mut node, signals, &program.settings, log) {
+        Ok(signal) => signal,
+        Err(error) => {
+            program.keep_address_of(&node);
+            node.discard();
+            return Err(error);
+        }
+    };
+    tracing::info!(signal, "received a signal, stopping: closing all sessions");
+    supervisor.stopping();
+    node.stop()?;
+    tracing::info!("the agent has stopped");
+    Ok(())
+}
+
+/// Reports the stages of the start, and waits for a signal to stop. Returns its name.
+fn await_stop(
+    node: &mut RunningNode,
+    mut signals: Signals,
+    settings: &Settings,
+    log: &LogControl,
+) -> anyhow::Result<&'static str> {
+    let supervisor = Supervisor::from_environment();
     let mut opening_timeout = OPENING_TIMEOUT;
     let signal = loop {
         let signal = async { timeout(opening_timeout, signals.received()).await };
         match node.next_stage(signal)? {
             Err(Ok(SignalMeaning::Stop(signal))) => break signal,
-            Err(Ok(SignalMeaning::Reload)) => reload(settings, &node, log),
+            Err(Ok(SignalMeaning::Reload)) => reload(settings, node, log),
             Err(Err(_elapsed)) => {
                 tracing::info!("{NOT_OPEN_YET}");
                 supervisor.ready(NOT_OPEN_YET);
@@ -144,17 +156,13 @@ fn serve(
                 break loop {
                     match node.wait(signals.received())? {
                         SignalMeaning::Stop(signal) => break signal,
-                        SignalMeaning::Reload => reload(settings, &node, log),
+                        SignalMeaning::Reload => reload(settings, node, log),
                     }
                 };
             }
         }
     };
-    tracing::info!(signal, "received a signal, stopping: closing all sessions");
-    supervisor.stopping();
-    node.stop()?;
-    tracing::info!("the agent has stopped");
-    Ok(())
+    Ok(signal)
 }
 
 /// Reads the users and the log level again. After an error, everything stays as it was.

@@ -1,15 +1,17 @@
 //! A node that runs in this process, from start to shutdown.
 
 use super::configuration::{Settings, User};
-use super::embed::LinkedCode;
 use super::engine::{self, EngineError};
-use super::linked::{self, line::Connector};
+use super::linked::server::LinkedSocket;
+use super::program::Program;
 use super::readiness::Signals;
 use super::startup::listeners;
 use super::startup::listeners::Addresses;
-use super::startup::start::{Registered, Started};
+use super::startup::served::NodeModels;
+use super::startup::start::Started;
 use super::startup::users::UsersError;
-use super::startup::{models, start, users};
+use super::startup::{start, users};
+use crate::base::limits::RESUME_FINISH_MS;
 use crate::datastore::store::Datastores;
 use crate::frontend::application::ApplicationService;
 use crate::frontend::monitor::Monitor;
@@ -27,7 +29,7 @@ use crate::transport::ssh::{ReservedSsh, SshServer};
 use crate::yang::schema::Schema;
 use anyhow::Context;
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::runtime::Runtime;
@@ -73,7 +75,6 @@ pub(crate) struct RunningNode {
 /// The sockets for applications and for `quorate attend`. They stay open until all sessions have ended,
 /// because their last changes need the applications, and their last replies may need a virtual address.
 struct LateSockets {
-    connector: Connector,
     shutdown: ShutdownSender,
     serving: Vec<JoinHandle<()>>,
 }
@@ -81,7 +82,7 @@ struct LateSockets {
 impl LateSockets {
     fn open(
         settings: &Settings,
-        node: &str,
+        (node, socket): (&str, LinkedSocket),
         sessions: &SessionService,
         admission: &AdmissionControl,
         runtime: &Runtime,
@@ -95,7 +96,7 @@ impl LateSockets {
             admission.clone(),
             signal.clone(),
         );
-        let (connector, linked) = linked::server::open(service.clone(), signal.clone());
+        let linked = socket.serve(service.clone(), signal.clone());
         let opened = listeners::open_applications(settings, service, admission.clone());
         let applications =
             runtime.block_on(opened)?.map(|server| runtime.spawn(server.serve(signal.clone())));
@@ -103,7 +104,6 @@ impl LateSockets {
             listeners::open_attend(settings, sessions.clone(), admission.clone(), signal.clone());
         let attend = runtime.block_on(opened)?.map(|server| runtime.spawn(server.serve(signal)));
         Ok(Self {
-            connector,
             shutdown,
             serving: applications
                 .into_iter()
@@ -269,23 +269,14 @@ impl RunningNode {
     ///
     /// # Errors
     /// If the node cannot start; then it has served nothing.
-    pub(crate) fn start(
-        settings: &Settings,
-        LinkedCode { participants, applications }: LinkedCode,
-    ) -> anyhow::Result<Self> {
-        let node = Self::start_agent(settings, participants)?;
-        match applications.into_iter().try_for_each(|it| it.start(&node.applications.connector)) {
-            Ok(()) => Ok(node),
-            Err(error) => node.stop().and(Err(error)),
-        }
-    }
-
-    fn start_agent(settings: &Settings, participants: Vec<Registered>) -> anyhow::Result<Self> {
-        // This comes first, because it also deletes the host key.
-        super::recovery::factory_reset::complete(&settings.data_dir)?;
-        let datastores = start::datastores(settings)?;
-        let schema = models::load(settings, datastores)?;
-        let server = server(&schema, datastores, settings.streams_in(&schema)?);
+    pub(super) fn start(program: &Program, models: &NodeModels) -> anyhow::Result<Self> {
+        let settings = &program.settings.for_served(models)?;
+        let server = server(
+            &models.served,
+            start::datastores(settings)?,
+            settings.streams_in(&models.served)?,
+        );
+        server.offered.get_or_init(|| models.offered.clone());
         let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
         // Reserve the address before joining. A node that joins can become a voter before it is
         // ready. If it ended then because SSH cannot open, the others might have no majority.
@@ -297,7 +288,7 @@ impl RunningNode {
         let mut serving = vec![runtime.spawn(pages)];
         let accounts = reserved.as_ref().map(|(_, accounts)| Arc::clone(accounts));
         let Started { running, peers, joining, name, applications, events } =
-            start::start(settings, &schema, participants, &runtime)?;
+            start::start(settings, models, &program.participants, &runtime)?;
         let engine::RunningEngine { handle, replayed, unfounded, ready, stop, ended } = running;
         let (close_peers, peers_shutdown) = shutdown::channel();
         let transport = peer_runtime()?;
@@ -317,7 +308,13 @@ impl RunningNode {
         let local = open_local(settings, &sessions, &admission, is_open, &shutdown_signal);
         let (local, unix) = runtime.block_on(local)?.unzip();
         serving.extend(local);
-        let applications = LateSockets::open(settings, &name, &sessions, &admission, &runtime)?;
+        let applications = LateSockets::open(
+            settings,
+            (&name, program.socket.clone()),
+            &sessions,
+            &admission,
+            &runtime,
+        )?;
         let (sender, stages) = mpsc::channel(STAGES);
         let ssh = Arc::new(OnceLock::new());
         let ssh_opener = SshOpener {
@@ -399,9 +396,9 @@ impl RunningNode {
         Addresses { ssh: self.ssh.get().copied(), unix: self.unix.clone() }
     }
 
-    /// Returns the path of the local socket.
-    pub(crate) fn unix_path(&self) -> Option<&Path> {
-        self.unix.as_deref()
+    /// Returns the address of SSH, which is set when it opens.
+    pub(crate) fn ssh_address(&self) -> Arc<OnceLock<SocketAddr>> {
+        Arc::clone(&self.ssh)
     }
 
     /// Replaces the users who may log in by SSH.
@@ -430,16 +427,53 @@ impl RunningNode {
         ended.map_err(|ended| self.ended_by_itself(ended))
     }
 
+    /// Waits until `interrupt` is ready. An agent that has failed meanwhile keeps its reason for `stop`.
+    ///
+    /// # Errors
+    /// If the cluster needs the node to start again.
+    pub(crate) fn wait_for_resume(&mut self, interrupt: impl Future) -> anyhow::Result<()> {
+        let mut interrupt = std::pin::pin!(interrupt);
+        let Self { runtime, ended, .. } = self;
+        let ended = runtime.block_on(async {
+            tokio::select! {
+                _ = &mut interrupt => None,
+                ended = ended => Some(ended),
+            }
+        });
+        let Some(ended) = ended else { return Ok(()) };
+        if let Ok(Err(EngineError::Resume(_))) = ended {
+            return Err(self.ended_by_itself(ended));
+        }
+        let (sender, receiver) = oneshot::channel();
+        self.ended = receiver;
+        drop(ended.map(|result| sender.send(result)));
+        self.runtime.block_on(interrupt);
+        Ok(())
+    }
+
+    /// Frees the addresses and the threads of a node that has ended, without waiting for the computations of its sessions.
+    pub(crate) fn discard(self) {
+        self.computations.shutdown_background();
+    }
+
     /// Closes the sessions, and returns the reason why the agent has ended.
     fn ended_by_itself(
         &mut self,
         ended: Result<Result<(), EngineError>, oneshot::error::RecvError>,
     ) -> anyhow::Error {
-        self.finish_sessions();
+        // All members may start again at once, and no client is served until they are back.
+        let resumes = matches!(ended, Ok(Err(EngineError::Resume(_))));
+        self.finish_sessions(if resumes {
+            Duration::from_millis(RESUME_FINISH_MS)
+        } else {
+            FINISH_TIMEOUT
+        });
         match ended {
             Ok(Ok(())) => anyhow::anyhow!("the agent ended unexpectedly"),
             Ok(Err(error)) => {
-                if let EngineError::Removed(_) | EngineError::Restart(_) = error {
+                if let EngineError::Removed(_) | EngineError::Restart(_) | EngineError::Resume(_) =
+                    error
+                {
                     self.close_peers();
                 }
                 error.into()
@@ -461,7 +495,7 @@ impl RunningNode {
     }
 
     /// Closes the sessions, and gives them time to send the replies that are ready.
-    fn finish_sessions(&mut self) {
+    fn finish_sessions(&mut self, time: Duration) {
         self.shutdown.request();
         let serving = std::mem::take(&mut self.serving);
         let all = async {
@@ -470,7 +504,7 @@ impl RunningNode {
                 drop(task.await);
             }
         };
-        self.runtime.block_on(async { timeout(FINISH_TIMEOUT, all).await.unwrap_or_default() });
+        self.runtime.block_on(async { timeout(time, all).await.unwrap_or_default() });
     }
 
     /// Answers the pending requests, closes all sessions and the log, then closes the connections
@@ -499,7 +533,11 @@ impl RunningNode {
         runtime.block_on(applications.close())?;
         // If the agent has ended already, sending fails, and `ended` has the reason.
         stop.send(()).ok();
-        runtime.block_on(ended).context("the agent's thread has panicked")??;
+        match runtime.block_on(ended).context("the agent's thread has panicked")? {
+            // The next start of the process does what this one would have done.
+            Ok(()) | Err(EngineError::Resume(_)) => {}
+            Err(error) => return Err(error.into()),
+        }
         close_peers.request();
         runtime.block_on(peers)?;
         drop(transport);

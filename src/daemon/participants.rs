@@ -23,6 +23,9 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 use tokio::sync::mpsc;
 
+/// A participant that outlasts its thread, because a node can start again inside its process.
+pub(crate) type SharedParticipant = Arc<Mutex<dyn Participant>>;
+
 /// The threads of all participants of this process.
 pub(crate) struct ParticipantThreads {
     applications: Registry,
@@ -56,7 +59,7 @@ struct CallQueue {
 /// The part that runs on the thread of a participant.
 struct Worker {
     name: String,
-    participant: Box<dyn Participant>,
+    participant: SharedParticipant,
     schema: Arc<Schema>,
     answers: mpsc::Sender<Input>,
     record: Arc<ApplicationRecord>,
@@ -235,7 +238,7 @@ impl Worker {
         hook: &str,
         call: impl FnOnce(&mut dyn Participant) -> T,
     ) -> Option<T> {
-        let participant = &mut *self.participant;
+        let participant = &mut *self.participant.lock().unwrap_or_else(PoisonError::into_inner);
         let result = catch_unwind(AssertUnwindSafe(|| call(participant)));
         if result.is_err() {
             tracing::error!(
@@ -332,7 +335,8 @@ mod tests {
             crate::yang::libyang::compile_for_test(&[("m", "module m { namespace m; prefix m; }")]);
         let ((go, continued), (sender, calls)) = (channel(), channel());
         let (answer_sender, mut answered) = mpsc::channel(8);
-        let slow = Box::new(Slow { go: continued, calls: sender });
+        let slow =
+            std::sync::Arc::new(std::sync::Mutex::new(Slow { go: continued, calls: sender }));
         let id = ParticipantId(0);
         let registration = crate::api::participant::Registration::new("slow");
         let mut participants = ParticipantThreads::start(

@@ -84,6 +84,7 @@ pub(crate) const ALARM_IDS: &[&str] = &[
     "policy-needs-member",
     "member-behind",
     "settings-differ",
+    "models-differ",
     "unattended",
     "disk-slow",
     "thread-slow",

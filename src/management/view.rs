@@ -3,6 +3,7 @@
 use super::access::Enforcement;
 use crate::attend::AttendTrouble;
 use crate::base::ids::{Digest, SessionId};
+use crate::base::models::{ModelOffer, ServedModels};
 use crate::base::time::WallTime;
 use crate::datastore::layout::{DataClass, LayoutPaths};
 use crate::datastore::running::Running;
@@ -131,6 +132,8 @@ pub(crate) struct ClusterState {
     /// The digest of the configuration, in hexadecimal.
     pub(crate) digest: String,
     pub(crate) schema_id: String,
+    /// The models that this node serves. After a switch, they differ from `schema_id` for a moment.
+    pub(crate) served_models: ServedModels,
     pub(crate) feature_level: u32,
     pub(crate) access_control: Enforcement,
     /// The names of the previous voters, until a joint membership change is complete.
@@ -258,6 +261,8 @@ pub(crate) struct MemberState {
     pub(crate) refused: String,
     /// The settings in which the member differs from this node, with both values.
     pub(crate) other_settings: Option<String>,
+    /// The models in its files, if it serves others and is connected.
+    pub(crate) offer: Option<ModelOffer>,
     /// `None` if this node is not the leader.
     pub(crate) progress: Option<MemberProgress>,
 }

@@ -6,13 +6,14 @@ use super::link::{LinkIdentity, LinkStage};
 use super::roster::Standing;
 use super::server::PeerContext;
 use super::tls::key_of;
-use super::{PeerEvent, snapshot};
+use super::{PeerEvent, models, snapshot};
 use crate::agent::effects::{MemberList, PeerAddress, SendSnapshot};
 use crate::base::ids::{Boot, Digest};
 use crate::base::limits::{
     PEER_HANDSHAKE_MS, PEER_OPENING_BYTES_MAX, PEER_RETRY_MS_MAX, PEER_RETRY_MS_MIN,
     PEER_SNAPSHOT_PAUSE_MS_MAX, PEER_SNAPSHOT_PAUSE_MS_MIN, PEER_YIELD_MS,
 };
+use crate::base::models::ServedModels;
 use crate::raft::Delivery;
 use crate::replication::message::{Lane, PeerMessage};
 use crate::runtime::random;
@@ -59,6 +60,9 @@ pub(super) enum DialError {
     Removed(String),
     #[error("it has taken over the cluster without this node (see `man quorate-lost-majority`)")]
     TakenOver,
+    /// The member serves other models. It sends their texts on this connection.
+    #[error("refused: {1}")]
+    OtherModels(ServedModels, String, Box<TlsStream<TcpStream>>),
     #[error(transparent)]
     Mismatch(#[from] PeerMismatch),
     #[error("already connected")]
@@ -86,6 +90,7 @@ impl DialError {
             | Self::OtherKey
             | Self::Frame(_)
             | Self::Refused(_)
+            | Self::OtherModels(..)
             | Self::Mismatch(_)
             | Self::NoGreeting
             | Self::Connected
@@ -102,6 +107,7 @@ impl DialError {
     fn is_lasting(&self) -> bool {
         match self {
             Self::Refused(_)
+            | Self::OtherModels(..)
             | Self::Removed(_)
             | Self::TakenOver
             | Self::Mismatch(_)
@@ -205,6 +211,7 @@ async fn keep_trying(shared: &Arc<PeerContext>, peer: &PeerAddress, stop: &mut S
                 );
                 let is_expected = error.is_expected(is_away);
                 if let DialError::Refused(_)
+                | DialError::OtherModels(..)
                 | DialError::Mismatch(_)
                 | DialError::Tls(_)
                 | DialError::TakenOver
@@ -227,6 +234,15 @@ async fn keep_trying(shared: &Arc<PeerContext>, peer: &PeerAddress, stop: &mut S
                 {
                     let (from, message) = (member, PeerMessage::Removed);
                     shared.events.tell(PeerEvent::Message { from, message, room: None }).await;
+                }
+                if let DialError::OtherModels(served, _, mut stream) = error
+                    && let Err(error) = models::follow(shared, &mut stream, served).await
+                {
+                    shared.note(
+                        member,
+                        format!("cannot get the YANG modules of {name}: {error}"),
+                        false,
+                    );
                 }
             }
         }
@@ -327,6 +343,9 @@ async fn open(
         }
         Some(Opening::Refused(why)) => Err(DialError::Refused(one_line(&why))),
         Some(Opening::Removed(why)) => Err(DialError::Removed(one_line(&why))),
+        Some(Opening::OtherModels(served, why)) => {
+            Err(DialError::OtherModels(served, one_line(&why), Box::new(stream)))
+        }
         Some(Opening::TakenOver) => Err(DialError::TakenOver),
         Some(Opening::Connected) => Err(DialError::Connected),
         None => Err(DialError::NoGreeting),

@@ -6,6 +6,7 @@ use crate::agent::effects::{MemberList, PeerAddress};
 use crate::base::ids::{Boot, ClusterId, Digest, Incarnation, Lineage};
 use crate::base::level::{FeatureLevel, NEWEST, OLDEST};
 use crate::base::limits::STRANGER_NAME_CHARS_MAX;
+use crate::base::models::ServedModels;
 use crate::replication::message::Lane;
 use serde::{Deserialize, Serialize};
 
@@ -23,6 +24,9 @@ pub(super) enum Opening {
     Removed(String),
     /// The other member has ended the lineage of this one by a takeover.
     TakenOver,
+    /// The other member serves these models, and refuses the connection for the reason in the text. Only for
+    /// programs that support the feature level `ONE_DEVICE`.
+    OtherModels(ServedModels, String),
 }
 
 /// The identity and the state of the sender.

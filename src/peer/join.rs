@@ -383,11 +383,11 @@ pub(super) struct JoinContext<'a> {
 }
 
 impl JoinContext<'_> {
-    /// Checks that the node has the models and the datastores of this member.
+    /// Checks that the node has the datastores of this member, and the models that it serves or a member offers.
     pub(super) fn check_fit(
         &self,
-        name: &str,
-        version: &str,
+        agent: &AgentHandle,
+        (name, version): (&str, &str),
         schema_id: Digest,
         datastores: Option<&str>,
     ) -> Result<(), String> {
@@ -397,7 +397,9 @@ impl JoinContext<'_> {
                 "the new node has other settings under [datastores] ({theirs}) than this member ({ours}): make them equal"
             ));
         }
-        if schema_id != own.schema_id {
+        let view = agent.view();
+        let mut offers = view.cluster.members.iter().filter_map(|it| it.offer.as_ref());
+        if schema_id != own.schema_id && !offers.any(|it| it.schema_id == schema_id) {
             return Err(format!(
                 "node {} has other YANG modules (schema-id {schema_id}, version {}) than member {} \
              (schema-id {}, version {}): start it with the same modules, features, deviations and \
@@ -523,10 +525,12 @@ async fn grant(
     let secret = agent.seen(STEP_TIMEOUT, find).await.ok_or(TOKEN_REFUSED)?;
     // Only a node with a token may learn anything about this cluster.
     let datastores = rest.get(1..).and_then(|it| postcard::from_bytes(it).ok());
-    context.check_fit(&name, &version, schema_id, datastores)?;
+    context.check_fit(agent, (&name, &version), schema_id, datastores)?;
     if rest.first() == Some(&ANSWERS) {
         check_address(&address, session.greeting(&secret)).await?;
     }
+    // A node with offered models gets the served ones when it connects.
+    let schema_id = own.schema_id;
     let join = JoinRequest { secret, name, address, version, schema_id, key, newest_level };
     let answer = timeout(ANSWER_TIMEOUT, agent.ask(SessionEvent::Join(join))).await;
     let admission = match answer {

@@ -15,6 +15,7 @@ mod frame;
 mod greeting;
 pub(crate) mod join;
 mod link;
+mod models;
 mod notes;
 mod outlet;
 mod queue;
@@ -44,6 +45,7 @@ use self::work::Work;
 use crate::agent::effects::{MemberList, SendSnapshot, ToPeer};
 use crate::base::ids::{Incarnation, LogIndex};
 use crate::base::limits::{PEER_LONG_MESSAGE_BYTES, PEER_SILENCE_MS};
+use crate::base::models::ServedModels;
 use crate::raft::Delivery;
 use crate::replication::message::{Lane, PeerMessage};
 use crate::replication::state::Authority;
@@ -70,6 +72,11 @@ pub(crate) enum PeerEvent {
     Stranger(Incarnation),
     /// This member has begun a new lineage without this node.
     TakenOver(Incarnation),
+    /// A member serves these models, which outrank those of this node. There are no texts if this node offers them.
+    OtherModels {
+        models: ServedModels,
+        texts: Option<Vec<u8>>,
+    },
     /// A snapshot was received and is durable.
     SnapshotArrived(Box<ReceivedSnapshot>),
     SnapshotSent {

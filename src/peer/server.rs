@@ -89,7 +89,7 @@ pub(super) struct PeerContext {
     pub(super) roster: Arc<Roster>,
     pub(super) contacts: Vec<String>,
     terms: join::JoinTerms,
-    agent: AgentHandle,
+    pub(super) agent: AgentHandle,
     /// Allows one incoming snapshot at a time.
     receiving: Semaphore,
     notes: Mutex<Notes>,
@@ -446,7 +446,7 @@ impl PeerContext {
             return Ok(write_opening(&mut stream, &Opening::TakenOver).await?);
         }
         if let Err(mismatch) = self.check(&greeting, &stream) {
-            return self.refuse(&mut stream, from, mismatch).await;
+            return self.refuse(&mut stream, &greeting, mismatch).await;
         }
         place.member_authenticated();
         let key = shown_key(&stream).unwrap_or_default();
@@ -523,10 +523,10 @@ impl PeerContext {
     async fn refuse(
         &self,
         stream: &mut TlsStream<TcpStream>,
-        from: Incarnation,
+        greeting: &Greeting,
         mismatch: PeerMismatch,
     ) -> anyhow::Result<()> {
-        let text = mismatch.to_string();
+        let (from, text) = (greeting.from, mismatch.to_string());
         // A greeting may name a false sender. Only the key of a member proves who connects.
         let key = shown_key(stream).unwrap_or_default();
         let is_known = self.roster.standing(from).has_key(key);
@@ -539,6 +539,9 @@ impl PeerContext {
         }
         if let PeerMismatch::Unknown { from, .. } = mismatch {
             self.events.tell(PeerEvent::Stranger(from)).await;
+        }
+        if is_known && matches!(mismatch, PeerMismatch::Schema { .. }) {
+            return super::models::refuse(self, stream, greeting, text).await;
         }
         let refusal = if let PeerMismatch::Removed { .. } = mismatch {
             Opening::Removed(text)

@@ -5,6 +5,7 @@ use crate::base::ids::{
     Boot, Digest, Incarnation, LogIndex, Revision, SessionId, SessionKey, Term, TxId,
 };
 use crate::base::level::FeatureLevel;
+use crate::base::models::{ModelOffer, ServedModels};
 use crate::base::policy::Policy;
 use crate::base::time::Timestamp;
 use crate::datastore::edit::Edit;
@@ -101,6 +102,21 @@ pub(crate) enum PeerMessage {
     Vacated { term: Term },
     /// To all members: the settings of the sender (PROTOCOL G5). From the feature level `SEEDS` on.
     Settings(CommonSettings),
+    /// To all members whose programs support the feature level `ONE_DEVICE`: this boot of the sender has other
+    /// models in its files than it serves (PROTOCOL K1).
+    Offer { boot: u64, offer: ModelOffer },
+    /// From the leader to the members that have made an offer: start again with other models (PROTOCOL K3).
+    SwitchModels(SwitchOrder),
+}
+
+/// The last message of a leader before the members start again with other models.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct SwitchOrder {
+    pub(crate) models: ServedModels,
+    /// The last entry of the leader. It is committed, and every reader sees it.
+    pub(crate) last: LogPosition,
+    /// The latest term whose virtual addresses are gone for good (PROTOCOL VA3).
+    pub(crate) vacated: Option<Term>,
 }
 
 /// The settings that should be equal on all members, by name, as texts for people.
@@ -523,6 +539,7 @@ impl PeerMessage {
             | Self::Reaches(_)
             | Self::Vacated { .. }
             | Self::Settings(_)
+            | Self::Offer { .. }
             | Self::Quarantined { .. } => Lane::Prompt,
             Self::Request(_)
             | Self::Abort { .. }
@@ -536,6 +553,7 @@ impl PeerMessage {
             | Self::PrepareFor(..)
             | Self::Vote { .. }
             | Self::SlotAbort { .. }
+            | Self::SwitchModels(_)
             | Self::SessionQuery { .. }
             | Self::SessionIs { .. } => Lane::Bulk,
         }

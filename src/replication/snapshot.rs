@@ -235,6 +235,12 @@ fn write_tree(tree: &Tree, schema: &Schema, write: &mut dyn FnMut(&[u8])) {
     write(&0_u32.to_le_bytes());
 }
 
+/// Returns the models of a snapshot that begins with these bytes, or `None` if more bytes are needed.
+pub(crate) fn schema_id_of(beginning: &[u8]) -> Option<Digest> {
+    let head = beginning.get(START_BYTES..)?;
+    postcard::from_bytes::<(FeatureLevel, Digest)>(head).ok().map(|(_, schema_id)| schema_id)
+}
+
 /// Decodes a complete snapshot.
 #[cfg(test)]
 pub(crate) fn decode(bytes: &[u8], schema: &Schema) -> Result<State, SnapshotError> {

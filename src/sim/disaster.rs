@@ -99,7 +99,7 @@ impl World {
     fn check_first_state(&self, n: usize, takeover: &Takeover) -> Result<Revision, Violation> {
         let disk = Arc::new(self.nodes[n].disk.clone());
         let log = verify(&*disk).expect("a sound disk").raft;
-        let state = self.recovered_state(disk, log.base().index)?;
+        let state = self.recovered_state(n, disk, log.base().index)?;
         let first = first_snapshot(takeover, state, &log, &self.model.schema, self.rules);
         let first = first.map_err(|why| Violation::new("S29", why))?.state;
         let history = &self.oracle.history;

@@ -5,8 +5,8 @@ use super::oracle::Violation;
 use super::world::{MS, World, WorldEvent};
 use crate::agent::effects::SnapshotPurpose;
 use crate::agent::effects::{
-    DivergedData, Lease, MemberList, NextStart, Persist, Rejoin, SendSnapshot, StartedEvaluation,
-    ToPeer,
+    DivergedData, Lease, MemberList, ModelsNote, NextStart, Persist, Rejoin, SendSnapshot,
+    StartedEvaluation, ToPeer,
 };
 use crate::agent::event::{Answer, End, ReplyTo};
 use crate::agent::leader::evaluations::EvaluationId;
@@ -102,6 +102,10 @@ impl crate::agent::effects::Environment for Host<'_> {
     fn plan_start(&mut self, next: NextStart) -> Result<(), Self::End> {
         self.world.nodes[self.n].next_start = Some(next);
         Ok(())
+    }
+
+    fn plan_models(&mut self, note: ModelsNote) -> Result<(), Self::End> {
+        Ok(self.world.note_models(self.n, note)?)
     }
 
     fn publish(&mut self, view: Arc<View>) -> Result<(), Self::End> {

@@ -84,7 +84,7 @@ impl World {
             Ok(()) => Room::ENOUGH,
             Err(_) => Room::NONE,
         };
-        let state = self.recovered_state(disk, base.index)?;
+        let state = self.recovered_state(n, disk, base.index)?;
         let participants = Scripted::all(self.participants);
         let parameters = self.parameters(n, boot, &participants);
         let mut agent = self.agent(n, parameters, DiskContent { log: raft, state, room })?;
@@ -92,6 +92,7 @@ impl World {
         let single = self.founders == 1;
         let node = &mut self.nodes[n];
         node.lives += 1;
+        node.models.resumes = false;
         node.life = Some(Life {
             number: node.lives,
             agent,
@@ -133,14 +134,13 @@ impl World {
         DiskContent { log, state, room }: DiskContent,
     ) -> Result<Agent, Violation> {
         let start = AgentStart {
-            schema: Arc::clone(&self.model.schema),
+            schema: Arc::clone(self.schema_of(n)),
+            conversion: self.conversion(n, &state, &log),
             parameters,
             raft: self.raft_config(n),
             log,
             state,
             room,
-            conversion: None,
-            // All nodes have the same models.
             misfits: |_, _| Vec::new(),
             rules: self.rules,
         };
@@ -193,6 +193,7 @@ impl World {
 
     pub(super) fn recovered_state(
         &self,
+        n: usize,
         disk: Arc<SimulatedDisk>,
         base: LogIndex,
     ) -> Result<State, Violation> {
@@ -206,7 +207,7 @@ impl World {
         while let Some(piece) = reader.read().map_err(|error| bad(error.to_string()))? {
             bytes.extend_from_slice(&piece);
         }
-        self.model.state_of(&bytes).map_err(|error| bad(error.to_string()))
+        self.state_of(n, &bytes).map_err(|error| bad(error.to_string()))
     }
 
     fn parameters(&self, n: usize, boot: Boot, participants: &[Scripted]) -> Parameters {
@@ -233,6 +234,7 @@ impl World {
             was_quarantined: false,
             common: self.common_settings(n),
             seeds: self.seed_parameters(),
+            models: self.model_parameters(n),
             datastores: datastores.expect("a valid configuration of the datastores"),
             session_lease_ms: crate::base::limits::SESSION_LEASE_S * 1000,
             initial: None,
@@ -479,8 +481,9 @@ impl World {
 
     /// Completes a snapshot, which another thread has written.
     pub(super) fn snapshot_taken(&mut self, n: usize) -> Result<(), Violation> {
+        let schema = Arc::clone(self.schema_of(n));
         let node = &mut self.nodes[n];
-        let Some(life) = &mut node.life else { return Ok(()) };
+        let Some(life) = node.life.as_mut().filter(|_| !node.models.resumes) else { return Ok(()) };
         let Some((meta, state)) = life.snapshot.take() else { return Ok(()) };
         let doom = life.doom;
         if let Some(doom) = doom
@@ -492,7 +495,7 @@ impl World {
         if !self.rules.hold(Rule::SnapshotBeforePrune) {
             life.log.prune(index).unwrap_or_default();
         }
-        let written = write_snapshot(&node.disk, &meta, &state, &self.model.schema);
+        let written = write_snapshot(&node.disk, &meta, &state, &schema);
         if let Some(doom) = doom
             && let Boundary::Snapshot(_) = doom.at
         {

@@ -201,6 +201,10 @@ impl World {
 
     /// Handles the end of an agent. It may only end because its node was removed.
     pub(super) fn ends(&mut self, n: usize, why: &str) -> Result<(), Violation> {
+        if self.nodes[n].models.resumes {
+            return self
+                .kill(n, Death { unsynced: Unsynced::Kept, power: false, down_us: 50 * MS });
+        }
         let is_planned = self.nodes[n].next_start.is_some();
         ensure("fatal", !self.is_member(n) || is_planned, || format!("{n}: {why}"))?;
         self.nodes[n].is_gone = true;

@@ -41,6 +41,7 @@ mod roles;
 mod seeds;
 mod separation;
 mod trace;
+mod upgrade;
 mod views;
 mod world;
 
@@ -199,6 +200,9 @@ impl World {
         if self.has_seeds() {
             founding::check(&mut self.chance, self.founders, self.rules)?;
             self.scale()?;
+        }
+        if self.has_upgrade() {
+            self.upgrade()?;
         }
         if self.has_disaster() { self.disaster() } else { Ok(()) }
     }

@@ -5,8 +5,6 @@ use crate::base::ids::Digest;
 use crate::datastore::edit::{
     DefaultOperation, Edit, EditEntry, EditNode, EditOperation, EditValue,
 };
-use crate::replication::snapshot::{SnapshotDecoder, SnapshotError};
-use crate::replication::state::State;
 use crate::yang::libyang::{CompileOptions, compile};
 use crate::yang::schema::{Lookup, NodeId, Schema};
 use crate::yang::tree::{ChildRef, Text, Tree};
@@ -50,6 +48,8 @@ pub(super) const SPOTS: usize = LEAFS.len() + ENTRIES.len();
 #[derive(Clone)]
 pub struct Model {
     pub(super) schema: Arc<Schema>,
+    /// The same with a description.
+    pub(super) next_schema: Arc<Schema>,
     top: NodeId,
     /// The container with node-local data.
     pub(super) device: NodeId,
@@ -64,12 +64,12 @@ pub struct Model {
 impl Model {
     /// Compiles the model. One model is enough for many runs.
     pub fn new() -> Self {
-        let options = CompileOptions {
-            modules: vec![("m".to_owned(), None)],
-            sources: vec![("m".to_owned(), TEXT.to_owned())],
-            ..CompileOptions::default()
-        };
-        let schema = compile(&options).expect("the model of the simulation must compile");
+        let next_text = TEXT.replace("container c {", "container c { description new;");
+        let [schema, next_schema] = [[TEXT, &next_text], [&next_text, TEXT]].map(|[own, other]| {
+            let schema = compiled(own);
+            schema.set_earlier_models(vec![compiled(other)]);
+            schema
+        });
         let child = |parent, name: &str| match schema.child(parent, Some("urn:m"), name) {
             Lookup::Found(node) => node,
             Lookup::UnknownNamespace | Lookup::UnknownElement => panic!("no {name}"),
@@ -80,7 +80,7 @@ impl Model {
         let (stamp, limited) = (child(Some(top), "stamp"), child(Some(top), "limited"));
         let (key, value) = (child(Some(list), "k"), child(Some(list), "v"));
         let device = child(None, "d");
-        Self { schema: Arc::new(schema), top, device, leafs, stamp, limited, list, key, value }
+        Self { schema, next_schema, top, device, leafs, stamp, limited, list, key, value }
     }
 
     /// Returns the place with this number.
@@ -158,13 +158,6 @@ impl Model {
         view.digest(&*self.schema)
     }
 
-    /// Decodes the state from a snapshot.
-    pub(super) fn state_of(&self, bytes: &[u8]) -> Result<State, SnapshotError> {
-        let mut decoder = SnapshotDecoder::new(&self.schema);
-        decoder.push(bytes)?;
-        decoder.finish()
-    }
-
     fn edit(&self, node: EditNode) -> Edit {
         let top = EditNode {
             node: self.top,
@@ -187,6 +180,15 @@ impl Default for Model {
     fn default() -> Self {
         Self::new()
     }
+}
+
+fn compiled(text: &str) -> Arc<Schema> {
+    let options = CompileOptions {
+        modules: vec![("m".to_owned(), None)],
+        sources: vec![("m".to_owned(), text.to_owned())],
+        ..CompileOptions::default()
+    };
+    Arc::new(compile(&options).expect("the model of the simulation must compile"))
 }
 
 fn leaf(node: NodeId, operation: EditOperation, value: &str) -> EditNode {

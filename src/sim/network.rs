@@ -363,8 +363,7 @@ impl World {
             return Ok(());
         };
         let state = self
-            .model
-            .state_of(bytes)
+            .state_of(to, bytes)
             .map_err(|error| Violation::new("S14", format!("a snapshot of {from}: {error}")))?;
         let disk = Arc::new(self.nodes[to].disk.clone());
         let written = SnapshotWriter::begin(disk, meta.clone()).and_then(|mut writer| {
@@ -403,7 +402,7 @@ impl World {
             // A node connects again when it starts.
             return;
         }
-        if !self.network.is_free(a, b) || !self.is_linked(a, b) {
+        if !self.network.is_free(a, b) || !self.is_linked(a, b) || !self.compare_models(a, b) {
             return self.connect_soon(a, b);
         }
         self.report_lost_connection(a, b);

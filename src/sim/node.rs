@@ -8,10 +8,11 @@ use crate::agent::Agent;
 use crate::agent::effects::{Course, Lease, NextStart};
 use crate::agent::evaluation::Outcome;
 use crate::agent::event::{ReplyTo, SessionEvent};
-use crate::agent::input::SnapshotContent;
+use crate::agent::input::{Input, SnapshotContent};
 use crate::agent::leader::evaluations::EvaluationId;
 use crate::api::hook::{CallId, HookAnswer, ParticipantId, VoterEvent};
 use crate::base::ids::{Incarnation, LogIndex, Revision, Term};
+use crate::base::models::ServedModels;
 use crate::base::steps::Stopped;
 use crate::base::time::{Now, Timestamp, WallTime};
 use crate::management::view::View;
@@ -97,6 +98,7 @@ pub(super) enum NodeInput {
     Persisted(ReadyNumber),
     /// An entry that a former leader has proposed.
     Forwarded(Vec<u8>),
+    OtherModels(ServedModels),
 }
 
 /// The view that readers of a node see.
@@ -117,6 +119,7 @@ pub(super) struct Node {
     pub(super) provisional: Vec<u8>,
     /// The task that its agent has left for the next start.
     pub(super) next_start: Option<NextStart>,
+    pub(super) models: super::upgrade::SimModels,
     pub(super) disk: SimulatedDisk,
     pub(super) clock: Clock,
     pub(super) journal: Journal,
@@ -207,6 +210,7 @@ impl Life {
             NodeInput::SnapshotWritten(meta) => agent.snapshot_written(meta),
             NodeInput::Persisted(number) => agent.persisted(number),
             NodeInput::Forwarded(entry) => agent.forwarded(entry),
+            NodeInput::OtherModels(models) => agent.take_in(now, Input::OtherModels(models)),
         }
     }
 

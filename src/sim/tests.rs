@@ -286,6 +286,17 @@ fn planted_bugs_of_seeds_are_detected() {
     }
 }
 
+#[test]
+fn planted_bugs_of_a_switch_to_new_models_are_detected() {
+    for (rule, hint, by) in [
+        ("all-offer", 3, &["S33"][..]),
+        ("switch-drains", 3, &["S12", "S8"]),
+        ("switch-is-followed", 3, &["V2", "V14"]),
+    ] {
+        notices(rule, 3, (hint, 1000), by);
+    }
+}
+
 fn attended() -> Options {
     Options { is_attended: true, ..Options::new(3) }
 }

@@ -532,6 +532,7 @@ pub(super) fn new_node(incarnation: Incarnation, name: String, chance: &mut Spli
         is_gone: false,
         provisional: Vec::new(),
         next_start: None,
+        models: Default::default(),
         disk: SimulatedDisk::new(),
         clock,
         journal: super::journal::Journal::default(),

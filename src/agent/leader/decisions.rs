@@ -200,6 +200,7 @@ impl Agent {
     /// Evaluates a request, unless the leader knows it already (PROTOCOL L2).
     pub(in crate::agent) fn lead(&mut self, now: Now, asked: LeaderRequest) {
         let Some(head) = self.leader.head.state() else { return };
+        let Some(asked) = self.switchover.let_pass(asked) else { return };
         let txid = asked.txid();
         if self.is_working_on(txid) {
             return;
@@ -345,6 +346,11 @@ impl Agent {
 }
 
 impl LeaderRole {
+    /// Returns whether every request that this leader has taken has its outcome.
+    pub(in crate::agent) fn is_idle(&self) -> bool {
+        self.decisions.known.values().all(|it| matches!(it, Known::Concluded(_)))
+    }
+
     /// Returns whether the request is committed, or proposed.
     fn has_outcome(&self, txid: TxId) -> bool {
         let head = self.head.state();

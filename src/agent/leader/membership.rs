@@ -69,7 +69,17 @@ impl Agent {
             }
             Control::FinishUpgrade => match self.next_level() {
                 Ok(Some(level)) => Body::Level { request, level },
-                Ok(None) => return self.unchanged(now, request.txid),
+                Ok(None) => {
+                    let (own, connected) = (self.parameters.incarnation, self.peers.connected());
+                    let head = self.leader.head.state().unwrap_or(&self.state);
+                    return match self
+                        .switchover
+                        .force(head, |it| it == own || connected.contains(&it))
+                    {
+                        Ok(()) => self.unchanged(now, request.txid),
+                        Err(error) => self.abort(now, request.txid, vec![error]),
+                    };
+                }
                 Err(error) => return self.abort(now, request.txid, vec![error]),
             },
             Control::Layout(change) => match self.layout_change(&asked, change) {

@@ -176,6 +176,10 @@ impl Agent {
         if !may_open || self.parameters.seeds.are_awaited(&self.state, &self.node.conf_state()) {
             return;
         }
+        let are_connected = self.state.members.iter().all(|it| self.reaches(it.incarnation));
+        if self.switchover.delays_opening(now.monotonic, are_connected) {
+            return;
+        }
         for participant in delivered.starting.values() {
             let name = self.member.participants.name_of(participant.0);
             tracing::error!(

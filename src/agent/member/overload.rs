@@ -10,6 +10,7 @@
 //! wait for an election.
 
 use crate::agent::Agent;
+use crate::agent::member::MemberRole;
 use crate::base::limits::{KEEPALIVE_MS, LEAD_AT_LEAST_MS, SLOW_DISK_MS, SLOW_THREAD_MS};
 use crate::base::time::{Now, Timestamp};
 use crate::replication::message::Room;
@@ -83,6 +84,13 @@ impl Overload {
     /// Forgets the earlier attempts to transfer leadership.
     pub(in crate::agent) fn forget_transfers(&mut self) {
         (self.offered, self.has_no_successor) = (false, false);
+    }
+}
+
+impl MemberRole {
+    /// Returns whether the process was asked to end.
+    pub(in crate::agent) fn is_about_to_end(&self) -> bool {
+        self.overload.ends
     }
 }
 

@@ -3,6 +3,7 @@
 //! the initial configuration is committed.
 
 use crate::agent::asked::{self, RequestContent};
+use crate::agent::effects::ModelsNote;
 use crate::agent::event::{Answer, ReplyTo};
 use crate::agent::fault;
 use crate::agent::session::pending::Order;
@@ -65,7 +66,13 @@ impl Agent {
         if self.state.schema_id != schema_id {
             match self.new_data(now) {
                 Ok(data) => self.propose_own(Body::Schema { schema_id, data }),
-                Err(why) => return self.give_up(why),
+                Err(why) => {
+                    // The conversion is outdated, so the next start has a better one.
+                    let models = self.switchover.served(&self.state, self.applied);
+                    let note = ModelsNote { models, ..ModelsNote::default() };
+                    self.effects.models = self.member.conversion.as_ref().map(|_| note);
+                    return self.give_up(why);
+                }
             }
         }
         self.follow_with_index();
@@ -105,7 +112,7 @@ impl Agent {
             }
             Some(_) | None => {
                 Err("this node was started with other models, and the data that it has \
-                                   received since then are not converted yet: start it again"
+                                   received since then are not converted yet"
                     .to_owned())
             }
         }

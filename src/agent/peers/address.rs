@@ -17,7 +17,7 @@ const EARLIER_HOLDERS_MS: u64 = (ADDRESS_PERMIT_MS + ADDRESS_GONE_MS) * 101 / 10
 
 /// The state of the virtual addresses, as far as this member knows it.
 #[derive(Debug, Default)]
-pub(super) struct AddressState {
+pub(in crate::agent) struct AddressState {
     /// The last report, or `None` while `quorate attend` is not connected.
     report: Option<AttendReport>,
     /// True if an address may be set here: the last report or its answer said so.
@@ -33,6 +33,19 @@ pub(super) struct AddressState {
 }
 
 impl AddressState {
+    pub(super) fn new(vacated: Option<Term>) -> Self {
+        Self { vacated, ..Self::default() }
+    }
+
+    pub(in crate::agent) fn may_hold(&self) -> bool {
+        self.may_hold
+    }
+
+    /// Returns the latest term that is vacated if this agent ends now.
+    pub(in crate::agent) fn vacated_at_end(&self) -> Option<Term> {
+        self.vacated.max(self.cleared.filter(|_| !self.may_hold))
+    }
+
     /// Returns the addresses that this member would hold as the leader, if they are known.
     pub(super) fn configured(&self, is_attended: bool) -> Option<String> {
         let list = if is_attended { self.report.as_ref()?.configured.as_deref()? } else { "" };
@@ -66,9 +79,8 @@ impl Agent {
 
     /// Returns for how many milliseconds the addresses may be set from now on (VA1, VA2).
     fn address_permit_ms(&mut self, now: Now) -> u64 {
-        let Some(term) = self.leading_term().filter(|_| self.phase == Phase::Ready) else {
-            return 0;
-        };
+        let serves = self.phase == Phase::Ready && !self.switchover.gives_addresses_up();
+        let Some(term) = self.leading_term().filter(|_| serves) else { return 0 };
         let is_vacated = self.peers.address.vacated.is_some_and(|vacated| {
             vacated.0.saturating_add(1) >= term.0 || !self.rules.hold(Rule::EachTermVacates)
         });

@@ -5,8 +5,11 @@ use super::{Contact, lease_is_over_at};
 use crate::agent::Agent;
 use crate::agent::peers::Peers;
 use crate::base::ids::{Incarnation, LogIndex};
+use crate::base::level::ONE_DEVICE;
 use crate::base::rules::Rule;
 use crate::base::time::{Now, Timestamp};
+use crate::replication::state::{Member, State};
+use std::collections::BTreeMap;
 
 impl Agent {
     /// Records that the readers on a member see everything up to `index`.
@@ -117,6 +120,25 @@ impl Agent {
 }
 
 impl Peers {
+    /// Returns the boot counters of the connected members.
+    pub(in crate::agent) fn boots(&self) -> &BTreeMap<Incarnation, u64> {
+        &self.boots
+    }
+
+    /// Returns the connected members whose present programs know offers, whatever the level of the cluster is.
+    pub(in crate::agent) fn with_offers(&self, state: &State) -> impl Iterator<Item = Incarnation> {
+        let knows = |it: &&Member| {
+            it.newest_level >= ONE_DEVICE
+                && self.boots.get(&it.incarnation) == Some(&it.boot.counter)
+        };
+        state.members.iter().filter(knows).map(|it| it.incarnation)
+    }
+
+    /// Returns whether all connected members have told this leader that they have applied an entry.
+    pub(in crate::agent) fn have_applied(&self, index: LogIndex) -> bool {
+        self.connected.iter().all(|it| self.applied_by(*it) >= index)
+    }
+
     /// Returns whether the member has reported the age of the confirmed commit `generation` in this
     /// term.
     pub(in crate::agent) fn has_reported_age(

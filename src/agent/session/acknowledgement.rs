@@ -10,6 +10,7 @@ use crate::base::limits::ACK_TIMEOUT_MS;
 use crate::base::policy::Policy;
 use crate::base::rules::Rule;
 use crate::base::time::Now;
+use crate::management::error::RequestError;
 use crate::replication::message::PeerMessage;
 
 impl Agent {
@@ -43,6 +44,26 @@ impl Agent {
         let doubtful = self.session.pending.iter().filter(|(_, own)| is_doubtful(own));
         for txid in doubtful.map(|(txid, _)| *txid).collect::<Vec<TxId>>() {
             self.fail(txid, vec![fault::outcome_unknown(txid)]);
+        }
+    }
+
+    /// Answers the requests of sessions when the last entry that can concern them is applied on all members. Those
+    /// that it does not contain get `error`.
+    pub(in crate::agent) fn settle_pending(&mut self, error: &RequestError) {
+        for txid in self.session.pending_ids() {
+            let Some(pending) = self.session.pending.get(&txid).filter(|it| it.reply.is_some())
+            else {
+                continue;
+            };
+            match pending.stage {
+                PendingStage::Applied(..) => self.succeed(txid),
+                // A named change may have taken place before.
+                PendingStage::Open | PendingStage::Unchanged(_)
+                    if pending.asked.head.transaction.is_some() => {}
+                PendingStage::Open | PendingStage::Unchanged(_) => {
+                    self.fail(txid, vec![error.clone()])
+                }
+            }
         }
     }
 

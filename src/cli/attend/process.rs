@@ -9,9 +9,7 @@ use crate::attend::holder::{AddressHolder, AddressStep};
 use crate::attend::hooks::HookQueue;
 use crate::attend::packets::VirtualAddress;
 use crate::attend::probation::Probation;
-use crate::base::limits::{
-    ADDRESS_RENEWAL_MS, ATTEND_MESSAGE_BYTES_MAX, ATTEND_REPORT_MS, ATTEND_SILENCE_MS,
-};
+use crate::base::limits::{ATTEND_MESSAGE_BYTES_MAX, ATTEND_REPORT_MS, ATTEND_SILENCE_MS};
 use crate::runtime::clock;
 use std::cell::{Cell, RefCell};
 use std::io;
@@ -100,7 +98,8 @@ impl AgentLink<'_> {
                      under [cluster], and must have no other `quorate attend`"
                 );
             }
-            sleep(Duration::from_millis(ADDRESS_RENEWAL_MS)).await;
+            // The agent may only start again, and nobody has the addresses until it is reached.
+            sleep(REPORT_PAUSE).await;
         }
     }
 

@@ -4,6 +4,7 @@
 mod applications;
 mod file;
 pub(crate) mod seeds;
+mod served;
 mod streams;
 #[cfg(test)]
 mod tests;

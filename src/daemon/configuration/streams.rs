@@ -12,7 +12,7 @@ use serde::Deserialize;
 pub(super) struct StreamTable {
     name: String,
     description: Option<String>,
-    notifications: Vec<String>,
+    pub(super) notifications: Vec<String>,
 }
 
 impl Settings {

@@ -13,6 +13,9 @@ impl Engine {
         self.peers.work().rests();
         self.peers.work().wrote_beside();
         self.wait_for_snapshot();
+        if self.resumes && !self.long_writes.is_busy() {
+            self.shorten_log();
+        }
         self.long_writes.stop();
         self.participants.stop();
         self.spare.stop();

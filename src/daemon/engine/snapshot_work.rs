@@ -5,6 +5,7 @@ use crate::agent::effects::SnapshotPurpose;
 use crate::agent::input::Input;
 use crate::agent::input::SnapshotContent;
 use crate::base::ids::LogIndex;
+use crate::base::limits::RESUME_LOG_BYTES;
 use crate::daemon::snapshots::{self, CleanUp};
 use crate::raft::SnapshotMeta;
 use crate::runtime::clock;
@@ -94,6 +95,24 @@ impl Engine {
                 }
             }
         });
+    }
+
+    /// Writes a snapshot at once, so that the next start need not apply the log.
+    pub(super) fn shorten_log(&mut self) {
+        let is_long = self.log.bytes() >= RESUME_LOG_BYTES;
+        if !is_long
+            || self.agent.applied() <= self.agent.snapshot_index()
+            || !self.agent.has_sound_data()
+        {
+            return;
+        }
+        let SnapshotContent { meta, state } = self.agent.snapshot();
+        let index = meta.position.index;
+        self.events.make_durable();
+        let written = snapshots::write(&self.disk, meta, state, self.space, &self.schema);
+        if let Err(error) = written.and_then(|_| Ok(self.log.prune(index)?)) {
+            tracing::warn!(%error, "could not write a snapshot, so the next start takes longer");
+        }
     }
 
     /// Checks a received snapshot. If it is not damaged, it replaces the older snapshots and the

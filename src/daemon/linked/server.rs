@@ -9,17 +9,33 @@ use crate::runtime::shutdown::Shutdown;
 use crate::service::auth::local_accounts::identity_of;
 use rustix::process::{getegid, geteuid};
 use std::os::unix::net::UnixStream;
-use tokio::sync::mpsc;
+use std::sync::Arc;
+use tokio::sync::{Mutex, mpsc};
 use tokio::task::JoinSet;
 
-/// Returns a connector, and the task that serves its connections until the shutdown signal.
-pub(in crate::daemon) fn open(
-    service: ApplicationService,
-    mut shutdown: Shutdown,
-) -> (Connector, impl Future<Output = ()>) {
-    let (connector, mut streams) = mpsc::channel(APPLICATION_CONNECTIONS_MAX);
-    let task = async move {
-        let mut connections = JoinSet::new();
+/// The place where linked applications connect. They wait here while the node starts again, and stop when the
+/// last copy is dropped.
+#[derive(Clone)]
+pub(crate) struct LinkedSocket {
+    pub(in crate::daemon) connector: Connector,
+    streams: Arc<Mutex<mpsc::Receiver<UnixStream>>>,
+}
+
+impl Default for LinkedSocket {
+    fn default() -> Self {
+        let (connector, streams) = mpsc::channel(APPLICATION_CONNECTIONS_MAX);
+        Self { connector, streams: Arc::new(Mutex::new(streams)) }
+    }
+}
+
+impl LinkedSocket {
+    /// Serves the connections until the shutdown signal.
+    pub(in crate::daemon) async fn serve(
+        self,
+        service: ApplicationService,
+        mut shutdown: Shutdown,
+    ) {
+        let (mut streams, mut connections) = (self.streams.lock_owned().await, JoinSet::new());
         while let Some(stream) =
             tokio::select! { stream = streams.recv() => stream, () = shutdown.requested() => None }
         {
@@ -28,8 +44,7 @@ pub(in crate::daemon) fn open(
         }
         drop(streams);
         while connections.join_next().await.is_some() {}
-    };
-    (connector, task)
+    }
 }
 
 /// After an error, the application finds its connection closed.

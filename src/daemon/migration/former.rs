@@ -13,7 +13,8 @@ use std::sync::Arc;
 
 const PREFIX: &str = "models-";
 
-fn file_of(schema_id: Digest) -> String {
+/// Returns the name of the file with the texts of these models.
+pub(in crate::daemon) fn file_of(schema_id: Digest) -> String {
     format!("{PREFIX}{schema_id}")
 }
 
@@ -23,9 +24,15 @@ pub(in crate::daemon) fn is_file(name: &str) -> bool {
 }
 
 /// Saves the texts of these models before any data are written under them, and loads the earlier
-/// models that are needed to read the data. On a full disk it uses the reserve.
-pub(in crate::daemon) fn save_and_load(disk: &dyn Disk, schema: &Schema) -> anyhow::Result<()> {
-    schema.set_earlier_models(load(disk, schema.schema_id)?);
+/// models that are needed to read the data. `compiled` need not be loaded. On a full disk it uses the reserve.
+pub(in crate::daemon) fn save_and_load(
+    disk: &dyn Disk,
+    schema: &Schema,
+    compiled: Option<Arc<Schema>>,
+) -> anyhow::Result<()> {
+    let known = [schema.schema_id].into_iter().chain(compiled.as_ref().map(|it| it.schema_id));
+    let loaded = load_except(disk, &Vec::from_iter(known))?;
+    schema.set_earlier_models(loaded.into_iter().chain(compiled).collect());
     save_texts_with(disk, schema, replace_file_with_reserve)
 }
 
@@ -77,22 +84,26 @@ fn save_texts_with(
 
 /// Loads the saved models, except the models `own` of this node.
 pub(in crate::daemon) fn load(disk: &dyn Disk, own: Digest) -> anyhow::Result<Vec<Arc<Schema>>> {
+    load_except(disk, &[own])
+}
+
+fn load_except(disk: &dyn Disk, known: &[Digest]) -> anyhow::Result<Vec<Arc<Schema>>> {
     let mut earlier = Vec::new();
     for file in disk.list()? {
-        if !is_file(&file) || file == file_of(own) {
+        if !is_file(&file) || known.iter().any(|it| file == file_of(*it)) {
             continue;
         }
-        let length = usize::try_from(disk.size(&file)?)?;
-        let read = || -> anyhow::Result<Schema> {
-            let texts: ModelTexts = serde_json::from_slice(&disk.read(&file, 0, length)?)?;
-            Ok(texts.compile()?)
-        };
-        match read() {
+        match read(disk, &file).and_then(|texts| Ok(texts.compile()?)) {
             Ok(schema) => earlier.push(Arc::new(schema)),
             Err(error) => tracing::error!(file, "could not read earlier models: {error:#}"),
         }
     }
     Ok(earlier)
+}
+
+/// Reads the texts in a file.
+pub(in crate::daemon) fn read(disk: &dyn Disk, file: &str) -> anyhow::Result<ModelTexts> {
+    Ok(serde_json::from_slice(&disk.read(file, 0, usize::try_from(disk.size(file)?)?)?)?)
 }
 
 /// Deletes the texts of models that are no longer needed to read the data.

@@ -25,6 +25,7 @@ const OWN_FILES: &[&str] = &[
     "rejoin",
     "reserve",
     "seed",
+    "served-models",
     "set-aside-",
     "snapshot-",
     "spare",

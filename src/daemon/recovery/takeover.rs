@@ -165,6 +165,7 @@ fn fill(
         directory.display()
     );
     next_start::forget(&*disk)?;
+    crate::daemon::startup::served::forget_note(&*disk)?;
     erase(&*disk)?;
     former::save_texts(&*disk, first.state.models(schema))?;
     write_first(&disk, first, schema)?;

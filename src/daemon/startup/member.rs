@@ -6,7 +6,7 @@ use super::replay::last_state;
 use super::start::FOUNDER;
 use crate::agent::effects::{MemberList, Rejoin};
 use crate::base::advice::LISTEN_LINE;
-use crate::base::ids::{Boot, ClusterId, Lineage, Revision};
+use crate::base::ids::{Boot, ClusterId, Digest, Lineage, Revision};
 use crate::base::limits::{DISCARDED_FILES_MAX, JOIN_TIMEOUT_S};
 use crate::base::token::JoinToken;
 use crate::daemon::configuration::{Join, LocalData, Settings};
@@ -59,6 +59,8 @@ pub(in crate::daemon) struct MembershipSetup<'a> {
     pub(in crate::daemon) settings: &'a Settings,
     pub(in crate::daemon) disk: &'a Arc<dyn Disk>,
     pub(in crate::daemon) schema: &'a Arc<Schema>,
+    /// The schema-id of the models in the files of this node.
+    pub(in crate::daemon) own_models: Digest,
     pub(in crate::daemon) runtime: &'a Runtime,
     /// The `host:port` where other members will reach this node.
     pub(in crate::daemon) address: String,
@@ -200,7 +202,7 @@ impl MembershipSetup<'_> {
             address: self.address.clone(),
             listen: self.listen,
             version: env!("CARGO_PKG_VERSION").to_owned(),
-            schema_id: self.schema.schema_id,
+            schema_id: self.own_models,
             datastores: self.settings.datastores.to_string(),
         };
         self.runtime.block_on(join(&applicant)).context("this node cannot join the cluster")
@@ -228,6 +230,7 @@ impl MembershipSetup<'_> {
         if rejoin.flatten().is_none_or(|rejoin| rejoin.token != token) {
             replace_file(disk, JOINED_WITH, digest_of(&token).as_bytes())?;
         }
+        super::served::forget_note(disk)?;
         erase(disk)?;
         introduction::write(disk, &members)?;
         // From here on, the directory belongs to the new member.

@@ -108,7 +108,7 @@ fn wish(setup: &MembershipSetup<'_>, is_seed: bool) -> TokenWish {
             is_seed,
         },
         version: env!("CARGO_PKG_VERSION").to_owned(),
-        schema_id: setup.schema.schema_id,
+        schema_id: setup.own_models,
         datastores: setup.settings.datastores.to_string(),
     }
 }

@@ -3,14 +3,14 @@
 //! started.
 
 use super::member::{self, MembershipSetup, name_of, read_identity};
-use super::models;
 use super::replay::recovered_state;
+use super::served::NodeModels;
 use crate::agent::Parameters;
 use crate::agent::effects::MemberList;
 use crate::agent::input::AgentStart;
 use crate::agent::member::participants::LocalParticipant;
 use crate::api::hook::ParticipantId;
-use crate::api::participant::{Participant, Registration};
+use crate::api::participant::Registration;
 use crate::base::advice::EVENTS_UNREADABLE;
 use crate::base::advice::{LISTEN_LINE, MEMBER_FILE_MISSING};
 use crate::base::ids::{Incarnation, LogIndex};
@@ -23,7 +23,7 @@ use crate::daemon::engine;
 use crate::daemon::engine::{Parts, RunningEngine, Usage};
 use crate::daemon::migration::misfits::misfits;
 use crate::daemon::migration::{conversion, directory, former};
-use crate::daemon::participants::ParticipantThreads;
+use crate::daemon::participants::{ParticipantThreads, SharedParticipant};
 use crate::daemon::recorder::RecordedAgent;
 use crate::daemon::recovery::takeover;
 use crate::daemon::snapshots;
@@ -60,7 +60,7 @@ use tokio::sync::mpsc;
 pub(in crate::daemon) const FOUNDER: Incarnation = Incarnation(1);
 
 /// A participant with its registration.
-pub(crate) type Registered = (Registration, Box<dyn Participant>);
+pub(crate) type Registered = (Registration, SharedParticipant);
 
 /// The parts of a node whose agent has been started.
 pub(crate) struct Started {
@@ -81,19 +81,24 @@ pub(crate) struct Started {
 )]
 pub(crate) fn start(
     settings: &Settings,
-    schema: &Arc<Schema>,
-    participants: Vec<Registered>,
+    models: &NodeModels,
+    participants: &[Registered],
     runtime: &Runtime,
 ) -> anyhow::Result<Started> {
     check_first_configuration(settings)?;
-    let initial = read_initial(settings, schema);
+    let schema = &models.served;
+    // The file is written for the offered models, and a member with an offer has a cluster with data.
+    let initial = if models.offered.is_some() { Ok(None) } else { read_initial(settings, schema) };
+    register(models.own(), participants)?;
+    let participants: Vec<_> =
+        participants.iter().filter_map(|it| for_served(it, schema)).collect();
     let secret = settings.cluster.seeds.as_ref().map(|it| it.secret()).transpose()?;
     let registrations = register(schema, &participants)?;
     let required = settings.applications.required_in(schema)?;
     let disk = RealDisk::open(&settings.data_dir)?;
     let total_bytes = disk.total_bytes();
     let disk: Arc<dyn Disk> = Arc::new(disk);
-    former::save_and_load(&*disk, schema)?;
+    former::save_and_load(&*disk, schema, models.earlier.clone())?;
     directory::migrate(&disk, schema, settings.cluster.join.as_ref())?;
     takeover::complete(&disk, schema)?;
     let settings = &super::host_name::settle(settings, schema, &*disk)?;
@@ -104,6 +109,7 @@ pub(crate) fn start(
         settings,
         disk: &disk,
         schema,
+        own_models: models.own().schema_id,
         runtime,
         address: address.clone(),
         listen,
@@ -126,7 +132,7 @@ pub(crate) fn start(
         && !joining
         && !settings.applications.first_configuration
     {
-        models::warn_of_requirements(schema, &state.running.shared);
+        super::models::warn_of_requirements(schema, &state.running.shared);
     }
     // Only after the conversion, which may need the space of the old reserve.
     let room = hold_reserve(&*disk, space)?;
@@ -165,6 +171,7 @@ pub(crate) fn start(
         steps_at_once: EVALUATION_STEPS_AT_ONCE,
         common: settings.common(),
         seeds: super::seeds::parameters(settings, &proof)?,
+        models: models.parameters(&*disk),
     };
     let start = AgentStart {
         schema: Arc::clone(schema),
@@ -415,6 +422,14 @@ pub(in crate::daemon) fn read_initial(
         .hash_edit(&mut edit, &PasswordHash::text_of)
         .map_err(|why| anyhow::anyhow!("cannot store a password of {}: {why}", path.display()))?;
     Ok(Some(edit))
+}
+
+/// Returns a participant without the paths that only the offered models have, or `None` if it has no others.
+fn for_served((registration, participant): &Registered, served: &Schema) -> Option<Registered> {
+    let mut kept = registration.clone();
+    kept.paths.retain(|it| crate::yang::path_text::parse_schema_path(served, it).is_some());
+    (registration.paths.is_empty() || !kept.paths.is_empty())
+        .then(|| (kept, Arc::clone(participant)))
 }
 
 fn register(schema: &Schema, participants: &[Registered]) -> anyhow::Result<Vec<LocalParticipant>> {

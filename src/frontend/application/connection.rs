@@ -6,6 +6,7 @@ use super::listening::Listening;
 use super::requests::{ApplicationUser, is_for_agent};
 use crate::agent::event::EndCause;
 use crate::application::attach::{Attach, ChangePhase, welcome};
+use crate::application::later_paths::without_later_paths;
 use crate::application::message::{self, ApplicationRequest, ReceivedMessage, invalid};
 use crate::application::offers::Offers;
 use crate::base::level::AMENDMENTS;
@@ -187,6 +188,9 @@ impl ApplicationConnection<'_> {
     async fn admit(&self, params: &str) -> Result<AttachedApplication, RequestError> {
         let ApplicationService { sessions, rules, .. } = self.service;
         let session = ClientSession::new(sessions, self.client.clone());
+        let (served, offered) = (&sessions.server().schema, sessions.server().offered());
+        let fitted = offered.map(|offered| without_later_paths(params, served, offered));
+        let params = fitted.as_deref().unwrap_or(params);
         let mut attach = Attach::parse(&sessions.server().schema, params)?;
         let (name, account) = (attach.name.clone(), &self.client.identity.user);
         let (mut enrolment, mut offers) = (None, None);

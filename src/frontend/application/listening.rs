@@ -30,10 +30,16 @@ impl Listening {
             return Ok(None);
         }
         let (schema, streams) = (session.schema(), session.service().server().streams());
+        let offered = session.service().server().offered();
+        let comes_later =
+            |text: &str| offered.is_some_and(|it| EventPattern::parse(it, text).is_ok());
         let select = |text: &String| match streams.events(schema, text) {
             Ok(events) => Ok(events),
             Err(error) => EventPattern::parse(schema, text)
                 .map(|it| EventSelection(vec![it]))
+                .or_else(
+                    |why| if comes_later(text) { Ok(EventSelection(Vec::new())) } else { Err(why) },
+                )
                 .map_err(|why| {
                     invalid(printable(&if text.starts_with('/') {
                         why

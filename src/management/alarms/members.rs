@@ -11,6 +11,7 @@ pub(super) fn alarms(state: &ClusterState) -> Vec<NodeAlarm> {
     let of_cluster =
         [leader, full_disks, last_majority, members_without_data, fully_synchronous, upgrade];
     let mut all: Vec<NodeAlarm> = of_cluster.iter().filter_map(|check| check(state)).collect();
+    all.extend(other_models(state));
     all.extend(without_contact(state).map(|member| silent(state, member)));
     for member in &state.members {
         all.extend(refused(member).into_iter().chain(broken_links(member)).chain(behind(member)));
@@ -187,6 +188,31 @@ fn other_settings(MemberState { name, other_settings, .. }: &MemberState) -> Opt
         cause,
         "Make them equal, and restart the services whose settings have changed.",
     ))
+}
+
+fn other_models(state: &ClusterState) -> Option<NodeAlarm> {
+    let offer = state.members.iter().find_map(|it| it.offer.as_ref())?;
+    let has_them =
+        |it: &&MemberState| it.offer.as_ref().is_some_and(|it| it.schema_id == offer.schema_id);
+    let others = || state.members.iter().filter(|it| !has_them(it));
+    let cause = format!(
+        "The cluster serves other YANG modules than those in the files of {}. These differ: {}.",
+        names(state.members.iter().filter(has_them), "and"),
+        offer.modules
+    );
+    let remedy = match names(others(), "and") {
+        all if all.is_empty() => "The cluster switches when no confirmed commit is pending. It waits up to a minute for locks, \
+                                  and for changes in a candidate of the cluster."
+            .to_owned(),
+        away if others().all(|it| !it.connected) => format!(
+            "The cluster switches when {away} is back with the same modules.\n\
+             To switch without waiting: quorate cluster finish-upgrade"
+        ),
+        rest => format!(
+            "The cluster switches when they are installed on {rest}, too. Until then, each member can go back."
+        ),
+    };
+    Some(Minor.alarm("models-differ", CLUSTER, cause, remedy))
 }
 
 fn refused(member: &MemberState) -> Option<NodeAlarm> {

@@ -109,6 +109,16 @@ fn of_members() -> Vec<Situation> {
             "other settings",
             changed(|it| it.members[1].other_settings = Some("seeds (a there, b here)".to_owned())),
         ),
+        (
+            "other models",
+            changed(|it| {
+                let modules = "example".to_owned();
+                it.members[1].offer = Some(crate::base::models::ModelOffer {
+                    schema_id: Default::default(),
+                    modules,
+                });
+            }),
+        ),
         ("a new version", changed(|it| it.members.iter_mut().for_each(newer))),
     ]
 }

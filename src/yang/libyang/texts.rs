@@ -46,6 +46,21 @@ impl ModelTexts {
         Self { schema_id: schema.schema_id, options }
     }
 
+    /// Replaces the texts of the modules with these names by those in `current`, together with any
+    /// imports that are missing. The modules must have no influence on the configuration.
+    pub(crate) fn refresh(&mut self, names: &[&str], current: &Schema) {
+        let current = Self::of(current).options;
+        let is_named = |name: &String| names.contains(&name.as_str());
+        let CompileOptions { modules, sources, features, .. } = &mut self.options;
+        modules.retain(|it| !is_named(&it.0));
+        modules.extend(current.modules.into_iter().filter(|it| is_named(&it.0)));
+        features.retain(|it| !is_named(&it.0));
+        features.extend(current.features.into_iter().filter(|it| is_named(&it.0)));
+        sources.retain(|it| !is_named(&it.0));
+        let stored: Vec<String> = sources.iter().map(|it| it.0.clone()).collect();
+        sources.extend(current.sources.into_iter().filter(|it| !stored.contains(&it.0)));
+    }
+
     /// Compiles the modules without any files. The schema keeps its earlier `schema_id`.
     ///
     /// # Errors

@@ -17,6 +17,7 @@ fn xml(cluster: &ClusterState) -> String {
 fn member(name: &str, incarnation: u64, progress: Option<MemberProgress>) -> MemberState {
     MemberState {
         other_settings: None,
+        offer: None,
         connected: true,
         newest_feature_level: 4,
         name: name.to_owned(),
@@ -102,6 +103,7 @@ fn leader() -> ClusterState {
         snapshot_index: 10,
         revision: 9,
         digest: "d".repeat(64),
+        served_models: Default::default(),
         schema_id: "5".repeat(64),
         layout: vec![
             ("/".to_owned(), DataClass::Local),

@@ -1,0 +1,133 @@
+//! Decides when a leader switches its cluster to other models (PROTOCOL K2, K3).
+
+use crate::base::limits::{SWITCH_DRAIN_MS, SWITCH_PATIENCE_MS, SWITCH_PAUSE_MS, SWITCH_STEP_MS};
+use crate::base::time::Timestamp;
+
+/// The progress of a switch in one term.
+#[derive(Debug, Default)]
+pub(super) struct SwitchPlan {
+    stage: Stage,
+    /// The time since when all members offer the same models.
+    agreed_at: Option<Timestamp>,
+    /// The attempts that were given up, because open requests took too long.
+    attempts: u32,
+    next_attempt: Timestamp,
+    /// True if an operator wants the switch, even without the members that are away.
+    pub(super) is_forced: bool,
+}
+
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
+enum Stage {
+    #[default]
+    Serving,
+    /// Since this time, new requests wait, and the open ones come to their end.
+    Draining(Timestamp),
+    /// Since this time, no request is open. The members catch up, and the virtual addresses are removed.
+    Leaving(Timestamp),
+}
+
+/// The facts on which a switch depends.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct SwitchFacts {
+    /// True if the members offer the same models, and no confirmed commit is pending.
+    pub(super) is_possible: bool,
+    /// True if a client would lose a lock, or changes in the candidate of the cluster.
+    pub(super) is_in_use: bool,
+    /// True if no request is open, and every reader sees the last entry.
+    pub(super) is_quiet: bool,
+    /// True if all connected members have applied the last entry, and this one has no virtual address.
+    pub(super) is_clear: bool,
+}
+
+impl SwitchPlan {
+    /// Returns whether the switch is due now.
+    pub(super) fn advance(&mut self, now: Timestamp, facts: SwitchFacts) -> bool {
+        if !facts.is_possible {
+            *self = Self::default();
+            return false;
+        }
+        let waited_ms = now.ms_since(*self.agreed_at.get_or_insert(now));
+        let may_begin = !facts.is_in_use || self.is_forced || waited_ms >= SWITCH_PATIENCE_MS;
+        if self.stage == Stage::Serving && may_begin && now >= self.next_attempt {
+            self.stage = Stage::Draining(now);
+        }
+        let drain_ms = (SWITCH_DRAIN_MS << self.attempts.min(16)).min(SWITCH_PATIENCE_MS);
+        self.stage = match self.stage {
+            Stage::Draining(_) if facts.is_quiet => Stage::Leaving(now),
+            Stage::Draining(since) if now.ms_since(since) >= drain_ms => {
+                self.attempts = self.attempts.saturating_add(1);
+                self.next_attempt = now.plus_ms(SWITCH_PAUSE_MS);
+                Stage::Serving
+            }
+            // The leader itself has proposed something.
+            Stage::Leaving(since) if !facts.is_quiet => Stage::Draining(since),
+            stage @ (Stage::Serving | Stage::Draining(_) | Stage::Leaving(_)) => stage,
+        };
+        matches!(self.stage, Stage::Leaving(since) if facts.is_clear || now.ms_since(since) >= SWITCH_STEP_MS)
+    }
+
+    pub(super) fn holds_requests(&self) -> bool {
+        self.stage != Stage::Serving
+    }
+
+    pub(super) fn gives_addresses_up(&self) -> bool {
+        matches!(self.stage, Stage::Leaving(_))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const READY: SwitchFacts =
+        SwitchFacts { is_possible: true, is_in_use: false, is_quiet: true, is_clear: true };
+    const BUSY: SwitchFacts = SwitchFacts { is_quiet: false, ..READY };
+
+    /// Each step has a time and its facts, and says whether requests wait and whether the switch is due.
+    #[track_caller]
+    fn check(steps: &[(u64, SwitchFacts, bool, bool)]) {
+        let mut plan = SwitchPlan::default();
+        for (ms, facts, holds, is_due) in steps {
+            let found = plan.advance(Timestamp(*ms), *facts);
+            assert_eq!((plan.holds_requests(), found), (*holds, *is_due), "at {ms}");
+        }
+    }
+
+    #[test]
+    fn a_switch_waits_for_open_requests_and_holds_new_ones() {
+        check(&[(0, BUSY, true, false), (499, READY, true, true)]);
+    }
+
+    #[test]
+    fn slow_requests_get_more_time_at_each_attempt_and_clients_go_on_in_between() {
+        check(&[
+            (0, BUSY, true, false),
+            (500, BUSY, false, false),
+            (3_499, READY, false, false),
+            (3_500, BUSY, true, false),
+            (4_499, BUSY, true, false),
+            (4_500, BUSY, false, false),
+        ]);
+    }
+
+    #[test]
+    fn a_lock_delays_a_switch_for_a_minute() {
+        let locked = SwitchFacts { is_in_use: true, ..READY };
+        check(&[
+            (0, locked, false, false),
+            (59_999, locked, false, false),
+            (60_000, locked, true, true),
+        ]);
+    }
+
+    #[test]
+    fn a_member_that_goes_away_ends_the_attempt() {
+        check(&[(0, BUSY, true, false), (1, SwitchFacts::default(), false, false)]);
+    }
+
+    #[test]
+    fn a_slow_member_delays_a_switch_only_for_a_moment() {
+        let slow = SwitchFacts { is_clear: false, ..READY };
+        check(&[(0, slow, true, false), (199, slow, true, false), (200, slow, true, true)]);
+    }
+}

@@ -1,0 +1,23 @@
+//! The limits of a switch to new models.
+
+/// Milliseconds for which a switch waits for locks and for changes in the candidate of the cluster.
+pub(crate) const SWITCH_PATIENCE_MS: u64 = 60_000;
+/// Milliseconds for which the first attempt to switch holds new requests back, so that the open ones can end.
+/// Each further attempt waits twice as long, up to `SWITCH_PATIENCE_MS`.
+pub(crate) const SWITCH_DRAIN_MS: u64 = 500;
+/// Milliseconds between two attempts.
+pub(crate) const SWITCH_PAUSE_MS: u64 = 3_000;
+/// Milliseconds for which a switch waits for the last entry to be applied, and for the virtual addresses to go.
+pub(crate) const SWITCH_STEP_MS: u64 = 200;
+/// Milliseconds for which a member with new models keeps NETCONF closed, because the switch may follow at once.
+pub(crate) const SWITCH_OPENING_MS: u64 = 500;
+/// Milliseconds that the sessions have for their last replies when a node starts again by itself.
+pub(crate) const RESUME_FINISH_MS: u64 = 50;
+/// Seconds for which such a node waits until its former threads have released the data directory.
+pub(crate) const RESUME_WAIT_S: u64 = 30;
+/// Bytes of the log from which a snapshot makes this start faster.
+pub(crate) const RESUME_LOG_BYTES: u64 = 64 << 10;
+/// Bytes of the texts of all modules that a member sends to another one.
+pub(crate) const MODEL_TEXTS_BYTES_MAX: usize = 256 << 20;
+/// Modules that an offer names.
+pub(crate) const OFFER_NAMES_MAX: usize = 16;

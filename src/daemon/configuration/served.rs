@@ -1,0 +1,30 @@
+//! The settings of a member whose cluster does not serve its models yet.
+
+use super::Settings;
+use crate::application::attach::configuration_path;
+use crate::daemon::startup::served::NodeModels;
+use crate::management::streams::EventPattern;
+
+impl Settings {
+    /// Returns the settings without the paths that only the offered models have.
+    ///
+    /// # Errors
+    /// If the offered models lack a path, too. The switch must not be the first to show that.
+    pub(crate) fn for_served(
+        &self,
+        NodeModels { served, offered, .. }: &NodeModels,
+    ) -> anyhow::Result<Self> {
+        let mut settings = self.clone();
+        let Some(offered) = offered else { return Ok(settings) };
+        self.applications.required_in(offered)?;
+        self.streams_in(offered)?;
+        settings.applications.required.retain_mut(|required| {
+            required.paths.retain(|it| configuration_path(served, it).is_ok());
+            !required.paths.is_empty()
+        });
+        for stream in &mut settings.streams {
+            stream.notifications.retain(|it| EventPattern::parse(served, it).is_ok());
+        }
+        Ok(settings)
+    }
+}

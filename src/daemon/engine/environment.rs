@@ -1,0 +1,207 @@
+//! Carries out the effects of the agent.
+
+use super::{Engine, EngineError, now, u64_of};
+use crate::agent::effects::{
+    DivergedData, Environment, Lease, MemberList, ModelsNote, NextStart, Persist, Rejoin,
+    SendSnapshot, SnapshotPurpose, StartedEvaluation, ToPeer,
+};
+use crate::agent::event::{Answer, End, ReplyTo};
+use crate::agent::input::Input;
+use crate::agent::leader::evaluations::EvaluationId;
+use crate::agent::member::overload::Measured;
+use crate::api::hook::HookCall;
+use crate::base::ids::Incarnation;
+use crate::daemon::migration::set_aside::forget_served_again;
+use crate::daemon::recovery::{diverged, rejoin};
+use crate::management::view::View;
+use crate::notification::event::StreamEvent;
+use crate::notification::feed::FeedItem;
+use crate::raft::{LogPosition, ReadyNumber};
+use crate::replication::state::Authority;
+use crate::runtime::clock;
+use crate::storage::LogError;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+/// Only writes with fewer bytes than this are used to measure the speed of the disk.
+const SMALL_WRITE_BYTES: u64 = 1 << 20;
+
+impl Environment for Engine {
+    type End = EngineError;
+
+    fn send(&mut self, messages: Vec<ToPeer>) -> Result<(), EngineError> {
+        self.peers.send(messages);
+        Ok(())
+    }
+
+    fn append(&mut self, writes: &[Persist]) -> Result<(), EngineError> {
+        let entries = writes.iter().flat_map(|persist| &persist.write.entries);
+        let bytes = entries.map(|entry| u64_of(entry.data.len())).sum();
+        self.peers.work().writes(bytes);
+        self.usage.log_grows(bytes);
+        Ok(writes.iter().try_for_each(|persist| self.log.append(&persist.write))?)
+    }
+
+    /// Makes all appended entries durable with one write. If the disk is full, it uses the reserve,
+    /// and changes are refused until there is space again.
+    fn flush(&mut self) -> Result<(), EngineError> {
+        let (measured, bytes) = (clock::stopwatch(), self.log.pending_bytes());
+        match self.log.flush() {
+            Ok(()) => {}
+            Err(LogError::NoSpace) => self.flush_without_space()?,
+            Err(error) => return Err(error.into()),
+        }
+        let took = measured();
+        self.flushes.add(u64::try_from(took.as_micros()).unwrap_or(u64::MAX));
+        // A large write takes long on any disk, so it does not count.
+        if bytes < SMALL_WRITE_BYTES {
+            let ms = u64::try_from(took.as_millis()).unwrap_or(u64::MAX);
+            self.agent.take_in(now(), Input::Measured(Measured::Write(ms)));
+        }
+        Ok(())
+    }
+
+    fn persisted(&mut self, last: ReadyNumber) -> Result<(), EngineError> {
+        self.peers.work().computes();
+        self.agent.take_in(now(), Input::Persisted(last));
+        Ok(())
+    }
+
+    fn write_beside(&mut self, write: Persist) -> Result<(), EngineError> {
+        self.begin_long_write(write)
+    }
+
+    fn note_commit(&mut self, committed: LogPosition) -> Result<(), EngineError> {
+        self.commit_index.write(committed);
+        Ok(())
+    }
+
+    fn remember(&mut self, rejoin: Rejoin) -> Result<(), EngineError> {
+        Ok(rejoin::write(&*self.disk, &rejoin)?)
+    }
+
+    fn keep_provisional(&mut self, record: Vec<u8>) -> Result<(), EngineError> {
+        Ok(crate::daemon::provisional::write(&*self.disk, &record)?)
+    }
+
+    fn plan_start(&mut self, next: NextStart) -> Result<(), EngineError> {
+        self.restarts = true;
+        Ok(crate::daemon::recovery::next_start::write(&*self.disk, &next)?)
+    }
+
+    fn plan_models(&mut self, note: ModelsNote) -> Result<(), EngineError> {
+        self.resumes = true;
+        Ok(crate::daemon::startup::served::write_note(&*self.disk, note)?)
+    }
+
+    fn publish(&mut self, view: Arc<View>) -> Result<(), EngineError> {
+        let before = self.views.send_replace(Arc::clone(&view));
+        if before.leader_term != view.leader_term {
+            self.events.tell(StreamEvent::leader_change(&view.cluster));
+        }
+        Ok(())
+    }
+
+    fn feed(&mut self, items: Vec<FeedItem>) -> Result<(), EngineError> {
+        self.events.feed(items);
+        Ok(())
+    }
+
+    fn set_lease(&mut self, lease: Lease) -> Result<(), EngineError> {
+        self.lease.publish(lease);
+        Ok(())
+    }
+
+    fn keep(&mut self, data: DivergedData) -> Result<(), EngineError> {
+        diverged::keep(data, Arc::clone(&self.disk), Arc::clone(&self.schema));
+        Ok(())
+    }
+
+    fn call(&mut self, call: HookCall) -> Result<(), EngineError> {
+        self.participants.call(call);
+        Ok(())
+    }
+
+    fn evaluate(&mut self, started: StartedEvaluation) -> Result<(), EngineError> {
+        self.evaluations.start(started);
+        Ok(())
+    }
+
+    fn stop_evaluation(&mut self, id: EvaluationId) -> Result<(), EngineError> {
+        self.evaluations.stop(id);
+        Ok(())
+    }
+
+    fn set_authority(&mut self, authority: Authority) -> Result<(), EngineError> {
+        self.peers.set_authority(authority);
+        Ok(())
+    }
+
+    fn set_resting(&mut self, members: BTreeSet<Incarnation>) {
+        self.peers.set_resting(members);
+    }
+
+    fn set_peers(&mut self, members: MemberList) -> Result<(), EngineError> {
+        self.peers.set_peers(members);
+        Ok(())
+    }
+
+    fn send_snapshot(&mut self, snapshot: SendSnapshot) -> Result<(), EngineError> {
+        let to = snapshot.to;
+        if let Err(delivery) = self.peers.send_snapshot(snapshot) {
+            // The snapshot could not be queued for sending. For the agent this is a failed
+            // transfer, so the snapshot will be sent again.
+            self.agent.take_in(now(), Input::SnapshotSent(to, delivery));
+        }
+        Ok(())
+    }
+
+    fn want_snapshot(&mut self, purpose: SnapshotPurpose) -> Result<(), EngineError> {
+        self.snapshot_is_wanted(purpose);
+        Ok(())
+    }
+
+    fn answer(&mut self, reply: ReplyTo, answer: Answer) -> Result<(), EngineError> {
+        if let Some(sender) = self.waiting.remove(&reply) {
+            // The session may be closed already. Then the event for its end is on the way.
+            drop(sender.send(answer));
+        }
+        Ok(())
+    }
+
+    fn end_session(&mut self, end: End) -> Result<(), EngineError> {
+        // Without receivers there is no session to close.
+        drop(self.ends.send(end));
+        Ok(())
+    }
+
+    fn end(&mut self, why: String, removed: bool) -> EngineError {
+        match (removed, self.restarts) {
+            (true, _) => EngineError::Removed(why),
+            (false, _) if self.resumes => EngineError::Resume(why),
+            (false, true) => EngineError::Restart(why),
+            (false, false) => EngineError::Fatal(why),
+        }
+    }
+
+    fn wait_for_cluster(&mut self) -> Result<(), EngineError> {
+        if let Some(unfounded) = self.unfounded.take() {
+            // The receiver is gone if the process is stopping.
+            unfounded.send(()).ok();
+        }
+        Ok(())
+    }
+
+    fn open(&mut self) -> Result<(), EngineError> {
+        if let Some(ready) = self.ready.take() {
+            // The receiver is gone if the process is stopping.
+            ready.send(()).ok();
+            if !self.set_aside.is_empty() {
+                let state = self.agent.snapshot().state;
+                let (disk, schema) = (Arc::clone(&self.disk), Arc::clone(&self.schema));
+                forget_served_again(disk, state.running, schema);
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,84 @@
+//! The parts of a process that outlast one start of its node.
+
+use super::configuration::Settings;
+use super::engine::EngineError;
+use super::linked::Application;
+use super::linked::server::LinkedSocket;
+use super::node::RunningNode;
+use super::startup::served::NodeModels;
+use super::startup::start::Registered;
+use crate::base::limits::RESUME_WAIT_S;
+use crate::runtime::clock;
+use crate::runtime::disk::{OpenError, RealDisk};
+use std::time::Duration;
+
+/// The settings and the linked code of a process. It starts its node again after a switch to new models, and after
+/// a takeover.
+pub(crate) struct Program {
+    pub(super) settings: Settings,
+    pub(super) participants: Vec<Registered>,
+    /// The applications that have not attached yet. Later, they connect again by themselves.
+    pub(super) applications: Vec<Application>,
+    pub(super) socket: LinkedSocket,
+    /// The models of the last start, if the next one follows without an operator.
+    models: Option<NodeModels>,
+    has_linked_code: bool,
+}
+
+impl Program {
+    pub(crate) fn new(settings: Settings) -> Self {
+        let (participants, applications, socket) = Default::default();
+        Self { settings, participants, applications, socket, models: None, has_linked_code: false }
+    }
+
+    /// Starts the node, and opens its local socket.
+    ///
+    /// # Errors
+    /// If the node cannot start; then it has served nothing.
+    pub(crate) fn start(&mut self) -> anyhow::Result<RunningNode> {
+        self.has_linked_code |= !self.participants.is_empty() || !self.applications.is_empty();
+        // This comes first, because it also deletes the host key.
+        super::recovery::factory_reset::complete(&self.settings.data_dir)?;
+        let models = NodeModels::choose(&self.settings, self.models.take())?;
+        let node = RunningNode::start(self, &models)?;
+        self.models = Some(models);
+        match self.applications.drain(..).try_for_each(|it| it.start(&self.socket.connector)) {
+            Ok(()) => Ok(node),
+            Err(error) => node.stop().and(Err(error)),
+        }
+    }
+
+    /// Prepares the next start after the node has ended with this error.
+    ///
+    /// # Errors
+    /// The same error, if the process must end. After a takeover or a factory reset, the supervisor of a program with
+    /// linked code starts it again, because that code may have data of its own.
+    pub(super) fn recover_from(&mut self, error: anyhow::Error) -> anyhow::Result<()> {
+        match error.downcast_ref() {
+            Some(EngineError::Resume(_)) => {}
+            Some(EngineError::Restart(_)) if !self.has_linked_code => self.models = None,
+            Some(_) | None => return Err(error),
+        }
+        tracing::info!("{error}, so this node starts again");
+        // The join token is used up, and a recording belongs to one start.
+        (self.settings.cluster.join, self.settings.record) = (None, None);
+        if let Ok(newer) = self.settings.read_again() {
+            self.settings.users = newer.users;
+        }
+        let deadline = clock::now().plus_ms(RESUME_WAIT_S * 1000);
+        while matches!(RealDisk::open(&self.settings.data_dir), Err(OpenError::InUse { .. }))
+            && clock::now() < deadline
+        {
+            std::thread::park_timeout(Duration::from_millis(5));
+        }
+        Ok(())
+    }
+
+    /// Keeps the port that the system has chosen for SSH, so that clients find the node after its next start.
+    pub(super) fn keep_address_of(&mut self, node: &RunningNode) {
+        if let Some((first, bound)) = self.settings.ssh.listen.first_mut().zip(node.addresses().ssh)
+        {
+            *first = bound;
+        }
+    }
+}

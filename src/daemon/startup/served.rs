@@ -1,0 +1,185 @@
+//! Chooses the models that a node serves (PROTOCOL K1). A member of a cluster serves those that are in force, from the
+//! texts in its data directory, and only offers those in its files.
+
+use super::models;
+use super::start::{datastores, is_alone};
+use crate::agent::ModelParameters;
+use crate::agent::effects::ModelsNote;
+use crate::base::ids::{Digest, LogIndex};
+use crate::base::limits::OFFER_NAMES_MAX;
+use crate::base::models::{ModelOffer, ServedModels};
+use crate::daemon::configuration::Settings;
+use crate::daemon::migration::former::{self, replace_file_with_reserve};
+use crate::replication::entry::{Body, Entry};
+use crate::replication::snapshot::schema_id_of;
+use crate::runtime::disk::RealDisk;
+use crate::storage::{Disk, DiskError, MemberIdentity, SnapshotReader, verify};
+use crate::yang::schema::{Module, Schema};
+use crate::yang::validate::rules::ValidationRules;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+/// The file in the data directory with the last `ModelsNote`.
+const FILE: &str = "served-models";
+/// The modules that describe what this program does. They are never taken from the data directory.
+const OF_PROGRAM: [&str; 3] = ["quorate-cluster", "quorate-netconf", "quorate-notifications"];
+
+/// The compiled models of one start.
+#[derive(Clone)]
+pub(crate) struct NodeModels {
+    pub(crate) served: Arc<Schema>,
+    /// The models in the files, if they are others.
+    pub(crate) offered: Option<Arc<Schema>>,
+    /// The models that this process has served before.
+    pub(super) earlier: Option<Arc<Schema>>,
+    unusable: Option<Digest>,
+}
+
+impl NodeModels {
+    /// Compiles the models. After a switch, `before` are those of the last start, which saves most of the time.
+    ///
+    /// # Errors
+    /// If the files cannot be compiled, or the data directory cannot be opened.
+    pub(crate) fn choose(settings: &Settings, before: Option<Self>) -> anyhow::Result<Self> {
+        let (earlier, offered) = before.map_or((None, None), |it| (Some(it.served), it.offered));
+        let own = offered.map_or_else(|| models::load(settings, datastores(settings)?), Ok)?;
+        let mut chosen =
+            Self { served: Arc::clone(&own), offered: None, earlier: None, unusable: None };
+        let wanted = wanted(settings, own.schema_id, earlier.is_some())?;
+        if let Some((schema_id, disk)) = wanted {
+            match compile_stored(&*disk, schema_id, &own) {
+                Ok(served) => (chosen.served, chosen.offered) = (Arc::new(served), Some(own)),
+                Err(error) => {
+                    tracing::error!(
+                        "cannot serve the YANG modules of the cluster, using those in the files: {error:#}"
+                    );
+                    chosen.unusable = Some(schema_id);
+                }
+            }
+        }
+        chosen.earlier = earlier.filter(|it| it.schema_id != chosen.served.schema_id);
+        Ok(chosen)
+    }
+
+    /// Returns the models in the files.
+    pub(crate) fn own(&self) -> &Arc<Schema> {
+        self.offered.as_ref().unwrap_or(&self.served)
+    }
+
+    /// Returns the parameters for the agent.
+    pub(super) fn parameters(&self, disk: &dyn Disk) -> ModelParameters {
+        let offer = self.offered.as_ref().map(|offered| {
+            let modules = differing(&self.served, offered);
+            tracing::info!(
+                modules,
+                "serving the YANG modules of the cluster until all members have the new ones"
+            );
+            ModelOffer { schema_id: offered.schema_id, modules }
+        });
+        ModelParameters { offer, note: read_note(disk), unusable: self.unusable }
+    }
+}
+
+/// Returns the models that the node must serve instead of `own`, and the directory with their texts.
+fn wanted(
+    settings: &Settings,
+    own: Digest,
+    has_switched: bool,
+) -> anyhow::Result<Option<(Digest, Arc<dyn Disk>)>> {
+    let is_other = |name: &str| former::is_file(name) && name != former::file_of(own);
+    let mut files = std::fs::read_dir(&settings.data_dir).into_iter().flatten().flatten();
+    if !files.any(|it| it.file_name().to_str().is_some_and(is_other)) {
+        return Ok(None);
+    }
+    let disk: Arc<dyn Disk> = Arc::new(RealDisk::open(&settings.data_dir)?);
+    let noted = read_note(&*disk).map(|it| it.models);
+    let models = match has_switched {
+        true => noted,
+        // The start reports a directory that cannot be read.
+        false => in_log(&disk).ok().flatten().map(|it| it.or_later(noted.unwrap_or_default())),
+    };
+    let schema_id =
+        models.map(|it| it.schema_id).filter(|it| ![own, Digest::default()].contains(it));
+    Ok(schema_id.map(|it| (it, disk)))
+}
+
+/// Returns the last models in the log, or `None` if the node has never had other members.
+fn in_log(disk: &Arc<dyn Disk>) -> anyhow::Result<Option<ServedModels>> {
+    let Some(identity) = MemberIdentity::read(&**disk)? else { return Ok(None) };
+    let log = verify(&**disk)?.raft;
+    if is_alone(&identity, &log) {
+        return Ok(None);
+    }
+    let in_entries = log.entries.iter().rev().find_map(|entry| {
+        let Body::Schema { schema_id, .. } = Entry::decode(&entry.data).ok()?.body else {
+            return None;
+        };
+        Some(ServedModels::at(schema_id, entry.index))
+    });
+    let index = log.base().index;
+    if in_entries.is_some() || index == LogIndex(0) {
+        return Ok(Some(in_entries.unwrap_or_default()));
+    }
+    let (mut reader, mut beginning) = (SnapshotReader::open(Arc::clone(disk), index)?, Vec::new());
+    while let Some(piece) = reader.read()? {
+        beginning.extend(piece);
+        if let Some(schema_id) = schema_id_of(&beginning) {
+            return Ok(Some(ServedModels::at(schema_id, index)));
+        }
+    }
+    Ok(None)
+}
+
+fn compile_stored(disk: &dyn Disk, schema_id: Digest, own: &Schema) -> anyhow::Result<Schema> {
+    let mut texts = former::read(disk, &former::file_of(schema_id))?;
+    anyhow::ensure!(texts.schema_id == schema_id, "the stored texts are those of other modules");
+    texts.refresh(&OF_PROGRAM, own);
+    let schema = texts.compile()?;
+    // The first change must not wait for this analysis.
+    ValidationRules::of(&schema);
+    Ok(schema)
+}
+
+/// Returns the names of the modules that are new, gone or changed.
+fn differing(served: &Schema, offered: &Schema) -> String {
+    let is_same = |one: &Module, other: &Module| {
+        (&one.source, one.implemented, &one.features)
+            == (&other.source, other.implemented, &other.features)
+            && one
+                .submodules
+                .iter()
+                .map(|it| &it.source)
+                .eq(other.submodules.iter().map(|it| &it.source))
+    };
+    let mut names = BTreeSet::new();
+    for (one, other) in [(served, offered), (offered, served)] {
+        let is_missing = |it: &&Module| !other.modules.iter().any(|other| is_same(it, other));
+        names.extend(one.modules.iter().filter(is_missing).map(|it| &*it.name));
+    }
+    let shown = Vec::from_iter(names.iter().copied().take(OFFER_NAMES_MAX)).join(", ");
+    match names.len().saturating_sub(OFFER_NAMES_MAX) {
+        _ if names.is_empty() => "the mount points".to_owned(),
+        0 => shown,
+        more => format!("{shown} and {more} more"),
+    }
+}
+
+/// Writes the note durably.
+pub(in crate::daemon) fn write_note(disk: &dyn Disk, note: ModelsNote) -> Result<(), DiskError> {
+    // The type has nothing that JSON cannot express.
+    replace_file_with_reserve(disk, FILE, &serde_json::to_vec(&note).unwrap_or_default())
+}
+
+/// Reads the note. Without it, the log says which models are in force, or the other members do.
+fn read_note(disk: &dyn Disk) -> Option<ModelsNote> {
+    let bytes = disk.read(FILE, 0, usize::try_from(disk.size(FILE).ok()?).ok()?).ok()?;
+    serde_json::from_slice(&bytes).ok()
+}
+
+/// Deletes the note, because its rank belongs to a log that is replaced.
+pub(in crate::daemon) fn forget_note(disk: &dyn Disk) -> Result<(), DiskError> {
+    match disk.remove(FILE) {
+        Err(DiskError::Missing { .. }) => Ok(()),
+        removed => removed,
+    }
+}

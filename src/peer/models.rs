@@ -1,0 +1,71 @@
+//! Lets a member that serves other models than its cluster learn of that, and get the texts (PROTOCOL K4).
+//!
+//! The member that accepts a connection refuses it with its models. If the other one must yield, it sends an empty
+//! frame, and gets the texts of the modules.
+
+use super::PeerEvent;
+use super::connect::{HANDSHAKE_TIMEOUT, write_opening};
+use super::frame;
+use super::greeting::{Greeting, Opening};
+use super::server::PeerContext;
+use crate::base::ids::Digest;
+use crate::base::level::ONE_DEVICE;
+use crate::base::limits::{MODEL_TEXTS_BYTES_MAX, PEER_SNAPSHOT_STALL_S};
+use crate::base::models::ServedModels;
+use crate::management::view::ClusterState;
+use crate::yang::libyang::ModelTexts;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::net::TcpStream;
+use tokio_rustls::TlsStream;
+
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(PEER_SNAPSHOT_STALL_S);
+
+fn own_offer(cluster: &ClusterState) -> Option<Digest> {
+    let own = cluster.members.iter().find(|it| it.incarnation == cluster.incarnation)?;
+    Some(own.offer.as_ref()?.schema_id)
+}
+
+/// Refuses a member with other models for the reason `why`, and sends it the texts if it asks for them.
+pub(super) async fn refuse(
+    context: &PeerContext,
+    stream: &mut TlsStream<TcpStream>,
+    greeting: &Greeting,
+    why: String,
+) -> anyhow::Result<()> {
+    let view = context.agent.view();
+    let served = view.cluster.served_models;
+    if greeting.feature_level < ONE_DEVICE {
+        // An earlier program serves the models in its files, and would never follow this member.
+        if own_offer(&view.cluster) == Some(greeting.schema_id) {
+            let models = served.followed_by(greeting.schema_id);
+            context.events.tell(PeerEvent::OtherModels { models, texts: None }).await;
+        }
+        return Ok(write_opening(stream, &Opening::Refused(why)).await?);
+    }
+    write_opening(stream, &Opening::OtherModels(served, why)).await?;
+    frame::read(stream, 0, HANDSHAKE_TIMEOUT).await?;
+    let schema = Arc::clone(&context.schema);
+    let texts =
+        tokio::task::spawn_blocking(move || serde_json::to_vec(&ModelTexts::of(&schema))).await??;
+    Ok(frame::write(stream, &texts, TRANSFER_TIMEOUT).await?)
+}
+
+/// Passes the models of a member to the agent, with their texts, if this node must yield to them.
+pub(super) async fn follow(
+    context: &PeerContext,
+    stream: &mut TlsStream<TcpStream>,
+    models: ServedModels,
+) -> Result<(), frame::FrameError> {
+    let view = context.agent.view();
+    if !view.cluster.served_models.yield_to(models) {
+        return Ok(());
+    }
+    let mut texts = None;
+    if own_offer(&view.cluster) != Some(models.schema_id) {
+        frame::write(stream, &[], HANDSHAKE_TIMEOUT).await?;
+        texts = Some(frame::read(stream, MODEL_TEXTS_BYTES_MAX, TRANSFER_TIMEOUT).await?);
+    }
+    context.events.tell(PeerEvent::OtherModels { models, texts }).await;
+    Ok(())
+}

@@ -1,0 +1,165 @@
+//! New models (PROTOCOL K1 to K4). In the end of some runs, the members get them one after the other while clients
+//! work. One of them goes back in between, and one may miss the switch.
+
+use super::applications::Cast;
+use super::node::{Death, NodeInput};
+use super::oracle::{Violation, ensure};
+use super::world::{MS, World, WorldPhase};
+use crate::agent::ModelParameters;
+use crate::agent::effects::ModelsNote;
+use crate::agent::member::start::Conversion;
+use crate::agent::replay::replay;
+use crate::base::models::ModelOffer;
+use crate::base::rules::Rule;
+use crate::raft::RecoveredLog;
+use crate::replication::snapshot::{SnapshotDecoder, SnapshotError};
+use crate::replication::state::State;
+use crate::storage::simulated_disk::Unsynced;
+use crate::yang::schema::Schema;
+use std::sync::Arc;
+
+/// The time for a member to be ready after its start, and for a switch.
+const STEP_US: u64 = 8_000 * MS;
+const REBOOT_US: u64 = 1_500 * MS;
+
+/// The models of one node.
+#[derive(Default)]
+pub(super) struct SimModels {
+    /// True if its files have the new ones.
+    is_upgraded: bool,
+    note: Option<ModelsNote>,
+    /// True if its agent ends for a start with other models.
+    pub(super) resumes: bool,
+}
+
+impl World {
+    pub(super) fn has_upgrade(&self) -> bool {
+        let habits = &self.habits;
+        self.seed % 7 == 3
+            && self.founders > 2
+            && !(habits.has_roles
+                || habits.has_views
+                || habits.is_wired
+                || habits.cast != Cast::Nobody)
+            && !self.has_disaster()
+            && !self.has_seeds()
+    }
+
+    /// Returns the models that a node serves, or will serve after its start.
+    pub(super) fn schema_of(&self, n: usize) -> &Arc<Schema> {
+        let next = &self.model.next_schema;
+        let is_next =
+            self.nodes[n].models.note.is_some_and(|it| it.models.schema_id == next.schema_id);
+        if is_next { next } else { &self.model.schema }
+    }
+
+    /// Decodes the state from a snapshot, as a node does.
+    pub(super) fn state_of(&self, n: usize, bytes: &[u8]) -> Result<State, SnapshotError> {
+        let mut decoder = SnapshotDecoder::new(self.schema_of(n));
+        decoder.push(bytes)?;
+        decoder.finish()
+    }
+
+    pub(super) fn model_parameters(&self, n: usize) -> ModelParameters {
+        let SimModels { is_upgraded, note, .. } = self.nodes[n].models;
+        let schema_id =
+            if is_upgraded { &self.model.next_schema } else { &self.model.schema }.schema_id;
+        let offer = (schema_id != self.schema_of(n).schema_id)
+            .then(|| ModelOffer { schema_id, modules: "m".to_owned() });
+        ModelParameters { offer, note, unusable: None }
+    }
+
+    /// Returns the conversion of a node that has switched. All data fit both models.
+    pub(super) fn conversion(
+        &self,
+        n: usize,
+        state: &State,
+        log: &RecoveredLog,
+    ) -> Option<Conversion> {
+        let schema = self.nodes[n].models.note.map(|_| self.schema_of(n))?;
+        let last = replay(state.clone(), &log.entries, schema).ok()?;
+        Some(Conversion { of: last.running.digest(last.models(schema)), data: None })
+    }
+
+    /// Stores the note of a node. If it has ordered a switch, checks that all members have the models (S33).
+    pub(super) fn note_models(&mut self, n: usize, note: ModelsNote) -> Result<(), Violation> {
+        self.say(format_args!("{n} will start with {note:?}"));
+        (self.nodes[n].models.note, self.nodes[n].models.resumes) = (Some(note), true);
+        if !note.was_leader {
+            return Ok(());
+        }
+        let members = self.members();
+        let lacking = members.iter().find(|it| !self.nodes[**it].models.is_upgraded);
+        ensure("S33", lacking.is_none(), || format!("{n} switches without {lacking:?}"))?;
+        let other = members[self.chance.place(members.len())];
+        if other != n && self.chance.below(2) == 0 {
+            self.disconnect(n, other, false);
+        }
+        Ok(())
+    }
+
+    /// Returns whether two running nodes serve the same models. If not, the one that must yield learns of that.
+    pub(super) fn compare_models(&mut self, a: usize, b: usize) -> bool {
+        let is_same = self.schema_of(a).schema_id == self.schema_of(b).schema_id;
+        let resumes = self.nodes[a].models.resumes || self.nodes[b].models.resumes;
+        for (n, other) in [(a, b), (b, a)].into_iter().filter(|_| !is_same) {
+            let shown = self.nodes[other].life.as_ref().and_then(|life| life.shown.as_ref());
+            if let Some(shown) = shown.filter(|_| self.rules.hold(Rule::SwitchIsFollowed)) {
+                self.give(n, NodeInput::OtherModels(shown.view.cluster.served_models));
+            }
+        }
+        is_same && !resumes
+    }
+
+    pub(super) fn upgrade(&mut self) -> Result<(), Violation> {
+        let mut members = self.members();
+        if members.len() < 3 {
+            return Ok(());
+        }
+        let turn = self.chance.place(members.len());
+        members.rotate_left(turn);
+        self.heal()?;
+        self.phase = WorldPhase::Healed;
+        (0..self.clients.len()).for_each(|c| self.act_soon(c, MS));
+        let (first, last) = (members[0], members[members.len() - 1]);
+        for n in members.iter().copied().filter(|n| *n != last) {
+            self.reboot(n, true, REBOOT_US)?;
+            self.await_models(&[n], false)?;
+        }
+        // The first member is away to go back, while the last one comes with the new models.
+        self.reboot(first, false, 3 * REBOOT_US)?;
+        self.reboot(last, true, REBOOT_US)?;
+        self.await_models(&members, false)?;
+        self.reboot(first, true, REBOOT_US)?;
+        self.run_until(self.time + REBOOT_US + 1_000 * MS)?;
+        self.come_to_rest()?;
+        self.await_models(&members, true)?;
+        self.probe_all()?;
+        self.converge()?;
+        self.oracle.conclude()
+    }
+
+    fn reboot(&mut self, n: usize, is_upgraded: bool, down_us: u64) -> Result<(), Violation> {
+        self.nodes[n].models.is_upgraded = is_upgraded;
+        self.kill(n, Death { unsynced: Unsynced::Kept, power: false, down_us })
+    }
+
+    /// Waits until these nodes are ready, and have the new or the old models in force (V14).
+    fn await_models(&mut self, nodes: &[usize], are_new: bool) -> Result<(), Violation> {
+        let wanted = if are_new { &self.model.next_schema } else { &self.model.schema }.schema_id;
+        let end = self.time + 3 * REBOOT_US + STEP_US;
+        for n in nodes {
+            let serves = |world: &Self| {
+                let life = world.nodes[*n].life.as_ref();
+                life.is_some_and(|it| it.ready && it.agent.inspect().state.schema_id == wanted)
+            };
+            while !serves(self) {
+                ensure("V14", self.time < end, || {
+                    format!("{n} does not serve the models in force")
+                })?;
+                self.run_until(self.time + 50 * MS)?;
+            }
+        }
+        Ok(())
+    }
+}

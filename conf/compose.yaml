@@ -38,6 +38,7 @@ configs:
     content: |
       yang-dirs = ["/usr/share/quorate/yang"]
       modules = ["ietf-interfaces", "iana-if-type"]
+      datastores.candidate-scope = "cluster"
       [cluster]
       seeds = ["n1:8830", "n2:8830", "n3:8830"]
       secret-file = "/run/secrets/secret"

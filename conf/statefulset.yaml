@@ -64,6 +64,7 @@ data:
     yang-dirs = ["/usr/share/quorate/yang"]
     modules = ["ietf-interfaces", "iana-if-type"]
     monitor.listen = "0.0.0.0:8831"
+    datastores.candidate-scope = "cluster"
     [cluster]
     seeds = ["quorate-0.quorate:8830", "quorate-1.quorate:8830", "quorate-2.quorate:8830"]
     secret-file = "secret"

@@ -463,7 +463,7 @@ fn an_initial_configuration_for_earlier_modules_does_not_prevent_a_start() {
 }
 
 /// The leader converts the data, and all members get the result. Each member already saves the
-/// parts that do not fit at its start, so that a crash cannot lose them. When the earlier modules
+/// parts that do not fit at the switch, so that a crash cannot lose them. When the earlier modules
 /// have returned with all data, the files are gone.
 #[test]
 fn a_cluster_changes_its_modules_and_returns_to_earlier_ones() {
@@ -480,24 +480,11 @@ fn a_cluster_changes_its_modules_and_returns_to_earlier_ones() {
             assert!(node.agent.terminate().success());
             node.agent.settings().modules.clone_from(&modules);
         }
-        let first = &mut cluster.nodes[0].agent;
-        first.spawn();
-        eventually("a single member has saved the parts that do not fit", || {
-            (set_aside(first).len() == 1).then_some(())
-        });
-        // The member waits for a majority with the same modules. Its supervisor must regard it as
-        // started. Otherwise, an upgrade of one node after the other would stop at the first one.
-        first.await_start().expect("a running agent");
-        let text = "critical node-0: The configuration of this node was written under earlier \
-                    YANG models. The node serves clients when a leader has converted it.\n\
-                    If there is no leader, start a majority of the members with the same YANG \
-                    models.";
-        await_alarm(first, "converting", text);
-        first.kill();
         cluster.nodes.iter_mut().for_each(|node| node.agent.spawn());
         for node in 0..cluster.nodes.len() {
             cluster.ready(node);
         }
+        await_switch(&cluster);
         for node in 0..cluster.nodes.len() {
             eventually("the same configuration on all members", || {
                 (cluster.session(node).read("running") == cluster.session(0).read("running"))
@@ -509,6 +496,17 @@ fn a_cluster_changes_its_modules_and_returns_to_earlier_ones() {
         let set_aside = |node: &Node| set_aside(&node.agent).len();
         eventually("each member has the files", || {
             cluster.nodes.iter().all(|node| set_aside(node) == files).then_some(())
+        });
+    }
+}
+
+/// Waits until each member that runs serves the modules in its files.
+#[track_caller]
+fn await_switch(cluster: &Cluster) {
+    for node in cluster.running() {
+        eventually("the switch", || {
+            let status = cluster.nodes[node].try_status().filter(|it| it["phase"] == "ready")?;
+            (!status.to_string().contains("models-differ")).then_some(())
         });
     }
 }
@@ -548,8 +546,7 @@ fn only_the_second_of_two_contradicting_nodes_is_saved() {
     }
 }
 
-/// While one member is away, the others use other modules for a while. The member cannot read the
-/// changes from that time, so it gets the data from the leader. `choose` sets the modules of a
+/// While one member is away, the others use other modules for a while, and return. `choose` sets the modules of a
 /// stopped agent; its last parameter is true for the other modules.
 fn check_that_a_member_catches_up(choose: impl Fn(&mut Agent, bool), [a, b, c]: [(&str, &str); 3]) {
     let mut cluster = Cluster::start(3);
@@ -560,6 +557,12 @@ fn check_that_a_member_catches_up(choose: impl Fn(&mut Agent, bool), [a, b, c]: 
             agent.spawn();
         }
         nodes.iter().for_each(|&node| cluster.ready(node));
+        // The switch does not wait for the member that is away.
+        eventually("the switch", || {
+            let node = &cluster.nodes[nodes[0]];
+            node.try_cluster_command(&["finish-upgrade"]).status.success().then_some(())
+        });
+        await_switch(cluster);
     };
     let stop = |cluster: &mut Cluster| {
         cluster.nodes.iter_mut().filter(|node| node.agent.is_running()).for_each(|node| {
@@ -599,7 +602,7 @@ fn a_member_that_was_away_while_others_had_further_modules_catches_up() {
     check_that_a_member_catches_up(choose, [(&a, &a), (&with_gone, &b), (&c, &c)]);
 }
 
-/// The member can read the changes, but they have other digests.
+/// Under its own modules, the changes would have other digests.
 #[test]
 fn a_member_that_was_away_while_others_had_another_type_catches_up() {
     let choose = |agent: &mut Agent, others: bool| {
@@ -638,15 +641,13 @@ fn modules_that_were_only_tried_leave_no_alarm() {
     let tried = &mut cluster.nodes[0].agent;
     tried.settings().modules = Some(vec!["quorate-test".to_owned()]);
     tried.spawn();
-    eventually("the parts that do not fit are saved", || {
-        (!set_aside(tried).is_empty()).then_some(())
-    });
+    await_alarm(tried, "models-differ", "*example-config*");
     tried.kill();
     tried.settings().modules = None;
     cluster.nodes.iter_mut().for_each(|node| node.agent.spawn());
     cluster.ready(0);
     cluster.session(0).holds("running", gone);
-    eventually("no alarm is left", || set_aside(&cluster.nodes[0].agent).is_empty().then_some(()));
+    assert_eq!(set_aside(&cluster.nodes[0].agent), []);
 }
 
 #[test]

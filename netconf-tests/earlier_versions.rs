@@ -73,11 +73,12 @@ fn data_of_earlier_versions_can_be_opened() {
 #[ignore = "writes into the source tree"]
 fn write_data() {
     let mut agent = agent();
+    agent.settings().file += "[datastores]\ncandidate-scope = 'cluster'\n";
     agent.run();
     let mut session = agent.session();
-    for content in [&CONTENT.replace("<user><name>jane</name></user>", ""), CONTENT] {
-        session.edit("running", content).ok();
-    }
+    session.edit("running", &CONTENT.replace("<user><name>jane</name></user>", "")).ok();
+    session.edit("candidate", CONTENT).ok();
+    session.ok("<commit/>");
     let filter = "<get><filter><cluster-state xmlns=\"urn:quorate:cluster\"><feature-level/>\
                   </cluster-state></filter></get>";
     let state = session.request(filter).data().child("cluster-state").value("feature-level");

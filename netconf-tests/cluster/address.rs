@@ -1,10 +1,12 @@
 //! Virtual addresses, hooks and the health check (PROTOCOL VA).
 
-use crate::support::agent::{Agent, Settings, program, root};
+use crate::support::agent::{Agent, Settings, Ssh, program, root};
 use crate::support::alarms::{await_alarm, await_no_alarm};
 use crate::support::bridge::Bridge;
 use crate::support::cluster::Cluster;
 use crate::support::eventually;
+use crate::support::session::{Session, Speaks};
+use crate::support::ssh::Client;
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
@@ -318,6 +320,36 @@ fn other_addresses_raise_an_alarm() {
         "settings-differ",
         "*virtual addresses ([203.0.113.2/24] there, [203.0.113.1/24] here).\n*",
     );
+}
+
+/// The test reports in the name of `quorate attend`, with the address that loopback has anyway.
+#[test]
+fn the_sessions_on_the_address_end_before_it_may_move() {
+    let file = format!(
+        "{ATTENDED}[[users]]\nname = 'pass'\npassword-hash = {:?}\n",
+        crate::support::agent::PASSWORD_HASH
+    );
+    let cluster = Cluster::start_like(2, &Settings { file, ssh: Ssh::On, ..Settings::default() });
+    let agent = &cluster.nodes[0].agent;
+    let mut client = Client::connect(agent.ssh_port(), std::net::Ipv4Addr::LOCALHOST);
+    assert!(client.password("pass", crate::support::agent::PASSWORD));
+    let mut session = Session::open(client.netconf(), Speaks::Base11);
+    session.ok(&super::lock("running"));
+    let mut attend = BufReader::new(UnixStream::connect(agent.path("attend.sock")).unwrap());
+    let mut report = |text: &str| {
+        writeln!(attend.get_ref(), "{text}").unwrap();
+        let mut answer = String::new();
+        attend.read_line(&mut answer).unwrap();
+        serde_json::from_str::<serde_json::Value>(&answer).unwrap()["permit_ms"] != 0
+    };
+    assert!(!report(r#"{"held":"203.0.113.1/24 on eth0","trouble":"Absent"}"#));
+    session.ok("<discard-changes/>");
+    assert!(!report(r#"{"held":"203.0.113.1/24 on eth0, 127.0.0.1/8 on lo","trouble":"Absent"}"#));
+    assert!(session.try_request("<discard-changes/>").is_none());
+    let mut other = cluster.session(1);
+    eventually("the end of the lock", || {
+        other.request(&super::lock("running")).is_ok().then_some(())
+    });
 }
 
 #[test]

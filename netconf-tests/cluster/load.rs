@@ -84,6 +84,15 @@ impl Ledger {
     }
 }
 
+/// Returns the longest time between `from` and `to` in which none of the writers got an ok.
+pub(super) fn common_gap(ledgers: &[Ledger], from: Instant, to: Instant) -> Duration {
+    let answered =
+        ledgers.iter().flat_map(|it| &it.answered).copied().filter(|it| (from..to).contains(it));
+    let mut times = Vec::from_iter(answered.chain([from, to]));
+    times.sort();
+    times.windows(2).map(|pair| pair[1] - pair[0]).max().unwrap_or_default()
+}
+
 /// Writes one entry after the other on a member until `stop` is set. Connects again when the
 /// session ends.
 fn write(socket: &Path, first: u32, ledger: &mut Ledger, stop: &AtomicBool) {

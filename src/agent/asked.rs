@@ -12,6 +12,7 @@ use crate::datastore::edit::Edit;
 use crate::datastore::new_values::with_final_values;
 use crate::datastore::stated::Stated;
 use crate::management::error::RequestError;
+use crate::replication::candidate::SharedRequest;
 use crate::replication::confirmed::{CommitParameters, ConfirmedStep};
 use crate::replication::entry::RequestHead;
 use crate::replication::message::{
@@ -41,6 +42,8 @@ pub(super) struct LeaderRequest {
     /// The member whose view the request is for, if that is not its origin.
     pub(super) view: Option<SmolStr>,
     pub(super) content: RequestContent,
+    /// True if the leader has made the content from the candidate of the cluster, which is empty after it.
+    pub(super) empties_candidate: bool,
 }
 
 /// The content of a request.
@@ -51,6 +54,8 @@ pub(crate) enum RequestContent {
     Lock(LockTarget),
     Unlock(LockTarget),
     SessionEnd(SessionKey),
+    /// A request on the candidate of the cluster.
+    Shared(SharedRequest),
     /// A request that is decided independently of the data.
     Control(Box<Control>),
     /// Replaces the content when the entry is in the log of a cluster of one, because the request
@@ -76,8 +81,18 @@ impl RequestContent {
             Self::Lock(_)
             | Self::Unlock(_)
             | Self::SessionEnd(_)
+            | Self::Shared(_)
             | Self::Control(_)
             | Self::Logged => None,
+        }
+    }
+
+    /// For the commit of a candidate, returns whether it confirms another one.
+    pub(super) fn confirms(&self) -> Option<bool> {
+        match (self, self.change()) {
+            (Self::Shared(SharedRequest::Commit { confirms, .. }), _)
+            | (_, Some(RequestedChange::Candidate { confirms, .. })) => Some(*confirms),
+            _ => None,
         }
     }
 
@@ -157,11 +172,6 @@ impl ValidatedContent {
 }
 
 impl RequestedChange {
-    /// For the commit of a candidate, returns whether it confirms another one.
-    pub(super) fn confirms(&self) -> Option<bool> {
-        if let Self::Candidate { confirms, .. } = self { Some(*confirms) } else { None }
-    }
-
     /// Returns whether the change undoes a confirmed commit. Participants cannot refuse such a
     /// change (PROTOCOL F18).
     pub(super) fn undoes(&self) -> bool {
@@ -191,6 +201,9 @@ impl LeaderRequest {
                 !change.undoes() && !matches!(**change, RequestedChange::Initial(_))
             }
             RequestContent::Lock(_) => true,
+            RequestContent::Shared(request) => {
+                !matches!(request, SharedRequest::Discard | SharedRequest::Unlock)
+            }
             RequestContent::Unlock(_)
             | RequestContent::SessionEnd(_)
             | RequestContent::Control(_)
@@ -207,6 +220,9 @@ impl LeaderRequest {
     /// Returns whether the request may be so long that frequent copies would keep both members
     /// busy.
     pub(super) fn may_be_long(&self) -> bool {
+        if let RequestContent::Shared(SharedRequest::Edit { edit, .. }) = &self.content {
+            return edit.count(&Steps::only(EVALUATION_STEPS_AT_ONCE)).is_err();
+        }
         match self.content.change() {
             Some(RequestedChange::Edit(edit) | RequestedChange::Initial(edit)) => {
                 edit.count(&Steps::only(EVALUATION_STEPS_AT_ONCE)).is_err()
@@ -249,6 +265,12 @@ impl LeaderRequest {
             RequestContent::Unlock(target) => RequestBody::Unlock(*target),
             RequestContent::SessionEnd(session) => RequestBody::SessionEnd(*session),
             RequestContent::Control(control) => RequestBody::Control(control.clone()),
+            RequestContent::Shared(request) => {
+                if let SharedRequest::Edit { edit, .. } = request {
+                    edit.count(steps)?;
+                }
+                RequestBody::Shared(request.clone())
+            }
             RequestContent::Logged => return Ok(ForLeader::Nothing),
         };
         Ok(ForLeader::Request(Box::new(TxRequest {
@@ -273,7 +295,20 @@ impl LeaderRequest {
         let TxRequest { head, identity, held, age, test_only, comment, body, .. } = request;
         let age = agent.leader.age_from_member(now, age);
         let content = RequestContent::Logged;
-        (Self { head, identity, held, age, test_only, comment, view, content }, body)
+        (
+            Self {
+                head,
+                identity,
+                held,
+                age,
+                test_only,
+                comment,
+                view,
+                content,
+                empties_candidate: false,
+            },
+            body,
+        )
     }
 }
 
@@ -357,6 +392,7 @@ pub(super) fn read_body(
         RequestBody::Lock(target) => RequestContent::Lock(target),
         RequestBody::Unlock(target) => RequestContent::Unlock(target),
         RequestBody::SessionEnd(session) => RequestContent::SessionEnd(session),
+        RequestBody::Shared(request) => RequestContent::Shared(request),
         RequestBody::Control(control) => RequestContent::Control(control),
     }))
 }

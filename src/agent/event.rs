@@ -2,6 +2,7 @@
 
 use crate::agent::effects::MemberList;
 use crate::attend::AttendReport;
+use crate::base::host_keys::HostKeys;
 use crate::base::identity::Identity;
 use crate::base::ids::{Digest, Incarnation, Revision, SessionId, SessionKey};
 use crate::base::level::FeatureLevel;
@@ -45,6 +46,8 @@ pub(crate) struct Fresh {
     pub(crate) random: [u8; 16],
     /// A new certificate authority, for `cluster-init`.
     pub(crate) authority: Option<Authority>,
+    /// New host keys, for `set-host-keys`.
+    pub(crate) host_keys: Option<Arc<HostKeys>>,
 }
 
 /// The request of a node to join the cluster.

@@ -65,6 +65,10 @@ pub(super) fn lock_denied(session: u32, message: impl Into<String>) -> RequestEr
     protocol(ErrorTag::LockDenied, message).with(ErrorInfo::SessionId(session))
 }
 
+pub(super) fn candidate_has_changes() -> RequestError {
+    lock_denied(0, "candidate has changes: commit or discard them first")
+}
+
 pub(super) fn operation_failed(message: impl Into<String>) -> RequestError {
     protocol(ErrorTag::OperationFailed, message)
 }

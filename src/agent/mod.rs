@@ -222,7 +222,8 @@ impl Agent {
         if self.phase == Phase::Quarantined && message == PeerMessage::Removed {
             return self.end_after_removal(now);
         }
-        if !self.takes_part() {
+        let follows = self.phase == Phase::Quarantined && matches!(message, PeerMessage::Follow(_));
+        if !self.takes_part() && !follows {
             return;
         }
         if self.is_removed_member(from) && self.rules.hold(Rule::SeatsSpeak) {
@@ -286,6 +287,10 @@ impl Agent {
             PeerMessage::Offer { boot, offer } => {
                 self.view_is_stale |= self.switchover.hear(from, boot, offer)
             }
+            PeerMessage::Prefers(preference) => {
+                self.peers.preferences.heard(now.monotonic, from, preference)
+            }
+            PeerMessage::Follow(secret) => self.follow_survivor(from, secret),
             PeerMessage::SwitchModels(order) => self.switchover.obey(now.monotonic, order),
             PeerMessage::Reaches(members) => self.peers.links.heard(now, from, members),
         }
@@ -415,8 +420,10 @@ impl Agent {
     /// of the candidate can begin a vote.
     fn go_on_after_events(&mut self, now: Now) {
         self.go_on_with_candidate(now);
+        self.go_on_with_shared(now);
         while self.count_own_votes(now) {
             self.go_on_with_candidate(now);
+            self.go_on_with_shared(now);
         }
         self.ask_read_index(now);
     }

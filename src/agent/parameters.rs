@@ -3,8 +3,9 @@
 use crate::agent::effects::ModelsNote;
 use crate::agent::member::participants::LocalParticipant;
 use crate::api::hook::RequiredApplication;
+use crate::base::host_keys::HostKeys;
 use crate::base::ids::{Boot, ClusterId, Digest, Incarnation, Lineage};
-use crate::base::level::FeatureLevel;
+use crate::base::level::{FeatureLevel, ONE_DEVICE};
 use crate::base::models::ModelOffer;
 use crate::datastore::edit::Edit;
 use crate::datastore::store::Datastores;
@@ -12,6 +13,7 @@ use crate::raft::ConfState;
 use crate::replication::message::CommonSettings;
 use crate::replication::state::{ClusterIdentity, State};
 use serde::{Deserialize, Serialize};
+use std::sync::Arc;
 
 /// The identity and the settings of this node.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -40,6 +42,12 @@ pub(crate) struct Parameters {
     /// True if an earlier boot was quarantined and the node has not joined again yet.
     pub(crate) was_quarantined: bool,
     pub(crate) datastores: Datastores,
+    /// True if the clients of this node use the candidate of the cluster.
+    pub(crate) shares_candidate: bool,
+    /// The SSH host keys in the files of this node.
+    pub(crate) host_keys: Arc<HostKeys>,
+    /// Of the voters that are equally well connected, the one with the highest number leads (PROTOCOL L15).
+    pub(crate) preference: u8,
     /// Milliseconds without a keepalive from a member after which the leader releases the locks of
     /// that member's sessions.
     pub(crate) session_lease_ms: u64,
@@ -62,6 +70,13 @@ pub(crate) struct Parameters {
     pub(crate) common: CommonSettings,
     pub(crate) seeds: SeedParameters,
     pub(crate) models: ModelParameters,
+}
+
+impl Parameters {
+    /// Returns whether the clients of this node use the candidate of the cluster in this state.
+    pub(super) fn shares_candidate_in(&self, state: &State) -> bool {
+        self.shares_candidate && state.level >= ONE_DEVICE
+    }
 }
 
 /// The models of this node besides the served ones. The default is for a node that has never had others.

@@ -10,6 +10,7 @@ mod address;
 mod contacts;
 mod disks;
 mod links;
+mod preference;
 mod settings;
 
 use crate::agent::access::UnloggedChanges;
@@ -38,6 +39,7 @@ pub(in crate::agent) struct Peers {
     boots: BTreeMap<Incarnation, u64>,
     pub(in crate::agent) links: links::KnownLinks,
     pub(in crate::agent) address: address::AddressState,
+    pub(in crate::agent) preferences: preference::Preferences,
     pub(in crate::agent) settings: settings::SettingsExchange,
     /// The ends of the logs that members have reported since this node has last known a leader.
     pub(in crate::agent) logs: BTreeMap<Incarnation, LogPosition>,
@@ -101,6 +103,7 @@ impl Peers {
             links: links::KnownLinks::default(),
             address: address::AddressState::new(vacated),
             settings: settings::SettingsExchange::default(),
+            preferences: preference::Preferences::default(),
             logs: BTreeMap::new(),
             strangers: false,
             keepalive_at: Timestamp::default(),
@@ -280,6 +283,7 @@ impl Agent {
         }
         self.view_is_stale = true;
         self.peers.boots.remove(&peer);
+        self.peers.preferences.forget(peer);
         self.node.unreachable(peer);
         self.audit_for(peer, 0);
         if self.node.leader() == Some(peer) && !self.node.is_leader() {
@@ -539,6 +543,7 @@ impl Agent {
         self.member.forget_long_entry();
         self.peers.contacts.clear();
         self.peers.logs.clear();
+        self.peers.preferences = preference::Preferences::default();
         self.peers.unlogged.clear();
         self.peers.disks_full.clear();
         self.peers.keepalive_at = now.monotonic;

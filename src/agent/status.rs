@@ -62,6 +62,7 @@ impl Agent {
 
     pub(super) fn view(&mut self, now: Now) -> View {
         let (sessions, running) = (self.session.states(), self.in_force());
+        let shares_candidate = self.parameters.shares_candidate_in(&self.state);
         // Data of earlier YANG modules are not shown before they are converted.
         let shown = |tree: &Tree| match self.state.former {
             None => tree.clone(),
@@ -79,7 +80,13 @@ impl Agent {
                 .layout()
                 .filter(|_| self.state.former.is_none())
                 .map(|_| self.state.running.clone()),
-            candidate: self.session.candidate().map(|candidate| shown(candidate.tree())),
+            candidate: match (shares_candidate, &self.state.candidate) {
+                (true, Some(shared)) => Some(shown(shared.candidate.tree())),
+                (true, None) => Some(shown(&running)),
+                (false, _) => self.session.candidate().map(|candidate| shown(candidate.tree())),
+            },
+            shares_candidate,
+            host_keys: self.state.shared_host_keys(),
             startup: None,
             has_access_control: self.state.has_access_control(),
             sessions,
@@ -94,12 +101,16 @@ impl Agent {
     }
 
     fn lock_states(&self) -> Vec<LockState> {
-        let running = self.state.lock(LockTarget::Running).map(|lock| LockState {
-            datastore: Datastore::Running,
-            holder: lock_holder(&self.state, lock),
-        });
-        let candidate = self.session.candidate().and_then(NodeCandidate::lock_state);
-        running.into_iter().chain(candidate).collect()
+        let logged = |target, datastore| {
+            self.state
+                .lock(target)
+                .map(|lock| LockState { datastore, holder: lock_holder(&self.state, lock) })
+        };
+        let candidate = match self.parameters.shares_candidate_in(&self.state) {
+            true => logged(LockTarget::Candidate, Datastore::Candidate),
+            false => self.session.candidate().and_then(NodeCandidate::lock_state),
+        };
+        logged(LockTarget::Running, Datastore::Running).into_iter().chain(candidate).collect()
     }
 
     /// Returns the state of the cluster. It is computed only when somebody reads it.
@@ -254,6 +265,7 @@ impl Snapshot {
             digest: state.running.digest(state.models(&self.schema)).to_string(),
             schema_id: state.schema_id.to_string(),
             served_models: self.served_models,
+            host_keys: state.shared_host_keys().map(|it| it.public.clone()).unwrap_or_default(),
             feature_level: state.level.0,
             access_control: enforcement(state, &self.schema),
             outgoing_voters: (status.conf_state.voters_outgoing.iter())

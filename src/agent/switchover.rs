@@ -205,7 +205,7 @@ impl Agent {
                 && head.confirmed.is_none()
                 && self.node.transferring_to().is_none()
                 && !self.member.is_about_to_end(),
-            is_in_use: !head.locks.is_empty(),
+            is_in_use: !head.locks.is_empty() || head.candidate.is_some(),
             is_quiet: is_idle || !self.rules.hold(Rule::SwitchDrains),
             is_clear: !self.rules.hold(Rule::SwitchDrains)
                 || self.peers.have_applied(last) && !self.peers.address.may_hold(),

@@ -2,23 +2,26 @@
 //! another one (PROTOCOL T1 to T6, T8), and the return to factory settings. The agent only checks them.
 //! The next start carries them out.
 
-use crate::agent::effects::NextStart;
+use crate::agent::effects::{NextStart, Rejoin, ToPeer};
 use crate::agent::event::Answer;
 use crate::agent::input::SnapshotContent;
 use crate::agent::replay::replay;
 use crate::agent::{Agent, fault};
 use crate::base::advice::shell_flag;
 use crate::base::advice::superseded;
-use crate::base::ids::{Incarnation, LogIndex, Revision, Term};
-use crate::base::level::ROLES;
+use crate::base::ids::{Digest, Incarnation, LogIndex, Revision, Term};
+use crate::base::level::{ONE_DEVICE, ROLES};
 use crate::base::limits::TAKEOVER_WAIT_MS;
 use crate::base::rules::{Rule, Rules};
 use crate::base::time::Now;
+use crate::base::token::{JoinToken, secret_digest};
 use crate::management::error::RequestError;
 use crate::raft::{ConfState, LogPosition, RecoveredLog, SnapshotMeta};
+use crate::replication::message::PeerMessage;
 use crate::replication::state::{Member, State};
-use crate::replication::takeover::Takeover;
+use crate::replication::takeover::{Follower, Takeover};
 use crate::yang::schema::Schema;
+use sha2::{Digest as _, Sha256};
 use smol_str::SmolStr;
 
 /// Returns the snapshot with which the new lineage begins. `state` is the one before the entries of
@@ -70,6 +73,9 @@ impl Agent {
         let others =
             self.state.members.iter().filter(|it| self.peers.connected().contains(&it.incarnation));
         output.extend(others.clone().map(|member| ("connected", member.name.to_string())));
+        output.extend(
+            (self.state.level >= ONE_DEVICE).then(|| ("members-follow", "true".to_owned())),
+        );
         let runs = |it: &&Member| {
             self.facts.refusal_of(it.incarnation, now.monotonic).is_some() && is_lost(it)
         };
@@ -82,19 +88,71 @@ impl Agent {
             .chain(self.own_warnings());
         output.extend(warnings.map(|warning| ("warning", warning)));
         if let Some(user) = operator {
+            let followers = self.invite_followers(random);
             let (survivor, name) = (self.parameters.incarnation, SmolStr::new(self.own_name()));
             let comment = format!("takeover by {name}, without {}", lost.join(", "));
             let random =
                 u64::try_from(u128::from_le_bytes(random) >> u64::BITS).unwrap_or_default();
-            let takeover = Takeover { survivor, name, user, at: now.wall, comment, random };
+            let takeover =
+                Takeover { survivor, name, user, at: now.wall, comment, random, followers };
             self.end_for(NextStart::TakeOver(takeover), "the takeover is prepared");
         }
         Ok(Answer::Output(output))
     }
 
+    /// Sends each connected member the secret of a token for the new lineage, while it still trusts this one (T9).
+    fn invite_followers(&mut self, random: [u8; 16]) -> Vec<Follower> {
+        let may_follow = self.state.level >= ONE_DEVICE && self.rules.hold(Rule::SurvivorsFollow);
+        let connected = self
+            .state
+            .members
+            .iter()
+            .filter(|it| may_follow && self.peers.connected().contains(&it.incarnation));
+        let invite = |member: &Member| {
+            let hash = Sha256::new()
+                .chain_update(random)
+                .chain_update(member.incarnation.0.to_le_bytes())
+                .finalize();
+            let secret = hash.first_chunk().copied().unwrap_or_default();
+            self.effects
+                .sends
+                .push(ToPeer { to: member.incarnation, message: PeerMessage::Follow(secret) });
+            Follower { token: secret_digest(&secret), is_learner: member.role.stays_learner }
+        };
+        connected.map(invite).collect()
+    }
+
+    /// Ends this agent, so that its next start joins the member that takes over (T9).
+    pub(super) fn follow_survivor(&mut self, by: Incarnation, secret: [u8; 16]) {
+        let (Some(survivor), Some(cluster)) = (self.state.member(by), &self.state.cluster_identity)
+        else {
+            return;
+        };
+        let (by, address) = (survivor.name.to_string(), survivor.address.to_string());
+        let token = JoinToken {
+            secret,
+            authority: Digest(Sha256::digest(&cluster.authority.certificate).into()),
+        };
+        self.effects.rejoin = Some(Rejoin {
+            former: self.parameters.incarnation,
+            token,
+            members: vec![address.clone()],
+        });
+        self.answer_pending();
+        self.give_up(format!("{by} takes over the cluster"));
+        self.effects.next_start =
+            Some(NextStart::Superseded { lineage: self.parameters.lineage, by, address });
+    }
+
+    /// Returns whether a member is connected, and can help to form a majority. One that is quarantined cannot.
+    fn takes_part_here(&self, now: Now, member: Incarnation) -> bool {
+        self.reaches(member) && self.facts.refusal_of(member, now.monotonic).is_none()
+    }
+
     /// Checks that this member has sound data, and has heard neither a leader nor a majority for a while (T2).
     fn may_go_on_alone(&self, now: Now) -> Result<(), RequestError> {
-        let has_majority = self.node.conf_state().is_majority(|voter| self.reaches(voter));
+        let has_majority =
+            self.node.conf_state().is_majority(|voter| self.takes_part_here(now, voter));
         let message = if self.state.member(self.parameters.incarnation).is_none() {
             "this node has no data of a cluster, so it cannot take over"
         } else if !self.has_sound_data() {
@@ -119,6 +177,7 @@ impl Agent {
         let flag = shell_flag("--lost", name);
         match (self.reaches(member), is_lost, self.peers.links.reacher_of(member)) {
             (true, false, _) => Ok(()),
+            (true, true, _) if !self.takes_part_here(now, member) => Ok(()),
             (true, true, _) => {
                 Err(format!("{name} is not lost: it is this node, or connected to it"))
             }

@@ -8,6 +8,7 @@ pub(crate) mod hooks;
 pub(crate) mod packets;
 pub(crate) mod probation;
 
+use core::net::IpAddr;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
@@ -20,6 +21,14 @@ pub(crate) struct AttendReport {
     pub(crate) trouble: Option<AttendTrouble>,
     /// All configured addresses, sorted. Earlier versions do not report them.
     pub(crate) configured: Option<String>,
+}
+
+impl AttendReport {
+    /// Returns the addresses in `held`.
+    pub(crate) fn addresses(&self) -> Vec<IpAddr> {
+        let words = self.held.iter().flat_map(|it| it.split([' ', ',']));
+        words.filter_map(|it| it.split_once('/')?.0.parse().ok()).collect()
+    }
 }
 
 /// A reason why a member should not lead.

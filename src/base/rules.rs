@@ -178,6 +178,16 @@ pub(crate) enum Rule {
     VotersStay,
     /// A member tells its settings again, also on each new connection (G5).
     SettingsAgain,
+    /// A member that takes over gives each connected one a token (T9).
+    SurvivorsFollow,
+    /// The leader hands over to a voter with a higher preference (L15).
+    PreferredLeads,
+    /// A takeover and a restore keep the host keys of the cluster (H1).
+    HostKeysStay,
+    /// The commit of that candidate empties it (Q2).
+    CommitEmpties,
+    /// The end of the lock on the candidate of the cluster discards its changes (Q3).
+    UnlockDiscards,
     /// A member that has missed a switch learns of it from the others (K4).
     #[cfg(any(test, feature = "sim"))]
     SwitchIsFollowed,
@@ -303,6 +313,11 @@ impl Rule {
         (Rule::TokenGivesRole, "token-gives-role"),
         (Rule::VotersStay, "voters-stay"),
         (Rule::SettingsAgain, "settings-again"),
+        (Rule::SurvivorsFollow, "survivors-follow"),
+        (Rule::PreferredLeads, "preferred-leads"),
+        (Rule::HostKeysStay, "host-keys-stay"),
+        (Rule::CommitEmpties, "commit-empties"),
+        (Rule::UnlockDiscards, "unlock-discards"),
         (Rule::SwitchIsFollowed, "switch-is-followed"),
         (Rule::SwitchDrains, "switch-drains"),
         (Rule::AllOffer, "all-offer"),

@@ -24,6 +24,7 @@ use crate::runtime::shutdown::{Shutdown, ShutdownSender};
 use crate::runtime::{clock, shutdown};
 use crate::service::SessionService;
 use crate::service::auth::accounts::Accounts;
+use crate::service::auth::host_keys;
 use crate::service::computations;
 use crate::transport::ssh::{ReservedSsh, SshServer};
 use crate::yang::schema::Schema;
@@ -287,8 +288,10 @@ impl RunningNode {
             monitor.clone().serve(listeners::reserve_monitor(settings)?, shutdown_signal.clone());
         let mut serving = vec![runtime.spawn(pages)];
         let accounts = reserved.as_ref().map(|(_, accounts)| Arc::clone(accounts));
+        let host_keys =
+            reserved.as_ref().map_or_else(host_keys::generate, |(ssh, _)| ssh.host_keys())?;
         let Started { running, peers, joining, name, applications, events } =
-            start::start(settings, models, &program.participants, &runtime)?;
+            start::start(settings, models, &program.participants, host_keys, &runtime)?;
         let engine::RunningEngine { handle, replayed, unfounded, ready, stop, ended } = running;
         let (close_peers, peers_shutdown) = shutdown::channel();
         let transport = peer_runtime()?;

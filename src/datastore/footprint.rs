@@ -12,6 +12,7 @@ use crate::yang::path::{InstancePath, Selector};
 use crate::yang::schema::{CaseOf, ChoiceId, NodeId, NodeKind, Schema};
 use crate::yang::tree::{ChildRef, Container, Key, KeyPath, Tree};
 use imbl::OrdMap;
+use imbl::ordmap::DiffItem;
 use std::collections::BTreeSet;
 use std::ops::Bound;
 
@@ -93,7 +94,20 @@ impl Footprint {
         }
     }
 
-    fn insert(&mut self, steps: Vec<KeyStep>, origin: Option<NodeId>) {
+    /// Returns the roots that `earlier` lacks, each with the node that has selected its case.
+    pub(super) fn roots_beyond<'a>(
+        &'a self,
+        earlier: &'a Self,
+    ) -> impl Iterator<Item = (&'a Vec<KeyStep>, Option<NodeId>)> {
+        earlier.roots.diff(&self.roots).filter_map(|item| match item {
+            DiffItem::Add(steps, chosen) | DiffItem::Update { new: (steps, chosen), .. } => {
+                Some((steps, *chosen))
+            }
+            DiffItem::Remove(..) => None,
+        })
+    }
+
+    pub(super) fn insert(&mut self, steps: Vec<KeyStep>, origin: Option<NodeId>) {
         if let Some((last, _)) = self.roots.get_max()
             && *last < steps
         {

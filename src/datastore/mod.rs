@@ -12,6 +12,7 @@ mod footprint_of_diff;
 mod graft;
 pub(crate) mod layout;
 pub(crate) mod merge;
+pub(crate) mod named_footprint;
 pub(crate) mod new_values;
 mod operation;
 pub(crate) mod overlay;

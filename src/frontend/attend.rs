@@ -8,6 +8,7 @@ use crate::runtime::connection::{Connection, Service, SessionRefusal};
 use crate::runtime::shutdown::Shutdown;
 use crate::service::SessionService;
 use std::io;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
@@ -31,7 +32,12 @@ impl AttendService {
         Self { sessions, shutdown, turn: Arc::default() }
     }
 
-    async fn converse(&self, Connection { reader, mut writer, .. }: Connection) -> io::Result<()> {
+    /// `held` are the addresses of the last report.
+    async fn converse(
+        &self,
+        Connection { reader, mut writer, .. }: Connection,
+        held: &mut Vec<IpAddr>,
+    ) -> io::Result<()> {
         let mut reader = BufReader::new(reader);
         loop {
             let mut line = String::new();
@@ -45,7 +51,13 @@ impl AttendService {
             let is_stopping = self.shutdown.is_requested();
             report.trouble = is_stopping.then_some(AttendTrouble::Absent).or(report.trouble);
             let is_last = is_stopping && report.held.is_none();
+            let mut gone = std::mem::replace(held, report.addresses());
+            gone.retain(|it| !held.contains(it));
+            self.sessions.addresses.abandon(&gone);
             let Some(permit_ms) = self.sessions.attend(Some(report)).await else { return Ok(()) };
+            if permit_ms == 0 {
+                self.sessions.addresses.vacate(held).await;
+            }
             let line = serde_json::to_string(&self.answer(permit_ms))? + "\n";
             timeout(SILENCE, writer.write_all(line.as_bytes())).await??;
             if is_last {
@@ -72,10 +84,12 @@ impl Service for AttendService {
             self.shutdown.clone().requested().await;
             sleep(FAREWELL).await;
         };
+        let mut held = Vec::new();
         tokio::select! {
-            ended = self.converse(connection) => tracing::debug!(?ended, "`quorate attend` has gone"),
+            ended = self.converse(connection, &mut held) => tracing::debug!(?ended, "`quorate attend` has gone"),
             () = stopped => {}
         }
+        self.sessions.addresses.abandon(&held);
         drop(timeout(SILENCE, self.sessions.attend(None)).await);
         Ok(EndCause::Closed)
     }

@@ -197,6 +197,8 @@ pub(crate) enum ClusterRequest {
     SetRole { member: String, stays_learner: bool },
     /// Switches the refusal of changes on or off.
     SetReadOnly { is_on: bool },
+    /// Gives all members the host keys in the files of this one, or new ones.
+    SetHostKeys { are_new: bool },
     /// Lets this member use an earlier revision while it has no leader.
     FallBack { revision: u64 },
     /// Lets this member go on alone. The reply contains `revision`, `connected` and `warning`.
@@ -231,6 +233,7 @@ impl ClusterRequest {
             Self::Forget { .. } => "forget-member",
             Self::SetRole { .. } => "set-role",
             Self::SetReadOnly { .. } => "set-read-only",
+            Self::SetHostKeys { .. } => "set-host-keys",
             Self::FallBack { .. } => "fall-back",
             Self::TakeOver { .. } => "take-over",
             Self::TakeSnapshot => "take-snapshot",

@@ -101,6 +101,8 @@ pub(crate) fn view() -> View {
         candidate: Some(Tree::empty(Seed::default())),
         provisional: None,
         members: None,
+        shares_candidate: false,
+        host_keys: None,
         startup: None,
         sessions: Arc::new(vec![session]),
         locks: vec![lock],

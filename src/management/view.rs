@@ -2,6 +2,7 @@
 
 use super::access::Enforcement;
 use crate::attend::AttendTrouble;
+use crate::base::host_keys::HostKeys;
 use crate::base::ids::{Digest, SessionId};
 use crate::base::models::{ModelOffer, ServedModels};
 use crate::base::time::WallTime;
@@ -26,6 +27,10 @@ pub(crate) struct View {
     pub(crate) members: Option<Running>,
     /// `None` if the candidate is disabled.
     pub(crate) candidate: Option<Tree>,
+    /// True if `candidate` is that of the cluster, so that it is as old as running.
+    pub(crate) shares_candidate: bool,
+    /// The SSH host keys that the members share.
+    pub(crate) host_keys: Option<Arc<HostKeys>>,
     pub(crate) startup: Option<Tree>,
     /// True if the rules in `/nacm` of running apply.
     pub(crate) has_access_control: bool,
@@ -134,6 +139,8 @@ pub(crate) struct ClusterState {
     pub(crate) schema_id: String,
     /// The models that this node serves. After a switch, they differ from `schema_id` for a moment.
     pub(crate) served_models: ServedModels,
+    /// The public halves of the shared host keys.
+    pub(crate) host_keys: Vec<String>,
     pub(crate) feature_level: u32,
     pub(crate) access_control: Enforcement,
     /// The names of the previous voters, until a joint membership change is complete.

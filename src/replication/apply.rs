@@ -1,9 +1,12 @@
 //! Applies a log entry. The result depends only on the state and the entry, and every member gets
 //! the same result (PROTOCOL A1 to A7).
 
-use super::apply_cluster::{add_token, init, raise_level, seat, set_policy, set_switch};
+use super::apply_cluster::{
+    add_token, init, raise_level, seat, set_host_keys, set_policy, set_switch,
+};
 use super::apply_layout::{change_layout, rename};
 use super::apply_sessions::{lock, release, session_end, unlock};
+use super::candidate::edit_candidate;
 use super::entry::{Author, Body, Decision, Entry, RequestHead};
 use super::models::change_models;
 use super::state::{Committed, FIRST_EARLY_ID, LockTarget, Member, State};
@@ -97,6 +100,9 @@ pub(crate) fn apply(
         let earlier = rules.hold(Rule::EventTimesRise).then_some(state.event_time);
         next.event_time = earlier.unwrap_or_default().followed_by(line.at);
     }
+    if !rules.hold(Rule::UnlockDiscards) && next.locks.len() < state.locks.len() {
+        next.candidate.clone_from(&state.candidate);
+    }
     if !rules.hold(Rule::SessionsStayEnded) {
         next.members.iter_mut().for_each(|member| member.ended.clear());
     }
@@ -150,6 +156,10 @@ fn apply_body(
         Body::Seat { request, change } => seat(state, request, change, knowledge.rules),
         Body::Layout { request, change } => change_layout(state, request, change, knowledge),
         Body::Switch { request, switch } => set_switch(state, request, *switch),
+        Body::Candidate { request, step } => {
+            edit_candidate(state, request, step.as_deref(), knowledge.schema)
+        }
+        Body::HostKeys { request, keys } => set_host_keys(state, request, keys),
     }
 }
 
@@ -215,7 +225,7 @@ fn node_up(state: &mut State, body: &Body) -> Applied {
     };
     let earlier =
         |session: &SessionKey| session.incarnation == incarnation && session.boot < boot.counter;
-    state.locks.retain(|lock| !earlier(&lock.session));
+    state.release_locks(|lock| earlier(&lock.session));
     if let Some(pending) = &mut state.confirmed {
         pending.alive.retain(|(alive, counter)| *alive != incarnation || *counter >= boot.counter);
     }
@@ -396,6 +406,9 @@ fn decide(
         state.next_revision(running, u64::try_from(decision.diff.len()).unwrap_or(u64::MAX));
     take_step(state, position, decision, before.clone(), base_revision);
     state.time = state.time.max(decision.time);
+    if decision.empties_candidate && rules.hold(Rule::CommitEmpties) {
+        state.candidate = None;
+    }
     if let Some(named) = &request.transaction {
         state.names.insert(&request.user, named, state.revision, state.time);
     }

@@ -8,6 +8,7 @@ use super::apply::{
 use super::apply_sessions::release;
 use super::entry::{RequestHead, Seat, Switch};
 use super::state::{ClusterIdentity, Member, State, Token};
+use crate::base::host_keys::HostKeys;
 use crate::base::ids::{Incarnation, SessionKey, TxId};
 use crate::base::level::{FeatureLevel, HOLDERS};
 use crate::base::policy::Policy;
@@ -64,6 +65,23 @@ pub(super) fn set_policy(state: &mut State, request: &RequestHead, policy: Polic
     state.policy = policy;
     state.applied_requests.insert(request.txid);
     note(state, request, format!("policy {}", policy.name()));
+    Applied::Done(Effect::default())
+}
+
+pub(super) fn set_host_keys(
+    state: &mut State,
+    request: &RequestHead,
+    keys: &Arc<HostKeys>,
+) -> Applied {
+    if is_closed(state, request) {
+        return Applied::Known;
+    }
+    state.host_keys = Some(Arc::clone(keys));
+    state.applied_requests.insert(request.txid);
+    // The first keys are a part of the founding.
+    if state.cluster_identity.is_some() {
+        note(state, request, "the members have new host keys".to_owned());
+    }
     Applied::Done(Effect::default())
 }
 

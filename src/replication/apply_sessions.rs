@@ -39,7 +39,7 @@ pub(super) fn unlock(state: &mut State, request: &RequestHead, target: LockTarge
     if !held {
         return Applied::Void;
     }
-    state.locks.retain(|lock| lock.target != target);
+    state.release_locks(|lock| lock.target == target);
     state.applied_requests.insert(request.txid);
     Applied::Done(Effect::default())
 }
@@ -88,7 +88,7 @@ pub(super) fn release(
             message_id: None,
         });
     }
-    state.locks.retain(|lock| lock.session != session);
+    state.release_locks(|lock| lock.session == session);
 }
 
 /// Marks the session as ended. If its own member requested the end, also notes the number of the

@@ -1,6 +1,8 @@
 //! Log entries. Everything that must last longer than a request is in one of them.
 
+use super::candidate::CandidateStep;
 use super::state::{ClusterIdentity, LockTarget, RegisteredParticipant, Token};
+use crate::base::host_keys::HostKeys;
 use crate::base::ids::{
     Boot, Digest, Incarnation, LogIndex, RequestDigest, Revision, SessionId, SessionKey, Term, TxId,
 };
@@ -14,6 +16,7 @@ use crate::yang::schema::Schema;
 use crate::yang::tree::{Diff, Seed, decode_diff};
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
+use std::sync::Arc;
 
 /// A log entry that the leader of `term` has proposed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -127,6 +130,16 @@ pub(crate) enum Body {
         request: RequestHead,
         token: Token,
     },
+    /// An edit of the candidate of the cluster, or the end of its changes. From the feature level `ONE_DEVICE` on.
+    Candidate {
+        request: RequestHead,
+        step: Option<Box<CandidateStep>>,
+    },
+    /// The SSH host keys of all members. From the feature level `ONE_DEVICE` on.
+    HostKeys {
+        request: RequestHead,
+        keys: Arc<HostKeys>,
+    },
 }
 
 /// Something that is switched on or off.
@@ -195,6 +208,8 @@ impl Body {
             | Self::Init { request, .. }
             | Self::Token { request, .. }
             | Self::LearnerToken { request, .. }
+            | Self::Candidate { request, .. }
+            | Self::HostKeys { request, .. }
             | Self::Policy { request, .. }
             | Self::Level { request, .. }
             | Self::Layout { request, .. }
@@ -311,6 +326,9 @@ pub(crate) struct Decision {
     /// The member whose view the diff changes, if that is not the origin. It follows the head of the entry.
     #[serde(skip)]
     pub(crate) view: Option<SmolStr>,
+    /// True if it commits the candidate of the cluster. This follows `view`, which is an empty text then if there is none.
+    #[serde(skip)]
+    pub(crate) empties_candidate: bool,
 }
 
 impl Decision {
@@ -340,6 +358,11 @@ impl Entry {
         start.extend_from_slice(&[0; LENGTH_BYTES]);
         let mut bytes = postcard::to_extend(self, start).map_err(|error| failed(&error))?;
         if let Body::Decision(decision) = &self.body
+            && decision.empties_candidate
+        {
+            let more = (decision.view.as_deref().unwrap_or_default(), true);
+            bytes = postcard::to_extend(&more, bytes).map_err(|error| failed(&error))?;
+        } else if let Body::Decision(decision) = &self.body
             && let Some(view) = &decision.view
         {
             bytes = postcard::to_extend(view, bytes).map_err(|error| failed(&error))?;
@@ -397,7 +420,13 @@ impl Entry {
         let rest = Some(rest).filter(|rest| !rest.is_empty());
         if let Body::Decision(decision) = &mut entry.body {
             decision.diff = diff.to_vec();
-            decision.view = rest.map(postcard::from_bytes).transpose().map_err(failed)?;
+            if let Some((view, rest)) =
+                rest.map(postcard::take_from_bytes::<SmolStr>).transpose().map_err(failed)?
+            {
+                decision.empties_candidate = postcard::from_bytes(rest).unwrap_or(false);
+                decision.view =
+                    Some(view).filter(|it| !decision.empties_candidate || !it.is_empty());
+            }
         } else if let (Body::Schema { data: Some(data), .. }, Some(rest)) = (&mut entry.body, rest)
         {
             data.local = postcard::from_bytes(rest).map_err(failed)?;

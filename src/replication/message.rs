@@ -1,5 +1,6 @@
 //! The messages between members (PROTOCOL, MESSAGES). The connection identifies the sender.
 
+use crate::base::host_keys::HostKeys;
 use crate::base::identity::Identity;
 use crate::base::ids::{
     Boot, Digest, Incarnation, LogIndex, Revision, SessionId, SessionKey, Term, TxId,
@@ -11,6 +12,7 @@ use crate::base::time::Timestamp;
 use crate::datastore::edit::Edit;
 use crate::datastore::footprint::Footprint;
 use crate::raft::{EntryPayload, LogPosition};
+use crate::replication::candidate::SharedRequest;
 use crate::replication::confirmed::CommitParameters;
 use crate::replication::entry::Switch;
 use crate::replication::entry::{LayoutChange, RequestHead};
@@ -19,6 +21,7 @@ use crate::yang::path::InstancePath;
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 /// One message to another member.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -107,6 +110,12 @@ pub(crate) enum PeerMessage {
     Offer { boot: u64, offer: ModelOffer },
     /// From the leader to the members that have made an offer: start again with other models (PROTOCOL K3).
     SwitchModels(SwitchOrder),
+    /// To the leader: the setting `leader-preference` of a member that is fit to lead (PROTOCOL L15). From the feature
+    /// level `ONE_DEVICE` on.
+    Prefers(u8),
+    /// From a member that takes over: join its new lineage with a token of this secret (PROTOCOL T9). From the feature
+    /// level `ONE_DEVICE` on.
+    Follow([u8; 16]),
 }
 
 /// The last message of a leader before the members start again with other models.
@@ -259,6 +268,8 @@ pub(crate) enum RequestBody {
     Unlock(LockTarget),
     SessionEnd(SessionKey),
     Control(Box<Control>),
+    /// From the feature level `ONE_DEVICE` on.
+    Shared(SharedRequest),
 }
 
 impl RequestBody {
@@ -285,6 +296,7 @@ impl RequestBody {
             | Self::Lock(_)
             | Self::Unlock(_)
             | Self::SessionEnd(_)
+            | Self::Shared(_)
             | Self::Control(_) => 0,
         }
     }
@@ -350,6 +362,8 @@ pub(crate) enum Control {
     LearnerToken(Token),
     /// A token for a node that knows the secret (PROTOCOL G2). From the feature level `SEEDS` on.
     Invite(Token, Invitee),
+    /// From the feature level `ONE_DEVICE` on.
+    HostKeys(Arc<HostKeys>),
 }
 
 impl Control {
@@ -540,6 +554,8 @@ impl PeerMessage {
             | Self::Vacated { .. }
             | Self::Settings(_)
             | Self::Offer { .. }
+            | Self::Prefers(_)
+            | Self::Follow(_)
             | Self::Quarantined { .. } => Lane::Prompt,
             Self::Request(_)
             | Self::Abort { .. }

@@ -4,6 +4,7 @@ pub(crate) mod apply;
 mod apply_cluster;
 mod apply_layout;
 mod apply_sessions;
+pub(crate) mod candidate;
 pub(crate) mod confirmed;
 pub(crate) mod entry;
 pub(crate) mod founding;

@@ -68,6 +68,7 @@ pub(super) fn change_models(
     }
     effect.has_new_models = former.is_some() || data.is_some();
     state.schema_id = schema_id;
+    state.candidate = None;
     Applied::Done(effect)
 }
 

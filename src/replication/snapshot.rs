@@ -6,10 +6,12 @@
 //! data nodes have names instead of schema numbers, so that a snapshot can be read when the numbers
 //! have changed. These trees are the shared data. The head has the node-local data for each of them.
 
+use super::candidate::CandidateStep;
 use super::names::{Named, Names};
 use super::state::{
     ClusterIdentity, Committed, Lock, Member, PastRevision, SeatRole, State, Token,
 };
+use crate::base::host_keys::HostKeys;
 use crate::base::ids::{Digest, Incarnation, LogIndex, Revision, SessionKey, TxId};
 use crate::base::level::{self, FeatureLevel, HOLDERS, LOCAL_DATA, ROLES};
 use crate::base::policy::Policy;
@@ -79,6 +81,20 @@ struct RolesHead {
     /// The roles of `StateHeader::members`.
     members: Vec<SeatRole>,
     is_read_only: bool,
+}
+
+/// The part of the head that the feature level `ONE_DEVICE` has added.
+#[derive(Serialize, Deserialize, Default)]
+struct DeviceHead {
+    host_keys: Option<Arc<HostKeys>>,
+    candidate: Option<CandidateStep>,
+}
+
+impl DeviceHead {
+    fn of(state: &State, schema: &Schema) -> Self {
+        let step = |it| CandidateStep::between(schema, &state.running, None, it);
+        Self { host_keys: state.host_keys.clone(), candidate: state.candidate.as_deref().map(step) }
+    }
 }
 
 impl LocalHead {
@@ -180,6 +196,9 @@ pub(crate) fn encode(
         let of_learners = state.tokens.iter().filter(|it| it.is_learner).map(|it| it.digest);
         head = postcard::to_extend(&Vec::from_iter(of_learners), head).map_err(error)?;
     }
+    if state.level >= level::ONE_DEVICE {
+        head = postcard::to_extend(&DeviceHead::of(state, schema), head).map_err(error)?;
+    }
     // Earlier programs ignore the end of the head, so this needs no feature level.
     head = postcard::to_extend(&state.event_time, head).map_err(error)?;
     write(MAGIC);
@@ -262,6 +281,7 @@ pub(crate) struct SnapshotDecoder<'a> {
     head: Option<StateHeader>,
     holders: HoldersHead,
     local: LocalHead,
+    device: DeviceHead,
     event_time: EventTime,
     is_read_only: bool,
     part: Part<'a>,
@@ -298,7 +318,7 @@ impl<'a> SnapshotDecoder<'a> {
     pub(crate) fn new(schema: &'a Schema) -> Self {
         let (buffer, trees, kept) = (Vec::new(), Vec::new(), Vec::new());
         let (expected, part) = (Expected::Start, Part::Nothing);
-        let (holders, local, event_time) = Default::default();
+        let (holders, local, device, event_time) = Default::default();
         Self {
             schema,
             former: None,
@@ -307,6 +327,7 @@ impl<'a> SnapshotDecoder<'a> {
             head: None,
             holders,
             local,
+            device,
             event_time,
             is_read_only: false,
             part,
@@ -373,7 +394,10 @@ impl<'a> SnapshotDecoder<'a> {
         }
         let kept_bytes = kept.iter().map(|kept| kept.cost).fold(0, u64::saturating_add);
         let kept_memory = kept.iter().map(|kept| kept.memory).sum();
+        let candidate = self.device.candidate.map(|it| it.applied(self.schema, &running, None));
         Ok(State {
+            candidate: candidate.transpose().map_err(error)?.map(Arc::new),
+            host_keys: self.device.host_keys,
             level: head.level,
             schema_id: head.schema_id,
             former: self.former,
@@ -420,46 +444,7 @@ impl<'a> SnapshotDecoder<'a> {
                 Expected::Head(usize::try_from(u64::from_le_bytes(*length)).map_err(error)?)
             }
             Expected::Head(_) => {
-                let (level, _) = postcard::take_from_bytes::<FeatureLevel>(part).map_err(error)?;
-                if let Some(why) = level.too_new_for(level::NEWEST) {
-                    return Err(SnapshotError::TooNew(why));
-                }
-                let (mut head, mut rest) =
-                    postcard::take_from_bytes::<StateHeader>(part).map_err(error)?;
-                if level >= HOLDERS {
-                    (self.holders, rest) = postcard::take_from_bytes(rest).map_err(error)?;
-                    let users = std::mem::take(&mut self.holders.locks);
-                    head.locks.iter_mut().zip(users).for_each(|(lock, user)| lock.user = user);
-                }
-                if level >= LOCAL_DATA {
-                    (self.local, rest) = postcard::take_from_bytes(rest).map_err(error)?;
-                }
-                if level >= ROLES {
-                    let roles: RolesHead;
-                    (roles, rest) = postcard::take_from_bytes(rest).map_err(error)?;
-                    head.members
-                        .iter_mut()
-                        .zip(roles.members)
-                        .for_each(|(it, role)| it.role = role);
-                    self.is_read_only = roles.is_read_only;
-                }
-                if level >= level::SEEDS {
-                    let of_learners: Vec<Digest>;
-                    (of_learners, rest) = postcard::take_from_bytes(rest).map_err(error)?;
-                    head.tokens
-                        .iter_mut()
-                        .for_each(|it| it.is_learner = of_learners.contains(&it.digest));
-                }
-                let times = head.history.iter().map(|line| line.at);
-                self.event_time = postcard::from_bytes(rest)
-                    .unwrap_or_else(|_| times.fold(EventTime(0), EventTime::followed_by));
-                let mut earlier = self.schema.earlier_models().iter();
-                if let Some(former) = earlier.find(|former| former.schema_id == head.schema_id) {
-                    self.former = Some(Arc::clone(former));
-                    self.schema = former;
-                }
-                self.part = Part::Tree(TreeDecoder::new(self.schema, head.seed));
-                self.head = Some(head);
+                self.take_head(part)?;
                 Expected::Length
             }
             Expected::Length => {
@@ -480,6 +465,47 @@ impl<'a> SnapshotDecoder<'a> {
             }
             Expected::End => Expected::End,
         };
+        Ok(())
+    }
+
+    fn take_head(&mut self, part: &[u8]) -> Result<(), SnapshotError> {
+        let (level, _) = postcard::take_from_bytes::<FeatureLevel>(part).map_err(error)?;
+        if let Some(why) = level.too_new_for(level::NEWEST) {
+            return Err(SnapshotError::TooNew(why));
+        }
+        let (mut head, mut rest) = postcard::take_from_bytes::<StateHeader>(part).map_err(error)?;
+        if level >= HOLDERS {
+            (self.holders, rest) = postcard::take_from_bytes(rest).map_err(error)?;
+            let users = std::mem::take(&mut self.holders.locks);
+            head.locks.iter_mut().zip(users).for_each(|(lock, user)| lock.user = user);
+        }
+        if level >= LOCAL_DATA {
+            (self.local, rest) = postcard::take_from_bytes(rest).map_err(error)?;
+        }
+        if level >= ROLES {
+            let roles: RolesHead;
+            (roles, rest) = postcard::take_from_bytes(rest).map_err(error)?;
+            head.members.iter_mut().zip(roles.members).for_each(|(it, role)| it.role = role);
+            self.is_read_only = roles.is_read_only;
+        }
+        if level >= level::SEEDS {
+            let of_learners: Vec<Digest>;
+            (of_learners, rest) = postcard::take_from_bytes(rest).map_err(error)?;
+            head.tokens.iter_mut().for_each(|it| it.is_learner = of_learners.contains(&it.digest));
+        }
+        if level >= level::ONE_DEVICE {
+            (self.device, rest) = postcard::take_from_bytes(rest).map_err(error)?;
+        }
+        let times = head.history.iter().map(|line| line.at);
+        self.event_time = postcard::from_bytes(rest)
+            .unwrap_or_else(|_| times.fold(EventTime(0), EventTime::followed_by));
+        let mut earlier = self.schema.earlier_models().iter();
+        if let Some(former) = earlier.find(|former| former.schema_id == head.schema_id) {
+            self.former = Some(Arc::clone(former));
+            self.schema = former;
+        }
+        self.part = Part::Tree(TreeDecoder::new(self.schema, head.seed));
+        self.head = Some(head);
         Ok(())
     }
 

@@ -1,6 +1,8 @@
 //! The replicated state. It is the same on every member at the same log index.
 
+use super::candidate::SharedCandidate;
 use super::names::Names;
+use crate::base::host_keys::HostKeys;
 use crate::base::ids::{
     Boot, Digest, Incarnation, LogIndex, Revision, SessionId, SessionKey, TxId,
 };
@@ -36,12 +38,13 @@ impl std::fmt::Debug for Authority {
     }
 }
 
-/// The datastores whose locks are in the log. Each node has its own candidate, and the lock on it
-/// is local.
+/// The datastores whose locks are in the log. The lock on the candidate of one node is local.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) enum LockTarget {
     Running,
     Startup,
+    /// The candidate of the cluster. From the feature level `ONE_DEVICE` on.
+    Candidate,
 }
 
 /// A lock that a session holds.
@@ -254,6 +257,9 @@ pub(crate) struct State {
     pub(crate) policy: Policy,
     /// True if the changes of clients are refused (PROTOCOL L14).
     pub(crate) is_read_only: bool,
+    pub(crate) candidate: Option<Arc<SharedCandidate>>,
+    /// The SSH host keys of all members.
+    pub(crate) host_keys: Option<Arc<HostKeys>>,
 }
 
 /// The first of the reserved session-ids, which the log does not assign (`early_session_ids`).
@@ -361,6 +367,8 @@ impl State {
             tokens: Vec::new(),
             policy: Policy::default(),
             is_read_only: false,
+            candidate: None,
+            host_keys: None,
         }
     }
 
@@ -443,6 +451,11 @@ impl State {
         self.level >= crate::base::level::ACCESS_RULES
     }
 
+    /// Returns the host keys of the cluster. Those from before a founding that has failed do not count.
+    pub(crate) fn shared_host_keys(&self) -> Option<Arc<HostKeys>> {
+        self.host_keys.clone().filter(|_| self.cluster_identity.is_some())
+    }
+
     /// Returns the role of a member.
     pub(crate) fn role_of(&self, member: Incarnation) -> SeatRole {
         self.member(member).map(|member| member.role).unwrap_or_default()
@@ -486,6 +499,14 @@ impl State {
     /// Returns the lock on `target`.
     pub(crate) fn lock(&self, target: LockTarget) -> Option<&Lock> {
         self.locks.iter().find(|lock| lock.target == target)
+    }
+
+    /// Releases locks. The changes in the candidate end with its lock (RFC 6241, 8.3.5.2).
+    pub(super) fn release_locks(&mut self, ends: impl Fn(&Lock) -> bool) {
+        if self.lock(LockTarget::Candidate).is_some_and(&ends) {
+            self.candidate = None;
+        }
+        self.locks.retain(|lock| !ends(lock));
     }
 
     /// Ends the pending confirmed commit, because running becomes again what it was before. The

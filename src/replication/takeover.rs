@@ -1,8 +1,9 @@
 //! The first state of a new lineage, after a takeover or a restore (PROTOCOL T5, T6).
 
 use super::limits::REVISION_JUMP;
-use super::state::{Committed, Member, State};
-use crate::base::ids::{Incarnation, Revision};
+use super::state::{Committed, Member, State, Token};
+use crate::base::ids::{Digest, Incarnation, Revision};
+use crate::base::limits::JOIN_TOKEN_MAX_S;
 use crate::base::rules::{Rule, Rules};
 use crate::base::time::WallTime;
 use serde::{Deserialize, Serialize};
@@ -19,6 +20,16 @@ pub(crate) struct Takeover {
     pub(crate) comment: String,
     /// A random number, from which the new revision follows.
     pub(crate) random: u64,
+    #[serde(default)]
+    pub(crate) followers: Vec<Follower>,
+}
+
+/// A member that was connected to the survivor, and joins it by itself (PROTOCOL T9).
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Follower {
+    /// The digest of its token.
+    pub(crate) token: Digest,
+    pub(crate) is_learner: bool,
 }
 
 impl Takeover {
@@ -36,9 +47,13 @@ impl Takeover {
             .filter(|it| it.incarnation == self.survivor)
             .copied()
             .collect();
-        state.locks.clear();
-        // The lost members know the digests of the tokens.
-        state.tokens.clear();
+        state.release_locks(|_| true);
+        state.host_keys = state.host_keys.filter(|_| rules.hold(Rule::HostKeysStay));
+        // The lost members know the digests of the earlier tokens.
+        let expires = WallTime(self.at.0.saturating_add(u64::from(JOIN_TOKEN_MAX_S) * 1000));
+        let token =
+            |it: &Follower| Token { is_learner: it.is_learner, ..Token::new(it.token, expires) };
+        state.tokens = self.followers.iter().map(token).collect();
         let undone = state.take_back();
         let running = undone.map_or_else(|| state.running.clone(), |undone| undone.base);
         // Revision 0 means that there is no configuration yet.

@@ -144,6 +144,7 @@ impl Log {
             time: LogTime(self.index),
             origin: "node".into(),
             view: None,
+            empties_candidate: false,
             comment: Some("why".to_owned()),
             diff: if restores { Vec::new() } else { encode_diff(&change, &*schema) },
         }

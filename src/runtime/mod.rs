@@ -7,6 +7,7 @@ pub(crate) mod descriptors;
 pub(crate) mod disk;
 pub(crate) mod handle;
 pub(crate) mod host;
+pub(crate) mod moving;
 pub(crate) mod operator_file;
 pub(crate) mod pace;
 pub(crate) mod random;

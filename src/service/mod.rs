@@ -37,6 +37,7 @@ use crate::management::read::Consistency;
 use crate::management::server::Server;
 use crate::runtime::admission::AdmissionControl;
 use crate::runtime::handle::{AgentHandle, report_hangs};
+use crate::runtime::moving::MovingAddresses;
 use crate::runtime::shutdown::Shutdown;
 use std::sync::Arc;
 use std::time::Duration;
@@ -101,6 +102,8 @@ pub(crate) struct SessionService {
     applications: Registry,
     device: Device,
     events: EventStream,
+    /// The connections of clients, by the address at which they have arrived.
+    pub(crate) addresses: MovingAddresses,
 }
 
 impl SessionService {
@@ -117,6 +120,7 @@ impl SessionService {
             passwords: Arc::new(PasswordLeafs::of(&server.schema)),
             access: Arc::default(),
             events: EventStream::default(),
+            addresses: MovingAddresses::default(),
             device: Device::new(Arc::clone(&server.schema), computations.clone()),
             applications: Registry::new(mpsc::channel(1).0, []),
             agent,

@@ -45,7 +45,10 @@ impl ClientSession {
         let ReadOptions { consistency: stated, scope } = options;
         let wanted = stated.unwrap_or(self.service.limits.reads.consistency);
         let mut consistency = read.reads_running(&self.service.server.schema).then_some(wanted);
-        if read.datastore() == Some(Datastore::Candidate) && !self.is_recovery() {
+        let is_candidate = read.datastore() == Some(Datastore::Candidate);
+        if is_candidate && self.service.agent.view().shares_candidate {
+            consistency = Some(wanted);
+        } else if is_candidate && !self.is_recovery() {
             // The candidate belongs to this node, but the rules for it do not.
             consistency.get_or_insert(Consistency::Leased);
         }

@@ -188,8 +188,15 @@ impl ClientSession {
 
 /// Creates the random bytes and keys that the agent cannot create.
 fn fresh_for(request: &ClusterRequest) -> Result<Fresh, String> {
-    let mut fresh =
-        Fresh { random: random::bytes().map_err(|error| error.to_string())?, authority: None };
+    let mut fresh = Fresh {
+        random: random::bytes().map_err(|error| error.to_string())?,
+        authority: None,
+        host_keys: None,
+    };
+    if let ClusterRequest::SetHostKeys { are_new: true } = request {
+        fresh.host_keys =
+            Some(Arc::new(super::auth::host_keys::generate().map_err(|error| error.to_string())?));
+    }
     if let ClusterRequest::Init { name, .. } = request {
         fresh.authority = Some(authority::create(name).map_err(|error| error.to_string())?);
     }

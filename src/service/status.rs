@@ -46,6 +46,11 @@ impl SessionService {
         page
     }
 
+    /// Returns the host keys that the members share.
+    pub(crate) fn host_keys(&self) -> Option<std::sync::Arc<crate::base::host_keys::HostKeys>> {
+        self.agent.view().host_keys.clone()
+    }
+
     /// Passes on a report of `quorate attend`, or its end. Returns the milliseconds of its permit.
     pub(crate) async fn attend(&self, report: Option<AttendReport>) -> Option<u64> {
         let answer = self.agent.ask(SessionEvent::Attend(report)).await?;

@@ -9,6 +9,7 @@ use super::oracle::{Fate, Violation, ensure};
 use super::plans::Action;
 use super::world::{MS, Sent, World, WorldEvent, WorldPhase};
 use crate::agent::event::{Answer, Client as Opening, Fresh, ReplyTo, SessionEvent};
+use crate::base::host_keys::HostKeys;
 use crate::base::identity::Identity;
 use crate::base::ids::{LogIndex, RequestDigest, Revision, SessionKey, Term};
 use crate::base::time::WallTime;
@@ -392,6 +393,7 @@ impl World {
         let answer = answer.without_revision();
         if self.report_answered(n, reply, &answer)?
             || self.join_answered(reply, &answer)?
+            || self.device.answered(reply, &answer)
             || self.proof_answered(reply, &answer)?
         {
             return Ok(());
@@ -561,7 +563,9 @@ pub(super) fn operation(
     request: ClusterRequest,
     scope: ViewScope,
 ) -> SessionEvent {
-    let fresh = Fresh { random: [0; 16], authority: None };
+    let host_keys =
+        Some(Arc::new(HostKeys { private: vec![message_id.clone()], public: Vec::new() }));
+    let fresh = Fresh { random: [0; 16], authority: None, host_keys };
     SessionEvent::Cluster { session, message_id, request, transaction: None, scope, fresh }
 }
 

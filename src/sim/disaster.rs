@@ -13,6 +13,7 @@ use super::world::{MS, World};
 use crate::agent::effects::NextStart;
 use crate::agent::takeover::first_snapshot;
 use crate::base::ids::{LogIndex, Revision};
+use crate::base::level::ONE_DEVICE;
 use crate::base::limits::{PEER_SILENCE_MS, TAKEOVER_WAIT_MS};
 use crate::management::request::ClusterRequest;
 use crate::raft::LogPosition;
@@ -34,6 +35,12 @@ impl World {
     pub(super) fn disaster(&mut self) -> Result<(), Violation> {
         self.wait_for_clients()?;
         let Some(leader) = self.nodes.iter().position(Node::decides) else { return Ok(()) };
+        if self.seed > 1000 && self.oracle.history.last_state().level >= ONE_DEVICE {
+            self.run_plan(
+                leader,
+                vec![Action::Operate(ClusterRequest::SetHostKeys { are_new: true })],
+            )?;
+        }
         self.send_client(0, leader, vec![Action::Edit(Spot::Leaf(0))]);
         // Often, the leader has just committed the change, and the others do not know that yet.
         let (committed, end) = (self.oracle.history.last_state().revision, self.time + 200 * MS);
@@ -90,6 +97,13 @@ impl World {
             format!("{n} takes over with a mistake about {mistake:?}")
         })?;
         self.oracle.counts.takeovers += 1;
+        self.run_until(self.time + 200 * MS)?;
+        let has_level = self.oracle.history.last_state().level >= ONE_DEVICE && self.seed > 1000;
+        let stays = |it: &&usize| {
+            **it != n && !matches!(self.nodes[**it].next_start, Some(NextStart::Superseded { .. }))
+        };
+        let left_out = ours.iter().filter(|_| has_level).find(stays);
+        ensure("V16", left_out.is_none(), || format!("{left_out:?} does not follow {n}"))?;
         // The simulated clients have no random numbers for the agent.
         let takeover = Takeover { random: self.chance.next(), ..takeover };
         self.check_first_state(n, &takeover).map(Some)
@@ -111,6 +125,9 @@ impl World {
         let is_kept = first.running_at(expected.revision) == Some(&expected.running);
         ensure("S29", is_kept, || {
             format!("{n} loses revision {} in its takeover", expected.revision)
+        })?;
+        ensure("S29", first.host_keys == expected.host_keys, || {
+            format!("{n} loses the host keys")
         })?;
         let is_alone = first.members.iter().map(|it| it.incarnation).eq([takeover.survivor]);
         ensure("S29", is_alone && first.holders().next().is_none(), || {

@@ -31,6 +31,7 @@ mod members;
 mod model;
 mod network;
 mod node;
+mod one_device;
 mod oracle;
 mod overtaking;
 mod own_edits;
@@ -200,6 +201,9 @@ impl World {
         if self.has_seeds() {
             founding::check(&mut self.chance, self.founders, self.rules)?;
             self.scale()?;
+        }
+        if self.is_one_device() {
+            self.work_as_one_device()?;
         }
         if self.has_upgrade() {
             self.upgrade()?;

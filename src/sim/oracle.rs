@@ -532,6 +532,8 @@ fn difference(a: &State, b: &State, whole: bool) -> Option<&'static str> {
         ("incarnations", a.next_incarnation == b.next_incarnation),
         ("policy", a.policy == b.policy),
         ("read-only", a.is_read_only == b.is_read_only),
+        ("candidate", a.candidate == b.candidate),
+        ("host keys", a.host_keys == b.host_keys),
         ("tokens", a.tokens == b.tokens),
         ("cluster identity", a.cluster_identity == b.cluster_identity),
     ];

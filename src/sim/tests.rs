@@ -297,6 +297,19 @@ fn planted_bugs_of_a_switch_to_new_models_are_detected() {
     }
 }
 
+#[test]
+fn planted_bugs_of_one_device_and_of_sites_are_detected() {
+    for (rule, hint, by) in [
+        ("unlock-discards", 26, "S34"),
+        ("commit-empties", 26, "S34"),
+        ("preferred-leads", 26, "V15"),
+        ("host-keys-stay", 1182, "S29"),
+        ("survivors-follow", 1182, "V16"),
+    ] {
+        notices(rule, 3, (hint, 2000), &[by]);
+    }
+}
+
 fn attended() -> Options {
     Options { is_attended: true, ..Options::new(3) }
 }

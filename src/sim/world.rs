@@ -191,6 +191,7 @@ pub(super) struct World {
     pub(super) nodes: Vec<Node>,
     /// The number of nodes that were members at the beginning.
     pub(super) founders: usize,
+    pub(super) device: super::one_device::OneDevice,
     pub(super) applicants: BTreeMap<ReplyTo, JoiningNode>,
     pub(super) tokens_used: u8,
     pub(super) network: Network,
@@ -285,6 +286,7 @@ impl World {
             nodes,
             founders: size,
             applicants: BTreeMap::new(),
+            device: Default::default(),
             tokens_used: 0,
             network: Network::new(weather),
             clients: (0..SimClient::count(size)).map(|_| SimClient::new()).collect(),

@@ -6,6 +6,7 @@
 use crate::agent::asked::{ForwardedRequest, LeaderRequest, RequestContent, read_body};
 use crate::agent::effects::ToPeer;
 use crate::agent::leader::LeaderRole;
+use crate::agent::leader::candidate::CandidateTurns;
 use crate::agent::leader::slot_queue::SlotQueue;
 use crate::agent::read_index::ReadIndex;
 use crate::agent::{Agent, fault};
@@ -74,6 +75,7 @@ pub(in crate::agent) struct Decisions {
     pub(super) waits_for_second: Option<Timestamp>,
     /// True if the layout contains the paths that the YANG modules mark.
     pub(super) has_marks: bool,
+    pub(super) shared: CandidateTurns,
 }
 
 impl Decisions {
@@ -88,6 +90,7 @@ impl Decisions {
             confirmations: VecDeque::new(),
             waits_for_second: None,
             has_marks: false,
+            shared: CandidateTurns::default(),
         }
     }
 
@@ -233,6 +236,11 @@ impl Agent {
             RequestContent::Change(_) | RequestContent::Lock(_) | RequestContent::Unlock(_) => {
                 self.submit(now, asked)
             }
+            RequestContent::Shared(_) => {
+                if !self.leader.decisions.shared.add(asked) {
+                    self.abort(now, txid, vec![fault::queue_full()]);
+                }
+            }
             RequestContent::Logged => {}
         }
     }
@@ -349,6 +357,14 @@ impl LeaderRole {
     /// Returns whether every request that this leader has taken has its outcome.
     pub(in crate::agent) fn is_idle(&self) -> bool {
         self.decisions.known.values().all(|it| matches!(it, Known::Concluded(_)))
+    }
+
+    /// Returns the next request on the candidate of the cluster, if the one before is proposed or has ended.
+    pub(super) fn next_on_candidate(&mut self) -> Option<LeaderRequest> {
+        let current = self.decisions.shared.current().filter(|txid| !self.has_outcome(*txid));
+        let is_busy = current
+            .is_some_and(|txid| matches!(self.decisions.known.get(&txid), Some(Known::Working)));
+        if is_busy { None } else { self.decisions.shared.next() }
     }
 
     /// Returns whether the request is committed, or proposed.

@@ -86,6 +86,8 @@ pub(in crate::agent) enum EvaluationPurpose {
         session: SessionKey,
         is_kept: bool,
     },
+    /// An edit of the candidate of the cluster.
+    Shared(Box<LeaderRequest>),
     /// A long request of this node, which must get the form for the leader.
     ToLeader {
         txid: TxId,
@@ -235,6 +237,7 @@ impl Agent {
                 self.abort(now, attempt.asked.txid(), vec![error])
             }
             EvaluationPurpose::Candidate { .. }
+            | EvaluationPurpose::Shared(_)
             | EvaluationPurpose::Amendment { .. }
             | EvaluationPurpose::Merge { .. }
             | EvaluationPurpose::ToLeader { .. }
@@ -313,6 +316,7 @@ impl Agent {
             EvaluationPurpose::Candidate { reply, session, is_kept } => {
                 self.candidate_edited(reply, session, outcome, is_kept);
             }
+            EvaluationPurpose::Shared(asked) => self.shared_was_edited(now, &asked, outcome),
             EvaluationPurpose::ToLeader { txid, on_way } => {
                 self.prepared(now, txid, on_way, outcome);
             }
@@ -367,6 +371,7 @@ impl Agent {
             EvaluationPurpose::Amendment { .. }
             | EvaluationPurpose::Merge { .. }
             | EvaluationPurpose::Candidate { .. }
+            | EvaluationPurpose::Shared(_)
             | EvaluationPurpose::ToLeader { .. }
             | EvaluationPurpose::FromMember(_)
             | EvaluationPurpose::Provisional { .. }

@@ -56,6 +56,12 @@ impl Agent {
             {
                 return self.abort(now, request.txid, vec![fault::not_founded()]);
             }
+            Control::HostKeys(keys)
+                if self.leader.head().is_some_and(|it| it.host_keys.as_ref() == Some(&keys)) =>
+            {
+                return self.unchanged(now, request.txid);
+            }
+            Control::HostKeys(keys) => Body::HostKeys { request, keys },
             Control::Token(token) => Body::Token { request, token },
             Control::LearnerToken(token) => Body::LearnerToken { request, token },
             Control::Invite(_, invitee) if !self.has_place(now, request.txid, &invitee) => return,

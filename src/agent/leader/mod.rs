@@ -1,5 +1,6 @@
 //! The decisions of the leader. Every member keeps this state, and uses it when it is elected.
 
+mod candidate;
 pub(in crate::agent) mod concerned;
 pub(in crate::agent) mod decisions;
 mod duties;

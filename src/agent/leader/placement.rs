@@ -54,8 +54,10 @@ impl Agent {
             RequestContent::Unlock(target) => self.evaluate_unlock(now, &asked, *target),
             RequestContent::Change(_) => self.evaluate(now, Attempt::first(asked)),
             // These requests never wait for a slot.
-            RequestContent::SessionEnd(_) | RequestContent::Control(_) | RequestContent::Logged => {
-            }
+            RequestContent::SessionEnd(_)
+            | RequestContent::Shared(_)
+            | RequestContent::Control(_)
+            | RequestContent::Logged => {}
         }
     }
 

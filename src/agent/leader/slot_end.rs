@@ -130,6 +130,7 @@ impl Agent {
                 self.logged(txid);
                 return true;
             }
+            Decided::Unchanged if asked.empties_candidate => self.propose_step(now, &asked, None),
             Decided::Unchanged => self.unchanged(now, txid),
             Decided::Refused(error) => self.abort(now, txid, vec![error]),
             Decided::HeadMoved => self.begin(now, asked),

@@ -288,6 +288,7 @@ impl Agent {
             origin,
             comment: asked.comment.clone(),
             diff: difference.bytes,
+            empties_candidate: asked.empties_candidate,
         };
         let bytes = decision.diff.len();
         let body = Body::Decision(Box::new(decision));
@@ -352,16 +353,23 @@ impl Agent {
         if !self.disks_have(|room| room.removal > 0) {
             return Err(fault::storage_full());
         }
+        let is_candidate = target == LockTarget::Candidate;
         if let Some(lock) = head.lock(target) {
             let message = if lock.session == session {
                 "this session already holds the lock".to_owned()
             } else {
-                fault::locked("running", &lock_holder(head, lock))
+                fault::locked(
+                    if is_candidate { "candidate" } else { "running" },
+                    &lock_holder(head, lock),
+                )
             };
             return Err(fault::lock_denied(lock.session.id.0, message));
         }
+        if is_candidate && head.candidate.as_ref().is_some_and(|it| it.candidate.is_modified()) {
+            return Err(fault::candidate_has_changes());
+        }
         match &head.confirmed {
-            Some(pending) if pending.owner != session => {
+            Some(pending) if pending.owner != session && !is_candidate => {
                 // 0 stands for no session: the session that started a persistent confirmed commit
                 // may have ended.
                 let owner = if self.is_open(pending.owner) { pending.owner.id.0 } else { 0 };
@@ -458,10 +466,7 @@ pub(super) fn admit(
     if !head.is_alive(session) {
         return Err(vec![fault::operation_failed("the session is over")]);
     }
-    let holds = |(target, fence): &(LockTarget, LogIndex)| {
-        head.lock(*target).is_some_and(|lock| lock.session == session && lock.fence == *fence)
-    };
-    if !asked.held.iter().all(holds) && rules.hold(Rule::LockFences) {
+    if !holds_its_locks(head, asked) && rules.hold(Rule::LockFences) {
         return Err(vec![fault::lock_lost()]);
     }
     if let Some(lock) = head.lock(LockTarget::Running)
@@ -495,6 +500,14 @@ pub(super) fn admit(
         },
     };
     step.map_err(|error| vec![not_yours(head, asked, &error)])
+}
+
+/// Returns whether the session holds each lock that its origin states, with the same fence.
+pub(super) fn holds_its_locks(head: &State, asked: &LeaderRequest) -> bool {
+    asked.held.iter().all(|(target, fence): &(LockTarget, LogIndex)| {
+        head.lock(*target)
+            .is_some_and(|lock| Some(lock.session) == asked.session() && lock.fence == *fence)
+    })
 }
 
 /// Checks a change that an agent requests itself.

@@ -345,6 +345,8 @@ impl Agent {
             | Body::Init { .. }
             | Body::Token { .. }
             | Body::LearnerToken { .. }
+            | Body::Candidate { .. }
+            | Body::HostKeys { .. }
             | Body::Policy { .. }
             | Body::Level { .. }
             | Body::Layout { .. }
@@ -443,6 +445,8 @@ fn author(body: &Body) -> (String, Option<crate::base::ids::SessionId>) {
         | Body::Init { .. }
         | Body::Token { .. }
         | Body::LearnerToken { .. }
+        | Body::Candidate { .. }
+        | Body::HostKeys { .. }
         | Body::Policy { .. }
         | Body::Level { .. }
         | Body::Layout { .. }

@@ -239,6 +239,8 @@ impl Agent {
             | Body::Init { .. }
             | Body::Token { .. }
             | Body::LearnerToken { .. }
+            | Body::Candidate { .. }
+            | Body::HostKeys { .. }
             | Body::Policy { .. }
             | Body::Level { .. }
             | Body::Layout { .. }
@@ -258,6 +260,7 @@ impl Agent {
             if let Some(cluster_identity) = founds.filter(|_| self.state.cluster_identity.is_none())
             {
                 self.phase = Phase::Unfounded;
+                self.order_first_host_keys(now);
                 let body =
                     Control::Init { cluster_identity, address: self.parameters.address.clone() };
                 return self.order(

@@ -167,6 +167,12 @@ impl Agent {
             self.view_is_stale |=
                 self.peers.settings.update(common, &self.peers.connected, &mut self.effects.sends);
         }
+        let preference = self.parameters.preference;
+        let wants_to_lead =
+            preference > 0 && self.state.level >= level::ONE_DEVICE && !self.is_overloaded();
+        if let Some(to) = self.node.leader().filter(|it| wants_to_lead && *it != own) {
+            self.effects.sends.push(ToPeer { to, message: PeerMessage::Prefers(preference) });
+        }
         if self.rules.hold(Rule::BestConnectedLeads) {
             self.hand_over_if_outdone(now);
         }
@@ -178,6 +184,12 @@ impl Agent {
         if now.monotonic.ms_since(since) < BROKEN_LINK_MS {
             self.peers.links.outdone_since = Some(since);
         } else if self.node.transferring_to().is_none() && self.node.transfer_leader(to).is_ok() {
+            if self.peers.preferences.of(now.monotonic, to) > self.parameters.preference {
+                return tracing::info!(
+                    to = to.0,
+                    "another voter is preferred: leadership is handed over"
+                );
+            }
             tracing::warn!(
                 to = to.0,
                 "this node has no connection to a member, and another voter reaches more members: \
@@ -187,7 +199,7 @@ impl Agent {
     }
 
     /// Returns the best connected voter that is fit to lead, if it is better connected than this
-    /// leader. Each transfer is an improvement, so leadership never moves in a circle.
+    /// leader, or equally well and preferred. Each transfer is an improvement, so leadership never moves in a circle.
     fn better_connected_voter(&self, now: Now) -> Option<Incarnation> {
         self.leading_term()?;
         let voters = self.node.conf_state().voters;
@@ -196,7 +208,16 @@ impl Agent {
             let KnownLinks { reports, broken, .. } = &self.peers.links;
             let reached = reports.get(member)?.reached.iter();
             let steady = reached.filter(|other| !broken.contains(&link(*member, **other)));
-            Some((steady.clone().filter(|other| voters.contains(other)).count(), steady.count()))
+            let preference = match *member == self.parameters.incarnation {
+                true => self.parameters.preference,
+                false => self.peers.preferences.of(now.monotonic, *member),
+            };
+            let to_voters = steady.clone().filter(|other| voters.contains(other)).count();
+            Some((
+                to_voters,
+                steady.count(),
+                self.rules.hold(Rule::PreferredLeads).then_some(preference),
+            ))
         };
         let lately = Timestamp(now.monotonic.0.saturating_sub(LINKS_REPORT_COUNTS_MS));
         let is_fit = |voter: &Incarnation| {

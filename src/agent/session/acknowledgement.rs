@@ -29,7 +29,9 @@ impl Agent {
         let Some(pending) = self.session.pending.get_mut(&txid) else { return };
         // The owner of a lock may read on any member, and must not see data from before the lock.
         let is_lock = matches!(pending.asked.content, RequestContent::Lock(_));
-        if !waits || !about_data && !is_lock {
+        let is_shared =
+            matches!(pending.asked.content, RequestContent::Shared(_)) && !pending.asked.test_only;
+        if !waits || !about_data && !is_lock && !is_shared {
             return self.succeed(txid);
         }
         let until = now.monotonic.plus_ms(ACK_TIMEOUT_MS);

@@ -203,8 +203,7 @@ impl Agent {
             return Err(vec![fault::lock_denied(holder.session.0, message)]);
         }
         if own.candidate.is_modified() {
-            let message = "candidate has changes: commit or discard them first";
-            return Err(vec![fault::lock_denied(0, message)]);
+            return Err(vec![fault::candidate_has_changes()]);
         }
         own.lock = Some((from.session, holder));
         self.view_is_stale = true;

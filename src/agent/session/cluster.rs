@@ -8,7 +8,7 @@ use crate::agent::session::SessionRole;
 use crate::agent::session::pending::Order;
 use crate::agent::{Agent, Phase, fault};
 use crate::base::ids::{Digest, Incarnation, Revision, SessionId, TxId};
-use crate::base::level::{LOCAL_DATA, ROLES, SEEDS};
+use crate::base::level::{LOCAL_DATA, ONE_DEVICE, ROLES, SEEDS};
 use crate::base::limits::JOIN_TOKEN_DEFAULT_S;
 use crate::base::time::{Now, WallTime};
 use crate::base::token::{JoinToken, secret_digest};
@@ -20,6 +20,7 @@ use crate::replication::entry::{Author, LayoutChange, Switch};
 use crate::replication::message::{Applicant, Control, Invitee};
 use crate::replication::state::{ClusterIdentity, Token};
 use sha2::Digest as _;
+use std::sync::Arc;
 
 impl Agent {
     /// Handles an operation of the cluster module.
@@ -51,6 +52,7 @@ impl Agent {
                 let authority = fresh.authority.ok_or_else(|| {
                     fault::operation_failed("no certificate authority was created")
                 })?;
+                self.order_first_host_keys(now);
                 let own = self.parameters.address.clone();
                 let address = if address.is_empty() { own } else { address };
                 Control::Init { cluster_identity: ClusterIdentity { name, authority }, address }
@@ -78,6 +80,12 @@ impl Agent {
                 Control::Role { member: self.known_member(&member)?, stays_learner }
             }
             ClusterRequest::SetReadOnly { is_on } => Control::Switch(Switch::ReadOnly(is_on)),
+            ClusterRequest::SetHostKeys { .. } if self.state.cluster_identity.is_none() => {
+                return Err(fault::not_founded());
+            }
+            ClusterRequest::SetHostKeys { .. } => Control::HostKeys(
+                fresh.host_keys.unwrap_or_else(|| Arc::clone(&self.parameters.host_keys)),
+            ),
             ClusterRequest::FactoryReset if self.peers.alone => {
                 self.reset_to_factory();
                 return Ok(Some(Answer::Ok));
@@ -108,6 +116,18 @@ impl Agent {
         let content = RequestContent::Control(Box::new(body));
         self.order(now, Order::of_session(self, now, from, content));
         Ok(None)
+    }
+
+    /// Requests that a cluster which is about to be founded gets the host keys of this node.
+    pub(in crate::agent) fn order_first_host_keys(&mut self, now: Now) {
+        let keys = &self.parameters.host_keys;
+        if self.state.cluster_identity.is_none()
+            && self.state.level >= ONE_DEVICE
+            && !keys.private.is_empty()
+        {
+            let content = RequestContent::Control(Box::new(Control::HostKeys(Arc::clone(keys))));
+            self.order(now, Order::of_agent(now, Task::Membership, content));
+        }
     }
 
     /// Begins a snapshot with everything that is applied, unless the newest one has that.
@@ -160,6 +180,7 @@ impl Agent {
             ClusterRequest::FallBack { .. } => (LOCAL_DATA, "fall-back"),
             ClusterRequest::SetRole { .. } => (ROLES, "choice of roles"),
             ClusterRequest::SetReadOnly { .. } => (ROLES, "read-only"),
+            ClusterRequest::SetHostKeys { .. } => (ONE_DEVICE, "shared host keys"),
             ClusterRequest::Token { is_learner: true, .. } => (SEEDS, "token for learners"),
             ClusterRequest::Init { .. }
             | ClusterRequest::Token { .. }
@@ -326,6 +347,7 @@ impl Agent {
             | Control::SessionIds { .. }
             | Control::Init { .. }
             | Control::Policy(_)
+            | Control::HostKeys(_)
             | Control::FinishUpgrade
             | Control::Remove(_)
             | Control::Layout(_)

@@ -127,11 +127,21 @@ impl Agent {
             }
             None => comment,
         };
-        let asked = LeaderRequest { head, identity, held, age, test_only, comment, view, content };
+        let asked = LeaderRequest {
+            head,
+            identity,
+            held,
+            age,
+            test_only,
+            comment,
+            view,
+            content,
+            empties_candidate: false,
+        };
         let pending = Pending {
             reply,
             candidate,
-            confirms: asked.content.change().and_then(RequestedChange::confirms),
+            confirms: asked.content.confirms(),
             asked,
             source: open.map(|open| open.source.clone()),
             term: Term(0),
@@ -486,7 +496,10 @@ impl Agent {
             let closed = self.session.pending.get(&txid).is_some_and(|pending| {
                 matches!(
                     pending.asked.content,
-                    RequestContent::Change(_) | RequestContent::Lock(_) | RequestContent::Unlock(_)
+                    RequestContent::Change(_)
+                        | RequestContent::Lock(_)
+                        | RequestContent::Unlock(_)
+                        | RequestContent::Shared(_)
                 )
             });
             let error = if closed {
@@ -519,6 +532,7 @@ impl SessionRole {
             RequestContent::Change(_)
             | RequestContent::Lock(_)
             | RequestContent::Unlock(_)
+            | RequestContent::Shared(_)
             | RequestContent::Control(_)
             | RequestContent::Logged => false,
         };

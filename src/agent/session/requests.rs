@@ -15,9 +15,11 @@ use crate::management::error::RequestError;
 use crate::management::request::ViewScope;
 use crate::management::request::{Commit, ConfigSource, Request, TestOption};
 use crate::nacm::configuration::{changed_rules, names_nacm};
+use crate::replication::candidate::SharedRequest;
 use crate::replication::confirmed::{CommitParameters, commit_step};
 use crate::replication::state::LockTarget;
 use crate::yang::tree::Tree;
+use std::sync::Arc;
 
 impl Agent {
     pub(in crate::agent) fn request(&mut self, now: Now, from: Sender, request: Request) {
@@ -81,6 +83,10 @@ impl Agent {
             return Err(vec![fault::not_upgraded("access control")]);
         }
         self.check_scope(from.session).map_err(|error| vec![error])?;
+        if self.parameters.shares_candidate_in(&self.state) && self.touches_candidate(&request) {
+            let Some(other) = self.order_shared(now, from, request)? else { return Ok(()) };
+            request = other;
+        }
         match request {
             Request::EditConfig { target: Datastore::Candidate, test_option, edit } => {
                 self.edit_candidate(now, from, test_option, edit)
@@ -130,6 +136,65 @@ impl Agent {
             }
             Request::Validate { source } => self.validate_source(now, from, source),
         }
+    }
+
+    /// Sends a request on the candidate of the cluster to the leader. Returns the request if it takes the usual way.
+    fn order_shared(
+        &mut self,
+        now: Now,
+        from: Sender,
+        request: Request,
+    ) -> Result<Option<Request>, Vec<RequestError>> {
+        let (shared, test_only) = match request {
+            Request::EditConfig { test_option, edit, .. } => {
+                let is_tested =
+                    matches!(test_option, TestOption::TestThenSet | TestOption::TestOnly);
+                (
+                    SharedRequest::Edit { edit: Arc::new(edit), is_tested },
+                    test_option == TestOption::TestOnly,
+                )
+            }
+            Request::DiscardChanges
+            | Request::CopyConfig { source: ConfigSource::Datastore(Datastore::Running), .. } => {
+                (SharedRequest::Discard, false)
+            }
+            Request::CopyConfig {
+                source: ConfigSource::Datastore(_),
+                target: Datastore::Running,
+            } => {
+                self.running_is_writable()?;
+                (SharedRequest::CopyToRunning, false)
+            }
+            Request::Lock { .. } => (SharedRequest::Lock, false),
+            Request::Unlock { .. } => (SharedRequest::Unlock, false),
+            Request::Validate { .. } => (SharedRequest::Validate, true),
+            Request::Commit(commit) if !self.knows_name(from.session) => {
+                let parameters = parameters_of(commit);
+                (
+                    SharedRequest::Commit {
+                        confirms: self.may_confirm(from.session, &parameters),
+                        parameters,
+                    },
+                    false,
+                )
+            }
+            Request::Commit(_)
+            | Request::CopyConfig { .. }
+            | Request::EditData { .. }
+            | Request::DeleteConfig { .. }
+            | Request::CloseSession
+            | Request::KillSession { .. }
+            | Request::Transact(_)
+            | Request::CancelCommit { .. } => return Ok(Some(request)),
+        };
+        self.order(
+            now,
+            Order {
+                test_only,
+                ..Order::of_session(self, now, from, RequestContent::Shared(shared))
+            },
+        );
+        Ok(None)
     }
 
     /// Checks that the leader can be told which view a request is for.
@@ -199,10 +264,7 @@ impl Agent {
     }
 
     fn commit(&mut self, now: Now, from: Sender, commit: Commit) -> Result<(), Vec<RequestError>> {
-        let parameters = CommitParameters {
-            confirmed: commit.confirmed.map(|confirmed| (confirmed.timeout_s, confirmed.persist)),
-            persist_id: commit.persist_id,
-        };
+        let parameters = parameters_of(commit);
         if self.knows_name(from.session) {
             // The leader recognizes the commit by its name, so it does not matter what the
             // candidate contains now, or which session uses it. `confirms` is true because the
@@ -339,6 +401,13 @@ impl Agent {
             }
             Datastore::Startup => Err(no_startup()),
         }
+    }
+}
+
+fn parameters_of(commit: Commit) -> CommitParameters {
+    CommitParameters {
+        confirmed: commit.confirmed.map(|confirmed| (confirmed.timeout_s, confirmed.persist)),
+        persist_id: commit.persist_id,
     }
 }
 

@@ -376,7 +376,7 @@ impl Cluster {
     fn cluster(&mut self, (id, session): At, request: ClusterRequest) -> ReplyTo {
         let authority = Authority { certificate: vec![1], key: vec![2] };
         let random = u128::from(self.next_reply).to_le_bytes();
-        let fresh = Fresh { random, authority: Some(authority) };
+        let fresh = Fresh { host_keys: None, random, authority: Some(authority) };
         self.send(
             id,
             SessionEvent::Cluster {

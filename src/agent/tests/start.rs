@@ -192,7 +192,7 @@ fn listening(log: RecoveredLog, boot: u64) -> World {
 
 fn cluster_request(world: &mut World, session: SessionKey, request: ClusterRequest) -> Answer {
     let authority = Some(Authority { certificate: vec![1], key: vec![2] });
-    let fresh = Fresh { random: [7; 16], authority };
+    let fresh = Fresh { host_keys: None, random: [7; 16], authority };
     let (message_id, transaction) = ("1".to_owned(), None);
     let event = SessionEvent::Cluster {
         scope: ViewScope::default(),

@@ -91,3 +91,9 @@ pub(crate) const CALL_HOME_PAUSE_S_MAX: u64 = 60;
 
 /// Seconds that a manager has to accept a call.
 pub(crate) const CALL_HOME_CONNECT_S: u64 = 5;
+
+/// Milliseconds that the sessions on a virtual address get for their open requests before it moves, and then for their end.
+pub(crate) const ADDRESS_FAREWELL_MS: u64 = 50;
+
+/// Milliseconds for which a preferred voter must have been fit before it gets the leadership.
+pub(crate) const PREFERENCE_FIT_MS: u64 = 30_000;

@@ -22,3 +22,6 @@ pub(crate) const COMMAND_WAIT_S: u64 = 120;
 
 /// Milliseconds after which a command says that it waits for the agent.
 pub(crate) const COMMAND_NOTICE_MS: u64 = 3_000;
+
+/// Seconds for which a member tries to join one that takes over.
+pub(crate) const FOLLOW_WAIT_S: u64 = 120;

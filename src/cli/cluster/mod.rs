@@ -5,10 +5,12 @@ mod advice;
 mod alarms;
 pub(super) mod applications;
 mod history;
+mod host_keys;
 mod local;
 mod recovery;
 pub(super) mod state;
 mod status;
+mod upgrade;
 
 pub(super) use self::recovery::{MAY_BE_STORED, await_restart, wait_for};
 use self::state::ClusterStatus;
@@ -161,14 +163,16 @@ enum ClusterCommand {
     /// Before this command, each member can go back to the earlier version. After it, none can. If
     /// some members do not support the new formats yet, the command is refused.
     FinishUpgrade,
-    /// Set the role of a member.
+    /// Show the SSH host keys of the cluster, or give all members the same ones.
+    HostKeys(host_keys::HostKeyArguments),
+    /// Set the role of members.
     ///
     /// A learner has all data, answers reads and accepts changes, but never votes or leads. So it does
     /// not count for the majority. With the role voter, it gets its vote when it has caught up.
     Set {
-        /// The name of the member, as shown by `status`.
-        #[arg(value_name = "NAME")]
-        member: String,
+        /// The names of the members, as shown by `status`.
+        #[arg(value_name = "NAME", required = true)]
+        members: Vec<String>,
         /// The new role.
         #[arg(long, value_parser = ["voter", "learner"])]
         role: String,
@@ -329,13 +333,9 @@ fn carry_out(
             call(client, "set-policy", vec![("policy", &preset)])?;
             format!("The policy is now {preset}.")
         }
-        ClusterCommand::FinishUpgrade => {
-            call(client, "finish-upgrade", Vec::new())?;
-            let state = state::read(client, "feature-level")?;
-            let level = state.as_ref().and_then(|state| state.value("feature-level"));
-            format!("The cluster uses feature level {}.", level.unwrap_or("unknown"))
-        }
-        ClusterCommand::Set { member, role } => set_role(client, &member, &role)?,
+        ClusterCommand::FinishUpgrade => upgrade::finish(client, socket)?,
+        ClusterCommand::HostKeys(arguments) => arguments.run(client)?,
+        ClusterCommand::Set { members, role } => set_roles(client, &members, &role)?,
         ClusterCommand::ReadOnly { switch } => set_read_only(client, switch == "on")?,
         ClusterCommand::Takeover(arguments) => return arguments.run(client, socket),
         ClusterCommand::FallBack { to } => recovery::fall_back(client, to)?,
@@ -389,6 +389,27 @@ fn outcome(outcome: &str, revision: Option<u64>) -> String {
         }
         (other, _) => other.to_owned(),
     }
+}
+
+/// Sets one role after the other. A wrong name changes nothing.
+fn set_roles(client: &mut NetconfClient, names: &[String], role: &str) -> anyhow::Result<String> {
+    let members = state::status(client)?.members;
+    // The agent has the error for a wrong name.
+    let (known, wrong): (Vec<_>, Vec<_>) =
+        names.iter().partition(|name| members.iter().any(|it| it.name == **name));
+    let mut done = Vec::new();
+    for name in wrong.into_iter().chain(known) {
+        match set_role(client, name, role) {
+            Ok(line) => done.push(line),
+            Err(error) if done.is_empty() => return Err(error),
+            Err(error) => {
+                return Err(
+                    error.context(format!("{} But {name} has not got the role", done.join(" ")))
+                );
+            }
+        }
+    }
+    Ok(done.join("\n"))
 }
 
 fn set_role(client: &mut NetconfClient, name: &str, role: &str) -> anyhow::Result<String> {

@@ -21,7 +21,7 @@ pub(in crate::cli) const MAY_BE_STORED: &str = "the outcome is unknown: if the a
 /// Let this node go on alone, because a majority of the members is lost for good.
 ///
 /// This node becomes the only member, with everything in its log. Changes that only the lost members
-/// had are missing. The other members stop when they reach this node, and must join again. Without
+/// had are missing. The members that are connected to this node join it again by themselves. Without
 /// --yes, the command only says what would happen. See `man quorate-lost-majority`.
 #[derive(Debug, Args)]
 pub(super) struct TakeoverArguments {
@@ -48,28 +48,40 @@ impl TakeoverArguments {
                 false => error,
             }
         })?;
-        let (name, lost) =
-            (before.member_name.as_deref().unwrap_or_default(), self.lost.join(", "));
+        let name = before.member_name.as_deref().unwrap_or_default();
         let mut lines: Vec<String> =
             reply.all("warning").map(|it| format!("! {}", it.text())).collect();
         let connected: Vec<&str> = reply.all("connected").map(|it| it.text()).collect();
+        let follow = reply.value("members-follow").is_some() && !connected.is_empty();
         if self.yes {
             let after = await_restart(socket, &before, |state| state.leader.is_some())?;
-            lines.push(format!(
-                "{name} is now the only member of the cluster, at revision {}.",
-                after.revision
-            ));
+            let revision = after.revision;
+            lines.push(match follow {
+                true => format!(
+                    "{name} has taken over, at revision {revision}. These members join it by themselves, with their roles: {}",
+                    connected.join(", ")
+                ),
+                false => format!("{name} is now the only member of the cluster, at revision {revision}."),
+            });
             lines.push("To add a member: quorate cluster token".to_owned());
         } else {
             let revision = reply.value("revision").unwrap_or_default();
             lines.push(format!("{name} will go on alone, with revision {revision} and all later changes in its log."));
             if !connected.is_empty() {
-                lines.push(format!(
-                    "These members will stop, and must join again: {}",
-                    connected.join(", ")
-                ));
+                let fate = if follow {
+                    "join it again by themselves"
+                } else {
+                    "stop, and must join again"
+                };
+                lines.push(format!("These members will {fate}: {}", connected.join(", ")));
             }
-            lines.push(format!("Changes that only {lost} had will be missing. These members must not run: switch them off."));
+            let away = Vec::from_iter(
+                self.lost.iter().map(String::as_str).filter(|it| !connected.contains(it)),
+            );
+            if !away.is_empty() {
+                let lost = away.join(", ");
+                lines.push(format!("Changes that only {lost} had will be missing. These members must not run: switch them off."));
+            }
             lines.push(
                 "Nothing has been changed yet. To take over, run the same command with --yes"
                     .to_owned(),

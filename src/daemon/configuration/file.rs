@@ -135,6 +135,7 @@ pub(super) struct UserTable {
 pub(super) struct DatastoresTable {
     pub(super) running_access: Option<RunningAccessChoice>,
     pub(super) candidate: Option<bool>,
+    pub(super) candidate_scope: Option<super::datastores::CandidateScope>,
 }
 
 /// The table `[sessions]`.
@@ -161,6 +162,7 @@ pub(super) struct ClusterTable {
     pub(super) secret_file: Option<PathBuf>,
     pub(super) learner_timeout_s: Option<Bounded<0, DAY_S>>,
     pub(super) leads: Option<bool>,
+    pub(super) leader_preference: Option<u8>,
     pub(super) attended: Option<bool>,
     pub(super) reads: Option<Consistency>,
     pub(super) minority_reads: Option<MinorityReads>,

@@ -2,6 +2,7 @@
 //! the configuration file, and the file over the default.
 
 mod applications;
+mod datastores;
 mod file;
 pub(crate) mod seeds;
 mod served;
@@ -11,9 +12,10 @@ mod tests;
 pub(crate) mod value;
 
 use self::applications::ApplicationSettings;
+pub(crate) use self::datastores::DatastoreSettings;
 use self::value::{
     FeatureChoice, HostPort, ListenChoice, ListenList, LogFormat, LogLevel, Mode, ModuleChoice,
-    NodeName, PeerListen, RunningAccessChoice, UnixListen,
+    NodeName, PeerListen, UnixListen,
 };
 use crate::base::limits::{
     DATA_CONVERTER_TIMEOUT_S, FILTER_BUDGET_MS, HELLO_TIMEOUT_S, READ_WAIT_MS, RECEIVED_BYTES_MAX,
@@ -85,6 +87,8 @@ pub(crate) struct SshTransportSettings {
     pub(crate) listen: Vec<SocketAddr>,
     // Invariant: contains at least one path.
     pub(crate) host_keys: Vec<PathBuf>,
+    /// True if `host-keys` is set, so that the keys of the cluster are not used.
+    pub(crate) has_own_keys: bool,
     pub(crate) auth_attempts_max: usize,
     pub(crate) auth_timeout_s: u64,
     pub(crate) unauthenticated_max: usize,
@@ -108,14 +112,6 @@ pub(crate) struct User {
     pub(crate) admin: bool,
     /// The groups for access control, as the file lists them.
     pub(crate) groups: Vec<String>,
-}
-
-/// The datastores that clients can use, and the access to running.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct DatastoreSettings {
-    // Invariant: `ThroughCandidate` requires a candidate.
-    pub(crate) running_access: RunningAccessChoice,
-    pub(crate) candidate: bool,
 }
 
 /// The limits for sessions.
@@ -149,6 +145,7 @@ pub(crate) struct ClusterSettings {
     pub(crate) seeds: Option<seeds::SeedSettings>,
     /// False for a witness.
     pub(crate) leads: bool,
+    pub(crate) preference: u8,
     /// True if `quorate attend` runs beside this node.
     pub(crate) is_attended: bool,
     /// The consistency of reads whose client does not request one.
@@ -326,6 +323,7 @@ impl SshTransportSettings {
         data_dir: &Path,
     ) -> Result<Self, String> {
         let any = SocketAddr::new(IpAddr::V4(Ipv4Addr::UNSPECIFIED), DEFAULT_SSH_PORT);
+        let has_own_keys = file.host_keys.is_some();
         let host_keys = file.host_keys.unwrap_or_else(|| vec![data_dir.join(HOST_KEY_NAME)]);
         if host_keys.is_empty() {
             return Err(
@@ -335,6 +333,7 @@ impl SshTransportSettings {
         Ok(Self {
             listen: flag.map(ListenList::from).or(file.listen).map_or(vec![any], |list| list.0),
             host_keys,
+            has_own_keys,
             auth_attempts_max: file
                 .auth_attempts_max
                 .map_or(SSH_AUTH_ATTEMPTS_MAX, |max| max.count()),
@@ -352,32 +351,6 @@ impl LocalSocketSettings {
             path: flag.or_else(|| file.path.clone()).unwrap_or_else(|| DEFAULT_SOCKET.into()),
             mode: file.mode.unwrap_or(Mode(0o660)),
         }
-    }
-}
-
-impl std::fmt::Display for DatastoreSettings {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        // Members compare this text, so it must not change.
-        f.write_str(match (self.running_access, self.candidate) {
-            (RunningAccessChoice::ThroughCandidate, _) => "through-candidate",
-            (RunningAccessChoice::ReadWrite, true) => "read-write",
-            (RunningAccessChoice::ReadWrite, false) => "no candidate",
-        })
-    }
-}
-
-impl DatastoreSettings {
-    fn merge(file: &file::DatastoresTable) -> Result<Self, String> {
-        let running_access = file.running_access.unwrap_or(RunningAccessChoice::ReadWrite);
-        let candidate = file.candidate.unwrap_or(true);
-        if running_access == RunningAccessChoice::ThroughCandidate && !candidate {
-            return Err(
-                "datastores: running-access \"through-candidate\" requires candidate = true, \
-                 otherwise no client could change running"
-                    .to_owned(),
-            );
-        }
-        Ok(Self { running_access, candidate })
     }
 }
 
@@ -423,6 +396,7 @@ impl ClusterSettings {
             advertise: advertise.map(|address| text(address)),
             contacts: file.contacts.iter().map(|address| text(address)).collect(),
             leads: file.leads.unwrap_or(true),
+            preference: file.leader_preference.unwrap_or(0),
             is_attended: file.attended.unwrap_or(false),
             reads: file.reads.unwrap_or(Consistency::Leased),
             minority_reads: file.minority_reads.unwrap_or(MinorityReads::Deny),

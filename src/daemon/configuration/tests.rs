@@ -37,7 +37,7 @@ fn all_keys() -> BTreeSet<String> {
         unix: file::UnixTable { path: _, mode: _ },
         applications,
         users: _,
-        datastores: file::DatastoresTable { running_access: _, candidate: _ },
+        datastores: file::DatastoresTable { running_access: _, candidate: _, candidate_scope: _ },
         sessions,
         cluster,
         storage: file::StorageTable { snapshot_log_mib: _, log_segment_kib: _, reserve_mib: _ },
@@ -71,6 +71,7 @@ fn all_keys() -> BTreeSet<String> {
         "users.groups",
         "datastores.running-access",
         "datastores.candidate",
+        "datastores.candidate-scope",
         "storage.snapshot-log-mib",
         "storage.log-segment-kib",
         "storage.reserve-mib",
@@ -144,7 +145,7 @@ fn application_keys(applications: &file::ApplicationsTable) -> [&'static str; 8]
     ]
 }
 
-fn cluster_keys(cluster: &file::ClusterTable) -> [&'static str; 14] {
+fn cluster_keys(cluster: &file::ClusterTable) -> [&'static str; 15] {
     let file::ClusterTable {
         node_name: _,
         listen: _,
@@ -154,6 +155,7 @@ fn cluster_keys(cluster: &file::ClusterTable) -> [&'static str; 14] {
         secret_file: _,
         learner_timeout_s: _,
         leads: _,
+        leader_preference: _,
         attended: _,
         reads: _,
         minority_reads: _,
@@ -170,6 +172,7 @@ fn cluster_keys(cluster: &file::ClusterTable) -> [&'static str; 14] {
         "cluster.secret-file",
         "cluster.learner-timeout-s",
         "cluster.leads",
+        "cluster.leader-preference",
         "cluster.attended",
         "cluster.reads",
         "cluster.minority-reads",
@@ -253,7 +256,7 @@ fn every_setting_is_read_from_the_file() {
          3\nfilter-budget-ms = 4\n[storage]\nsnapshot-log-mib = 5\nlog-segment-kib = \
          64\nreserve-mib = 7\n[cluster]\nnode-name = 'n1'\nlisten = '[::1]:1'\nadvertise = \
          'n1.example:2'\ncontacts = ['n2.example:3']\nreads = 'linearizable'\nminority-reads = 'allow'\nread-wait-ms = \
-         7\nleads = false\nattended = true\nround-trip-ms = 100\nsession-lease-s = 8\n[log]\nlevel = 'debug'\nformat = 'untimed'\n"
+         7\nleads = false\nleader-preference = 3\nattended = true\nround-trip-ms = 100\nsession-lease-s = 8\n[log]\nlevel = 'debug'\nformat = 'untimed'\n"
     );
     let all = load(&text, Overrides::default()).unwrap();
     assert_eq!(all.data_dir, Path::new("/etc/q/d"));
@@ -285,6 +288,7 @@ fn every_setting_is_read_from_the_file() {
         advertise: Some("n1.example:2".to_owned()),
         contacts: vec!["n2.example:3".to_owned()],
         leads: false,
+        preference: 3,
         is_attended: true,
         reads: Consistency::Linearizable,
         minority_reads: MinorityReads::Allow,

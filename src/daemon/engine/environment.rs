@@ -86,6 +86,7 @@ impl Environment for Engine {
 
     fn plan_start(&mut self, next: NextStart) -> Result<(), EngineError> {
         self.restarts = true;
+        self.resumes |= matches!(next, NextStart::Superseded { .. });
         Ok(crate::daemon::recovery::next_start::write(&*self.disk, &next)?)
     }
 

@@ -121,6 +121,7 @@ pub(crate) fn restore(source: &Path, settings: &Settings) -> anyhow::Result<Rest
         at: clock::wall(),
         comment: format!("restored from a backup of revision {}", last.revision),
         random: random::number()?,
+        followers: Vec::new(),
     };
     let first = first_snapshot(&takeover, state, &log, &schema, Rules::default())
         .map_err(anyhow::Error::msg)?;
@@ -241,7 +242,15 @@ mod tests {
         log.append(&LogWrite { entries: vec![entry], ..LogWrite::default() }).unwrap();
         log.flush().unwrap();
         let (name, user, comment) = Default::default();
-        let takeover = Takeover { survivor, name, user, at: WallTime(0), comment, random: 0 };
+        let takeover = Takeover {
+            survivor,
+            name,
+            user,
+            at: WallTime(0),
+            comment,
+            random: 0,
+            followers: Vec::new(),
+        };
         next_start::write(&*disk, &NextStart::TakeOver(takeover)).unwrap();
 
         let schema = crate::yang::libyang::compile_for_test(&[]);

@@ -118,7 +118,12 @@ pub(crate) fn open_ssh(
     sessions: SessionService,
     admission: AdmissionControl,
 ) -> anyhow::Result<Option<SshServer<LimitedService<NetconfOrShell>>>> {
-    let Some((ssh, accounts)) = reserved else { return Ok(None) };
+    let Some((mut ssh, accounts)) = reserved else { return Ok(None) };
+    let service = sessions.clone();
+    ssh.addresses = sessions.addresses.clone();
+    if !settings.ssh.has_own_keys {
+        ssh.shared_keys = Some(Box::new(move || service.host_keys()));
+    }
     if let Some(name) = &settings.applications.logins {
         sessions.applications().expect_logins(name);
         accounts.include_device(DeviceLogins::new(sessions.device().clone()));

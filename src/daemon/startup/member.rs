@@ -4,16 +4,16 @@
 use super::introduction;
 use super::replay::last_state;
 use super::start::FOUNDER;
-use crate::agent::effects::{MemberList, Rejoin};
+use crate::agent::effects::{MemberList, NextStart, Rejoin};
 use crate::base::advice::LISTEN_LINE;
 use crate::base::ids::{Boot, ClusterId, Digest, Lineage, Revision};
-use crate::base::limits::{DISCARDED_FILES_MAX, JOIN_TIMEOUT_S};
+use crate::base::limits::{DISCARDED_FILES_MAX, FOLLOW_WAIT_S, JOIN_TIMEOUT_S};
 use crate::base::token::JoinToken;
 use crate::daemon::configuration::{Join, LocalData, Settings};
 use crate::daemon::kept_files::FileSeries;
 use crate::daemon::kept_files::delete_oldest;
 use crate::daemon::readiness::Supervisor;
-use crate::daemon::recovery::rejoin;
+use crate::daemon::recovery::{next_start, rejoin};
 use crate::document::write_document;
 use crate::peer::authority::{Credentials, MemberName, fingerprint};
 use crate::peer::join::{JoinSettings, Joined, join};
@@ -39,6 +39,9 @@ const DISCARDED: &str = "discarded-";
 /// The maximum time to wait for the member that is asked to admit this node. When a quarantined
 /// node joins again, the limit is for all members together.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(JOIN_TIMEOUT_S);
+
+/// The time between two attempts to join a member that takes over.
+const FOLLOW_PAUSE: Duration = Duration::from_millis(200);
 
 /// The membership of this node, as far as it is known before the log is read.
 pub(in crate::daemon) struct OwnMembership {
@@ -97,7 +100,7 @@ impl MembershipSetup<'_> {
         let known = read_identity(&**self.disk)?;
         if let Some((identity, _)) = &known
             && let Some(rejoin) = rejoin::read(&**self.disk, identity.incarnation)?
-            && let Some(member) = self.rejoin_cluster(&rejoin, identity)?
+            && let Some(member) = self.follow_or_rejoin(&rejoin, identity)?
         {
             return Ok(member);
         }
@@ -132,6 +135,39 @@ impl MembershipSetup<'_> {
                     return start_again(&**self.disk, None);
                 }
                 self.join_as_configured(join, Some(&identity))
+            }
+        }
+    }
+
+    /// Joins again with the stored token. A member that has taken over must start first, so this node waits for it.
+    fn follow_or_rejoin(
+        &self,
+        rejoin: &Rejoin,
+        former: &MemberIdentity,
+    ) -> anyhow::Result<Option<OwnMembership>> {
+        let is_superseded =
+            |it| matches!(it, NextStart::Superseded { lineage, .. } if lineage == former.lineage);
+        let (true, [survivor]) =
+            (next_start::read(&**self.disk)?.is_some_and(is_superseded), &*rejoin.members)
+        else {
+            return self.rejoin_cluster(rejoin, former);
+        };
+        // The operator has given another way to join.
+        if self.settings.cluster.join.as_ref().is_some_and(|it| it.local_data != LocalData::Keep) {
+            return Ok(None);
+        }
+        Supervisor::from_environment().starts_later(Duration::from_secs(FOLLOW_WAIT_S));
+        let deadline = clock::now().plus_ms(FOLLOW_WAIT_S * 1000);
+        loop {
+            match self.request_membership(survivor, rejoin.token, Duration::ZERO) {
+                Ok(joined) => {
+                    return self.become_member(joined, rejoin.token, Some(former)).map(Some);
+                }
+                Err(error) if clock::now() >= deadline => {
+                    tracing::warn!(survivor, "{error:#}");
+                    return Ok(None);
+                }
+                Err(_) => std::thread::park_timeout(FOLLOW_PAUSE),
             }
         }
     }

@@ -13,6 +13,7 @@ use crate::api::hook::ParticipantId;
 use crate::api::participant::Registration;
 use crate::base::advice::EVENTS_UNREADABLE;
 use crate::base::advice::{LISTEN_LINE, MEMBER_FILE_MISSING};
+use crate::base::host_keys::HostKeys;
 use crate::base::ids::{Incarnation, LogIndex};
 use crate::base::level;
 use crate::base::limits::{EVALUATION_STEPS_AT_ONCE, PARTICIPANTS_MAX};
@@ -83,6 +84,7 @@ pub(crate) fn start(
     settings: &Settings,
     models: &NodeModels,
     participants: &[Registered],
+    host_keys: HostKeys,
     runtime: &Runtime,
 ) -> anyhow::Result<Started> {
     check_first_configuration(settings)?;
@@ -161,6 +163,9 @@ pub(crate) fn start(
         cluster: identity.cluster,
         lineage: identity.lineage,
         datastores,
+        shares_candidate: settings.datastores.shares_candidate,
+        host_keys: Arc::new(host_keys),
+        preference: settings.cluster.preference,
         session_lease_ms: settings.cluster.session_lease_s.saturating_mul(1000),
         initial,
         awaits_configuration: settings.applications.first_configuration,
@@ -389,6 +394,8 @@ fn view_of(state: &State, own: Incarnation, datastores: Datastores) -> View {
         running,
         provisional: None,
         members: None,
+        shares_candidate: false,
+        host_keys: None,
         startup: None,
         has_access_control: state.has_access_control(),
         leader_term: None,

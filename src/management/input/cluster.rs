@@ -42,6 +42,7 @@ pub(crate) trait ClusterInput: OperationInput {
             "factory-reset" => self.without_parameters(ClusterRequest::FactoryReset)?,
             "set-role" => self.set_role()?,
             "set-read-only" => self.set_read_only()?,
+            "set-host-keys" => self.set_host_keys()?,
             "take-over" => self.take_over()?,
             "fall-back" => ClusterRequest::FallBack { revision: self.only_revision(name)? },
             "set-layout" => self.set_layout()?,
@@ -144,6 +145,18 @@ pub(crate) trait ClusterInput: OperationInput {
             _ => Err(unknown_element(name).into()),
         })?;
         Ok(ClusterRequest::SetReadOnly { is_on: required(is_on, "read-only")? })
+    }
+
+    fn set_host_keys(&mut self) -> Result<ClusterRequest, Self::Fault> {
+        let mut are_new = None;
+        self.parameters("set-host-keys", NAMESPACE, &mut |input, name| match name {
+            "source" => {
+                are_new = Some(input.one_of(name, &[("this-node", false), ("new", true)])?);
+                Ok(())
+            }
+            _ => Err(unknown_element(name).into()),
+        })?;
+        Ok(ClusterRequest::SetHostKeys { are_new: required(are_new, "source")? })
     }
 
     fn take_over(&mut self) -> Result<ClusterRequest, Self::Fault> {

@@ -95,6 +95,7 @@ fn state(top: &mut Grow<'_>, cluster: &ClusterState) {
         "access-control",
         (cluster.feature_level > 0).then(|| cluster.access_control.name()),
     );
+    top.leaf_list("host-key", cluster.host_keys.iter().map(String::as_str));
     top.leaf_list("set-aside", cluster.set_aside.iter().map(String::as_str));
     top.container("node-local", |entry| node_local(entry, cluster));
     top.container("transactions", |entry| {
@@ -181,6 +182,7 @@ fn member(entry: &mut Grow<'_>, member: &MemberState) {
     entry.leaf_if("newest-feature-level", number(member.newest_feature_level.into()));
     entry.leaf_if("last-contact", member.last_contact_ms.map(|ms| ms.to_string()));
     entry.leaf_if("disk-full", member.disk_full.then_some(truth(true)));
+    entry.leaf_if("offered-schema-id", member.offer.as_ref().map(|it| it.schema_id.to_string()));
     entry.leaf_list("broken-link", member.broken_links.iter().map(String::as_str));
     entry.leaf_if("refused", stated(&member.refused));
     if let Some(progress) = &member.progress {

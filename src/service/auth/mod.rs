@@ -3,6 +3,7 @@
 pub(crate) mod accounts;
 pub(crate) mod authorized_keys;
 pub(crate) mod backoff;
+pub(crate) mod host_keys;
 pub(crate) mod local_accounts;
 pub(crate) mod password;
 pub(crate) mod system_users;

@@ -2,12 +2,11 @@
 
 use super::host_algorithms;
 use crate::base::limits::SSH_RSA_BITS_MIN;
-use crate::runtime::{operator_file, random};
+use crate::runtime::operator_file;
+use crate::service::auth::host_keys::new_key;
 use russh::keys::ssh_key::LineEnding;
-use russh::keys::ssh_key::private::{EcdsaKeypair, Ed25519Keypair};
 use russh::keys::ssh_key::public::RsaPublicKey;
 use russh::keys::{Algorithm, HashAlg, PrivateKey, decode_secret_key};
-use sha2::{Digest, Sha256};
 use std::fs::{DirBuilder, File, OpenOptions, Permissions};
 use std::io::{self, Write};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, PermissionsExt};
@@ -86,24 +85,6 @@ pub(crate) fn load_all(paths: &[PathBuf]) -> Result<Vec<PrivateKey>, HostKeyErro
     Ok(keys)
 }
 
-/// Returns an ECDSA key if the only stored key is ed25519, which many clients in Java cannot use.
-///
-/// Its secret is a hash of the stored secret. So nodes with the same file have the same two keys,
-/// and a new file replaces both. The computation must never change, because clients know the key.
-pub(super) fn derive(stored: &[PrivateKey]) -> Option<PrivateKey> {
-    let [only] = stored else { return None };
-    let seed = only.key_data().ed25519()?.private.to_bytes();
-    // One hash in four billion is too large for the curve.
-    let secret = (0..=u8::MAX).find_map(|round| {
-        let hash = Sha256::new_with_prefix("quorate host key ecdsa-sha2-nistp256");
-        p256::SecretKey::from_slice(&hash.chain_update([round]).chain_update(seed).finalize()).ok()
-    })?;
-    let public = secret.public_key().into();
-    let key = PrivateKey::from(EcdsaKeypair::NistP256 { public, private: secret.into() });
-    tracing::info!(fingerprint = %key.fingerprint(HashAlg::Sha256), "derived the ECDSA host key");
-    Some(key)
-}
-
 /// Returns the host key at `path`. If there is none, creates an ed25519 key with mode 0600.
 fn load_or_make(path: &Path) -> Result<PrivateKey, HostKeyError> {
     match File::open(path) {
@@ -165,8 +146,7 @@ fn check(path: &Path, key: &PrivateKey) -> Result<(), HostKeyError> {
 
 /// Creates a key. After a crash, the file is either complete or missing.
 fn make(path: &Path) -> io::Result<PrivateKey> {
-    let mut key = PrivateKey::from(Ed25519Keypair::from_seed(&random::bytes()?));
-    key.set_comment("quorate");
+    let key = new_key()?;
     let text = key.to_openssh(LineEnding::LF).map_err(io::Error::other)?;
     let directory = match path.parent() {
         Some(parent) if parent != Path::new("") => parent,

@@ -7,6 +7,7 @@ mod connection;
 mod greeting;
 pub(crate) mod host_key;
 mod patch;
+pub(crate) mod presented;
 mod stream;
 #[cfg(test)]
 mod tests;
@@ -15,14 +16,18 @@ use self::call_home::{HomeCall, IsCaller};
 use self::connection::{METHODS, SharedBackoff, SshConnection};
 use self::greeting::SshGreeting;
 use self::host_key::HostKeyError;
+use self::presented::{PresentedKeys, SharedKeys};
 use self::stream::{READ_AHEAD_BYTES, Stream};
 use crate::admission::connections::Listener;
+use crate::base::host_keys::HostKeys;
+use crate::base::limits::ADDRESS_FAREWELL_MS;
 use crate::base::limits::{
     FAILED_LOGINS_LOGGED, SESSION_END_TIMEOUT_S, SSH_LOGGED_CHARS_MAX, SSH_REFUSED_KEYS_MAX,
 };
 use crate::runtime::admission::{AdmissionControl, ConnectionPlace};
 use crate::runtime::clock;
 use crate::runtime::connection::Service;
+use crate::runtime::moving::{AddressUser, MovingAddresses};
 use crate::runtime::rare_line::RareLine;
 use crate::runtime::shutdown::Shutdown;
 use crate::runtime::tasks;
@@ -78,6 +83,9 @@ pub(crate) struct ReservedSsh {
     sockets: Vec<(TcpSocket, SocketAddr)>,
     host_keys: Vec<PrivateKey>,
     settings: SshSettings,
+    /// The source of the keys that replace `host_keys`.
+    pub(crate) shared_keys: Option<SharedKeys>,
+    pub(crate) addresses: MovingAddresses,
 }
 
 impl ReservedSsh {
@@ -93,7 +101,18 @@ impl ReservedSsh {
             Err(source) => Err(SshError::Listen { address, source }),
         };
         let sockets = settings.listen.iter().map(reserve).collect::<Result<_, _>>()?;
-        Ok(Self { sockets, host_keys, settings })
+        Ok(Self {
+            sockets,
+            host_keys,
+            settings,
+            shared_keys: None,
+            addresses: MovingAddresses::default(),
+        })
+    }
+
+    /// Returns the keys in the files, in the form for a cluster.
+    pub(crate) fn host_keys(&self) -> io::Result<HostKeys> {
+        crate::service::auth::host_keys::encode(&self.host_keys)
     }
 }
 
@@ -141,9 +160,8 @@ struct Acceptor<S> {
 
 /// The data that all connections share.
 struct SshContext<S> {
-    config: Arc<server::Config>,
-    /// The same without the derived host key.
-    config_with_stored_keys: Arc<server::Config>,
+    keys: PresentedKeys,
+    addresses: MovingAddresses,
     accounts: Arc<Accounts>,
     backoff: SharedBackoff,
     failed_logins: RareLine,
@@ -164,7 +182,7 @@ impl<S: Service> SshServer<S> {
         service: S,
         admission: AdmissionControl,
     ) -> Result<Self, SshError> {
-        let ReservedSsh { sockets, host_keys, settings } = reserved;
+        let ReservedSsh { sockets, host_keys, settings, shared_keys, addresses } = reserved;
         let mut listeners = Vec::new();
         for (socket, address) in sockets {
             let fail = |source| SshError::Listen { address, source };
@@ -175,10 +193,9 @@ impl<S: Service> SshServer<S> {
             }
             listeners.push((listener, address));
         }
-        let all_keys = host_keys.iter().cloned().chain(host_key::derive(&host_keys)).collect();
         let shared = SshContext {
-            config: Arc::new(config(all_keys, settings.auth_attempts_max)),
-            config_with_stored_keys: Arc::new(config(host_keys, settings.auth_attempts_max)),
+            keys: PresentedKeys::new(host_keys, shared_keys, settings.auth_attempts_max),
+            addresses,
             accounts,
             backoff: SharedBackoff::default(),
             failed_logins: RareLine::up_to(FAILED_LOGINS_LOGGED),
@@ -255,6 +272,7 @@ impl<S: Service> Acceptor<S> {
         let accepted = Accepted {
             shared: Arc::clone(&self.shared),
             tasks: tasks.clone(),
+            address: self.shared.addresses.enter(stream.local_address().ok()?),
             stream,
             source,
             auth_timeout: self.auth_timeout,
@@ -267,6 +285,7 @@ impl<S: Service> Acceptor<S> {
 struct Accepted<S> {
     shared: Arc<SshContext<S>>,
     tasks: Tasks,
+    address: AddressUser,
     stream: Stream,
     source: SocketAddr,
     auth_timeout: Duration,
@@ -274,7 +293,7 @@ struct Accepted<S> {
 
 impl<S: Service> Accepted<S> {
     async fn serve(self, place: Arc<ConnectionPlace>, mut shutdown: Shutdown) {
-        let Self { shared, tasks, stream, source, auth_timeout } = self;
+        let Self { shared, tasks, address, stream, source, auth_timeout } = self;
         let (tell_authenticated, authenticated) = oneshot::channel();
         let running = Arc::new(watch::Sender::new(0));
         let mut sessions = running.subscribe();
@@ -297,6 +316,7 @@ impl<S: Service> Accepted<S> {
             handle = timeout(auth_timeout, authenticated) => handle,
             () = speaking => return,
             () = place.closed() => return stream.close(),
+            () = address.moved() => return stream.close(),
             () = shutdown.requested() => return stream.close(),
         };
         let Ok(handle) = handle else {
@@ -310,6 +330,13 @@ impl<S: Service> Accepted<S> {
             result = &mut connection => return report(source, result),
             () = place.closed() => return stream.close(),
             () = stream.lingered() => return stream.close(),
+            () = address.moved() => {
+                tracing::info!(%source, "closing a connection to a virtual address that moves");
+                let reason = "the address moves to another member: connect again".to_owned();
+                let told = async { tokio::join!(handle.disconnect(Disconnect::ByApplication, reason, String::new()), connection) };
+                drop(timeout(Duration::from_millis(ADDRESS_FAREWELL_MS / 2), told).await);
+                return stream.close();
+            }
             () = shutdown.requested() => {}
         }
         let farewell = async {
@@ -337,15 +364,13 @@ impl<S: Service> SshContext<S> {
         let mut input = BufReader::with_capacity(READ_AHEAD_BYTES, stream.clone());
         stream.send_ahead(format!("{SOFTWARE}\r\n").as_bytes()).await?;
         let greeting = SshGreeting::read(&mut input).await?;
-        let config = if greeting.would_abandon_ed25519() {
-            &self.config_with_stored_keys
-        } else {
-            &self.config
-        };
+        let configs = self.keys.now();
+        let config =
+            if greeting.would_abandon_ed25519() { configs.with_stored } else { configs.with_all };
         let SshGreeting { bytes, software } = greeting;
         let link = handler.greeted(&software);
         let stream = tokio::io::join(io::Cursor::new(bytes).chain(input), stream);
-        let result = match server::run_stream(Arc::clone(config), stream, handler).await {
+        let result = match server::run_stream(config, stream, handler).await {
             Ok(session) => {
                 link.handle.get_or_init(|| session.handle());
                 session.await

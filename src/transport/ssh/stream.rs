@@ -56,6 +56,11 @@ impl Stream {
         Self { socket: Arc::new(stream), signals: Arc::default(), sent_ahead: 0 }
     }
 
+    /// Returns the address of this machine.
+    pub(super) fn local_address(&self) -> io::Result<std::net::IpAddr> {
+        Ok(self.socket.local_addr()?.ip())
+    }
+
     /// Sends the bytes now that the SSH library will write first.
     pub(super) async fn send_ahead(&mut self, bytes: &[u8]) -> io::Result<()> {
         self.write_all(bytes).await?;

@@ -286,6 +286,7 @@ fn followers_do_not_log_an_entry_that_cannot_be_decoded() {
         let digest = Digest::default();
         Body::Decision(Box::new(Decision {
             view: None,
+            empties_candidate: false,
             request: head,
             base: Revision(0),
             base_digest: digest,

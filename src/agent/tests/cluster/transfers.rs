@@ -31,7 +31,7 @@ fn two_transfers_of_leadership_at_the_same_time_are_both_answered() {
             message_id: "1".to_owned(),
             transaction: None,
             request: ClusterRequest::TransferLeadership { to: Some(format!("node-{to}")) },
-            fresh: Fresh { random: [7; 16], authority: None },
+            fresh: Fresh { host_keys: None, random: [7; 16], authority: None },
         };
         (at, reply, event)
     };

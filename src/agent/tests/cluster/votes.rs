@@ -219,7 +219,7 @@ fn other_changes_of_members_wait_until_a_joint_configuration_is_left() {
     cluster.wait_until_joint();
     let now = cluster.now();
     let member = Some("node-3".to_owned());
-    let fresh = Fresh { random: [7; 16], authority: None };
+    let fresh = Fresh { host_keys: None, random: [7; 16], authority: None };
     let remove = SessionEvent::Cluster {
         scope: ViewScope::default(),
         session: at.1,

@@ -288,6 +288,7 @@ impl OldBody {
                 comment: old.comment,
                 diff: diff.to_vec(),
                 view: None,
+                empties_candidate: false,
             })),
             Self::Lock(old, target) => Body::Lock { request: old.into(), target },
             Self::Unlock(old, target) => Body::Unlock { request: old.into(), target },

@@ -104,6 +104,7 @@ fn leader() -> ClusterState {
         revision: 9,
         digest: "d".repeat(64),
         served_models: Default::default(),
+        host_keys: Vec::new(),
         schema_id: "5".repeat(64),
         layout: vec![
             ("/".to_owned(), DataClass::Local),

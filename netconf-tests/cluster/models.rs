@@ -1,0 +1,257 @@
+//! A cluster gets new models without an outage (PROTOCOL K1 to K4).
+
+use super::load::{check_ledgers, common_gap, under_load};
+use super::lock;
+use crate::support::agent::{Agent, root};
+use crate::support::alarms::{await_alarm, await_no_alarm};
+use crate::support::cluster::{Cluster, Node, free_address};
+use crate::support::routes::{read_ids, routes};
+use crate::support::session::{Session, edit_config};
+use crate::support::socket::Socket;
+use crate::support::{application, eventually};
+use serde_json::json;
+use std::fs;
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+const OLD: &str = "leaf a { type string; }";
+/// The new leaf comes first, so that the numbers of the nodes change.
+const NEW: &str = "leaf b { type string; } leaf a { type string; }";
+const NEEDS_NEW: &str = "<c xmlns='urn:added'><b>1</b></c>";
+
+fn write_module(directory: &Path, leafs: &str) {
+    fs::create_dir_all(directory).unwrap();
+    let text =
+        format!("module added {{ namespace urn:added; prefix a; container c {{ {leafs} }} }}");
+    fs::write(directory.join("added.yang"), text).unwrap();
+}
+
+fn install(node: &Node, leafs: &str) {
+    write_module(&node.agent.path("models"), leafs);
+}
+
+fn add(cluster: &mut Cluster, leafs: &str) -> usize {
+    let node = cluster.add();
+    install(&cluster.nodes[node], leafs);
+    let agent = &mut cluster.nodes[node].agent;
+    agent.settings().modules = Some(["added", "bench-routes"].map(str::to_owned).to_vec());
+    agent.add_arguments(&["--yang-dir", agent.path("models").to_str().unwrap()]);
+    node
+}
+
+/// Starts three members with the old module. `prepare` can change each of them before its start.
+fn start(prepare: impl Fn(usize, &mut Agent)) -> Cluster {
+    let mut cluster = Cluster { nodes: Vec::new(), file: String::new() };
+    for _ in 0..3 {
+        let node = add(&mut cluster, OLD);
+        prepare(node, &mut cluster.nodes[node].agent);
+        cluster.start_node(node);
+    }
+    cluster.session(0).edit("running", &routes([8_000_000])).ok();
+    eventually("three voters", || (cluster.nodes[0].status_text().0 == 0).then_some(()));
+    cluster
+}
+
+fn reboot(node: &mut Node, leafs: &str, takes: Duration) {
+    assert!(node.agent.terminate().success());
+    install(node, leafs);
+    std::thread::sleep(takes);
+    node.spawn_with(&[]);
+    node.ready();
+}
+
+fn serves_new(socket: &Path) -> bool {
+    let edit = edit_config("running", "", NEEDS_NEW);
+    Session::try_unix(socket).and_then(|mut it| it.try_request(&edit)).is_some_and(|it| it.is_ok())
+}
+
+#[track_caller]
+fn await_new(cluster: &Cluster) {
+    for node in cluster.running() {
+        eventually("the new models", || {
+            serves_new(&cluster.nodes[node].agent.socket()).then_some(())
+        });
+    }
+}
+
+/// Upgrades a pair with a witness under load, in this order. Member 0 leads at first, and 2 is the witness. Returns the
+/// longest gaps in writes before the last start, and from then on.
+fn upgrade(order: [usize; 3], entries: u32, takes: Duration) -> [Duration; 2] {
+    let mut cluster = start(|node, agent| {
+        agent.settings().file = format!("[cluster]\nleads = {}\n", node != 2);
+    });
+    cluster.session(0).edit("running", &routes(7_000_000..7_000_000 + entries)).ok();
+    let mut times = Vec::new();
+    let ledgers = under_load(&mut cluster, |cluster| {
+        times.push(Instant::now());
+        for (turn, node) in order.into_iter().enumerate() {
+            assert!(!serves_new(&cluster.nodes[node].agent.socket()));
+            times.extend((turn == 2).then(|| Instant::now() + takes));
+            reboot(&mut cluster.nodes[node], NEW, takes);
+        }
+        await_new(cluster);
+        std::thread::sleep(Duration::from_millis(300));
+        times.push(Instant::now());
+    });
+    check_ledgers(&cluster, &ledgers);
+    await_no_alarm(&cluster.nodes[0].agent, "models-differ");
+    [common_gap(&ledgers, times[0], times[1]), common_gap(&ledgers, times[1], times[2])]
+}
+
+#[test]
+fn standby_witness_and_leader_get_new_models_while_clients_write() {
+    upgrade([1, 2, 0], 100, Duration::from_millis(300));
+}
+
+#[test]
+#[ignore = "a benchmark"]
+fn gaps_of_a_model_upgrade() {
+    for order in [[1, 2, 0], [0, 1, 2], [2, 0, 1]] {
+        let [reboots, switch] = upgrade(order, 10_000, Duration::from_secs(20));
+        println!(
+            "order {order:?}: longest gap {reboots:.2?} during the reboots, {switch:.2?} at the switch"
+        );
+    }
+}
+
+#[test]
+fn status_names_the_modules_and_each_member_can_go_back() {
+    let mut cluster = start(|_, _| {});
+    (0..2).for_each(|node| reboot(&mut cluster.nodes[node], NEW, Duration::ZERO));
+    let text = "minor cluster: The cluster serves other YANG modules than those in the files of node-0 and node-1. \
+                These differ: added.\nThe cluster switches when they are installed on node-2, too. *";
+    await_alarm(&cluster.nodes[2].agent, "models-differ", text);
+    assert!(
+        cluster.nodes[0].refused_command(&["finish-upgrade"]).contains("different YANG modules")
+    );
+    (0..2).for_each(|node| reboot(&mut cluster.nodes[node], OLD, Duration::ZERO));
+    await_no_alarm(&cluster.nodes[2].agent, "models-differ");
+    assert_eq!(read_ids(&mut cluster.session(0)), [8_000_000].into());
+}
+
+#[test]
+fn a_member_that_starts_alone_configures_an_application_for_the_new_models() {
+    let mut cluster = start(|_, _| {});
+    cluster.await_same_data();
+    cluster.nodes.iter_mut().for_each(|node| assert!(node.agent.terminate().success()));
+    install(&cluster.nodes[0], NEW);
+    let agent = &mut cluster.nodes[0].agent;
+    agent.settings().file = "[[applications.required]]\nname = 'links'\n\
+                             paths = ['/bench-routes:routes/route', '/added:c/b']\n"
+        .to_owned();
+    agent.run();
+    let paths = json!({ "subscriptions": [{ "path": "/added:c/b" }, { "path": "/bench-routes:routes/route" }] });
+    let first = Socket::attach(agent, "links", paths).accept("commit");
+    assert!(first.to_string().contains("8000000"), "{first}");
+    let typo = json!({ "subscriptions": [{ "path": "/added:c/typo" }] });
+    Socket::connect(agent).try_attach("other", typo).unwrap_err();
+}
+
+#[test]
+fn a_confirmed_commit_and_a_lock_delay_the_switch() {
+    let mut cluster = start(|_, _| {});
+    (0..2).for_each(|node| reboot(&mut cluster.nodes[node], NEW, Duration::ZERO));
+    let mut session = cluster.session(0);
+    super::commit_to_be_confirmed(&mut session, &[1], "");
+    reboot(&mut cluster.nodes[2], NEW, Duration::ZERO);
+    await_alarm(
+        &cluster.nodes[0].agent,
+        "models-differ",
+        "*The cluster switches when no confirmed commit is pending*",
+    );
+    session.ok(&lock("running"));
+    session.ok("<commit/>");
+    session.edit("running", &routes([2])).ok();
+    drop(session);
+    await_new(&cluster);
+    assert_eq!(read_ids(&mut cluster.session(1)), [1, 2, 8_000_000].into());
+}
+
+#[test]
+fn a_member_that_has_missed_the_switch_gets_the_models_from_the_others() {
+    let mut cluster = start(|_, _| {});
+    (0..2).for_each(|node| reboot(&mut cluster.nodes[node], NEW, Duration::ZERO));
+    assert!(cluster.nodes[2].agent.terminate().success());
+    let text = "*when node-2 is back*: quorate cluster finish-upgrade";
+    (0..2).for_each(|node| await_alarm(&cluster.nodes[node].agent, "models-differ", text));
+    assert_eq!(
+        cluster.nodes[1].cluster_command(&["finish-upgrade"]),
+        "The cluster uses the new YANG modules.\n"
+    );
+    await_new(&cluster);
+    cluster.nodes[2].spawn_with(&[]);
+    await_new(&cluster);
+    await_alarm(
+        &cluster.nodes[0].agent,
+        "models-differ",
+        "*in the files of node-2. These differ: added.*",
+    );
+}
+
+#[test]
+fn a_node_with_offered_models_joins_before_the_switch() {
+    let mut cluster = start(|_, _| {});
+    reboot(&mut cluster.nodes[1], NEW, Duration::ZERO);
+    await_alarm(&cluster.nodes[0].agent, "models-differ", "*");
+    let node = add(&mut cluster, NEW);
+    cluster.start_node(node);
+    assert_eq!(read_ids(&mut cluster.session(node)), [8_000_000].into());
+    [0, 2].into_iter().for_each(|node| reboot(&mut cluster.nodes[node], NEW, Duration::ZERO));
+    await_new(&cluster);
+}
+
+#[test]
+fn a_linked_participant_stays_through_the_switch() {
+    if application::run_if_asked() {
+        return;
+    }
+    let files = tempfile::tempdir().unwrap();
+    let runner = application::runner(
+        "cluster::models::a_linked_participant_stays_through_the_switch",
+        files.path(),
+    );
+    let mut cluster = start(|_, agent| agent.settings().runner.clone_from(&runner));
+    (0..3).for_each(|node| reboot(&mut cluster.nodes[node], NEW, Duration::ZERO));
+    await_new(&cluster);
+    fs::write(files.path().join("refuse"), "").unwrap();
+    assert_eq!(
+        cluster.session(0).edit("running", &routes([1])).error().app_tag.unwrap(),
+        "quorate:refused"
+    );
+}
+
+#[test]
+fn an_agent_inside_a_program_stays_through_the_switch_with_its_applications() {
+    let (directory, seeds) = (tempfile::tempdir().unwrap(), [free_address(), free_address()]);
+    let path = |name: String| directory.path().join(name);
+    fs::write(path("secret".into()), "0123456789abcdef".repeat(4)).unwrap();
+    let start = |node: usize, leafs: &str| {
+        write_module(&path(format!("models-{node}")), leafs);
+        let text = format!(
+            "data-dir = 'data-{node}'\nyang-dirs = ['models-{node}', {:?}]\nmodules = ['added']\n\
+             [ssh]\nlisten = 'off'\n[unix]\npath = '{node}/netconf.sock'\n\
+             [cluster]\nnode-name = 'n{node}'\nlisten = '{}'\nseeds = {seeds:?}\nsecret-file = 'secret'\n",
+            root().join("yang"),
+            seeds[node]
+        );
+        fs::create_dir_all(path(node.to_string())).unwrap();
+        fs::write(path(format!("{node}.toml")), text).unwrap();
+        let application = quorate::Application::new("inside");
+        let agent = quorate::Agent::from_file(path(format!("{node}.toml"))).unwrap();
+        (application.client(), agent.application(application).start().unwrap())
+    };
+    let [first, second] = std::thread::scope(|scope| {
+        [0, 1].map(|node| scope.spawn(move || start(node, OLD))).map(|it| it.join().unwrap())
+    });
+    first.1.stop().unwrap();
+    let (client, first) = start(0, NEW);
+    second.1.stop().unwrap();
+    let (_, second) = start(1, NEW);
+    eventually("the new models", || {
+        client.edit(&[json!({ "path": "/added:c/b", "op": "merge", "value": "1" })]).ok()
+    });
+    assert!(serves_new(second.unix_path().unwrap()));
+    first.stop().unwrap();
+    second.stop().unwrap();
+    client.get("running", "/").unwrap_err();
+}

@@ -1,0 +1,200 @@
+//! Decides the requests on the candidate of the cluster, one after the other (PROTOCOL Q1, Q2).
+
+use super::evaluations::EvaluationPurpose;
+use super::transactions::holds_its_locks;
+use crate::agent::asked::{LeaderRequest, RequestContent, RequestedChange, ValidatedContent};
+use crate::agent::evaluation::{CandidateEdit, Outcome, Subject};
+use crate::agent::status::lock_holder;
+use crate::agent::views::Views;
+use crate::agent::{Agent, fault};
+use crate::base::ids::TxId;
+use crate::base::limits::TX_QUEUE_MAX;
+use crate::base::steps::{Steps, Stopped};
+use crate::base::time::Now;
+use crate::datastore::candidate::Candidate;
+use crate::management::error::RequestError;
+use crate::replication::candidate::{CandidateStep, SharedCandidate, SharedRequest};
+use crate::replication::entry::Body;
+use crate::replication::state::{LockTarget, State};
+use std::collections::VecDeque;
+
+/// The requests that wait for the candidate. Nothing changes it while a commit or a costly edit is undecided.
+#[derive(Default)]
+pub(super) struct CandidateTurns {
+    current: Option<TxId>,
+    waiting: VecDeque<LeaderRequest>,
+}
+
+impl CandidateTurns {
+    /// Returns false if too many requests wait.
+    pub(super) fn add(&mut self, asked: LeaderRequest) -> bool {
+        let has_room = self.waiting.len() < TX_QUEUE_MAX;
+        self.waiting.extend(has_room.then_some(asked));
+        has_room
+    }
+
+    /// Returns the request whose turn it was last.
+    pub(super) fn current(&self) -> Option<TxId> {
+        self.current
+    }
+
+    pub(super) fn next(&mut self) -> Option<LeaderRequest> {
+        let next = self.waiting.pop_front();
+        self.current = next.as_ref().map(LeaderRequest::txid);
+        next
+    }
+}
+
+/// Returns the candidate on the head. Without edits, it is the view of the origin.
+fn candidate_for(head: &State, asked: &LeaderRequest) -> SharedCandidate {
+    head.candidate.as_deref().cloned().unwrap_or_else(|| {
+        let member = asked.member(head);
+        SharedCandidate {
+            member: member.into(),
+            candidate: Candidate::new(head.revision, &head.running.view(member)),
+        }
+    })
+}
+
+/// Checks that the session may change the candidate (RFC 6241, 7.5 and 8.3.4.2).
+fn may_change(head: &State, asked: &LeaderRequest) -> Result<(), RequestError> {
+    if !asked.session().is_some_and(|it| head.is_alive(it)) {
+        return Err(fault::operation_failed("the session is over"));
+    }
+    if !holds_its_locks(head, asked) {
+        return Err(fault::lock_lost());
+    }
+    let foreign = head.lock(LockTarget::Candidate).filter(|it| Some(it.session) != asked.session());
+    foreign.map_or(Ok(()), |lock| Err(fault::locked_by("candidate", &lock_holder(head, lock))))
+}
+
+/// Returns the request with a change of running that is made from the candidate.
+fn as_change(
+    head: &State,
+    asked: LeaderRequest,
+    change: impl FnOnce(Candidate) -> RequestedChange,
+) -> LeaderRequest {
+    let SharedCandidate { member, candidate } = candidate_for(head, &asked);
+    LeaderRequest {
+        empties_candidate: !asked.test_only && may_change(head, &asked).is_ok(),
+        view: head.running.layout().map(|_| member),
+        content: RequestContent::of(change(candidate)),
+        ..asked
+    }
+}
+
+impl Agent {
+    /// Begins the requests on the candidate of the cluster whose turn it is.
+    pub(in crate::agent) fn go_on_with_shared(&mut self, now: Now) {
+        while let Some(asked) = self.leader.next_on_candidate() {
+            let (Some(head), RequestContent::Shared(request)) =
+                (self.leader.head(), asked.content.clone())
+            else {
+                continue;
+            };
+            match (request, may_change(head, &asked)) {
+                (SharedRequest::Lock, _) => self.evaluate_lock(now, &asked, LockTarget::Candidate),
+                (SharedRequest::Unlock, _) => {
+                    self.evaluate_unlock(now, &asked, LockTarget::Candidate)
+                }
+                (SharedRequest::Validate, _) => {
+                    let content = |it: Candidate| {
+                        ValidatedContent::Tree(it.tree().clone(), it.stated().clone())
+                    };
+                    self.submit(
+                        now,
+                        as_change(head, asked, |it| RequestedChange::Validate(content(it))),
+                    );
+                }
+                (SharedRequest::CopyToRunning, _) => {
+                    let change = |it: Candidate| {
+                        RequestedChange::Replace(it.tree().clone(), it.stated().clone())
+                    };
+                    self.submit(now, as_change(head, asked, change));
+                }
+                (_, Err(error)) => self.abort(now, asked.txid(), vec![error]),
+                (SharedRequest::Commit { parameters, confirms }, Ok(())) => {
+                    let change = |it| RequestedChange::Candidate {
+                        candidate: Box::new(it),
+                        parameters,
+                        confirms,
+                    };
+                    self.submit(now, as_change(head, asked, change));
+                }
+                (SharedRequest::Discard, Ok(())) => self.propose_step(now, &asked, None),
+                (SharedRequest::Edit { edit, is_tested }, Ok(())) => {
+                    let SharedCandidate { member, candidate } = candidate_for(head, &asked);
+                    let subject = Subject::Candidate(CandidateEdit {
+                        candidate: Box::new(candidate),
+                        edit,
+                        is_tested,
+                    });
+                    let mut evaluation =
+                        self.evaluation_on(head.revision, Views::of(head, &member), subject);
+                    evaluation.requester = self.rights.requester(head, &asked.identity);
+                    match evaluation.run(&Steps::only(self.parameters.steps_at_once)) {
+                        Ok(outcome) => self.shared_was_edited(now, &asked, outcome),
+                        Err(Stopped) => self.evaluate_beside(
+                            now,
+                            EvaluationPurpose::Shared(Box::new(asked)),
+                            evaluation,
+                        ),
+                    }
+                }
+            }
+        }
+    }
+
+    /// Proposes the result of an edit.
+    pub(super) fn shared_was_edited(&mut self, now: Now, asked: &LeaderRequest, outcome: Outcome) {
+        let Some(head) = self.leader.head() else { return };
+        // The session may have lost its lock during a long evaluation, and the earlier edits with it.
+        let candidate = match (outcome, may_change(head, asked)) {
+            (_, Err(error)) => return self.abort(now, asked.txid(), vec![error]),
+            (Outcome::Errors(errors), _) => return self.abort(now, asked.txid(), errors),
+            (Outcome::Candidate(..), _) if asked.test_only => {
+                return self.unchanged(now, asked.txid());
+            }
+            (Outcome::Candidate(candidate, rights), _) => {
+                self.rights.keep(&asked.identity, rights.as_ref());
+                *candidate
+            }
+            (
+                Outcome::Change(_)
+                | Outcome::ForLeader(_)
+                | Outcome::Content(_)
+                | Outcome::Arrived(_),
+                _,
+            ) => return,
+        };
+        let has_edits = !candidate.footprint().is_empty();
+        let edited = SharedCandidate { candidate, ..candidate_for(head, asked) };
+        let step = has_edits.then(|| {
+            CandidateStep::between(&self.schema, &head.running, head.candidate.as_deref(), &edited)
+        });
+        let bytes = step.as_ref().map(|it| u64::try_from(it.bytes()).unwrap_or(u64::MAX));
+        if bytes.is_some_and(|bytes| !self.disks_have(|room| bytes < room.change.max(room.removal)))
+        {
+            return self.abort(now, asked.txid(), vec![fault::storage_full()]);
+        }
+        self.propose_step(now, asked, step);
+    }
+
+    /// Proposes an edit, or the end of the changes if there are any.
+    pub(super) fn propose_step(
+        &mut self,
+        now: Now,
+        asked: &LeaderRequest,
+        step: Option<CandidateStep>,
+    ) {
+        if step.is_none() && self.leader.head().is_some_and(|head| head.candidate.is_none()) {
+            return self.unchanged(now, asked.txid());
+        }
+        self.room = self.room.without(step.as_ref().map_or(0, CandidateStep::bytes));
+        self.propose_asked(
+            now,
+            asked,
+            Body::Candidate { request: asked.head.clone(), step: step.map(Box::new) },
+        );
+    }
+}

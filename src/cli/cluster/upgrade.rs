@@ -1,0 +1,41 @@
+//! `quorate cluster finish-upgrade`.
+
+use super::recovery::wait_for;
+use super::{call, state};
+use crate::cli::client::NetconfClient;
+use std::path::Path;
+
+const NOT_SWITCHED: &str =
+    "the cluster has not switched to the new YANG modules yet: see `quorate cluster status`";
+
+fn value(client: &mut NetconfClient, leaf: &str) -> anyhow::Result<String> {
+    Ok(state::read(client, leaf)?
+        .and_then(|it| Some(it.value(leaf)?.to_owned()))
+        .unwrap_or_else(|| "unknown".to_owned()))
+}
+
+/// Raises the feature level. If it stays and members offer new models, waits until these are in force.
+pub(super) fn finish(client: &mut NetconfClient, socket: &Path) -> anyhow::Result<String> {
+    let (level, members) = (value(client, "feature-level")?, state::read(client, "member")?);
+    let offered =
+        members.iter().flat_map(|it| it.all("member")).find_map(|it| it.value("offered-schema-id"));
+    call(client, "finish-upgrade", Vec::new())?;
+    let Some(offered) = offered else {
+        return Ok(format!("The cluster uses feature level {}.", value(client, "feature-level")?));
+    };
+    // A switch ends the session.
+    wait_for(NOT_SWITCHED, || {
+        let read = |leaf| {
+            NetconfClient::connect(socket).and_then(|mut client| value(&mut client, leaf)).ok()
+        };
+        Ok(match (read("schema-id"), read("feature-level")) {
+            (Some(id), _) if id == offered => {
+                Some("The cluster uses the new YANG modules.".to_owned())
+            }
+            (_, Some(now)) if now != level => {
+                Some(format!("The cluster uses feature level {now}."))
+            }
+            _ => None,
+        })
+    })
+}

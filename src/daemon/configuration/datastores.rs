@@ -1,0 +1,56 @@
+//! The settings under `[datastores]`.
+
+use super::file;
+use super::value::RunningAccessChoice;
+use serde::Deserialize;
+
+/// The datastores that clients can use, and the access to running.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct DatastoreSettings {
+    // Invariant: `ThroughCandidate` requires a candidate.
+    pub(crate) running_access: RunningAccessChoice,
+    pub(crate) candidate: bool,
+    /// True for `candidate-scope = "cluster"`, which requires a candidate.
+    pub(crate) shares_candidate: bool,
+}
+
+/// The clients that share a candidate: those of one node, or those of all members.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(super) enum CandidateScope {
+    Node,
+    Cluster,
+}
+
+impl std::fmt::Display for DatastoreSettings {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        // Members compare this text, so it must not change.
+        f.write_str(match (self.running_access, self.candidate) {
+            (RunningAccessChoice::ThroughCandidate, _) => "through-candidate",
+            (RunningAccessChoice::ReadWrite, true) => "read-write",
+            (RunningAccessChoice::ReadWrite, false) => "no candidate",
+        })?;
+        f.write_str(if self.shares_candidate { ", candidate-scope cluster" } else { "" })
+    }
+}
+
+impl DatastoreSettings {
+    pub(super) fn merge(file: &file::DatastoresTable) -> Result<Self, String> {
+        let running_access = file.running_access.unwrap_or(RunningAccessChoice::ReadWrite);
+        let candidate = file.candidate.unwrap_or(true);
+        if running_access == RunningAccessChoice::ThroughCandidate && !candidate {
+            return Err(
+                "datastores: running-access \"through-candidate\" requires candidate = true, \
+                 otherwise no client could change running"
+                    .to_owned(),
+            );
+        }
+        let shares_candidate = file.candidate_scope == Some(CandidateScope::Cluster);
+        if shares_candidate && !candidate {
+            return Err(
+                "datastores: candidate-scope \"cluster\" requires candidate = true".to_owned()
+            );
+        }
+        Ok(Self { running_access, candidate, shares_candidate })
+    }
+}

@@ -1,0 +1,110 @@
+//! Ends the connections to a virtual address before it moves to another machine (PROTOCOL VA6). Afterwards, their
+//! clients could not be told, and their locks would stay until TCP gives up.
+
+use crate::base::limits::ADDRESS_FAREWELL_MS;
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::watch;
+use tokio::time::timeout;
+
+const FAREWELL: Duration = Duration::from_millis(ADDRESS_FAREWELL_MS);
+
+/// The open connections of clients, by the address of this machine at which they have arrived.
+#[derive(Clone, Default)]
+pub(crate) struct MovingAddresses(Arc<watch::Sender<BTreeMap<IpAddr, AddressUse>>>);
+
+#[derive(Default)]
+struct AddressUse {
+    connections: usize,
+    /// Rises each time that the address moves.
+    moves: u64,
+}
+
+/// One open connection.
+pub(crate) struct AddressUser {
+    addresses: MovingAddresses,
+    address: IpAddr,
+    moves: u64,
+}
+
+impl MovingAddresses {
+    /// Records a connection to this address.
+    pub(crate) fn enter(&self, address: IpAddr) -> AddressUser {
+        let (address, mut moves) = (address.to_canonical(), 0);
+        // Nobody waits for a new connection.
+        self.0.send_if_modified(|all| {
+            let known = all.entry(address).or_default();
+            (known.connections, moves) = (known.connections + 1, known.moves);
+            false
+        });
+        AddressUser { addresses: self.clone(), address, moves }
+    }
+
+    /// Gives the connections to these addresses a moment for their open requests, and then ends them.
+    pub(crate) async fn vacate(&self, addresses: &[IpAddr]) {
+        self.await_unused(addresses).await;
+        self.abandon(addresses);
+        self.await_unused(addresses).await;
+    }
+
+    /// Ends the connections to addresses that are gone already.
+    pub(crate) fn abandon(&self, addresses: &[IpAddr]) {
+        self.0.send_if_modified(|all| {
+            let used = all.iter_mut().filter(|(address, _)| addresses.contains(address));
+            used.map(|(_, known)| known.moves += 1).count() > 0
+        });
+    }
+
+    async fn await_unused(&self, addresses: &[IpAddr]) {
+        let mut all = self.0.subscribe();
+        drop(
+            timeout(FAREWELL, all.wait_for(|all| !addresses.iter().any(|it| all.contains_key(it))))
+                .await,
+        );
+    }
+}
+
+impl AddressUser {
+    /// Completes when the connection must end.
+    pub(crate) async fn moved(&self) {
+        let has_moved = |all: &BTreeMap<_, AddressUse>| {
+            all.get(&self.address).is_none_or(|it| it.moves != self.moves)
+        };
+        // The sender lives as long as this connection.
+        drop(self.addresses.0.subscribe().wait_for(has_moved).await);
+    }
+}
+
+impl Drop for AddressUser {
+    fn drop(&mut self) {
+        self.addresses.0.send_if_modified(|all| {
+            let Some(known) = all.get_mut(&self.address) else { return false };
+            known.connections -= 1;
+            known.connections == 0 && all.remove(&self.address).is_some()
+        });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use tokio::time::Instant;
+
+    #[tokio::test(start_paused = true)]
+    async fn only_the_connections_to_the_address_end_and_nobody_waits_without_them() {
+        let (addresses, start) = (MovingAddresses::default(), Instant::now());
+        let [moving, mapped, own] =
+            ["192.0.2.9", "::ffff:192.0.2.9", "192.0.2.1"].map(|it| it.parse().unwrap());
+        let staying = addresses.enter(own);
+        addresses.vacate(&[moving]).await;
+        assert_eq!(start.elapsed(), Duration::ZERO);
+
+        let leaving = addresses.enter(mapped);
+        let moving = [moving];
+        tokio::join!(addresses.vacate(&moving), async move { leaving.moved().await });
+        assert_eq!(start.elapsed(), FAREWELL);
+        assert!(timeout(FAREWELL, staying.moved()).await.is_err());
+    }
+}

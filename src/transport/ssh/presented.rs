@@ -1,0 +1,83 @@
+//! The host keys that the server presents: those of its cluster, or else those in its files.
+
+use super::config;
+use crate::base::host_keys::HostKeys;
+use crate::runtime::lock;
+use crate::service::auth::host_keys::{decode, derive};
+use russh::keys::{HashAlg, PrivateKey};
+use russh::server::Config;
+use std::sync::{Arc, Mutex};
+
+/// Returns the host keys that the cluster has now.
+pub(crate) type SharedKeys = Box<dyn Fn() -> Option<Arc<HostKeys>> + Send + Sync>;
+
+/// The settings of the SSH library for new connections. Open connections keep their keys.
+pub(super) struct PresentedKeys {
+    attempts_max: usize,
+    shared: Option<SharedKeys>,
+    /// The settings, and the keys of the cluster from which they are made.
+    current: Mutex<(KeyedConfigs, Option<Arc<HostKeys>>)>,
+}
+
+/// The settings for one set of host keys.
+#[derive(Clone)]
+pub(super) struct KeyedConfigs {
+    pub(super) with_all: Arc<Config>,
+    /// The same without the derived host key.
+    pub(super) with_stored: Arc<Config>,
+}
+
+impl KeyedConfigs {
+    fn of(stored: Vec<PrivateKey>, attempts_max: usize) -> Self {
+        let derived = derive(&stored).inspect(|key| {
+            tracing::info!(fingerprint = %key.fingerprint(HashAlg::Sha256), "derived the ECDSA host key");
+        });
+        let all = stored.iter().cloned().chain(derived).collect();
+        Self {
+            with_all: Arc::new(config(all, attempts_max)),
+            with_stored: Arc::new(config(stored, attempts_max)),
+        }
+    }
+}
+
+impl PresentedKeys {
+    /// Creates the settings. Without `shared`, the keys `own` are always used.
+    pub(super) fn new(
+        own: Vec<PrivateKey>,
+        shared: Option<SharedKeys>,
+        attempts_max: usize,
+    ) -> Self {
+        let keys = Self {
+            attempts_max,
+            shared,
+            current: Mutex::new((KeyedConfigs::of(own, attempts_max), None)),
+        };
+        keys.now();
+        keys
+    }
+
+    /// Returns the settings for a new connection.
+    pub(super) fn now(&self) -> KeyedConfigs {
+        let shared = self.shared.as_ref().and_then(|keys| keys());
+        let (configs, made_from) = &mut *lock(&self.current);
+        if let Some(keys) = shared.filter(|it| Some(it) != made_from.as_ref()) {
+            match decode(&keys) {
+                Ok(stored) => {
+                    let fingerprints = Vec::from_iter(
+                        stored.iter().map(|it| it.fingerprint(HashAlg::Sha256).to_string()),
+                    );
+                    tracing::info!(
+                        fingerprints = fingerprints.join(" "),
+                        "using the host keys of the cluster"
+                    );
+                    *configs = KeyedConfigs::of(stored, self.attempts_max);
+                }
+                Err(error) => {
+                    tracing::error!(%error, "cannot use the host keys of the cluster, keeping the present ones")
+                }
+            }
+            *made_from = Some(keys);
+        }
+        configs.clone()
+    }
+}

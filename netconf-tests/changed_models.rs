@@ -641,7 +641,7 @@ fn modules_that_were_only_tried_leave_no_alarm() {
     let tried = &mut cluster.nodes[0].agent;
     tried.settings().modules = Some(vec!["quorate-test".to_owned()]);
     tried.spawn();
-    await_alarm(tried, "models-differ", "*example-config*");
+    await_alarm(tried, "models-differ", "*example-config*\n*\n*");
     tried.kill();
     tried.settings().modules = None;
     cluster.nodes.iter_mut().for_each(|node| node.agent.spawn());

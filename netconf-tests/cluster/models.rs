@@ -157,7 +157,7 @@ fn a_confirmed_commit_and_a_lock_delay_the_switch() {
     await_alarm(
         &cluster.nodes[0].agent,
         "models-differ",
-        "*The cluster switches when no confirmed commit is pending*",
+        "*\nThe cluster switches when no confirmed commit is pending*",
     );
     session.ok(&lock("running"));
     session.ok("<commit/>");
@@ -172,11 +172,11 @@ fn a_member_that_has_missed_the_switch_gets_the_models_from_the_others() {
     let mut cluster = start(|_, _| {});
     (0..2).for_each(|node| reboot(&mut cluster.nodes[node], NEW, Duration::ZERO));
     assert!(cluster.nodes[2].agent.terminate().success());
-    let text = "*when node-2 is back*: quorate cluster finish-upgrade";
+    let text = "*\n*at the return of node-2*\n*: quorate cluster finish-upgrade";
     (0..2).for_each(|node| await_alarm(&cluster.nodes[node].agent, "models-differ", text));
     assert_eq!(
         cluster.nodes[1].cluster_command(&["finish-upgrade"]),
-        "The cluster uses the new YANG modules.\n"
+        "The cluster uses the new YANG modules."
     );
     await_new(&cluster);
     cluster.nodes[2].spawn_with(&[]);
@@ -184,15 +184,35 @@ fn a_member_that_has_missed_the_switch_gets_the_models_from_the_others() {
     await_alarm(
         &cluster.nodes[0].agent,
         "models-differ",
-        "*in the files of node-2. These differ: added.*",
+        "*in the files of node-2. These differ: added.\n*",
     );
+}
+
+#[test]
+fn a_member_that_follows_the_switch_without_a_majority_waits_for_one() {
+    let mut cluster = start(|_, _| {});
+    let late = add(&mut cluster, OLD);
+    cluster.start_node(late);
+    cluster.nodes[0].cluster_command(&["set", "node-3", "--role", "learner"]);
+    (0..3).for_each(|node| reboot(&mut cluster.nodes[node], NEW, Duration::ZERO));
+    assert!(cluster.nodes[late].agent.terminate().success());
+    cluster.nodes[0].cluster_command(&["finish-upgrade"]);
+    await_new(&cluster);
+    (1..3).for_each(|node| cluster.nodes[node].agent.kill());
+    cluster.nodes[0].agent.kill();
+    [0, late].into_iter().for_each(|node| cluster.nodes[node].agent.spawn());
+    let text = "critical node-3: The configuration of this node was written under earlier YANG models. The node \
+                serves clients when a leader has converted it.\nIf there is no leader, start a majority of the members.";
+    await_alarm(&cluster.nodes[late].agent, "converting", text);
+    cluster.nodes[1].agent.spawn();
+    await_new(&cluster);
 }
 
 #[test]
 fn a_node_with_offered_models_joins_before_the_switch() {
     let mut cluster = start(|_, _| {});
     reboot(&mut cluster.nodes[1], NEW, Duration::ZERO);
-    await_alarm(&cluster.nodes[0].agent, "models-differ", "*");
+    await_alarm(&cluster.nodes[0].agent, "models-differ", "*\n*on node-0 and node-2, too.*");
     let node = add(&mut cluster, NEW);
     cluster.start_node(node);
     assert_eq!(read_ids(&mut cluster.session(node)), [8_000_000].into());

@@ -14,8 +14,8 @@ const SHARED: &str = "[datastores]\ncandidate-scope = 'cluster'\n";
 #[track_caller]
 fn check_candidate(session: &mut Session, ids: &[u32]) {
     let found = session.read("candidate");
-    assert_eq!(found.matches("<route>").count(), ids.len(), "{found}");
-    assert!(ids.iter().all(|id| found.contains(&format!("<id>{id}</id>"))), "{found}");
+    assert_eq!(found.matches("br:id = ").count(), ids.len(), "{found}");
+    assert!(ids.iter().all(|id| found.contains(&format!("br:id = {id:07}"))), "{found}");
 }
 
 #[test]

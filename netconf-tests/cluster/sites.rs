@@ -26,7 +26,7 @@ fn the_learners_follow_the_one_that_takes_over_and_become_voters_with_one_comman
     assert!(refused.contains("nobody") && !refused.contains("is a learner"), "{refused}");
     let output = cluster.nodes[0]
         .cluster_command(&["set", "node-3", "node-4", "node-5", "--role", "learner"]);
-    assert_eq!(output, "node-3 is a learner.\nnode-4 is a learner.\nnode-5 is a learner.\n");
+    assert_eq!(output, "node-3 is a learner.\nnode-4 is a learner.\nnode-5 is a learner.");
     cluster.session(0).edit("running", &routes([1])).ok();
     (0..3).for_each(|node| cluster.nodes[node].agent.kill());
     let words = ["takeover", "--lost", "node-0", "--lost", "node-1", "--lost", "node-2"];

@@ -238,7 +238,8 @@ fn the_sample_shows_the_defaults() {
     let defaults = load("", Overrides::default()).unwrap();
     assert_eq!(load(SAMPLE, Overrides::default()).unwrap(), defaults);
     let all = load(&sample_with_all(), Overrides::default()).unwrap();
-    assert_eq!(all.ssh, defaults.ssh, "the commented host key is the default");
+    let own = super::SshTransportSettings { has_own_keys: true, ..defaults.ssh };
+    assert_eq!(all.ssh, own, "the commented host key is the default");
     let [user] = &*all.users else { panic!("{:?}", all.users) };
     assert!(!user.admin, "the commented admin is the default");
 }

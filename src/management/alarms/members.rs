@@ -205,7 +205,7 @@ fn other_models(state: &ClusterState) -> Option<NodeAlarm> {
                                   and for changes in a candidate of the cluster."
             .to_owned(),
         away if others().all(|it| !it.connected) => format!(
-            "The cluster switches when {away} is back with the same modules.\n\
+            "The cluster switches at the return of {away} with the same modules.\n\
              To switch without waiting: quorate cluster finish-upgrade"
         ),
         rest => format!(

@@ -37,7 +37,7 @@ fn phase(state: &ClusterState) -> Option<NodeAlarm> {
             "converting",
             "The configuration of this node was written under earlier YANG models. The node serves \
              clients when a leader has converted it.",
-            "If there is no leader, start a majority of the members with the same YANG models.",
+            "If there is no leader, start a majority of the members.",
         ),
         // NETCONF may be open already, so do not say that the node is starting.
         NodePhase::Syncing | NodePhase::Stale if state.leader.is_some() => (

@@ -10,7 +10,7 @@ async fn refusal(authority: &Authority, shown: MemberName, greets: LocalMember, 
         dial(&first, &Tls::new(&credentials(authority, &shown), &shown).unwrap()).await;
     let purpose = ConnectionPurpose::Lane { lane: Lane::Prompt, pair: 1 };
     match greet(&mut stream, greets, Incarnation(to), purpose).await {
-        Some(Opening::Refused(why)) => why,
+        Some(Opening::Refused(why) | Opening::OtherModels(_, why)) => why,
         other => panic!("{other:?}"),
     }
 }

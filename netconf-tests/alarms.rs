@@ -142,7 +142,7 @@ fn a_node_completes_its_join_when_it_reaches_the_members() {
     let text = "critical node-3: This node is joining a cluster, and waits for the data of the \
                 leader.\n\
                 If this takes long, check that this node and the leader reach each other, and that \
-                it reaches at least half of the other members.";
+                it reaches at least half of the voters.";
     await_alarm(&cluster.nodes[node].agent, "joining", text);
     network.heal();
     await_no_alarm(&cluster.nodes[node].agent, "joining");

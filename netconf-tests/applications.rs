@@ -24,3 +24,4 @@ mod state;
 mod support;
 mod users;
 mod votes;
+mod whole_cluster;

@@ -33,12 +33,12 @@ fn ask(agent: &Agent, request: &str) -> (u16, String) {
     (status.expect("a status"), content.to_owned())
 }
 
-fn get(agent: &Agent, path: &str) -> (u16, String) {
+pub(crate) fn get(agent: &Agent, path: &str) -> (u16, String) {
     ask(agent, &format!("GET {path} HTTP/1.1"))
 }
 
 /// Runs `quorate health`. Returns whether it succeeds, and its standard error.
-fn health(agent: &Agent, flags: &[&str]) -> (bool, String) {
+pub(crate) fn health(agent: &Agent, flags: &[&str]) -> (bool, String) {
     let mut command = Command::new(program());
     command.arg("health").args(flags).arg("--socket").arg(agent.socket());
     let output = command.output().expect("the command runs");

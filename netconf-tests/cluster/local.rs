@@ -300,7 +300,7 @@ fn the_attributes_are_refused_where_they_would_be_ignored() {
     let mut session = cluster.session(0);
     let (other, edit) = ("qc:member=\"node-1\"", edit_config("running", "", &route("eth0")));
     for (attributes, operation, tag) in [
-        (other, "<get/>", "bad-attribute"),
+        ("qc:scope=\"local\"", "<get/>", "bad-attribute"),
         (other, "<commit/>", "bad-attribute"),
         (other, &edit_config("candidate", "", &hostname("x")), "bad-attribute"),
         ("qc:member=\"\"", &edit, "bad-attribute"),

@@ -144,7 +144,7 @@ fn an_unfinished_join_does_not_count_as_a_failed_voter() {
     let learner = cluster.add_at(address, runner);
     cluster.start_joining(learner, 0);
     eventually("a learner", || has_votes(&cluster.nodes[1], &[true, true, true, false]));
-    let advice = "at least half of the other members";
+    let advice = "at least half of the voters";
     eventually(advice, || cluster.nodes[learner].status_text().1.contains(advice).then_some(()));
     cluster.nodes[learner].agent.kill();
     cluster.nodes[2].agent.kill();

@@ -1,6 +1,7 @@
 //! The events that the agent handles, and the answers that it gives.
 
 use crate::agent::effects::MemberList;
+use crate::agent::sharing::{ShareAnswer, ShareRequest};
 use crate::attend::AttendReport;
 use crate::base::host_keys::HostKeys;
 use crate::base::identity::Identity;
@@ -139,6 +140,8 @@ pub(crate) enum Answer {
     Permit(u64),
     /// The answer to `SessionEvent::Earlier`: running at this revision.
     Earlier(Revision, Tree),
+    /// An answer to `SessionEvent::Share`.
+    Shared(ShareAnswer),
     /// At least one error, in the order for the reply. Nothing was changed, unless the error is
     /// `quorate:outcome-unknown`.
     Errors(Vec<RequestError>),
@@ -199,6 +202,8 @@ pub(crate) enum SessionEvent {
     Earlier(RevisionName),
     /// A node has proved the secret of the cluster. The answer is `Output` with a token of these random bytes, `Refused` or `Errors`.
     Invite([u8; 16], Invitee),
+    /// A request about what members share outside the log. A quarantined node answers with `Refused`.
+    Share(ShareRequest),
 }
 
 /// A session that the agent ends. Its connection must be closed without another reply.

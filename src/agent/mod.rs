@@ -27,6 +27,7 @@ mod read_index;
 pub(crate) mod recording;
 pub(crate) mod replay;
 mod session;
+pub(crate) mod sharing;
 mod status;
 mod switchover;
 pub(crate) mod takeover;
@@ -64,6 +65,7 @@ pub(crate) use parameters::{ModelParameters, Parameters, SeedParameters};
 use peers::Peers;
 use question::{ArrivedQuestion, QuestionId};
 use session::SessionRole;
+use sharing::{ShareEvent, Sharing};
 use std::sync::Arc;
 
 const RESTORED: &str = "the log contains a later boot of this member, so its disk is an older copy";
@@ -114,6 +116,7 @@ pub(crate) struct Agent {
     member: MemberRole,
     own_data: OwnData,
     switchover: switchover::Switchover,
+    sharing: Sharing,
     rights: access::KnownRights,
     view_is_stale: bool,
     facts: status::Facts,
@@ -149,6 +152,7 @@ impl Agent {
                 &parameters.models,
             ),
             peers: Peers::new(parameters.models.note.and_then(|it| it.vacated)),
+            sharing: Sharing::default(),
             schema,
             parameters,
             misfits,
@@ -208,6 +212,7 @@ impl Agent {
                 self.first_configuration(now, reply, user, edit)
             }
             SessionEvent::Attend(report) => self.attend(now, reply, report),
+            SessionEvent::Share(request) => self.share(now, ShareEvent::Request(reply, request)),
             SessionEvent::Earlier(name) => self.tell_earlier(reply, name),
             SessionEvent::Ended(session) => self.connection_ended(now, session, reply),
         }
@@ -275,6 +280,7 @@ impl Agent {
             PeerMessage::Removed => self.was_removed(),
             PeerMessage::SessionQuery { session } => self.session_queried(from, session),
             PeerMessage::SessionIs { session, open } => self.session_is(now, from, session, open),
+            PeerMessage::Shared(message) => self.share(now, ShareEvent::Message(from, *message)),
             PeerMessage::Working => self.node.is_at_work(from),
             PeerMessage::Diverged { index, found } => {
                 self.heard_divergence(now, from, Claim { index, found });
@@ -361,6 +367,7 @@ impl Agent {
         self.look_after_shortage(now);
         self.look_after_links(now);
         self.fall_back_when_due(now);
+        self.share(now, ShareEvent::Tick);
         self.duties(now);
     }
 

@@ -16,6 +16,7 @@ mod settings;
 use crate::agent::access::UnloggedChanges;
 use crate::agent::effects::{Lease, MemberList, ToPeer};
 use crate::agent::member::MemberRole;
+use crate::agent::sharing::ShareEvent;
 use crate::agent::{Agent, Phase};
 use crate::base::ids::{Boot, Incarnation, LogIndex, Term, TxId};
 use crate::base::limits::{KEEPALIVE_MS, LEASE_MS, TICK_MS};
@@ -260,6 +261,7 @@ impl Agent {
         if self.switchover.is_eager(&self.state, self.node.leader().is_some()) && has_majority {
             self.node.hurry();
         }
+        self.share(now, ShareEvent::LinkChanged(peer));
         self.ask_again_without(now, peer);
         if self.node.leader() == Some(peer) {
             self.peers.keepalive_at = now.monotonic;
@@ -292,6 +294,7 @@ impl Agent {
         }
         self.ask_again_without(now, peer);
         self.kill_without(now, peer);
+        self.share(now, ShareEvent::LinkChanged(peer));
     }
 
     pub(in crate::agent) fn heard_hello(

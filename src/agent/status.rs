@@ -3,6 +3,7 @@
 use crate::agent::access::enforcement;
 use crate::agent::member::overload::Slowness;
 use crate::agent::session::candidate::NodeCandidate;
+use crate::agent::sharing::KnownReports;
 use crate::agent::{Agent, Phase};
 use crate::attend::AttendTrouble;
 use crate::base::ids::{Incarnation, LogIndex, Revision, SessionKey, Term};
@@ -138,6 +139,7 @@ impl Agent {
             differences: self.peers.settings.differences(),
             served_models: self.switchover.served(&self.state, self.applied),
             offers: self.switchover.offers(&self.state),
+            reports: self.sharing.reports(),
             own_data: self.own_data_state(),
             before_unconfirmed: self.before_unconfirmed(),
             slowness: self.slowness(),
@@ -207,6 +209,7 @@ struct Snapshot {
     differences: Arc<BTreeMap<Incarnation, String>>,
     served_models: ServedModels,
     offers: BTreeMap<Incarnation, ModelOffer>,
+    reports: KnownReports,
     own_data: OwnDataState,
     before_unconfirmed: Option<Revision>,
     slowness: Slowness,
@@ -290,6 +293,8 @@ impl Snapshot {
                 .filter(|it| state.member_named(it).is_none())
                 .map(ToString::to_string)
                 .collect(),
+            member_alarms: self.reports.alarms(state),
+            waits: self.reports.waits(),
             own_data: self.own_data.clone(),
             before_unconfirmed: self.before_unconfirmed.map(|revision| revision.0),
             events_ahead: Some(WallTime(state.event_time.0 / 1000))

@@ -5,9 +5,10 @@ mod applications;
 mod events;
 mod operators;
 mod recovery;
+mod sharing;
 mod upgrades;
 
-pub(crate) use {applications::*, events::*, operators::*, recovery::*, upgrades::*};
+pub(crate) use {applications::*, events::*, operators::*, recovery::*, sharing::*, upgrades::*};
 
 /// Bytes of the key values of a new list entry in the configuration. Applications get them again in
 /// the path of each changed node below the entry.

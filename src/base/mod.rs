@@ -9,6 +9,7 @@ pub(crate) mod limits;
 pub(crate) mod maps;
 pub(crate) mod models;
 pub(crate) mod policy;
+pub(crate) mod report;
 pub(crate) mod rules;
 pub(crate) mod screen;
 pub(crate) mod steps;

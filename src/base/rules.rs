@@ -195,6 +195,10 @@ pub(crate) enum Rule {
     SwitchDrains,
     /// The cluster switches to new models only when every member offers them (K2).
     AllOffer,
+    /// A member repeats its report to one member after the other (E1).
+    ReportsAgain,
+    /// A member drops a relayed request that it may have got before (E2).
+    RelayedOnce,
 }
 
 /// The rules of the protocol that are in force. A released program always obeys all of them.
@@ -321,5 +325,7 @@ impl Rule {
         (Rule::SwitchIsFollowed, "switch-is-followed"),
         (Rule::SwitchDrains, "switch-drains"),
         (Rule::AllOffer, "all-offer"),
+        (Rule::ReportsAgain, "reports-again"),
+        (Rule::RelayedOnce, "relayed-once"),
     ];
 }

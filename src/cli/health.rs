@@ -23,7 +23,7 @@ Examples:
 #[derive(Debug, Args)]
 #[command(after_long_help = AFTER_HELP)]
 pub(super) struct HealthArguments {
-    /// Also check that clients can change the configuration.
+    /// Also check that clients can change the configuration, and that no member lacks a required application.
     #[arg(long)]
     writes: bool,
     /// The agent's local socket.

@@ -308,6 +308,7 @@ impl RunningNode {
                 .with_events(events);
         monitor.show(sessions.clone(), &settings.data_dir);
         serving.extend(sessions.spawn_chores(&runtime));
+        serving.push(runtime.spawn(crate::frontend::serve_relayed(sessions.clone())));
         let local = open_local(settings, &sessions, &admission, is_open, &shutdown_signal);
         let (local, unix) = runtime.block_on(local)?.unzip();
         serving.extend(local);

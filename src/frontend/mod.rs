@@ -10,6 +10,8 @@ pub(crate) mod shell;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use self::netconf::relayed::serve_relayed;
+
 use crate::agent::event::EndCause;
 use crate::runtime::connection::{Connection, Service, SessionRefusal};
 use crate::service::SessionService;

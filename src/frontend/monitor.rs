@@ -5,7 +5,8 @@
 mod process;
 
 use crate::base::limits::{MONITOR_ALIVE_MS, MONITOR_CONNECTIONS_MAX, MONITOR_REQUEST_BYTES_MAX};
-use crate::management::health::{why_closed, why_no_changes};
+use crate::management::alarms::alarms;
+use crate::management::health::{blocking_alarm, why_closed, why_no_changes};
 use crate::management::view::ClusterView;
 use crate::runtime::shutdown::Shutdown;
 use crate::service::SessionService;
@@ -234,7 +235,9 @@ async fn answers_reads(monitored: &Monitored) -> Result<Arc<ClusterView>, String
 
 async fn accepts_changes(monitored: &Monitored) -> Result<(), String> {
     answers_reads(monitored).await?;
-    why_no_changes(&*monitored.sessions.renewed_cluster(PATIENCE).await).map_or(Ok(()), Err)
+    let cluster = monitored.sessions.renewed_cluster(PATIENCE).await;
+    let own = alarms(&cluster, &monitored.sessions.server().application_states());
+    why_no_changes(&cluster).or_else(|| blocking_alarm(&cluster, &own)).map_or(Ok(()), Err)
 }
 
 async fn metrics(monitored: &Monitored) -> String {

@@ -29,6 +29,8 @@ pub(crate) struct NodeAlarm {
     pub(crate) detail: Option<String>,
     /// One line for each step or alternative. A command is at the end of its line.
     pub(crate) remedy: String,
+    /// True if the cause stops changes that are made through any member, at least those of some data.
+    pub(crate) blocks_changes: bool,
 }
 
 /// The effect of an alarm on the clients of this node.
@@ -141,6 +143,14 @@ impl AlarmSeverity {
         remedy: impl Into<String>,
     ) -> NodeAlarm {
         let (resource, cause, remedy) = (resource.to_owned(), cause.into(), remedy.into());
-        NodeAlarm { id, resource, severity: self, cause, detail: None, remedy }
+        NodeAlarm {
+            id,
+            resource,
+            severity: self,
+            cause,
+            detail: None,
+            remedy,
+            blocks_changes: false,
+        }
     }
 }

@@ -1,6 +1,7 @@
 //! Whether a node can serve clients, as far as it knows.
 
 use super::access::Enforcement;
+use super::alarms::NodeAlarm;
 use super::view::{ClusterState, MemberState, NodePhase};
 use crate::base::policy::Policy;
 
@@ -66,6 +67,14 @@ pub(crate) fn why_no_changes(cluster: &ClusterState) -> Option<String> {
     (cluster.policy == Policy::FullySynchronous && !missing.is_empty()).then(|| {
         format!("the policy fully-synchronous needs the missing members: {}", names(missing))
     })
+}
+
+/// Returns the first alarm of this node or of another member that blocks changes, as a text.
+pub(crate) fn blocking_alarm(cluster: &ClusterState, own: &[NodeAlarm]) -> Option<String> {
+    let own = own.iter().filter(|it| it.blocks_changes).map(|it| (&cluster.node_name, &it.cause));
+    let others = cluster.member_alarms.iter().filter(|(_, it)| it.blocks_changes);
+    let (member, cause) = own.chain(others.map(|(member, it)| (member, &it.cause))).next()?;
+    Some(format!("{member}: {cause}"))
 }
 
 #[cfg(test)]

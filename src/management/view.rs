@@ -5,6 +5,7 @@ use crate::attend::AttendTrouble;
 use crate::base::host_keys::HostKeys;
 use crate::base::ids::{Digest, SessionId};
 use crate::base::models::{ModelOffer, ServedModels};
+use crate::base::report::{CommitWait, ReportedAlarm};
 use crate::base::time::WallTime;
 use crate::datastore::layout::{DataClass, LayoutPaths};
 use crate::datastore::running::Running;
@@ -163,6 +164,9 @@ pub(crate) struct ClusterState {
     pub(crate) layout: LayoutPaths,
     /// The names whose node-local data are kept, although they are not those of members.
     pub(crate) former_members: Vec<String>,
+    /// The alarms of the other connected members, each with the name of its member.
+    pub(crate) member_alarms: Vec<(String, ReportedAlarm)>,
+    pub(crate) waits: Vec<CommitWait>,
     pub(crate) own_data: OwnDataState,
     /// The revision that this member uses instead of an unconfirmed commit (PROTOCOL U2).
     pub(crate) before_unconfirmed: Option<u64>,

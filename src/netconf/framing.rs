@@ -28,7 +28,7 @@ pub(crate) enum FramingError {
     TooBig { limit: usize },
 }
 
-const DELIMITER: &[u8] = b"]]>]]>";
+pub(super) const DELIMITER: &[u8] = b"]]>]]>";
 
 /// RFC 6242, 4.2: "chunk-size ... the maximum allowed chunk-size value is 4294967295".
 const CHUNK_SIZE_MAX: u64 = 4_294_967_295;

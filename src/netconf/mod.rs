@@ -9,6 +9,7 @@ pub(crate) mod hello;
 mod nmda;
 pub(crate) mod notification;
 mod parameters;
+pub(crate) mod relayed;
 pub(crate) mod reply;
 mod request_digest;
 pub(crate) mod rpc;

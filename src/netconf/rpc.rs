@@ -6,8 +6,8 @@ use super::request_digest::request_digest;
 use super::{is_base_element, nmda, stated_namespace};
 use crate::base::BASE_NAMESPACE;
 use crate::base::ids::RequestDigest;
-use crate::base::limits::NODE_NAME_BYTES_MAX;
 use crate::base::limits::TRANSACTION_ID_CHARS_MAX;
+use crate::base::limits::{NODE_NAME_BYTES_MAX, RELAYED_REQUEST_BYTES_MAX};
 use crate::datastore::edit::DefaultOperation;
 use crate::document::payload::PayloadError;
 use crate::management::call::Call;
@@ -47,6 +47,13 @@ pub(crate) enum Operation {
     Subscribe(Subscribe),
 }
 
+impl Operation {
+    /// Returns whether only the member itself can answer it, because it concerns its state or its device.
+    fn needs_member(&self) -> bool {
+        matches!(self, Self::Call(_)) || matches!(self, Self::Read(read) if read.has_state())
+    }
+}
+
 /// A message that is not an `<rpc>`: it is not well-formed, has a DTD, or has another root element.
 ///
 /// A client with base:1.1 gets the error `malformed-message`. For other clients this tag does not
@@ -80,6 +87,8 @@ pub(crate) struct RpcAttributes {
     scope: Option<String>,
     /// The digest of the content of the `<rpc>`, if it is valid and has a `transaction-id`.
     request: RequestDigest,
+    /// The whole message, if it is for the state or an operation of the member in `member`.
+    pub(super) for_member: Option<Vec<u8>>,
 }
 
 impl RpcAttributes {
@@ -202,10 +211,17 @@ impl RpcAttributes {
             (Some(member), _) if !(1..=NODE_NAME_BYTES_MAX).contains(&member.len()) => {
                 (MEMBER, "is not the name of a member")
             }
-            (Some(_), _) if !is_edit && read.is_none() && !is_for_whole_view => (
-                MEMBER,
-                "is only for reading, changing and validating running. For the candidate, state data and operations, connect to that member",
-            ),
+            (Some(_), _)
+                if !is_edit
+                    && read.is_none()
+                    && !is_for_whole_view
+                    && !operation.needs_member() =>
+            {
+                (
+                    MEMBER,
+                    "is only for running, state data and the operations of the device. For anything else, connect to that member",
+                )
+            }
             (_, Some(scope)) if scope != "local" => (SCOPE, "must be local"),
             (_, Some(_)) if !is_edit && read.is_none_or(Read::adds_defaults) => {
                 (SCOPE, "is only for editing running, and for reading it without defaults")
@@ -307,6 +323,15 @@ pub(crate) fn parse(message: &[u8], schema: &Schema, features: Features) -> Resu
         Ok(operation) => {
             if attributes.transaction.is_some() {
                 attributes.request = request_digest(message, attributes.member.as_deref());
+            }
+            if attributes.member.is_some() && operation.needs_member() {
+                if message.len() > RELAYED_REQUEST_BYTES_MAX {
+                    let limit = RELAYED_REQUEST_BYTES_MAX >> 20;
+                    let message = format!("a request for a member has at most {limit} MiB");
+                    let error = RequestError::new(ErrorType::Rpc, ErrorTag::TooBig, message);
+                    return Ok(Rpc { attributes, operation: Err(error) });
+                }
+                attributes.for_member = Some(message.to_vec());
             }
             return Ok(Rpc { attributes, operation: Ok(operation) });
         }

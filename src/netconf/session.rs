@@ -289,6 +289,21 @@ impl Session {
         self.asked.as_ref().map(|asked| asked.attributes.view_scope()).unwrap_or_default()
     }
 
+    /// Takes the message of the open request, if it is for the state or an operation of a named member.
+    pub(crate) fn take_for_member(&mut self) -> Option<(smol_str::SmolStr, Vec<u8>)> {
+        let attributes = &mut self.asked.as_mut()?.attributes;
+        attributes.for_member.take().and_then(|it| Some((attributes.view_scope().member?, it)))
+    }
+
+    /// Processes the reply that another member has made for the open request. Returns it with its framing.
+    pub(crate) fn relayed(&mut self, reply: &[u8], is_error: bool) -> Vec<u8> {
+        self.asked = None;
+        if is_error {
+            self.count(|counters| &counters.out_rpc_errors);
+        }
+        self.encoder.message(reply)
+    }
+
     /// Returns the reply to a change that only this member has made, provisionally.
     pub(crate) fn answered_provisionally(&mut self) -> Vec<u8> {
         self.asked.iter_mut().for_each(|asked| asked.attributes.add_own("provisional", "true"));

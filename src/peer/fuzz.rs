@@ -5,10 +5,12 @@ use super::frame::{FrameError, FrameHeader, attachment_header, header, read_body
 use super::greeting::{ConnectionPurpose, Opening};
 use crate::agent::effects::MemberList;
 use crate::base::ids::{Boot, Digest, Incarnation, LogIndex, SessionId, SessionKey, Term, TxId};
+use crate::base::report::{MemberReport, ReportedAlarm};
 use crate::fuzz::{Chance, FuzzTarget, run};
 use crate::raft::{LogPosition, MembershipChange};
 use crate::replication::entry::Entry;
 use crate::replication::message::{Lane, PeerMessage};
+use crate::replication::shared::{RelayedReply, RelayedRequest, Serial, SharedMessage};
 use std::time::Duration;
 use tokio::io::AsyncReadExt;
 use tokio::runtime::Runtime;
@@ -75,6 +77,8 @@ fn corpus() -> Vec<Vec<u8>> {
         lane: Lane::Prompt,
         large: Vec::new(),
     };
+    let (serial, shared) = (Serial { boot: 3, number: 9 }, |it| PeerMessage::Shared(Box::new(it)));
+    let report = MemberReport { alarms: vec![ReportedAlarm::default()], waits: Vec::new() };
     let messages = [
         PeerMessage::Hello { boot, last: position, you_acked: position },
         PeerMessage::Applied { index: LogIndex(5) },
@@ -85,6 +89,12 @@ fn corpus() -> Vec<Vec<u8>> {
         PeerMessage::Working,
         PeerMessage::Diverged { index: LogIndex(5), found: Digest([7; 32]) },
         consensus,
+        shared(SharedMessage::Report(serial, report)),
+        shared(SharedMessage::Request(serial, RelayedRequest::default())),
+        shared(SharedMessage::Reply(
+            serial,
+            RelayedReply::Message { bytes: vec![60], is_error: true },
+        )),
     ];
     let framed = |bytes: &[u8]| [header(bytes).as_slice(), bytes].concat();
     let mut corpus: Vec<Vec<u8>> =

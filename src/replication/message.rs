@@ -16,6 +16,7 @@ use crate::replication::candidate::SharedRequest;
 use crate::replication::confirmed::CommitParameters;
 use crate::replication::entry::Switch;
 use crate::replication::entry::{LayoutChange, RequestHead};
+use crate::replication::shared::SharedMessage;
 use crate::replication::state::{ClusterIdentity, LockTarget, RegisteredParticipant, Token};
 use crate::yang::path::InstancePath;
 use serde::{Deserialize, Serialize};
@@ -116,6 +117,8 @@ pub(crate) enum PeerMessage {
     /// From a member that takes over: join its new lineage with a token of this secret (PROTOCOL T9). From the feature
     /// level `ONE_DEVICE` on.
     Follow([u8; 16]),
+    /// Something that members share outside the log. From the feature level `ONE_DEVICE` on.
+    Shared(Box<SharedMessage>),
 }
 
 /// The last message of a leader before the members start again with other models.
@@ -570,6 +573,7 @@ impl PeerMessage {
             | Self::Vote { .. }
             | Self::SlotAbort { .. }
             | Self::SwitchModels(_)
+            | Self::Shared(_)
             | Self::SessionQuery { .. }
             | Self::SessionIs { .. } => Lane::Bulk,
         }

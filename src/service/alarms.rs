@@ -1,7 +1,10 @@
-//! Watches the alarms of this node, and reports their changes in the log and as notifications.
+//! Watches the alarms of this node, and reports their changes in the log, as notifications and to the other
+//! members.
 
 use super::SessionService;
-use crate::base::limits::ALARM_LOOK_MS;
+use crate::agent::event::SessionEvent;
+use crate::agent::sharing::ShareRequest;
+use crate::base::limits::{ALARM_LOOK_MS, REPORT_LOOK_MS};
 use crate::base::time::Now;
 use crate::management::alarms::tracker::{AlarmChange, AlarmTracker};
 use crate::management::alarms::{AlarmSeverity, NodeAlarm, alarms};
@@ -21,22 +24,48 @@ pub(crate) fn report_alarms(
     sessions.server().date_alarm.get_or_init(|| Box::new(move |it| lock(&shared).date(now(), it)));
     sessions.events.tell(StreamEvent::alarms_reset());
     async move {
-        loop {
-            tokio::select! {
-                biased;
-                () = shutdown.requested() => return,
-                () = await_next_look(&sessions) => {}
-            }
-            let cluster = Arc::clone(&sessions.agent.view().cluster);
-            let found = alarms(&cluster, &sessions.server().application_states());
-            let changes = lock(&tracker).observe(now(), cluster.phase, found);
-            for (change, dated) in changes {
-                log(change, &dated.alarm);
-                sessions
-                    .events
-                    .tell(StreamEvent::alarm(dated.notification(change, &cluster.node_name)));
-            }
+        tokio::select! {
+            biased;
+            () = shutdown.requested() => {}
+            () = tell_operators(&sessions, &tracker) => {}
+            () = tell_members(&sessions, &tracker) => {}
         }
+    }
+}
+
+async fn tell_operators(sessions: &SessionService, tracker: &Mutex<AlarmTracker>) {
+    loop {
+        await_next_look(sessions).await;
+        let cluster = sessions.cluster();
+        let found = alarms(&cluster, &sessions.server().application_states());
+        let changes = lock(tracker).observe(now(), cluster.phase, found);
+        for (change, dated) in changes {
+            log(change, &dated.alarm);
+            sessions
+                .events
+                .tell(StreamEvent::alarm(dated.notification(change, &cluster.node_name)));
+        }
+    }
+}
+
+/// Passes each change of the alarms to the agent, which tells the other members (PROTOCOL E1).
+async fn tell_members(sessions: &SessionService, tracker: &Mutex<AlarmTracker>) {
+    let mut told = None;
+    loop {
+        // The view must not be kept during a wait, because it holds earlier revisions.
+        let report = Some(sessions.cluster()).filter(|it| it.members.len() > 1).map(|cluster| {
+            let found = alarms(&cluster, &sessions.server().application_states());
+            lock(tracker).report(now(), found)
+        });
+        let pause_ms = if report.is_some() { REPORT_LOOK_MS } else { ALARM_LOOK_MS };
+        if let Some(report) = report.filter(|it| Some(it) != told.as_ref()) {
+            // An agent that refuses it takes no part in the cluster any more.
+            drop(
+                sessions.agent.ask(SessionEvent::Share(ShareRequest::Report(report.clone()))).await,
+            );
+            told = Some(report);
+        }
+        tokio::time::sleep(Duration::from_millis(pause_ms)).await;
     }
 }
 

@@ -17,6 +17,7 @@ mod get_changes;
 mod history;
 mod operations;
 pub(crate) mod reads;
+pub(crate) mod relay;
 pub(crate) mod requests;
 mod session;
 mod status;

@@ -31,6 +31,8 @@ pub(crate) struct ClientSession {
     pub(super) user: Arc<str>,
     /// The rights at the last request, while they are kept for their class.
     pub(super) known_rights: Mutex<Weak<Rights>>,
+    /// The id of the session on another member that has relayed a request to this one.
+    pub(super) id_elsewhere: Option<SessionId>,
     counters: Arc<Counters>,
     stage: watch::Sender<Stage>,
 }
@@ -51,6 +53,7 @@ impl ClientSession {
             user: Arc::from(&*client.identity.user),
             client,
             known_rights: Mutex::default(),
+            id_elsewhere: None,
             counters: Arc::default(),
             stage: watch::Sender::new(Stage::Unneeded),
         }
@@ -88,7 +91,7 @@ impl ClientSession {
 
     /// Returns the id, if the session is open.
     pub(crate) fn id(&self) -> Option<SessionId> {
-        if let Stage::Open(key) = *self.stage.borrow() { Some(key.id) } else { None }
+        if let Stage::Open(key) = *self.stage.borrow() { Some(key.id) } else { self.id_elsewhere }
     }
 
     /// Runs a long task on another thread, when it is this user's turn.

@@ -394,6 +394,7 @@ impl World {
         if self.report_answered(n, reply, &answer)?
             || self.join_answered(reply, &answer)?
             || self.device.answered(reply, &answer)
+            || self.share_answered(n, reply, &answer)?
             || self.proof_answered(reply, &answer)?
         {
             return Ok(());

@@ -41,6 +41,7 @@ mod reads;
 mod roles;
 mod seeds;
 mod separation;
+mod sharing;
 mod trace;
 mod upgrade;
 mod views;
@@ -201,6 +202,7 @@ impl World {
         if self.has_seeds() {
             founding::check(&mut self.chance, self.founders, self.rules)?;
             self.scale()?;
+            self.share()?;
         }
         if self.is_one_device() {
             self.work_as_one_device()?;

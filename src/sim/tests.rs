@@ -275,6 +275,8 @@ fn planted_bugs_of_seeds_are_detected() {
         ("token-gives-role", "S32"),
         ("voters-stay", "S32"),
         ("settings-again", "V13"),
+        ("reports-again", "V14"),
+        ("relayed-once", "S33"),
     ] {
         let options = Options::new(3).planted(rule).expect("the rule exists");
         let found: Vec<_> = seeds

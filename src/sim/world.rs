@@ -192,6 +192,7 @@ pub(super) struct World {
     /// The number of nodes that were members at the beginning.
     pub(super) founders: usize,
     pub(super) device: super::one_device::OneDevice,
+    pub(super) sharing: super::sharing::SimSharing,
     pub(super) applicants: BTreeMap<ReplyTo, JoiningNode>,
     pub(super) tokens_used: u8,
     pub(super) network: Network,
@@ -285,6 +286,7 @@ impl World {
             faults,
             nodes,
             founders: size,
+            sharing: super::sharing::SimSharing::default(),
             applicants: BTreeMap::new(),
             device: Default::default(),
             tokens_used: 0,

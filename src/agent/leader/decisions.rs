@@ -99,6 +99,11 @@ impl Decisions {
         self.slots.waiting().saturating_add(self.confirmations.len())
     }
 
+    /// Returns the oldest commit that waits until the members have applied it.
+    pub(super) fn first_unacknowledged(&self) -> Option<LogIndex> {
+        self.acks.first().map(|ack| ack.index)
+    }
+
     /// Forgets the request: its outcome is in the log, or another copy of it may be decided.
     pub(in crate::agent) fn forget(&mut self, txid: TxId) {
         self.known.remove(&txid);

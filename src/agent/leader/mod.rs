@@ -20,7 +20,7 @@ mod transactions;
 use crate::agent::read_index::ReadIndex;
 use crate::agent::views::Indexes;
 use crate::base::ids::Incarnation;
-use crate::base::ids::TxId;
+use crate::base::ids::{LogIndex, TxId};
 use crate::base::time::Timestamp;
 use crate::replication::apply::Position;
 use crate::replication::state::State;
@@ -116,6 +116,16 @@ impl LeaderRole {
     /// Returns the number of requests that wait for their turn.
     pub(super) fn queue_length(&self) -> usize {
         self.decisions.queue_length()
+    }
+
+    /// Returns the members whose votes are missing, each with the number of the slot.
+    pub(super) fn awaited_votes(&self) -> impl Iterator<Item = (Incarnation, u64)> {
+        self.decisions.slots.awaited()
+    }
+
+    /// Returns the oldest commit that waits until the members have applied it.
+    pub(super) fn first_unacknowledged(&self) -> Option<LogIndex> {
+        self.decisions.first_unacknowledged()
     }
 
     /// Returns when an open vote, or the wait for a member, times out.

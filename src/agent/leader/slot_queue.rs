@@ -115,6 +115,20 @@ impl SlotQueue {
         self.waiting.len().saturating_add(self.blocked.len())
     }
 
+    /// Returns the members whose votes are missing, each with the number of the slot.
+    pub(super) fn awaited(&self) -> impl Iterator<Item = (Incarnation, u64)> {
+        self.open.iter().flat_map(|(number, slot)| {
+            let members: Vec<Incarnation> = match &slot.stage {
+                VoteStage::Rewrite { waits_for, .. } => {
+                    waits_for.iter().map(|it| it.0.member).collect()
+                }
+                VoteStage::Vote { missing, .. } => missing.iter().copied().collect(),
+                VoteStage::Refused(_) => Vec::new(),
+            };
+            members.into_iter().map(|member| (member, *number))
+        })
+    }
+
     /// Returns whether new requests have to wait.
     pub(super) fn is_closed(&self) -> bool {
         self.exclusive.is_some() || self.alone.is_some()

@@ -89,6 +89,12 @@ impl Applications {
         self.attached.values().filter_map(Application::deadline).min()
     }
 
+    /// Returns the applications for whose vote a change waits, each with its oldest call.
+    pub(super) fn awaited(&self) -> impl Iterator<Item = (&str, CallId)> {
+        let voting = self.attached.values().filter(|it| it.presence == Attendance::Voting);
+        voting.filter_map(|it| Some((&*it.registration.name, *it.calls.front()?)))
+    }
+
     /// Returns the numbers and paths of everything that the log must list.
     pub(super) fn paths(&self) -> impl Iterator<Item = (u32, &[Vec<NodeId>])> {
         let voters = self.attached.iter().filter(|(_, it)| it.votes());

@@ -23,6 +23,7 @@ mod witness;
 
 use super::event::ReplyTo;
 use crate::agent::input::SnapshotContent;
+use crate::api::hook::CallId;
 use crate::base::ids::{Digest, Incarnation, LogIndex};
 use crate::base::time::Timestamp;
 use crate::raft::EntryToApply;
@@ -168,6 +169,11 @@ impl MemberRole {
             .attached
             .values()
             .any(|it| it.presence == applications::Attendance::Waiting)
+    }
+
+    /// Returns the applications for whose vote a change waits, each with its oldest call.
+    pub(super) fn awaited_applications(&self) -> impl Iterator<Item = (&str, CallId)> {
+        self.participants.applications.awaited()
     }
 
     /// Returns whether the log states which participants have started.

@@ -192,9 +192,10 @@ impl Agent {
             | SessionEvent::Cluster { .. }
             | SessionEvent::Earlier(_)
             | SessionEvent::Initial { .. } => Answer::Errors(vec![fault::not_ready()]),
-            SessionEvent::Read { .. } | SessionEvent::Join(_) | SessionEvent::Invite(..) => {
-                Answer::Refused(QUARANTINED.to_owned())
-            }
+            SessionEvent::Read { .. }
+            | SessionEvent::Share(_)
+            | SessionEvent::Join(_)
+            | SessionEvent::Invite(..) => Answer::Refused(QUARANTINED.to_owned()),
         };
         self.answer(reply, answer);
     }

@@ -6,7 +6,7 @@
 
 use super::state::{
     AckDegradedStatus, BlockerStatus, ClusterStatus, ConfirmedCommitStatus, LockStatus,
-    MemberStatus,
+    MemberStatus, WaitStatus,
 };
 use crate::base::advice::LISTEN_LINE;
 use std::fmt;
@@ -69,6 +69,8 @@ impl fmt::Display for Line {
 /// All checks, in the order of their output.
 const CHECKS: &[fn(&ClusterStatus) -> Vec<Line>] = &[
     super::alarms::lines,
+    super::alarms::lines_of_members,
+    waits,
     super::local::advice,
     locks,
     confirmed_commit,
@@ -95,6 +97,18 @@ fn is_leader(state: &ClusterStatus) -> bool {
 
 fn since(blocker: &BlockerStatus) -> String {
     blocker.since.as_ref().map_or_else(String::new, |since| format!(" since {since}"))
+}
+
+fn waits(state: &ClusterStatus) -> Vec<Line> {
+    let line = |WaitStatus { member, step, application }: &WaitStatus| {
+        let what = match (&**step, application) {
+            (_, Some(name)) => format!("the vote of the application {name} on {member}"),
+            ("vote", None) => format!("the vote of {member}"),
+            (step, None) => format!("{member} to {step} it"),
+        };
+        Line::new(Severity::Hint, format!("A commit waits for {what}."))
+    };
+    state.transactions.waiting_for.iter().map(line).collect()
 }
 
 fn locks(state: &ClusterStatus) -> Vec<Line> {

@@ -5,10 +5,24 @@ use super::state::ClusterStatus;
 use crate::cli::client::XmlElement;
 use crate::management::alarms::{duration, rank};
 use serde::Serialize;
+use std::collections::BTreeSet;
 
-/// An entry of the list `alarm`.
+/// The alarms whose resources are names that mean something else on each member.
+const OF_OWN_RESOURCES: [&str; 5] = [
+    "application-missing",
+    "application-late",
+    "application-behind",
+    "participant-failed",
+    "set-aside",
+];
+
+/// An entry of the list `alarm` or `member-alarm`.
 #[derive(Debug, Clone, Default, Serialize)]
+#[serde(rename_all = "kebab-case")]
 pub(super) struct AlarmStatus {
+    /// The other member that reports it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    member: Option<String>,
     pub(super) id: String,
     resource: String,
     severity: String,
@@ -16,14 +30,16 @@ pub(super) struct AlarmStatus {
     detail: Option<String>,
     remedy: String,
     since: String,
-    /// Seconds since the cause began.
-    age: u64,
+    /// Seconds since the cause began. Other members do not report it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    age: Option<u64>,
+    pub(super) blocks_changes: bool,
 }
 
 impl AlarmStatus {
-    /// Returns the alarms of `cluster-state`, in the order in which operators should read them.
-    pub(super) fn all_of(state: &XmlElement) -> Vec<Self> {
-        let mut all: Vec<Self> = state.all("alarm").map(Self::of).collect();
+    /// Returns the alarms in a list of `cluster-state`, in the order in which operators should read them.
+    pub(super) fn all_of(state: &XmlElement, list: &str) -> Vec<Self> {
+        let mut all: Vec<Self> = state.all(list).map(Self::of).collect();
         all.sort_by_key(|alarm| rank(&alarm.id));
         all
     }
@@ -31,6 +47,7 @@ impl AlarmStatus {
     fn of(entry: &XmlElement) -> Self {
         let text = |name| entry.value(name).unwrap_or_default().to_owned();
         Self {
+            member: entry.value("member").map(str::to_owned),
             id: text("id"),
             resource: text("resource"),
             severity: text("severity"),
@@ -38,14 +55,16 @@ impl AlarmStatus {
             detail: entry.value("detail").map(str::to_owned),
             remedy: text("remedy"),
             since: text("since"),
-            age: entry.get("age").unwrap_or(0),
+            age: entry.get("age"),
+            blocks_changes: entry.get("blocks-changes").unwrap_or(false),
         }
     }
 
     pub(super) fn line(&self) -> Line {
         let Self { id, severity, cause, detail, remedy, age, .. } = self;
         let effect = match &**severity {
-            "critical" => Severity::NotServing,
+            // The severity is the effect on the clients of the member that reports the alarm.
+            "critical" if self.member.is_none() => Severity::NotServing,
             "minor" | "info" => Severity::Hint,
             _ => Severity::Degraded,
         };
@@ -53,7 +72,16 @@ impl AlarmStatus {
             Some(detail) => format!("{}: {detail}", cause.trim_end_matches('.')),
             None => cause.clone(),
         };
-        let age = if *age == 0 { "new".to_owned() } else { duration(age.saturating_mul(1000)) };
+        if let Some(member) = &self.member {
+            let label = format!("{id}, {severity}, since {}", self.since);
+            let remedy: Vec<String> =
+                remedy.lines().map(|it| format!("On {member}: {it}")).collect();
+            return Line::new(effect, format!("{member}: {text}"))
+                .remedy(remedy.join("\n"))
+                .label(label);
+        }
+        let age = age.filter(|age| *age > 0);
+        let age = age.map_or_else(|| "new".to_owned(), |age| duration(age.saturating_mul(1000)));
         Line::new(effect, text).remedy(remedy).label(format!("{id}, {severity}, {age}"))
     }
 }
@@ -74,4 +102,13 @@ pub(super) fn lines(state: &ClusterStatus) -> Vec<Line> {
     let severity = if serves { Severity::Degraded } else { Severity::NotServing };
     lines.push(Line::new(severity, text).remedy(remedy));
     lines
+}
+
+/// Returns a line for each alarm of another member, unless an earlier line has the same subject.
+pub(super) fn lines_of_members(state: &ClusterStatus) -> Vec<Line> {
+    let mut subjects: BTreeSet<_> = state.alarms.iter().map(|it| (&it.id, &it.resource)).collect();
+    let all = state.member_alarms.iter();
+    all.filter(|it| OF_OWN_RESOURCES.contains(&&*it.id) || subjects.insert((&it.id, &it.resource)))
+        .map(AlarmStatus::line)
+        .collect()
 }

@@ -57,6 +57,8 @@ pub(in crate::cli) struct ClusterStatus {
     pub(super) alarm_count: Option<usize>,
     #[serde(rename = "alarm")]
     pub(super) alarms: Vec<AlarmStatus>,
+    #[serde(rename = "member-alarm")]
+    pub(super) member_alarms: Vec<AlarmStatus>,
 }
 
 #[derive(Debug, Clone, Default, Serialize)]
@@ -89,6 +91,15 @@ pub(super) struct TransactionCounts {
     pub(super) failed: u64,
     pub(super) queue_depth: u64,
     pub(super) last_commit: Option<String>,
+    pub(super) waiting_for: Vec<WaitStatus>,
+}
+
+/// A member for which a commit waits.
+#[derive(Debug, Clone, Default, Serialize)]
+pub(super) struct WaitStatus {
+    pub(super) member: String,
+    pub(super) step: String,
+    pub(super) application: Option<String>,
 }
 
 #[derive(Debug, Clone, Default, Serialize)]
@@ -236,7 +247,8 @@ impl ClusterStatus {
             members: state.all("member").map(MemberStatus::of).collect(),
             applications: state.all("application").map(ApplicationStatus::of).collect(),
             alarm_count: state.get("alarm-count"),
-            alarms: AlarmStatus::all_of(state),
+            alarms: AlarmStatus::all_of(state, "alarm"),
+            member_alarms: AlarmStatus::all_of(state, "member-alarm"),
         }
     }
 }
@@ -274,6 +286,18 @@ impl TransactionCounts {
             failed: number(transactions, "failed"),
             queue_depth: number(transactions, "queue-depth"),
             last_commit: transactions.value("last-commit").map(str::to_owned),
+            waiting_for: transactions.all("waiting-for").map(WaitStatus::of).collect(),
+        }
+    }
+}
+
+impl WaitStatus {
+    fn of(wait: &XmlElement) -> Self {
+        let text = |name| wait.value(name).map(str::to_owned);
+        Self {
+            member: text("member").unwrap_or_default(),
+            step: text("step").unwrap_or_default(),
+            application: text("application"),
         }
     }
 }

@@ -31,7 +31,8 @@ pub(super) fn why_not_serving(state: &ClusterStatus) -> Option<String> {
     let certain = advice(state).into_iter().find(|line| line.severity == Severity::NotServing);
     // Only the leader knows that a member is missing, but a health check has to decide.
     let likely = state.alarms.iter().find(|alarm| alarm.id == POLICY_NEEDS_MEMBER);
-    certain.or_else(|| likely.map(AlarmStatus::line)).map(|line| line.summary())
+    let blocking = state.alarms.iter().chain(&state.member_alarms).find(|it| it.blocks_changes);
+    certain.or_else(|| likely.or(blocking).map(AlarmStatus::line)).map(|line| line.summary())
 }
 
 fn page(state: &ClusterStatus) -> String {

@@ -23,6 +23,8 @@ pub(crate) struct ApplicationSettings {
     pub(crate) logins: Option<String>,
     /// Invariant: the names differ.
     pub(crate) required: Vec<RequiredTable>,
+    /// The entries of `required` on a witness. They only reserve their names.
+    waived: Vec<RequiredTable>,
 }
 
 impl ApplicationSettings {
@@ -62,7 +64,21 @@ impl ApplicationSettings {
             };
             return Err(format!("applications.required: {fault}"));
         }
-        Ok(Self { path, group, accounts, first_configuration, logins, required })
+        Ok(Self {
+            path,
+            group,
+            accounts,
+            first_configuration,
+            logins,
+            required,
+            waived: Vec::new(),
+        })
+    }
+
+    /// Returns the settings for a member with the setting `leads`. A witness requires no application, so it
+    /// can have the same file as the devices.
+    pub(super) fn on_member(self, leads: bool) -> Self {
+        if leads { self } else { Self { required: Vec::new(), waived: self.required, ..self } }
     }
 
     /// Returns the required applications with their schema nodes.
@@ -88,7 +104,7 @@ impl ApplicationSettings {
             let paths = paths.iter().filter_map(resolve).collect();
             (name.clone(), Requirement { account: user.clone(), paths })
         };
-        let required = self.required.iter().map(requirement).collect();
+        let required = self.required.iter().chain(&self.waived).map(requirement).collect();
         AccountRules { accounts: self.accounts.clone(), logins: self.logins.clone(), required }
     }
 }

@@ -301,7 +301,8 @@ impl Settings {
                 flags.applications,
                 file.applications,
                 &unix.path,
-            )?,
+            )?
+            .on_member(cluster.leads),
             unix,
             users: users(file.users)?,
             datastores: DatastoreSettings::merge(&file.datastores)?,

@@ -2,6 +2,7 @@
 //! that the protocol asks for.
 
 mod notifications;
+pub(super) mod relayed;
 #[cfg(test)]
 mod tests;
 
@@ -25,6 +26,7 @@ use crate::service::subscription::Subscription;
 use crate::service::{ClientSession, SessionService};
 use crate::yang::print::print_all;
 use crate::yang::tree::Tree;
+use smol_str::SmolStr;
 use std::pin::Pin;
 use std::sync::Arc;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
@@ -133,8 +135,14 @@ impl Conversation<'_> {
                         self.session.parse(|| message.parse(), self.memory.reservation()).await;
                     self.machine.parsed(parsed);
                 }
-                SessionStep::Read(read) => self.read(read).await?,
-                SessionStep::Call(call) => self.call(call).await?,
+                SessionStep::Read(read) => match self.for_other_member() {
+                    Some(request) => Box::pin(self.relay(request, true)).await?,
+                    None => self.read(read).await?,
+                },
+                SessionStep::Call(call) => match self.for_other_member() {
+                    Some(request) => Box::pin(self.relay(request, false)).await?,
+                    None => self.call(call).await?,
+                },
                 SessionStep::Subscribe(request) => Box::pin(self.subscribe(request)).await?,
                 SessionStep::Send(bytes) => self.write(&bytes).await?,
                 SessionStep::Close(closing) => return Ok(ending_of(&closing)),
@@ -217,6 +225,28 @@ impl Conversation<'_> {
             }
             Err(error) => self.refuse(error).await,
         }
+    }
+
+    /// Returns the member and the message of the open request, if another member must answer it.
+    fn for_other_member(&mut self) -> Option<(SmolStr, Vec<u8>)> {
+        self.machine.take_for_member().filter(|(member, _)| !self.session.is_on_member(member))
+    }
+
+    async fn relay(
+        &mut self,
+        (member, message): (SmolStr, Vec<u8>),
+        is_read: bool,
+    ) -> Result<(), Ending> {
+        let relayed = tokio::select! {
+            biased;
+            relayed = self.session.relay(&member, message, is_read) => relayed,
+            () = &mut self.stopped_reading => return Err(Ending::StoppedReading),
+        };
+        let reply = match relayed {
+            Ok(reply) => self.machine.relayed(&reply.bytes, reply.is_error),
+            Err(error) => self.machine.answered(Err(vec![error])),
+        };
+        self.write(&reply).await
     }
 
     /// Executes an operation of the device. It is cancelled if the client goes.

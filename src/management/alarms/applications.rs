@@ -3,21 +3,20 @@
 use super::AlarmSeverity::{Major, Minor};
 use super::NodeAlarm;
 use super::members::is_this_node;
-use crate::management::view::{ApplicationPresence, ApplicationState, ClusterState};
+use crate::management::view::{ApplicationPresence, ApplicationState, ClusterState, NodePhase};
 
 const SEE: &str = "See: quorate applications";
 
 pub(super) fn alarms(state: &ClusterState, applications: &[ApplicationState]) -> Vec<NodeAlarm> {
     // Changes pass a member that is cut off, or whose disk is full.
     let is_full = state.members.iter().any(|it| is_this_node(state, it) && it.disk_full);
-    let is_asked = state.leader.is_some() && !is_full;
-    let consequence =
-        if is_asked { " Changes of its paths are refused until it works." } else { "" };
-    applications.iter().flat_map(|it| [away(it, consequence), failed(it)]).flatten().collect()
+    let is_out = matches!(state.phase, NodePhase::Joining | NodePhase::Diverged);
+    let is_asked = state.leader.is_some() && !is_full && !is_out;
+    applications.iter().flat_map(|it| [away(it, is_asked), failed(it)]).flatten().collect()
 }
 
-/// Reports an application that takes no part. `consequence` applies if it is required.
-fn away(application: &ApplicationState, consequence: &str) -> Option<NodeAlarm> {
+/// Reports an application that takes no part. `is_asked` states whether changes need the vote of its member.
+fn away(application: &ApplicationState, is_asked: bool) -> Option<NodeAlarm> {
     let ApplicationState { name, is_required, presence, revisions_behind, .. } = application;
     let since = application.since.date_and_time();
     let start = format!("Start it. {SEE}");
@@ -49,8 +48,13 @@ fn away(application: &ApplicationState, consequence: &str) -> Option<NodeAlarm> 
         (ApplicationPresence::Absent | ApplicationPresence::Starting, false)
         | (ApplicationPresence::Present | ApplicationPresence::Linked, _) => return None,
     };
+    let consequence =
+        if is_asked { " Changes of its paths are refused until it works." } else { "" };
     let cause = format!("The required application {name} {away} since {since}.{consequence}");
-    Some(Major.alarm("application-missing", name, cause, remedy))
+    Some(NodeAlarm {
+        blocks_changes: is_asked,
+        ..Major.alarm("application-missing", name, cause, remedy)
+    })
 }
 
 fn failed(application: &ApplicationState) -> Option<NodeAlarm> {

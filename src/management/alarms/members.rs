@@ -290,7 +290,8 @@ fn members_without_data(state: &ClusterState) -> Option<NodeAlarm> {
         names(waiting(), "or")
     );
     let remedy = "Wait for the snapshot, or bring back another voter.";
-    Some(Critical.alarm("majority-needs-snapshot", CLUSTER, cause, remedy))
+    let alarm = Critical.alarm("majority-needs-snapshot", CLUSTER, cause, remedy);
+    Some(NodeAlarm { blocks_changes: true, ..alarm })
 }
 
 /// Reports members that are missing although the policy needs all of them.

@@ -50,7 +50,7 @@ fn phase(state: &ClusterState) -> Option<NodeAlarm> {
             "joining",
             "This node is joining a cluster, and waits for the data of the leader.",
             "If this takes long, check that this node and the leader reach each other, and that it \
-             reaches at least half of the other members.",
+             reaches at least half of the voters.",
         ),
         NodePhase::Unconfigured => (
             "unconfigured",

@@ -2,7 +2,8 @@
 //! log and the notifications (CLUSTER I1).
 
 use super::NodeAlarm;
-use crate::base::limits::{ALARM_CLEAR_MS, ALARM_RAISE_MS, ALARM_START_MS};
+use crate::base::limits::{ALARM_CLEAR_MS, ALARM_RAISE_MS, ALARM_START_MS, REPORTED_ALARMS_MAX};
+use crate::base::report::ReportedAlarm;
 use crate::base::time::{Now, Timestamp, WallTime};
 use crate::management::view::NodePhase;
 use serde_json::json;
@@ -54,7 +55,7 @@ impl AlarmTracker {
         alarms: Vec<NodeAlarm>,
     ) -> Vec<(AlarmChange, DatedAlarm)> {
         self.has_started |= matches!(phase, NodePhase::Ready | NodePhase::Stale);
-        let patience_ms = if self.has_started { ALARM_RAISE_MS } else { ALARM_START_MS };
+        let patience_ms = self.patience_ms();
         let (mut earlier, mut changes) = (std::mem::take(&mut self.causes), Vec::new());
         for alarm in alarms {
             let key = (alarm.id, alarm.resource.clone());
@@ -81,11 +82,41 @@ impl AlarmTracker {
         changes
     }
 
+    /// Returns those of the present alarms that the other members get: the ones that block changes, and the
+    /// ones that are raised. So a member that only starts or reconnects alarms nobody.
+    pub(crate) fn report(&mut self, now: Now, alarms: Vec<NodeAlarm>) -> Vec<ReportedAlarm> {
+        let mut all = Vec::new();
+        for alarm in alarms {
+            let key = (alarm.id, alarm.resource.clone());
+            if alarm.blocks_changes {
+                let due = Some(now.monotonic.plus_ms(self.patience_ms()));
+                let cause =
+                    TrackedCause { alarm: alarm.clone(), began: now, due, absent_since: None };
+                self.causes.entry(key.clone()).or_insert(cause);
+            }
+            let known = self.causes.get(&key).filter(|it| it.due.is_none() || alarm.blocks_changes);
+            all.extend(known.map(|known| reported(alarm, known.began.wall)));
+        }
+        all.sort_by_key(|it| !it.blocks_changes);
+        all.truncate(REPORTED_ALARMS_MAX);
+        all
+    }
+
+    fn patience_ms(&self) -> u64 {
+        if self.has_started { ALARM_RAISE_MS } else { ALARM_START_MS }
+    }
+
     /// Adds the time at which the cause began. A cause that was not observed yet begins `now`.
     pub(crate) fn date(&self, now: Now, alarm: NodeAlarm) -> DatedAlarm {
         let known = self.causes.get(&(alarm.id, alarm.resource.clone()));
         dated(alarm, known.map_or(now, |known| known.began), now)
     }
+}
+
+fn reported(alarm: NodeAlarm, since: WallTime) -> ReportedAlarm {
+    let NodeAlarm { id, resource, severity, cause, detail, remedy, blocks_changes } = alarm;
+    let (id, severity) = (id.to_owned(), severity.name().to_owned());
+    ReportedAlarm { id, resource, severity, cause, detail, remedy, since, blocks_changes }
 }
 
 fn dated(alarm: NodeAlarm, began: Now, now: Now) -> DatedAlarm {
@@ -95,7 +126,7 @@ fn dated(alarm: NodeAlarm, began: Now, now: Now) -> DatedAlarm {
 impl DatedAlarm {
     /// Returns the content of the notification `alarm` that `member` sends, in JSON (RFC 7951).
     pub(crate) fn notification(&self, change: AlarmChange, member: &str) -> String {
-        let NodeAlarm { id, resource, severity, cause, detail, remedy } = &self.alarm;
+        let NodeAlarm { id, resource, severity, cause, detail, remedy, .. } = &self.alarm;
         let mut content = json!({
             "id": id,
             "resource": resource,
@@ -191,6 +222,25 @@ mod tests {
         assert_eq!((known.since, known.age_ms), (WallTime(2000), 500));
         let new = tracker.date(at(2500), NodeAlarm { resource: "n2".to_owned(), ..alarm(Major) });
         assert_eq!((new.since, new.age_ms), (WallTime(2500), 0));
+    }
+
+    #[test]
+    fn other_members_get_the_alarms_that_are_raised_or_block_changes() {
+        let mut tracker = check(NodePhase::Ready, &[(0, Some(Major), None)]);
+        assert_eq!(tracker.report(at(10), vec![alarm(Major)]), []);
+        tracker.observe(at(ALARM_RAISE_MS), NodePhase::Ready, vec![alarm(Major)]);
+        assert_eq!(tracker.report(at(2000), vec![alarm(Major)]).len(), 1);
+        assert_eq!(tracker.report(at(2000), Vec::new()), [], "its cause is gone");
+        let blocking = |number: usize| NodeAlarm {
+            resource: number.to_string(),
+            blocks_changes: true,
+            ..alarm(Major)
+        };
+        let many = || [alarm(Major)].into_iter().chain((0..100).map(blocking)).collect();
+        let report = tracker.report(at(3000), many());
+        assert_eq!(report.len(), super::REPORTED_ALARMS_MAX);
+        assert!(report.iter().all(|it| it.blocks_changes));
+        assert_eq!(tracker.report(at(3100), many()), report);
     }
 
     #[test]

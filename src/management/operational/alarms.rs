@@ -1,6 +1,7 @@
-//! The list `alarm` in `cluster-state`.
+//! The lists `alarm` and `member-alarm` in `cluster-state`.
 
 use super::grow::Grow;
+use crate::base::report::ReportedAlarm;
 use crate::management::alarms::tracker::DatedAlarm;
 
 /// Adds the list and its length to `cluster-state`.
@@ -10,6 +11,18 @@ pub(super) fn add(top: &mut Grow<'_>, alarms: &[DatedAlarm]) {
         entry.leaf("id", alarm.id).leaf("resource", &alarm.resource);
         entry.leaf("severity", alarm.severity.name()).leaf("cause", &alarm.cause);
         entry.leaf_if("detail", alarm.detail.as_deref()).leaf("remedy", &alarm.remedy);
+        entry.leaf_if("blocks-changes", alarm.blocks_changes.then_some("true"));
         entry.leaf("since", since.date_and_time()).leaf("age", (age_ms / 1000).to_string());
+    });
+}
+
+/// Adds the alarms of the other members to `cluster-state`.
+pub(super) fn add_of_members(top: &mut Grow<'_>, alarms: &[(String, ReportedAlarm)]) {
+    top.list("member-alarm", alarms, |entry, (member, alarm)| {
+        entry.leaf("member", member).leaf("id", &alarm.id).leaf("resource", &alarm.resource);
+        entry.leaf("severity", &alarm.severity).leaf("cause", &alarm.cause);
+        entry.leaf_if("detail", alarm.detail.as_deref()).leaf("remedy", &alarm.remedy);
+        entry.leaf_if("blocks-changes", alarm.blocks_changes.then_some("true"));
+        entry.leaf("since", alarm.since.date_and_time());
     });
 }

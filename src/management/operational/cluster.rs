@@ -45,6 +45,7 @@ pub(crate) fn add_current(
         let applications = server.application_states();
         top.list("application", &applications, application);
         super::alarms::add(&mut top, &server.alarms(cluster, &applications));
+        super::alarms::add_of_members(&mut top, &cluster.member_alarms);
         top.finish(root);
     }
     if let Some(mut top) = grow(HISTORY) {
@@ -103,6 +104,10 @@ fn state(top: &mut Grow<'_>, cluster: &ClusterState) {
         entry.leaf("failed", cluster.failed.to_string());
         entry.leaf("queue-depth", cluster.queue.to_string());
         entry.leaf_if("last-commit", cluster.last_commit.map(|at| at.date_and_time()));
+        entry.list("waiting-for", &cluster.waits, |entry, wait| {
+            entry.leaf("member", &wait.member).leaf("step", wait.step.name());
+            entry.leaf_if("application", wait.application.as_deref());
+        });
     });
     top.container("ack-degraded", |entry| {
         let AckDegraded { count, last, missing } = &cluster.ack_degraded;

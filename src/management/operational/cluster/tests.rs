@@ -119,6 +119,8 @@ fn leader() -> ClusterState {
         },
         set_aside: vec!["set-aside-9.xml".to_owned()],
         events_ahead: None,
+        member_alarms: Vec::new(),
+        waits: Vec::new(),
         is_disk_slow: false,
         is_thread_slow: false,
         attend_trouble: None,

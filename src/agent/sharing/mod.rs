@@ -1,0 +1,197 @@
+//! Everything that members share outside the log: their problems, and requests for each other.
+//!
+//! The agent only carries these between the sessions of this node and the other members. None of it is
+//! durable, and none of it has an influence on the replicated state.
+
+mod audience;
+mod relay;
+mod reports;
+#[cfg(test)]
+mod testing;
+mod waits;
+
+pub(in crate::agent) use self::reports::KnownReports;
+
+use self::relay::Relay;
+use self::reports::ReportExchange;
+use self::waits::WaitWatch;
+use crate::agent::Agent;
+use crate::agent::effects::{Effects, ToPeer};
+use crate::agent::event::{Answer, ReplyTo};
+use crate::base::ids::Incarnation;
+use crate::base::level::ONE_DEVICE;
+use crate::base::limits::SHARING_LOOK_MS;
+use crate::base::report::{CommitWait, ReportedAlarm};
+use crate::base::rules::Rules;
+use crate::base::time::{Now, Timestamp};
+use crate::management::error::{ErrorTag, ErrorType, RequestError};
+use crate::replication::message::PeerMessage;
+use crate::replication::shared::{RelayedReply, RelayedRequest, Serial, SharedMessage};
+use crate::replication::state::State;
+use serde::{Deserialize, Serialize};
+use smol_str::SmolStr;
+use std::collections::BTreeSet;
+
+/// The mechanisms with which members share things outside the log.
+#[derive(Debug, Default)]
+pub(in crate::agent) struct Sharing {
+    look_at: Timestamp,
+    waits: WaitWatch,
+    reports: ReportExchange,
+    relay: Relay,
+}
+
+/// A request of this node to its agent.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) enum ShareRequest {
+    /// These are the alarms of this member now. The answer is `Ok`.
+    Report(Vec<ReportedAlarm>),
+    /// The member with this name is to carry out a request. The answer is `Replied` or `Errors`.
+    Relay(SmolStr, RelayedRequest),
+    /// The answer is `Asked`, as soon as another member has a request for this one.
+    NextRequest,
+    /// The reply to a request from `Asked`. The answer is `Ok`.
+    Reply(Asker, RelayedReply),
+}
+
+/// An answer to a `ShareRequest`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum ShareAnswer {
+    Replied { bytes: Vec<u8>, is_error: bool },
+    Asked(Asker, Box<RelayedRequest>),
+}
+
+/// The member that has relayed a request, and the serial of the request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Asker(Incarnation, Serial);
+
+/// An event for `Sharing`.
+pub(in crate::agent) enum ShareEvent {
+    Request(ReplyTo, ShareRequest),
+    Message(Incarnation, SharedMessage),
+    /// A connection has begun or ended, so messages may have been lost.
+    LinkChanged(Incarnation),
+    Tick,
+}
+
+/// The parts of the agent that the mechanisms use during one event.
+struct Surroundings<'a> {
+    now: Timestamp,
+    boot: u64,
+    state: &'a State,
+    connected: &'a BTreeSet<Incarnation>,
+    rules: Rules,
+    effects: &'a mut Effects,
+    view_is_stale: &'a mut bool,
+}
+
+impl Surroundings<'_> {
+    /// Returns whether all members understand the messages.
+    fn may_send(&self) -> bool {
+        self.state.level >= ONE_DEVICE
+    }
+
+    fn send(&mut self, to: Incarnation, message: SharedMessage) {
+        self.effects.sends.push(ToPeer { to, message: PeerMessage::Shared(Box::new(message)) });
+    }
+
+    fn answer(&mut self, reply: ReplyTo, answer: Answer) {
+        self.effects.answers.push((reply, answer));
+    }
+
+    fn refuse(&mut self, reply: ReplyTo, error: RequestError) {
+        self.answer(reply, Answer::Errors(vec![error]));
+    }
+
+    /// Returns the error for a feature that cannot be used yet, if it cannot.
+    fn check_level(&self, feature: &str) -> Result<(), RequestError> {
+        let why = if self.state.members.is_empty() {
+            "this node has not got the data of its cluster yet".to_owned()
+        } else if self.may_send() {
+            return Ok(());
+        } else {
+            format!(
+                "{feature} needs feature level {ONE_DEVICE}: upgrade all members, and run \
+                 `quorate cluster finish-upgrade`"
+            )
+        };
+        Err(denied("quorate:not-ready", why))
+    }
+}
+
+fn denied(app_tag: &str, message: String) -> RequestError {
+    RequestError::new(ErrorType::Protocol, ErrorTag::ResourceDenied, message).tagged(app_tag)
+}
+
+fn outcome_unknown(message: String) -> RequestError {
+    RequestError::new(ErrorType::Application, ErrorTag::OperationFailed, message)
+        .tagged("quorate:outcome-unknown")
+}
+
+impl Sharing {
+    /// Returns the problems of the members, for readers.
+    pub(in crate::agent) fn reports(&self) -> KnownReports {
+        self.reports.known()
+    }
+
+    fn request(&mut self, around: &mut Surroundings<'_>, reply: ReplyTo, request: ShareRequest) {
+        match request {
+            ShareRequest::Report(alarms) => {
+                self.reports.set_alarms(around, alarms);
+                around.answer(reply, Answer::Ok);
+            }
+            ShareRequest::Relay(member, request) => self.relay.ask(around, reply, &member, request),
+            ShareRequest::NextRequest => self.relay.take_next(around, reply),
+            ShareRequest::Reply(Asker(to, serial), message) => {
+                around.send(to, SharedMessage::Reply(serial, message));
+                around.answer(reply, Answer::Ok);
+            }
+        }
+    }
+
+    fn heard(&mut self, around: &mut Surroundings<'_>, from: Incarnation, message: SharedMessage) {
+        match message {
+            SharedMessage::Report(serial, it) => self.reports.heard(around, from, serial, it),
+            SharedMessage::Request(serial, it) => self.relay.asked(around, Asker(from, serial), it),
+            SharedMessage::Reply(serial, it) => self.relay.replied(around, from, serial, it),
+        }
+    }
+
+    fn link_changed(&mut self, around: &mut Surroundings<'_>, member: Incarnation) {
+        self.reports.link_changed(around, member);
+        self.relay.link_changed(around, member);
+    }
+
+    /// Does the regular work. `waits` are the present waits of commits, each with the number of what it waits for.
+    fn look(&mut self, around: &mut Surroundings<'_>, waits: BTreeSet<(CommitWait, u64)>) {
+        self.look_at = around.now.plus_ms(SHARING_LOOK_MS);
+        self.reports.look(around, self.waits.lasting(waits));
+        self.relay.look(around);
+    }
+}
+
+impl Agent {
+    /// Passes an event to `Sharing`, with the parts of the agent that it needs.
+    pub(in crate::agent) fn share(&mut self, now: Now, event: ShareEvent) {
+        let is_tick = matches!(event, ShareEvent::Tick);
+        if is_tick && now.monotonic < self.sharing.look_at {
+            return;
+        }
+        let waits = if is_tick { waits::present(self, now) } else { BTreeSet::new() };
+        let around = &mut Surroundings {
+            now: now.monotonic,
+            boot: self.parameters.boot.counter,
+            state: &self.state,
+            connected: self.peers.connected(),
+            rules: self.rules,
+            effects: &mut self.effects,
+            view_is_stale: &mut self.view_is_stale,
+        };
+        match event {
+            ShareEvent::Request(reply, request) => self.sharing.request(around, reply, request),
+            ShareEvent::Message(from, message) => self.sharing.heard(around, from, message),
+            ShareEvent::LinkChanged(member) => self.sharing.link_changed(around, member),
+            ShareEvent::Tick => self.sharing.look(around, waits),
+        }
+    }
+}

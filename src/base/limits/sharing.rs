@@ -1,0 +1,16 @@
+//! The limits of what members share outside the log.
+
+/// Milliseconds between two looks at the waits of commits, and between two repetitions of a report.
+pub(crate) const SHARING_LOOK_MS: u64 = 250;
+/// Milliseconds between two looks of a member for changes of the alarms that it reports.
+pub(crate) const REPORT_LOOK_MS: u64 = 100;
+/// Alarms that a member reports to the others.
+pub(crate) const REPORTED_ALARMS_MAX: usize = 64;
+/// Open requests that a member has relayed to others, and those that it carries out for others.
+pub(crate) const RELAYS_MAX: usize = 32;
+/// Milliseconds until a relayed request must be answered.
+pub(crate) const RELAY_MS: u64 = 60_000;
+/// Bytes of a relayed request.
+pub(crate) const RELAYED_REQUEST_BYTES_MAX: usize = 4 << 20;
+/// Bytes of its reply. It shares a connection with the log, so it must not delay commits for long.
+pub(crate) const RELAYED_REPLY_BYTES_MAX: usize = 8 << 20;

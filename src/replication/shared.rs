@@ -1,0 +1,61 @@
+//! The messages with which members share what is not in the log (PROTOCOL E1, E2).
+
+use crate::base::identity::Identity;
+use crate::base::ids::SessionId;
+use crate::base::report::MemberReport;
+use serde::{Deserialize, Serialize};
+
+/// A message that is sent from the feature level `ONE_DEVICE` on.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum SharedMessage {
+    /// To all members: the problems of the sender. It replaces reports with a lower serial.
+    Report(Serial, MemberReport),
+    /// To one member: carry out this request of a client. It is never sent again.
+    Request(Serial, RelayedRequest),
+    /// The answer to the `Request` with this serial.
+    Reply(Serial, RelayedReply),
+}
+
+/// A number that rises on its member, also across restarts.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct Serial {
+    pub(crate) boot: u64,
+    pub(crate) number: u64,
+}
+
+/// A request that a client has sent to one member for another one.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct RelayedRequest {
+    pub(crate) identity: Identity,
+    pub(crate) admin: bool,
+    /// The address of the client. The local socket has none.
+    pub(crate) source_host: Option<String>,
+    pub(crate) session: Option<SessionId>,
+    /// True if it changes nothing, so that its outcome cannot be in doubt.
+    pub(crate) is_read: bool,
+    /// The `<rpc>` as the client has sent it. Programs of different versions have different numbers for
+    /// the schema nodes of state and operations, so each member parses it itself.
+    #[serde(with = "serde_bytes")]
+    pub(crate) message: Vec<u8>,
+}
+
+/// The answer to a relayed request.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum RelayedReply {
+    /// The `<rpc-reply>` for the client, without framing.
+    Message {
+        #[serde(with = "serde_bytes")]
+        bytes: Vec<u8>,
+        is_error: bool,
+    },
+    /// The member has too many such requests, and has not carried this one out.
+    Busy,
+}
+
+impl Serial {
+    /// Advances to the next serial of this boot, and returns it.
+    pub(crate) fn advance(&mut self, boot: u64) -> Self {
+        *self = Self { boot, number: self.number.saturating_add(1) };
+        *self
+    }
+}

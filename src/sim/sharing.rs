@@ -1,0 +1,120 @@
+//! The end of runs with seeds: the members share reports and requests, while messages are lost, repeated
+//! and overtaken (PROTOCOL E1, E2).
+
+use super::node::NodeInput;
+use super::oracle::{Violation, ensure};
+use super::world::{MS, World};
+use crate::agent::event::{Answer, ReplyTo, SessionEvent};
+use crate::agent::sharing::{ShareAnswer, ShareRequest};
+use crate::base::limits::RELAY_MS;
+use crate::base::report::ReportedAlarm;
+use crate::management::view::ClusterView;
+use crate::replication::shared::{RelayedReply, RelayedRequest};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+const ROUNDS: u8 = 24;
+/// The messages in a thousand that go astray.
+const STRAY: u64 = 250;
+/// The time in which stray messages arrive, and in which each member repeats itself to all others.
+const SETTLE_US: u64 = 6_000 * MS;
+
+/// The open requests of the nodes to their agents, and what they have led to.
+#[derive(Default)]
+pub(super) struct SimSharing {
+    open: BTreeMap<ReplyTo, Purpose>,
+    /// The messages of the relayed requests that a member has carried out, or that were refused for certain.
+    ended: BTreeSet<Vec<u8>>,
+}
+
+enum Purpose {
+    Take,
+    Relay(Vec<u8>),
+}
+
+impl World {
+    pub(super) fn share(&mut self) -> Result<(), Violation> {
+        let members: Vec<usize> =
+            self.members().into_iter().filter(|n| self.is_member(*n)).collect();
+        self.share_reports(&members)?;
+        self.relay_requests(&members)
+    }
+
+    fn ask_to_share(&mut self, n: usize, request: ShareRequest, purpose: Option<Purpose>) {
+        self.next_reply += 1;
+        let reply = ReplyTo(self.next_reply);
+        self.sharing.open.extend(purpose.map(|purpose| (reply, purpose)));
+        self.give(n, NodeInput::Question(reply, SessionEvent::Share(request)));
+    }
+
+    fn shown_cluster(&self, n: usize) -> Option<Arc<ClusterView>> {
+        Some(Arc::clone(&self.nodes[n].life.as_ref()?.shown.as_ref()?.view.cluster))
+    }
+
+    /// Checks that each member gets the last report of each other one (V14).
+    fn share_reports(&mut self, members: &[usize]) -> Result<(), Violation> {
+        self.network.weather.stray = STRAY;
+        for round in 0..=ROUNDS {
+            for n in members {
+                let alarm = ReportedAlarm { cause: round.to_string(), ..ReportedAlarm::default() };
+                self.ask_to_share(*n, ShareRequest::Report(vec![alarm]), None);
+            }
+            self.run_until(self.time + 5 * MS)?;
+        }
+        self.network.weather.clear();
+        self.run_until(self.time + SETTLE_US)?;
+        members.iter().try_for_each(|n| {
+            let alarms =
+                self.shown_cluster(*n).map(|it| it.member_alarms.clone()).unwrap_or_default();
+            let current = alarms.iter().filter(|(_, it)| it.cause == ROUNDS.to_string()).count();
+            ensure("V14", current == members.len() - 1, || format!("{n} shows {alarms:?}"))
+        })
+    }
+
+    /// Checks that each relayed request gets an outcome (V2).
+    fn relay_requests(&mut self, members: &[usize]) -> Result<(), Violation> {
+        for n in members {
+            self.ask_to_share(*n, ShareRequest::NextRequest, Some(Purpose::Take));
+        }
+        self.network.weather.stray = STRAY;
+        for round in 0..ROUNDS {
+            let [from, to] = [(); 2].map(|()| members[self.chance.place(members.len())]);
+            let request = RelayedRequest { message: vec![round], ..RelayedRequest::default() };
+            let request = ShareRequest::Relay(self.nodes[to].name.as_str().into(), request);
+            self.ask_to_share(from, request, Some(Purpose::Relay(vec![round])));
+            self.run_until(self.time + 5 * MS)?;
+        }
+        self.network.weather.clear();
+        self.run_until(self.time + RELAY_MS * MS + SETTLE_US)?;
+        let waits = self.sharing.open.values().any(|it| matches!(it, Purpose::Relay(_)));
+        ensure("V2", !waits, || "a relayed request has no outcome".to_owned())
+    }
+
+    /// Handles the answer to a `ShareRequest`, and checks S33. Returns false if `reply` belongs to another request.
+    pub(super) fn share_answered(
+        &mut self,
+        n: usize,
+        reply: ReplyTo,
+        answer: &Answer,
+    ) -> Result<bool, Violation> {
+        let Some(purpose) = self.sharing.open.remove(&reply) else { return Ok(false) };
+        let is_right = match (purpose, answer) {
+            (Purpose::Take, Answer::Shared(ShareAnswer::Asked(asker, request))) => {
+                let message =
+                    RelayedReply::Message { bytes: request.message.clone(), is_error: false };
+                self.ask_to_share(n, ShareRequest::Reply(*asker, message), None);
+                self.ask_to_share(n, ShareRequest::NextRequest, Some(Purpose::Take));
+                self.sharing.ended.insert(request.message.clone())
+            }
+            (Purpose::Relay(sent), Answer::Shared(ShareAnswer::Replied { bytes, .. })) => {
+                sent == *bytes
+            }
+            (Purpose::Relay(sent), Answer::Errors(errors)) => {
+                errors[0].app_tag.as_deref() == Some("quorate:outcome-unknown")
+                    || self.sharing.ended.insert(sent)
+            }
+            _ => false,
+        };
+        ensure("S33", is_right, || format!("{n} gets {answer:?}")).map(|()| true)
+    }
+}

@@ -19,6 +19,7 @@ mod operational;
 mod operations;
 mod order;
 mod protocol;
+mod replicated;
 mod required;
 mod state;
 mod support;

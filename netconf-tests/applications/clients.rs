@@ -113,6 +113,9 @@ fn the_libraries_own_an_entry_amend_check_logins_and_listen() {
             "ports{port{name=a speed=100 mtu=100 counters{in=7}}}",
             None,
         );
+        eventually("the replicated state", || {
+            get(&mut session, "health").raw.find("<load>5</load>")
+        });
         session.close();
         card.prints_sometime("ended olga");
     }

@@ -29,6 +29,7 @@ fn a_linked_application_does_what_another_one_does() {
     let (client, inner) = (application.client(), application.client());
     let application = application
         .state(LOAD)
+        .replicated_state("/box:health/event")
         .provide(SENSOR, |_| Ok((0..5000).map(|id| json!({ "id": id, "place": "x".repeat(1000) })).collect()))
         .provide("/box:health/sample", |_| panic!("a fault of the test"))
         .operation("/box:reboot", |_| Err(Failure { tag: Some("in-use".to_owned()), ..Failure::new("busy") }))
@@ -46,6 +47,8 @@ fn a_linked_application_does_what_another_one_does() {
     check_failed(&get(&mut session, "health{sample}"), "panicked");
     assert_eq!(client.push(LOAD, &json!(300)).unwrap_err().tag.unwrap(), "invalid-value");
     client.push(LOAD, &json!(3)).unwrap();
+    client.push("/box:health/event", &json!([{ "text": "on" }])).unwrap();
+    has(&get(&mut session, "health{event}"), "health{event{text=on}}", None);
     let event = json!({ "box:opened": { "door": "rear" } });
     assert_eq!((client.notify("/", &event), events.recv_timeout(PATIENCE)), (Ok(true), Ok(event)));
     let mut login = ssh::Client::connect(agent.ssh_address().unwrap().port(), Ipv4Addr::LOCALHOST);

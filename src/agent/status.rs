@@ -11,6 +11,7 @@ use crate::base::limits::{EVENT_SKEW_MS_MAX, HISTORY_SHOWN_MAX, KEEPALIVE_MS, RE
 use crate::base::models::{ModelOffer, ServedModels};
 use crate::base::time::{Now, Timestamp, WallTime};
 use crate::datastore::store::Datastore;
+use crate::management::copies::{CopySummary, StateCopies};
 use crate::management::request::family_of;
 use crate::management::view::OwnDataState;
 use crate::management::view::{
@@ -93,6 +94,7 @@ impl Agent {
             sessions,
             locks: self.lock_states(),
             cluster: Arc::new(self.cluster_view(now)),
+            copies: self.sharing.copies(),
             leader_term: self
                 .node
                 .leader()
@@ -140,6 +142,7 @@ impl Agent {
             served_models: self.switchover.served(&self.state, self.applied),
             offers: self.switchover.offers(&self.state),
             reports: self.sharing.reports(),
+            copies: self.sharing.copies(),
             own_data: self.own_data_state(),
             before_unconfirmed: self.before_unconfirmed(),
             slowness: self.slowness(),
@@ -210,6 +213,7 @@ struct Snapshot {
     served_models: ServedModels,
     offers: BTreeMap<Incarnation, ModelOffer>,
     reports: KnownReports,
+    copies: Arc<StateCopies>,
     own_data: OwnDataState,
     before_unconfirmed: Option<Revision>,
     slowness: Slowness,
@@ -295,6 +299,7 @@ impl Snapshot {
                 .collect(),
             member_alarms: self.reports.alarms(state),
             waits: self.reports.waits(),
+            copies: self.copy_summaries(),
             own_data: self.own_data.clone(),
             before_unconfirmed: self.before_unconfirmed.map(|revision| revision.0),
             events_ahead: Some(WallTime(state.event_time.0 / 1000))
@@ -312,6 +317,16 @@ impl Snapshot {
                 .map(|line| history_line(line))
                 .collect(),
         }
+    }
+
+    fn copy_summaries(&self) -> Vec<CopySummary> {
+        let all = self.copies.iter().map(|((member, application), copy)| CopySummary {
+            member: self.name_of(*member),
+            application: application.clone(),
+            age_ms: copy.age_ms(self.now),
+            bytes: copy.bytes.len(),
+        });
+        all.collect()
     }
 
     fn member_state(&self, member: &Member) -> MemberState {

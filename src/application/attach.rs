@@ -101,6 +101,8 @@ struct AttachParameters {
     operations: Vec<IgnoredAny>,
     #[serde(default)]
     states: Vec<IgnoredAny>,
+    #[serde(default, rename = "replicated-states")]
+    replicated_states: Vec<IgnoredAny>,
     #[serde(default)]
     logins: bool,
     #[serde(default)]
@@ -132,7 +134,8 @@ impl Attach {
     /// A parameter is wrong, or a path does not exist. The message names it.
     pub(crate) fn parse(schema: &Schema, params: &str) -> Result<Self, RequestError> {
         let given: AttachParameters = parameters(params)?;
-        let offers = given.providers.len() + given.operations.len() + given.states.len();
+        let states = given.states.len() + given.replicated_states.len();
+        let offers = given.providers.len() + given.operations.len() + states;
         let deadline_ms = given.deadline_ms.unwrap_or(PARTICIPANT_DEADLINE_MS);
         let mut phases = given.phases;
         if phases.is_empty() && !given.subscriptions.is_empty() {

@@ -5,6 +5,7 @@ pub(crate) mod attach;
 pub(crate) mod backlog;
 pub(crate) mod calls;
 pub(crate) mod changes;
+pub(crate) mod copy;
 pub(crate) mod edits;
 #[cfg(test)]
 mod edits_tests;

@@ -7,6 +7,7 @@ use crate::base::limits::{
 };
 use crate::management::access::{BASE_MODULE, NMDA_MODULE};
 use crate::management::error::RequestError;
+use crate::management::filter::demand::is_inside;
 use crate::management::keyed_path::{KeyedPath, is_data};
 use crate::management::operational::{cluster, monitoring};
 use crate::yang::schema::{ACCESS_CONTROL, NodeId, NodeKind, Schema};
@@ -35,6 +36,8 @@ pub(crate) struct Offers {
     pub(crate) operations: Vec<(KeyedPath, u64)>,
     /// The nodes at and below which the application pushes state.
     pub(crate) states: Vec<KeyedPath>,
+    /// The nodes at and below which it pushes state for all members. None of them overlaps one of `states`.
+    pub(crate) replicated_states: Vec<KeyedPath>,
     pub(crate) linger_ms: u64,
     /// The deadline for `login` in milliseconds, if the application checks logins.
     pub(crate) logins: Option<u64>,
@@ -55,6 +58,7 @@ struct OfferParameters {
     providers: Vec<PathParameters>,
     operations: Vec<PathParameters>,
     states: Vec<String>,
+    replicated_states: Vec<String>,
     linger_ms: Option<u64>,
     logins: bool,
     deadline_ms: Option<u64>,
@@ -103,7 +107,24 @@ impl Offers {
         for path in given.states {
             offers.states.push(state_path(schema, &path)?);
         }
+        for path in given.replicated_states {
+            offers.replicated_states.push(offers.replicated_path(schema, &path)?);
+        }
         Ok(offers)
+    }
+
+    fn replicated_path(&self, schema: &Schema, text: &str) -> Result<KeyedPath, RequestError> {
+        let path = state_path(schema, text)?;
+        let is_above = |one: &KeyedPath, other: &KeyedPath| is_inside(schema, other.node, one.node);
+        // Each device has its own configuration in use.
+        let fault = if schema.node(path.node).config {
+            "is configuration: only nodes with `config false` can be replicated"
+        } else if self.states.iter().any(|it| is_above(it, &path) || is_above(&path, it)) {
+            "overlaps a path in `states`"
+        } else {
+            return Ok(path);
+        };
+        Err(invalid(format!("{} {fault}", printable(text))))
     }
 }
 

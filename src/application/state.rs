@@ -2,6 +2,7 @@
 
 use super::edits::parse_edits;
 use super::message::{invalid, parameters, printable};
+use super::offers::Offers;
 use super::state_tree::StateTree;
 use crate::datastore::edit::EditOperation;
 use crate::management::error::{ErrorInfo, ErrorTag, ErrorType, RequestError};
@@ -279,17 +280,26 @@ pub(super) fn key_name(schema: &Schema, key: NodeId, node: NodeId) -> String {
     }
 }
 
-/// Returns `tree` after the request `state` of an application that has offered the nodes `states`.
+/// The state that an application has pushed on its present connection.
+#[derive(Debug, Default)]
+pub(crate) struct PushedTrees {
+    pub(crate) local: StateTree,
+    pub(crate) replicated: StateTree,
+    /// True if a request has had an edit of `replicated`.
+    pub(crate) replicates: bool,
+}
+
+/// Returns `trees` after the request `state` of an application with these offers.
 ///
 /// # Errors
 /// An edit is not valid or not possible. Then none of them has an effect.
 pub(crate) fn pushed(
     schema: &Schema,
     seed: Seed,
-    states: &[KeyedPath],
-    mut tree: StateTree,
+    offers: &Offers,
+    mut trees: PushedTrees,
     params: &str,
-) -> Result<StateTree, RequestError> {
+) -> Result<PushedTrees, RequestError> {
     #[derive(Deserialize)]
     struct StateParameters<'a> {
         #[serde(borrow)]
@@ -299,11 +309,17 @@ pub(crate) fn pushed(
     for (edit, notes) in parse_edits(schema, seed, ParsedContent::State, edits.get())? {
         let PathEdit { parent, target, operation, value, .. } = edit;
         let path = parent.child(target.node, target.selector);
-        if !states.iter().any(|state| {
+        let covers = |state: &KeyedPath| {
             is_inside(schema, target.node, state.node) && state.keys.are_in(schema, &path)
-        }) {
+        };
+        let tree = if offers.states.iter().any(covers) {
+            &mut trees.local
+        } else if offers.replicated_states.iter().any(covers) {
+            trees.replicates = true;
+            &mut trees.replicated
+        } else {
             return Err(invalid("the path is not below the states of this application").at(path));
-        }
+        };
         let exists = || Tree { root: tree.root.clone(), seed }.has(&key_path(schema, &path));
         if operation == EditOperation::Create && exists() {
             return Err(DataError::new(DataErrorKind::DataExists, "the node exists")
@@ -322,7 +338,7 @@ pub(crate) fn pushed(
         }
         tree.marks.extend(notes.marks.iter().map(|(path, mark)| (key_path(schema, path), *mark)));
     }
-    Ok(tree)
+    Ok(trees)
 }
 
 /// Returns a path in the form for trees.

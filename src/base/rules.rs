@@ -199,6 +199,8 @@ pub(crate) enum Rule {
     ReportsAgain,
     /// A member drops a relayed request that it may have got before (E2).
     RelayedOnce,
+    /// A push of replicated state is confirmed only when a majority holds it (E3).
+    CopyOnMajority,
 }
 
 /// The rules of the protocol that are in force. A released program always obeys all of them.
@@ -327,5 +329,6 @@ impl Rule {
         (Rule::AllOffer, "all-offer"),
         (Rule::ReportsAgain, "reports-again"),
         (Rule::RelayedOnce, "relayed-once"),
+        (Rule::CopyOnMajority, "copy-on-majority"),
     ];
 }

@@ -7,6 +7,7 @@ pub(crate) mod access;
 pub(crate) mod alarms;
 pub(crate) mod call;
 pub(crate) mod changes;
+pub(crate) mod copies;
 pub(crate) mod editing;
 pub(crate) mod error;
 pub(crate) mod filter;

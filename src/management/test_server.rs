@@ -96,6 +96,7 @@ pub(crate) fn view() -> View {
     };
     View {
         has_access_control: false,
+        copies: Arc::default(),
         leader_term: None,
         running: Tree::empty(Seed::default()),
         candidate: Some(Tree::empty(Seed::default())),

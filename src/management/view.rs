@@ -1,6 +1,7 @@
 //! The state that sessions read. It is immutable and shared.
 
 use super::access::Enforcement;
+use super::copies::{CopySummary, StateCopies};
 use crate::attend::AttendTrouble;
 use crate::base::host_keys::HostKeys;
 use crate::base::ids::{Digest, SessionId};
@@ -39,6 +40,8 @@ pub(crate) struct View {
     pub(crate) sessions: Arc<Vec<SessionState>>,
     pub(crate) locks: Vec<LockState>,
     pub(crate) cluster: Arc<ClusterView>,
+    /// The replicated state of the applications of all members.
+    pub(crate) copies: Arc<StateCopies>,
     /// The term of the leader that this node knows, if there are other members.
     pub(crate) leader_term: Option<u64>,
 }
@@ -167,6 +170,7 @@ pub(crate) struct ClusterState {
     /// The alarms of the other connected members, each with the name of its member.
     pub(crate) member_alarms: Vec<(String, ReportedAlarm)>,
     pub(crate) waits: Vec<CommitWait>,
+    pub(crate) copies: Vec<CopySummary>,
     pub(crate) own_data: OwnDataState,
     /// The revision that this member uses instead of an unconfirmed commit (PROTOCOL U2).
     pub(crate) before_unconfirmed: Option<u64>,

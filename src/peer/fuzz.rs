@@ -79,6 +79,7 @@ fn corpus() -> Vec<Vec<u8>> {
     };
     let (serial, shared) = (Serial { boot: 3, number: 9 }, |it| PeerMessage::Shared(Box::new(it)));
     let report = MemberReport { alarms: vec![ReportedAlarm::default()], waits: Vec::new() };
+    let name = (Incarnation(2), smol_str::SmolStr::from("leases"));
     let messages = [
         PeerMessage::Hello { boot, last: position, you_acked: position },
         PeerMessage::Applied { index: LogIndex(5) },
@@ -89,6 +90,8 @@ fn corpus() -> Vec<Vec<u8>> {
         PeerMessage::Working,
         PeerMessage::Diverged { index: LogIndex(5), found: Digest([7; 32]) },
         consensus,
+        shared(SharedMessage::Holds(vec![(name.clone(), serial)])),
+        shared(SharedMessage::Copy { name, serial, age_ms: 500, bytes: vec![0, 1, 0] }),
         shared(SharedMessage::Report(serial, report)),
         shared(SharedMessage::Request(serial, RelayedRequest::default())),
         shared(SharedMessage::Reply(

@@ -1,9 +1,10 @@
-//! The messages with which members share what is not in the log (PROTOCOL E1, E2).
+//! The messages with which members share what is not in the log (PROTOCOL E1 to E3).
 
 use crate::base::identity::Identity;
-use crate::base::ids::SessionId;
+use crate::base::ids::{Incarnation, SessionId};
 use crate::base::report::MemberReport;
 use serde::{Deserialize, Serialize};
+use smol_str::SmolStr;
 
 /// A message that is sent from the feature level `ONE_DEVICE` on.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -14,7 +15,22 @@ pub(crate) enum SharedMessage {
     Request(Serial, RelayedRequest),
     /// The answer to the `Request` with this serial.
     Reply(Serial, RelayedReply),
+    /// The sender holds these versions of replicated state. It may hold more.
+    Holds(Vec<(CopyName, Serial)>),
+    /// To a member that holds a newer version: send it.
+    Wants(CopyName),
+    /// The answer to `Wants`. The state was pushed `age_ms` ago.
+    Copy {
+        name: CopyName,
+        serial: Serial,
+        age_ms: u64,
+        #[serde(with = "serde_bytes")]
+        bytes: Vec<u8>,
+    },
 }
+
+/// The member and the name of the application that alone changes some replicated state.
+pub(crate) type CopyName = (Incarnation, SmolStr);
 
 /// A number that rises on its member, also across restarts.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

@@ -122,7 +122,7 @@ impl SessionService {
             access: Arc::default(),
             events: EventStream::default(),
             addresses: MovingAddresses::default(),
-            device: Device::new(Arc::clone(&server.schema), computations.clone()),
+            device: Device::new(Arc::clone(&server.schema), computations.clone(), agent.clone()),
             applications: Registry::new(mpsc::channel(1).0, []),
             agent,
             server,

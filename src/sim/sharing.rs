@@ -1,18 +1,20 @@
-//! The end of runs with seeds: the members share reports and requests, while messages are lost, repeated
-//! and overtaken (PROTOCOL E1, E2).
+//! The end of runs with seeds: the members share reports, requests and state, while messages are lost, repeated
+//! and overtaken (PROTOCOL E1 to E3).
 
-use super::node::NodeInput;
+use super::node::{Death, NodeInput};
 use super::oracle::{Violation, ensure};
 use super::world::{MS, World};
 use crate::agent::event::{Answer, ReplyTo, SessionEvent};
 use crate::agent::sharing::{ShareAnswer, ShareRequest};
-use crate::base::limits::RELAY_MS;
+use crate::base::limits::{COPY_WANTED_MS, RELAY_MS};
 use crate::base::report::ReportedAlarm;
 use crate::management::view::ClusterView;
 use crate::replication::shared::{RelayedReply, RelayedRequest};
+use crate::storage::simulated_disk::Unsynced;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+const APPLICATION: &str = "leases";
 const ROUNDS: u8 = 24;
 /// The messages in a thousand that go astray.
 const STRAY: u64 = 250;
@@ -30,6 +32,8 @@ pub(super) struct SimSharing {
 enum Purpose {
     Take,
     Relay(Vec<u8>),
+    /// A push of this round, until it is confirmed.
+    Push(u8),
 }
 
 impl World {
@@ -37,7 +41,8 @@ impl World {
         let members: Vec<usize> =
             self.members().into_iter().filter(|n| self.is_member(*n)).collect();
         self.share_reports(&members)?;
-        self.relay_requests(&members)
+        self.relay_requests(&members)?;
+        self.replicate_state(&members)
     }
 
     fn ask_to_share(&mut self, n: usize, request: ShareRequest, purpose: Option<Purpose>) {
@@ -90,7 +95,43 @@ impl World {
         ensure("V2", !waits, || "a relayed request has no outcome".to_owned())
     }
 
-    /// Handles the answer to a `ShareRequest`, and checks S33. Returns false if `reply` belongs to another request.
+    /// Checks that all members get the last state of a member, also one that restarts after its death (V15).
+    fn replicate_state(&mut self, members: &[usize]) -> Result<(), Violation> {
+        let [writer, restarted, _, ..] = *members else { return Ok(()) };
+        self.network.weather.stray = STRAY;
+        for round in 0..=ROUNDS {
+            let request = ShareRequest::Push(APPLICATION.into(), vec![round]);
+            self.ask_to_share(writer, request, Some(Purpose::Push(round)));
+            self.run_until(self.time + 5 * MS)?;
+        }
+        self.network.weather.clear();
+        self.run_until(self.time + COPY_WANTED_MS * MS + SETTLE_US)?;
+        self.nodes[writer].is_gone = true;
+        for n in [writer, restarted] {
+            self.kill(n, Death { unsynced: Unsynced::Lost, power: false, down_us: 100 * MS })?;
+        }
+        self.run_until(self.time + SETTLE_US)?;
+        let waits = self.sharing.open.values().any(|it| matches!(it, Purpose::Push(_)));
+        ensure("V2", !waits, || "a push has no outcome".to_owned())?;
+        members.iter().filter(|n| **n != writer).try_for_each(|n| {
+            ensure("V15", self.holds(*n, ROUNDS), || format!("{n} lacks the last state"))
+        })
+    }
+
+    /// Returns whether readers of a node see the state of this round, or of a later one.
+    fn holds(&self, n: usize, round: u8) -> bool {
+        let shown = self.nodes[n].life.as_ref().and_then(|life| life.shown.as_ref());
+        shown.is_some_and(|it| it.view.copies.values().any(|copy| copy.bytes[0] >= round))
+    }
+
+    fn majority_holds(&self, round: u8) -> bool {
+        let voters = self.oracle.history.last_seats().voters.clone();
+        let holders =
+            voters.iter().filter_map(|it| self.node_of(*it)).filter(|n| self.holds(*n, round));
+        holders.count() > voters.len() / 2
+    }
+
+    /// Handles the answer to a `ShareRequest`, and checks S33 and S34. Returns false if `reply` belongs to another request.
     pub(super) fn share_answered(
         &mut self,
         n: usize,
@@ -98,6 +139,7 @@ impl World {
         answer: &Answer,
     ) -> Result<bool, Violation> {
         let Some(purpose) = self.sharing.open.remove(&reply) else { return Ok(false) };
+        let property = if let Purpose::Push(_) = purpose { "S34" } else { "S33" };
         let is_right = match (purpose, answer) {
             (Purpose::Take, Answer::Shared(ShareAnswer::Asked(asker, request))) => {
                 let message =
@@ -113,8 +155,17 @@ impl World {
                 errors[0].app_tag.as_deref() == Some("quorate:outcome-unknown")
                     || self.sharing.ended.insert(sent)
             }
+            (Purpose::Push(round), Answer::Shared(ShareAnswer::Pushed(serial))) => {
+                let request = ShareRequest::Confirm(APPLICATION.into(), *serial);
+                self.ask_to_share(n, request, Some(Purpose::Push(round)));
+                true
+            }
+            (Purpose::Push(round), Answer::Ok) => self.majority_holds(round),
+            (Purpose::Push(_), Answer::Errors(errors)) => {
+                errors[0].app_tag.as_deref() == Some("quorate:outcome-unknown")
+            }
             _ => false,
         };
-        ensure("S33", is_right, || format!("{n} gets {answer:?}")).map(|()| true)
+        ensure(property, is_right, || format!("{n} gets {answer:?}")).map(|()| true)
     }
 }

@@ -277,6 +277,7 @@ fn planted_bugs_of_seeds_are_detected() {
         ("settings-again", "V13"),
         ("reports-again", "V14"),
         ("relayed-once", "S33"),
+        ("copy-on-majority", "S34"),
     ] {
         let options = Options::new(3).planted(rule).expect("the rule exists");
         let found: Vec<_> = seeds

@@ -1,4 +1,5 @@
-/* Does the same as card.py: it owns the port a, amends its changes, checks logins and receives events. */
+/* Does the same as card.py: it owns the port a, amends its changes, replicates state, checks logins
+ * and receives events. */
 #include <quorate.h>
 #include <stdio.h>
 #include <string.h>
@@ -36,9 +37,16 @@ static int ended(quorate_call *call)
     return fflush(stdout);
 }
 
+static int connected(quorate_call *call)
+{
+    return quorate_push(quorate_agent(call), "/box:health/load", "5");
+}
+
 int main(void)
 {
     quorate *agent = quorate_open(NULL, "users");
+    quorate_configure(agent, &(quorate_settings){.connected = connected});
+    quorate_replicated_state(agent, "/box:health/load");
     quorate_amendments(agent, PORT, amend, NULL);
     quorate_provide(agent, PORT "/counters", counters, NULL);
     quorate_logins(agent, password, NULL, NULL);

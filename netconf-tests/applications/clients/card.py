@@ -1,9 +1,10 @@
-"""Does the same as card.c: it owns the port a, amends its changes, checks logins and receives events."""
+"""Does the same as card.c: it owns the port a, amends its changes, replicates state, checks logins
+and receives events."""
 
 import quorate
 
 PORT = "/box:ports/port[name='a']"
-app = quorate.Application("users")
+app = quorate.Application("users", replicated_states=["/box:health/load"])
 
 
 @app.amend(PORT)
@@ -17,6 +18,11 @@ def amend(_before, after):
 @app.provide(f"{PORT}/counters")
 def counters():
     return {"in": "7"}
+
+
+@app.connected
+def connected():
+    app.push("/box:health/load", 5)
 
 
 @app.password

@@ -1,9 +1,12 @@
-//! Everything that members share outside the log: their problems, and requests for each other.
+//! Everything that members share outside the log: their problems, requests for each other, and the
+//! replicated state of applications.
 //!
 //! The agent only carries these between the sessions of this node and the other members. None of it is
 //! durable, and none of it has an influence on the replicated state.
 
 mod audience;
+mod confirmations;
+mod copies;
 mod relay;
 mod reports;
 #[cfg(test)]
@@ -12,6 +15,7 @@ mod waits;
 
 pub(in crate::agent) use self::reports::KnownReports;
 
+use self::copies::CopyStore;
 use self::relay::Relay;
 use self::reports::ReportExchange;
 use self::waits::WaitWatch;
@@ -24,13 +28,16 @@ use crate::base::limits::SHARING_LOOK_MS;
 use crate::base::report::{CommitWait, ReportedAlarm};
 use crate::base::rules::Rules;
 use crate::base::time::{Now, Timestamp};
+use crate::management::copies::{StateCopies, StateCopy};
 use crate::management::error::{ErrorTag, ErrorType, RequestError};
+use crate::raft::ConfState;
 use crate::replication::message::PeerMessage;
 use crate::replication::shared::{RelayedReply, RelayedRequest, Serial, SharedMessage};
 use crate::replication::state::State;
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 /// The mechanisms with which members share things outside the log.
 #[derive(Debug, Default)]
@@ -39,6 +46,7 @@ pub(in crate::agent) struct Sharing {
     waits: WaitWatch,
     reports: ReportExchange,
     relay: Relay,
+    copies: CopyStore,
 }
 
 /// A request of this node to its agent.
@@ -52,6 +60,10 @@ pub(crate) enum ShareRequest {
     NextRequest,
     /// The reply to a request from `Asked`. The answer is `Ok`.
     Reply(Asker, RelayedReply),
+    /// This is the whole replicated state of the application with this name. The answer is `Pushed` or `Errors`.
+    Push(SmolStr, #[serde(with = "serde_bytes")] Vec<u8>),
+    /// The answer is `Ok` when a majority holds the version from `Pushed`, or else `Errors`.
+    Confirm(SmolStr, Serial),
 }
 
 /// An answer to a `ShareRequest`.
@@ -59,6 +71,7 @@ pub(crate) enum ShareRequest {
 pub(crate) enum ShareAnswer {
     Replied { bytes: Vec<u8>, is_error: bool },
     Asked(Asker, Box<RelayedRequest>),
+    Pushed(Serial),
 }
 
 /// The member that has relayed a request, and the serial of the request.
@@ -77,7 +90,10 @@ pub(in crate::agent) enum ShareEvent {
 /// The parts of the agent that the mechanisms use during one event.
 struct Surroundings<'a> {
     now: Timestamp,
+    own: Incarnation,
     boot: u64,
+    is_alone: bool,
+    conf: &'a ConfState,
     state: &'a State,
     connected: &'a BTreeSet<Incarnation>,
     rules: Rules,
@@ -89,6 +105,13 @@ impl Surroundings<'_> {
     /// Returns whether all members understand the messages.
     fn may_send(&self) -> bool {
         self.state.level >= ONE_DEVICE
+    }
+
+    /// Returns whether the applied log says that another member is gone. It may not know a new one yet.
+    fn was_removed(&self, member: Incarnation) -> bool {
+        member != self.own
+            && member.0 < self.state.next_incarnation
+            && self.state.member(member).is_none()
     }
 
     fn send(&mut self, to: Incarnation, message: SharedMessage) {
@@ -134,6 +157,11 @@ impl Sharing {
         self.reports.known()
     }
 
+    /// Returns the replicated state of applications, for readers.
+    pub(in crate::agent) fn copies(&self) -> Arc<StateCopies> {
+        self.copies.shown()
+    }
+
     fn request(&mut self, around: &mut Surroundings<'_>, reply: ReplyTo, request: ShareRequest) {
         match request {
             ShareRequest::Report(alarms) => {
@@ -141,6 +169,8 @@ impl Sharing {
                 around.answer(reply, Answer::Ok);
             }
             ShareRequest::Relay(member, request) => self.relay.ask(around, reply, &member, request),
+            ShareRequest::Push(name, bytes) => self.copies.push(around, reply, name, bytes),
+            ShareRequest::Confirm(name, serial) => self.copies.confirm(around, reply, name, serial),
             ShareRequest::NextRequest => self.relay.take_next(around, reply),
             ShareRequest::Reply(Asker(to, serial), message) => {
                 around.send(to, SharedMessage::Reply(serial, message));
@@ -154,12 +184,19 @@ impl Sharing {
             SharedMessage::Report(serial, it) => self.reports.heard(around, from, serial, it),
             SharedMessage::Request(serial, it) => self.relay.asked(around, Asker(from, serial), it),
             SharedMessage::Reply(serial, it) => self.relay.replied(around, from, serial, it),
+            SharedMessage::Holds(all) => self.copies.heard_holds(around, from, all),
+            SharedMessage::Wants(name) => self.copies.heard_wants(around, from, name),
+            SharedMessage::Copy { name, serial, age_ms, bytes } => {
+                let copy = StateCopy::new(bytes, around.now, age_ms);
+                self.copies.heard_copy(around, name, serial, copy);
+            }
         }
     }
 
     fn link_changed(&mut self, around: &mut Surroundings<'_>, member: Incarnation) {
         self.reports.link_changed(around, member);
         self.relay.link_changed(around, member);
+        self.copies.link_changed(around, member);
     }
 
     /// Does the regular work. `waits` are the present waits of commits, each with the number of what it waits for.
@@ -167,6 +204,7 @@ impl Sharing {
         self.look_at = around.now.plus_ms(SHARING_LOOK_MS);
         self.reports.look(around, self.waits.lasting(waits));
         self.relay.look(around);
+        self.copies.look(around);
     }
 }
 
@@ -180,7 +218,10 @@ impl Agent {
         let waits = if is_tick { waits::present(self, now) } else { BTreeSet::new() };
         let around = &mut Surroundings {
             now: now.monotonic,
+            own: self.parameters.incarnation,
             boot: self.parameters.boot.counter,
+            is_alone: self.peers.alone,
+            conf: &self.node.conf_state(),
             state: &self.state,
             connected: self.peers.connected(),
             rules: self.rules,

@@ -133,7 +133,7 @@ impl Relay {
         let (now, state) = (around.now, around.state);
         self.give_up(around, "has not answered in time", |it| it.until <= now);
         self.give_up(around, "was removed", |it| state.member(it.to).is_none());
-        self.newest.retain(|it, _| state.member(*it).is_some() || it.0 >= state.next_incarnation);
+        self.newest.retain(|it, _| !around.was_removed(*it));
     }
 
     fn give_up(

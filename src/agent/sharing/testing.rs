@@ -7,6 +7,7 @@ use crate::base::ids::Incarnation;
 use crate::base::level::ONE_DEVICE;
 use crate::base::rules::Rules;
 use crate::base::time::Timestamp;
+use crate::raft::ConfState;
 use crate::replication::message::PeerMessage;
 use crate::replication::shared::SharedMessage;
 use crate::replication::state::{Member, State};
@@ -15,6 +16,7 @@ use std::collections::BTreeSet;
 
 pub(super) struct Bench {
     pub(super) now: Timestamp,
+    pub(super) conf: ConfState,
     pub(super) state: State,
     pub(super) connected: BTreeSet<Incarnation>,
     effects: Effects,
@@ -30,6 +32,7 @@ impl Bench {
         let connected = [2, 3].map(Incarnation).into();
         Self {
             now: Timestamp(0),
+            conf: ConfState::default(),
             state,
             connected,
             effects: Effects::default(),
@@ -40,7 +43,10 @@ impl Bench {
     pub(super) fn around(&mut self) -> Surroundings<'_> {
         Surroundings {
             now: self.now,
+            own: Incarnation(1),
             boot: 1,
+            is_alone: false,
+            conf: &self.conf,
             state: &self.state,
             connected: &self.connected,
             rules: Rules::default(),

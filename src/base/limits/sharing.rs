@@ -14,3 +14,13 @@ pub(crate) const RELAY_MS: u64 = 60_000;
 pub(crate) const RELAYED_REQUEST_BYTES_MAX: usize = 4 << 20;
 /// Bytes of its reply. It shares a connection with the log, so it must not delay commits for long.
 pub(crate) const RELAYED_REPLY_BYTES_MAX: usize = 8 << 20;
+/// Bytes of the replicated state of one application, encoded. Each push sends all of them.
+pub(crate) const COPY_BYTES_MAX: usize = 4 << 20;
+/// Bytes of the replicated state of all members. Pushes on several members at once can exceed it.
+pub(crate) const COPIES_BYTES_MAX: usize = 32 << 20;
+/// Applications of all members that have replicated state.
+pub(crate) const COPIES_MAX: usize = 256;
+/// Milliseconds in which a majority must hold pushed state.
+pub(crate) const COPY_CONFIRMED_MS: u64 = 5_000;
+/// Milliseconds after which a member may ask again for a copy that has not come.
+pub(crate) const COPY_WANTED_MS: u64 = 10_000;

@@ -53,6 +53,7 @@ pub(in crate::cli) struct ClusterStatus {
     pub(in crate::cli) members: Vec<MemberStatus>,
     #[serde(rename = "application")]
     pub(super) applications: Vec<ApplicationStatus>,
+    pub(super) replicated_state: Vec<CopyStatus>,
     /// `None` if the agent is too old to report alarms.
     pub(super) alarm_count: Option<usize>,
     #[serde(rename = "alarm")]
@@ -92,6 +93,16 @@ pub(super) struct TransactionCounts {
     pub(super) queue_depth: u64,
     pub(super) last_commit: Option<String>,
     pub(super) waiting_for: Vec<WaitStatus>,
+}
+
+/// The replicated state of an application.
+#[derive(Debug, Clone, Default, Serialize)]
+pub(super) struct CopyStatus {
+    member: String,
+    application: String,
+    /// In milliseconds.
+    age: u64,
+    size: u64,
 }
 
 /// A member for which a commit waits.
@@ -246,6 +257,7 @@ impl ClusterStatus {
                 .collect(),
             members: state.all("member").map(MemberStatus::of).collect(),
             applications: state.all("application").map(ApplicationStatus::of).collect(),
+            replicated_state: state.all("replicated-state").map(CopyStatus::of).collect(),
             alarm_count: state.get("alarm-count"),
             alarms: AlarmStatus::all_of(state, "alarm"),
             member_alarms: AlarmStatus::all_of(state, "member-alarm"),
@@ -288,6 +300,14 @@ impl TransactionCounts {
             last_commit: transactions.value("last-commit").map(str::to_owned),
             waiting_for: transactions.all("waiting-for").map(WaitStatus::of).collect(),
         }
+    }
+}
+
+impl CopyStatus {
+    fn of(copy: &XmlElement) -> Self {
+        let text = |name| copy.value(name).unwrap_or_default().to_owned();
+        let (age, size) = (number(copy, "age"), number(copy, "size"));
+        Self { member: text("member"), application: text("application"), age, size }
     }
 }
 

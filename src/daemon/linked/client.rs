@@ -80,6 +80,7 @@ impl Client {
     ///
     /// # Errors
     /// The value is not valid, or [`Application::state`](super::Application::state) has not announced the path.
+    /// Or no majority has confirmed replicated state in time; the app-tag is then `quorate:outcome-unknown`.
     pub fn push(&self, path: &str, value: &Value) -> Result<(), Failure> {
         let op = if value.is_null() { "remove" } else { "replace" };
         self.request("state", &json!({ "edits": [{ "path": path, "op": op, "value": value }] }))

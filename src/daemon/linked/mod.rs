@@ -109,6 +109,13 @@ impl Application {
         self.listing("states", path.into().into())
     }
 
+    /// Announces that [`Client::push`] will be used at and below `path`, for state that all members of the
+    /// cluster hold. Such a push returns when a majority has it.
+    #[must_use]
+    pub fn replicated_state(self, path: impl Into<String>) -> Self {
+        self.listing("replicated-states", path.into().into())
+    }
+
     /// Checks the passwords of logins, if `logins` in `[applications]` names this application. `check` gets the
     /// user and the password. It returns the groups of the user, or `None` to refuse.
     #[must_use]

@@ -398,6 +398,7 @@ fn view_of(state: &State, own: Incarnation, datastores: Datastores) -> View {
         host_keys: None,
         startup: None,
         has_access_control: state.has_access_control(),
+        copies: Arc::default(),
         leader_term: None,
         sessions: Arc::default(),
         locks: Vec::new(),

@@ -22,7 +22,7 @@ use crate::service::applications::order::CommitOrder;
 use crate::service::applications::output::QueuedMessage;
 use crate::service::applications::record::ApplicationRecord;
 use crate::service::applications::registry::Enrolment;
-use crate::service::device::Offered;
+use crate::service::device::{Offered, UnconfirmedPush};
 use crate::service::{ClientSession, SessionService};
 use std::collections::BTreeMap;
 use std::future::pending;
@@ -266,11 +266,15 @@ impl ApplicationConnection<'_> {
             };
             if let Some(offered) = offered.as_ref().filter(|_| request.method == "state") {
                 // Pushed state is applied in order, and never waits behind an edit.
-                let line = match offered.push(request.params).await {
-                    Ok(()) => message::response(&request.id, "{}"),
-                    Err(error) => message::refusal(&request.id, &error, user.session.schema()),
-                };
-                if self.outbox.send(QueuedMessage::Line(line)).await.is_err() {
+                let pushed = offered.push(request.params).await;
+                let waits = matches!(pushed, Ok(Some(_)));
+                let response =
+                    respond_to_push(Arc::clone(user), self.outbox.clone(), request.id, pushed);
+                if waits {
+                    // Its answers to votes must be read while the other members get the state.
+                    while others.try_join_next().is_some() {}
+                    others.spawn(async move { drop((response.await, permit)) });
+                } else if !response.await {
                     return Parting::Closed;
                 }
             } else if request.method == "notify" {
@@ -345,6 +349,24 @@ async fn answer(user: &ApplicationUser, outbox: &mpsc::Sender<QueuedMessage>, ad
     let response = user.answer(request).await;
     // If the connection is closed, nobody needs the response.
     outbox.send(response).await.unwrap_or_default();
+}
+
+/// Sends the response to the request `state`. Returns false if the connection is closed.
+async fn respond_to_push(
+    user: Arc<ApplicationUser>,
+    outbox: mpsc::Sender<QueuedMessage>,
+    id: String,
+    pushed: Result<Option<UnconfirmedPush>, RequestError>,
+) -> bool {
+    let outcome = match pushed {
+        Ok(Some(unconfirmed)) => unconfirmed.confirmed().await,
+        other => other.map(drop),
+    };
+    let line = match outcome {
+        Ok(()) => message::response(&id, "{}"),
+        Err(error) => message::refusal(&id, &error, user.session.schema()),
+    };
+    outbox.send(QueuedMessage::Line(line)).await.is_ok()
 }
 
 impl Parting {

@@ -128,6 +128,10 @@ fn state(top: &mut Grow<'_>, cluster: &ClusterState) {
     }
     top.leaf_list("outgoing-voter", cluster.outgoing_voters.iter().map(String::as_str));
     top.list("member", &cluster.members, member);
+    top.list("replicated-state", &cluster.copies, |entry, copy| {
+        entry.leaf("member", &copy.member).leaf("application", &copy.application);
+        entry.leaf("age", copy.age_ms.to_string()).leaf("size", copy.bytes.to_string());
+    });
 }
 
 fn node_local(entry: &mut Grow<'_>, cluster: &ClusterState) {

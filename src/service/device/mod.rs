@@ -1,15 +1,20 @@
 //! The table of the state and the operations that applications offer (APPLICATIONS P13 to P17).
 
+mod copies;
 pub(crate) mod handler;
 pub(crate) mod logins;
 mod provider;
 
+pub(crate) use self::copies::UnconfirmedPush;
+
+use self::copies::ReplicatedState;
 use self::handler::Handler;
 use self::provider::Provider;
 use super::applications::link::ApplicationLink;
 use super::computations::Computations;
+use crate::application::copy::encode_copy;
 use crate::application::offers::Offers;
-use crate::application::state::{FailedProvider, pushed};
+use crate::application::state::{FailedProvider, PushedTrees, pushed};
 use crate::application::state_tree::StateTree;
 use crate::base::limits::{OPERATION_CALLS_MAX, PUSHED_STATE_BYTES_MAX, SHORT_MESSAGE_BYTES};
 use crate::management::call::Call;
@@ -17,10 +22,11 @@ use crate::management::error::{ErrorTag, ErrorType, RequestError};
 use crate::management::filter::demand::Demand;
 use crate::management::keyed_path::KeyedPath;
 use crate::management::operational::device::DeviceReport;
+use crate::runtime::handle::AgentHandle;
 use crate::runtime::random;
 use crate::service::device::logins::LoginChecker;
 use crate::yang::schema::{NodeId, Schema};
-use crate::yang::tree::Seed;
+use crate::yang::tree::{Seed, Tree};
 use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -34,6 +40,7 @@ use tokio::time::Instant;
 pub(crate) struct Device {
     worker: StateWorker,
     table: Arc<Mutex<DeviceTable>>,
+    copies: ReplicatedState,
 }
 
 /// Parses the data of applications.
@@ -69,6 +76,8 @@ pub(crate) struct Offered {
     device: Device,
     name: Arc<str>,
     offers: Arc<Offers>,
+    /// The replicated state that the application has pushed on this connection. Readers get it from the agent.
+    replicated: Mutex<StateTree>,
 }
 
 /// The state that a request needs.
@@ -103,10 +112,11 @@ impl StateWorker {
 
 impl Device {
     /// Returns a device without state and operations.
-    pub(crate) fn new(schema: Arc<Schema>, computations: Computations) -> Self {
+    pub(crate) fn new(schema: Arc<Schema>, computations: Computations, agent: AgentHandle) -> Self {
         // The seed only keeps others from choosing keys that make a list slow.
         let seed = Seed(random::bytes().map(u128::from_le_bytes).unwrap_or_default());
-        Self { worker: StateWorker { schema, seed, computations }, table: Arc::default() }
+        let worker = StateWorker { schema, seed, computations };
+        Self { copies: ReplicatedState::new(agent, worker.clone()), worker, table: Arc::default() }
     }
 
     /// Adds the offers of an application. No other connected application may have its name.
@@ -158,13 +168,18 @@ impl Device {
         if let Some(deadline_ms) = offers.logins {
             table.logins = Some(LoginChecker::new(link.clone(), deadline_ms));
         }
-        Ok(Offered { device: self.clone(), name: name.into(), offers: Arc::new(offers) })
+        Ok(Offered {
+            device: self.clone(),
+            name: name.into(),
+            offers: Arc::new(offers),
+            replicated: Mutex::default(),
+        })
     }
 
     /// Returns whether any application has offered state.
     pub(crate) fn has_state(&self) -> bool {
         let table = lock(&self.table);
-        !table.providers.is_empty() || !table.pushed.is_empty()
+        !table.providers.is_empty() || !table.pushed.is_empty() || !self.copies.is_empty()
     }
 
     /// Returns whether data are provided or pushed at a node that `is_wanted`.
@@ -301,43 +316,55 @@ impl Device {
                 Err(failed) => state.failed.push(failed),
             }
         }
+        self.copies.gather(&mut state, needs).await;
         state.reports.iter_mut().for_each(|it| it.root = demand.narrow(schema, *seed, &it.root));
         state
     }
 }
 
 impl Offered {
-    /// Carries out the request `state`. The next one must wait for the end of this one.
+    /// Carries out the request `state`. The next one must wait for the end of this one. If it has changed
+    /// replicated state, its response must also wait for the result.
     ///
     /// # Errors
     /// An edit is wrong, or the state would be too large. Nothing is changed.
-    pub(crate) async fn push(&self, params: String) -> Result<(), RequestError> {
-        let Device { worker, table } = &self.device;
+    pub(crate) async fn push(
+        &self,
+        params: String,
+    ) -> Result<Option<UnconfirmedPush>, RequestError> {
+        let Device { worker, table, copies } = &self.device;
         self.device.remove_expired();
         let own = |table: &DeviceTable| {
             let current = table.pushed.get(&*self.name).filter(|it| it.expires.is_none());
             current.map(|it| it.tree.clone()).unwrap_or_default()
         };
-        let (old, offers, seed) = (own(&lock(table)), Arc::clone(&self.offers), worker.seed);
-        // A short request can remove much.
-        let bytes = params.len().max(old.bytes() / BYTES_FREED_PER_BYTE_PARSED);
-        let apply = move |schema: &Schema| pushed(schema, seed, &offers.states, old, &params);
-        let tree = worker.run(&self.name, bytes, apply).await?;
+        let (local, replicated) = (own(&lock(table)), lock(&self.replicated).clone());
+        let (offers, seed) = (Arc::clone(&self.offers), worker.seed);
+        // A short request can remove much, and lets all replicated state be encoded.
+        let bytes =
+            params.len().max(local.bytes() / BYTES_FREED_PER_BYTE_PARSED).max(replicated.bytes());
+        let apply = move |schema: &Schema| {
+            let old = PushedTrees { local, replicated, replicates: false };
+            let new = pushed(schema, seed, &offers, old, &params)?;
+            let tree = || Tree { root: new.replicated.root.clone(), seed };
+            let copy =
+                new.replicates.then(|| encode_copy(schema, &offers.replicated_states, &tree()));
+            copy.transpose().map(|copy| (new, copy))
+        };
+        let (new, copy) = worker.run(&self.name, bytes, apply).await?;
+        let mut unconfirmed = None;
+        if let Some(copy) = copy {
+            self.check_room(&lock(table), &new.local)?;
+            unconfirmed = Some(copies.push(&self.name, copy).await?);
+            let old = std::mem::replace(&mut *lock(&self.replicated), new.replicated);
+            drop(worker.computations.with_deferred_drop(old));
+        }
         let mut table = lock(table);
-        let others = table.pushed.iter().filter(|(name, _)| **name != *self.name);
-        if others.map(|(_, it)| it.tree.bytes()).sum::<usize>() + tree.bytes()
-            > PUSHED_STATE_BYTES_MAX
-        {
-            let limit = PUSHED_STATE_BYTES_MAX >> 20;
-            let message = format!("all pushed state together would take more than {limit} MiB");
-            return Err(RequestError::new(
-                ErrorType::Application,
-                ErrorTag::ResourceDenied,
-                message,
-            ));
+        if unconfirmed.is_none() {
+            self.check_room(&table, &new.local)?;
         }
         let state = PushedState {
-            tree,
+            tree: new.local,
             nodes: self.offers.states.iter().map(|it| it.node).collect(),
             expires: None,
         };
@@ -346,7 +373,19 @@ impl Offered {
         if old.as_ref().is_some_and(|old| old.expires.is_some() || bytes > SHORT_MESSAGE_BYTES) {
             drop(worker.computations.with_deferred_drop(old));
         }
-        Ok(())
+        Ok(unconfirmed)
+    }
+
+    fn check_room(&self, table: &DeviceTable, own: &StateTree) -> Result<(), RequestError> {
+        let others = table.pushed.iter().filter(|(name, _)| **name != *self.name);
+        if others.map(|(_, it)| it.tree.bytes()).sum::<usize>() + own.bytes()
+            <= PUSHED_STATE_BYTES_MAX
+        {
+            return Ok(());
+        }
+        let limit = PUSHED_STATE_BYTES_MAX >> 20;
+        let message = format!("all pushed state together would take more than {limit} MiB");
+        Err(RequestError::new(ErrorType::Application, ErrorTag::ResourceDenied, message))
     }
 }
 

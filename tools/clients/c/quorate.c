@@ -389,7 +389,7 @@ typedef struct applied {
     char path[];
 } applied;
 
-typedef enum { SUBSCRIPTION, PROVIDER, OPERATION, STATE, EARLIER, NOTIFICATION, LOGIN } kind;
+typedef enum { SUBSCRIPTION, PROVIDER, OPERATION, STATE, REPLICATED, EARLIER, NOTIFICATION, LOGIN } kind;
 
 typedef struct registration {
     struct registration *next;
@@ -1132,7 +1132,7 @@ static void add_registrations(buffer *line, const quorate *agent, const char *na
     for (const registration *one = agent->registrations; one; one = one->next) {
         if (one->kind != wanted)
             continue;
-        if (wanted == STATE || wanted == EARLIER || wanted == NOTIFICATION) {
+        if (wanted == STATE || wanted == REPLICATED || wanted == EARLIER || wanted == NOTIFICATION) {
             add_text_if_set(line, NULL, one->path);
             continue;
         }
@@ -1173,6 +1173,7 @@ static void send_attach(quorate *agent)
     add_registrations(&line, agent, "providers", PROVIDER);
     add_registrations(&line, agent, "operations", OPERATION);
     add_registrations(&line, agent, "states", STATE);
+    add_registrations(&line, agent, "replicated-states", REPLICATED);
     add_registrations(&line, agent, "after", EARLIER);
     add_registrations(&line, agent, "notifications", NOTIFICATION);
     add_json_if_set(&line, "logins", registration_at(agent, LOGIN, 0) ? "true" : NULL);
@@ -1559,6 +1560,11 @@ void quorate_operation(quorate *agent, const char *path, quorate_callback *run,
 void quorate_state(quorate *agent, const char *path)
 {
     enrol(agent, path, &(registration){.kind = STATE}, NULL);
+}
+
+void quorate_replicated_state(quorate *agent, const char *path)
+{
+    enrol(agent, path, &(registration){.kind = REPLICATED}, NULL);
 }
 
 void quorate_after(quorate *agent, const char *application)

@@ -101,6 +101,9 @@ void quorate_operation(quorate *agent, const char *path, quorate_callback *run,
                        const quorate_options *options);
 /* Announces that quorate_push will be used below `path`. */
 void quorate_state(quorate *agent, const char *path);
+/* Does the same for state that all members of the cluster hold. quorate_push then returns when a
+ * majority has it. */
+void quorate_replicated_state(quorate *agent, const char *path);
 /* Lets another application apply each commit before this one gets it. */
 void quorate_after(quorate *agent, const char *application);
 

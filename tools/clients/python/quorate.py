@@ -59,18 +59,19 @@ class Application:
     `push`; pushed state outlives the connection by `linger_ms`. The default `socket` is
     $QUORATE_SOCKET, or else /run/quorate/applications.sock. `after` lists the applications that get
     each commit before this one. All paths can have keys: /chassis:cards/card[slot='1']/port.
+    State at `replicated_states` is pushed to all members of the cluster, and outlives this one.
 
     Inside a registered function, `current.request` has the parameters of the agent's request.
     `current.entry` has the `path`, `keys`, `moved` and `previous` of the changed entry.
     """
 
     def __init__(self, name, *, socket=None, priority=None, deadline_ms=None, wait=None,
-                 states=None, linger_ms=None, after=None):
+                 states=None, linger_ms=None, after=None, replicated_states=None):
         self.current = threading.local()
         self._socket = socket or os.environ.get("QUORATE_SOCKET") or _SOCKET
         self._settings = _members(protocol=1, application=name, priority=priority, wait=wait,
                                   deadline_ms=deadline_ms, states=states, linger_ms=linger_ms,
-                                  after=after, pipeline=True)
+                                  after=after, replicated_states=replicated_states, pipeline=True)
         self._subscriptions, self._providers, self._operations, self._hooks = [], {}, {}, {}
         self._notifications, self._logins = {}, {}
         self._connection, self._connecting = None, threading.Lock()
@@ -200,7 +201,10 @@ class Application:
         return self.request("notify", event=event, path=path).get("stored", True)
 
     def push(self, path, value):
-        """Replaces the state at `path`, which is below one of `states`. None removes it."""
+        """Replaces the state at `path`, which is below one of `states`. None removes it.
+
+        Below one of `replicated_states`, it returns when a majority of the members has the state.
+        """
         op = "remove" if value is None else "replace"
         self.request("state", edits=[_members(path=path, op=op, value=value)])
 

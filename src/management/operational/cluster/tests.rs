@@ -121,6 +121,7 @@ fn leader() -> ClusterState {
         events_ahead: None,
         member_alarms: Vec::new(),
         waits: Vec::new(),
+        copies: Vec::new(),
         is_disk_slow: false,
         is_thread_slow: false,
         attend_trouble: None,

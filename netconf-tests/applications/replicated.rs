@@ -1,0 +1,125 @@
+//! Pushed state that all members hold (PROTOCOL E3).
+
+use super::device::{COUNTERS, LOAD, SENSOR, get, has, push, set_rules, settings, xml};
+use crate::support::access::People;
+use crate::support::agent::Agent;
+use crate::support::cluster::Cluster;
+use crate::support::eventually;
+use crate::support::session::data;
+use crate::support::socket::Socket;
+use serde_json::{Value, json};
+
+const EVENT: &str = "/box:health/event";
+const SAMPLE: &str = "/box:health/sample";
+
+fn attach(agent: &Agent) -> Socket {
+    let offers =
+        json!({ "states": [LOAD], "replicated-states": [SENSOR, EVENT, SAMPLE, COUNTERS] });
+    Socket::attach(agent, "device", offers)
+}
+
+fn sensor(id: u32, value: u32) -> Value {
+    json!([{ "path": SENSOR, "value": [{ "id": id, "value": value }] }])
+}
+
+#[track_caller]
+fn await_health(agent: &Agent, expected: &str) {
+    let (mut session, wanted) = (agent.session(), data(&xml(expected)));
+    eventually(expected, || {
+        (get(&mut session, "health").data().canonical() == wanted).then_some(())
+    });
+}
+
+/// Returns the age of the state that the application on `node-2` has pushed, in milliseconds.
+fn age(cluster: &Cluster, node: usize) -> u64 {
+    let copy = &cluster.nodes[node].status()["replicated-state"][0];
+    assert_eq!((&copy["member"], &copy["application"]), (&json!("node-2"), &json!("device")));
+    copy["age"].as_u64().unwrap()
+}
+
+#[test]
+fn replicated_state_outlives_its_member_and_restarts_of_the_others() {
+    let mut cluster = Cluster::start_like(3, &settings());
+    let mut device = attach(&cluster.nodes[2].agent);
+    let edits = json!([
+        { "path": LOAD, "value": 9 },
+        { "path": SENSOR, "value": [{ "id": 2, "value": 20 }, { "id": 1, "value": 10 }] },
+        { "path": EVENT, "value": [{ "text": "b" }, { "text": "b" }] },
+        { "path": SAMPLE, "value": [3, 3] },
+    ]);
+    push(&mut device, edits).unwrap();
+    let replicated =
+        "sample=3 sample=3 event{text=b} event{text=b} sensor{id=1 value=10} sensor{id=2 value=20}";
+    has(&get(&mut cluster.session(2), "health"), &format!("health{{load=9 {replicated}}}"), None);
+    cluster.nodes[2].agent.kill();
+    let replicated = format!("health{{{replicated}}}");
+    cluster.nodes[..2].iter().for_each(|node| await_health(&node.agent, &replicated));
+
+    eventually("the state gets older", || (age(&cluster, 0) > 1000).then_some(()));
+    cluster.nodes[0].agent.crash();
+    await_health(&cluster.nodes[0].agent, &replicated);
+    assert!(age(&cluster, 0) > 1000);
+    cluster.nodes[2].agent.run();
+    await_health(&cluster.nodes[2].agent, &replicated);
+    // A new connection begins with nothing.
+    push(&mut attach(&cluster.nodes[2].agent), sensor(3, 30)).unwrap();
+    await_health(&cluster.nodes[0].agent, "health{sensor{id=3 value=30}}");
+    cluster.nodes[0].cluster_command(&["remove", "node-2"]);
+    await_health(&cluster.nodes[1].agent, "");
+}
+
+#[test]
+fn the_newest_value_counts_and_the_access_rules_apply() {
+    let cluster = Cluster::start_like(3, &settings());
+    let mut devices = [1, 2].map(|node| attach(&cluster.nodes[node].agent));
+    push(&mut devices[1], sensor(1, 10)).unwrap();
+    push(&mut devices[1], sensor(2, 20)).unwrap();
+    eventually("the state gets older", || {
+        let copies = &cluster.nodes[0].status()["replicated-state"];
+        (copies[0]["age"].as_u64()? > 500).then_some(())
+    });
+    push(&mut devices[0], sensor(1, 11)).unwrap();
+    for node in &cluster.nodes {
+        await_health(&node.agent, "health{sensor{id=1 value=11} sensor{id=2 value=20}}");
+    }
+    let mut people = People::at(&cluster.nodes[0].agent);
+    set_rules(&mut people, "deny read /a:health/a:sensor/a:value");
+    has(&get(people.session("ann"), "health{sensor{id=2}}"), "health{sensor{id=2}}", None);
+}
+
+#[test]
+fn without_a_majority_the_outcome_of_a_push_is_unknown_and_nothing_else_waits() {
+    let mut cluster = Cluster::start_like(3, &settings());
+    let mut device = attach(&cluster.nodes[2].agent);
+    cluster.nodes[..2].iter_mut().for_each(|node| node.agent.kill());
+    let waiting = device.send_request("state", json!({ "edits": sensor(1, 10) }));
+    let local = device.send_request("state", json!({ "edits": [{ "path": LOAD, "value": 1 }] }));
+    assert_eq!(device.next().unwrap()["id"], local);
+    assert_eq!(device.response(waiting).unwrap_err()["data"]["app-tag"], "quorate:outcome-unknown");
+    cluster.nodes[0].agent.run();
+    await_health(&cluster.nodes[0].agent, "health{sensor{id=1 value=10}}");
+    push(&mut device, sensor(1, 11)).unwrap();
+    has(&get(&mut cluster.session(0), "health"), "health{sensor{id=1 value=11}}", None);
+}
+
+#[test]
+fn wrong_paths_and_too_much_state_are_refused() {
+    let agent = Agent::start_with(settings());
+    for (offers, reason) in [
+        (json!({ "replicated-states": ["/box:ports/port"] }), "is configuration"),
+        (json!({ "replicated-states": [SENSOR], "states": ["/box:health"] }), "overlaps"),
+    ] {
+        let error = Socket::connect(&agent).try_attach("wrong", offers).unwrap_err();
+        assert!(error["message"].as_str().unwrap().contains(reason), "{error}");
+    }
+    let mut device = attach(&agent);
+    let large = |id: u8| {
+        let sensors = json!([{ "id": id, "place": "x".repeat(3 << 20) }]);
+        json!([{ "path": LOAD, "value": id }, { "path": SENSOR, "value": sensors }])
+    };
+    push(&mut device, large(1)).unwrap();
+    assert_eq!(push(&mut device, large(2)).unwrap_err(), "resource-denied");
+    push(&mut device, sensor(3, 30)).unwrap();
+    let reply = get(&mut agent.session(), "health{load sensor{id}}");
+    has(&reply, "health{load=1 sensor{id=1} sensor{id=3}}", None);
+}

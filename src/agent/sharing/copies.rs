@@ -1,0 +1,298 @@
+//! Keeps the replicated state of applications on all members (PROTOCOL E3). The agent does not look into it.
+
+use super::audience::Audience;
+use super::confirmations::Confirmations;
+use super::{ShareAnswer, Surroundings};
+use crate::agent::event::{Answer, ReplyTo};
+use crate::base::ids::Incarnation;
+use crate::base::limits::{COPIES_BYTES_MAX, COPIES_MAX, COPY_WANTED_MS};
+use crate::base::time::Timestamp;
+use crate::management::copies::{StateCopies, StateCopy};
+use crate::management::error::{ErrorTag, ErrorType, RequestError};
+use crate::replication::shared::{CopyName, Serial, SharedMessage};
+use smol_str::SmolStr;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// The copies that this member holds, and those that it is fetching.
+///
+/// Invariant: `shown` and `serials` have the same keys.
+#[derive(Debug, Default)]
+pub(super) struct CopyStore {
+    shown: Arc<StateCopies>,
+    serials: BTreeMap<CopyName, Serial>,
+    last: Serial,
+    wanted: BTreeMap<CopyName, WantedCopy>,
+    audience: Audience,
+    confirmations: Confirmations,
+}
+
+/// A copy for which this member has asked. It asks for each one only once at a time, so a slow member skips
+/// versions instead of filling a queue.
+#[derive(Debug)]
+struct WantedCopy {
+    asked: Incarnation,
+    until: Timestamp,
+    /// The newest version that is known, and a member that holds it.
+    newest: (Serial, Incarnation),
+}
+
+impl CopyStore {
+    pub(super) fn shown(&self) -> Arc<StateCopies> {
+        Arc::clone(&self.shown)
+    }
+
+    /// Replaces the state of an application of this member, and tells the others.
+    pub(super) fn push(
+        &mut self,
+        around: &mut Surroundings<'_>,
+        reply: ReplyTo,
+        application: SmolStr,
+        bytes: Vec<u8>,
+    ) {
+        let name = (around.own, application);
+        if let Err(error) = self.check(around, &name, bytes.len()) {
+            return around.refuse(reply, error);
+        }
+        let serial = self.last.advance(around.boot);
+        self.store(around, name.clone(), serial, StateCopy::new(bytes, around.now, 0));
+        if around.may_send() {
+            for to in around.connected {
+                around.send(*to, SharedMessage::Holds(vec![(name.clone(), serial)]));
+            }
+        }
+        around.answer(reply, Answer::Shared(ShareAnswer::Pushed(serial)));
+    }
+
+    fn check(
+        &self,
+        around: &Surroundings<'_>,
+        name: &CopyName,
+        bytes: usize,
+    ) -> Result<(), RequestError> {
+        if !around.is_alone {
+            around.check_level("replicated state")?;
+        }
+        let before = self.shown.get(name).map(|it| it.bytes.len());
+        let others = self.shown.iter().filter(|(other, _)| *other != name);
+        let all = others.map(|(_, it)| it.bytes.len()).fold(bytes, usize::saturating_add);
+        let message = if before.is_none() && self.shown.len() >= COPIES_MAX {
+            format!("at most {COPIES_MAX} applications of all members can have replicated state")
+        } else if all > COPIES_BYTES_MAX && Some(bytes) > before {
+            format!(
+                "the replicated state of all members would take more than {} MiB",
+                COPIES_BYTES_MAX >> 20
+            )
+        } else {
+            return Ok(());
+        };
+        Err(RequestError::new(ErrorType::Application, ErrorTag::ResourceDenied, message))
+    }
+
+    /// Answers when a majority holds this version of the state of an application of this member, or a later one.
+    pub(super) fn confirm(
+        &mut self,
+        around: &mut Surroundings<'_>,
+        reply: ReplyTo,
+        application: SmolStr,
+        serial: Serial,
+    ) {
+        self.confirmations.wait(around, reply, application, serial);
+    }
+
+    fn store(
+        &mut self,
+        around: &mut Surroundings<'_>,
+        name: CopyName,
+        serial: Serial,
+        copy: StateCopy,
+    ) {
+        self.serials.insert(name.clone(), serial);
+        Arc::make_mut(&mut self.shown).insert(name, copy);
+        *around.view_is_stale = true;
+    }
+
+    fn lacks(&self, around: &Surroundings<'_>, name: &CopyName, serial: Serial) -> bool {
+        !around.was_removed(name.0) && self.serials.get(name).is_none_or(|held| *held < serial)
+    }
+
+    /// Handles the news that a member holds these copies.
+    pub(super) fn heard_holds(
+        &mut self,
+        around: &mut Surroundings<'_>,
+        from: Incarnation,
+        all: Vec<(CopyName, Serial)>,
+    ) {
+        for (name, serial) in all {
+            if name.0 == around.own {
+                self.confirmations.heard(around, from, name.1.clone(), serial);
+            }
+            self.want(around, name, (serial, from));
+        }
+    }
+
+    fn want(
+        &mut self,
+        around: &mut Surroundings<'_>,
+        name: CopyName,
+        newest: (Serial, Incarnation),
+    ) {
+        let (serial, holder) = newest;
+        if let Some(wanted) = self.wanted.get_mut(&name) {
+            wanted.newest = wanted.newest.max(newest);
+        } else if self.lacks(around, &name, serial) && around.connected.contains(&holder) {
+            let until = around.now.plus_ms(COPY_WANTED_MS);
+            self.wanted.insert(name.clone(), WantedCopy { asked: holder, until, newest });
+            around.send(holder, SharedMessage::Wants(name));
+        }
+    }
+
+    pub(super) fn heard_wants(
+        &self,
+        around: &mut Surroundings<'_>,
+        from: Incarnation,
+        name: CopyName,
+    ) {
+        if let Some((&serial, copy)) = self.serials.get(&name).zip(self.shown.get(&name)) {
+            let (age_ms, bytes) = (copy.age_ms(around.now), copy.bytes.to_vec());
+            around.send(from, SharedMessage::Copy { name, serial, age_ms, bytes });
+        }
+    }
+
+    pub(super) fn heard_copy(
+        &mut self,
+        around: &mut Surroundings<'_>,
+        name: CopyName,
+        serial: Serial,
+        copy: StateCopy,
+    ) {
+        if self.lacks(around, &name, serial) {
+            self.store(around, name.clone(), serial, copy);
+            if around.connected.contains(&name.0) {
+                around.send(name.0, SharedMessage::Holds(vec![(name.clone(), serial)]));
+            }
+        }
+        if let Some(wanted) = self.wanted.remove(&name) {
+            self.want(around, name, wanted.newest);
+        }
+    }
+
+    pub(super) fn link_changed(&mut self, around: &mut Surroundings<'_>, member: Incarnation) {
+        self.wanted.retain(|_, it| it.asked != member);
+        self.confirmations.forget(member);
+        self.audience.forget(member);
+        self.tell(around);
+    }
+
+    /// Ends the waits that have lasted too long, drops the state of removed members, and tells one member what
+    /// this one holds.
+    pub(super) fn look(&mut self, around: &mut Surroundings<'_>) {
+        self.wanted.retain(|_, it| around.now < it.until);
+        self.confirmations.settle(around);
+        for (name, _) in
+            self.serials.extract_if(.., |name, _| around.was_removed(name.0)).collect::<Vec<_>>()
+        {
+            Arc::make_mut(&mut self.shown).remove(&name);
+            *around.view_is_stale = true;
+        }
+        self.audience.repeat();
+        self.tell(around);
+    }
+
+    fn tell(&mut self, around: &mut Surroundings<'_>) {
+        if self.serials.is_empty() || !around.may_send() {
+            return;
+        }
+        for to in self.audience.take_untold(around.connected) {
+            around.send(to, SharedMessage::Holds(self.serials.clone().into_iter().collect()));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::testing::Bench;
+    use super::{COPIES_BYTES_MAX, COPIES_MAX, COPY_WANTED_MS, CopyName, CopyStore, Incarnation};
+    use super::{ReplyTo, Serial, SharedMessage, StateCopy};
+    use crate::base::level::SEEDS;
+
+    fn of_n2() -> CopyName {
+        (Incarnation(2), "leases".into())
+    }
+
+    fn serial(number: u64) -> Serial {
+        Serial { boot: 1, number }
+    }
+
+    fn arrives(store: &mut CopyStore, bench: &mut Bench, number: u64) {
+        let copy = StateCopy::new(vec![7], bench.now, 500);
+        store.heard_copy(&mut bench.around(), of_n2(), serial(number), copy);
+    }
+
+    #[test]
+    fn a_member_fetches_one_version_at_a_time_and_confirms_it_to_its_writer() {
+        let (mut bench, mut store) = (Bench::new(), CopyStore::default());
+        for (holder, number) in [(2, 1), (2, 2), (3, 3)] {
+            store.heard_holds(
+                &mut bench.around(),
+                Incarnation(holder),
+                vec![(of_n2(), serial(number))],
+            );
+        }
+        assert_eq!(bench.sent(), [(2, SharedMessage::Wants(of_n2()))]);
+        let holds = |number| (2, SharedMessage::Holds(vec![(of_n2(), serial(number))]));
+        arrives(&mut store, &mut bench, 2);
+        assert_eq!(bench.sent(), [holds(2), (3, SharedMessage::Wants(of_n2()))]);
+        arrives(&mut store, &mut bench, 3);
+        arrives(&mut store, &mut bench, 1);
+        assert_eq!(bench.sent(), [holds(3)]);
+    }
+
+    #[test]
+    fn a_member_asks_again_if_no_copy_comes() {
+        let (mut bench, mut store) = (Bench::new(), CopyStore::default());
+        for _ in 0..2 {
+            store.heard_holds(&mut bench.around(), Incarnation(2), vec![(of_n2(), serial(1))]);
+            assert_eq!(bench.sent().len(), 1);
+            bench.now = bench.now.plus_ms(COPY_WANTED_MS);
+            store.look(&mut bench.around());
+        }
+    }
+
+    #[test]
+    fn a_copy_is_passed_on_with_its_age_until_its_member_is_removed() {
+        let (mut bench, mut store) = (Bench::new(), CopyStore::default());
+        bench.connected.remove(&Incarnation(2));
+        arrives(&mut store, &mut bench, 1);
+        bench.now = bench.now.plus_ms(100);
+        store.heard_wants(&mut bench.around(), Incarnation(3), of_n2());
+        let copy =
+            SharedMessage::Copy { name: of_n2(), serial: serial(1), age_ms: 600, bytes: vec![7] };
+        assert_eq!(bench.sent(), [(3, copy)]);
+        bench.state.members = bench.state.members.iter().take(1).cloned().collect();
+        store.look(&mut bench.around());
+        arrives(&mut store, &mut bench, 2);
+        assert!(store.shown().is_empty());
+    }
+
+    #[test]
+    fn a_push_beyond_a_limit_or_before_the_upgrade_changes_nothing() {
+        let (mut bench, mut store) = (Bench::new(), CopyStore::default());
+        let mut push = |bench: &mut Bench, application: usize, bytes| {
+            store.push(
+                &mut bench.around(),
+                ReplyTo(1),
+                application.to_string().into(),
+                vec![0; bytes],
+            );
+            bench.answers().concat()
+        };
+        assert_eq!(push(&mut bench, 0, COPIES_BYTES_MAX), "shared");
+        assert_eq!(push(&mut bench, 1, 1), "ResourceDenied");
+        assert!((0..COPIES_MAX).all(|application| push(&mut bench, application, 1) == "shared"));
+        assert_eq!(push(&mut bench, COPIES_MAX, 1), "ResourceDenied");
+        bench.state.level = SEEDS;
+        assert_eq!(push(&mut bench, 0, 2), "not-ready");
+        assert_eq!(store.shown().values().map(|it| it.bytes.len()).sum::<usize>(), COPIES_MAX);
+    }
+}

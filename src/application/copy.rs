@@ -1,0 +1,87 @@
+//! The form in which members pass on the replicated state of an application (PROTOCOL E3). It contains
+//! names, because members can have other numbers for the schema nodes of state.
+
+use crate::base::limits::COPY_BYTES_MAX;
+use crate::management::error::{ErrorTag, ErrorType, RequestError};
+use crate::management::keyed_path::KeyedPath;
+use crate::yang::path_text::parse_schema_path;
+use crate::yang::schema::{NodeId, Schema};
+use crate::yang::tree::{Container, Seed, Tree, TreeDecoder, encode_tree};
+
+/// Encodes a tree with the paths at which its application pushes.
+///
+/// # Errors
+/// The result is too long.
+pub(crate) fn encode_copy(
+    schema: &Schema,
+    paths: &[KeyedPath],
+    tree: &Tree,
+) -> Result<Vec<u8>, RequestError> {
+    let paths: Vec<String> = paths.iter().map(|it| schema.path_names(it.node)).collect();
+    // Postcard fails only for data without a known length.
+    let mut bytes = postcard::to_stdvec(&paths).unwrap_or_default();
+    encode_tree(tree, schema, &mut |chunk| bytes.extend_from_slice(chunk));
+    if bytes.len() > COPY_BYTES_MAX {
+        let limit = COPY_BYTES_MAX >> 20;
+        let message =
+            format!("the replicated state of this application would take more than {limit} MiB");
+        return Err(RequestError::new(ErrorType::Application, ErrorTag::ResourceDenied, message));
+    }
+    Ok(bytes)
+}
+
+/// Returns the nodes at which a copy has data, as far as the schema has them. It does not read the data.
+pub(crate) fn nodes_of_copy(schema: &Schema, bytes: &[u8]) -> Vec<NodeId> {
+    let paths: Vec<&str> = postcard::from_bytes(bytes).unwrap_or_default();
+    paths.into_iter().filter_map(|path| parse_schema_path(schema, path)?.pop()).collect()
+}
+
+/// Returns the data of a copy.
+///
+/// # Errors
+/// They do not fit the schema.
+pub(crate) fn decode_copy(schema: &Schema, seed: Seed, bytes: &[u8]) -> Result<Container, String> {
+    let (_, tree) =
+        postcard::take_from_bytes::<Vec<&str>>(bytes).map_err(|error| error.to_string())?;
+    let mut decoder = TreeDecoder::new(schema, seed);
+    let tree = decoder.push(tree).and_then(|()| decoder.finish());
+    tree.map(|tree| tree.root).map_err(|error| error.to_string())
+}
+
+#[cfg(test)]
+mod fuzz {
+    use super::{KeyedPath, Seed, Tree, decode_copy, encode_copy, nodes_of_copy};
+    use crate::fuzz::{Chance, FuzzTarget, run};
+    use crate::yang::build::ParsedContent;
+    use crate::yang::json::parse::JsonParser;
+    use crate::yang::libyang::compile_for_test;
+
+    const MODULE: &str = "module m { yang-version 1.1; namespace m; prefix m; container c { config false; \
+        leaf-list sample { type uint8; } list event { leaf text { type string; } } \
+        list lease { key k; leaf k { type uint8; } leaf client { type string; } } } }";
+    const STATE: &str =
+        r#"{"sample":[3,3],"event":[{"text":"a"},{}],"lease":[{"k":2,"client":"b"},{"k":1}]}"#;
+
+    #[test]
+    fn copy() {
+        let schema = &*compile_for_test(&[("m", MODULE)]);
+        let (mut tree, top) = (Tree::empty(Seed(1)), schema.top[0]);
+        let parser = JsonParser::new(schema, tree.seed, ParsedContent::State);
+        tree.root.set(top, parser.value(top, STATE).unwrap().unwrap());
+        let bytes = encode_copy(schema, &[KeyedPath::of(schema, top)], &tree).unwrap();
+        assert_eq!(nodes_of_copy(schema, &bytes), [top]);
+        assert_eq!(decode_copy(schema, tree.seed, &bytes), Ok(tree.root));
+        let check = |input: &[u8], _: &mut Chance| {
+            let nodes = nodes_of_copy(schema, input);
+            decode_copy(schema, Seed(2), input).is_ok() && !nodes.is_empty()
+        };
+        let tokens = ["/m:c", "lease", "\0", "\u{7f}"];
+        run(&FuzzTarget {
+            name: "copy",
+            corpus: vec![bytes],
+            tokens: &tokens,
+            cpu_ms_max: 2_000,
+            check: &check,
+        });
+    }
+}

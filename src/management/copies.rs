@@ -1,0 +1,40 @@
+//! The replicated state of applications, as this member holds it (PROTOCOL E3).
+
+use crate::base::ids::Incarnation;
+use crate::base::time::Timestamp;
+use smol_str::SmolStr;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// The copies, by the member and the name of the application that has pushed them.
+pub(crate) type StateCopies = BTreeMap<(Incarnation, SmolStr), StateCopy>;
+
+/// The whole replicated state of one application.
+#[derive(Debug, Clone)]
+pub(crate) struct StateCopy {
+    /// Encoded by `application::copy`.
+    pub(crate) bytes: Arc<Vec<u8>>,
+    arrived: Timestamp,
+    age_at_arrival_ms: u64,
+}
+
+/// An entry of the list `replicated-state`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct CopySummary {
+    pub(crate) member: String,
+    pub(crate) application: SmolStr,
+    pub(crate) age_ms: u64,
+    pub(crate) bytes: usize,
+}
+
+impl StateCopy {
+    /// Returns a copy that arrives `now`, and was pushed `age_ms` before.
+    pub(crate) fn new(bytes: Vec<u8>, now: Timestamp, age_ms: u64) -> Self {
+        Self { bytes: Arc::new(bytes), arrived: now, age_at_arrival_ms: age_ms }
+    }
+
+    /// Returns the time since the push. It does not depend on any wall clock.
+    pub(crate) fn age_ms(&self, now: Timestamp) -> u64 {
+        self.age_at_arrival_ms.saturating_add(now.ms_since(self.arrived))
+    }
+}

@@ -3,6 +3,7 @@
 //! Programs in C run under AddressSanitizer and UndefinedBehaviorSanitizer.
 
 mod examples;
+mod files;
 mod program;
 mod scripted;
 

@@ -25,6 +25,8 @@ struct Site {
     token: String,
     /// The domain of the addresses in the page.
     domain: &'static str,
+    /// The private key of the last member that has ended by itself.
+    old_key: String,
 }
 
 impl Site {
@@ -41,7 +43,7 @@ impl Site {
         cluster.await_role(2, "voter");
         cluster.nodes[0].cluster_command(&["transfer-leadership", "--to", "n1"]);
         cluster.session(0).edit("running", &routes([1])).ok();
-        Self { cluster, token: String::new(), domain: "example" }
+        Self { cluster, token: String::new(), domain: "example", old_key: String::new() }
     }
 
     fn happen(&mut self, event: &str) {
@@ -53,6 +55,11 @@ impl Site {
                 agent.is_running().then(|| agent.kill());
                 fs::remove_dir_all(agent.path("data")).unwrap();
             }
+            [name, "ends"] => {
+                self.cluster.nodes[number(name)].agent.await_end();
+                self.old_key = self.key_of(name);
+            }
+            [name, "has", "a", "new", "key"] => assert_ne!(self.key_of(name), self.old_key),
             [name, "starts"] => self.cluster.nodes[number(name)].spawn_with(&[]),
             ["all", "have", "format", "2"] => {
                 for node in &mut self.cluster.nodes {
@@ -73,6 +80,11 @@ impl Site {
             }
             _ => panic!("unknown event: {event}"),
         }
+    }
+
+    fn key_of(&self, name: &str) -> String {
+        let file = self.cluster.nodes[number(name)].agent.path("data/member.pem");
+        fs::read_to_string(file).unwrap().split("PRIVATE KEY").nth(1).unwrap().to_owned()
     }
 
     /// Runs a command, and returns its output.
@@ -222,6 +234,11 @@ fn the_page_about_separated_members_is_true() {
 #[test]
 fn the_page_about_a_move_is_true() {
     check("move");
+}
+
+#[test]
+fn the_page_about_a_new_key_is_true() {
+    check("new-key");
 }
 
 #[test]

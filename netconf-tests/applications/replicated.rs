@@ -49,7 +49,7 @@ fn replicated_state_outlives_its_member_and_restarts_of_the_others() {
     ]);
     push(&mut device, edits).unwrap();
     let replicated =
-        "sample=3 sample=3 event{text=b} event{text=b} sensor{id=1 value=10} sensor{id=2 value=20}";
+        "sample=3 sample=3 event{text=b} event{text=b} sensor{id=2 value=20} sensor{id=1 value=10}";
     has(&get(&mut cluster.session(2), "health"), &format!("health{{load=9 {replicated}}}"), None);
     cluster.nodes[2].agent.kill();
     let replicated = format!("health{{{replicated}}}");

@@ -275,9 +275,6 @@ fn planted_bugs_of_seeds_are_detected() {
         ("token-gives-role", "S32"),
         ("voters-stay", "S32"),
         ("settings-again", "V13"),
-        ("reports-again", "V14"),
-        ("relayed-once", "S33"),
-        ("copy-on-majority", "S34"),
     ] {
         let options = Options::new(3).planted(rule).expect("the rule exists");
         let found: Vec<_> = seeds
@@ -310,6 +307,19 @@ fn planted_bugs_of_one_device_and_of_sites_are_detected() {
         ("survivors-follow", 1182, "V16"),
     ] {
         notices(rule, 3, (hint, 2000), &[by]);
+    }
+}
+
+#[test]
+fn planted_bugs_of_sharing_are_detected() {
+    let model = Model::new();
+    for (rule, by) in
+        [("reports-again", "V20"), ("relayed-once", "S40"), ("copy-on-majority", "S41")]
+    {
+        let options = Options::new(3).planted(rule).expect("the rule exists");
+        let mut seeds = (1012..1200).step_by(17);
+        let found = seeds.find_map(|seed| simulate(seed, options, &model, None).violation);
+        assert_eq!(found.map(|it| it.property), Some(by), "{rule}");
     }
 }
 

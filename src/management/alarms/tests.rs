@@ -149,7 +149,7 @@ fn all_situations() -> Vec<(&'static str, Vec<NodeAlarm>)> {
     states.chain([("applications", alarms(&state(three()), &applications()))]).collect()
 }
 
-fn text(NodeAlarm { id, resource, severity, cause, detail, remedy }: &NodeAlarm) -> String {
+fn text(NodeAlarm { id, resource, severity, cause, detail, remedy, .. }: &NodeAlarm) -> String {
     let detail = detail.as_ref().map_or_else(String::new, |detail| format!("  detail: {detail}\n"));
     let lines = |mark, text: &str| -> String {
         text.split_inclusive(". ").map(|part| format!("  {mark} {}\n", part.trim_end())).collect()

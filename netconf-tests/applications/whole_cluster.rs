@@ -12,6 +12,7 @@ use crate::support::routes::routes;
 use crate::support::session::Session;
 use crate::support::socket::{Socket, command};
 use serde_json::json;
+use std::time::{Duration, Instant};
 
 const RESET: &str = "yang:action{a:ports{port{name=a reset}}}";
 
@@ -106,6 +107,25 @@ fn status_says_for_whom_a_commit_waits() {
     application.answer(&prepare, json!({}));
     session.reply().ok();
     eventually("no wait", || (!cluster.nodes[1].status_text().1.contains("waits")).then_some(()));
+}
+
+#[test]
+fn status_names_a_member_that_hangs_during_a_commit() {
+    let (cluster, mut id) = (Cluster::start(3), 0);
+    cluster.nodes[0].cluster_command(&["policy", "fully-synchronous"]);
+    // The wait ends with the connection to the member, so a busy machine can miss it.
+    eventually("a wait for the member", || {
+        let (leader, hanging) = (cluster.leader(), &cluster.nodes[cluster.follower()]);
+        let (mut session, began) = (cluster.session(leader), Instant::now());
+        hanging.pause();
+        id += 1;
+        add_route(&mut session, id);
+        let mut looks = std::iter::repeat_with(|| cluster.nodes[leader].status())
+            .take_while(|_| began.elapsed() < Duration::from_secs(2));
+        let found = looks.find(|it| it["transactions"]["waiting-for"][0]["member"] == hanging.name);
+        hanging.resume();
+        found
+    });
 }
 
 #[test]

@@ -291,12 +291,7 @@ impl Snapshot {
             join_progress: facts.join_progress,
             set_aside: facts.set_aside.clone(),
             layout: state.running.layout_paths(),
-            former_members: state
-                .running
-                .owners()
-                .filter(|it| state.member_named(it).is_none())
-                .map(ToString::to_string)
-                .collect(),
+            former_members: former_members(state),
             member_alarms: self.reports.alarms(state),
             waits: self.reports.waits(),
             copies: self.copy_summaries(),
@@ -309,13 +304,7 @@ impl Snapshot {
             is_disk_slow: self.slowness.of_disk,
             is_thread_slow: self.slowness.of_thread,
             tokens: state.tokens.iter().map(|token| token.digest).collect(),
-            history: state
-                .history
-                .iter()
-                .rev()
-                .take(HISTORY_SHOWN_MAX)
-                .map(|line| history_line(line))
-                .collect(),
+            history: history(state),
         }
     }
 
@@ -402,6 +391,15 @@ pub(super) fn pending_commit(state: &State) -> Option<PendingCommit> {
 fn last_commit(state: &State) -> Option<WallTime> {
     let lines = state.history.iter().rev().take_while(|line| line.revision == state.revision);
     lines.last().filter(|line| line.revision.0 > 0).map(|line| line.at)
+}
+
+fn former_members(state: &State) -> Vec<String> {
+    let owners = state.running.owners();
+    owners.filter(|it| state.member_named(it).is_none()).map(ToString::to_string).collect()
+}
+
+fn history(state: &State) -> Vec<HistoryLine> {
+    state.history.iter().rev().take(HISTORY_SHOWN_MAX).map(|line| history_line(line)).collect()
 }
 
 fn history_line(line: &Committed) -> HistoryLine {

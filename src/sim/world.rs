@@ -222,6 +222,10 @@ pub(super) struct World {
     pub(super) last_holder: Option<usize>,
 }
 
+fn participant_count(chance: &mut SplitMix64, is_hostile: bool) -> u32 {
+    u32::try_from(chance.below(6).saturating_sub(3)).unwrap_or(0).max(u32::from(is_hostile))
+}
+
 impl World {
     /// Creates the run for a seed with `size` nodes. Nothing has started yet.
     pub(super) fn new(
@@ -247,8 +251,7 @@ impl World {
         let node = |(n, id)| new_node(Incarnation(id), format!("node-{n}"), &mut chance);
         let nodes: Vec<Node> = (0..size).zip(1..).map(node).collect();
         let founders = nodes.iter().map(|node| node.incarnation).collect();
-        let participants = u32::try_from(chance.below(6).saturating_sub(3)).unwrap_or(0);
-        let participants = participants.max(u32::from(is_hostile));
+        let participants = participant_count(&mut chance, is_hostile);
         let habits = Habits {
             is_simple: chance.below(3) == 0,
             is_growing: size > 1 && !outage && chance.below(4) == 0,

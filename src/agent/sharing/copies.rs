@@ -189,10 +189,9 @@ impl CopyStore {
     pub(super) fn look(&mut self, around: &mut Surroundings<'_>) {
         self.wanted.retain(|_, it| around.now < it.until);
         self.confirmations.settle(around);
-        for (name, _) in
-            self.serials.extract_if(.., |name, _| around.was_removed(name.0)).collect::<Vec<_>>()
-        {
-            Arc::make_mut(&mut self.shown).remove(&name);
+        self.serials.retain(|name, _| !around.was_removed(name.0));
+        if self.serials.len() < self.shown.len() {
+            Arc::make_mut(&mut self.shown).retain(|name, _| self.serials.contains_key(name));
             *around.view_is_stale = true;
         }
         self.audience.repeat();

@@ -9,6 +9,7 @@ use crate::base::time::Timestamp;
 use crate::management::error::RequestError;
 use crate::replication::shared::{RelayedReply, RelayedRequest, Serial, SharedMessage};
 use smol_str::SmolStr;
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, VecDeque};
 
 /// The requests that this member has relayed, and those that it has got from others.
@@ -77,8 +78,11 @@ impl Relay {
         serial: Serial,
         message: RelayedReply,
     ) {
-        let mut found = self.open.extract_if(serial..=serial, |_, open| open.to == from);
-        let Some((_, OpenRelay { reply, name, .. })) = found.next() else { return };
+        let Entry::Occupied(open) = self.open.entry(serial) else { return };
+        if open.get().to != from {
+            return;
+        }
+        let OpenRelay { reply, name, .. } = open.remove();
         match message {
             RelayedReply::Message { bytes, is_error } => {
                 around.answer(reply, Answer::Shared(ShareAnswer::Replied { bytes, is_error }));
@@ -142,9 +146,10 @@ impl Relay {
         why: &str,
         is_it: impl Fn(&OpenRelay) -> bool,
     ) {
-        for (_, OpenRelay { reply, name, is_read, .. }) in
-            self.open.extract_if(.., |_, it| is_it(it))
-        {
+        let (ended, open) =
+            std::mem::take(&mut self.open).into_iter().partition(|(_, it)| is_it(it));
+        self.open = open;
+        for OpenRelay { reply, name, is_read, .. } in ended.into_values() {
             let error = if is_read {
                 denied("quorate:member-unreachable", format!("{name} {why}"))
             } else {

@@ -107,7 +107,12 @@ pub(super) fn lines(state: &ClusterStatus) -> Vec<Line> {
 /// Returns a line for each alarm of another member, unless an earlier line has the same subject.
 pub(super) fn lines_of_members(state: &ClusterStatus) -> Vec<Line> {
     let mut subjects: BTreeSet<_> = state.alarms.iter().map(|it| (&it.id, &it.resource)).collect();
-    let all = state.member_alarms.iter();
+    // Only the leader can know more than this node about the silence of a member.
+    let is_news = |it: &&AlarmStatus| {
+        let is_known = state.alarms.iter().any(|own| own.resource == it.resource);
+        it.id != "member-silent" || it.member == state.leader && !is_known
+    };
+    let all = state.member_alarms.iter().filter(is_news);
     all.filter(|it| OF_OWN_RESOURCES.contains(&&*it.id) || subjects.insert((&it.id, &it.resource)))
         .map(AlarmStatus::line)
         .collect()

@@ -117,7 +117,7 @@ impl Service for ApplicationService {
             let mut reader = MessageReader::new(reader, memory, threads, Arc::from(account));
             let connection =
                 ApplicationConnection { service: self, client: &peer, process, outbox };
-            if let Parting::Fault(fault) = connection.serve(&mut reader, gone).await {
+            if let Parting::Fault(fault) = Box::pin(connection.serve(&mut reader, gone)).await {
                 tracing::warn!(
                     account,
                     process,

@@ -99,16 +99,7 @@ fn state(top: &mut Grow<'_>, cluster: &ClusterState) {
     top.leaf_list("host-key", cluster.host_keys.iter().map(String::as_str));
     top.leaf_list("set-aside", cluster.set_aside.iter().map(String::as_str));
     top.container("node-local", |entry| node_local(entry, cluster));
-    top.container("transactions", |entry| {
-        entry.leaf("committed", cluster.committed.to_string());
-        entry.leaf("failed", cluster.failed.to_string());
-        entry.leaf("queue-depth", cluster.queue.to_string());
-        entry.leaf_if("last-commit", cluster.last_commit.map(|at| at.date_and_time()));
-        entry.list("waiting-for", &cluster.waits, |entry, wait| {
-            entry.leaf("member", &wait.member).leaf("step", wait.step.name());
-            entry.leaf_if("application", wait.application.as_deref());
-        });
-    });
+    top.container("transactions", |entry| transactions(entry, cluster));
     top.container("ack-degraded", |entry| {
         let AckDegraded { count, last, missing } = &cluster.ack_degraded;
         entry.leaf("count", count.to_string());
@@ -131,6 +122,17 @@ fn state(top: &mut Grow<'_>, cluster: &ClusterState) {
     top.list("replicated-state", &cluster.copies, |entry, copy| {
         entry.leaf("member", &copy.member).leaf("application", &copy.application);
         entry.leaf("age", copy.age_ms.to_string()).leaf("size", copy.bytes.to_string());
+    });
+}
+
+fn transactions(entry: &mut Grow<'_>, cluster: &ClusterState) {
+    entry.leaf("committed", cluster.committed.to_string());
+    entry.leaf("failed", cluster.failed.to_string());
+    entry.leaf("queue-depth", cluster.queue.to_string());
+    entry.leaf_if("last-commit", cluster.last_commit.map(|at| at.date_and_time()));
+    entry.list("waiting-for", &cluster.waits, |entry, wait| {
+        entry.leaf("member", &wait.member).leaf("step", wait.step.name());
+        entry.leaf_if("application", wait.application.as_deref());
     });
 }
 

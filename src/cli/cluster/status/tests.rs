@@ -1,5 +1,6 @@
 use super::*;
 use crate::base::policy::Policy;
+use crate::base::report::{AwaitedStep, CommitWait, ReportedAlarm};
 use crate::base::time::WallTime;
 use crate::cli::client::XmlElement;
 use crate::management::alarms::samples::{full, member, own, progress, silent, state, three, xml};
@@ -48,6 +49,39 @@ n3      n3.example:8830  voter   12 ms ago         5000
   If this number grows, its disk or its network is too slow.
 "
     );
+}
+
+#[test]
+fn the_page_shows_the_alarms_of_others_once_and_for_whom_a_commit_waits() {
+    let alarm = |member: &str, id: &str, resource: &str| {
+        let [id, resource, severity] = [id, resource, "critical"].map(str::to_owned);
+        let (cause, remedy) = (format!("{id}."), "Act.".to_owned());
+        (
+            member.to_owned(),
+            ReportedAlarm { id, resource, severity, cause, remedy, ..Default::default() },
+        )
+    };
+    let mut state = state(three());
+    for member in ["n2", "n3"] {
+        state.member_alarms.push(alarm(member, "read-only", "cluster"));
+        state.member_alarms.push(alarm(member, "participant-failed", "routes"));
+    }
+    state.member_alarms.push(alarm("n2", "member-silent", "n3"));
+    state.waits =
+        vec![CommitWait { member: "n2".into(), step: AwaitedStep::Store, application: None }];
+    let page = page(&state);
+    let lines: Vec<&str> = page.lines().skip(10).filter_map(|it| it.split(" [").next()).collect();
+    let expected = [
+        "! n2: read-only.",
+        "  On n2: Act.",
+        "! n2: participant-failed.",
+        "  On n2: Act.",
+        "! n3: participant-failed.",
+        "  On n3: Act.",
+        "- A commit waits for n2 to store it.",
+    ];
+    assert_eq!(lines, expected, "{page}");
+    assert_eq!(exit_status(&reported(&state)), 4, "the clients of this member are served");
 }
 
 /// Without a majority that can store changes, the command that removes a member would not end.

@@ -12,6 +12,19 @@ use serde_json::{Value, json};
 const EVENT: &str = "/box:health/event";
 const SAMPLE: &str = "/box:health/sample";
 
+/// Starts three members, and waits until each of them knows that all vote.
+fn three_voters() -> Cluster {
+    let cluster = Cluster::start_like(3, &settings());
+    for node in &cluster.nodes {
+        eventually("three voters", || {
+            let status = node.status();
+            let voters = status["member"].as_array()?.iter().filter(|it| it["voting"] == true);
+            (voters.count() == 3 && status["outgoing-voter"] == json!([])).then_some(())
+        });
+    }
+    cluster
+}
+
 fn attach(agent: &Agent) -> Socket {
     let offers =
         json!({ "states": [LOAD], "replicated-states": [SENSOR, EVENT, SAMPLE, COUNTERS] });
@@ -39,7 +52,7 @@ fn age(cluster: &Cluster, node: usize) -> u64 {
 
 #[test]
 fn replicated_state_outlives_its_member_and_restarts_of_the_others() {
-    let mut cluster = Cluster::start_like(3, &settings());
+    let mut cluster = three_voters();
     let mut device = attach(&cluster.nodes[2].agent);
     let edits = json!([
         { "path": LOAD, "value": 9 },
@@ -70,7 +83,7 @@ fn replicated_state_outlives_its_member_and_restarts_of_the_others() {
 
 #[test]
 fn the_newest_value_counts_and_the_access_rules_apply() {
-    let cluster = Cluster::start_like(3, &settings());
+    let cluster = three_voters();
     let mut devices = [1, 2].map(|node| attach(&cluster.nodes[node].agent));
     push(&mut devices[1], sensor(1, 10)).unwrap();
     push(&mut devices[1], sensor(2, 20)).unwrap();
@@ -89,7 +102,7 @@ fn the_newest_value_counts_and_the_access_rules_apply() {
 
 #[test]
 fn without_a_majority_the_outcome_of_a_push_is_unknown_and_nothing_else_waits() {
-    let mut cluster = Cluster::start_like(3, &settings());
+    let mut cluster = three_voters();
     let mut device = attach(&cluster.nodes[2].agent);
     cluster.nodes[..2].iter_mut().for_each(|node| node.agent.kill());
     let waiting = device.send_request("state", json!({ "edits": sensor(1, 10) }));

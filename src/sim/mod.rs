@@ -202,13 +202,16 @@ impl World {
         if self.has_seeds() {
             founding::check(&mut self.chance, self.founders, self.rules)?;
             self.scale()?;
-            self.share()?;
         }
         if self.is_one_device() {
             self.work_as_one_device()?;
         }
         if self.has_upgrade() {
             self.upgrade()?;
+        }
+        // This comes last, because a member stays dead.
+        if self.has_seeds() {
+            self.share()?;
         }
         if self.has_disaster() { self.disaster() } else { Ok(()) }
     }

@@ -222,6 +222,16 @@ pub(super) struct World {
     pub(super) last_holder: Option<usize>,
 }
 
+fn weather(seed: u64, chance: &mut SplitMix64, is_hostile: bool) -> Weather {
+    let mut weather = Weather::draw(chance, is_hostile);
+    // This depends on the seed directly, as `by_twos` below. With this latency, members never
+    // get leases.
+    if seed % 8 == 6 {
+        weather.latency_us = (30 * MS, 50 * MS);
+    }
+    weather
+}
+
 fn participant_count(chance: &mut SplitMix64, is_hostile: bool) -> u32 {
     u32::try_from(chance.below(6).saturating_sub(3)).unwrap_or(0).max(u32::from(is_hostile))
 }
@@ -241,12 +251,7 @@ impl World {
         // In some runs, stray messages, changes of leader and rejections by participants are
         // frequent, so that messages of one term often arrive in the next.
         let is_hostile = size > 1 && !outage && chance.below(4) == 0;
-        let mut weather = Weather::draw(&mut chance, is_hostile);
-        // This depends on the seed directly, as `by_twos` below. With this latency, members never
-        // get leases.
-        if seed % 8 == 6 {
-            weather.latency_us = (30 * MS, 50 * MS);
-        }
+        let weather = weather(seed, &mut chance, is_hostile);
         let state = first_state(size, Seed(u128::from(chance.next())), first_level(seed));
         let node = |(n, id)| new_node(Incarnation(id), format!("node-{n}"), &mut chance);
         let nodes: Vec<Node> = (0..size).zip(1..).map(node).collect();

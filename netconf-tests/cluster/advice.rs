@@ -194,25 +194,25 @@ fn without_a_majority_the_advice_names_the_members_to_start() {
 }
 
 #[test]
-fn a_member_with_other_modules_is_not_reported_as_lost() {
+fn another_cluster_at_the_address_of_a_member_is_named_as_the_reason() {
     let mut cluster = Cluster::start(3);
     let other = cluster.follower();
     let name = cluster.nodes[other].name.clone();
     cluster.nodes[other].agent.terminate();
-    cluster.nodes[other].agent.settings().modules = Some(vec!["quorate-test".to_owned()]);
-    cluster.nodes[other].agent.spawn();
+    let mut stranger = Cluster { nodes: Vec::new(), file: String::new() };
+    stranger.add_at(cluster.nodes[other].address.clone(), Vec::new());
+    stranger.start_node(0);
     let rest: Vec<usize> = (0..3).filter(|node| *node != other).collect();
     let leader = eventually("a leader", || cluster.leader_among(&rest));
     let text = format!("{name} runs, but does not work with this node: ");
-    let page = await_status(&cluster.nodes[leader], DEGRADED, &[&text, "YANG modules"]);
+    let page = await_status(&cluster.nodes[leader], DEGRADED, &[&text]);
     assert!(!page.contains(&format!("remove {name}")) && !page.contains("silent"), "{page}");
     let text = format!(
-        "major {name}: {text}*YANG modules*\n\
+        "major {name}: {text}*\n\
          Remove this reason. The members then connect by themselves."
     );
     await_alarm(&cluster.nodes[leader].agent, "member-refused", &text);
-    cluster.nodes[other].agent.kill();
-    cluster.nodes[other].agent.settings().modules = None;
+    drop(stranger);
     cluster.nodes[other].agent.run();
     await_no_alarm(&cluster.nodes[leader].agent, "member-refused");
 }

@@ -205,6 +205,7 @@ fn a_member_that_follows_the_switch_without_a_majority_waits_for_one() {
                 serves clients when a leader has converted it.\nIf there is no leader, start a majority of the members.";
     await_alarm(&cluster.nodes[late].agent, "converting", text);
     cluster.nodes[1].agent.spawn();
+    await_no_alarm(&cluster.nodes[late].agent, "converting");
     await_new(&cluster);
 }
 

@@ -236,6 +236,11 @@ impl Agent {
             // Tell it again, because it may not have got the first message about its removal.
             return self.say_goodbye(from);
         }
+        self.dispatch_peer(now, from, message);
+        self.look_around(now);
+    }
+
+    fn dispatch_peer(&mut self, now: Now, from: Incarnation, message: PeerMessage) {
         match message {
             PeerMessage::Consensus { frame, lane, large } => {
                 self.frame_came(now, from, lane, RaftFrame { bytes: frame, large });
@@ -300,7 +305,6 @@ impl Agent {
             PeerMessage::SwitchModels(order) => self.switchover.obey(now.monotonic, order),
             PeerMessage::Reaches(members) => self.peers.links.heard(now, from, members),
         }
-        self.look_around(now);
     }
 
     /// Handles the loss of a connection: it was closed, or no message arrived in time.

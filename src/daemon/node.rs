@@ -272,11 +272,8 @@ impl RunningNode {
     /// If the node cannot start; then it has served nothing.
     pub(super) fn start(program: &Program, models: &NodeModels) -> anyhow::Result<Self> {
         let settings = &program.settings.for_served(models)?;
-        let server = server(
-            &models.served,
-            start::datastores(settings)?,
-            settings.streams_in(&models.served)?,
-        );
+        let datastores = start::datastores(settings)?;
+        let server = server(&models.served, datastores, settings.streams_in(&models.served)?);
         server.offered.get_or_init(|| models.offered.clone());
         let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
         // Reserve the address before joining. A node that joins can become a voter before it is
@@ -312,13 +309,8 @@ impl RunningNode {
         let local = open_local(settings, &sessions, &admission, is_open, &shutdown_signal);
         let (local, unix) = runtime.block_on(local)?.unzip();
         serving.extend(local);
-        let applications = LateSockets::open(
-            settings,
-            (&name, program.socket.clone()),
-            &sessions,
-            &admission,
-            &runtime,
-        )?;
+        let own = (&*name, program.socket.clone());
+        let applications = LateSockets::open(settings, own, &sessions, &admission, &runtime)?;
         let (sender, stages) = mpsc::channel(STAGES);
         let ssh = Arc::new(OnceLock::new());
         let ssh_opener = SshOpener {

@@ -223,27 +223,7 @@ async fn keep_trying(shared: &Arc<PeerContext>, peer: &PeerAddress, stop: &mut S
                 if error.is_lasting() {
                     backoff.longest();
                 }
-                // A node that was removed must not be able to stop the members.
-                if let DialError::TakenOver = error
-                    && shared.links.is_confirmed(member, peer.key).await
-                {
-                    shared.events.tell(PeerEvent::TakenOver(member)).await;
-                }
-                if let DialError::Removed(_) = error
-                    && shared.links.is_removed(member)
-                {
-                    let (from, message) = (member, PeerMessage::Removed);
-                    shared.events.tell(PeerEvent::Message { from, message, room: None }).await;
-                }
-                if let DialError::OtherModels(served, _, mut stream) = error
-                    && let Err(error) = models::follow(shared, &mut stream, served).await
-                {
-                    shared.note(
-                        member,
-                        format!("cannot get the YANG modules of {name}: {error}"),
-                        false,
-                    );
-                }
+                act_on(shared, peer, error).await;
             }
         }
         if shared.links.current(peer.incarnation).is_none()
@@ -251,6 +231,32 @@ async fn keep_trying(shared: &Arc<PeerContext>, peer: &PeerAddress, stop: &mut S
         {
             return;
         }
+    }
+}
+
+/// Does what the refusal of a member asks for.
+async fn act_on(shared: &Arc<PeerContext>, peer: &PeerAddress, error: DialError) {
+    let member = peer.incarnation;
+    // A node that was removed must not be able to stop the members.
+    if let DialError::TakenOver = error
+        && shared.links.is_confirmed(member, peer.key).await
+    {
+        shared.events.tell(PeerEvent::TakenOver(member)).await;
+    }
+    if let DialError::Removed(_) = error
+        && shared.links.is_removed(member)
+    {
+        let (from, message) = (member, PeerMessage::Removed);
+        shared.events.tell(PeerEvent::Message { from, message, room: None }).await;
+    }
+    if let DialError::OtherModels(served, _, mut stream) = error
+        && let Err(error) = models::follow(shared, &mut stream, served).await
+    {
+        shared.note(
+            member,
+            format!("cannot get the YANG modules of {}: {error}", peer.name),
+            false,
+        );
     }
 }
 

@@ -17,6 +17,8 @@ pub(crate) const NAMES_BYTES_MAX: usize =
 /// The maximum memory for one name in bytes, in the index by name and in the list by age. The
 /// highest measured value is 88, while names were added and removed.
 pub(crate) const NAME_BYTES: usize = 96;
+/// Seconds for which the other survivors can follow the one that has taken over.
+pub(crate) const FOLLOWER_TOKEN_S: u64 = 86_400;
 /// Unused join tokens. Beyond this, the oldest one is deleted.
 pub(crate) const TOKENS_MAX: usize = 64;
 /// NETCONF session-ids in one block. Each boot of a member gets one block at a time.

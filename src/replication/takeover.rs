@@ -1,9 +1,8 @@
 //! The first state of a new lineage, after a takeover or a restore (PROTOCOL T5, T6).
 
-use super::limits::REVISION_JUMP;
+use super::limits::{FOLLOWER_TOKEN_S, REVISION_JUMP};
 use super::state::{Committed, Member, State, Token};
 use crate::base::ids::{Digest, Incarnation, Revision};
-use crate::base::limits::JOIN_TOKEN_MAX_S;
 use crate::base::rules::{Rule, Rules};
 use crate::base::time::WallTime;
 use serde::{Deserialize, Serialize};
@@ -50,7 +49,7 @@ impl Takeover {
         state.release_locks(|_| true);
         state.host_keys = state.host_keys.filter(|_| rules.hold(Rule::HostKeysStay));
         // The lost members know the digests of the earlier tokens.
-        let expires = WallTime(self.at.0.saturating_add(u64::from(JOIN_TOKEN_MAX_S) * 1000));
+        let expires = WallTime(self.at.0.saturating_add(FOLLOWER_TOKEN_S * 1000));
         let token =
             |it: &Follower| Token { is_learner: it.is_learner, ..Token::new(it.token, expires) };
         state.tokens = self.followers.iter().map(token).collect();

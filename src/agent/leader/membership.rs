@@ -75,17 +75,7 @@ impl Agent {
             }
             Control::FinishUpgrade => match self.next_level() {
                 Ok(Some(level)) => Body::Level { request, level },
-                Ok(None) => {
-                    let (own, connected) = (self.parameters.incarnation, self.peers.connected());
-                    let head = self.leader.head.state().unwrap_or(&self.state);
-                    return match self
-                        .switchover
-                        .force(head, |it| it == own || connected.contains(&it))
-                    {
-                        Ok(()) => self.unchanged(now, request.txid),
-                        Err(error) => self.abort(now, request.txid, vec![error]),
-                    };
-                }
+                Ok(None) => return self.force_switch(now, request.txid),
                 Err(error) => return self.abort(now, request.txid, vec![error]),
             },
             Control::Layout(change) => match self.layout_change(&asked, change) {
@@ -115,6 +105,15 @@ impl Agent {
             // Only the node itself waits for the session-ids, and it asks again.
             Err(_) if asks_ids => self.leader.decisions.forget(asked.txid()),
             Err(error) => self.abort(now, asked.txid(), vec![fault::not_proposed(&error)]),
+        }
+    }
+
+    fn force_switch(&mut self, now: Now, txid: TxId) {
+        let (own, connected) = (self.parameters.incarnation, self.peers.connected());
+        let head = self.leader.head.state().unwrap_or(&self.state);
+        match self.switchover.force(head, |it| it == own || connected.contains(&it)) {
+            Ok(()) => self.unchanged(now, txid),
+            Err(error) => self.abort(now, txid, vec![error]),
         }
     }
 

@@ -423,7 +423,9 @@ impl History {
     ) -> Result<(), Violation> {
         let held = self.locks.last_mut().filter(|span| span.to.is_none());
         let ends = |session: SessionKey| match body {
-            Body::Unlock { request, .. } => request.session() == Some(session),
+            Body::Unlock { request, target: LockTarget::Running } => {
+                request.session() == Some(session)
+            }
             Body::SessionEnd { session: over, .. } => *over == session,
             Body::NodeUp { incarnation, boot, .. } => {
                 session.incarnation == *incarnation && session.boot < boot.counter
@@ -441,13 +443,13 @@ impl History {
             })?;
         }
         match (held, body) {
-            (Some(span), Body::Lock { .. }) => {
+            (Some(span), Body::Lock { target: LockTarget::Running, .. }) => {
                 return Err(Violation::new(
                     "S10",
                     format!("{index} is granted a lock that was already granted at {}", span.from),
                 ));
             }
-            (None, Body::Lock { request, .. }) => {
+            (None, Body::Lock { request, target: LockTarget::Running }) => {
                 let session = request.session().expect("a lock has a session");
                 self.locks.push(Span { session, from: index, to: None });
             }

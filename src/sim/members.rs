@@ -202,8 +202,8 @@ impl World {
     /// Handles the end of an agent. It may only end because its node was removed.
     pub(super) fn ends(&mut self, n: usize, why: &str) -> Result<(), Violation> {
         if self.nodes[n].models.resumes {
-            return self
-                .kill(n, Death { unsynced: Unsynced::Kept, power: false, down_us: 50 * MS });
+            self.resume_soon(n);
+            return Ok(());
         }
         let is_planned = self.nodes[n].next_start.is_some();
         ensure("fatal", !self.is_member(n) || is_planned, || format!("{n}: {why}"))?;

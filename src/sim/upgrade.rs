@@ -4,7 +4,7 @@
 use super::applications::Cast;
 use super::node::{Death, NodeInput};
 use super::oracle::{Violation, ensure};
-use super::world::{MS, World, WorldPhase};
+use super::world::{MS, World, WorldEvent, WorldPhase};
 use crate::agent::ModelParameters;
 use crate::agent::effects::ModelsNote;
 use crate::agent::member::start::Conversion;
@@ -20,6 +20,7 @@ use std::sync::Arc;
 
 /// The time for a member to be ready after its start, and for a switch.
 const STEP_US: u64 = 8_000 * MS;
+const CLOSING_US: u64 = 40 * MS;
 const REBOOT_US: u64 = 1_500 * MS;
 
 /// The models of one node.
@@ -96,6 +97,18 @@ impl World {
             self.disconnect(n, other, false);
         }
         Ok(())
+    }
+
+    /// Lets the last messages of an agent travel before its connections end.
+    pub(super) fn resume_soon(&mut self, n: usize) {
+        let takes = self.chance.below(CLOSING_US);
+        self.nodes[n].paused_until = self.time + takes + 1;
+        self.for_life(n, takes, |node, life| WorldEvent::Resume { node, life });
+    }
+
+    pub(super) fn resume(&mut self, n: usize, life: u64) -> Result<(), Violation> {
+        let death = Death { unsynced: Unsynced::Kept, power: false, down_us: 50 * MS };
+        if self.lives(n, life) { self.kill(n, death) } else { Ok(()) }
     }
 
     /// Returns whether two running nodes serve the same models. If not, the one that must yield learns of that.

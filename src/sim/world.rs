@@ -101,6 +101,11 @@ pub(super) enum WorldEvent {
     Start(usize),
     FastDisk(usize),
     LargeDisk(usize),
+    /// An agent has ended for a start with other models.
+    Resume {
+        node: usize,
+        life: u64,
+    },
     Deliver(Packet),
     Stray(Stray),
     Connect(usize, usize),
@@ -459,6 +464,7 @@ impl World {
             }
             WorldEvent::Doom { node, life } => self.doom_is_due(node, life),
             WorldEvent::Start(node) => self.start(node),
+            WorldEvent::Resume { node, life } => self.resume(node, life),
             WorldEvent::FastDisk(node) => {
                 self.nodes[node].flush_us = 2 * MS;
                 Ok(())

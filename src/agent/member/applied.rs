@@ -39,7 +39,8 @@ impl Agent {
                 self.apply_entry(now, position, change.context(), None);
                 self.members_changed();
             }
-            CommittedEntry::Empty => {}
+            // The rank of the served models rises (PROTOCOL K4).
+            CommittedEntry::Empty => self.view_is_stale = true,
         }
         if !self.takes_part() || self.member.holds_back(committed) {
             return;

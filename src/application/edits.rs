@@ -30,11 +30,21 @@ struct Written<'a> {
 /// # Errors
 /// An element is not valid, or contradicts an earlier one.
 pub(crate) fn edit_of(schema: &Schema, edits: &str) -> Result<Edit, RequestError> {
-    let edits = parse_edits(schema, Seed::default(), ParsedContent::Configuration, edits)?;
+    configuration_edit(schema, edits, false)
+}
+
+fn configuration_edit(
+    schema: &Schema,
+    edits: &str,
+    skips_later: bool,
+) -> Result<Edit, RequestError> {
+    let edits =
+        parse_all(schema, Seed::default(), ParsedContent::Configuration, edits, skips_later)?;
     combined(schema, edits.into_iter().map(|(edit, _)| edit).collect())
 }
 
-/// Returns the edit in the result of `amend`, if it has one.
+/// Returns the edit in the result of `amend`, if it has one. It lacks the nodes that only the offered models have, so that
+/// an application for these does not fail the commits of others.
 ///
 /// # Errors
 /// As `edit_of`.
@@ -48,7 +58,7 @@ pub(crate) fn amendment(schema: &Schema, result: &str) -> Result<Option<Edit>, R
     result
         .and_then(|it| it.edits)
         .filter(|it| it.get() != "[]")
-        .map(|edits| edit_of(schema, edits.get()))
+        .map(|edits| configuration_edit(schema, edits.get(), true))
         .transpose()
 }
 
@@ -59,9 +69,24 @@ pub(crate) fn parse_edits(
     content: ParsedContent,
     edits: &str,
 ) -> Result<Vec<(PathEdit, StateNotes)>, DataError> {
+    parse_all(schema, seed, content, edits, content == ParsedContent::State)
+}
+
+fn parse_all(
+    schema: &Schema,
+    seed: Seed,
+    content: ParsedContent,
+    edits: &str,
+    skips_later: bool,
+) -> Result<Vec<(PathEdit, StateNotes)>, DataError> {
     let written: Vec<Written<'_>> = serde_json::from_str(edits)
         .map_err(|error| invalid(format!("the edits are not valid: {error}")))?;
-    written.iter().map(|written| parse_edit(schema, seed, content, written)).collect()
+    let offered = schema.offered.get().filter(|_| skips_later);
+    let is_later = |path| {
+        offered.is_some_and(|it| parse_path(schema, path).is_err() && parse_path(it, path).is_ok())
+    };
+    let served = written.iter().filter(|it| !is_later(&it.path));
+    served.map(|written| parse_edit(schema, seed, content, written, skips_later)).collect()
 }
 
 fn parse_edit(
@@ -69,6 +94,7 @@ fn parse_edit(
     seed: Seed,
     content: ParsedContent,
     written: &Written<'_>,
+    skips_later: bool,
 ) -> Result<(PathEdit, StateNotes), DataError> {
     let path = parse_path(schema, &written.path)?;
     let mut parent = path.clone();
@@ -86,6 +112,7 @@ fn parse_edit(
         other => return Err(invalid(format!("there is no op \"{other}\"")).at(path)),
     };
     let mut parser = JsonParser::new(schema, seed, content);
+    parser.skips_later = skips_later;
     // A merge of state would keep the old value.
     parser.allows_null &= operation != EditOperation::Merge;
     let (node, text) = (target.node, written.value.map(RawValue::get));

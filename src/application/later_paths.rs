@@ -59,6 +59,32 @@ mod tests {
     }
 
     #[test]
+    fn amendments_and_state_lack_the_nodes_that_only_the_offered_models_have() {
+        use crate::application::edits::{amendment, edit_of, parse_edits};
+        use crate::yang::{build::ParsedContent, tree::Seed};
+        let [served, offered] = ["", "leaf b { type int8; }"].map(|more| {
+            let leafs = format!("leaf a {{ type int8; }} {more}");
+            let text = format!("module m {{ namespace urn:m; prefix m; container c {{ {leafs} }} container s {{ config false; {leafs} }} }}");
+            compile_for_test(&[("m", &text)])
+        });
+        served.offered.get_or_init(|| offered);
+        let edits = |top: &str, leaf: &str| json!([{"path": format!("/m:{top}"), "value": {"a": 1, leaf: 2}}, {"path": format!("/m:{top}/{leaf}"), "value": 2}]);
+        let amend = |leaf| amendment(&served, &json!({"edits": edits("c", leaf)}).to_string());
+        let only_a = edit_of(&served, r#"[{"path": "/m:c", "value": {"a": 1}}]"#).unwrap();
+        assert!(amend("b").unwrap() == Some(only_a) && amend("typo").is_err());
+        assert!(edit_of(&served, &edits("c", "b").to_string()).is_err());
+        let state = |leaf| {
+            parse_edits(
+                &served,
+                Seed::default(),
+                ParsedContent::State,
+                &edits("s", leaf).to_string(),
+            )
+        };
+        assert!(state("b").unwrap().len() == 1 && state("typo").is_err());
+    }
+
+    #[test]
     fn phases_go_with_the_last_subscription() {
         check(
             &json!({"subscriptions": [{"path": "/m:b"}], "phases": ["commit"], "wait": true}),

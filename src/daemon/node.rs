@@ -12,12 +12,10 @@ use super::startup::start::Started;
 use super::startup::users::UsersError;
 use super::startup::{start, users};
 use crate::base::limits::RESUME_FINISH_MS;
-use crate::datastore::store::Datastores;
 use crate::frontend::application::ApplicationService;
 use crate::frontend::monitor::Monitor;
 use crate::management::server::Features;
 use crate::management::server::Server;
-use crate::management::streams::Streams;
 use crate::runtime::admission::AdmissionControl;
 use crate::runtime::handle::AgentHandle;
 use crate::runtime::shutdown::{Shutdown, ShutdownSender};
@@ -27,7 +25,6 @@ use crate::service::auth::accounts::Accounts;
 use crate::service::auth::host_keys;
 use crate::service::computations;
 use crate::transport::ssh::{ReservedSsh, SshServer};
-use crate::yang::schema::Schema;
 use anyhow::Context;
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -213,7 +210,12 @@ fn peer_runtime() -> std::io::Result<Runtime> {
     builder.worker_threads(1).thread_name("members").enable_all().build()
 }
 
-fn server(schema: &Arc<Schema>, datastores: Datastores, streams: Streams) -> Arc<Server> {
+fn server(models: &NodeModels, settings: &Settings) -> anyhow::Result<Arc<Server>> {
+    let schema = &models.served;
+    let (datastores, streams) = (start::datastores(settings)?, settings.streams_in(schema)?);
+    if let Some(offered) = &models.offered {
+        schema.offered.get_or_init(|| Arc::clone(offered));
+    }
     let features = Features {
         candidate: datastores.may_commit(),
         startup: false,
@@ -222,7 +224,7 @@ fn server(schema: &Arc<Schema>, datastores: Datastores, streams: Streams) -> Arc
     let capabilities = crate::netconf::hello::capabilities(schema, features);
     let server = Server::new(Arc::clone(schema), features, capabilities, clock::wall());
     server.streams.get_or_init(|| streams);
-    server
+    Ok(server)
 }
 
 /// Opens the local sockets for NETCONF and for the command line. Returns their task, and the path of the
@@ -272,9 +274,7 @@ impl RunningNode {
     /// If the node cannot start; then it has served nothing.
     pub(super) fn start(program: &Program, models: &NodeModels) -> anyhow::Result<Self> {
         let settings = &program.settings.for_served(models)?;
-        let datastores = start::datastores(settings)?;
-        let server = server(&models.served, datastores, settings.streams_in(&models.served)?);
-        server.offered.get_or_init(|| models.offered.clone());
+        let server = server(models, settings)?;
         let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
         // Reserve the address before joining. A node that joins can become a voter before it is
         // ready. If it ended then because SSH cannot open, the others might have no majority.

@@ -15,8 +15,6 @@ use std::sync::{Arc, OnceLock};
 /// The data that all sessions share. Except for the statistics, it changes only with the schema.
 pub(crate) struct Server {
     pub(crate) schema: Arc<Schema>,
-    /// The models in the files of this node, if its cluster serves others. Set before the first session.
-    pub(crate) offered: OnceLock<Option<Arc<Schema>>>,
     pub(crate) features: Features,
     /// The capabilities that the `<hello>` lists.
     pub(crate) capabilities: Vec<String>,
@@ -58,14 +56,13 @@ impl Server {
             applications,
             replay_log,
             streams: OnceLock::new(),
-            offered: OnceLock::new(),
             date_alarm,
         })
     }
 
     /// Returns the models that this node offers to its cluster.
     pub(crate) fn offered(&self) -> Option<&Schema> {
-        self.offered.get()?.as_deref()
+        self.schema.offered.get().map(|it| &**it)
     }
 
     /// Returns the event streams.

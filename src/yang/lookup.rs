@@ -359,6 +359,16 @@ impl Schema {
         path
     }
 
+    /// Returns whether only the offered models have a child of `parent` with this name, which is written as in JSON.
+    pub(crate) fn offers_child(&self, parent: Option<NodeId>, name: &str) -> bool {
+        self.offered.get().is_some_and(|offered| {
+            let path =
+                format!("{}/{name}", parent.map(|it| self.path_names(it)).unwrap_or_default());
+            let has = |schema| super::path_text::parse_schema_path(schema, &path).is_some();
+            has(offered) && !has(self)
+        })
+    }
+
     /// Returns the schema path of a node in a form for people: `/module:a/b/other:c`.
     pub(crate) fn path_names(&self, node: NodeId) -> String {
         let mut path = String::new();

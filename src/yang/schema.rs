@@ -73,6 +73,8 @@ pub(crate) struct Schema {
     pub(crate) tags: std::sync::OnceLock<super::print::Tags>,
     /// The other schemas under which stored data may have been written.
     pub(crate) earlier: std::sync::OnceLock<Vec<Arc<Schema>>>,
+    /// The schema that this node offers to its cluster while it serves this one.
+    pub(crate) offered: std::sync::OnceLock<Arc<Schema>>,
 }
 
 /// The `if-feature` conditions of nodes that may be false, by the parent and name of the node.

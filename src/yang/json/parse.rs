@@ -38,6 +38,8 @@ pub(crate) struct JsonParser<'s> {
     /// True if a member with the value `null` is absent. In a request it is an error, because its
     /// author may expect that it deletes the node.
     pub(crate) allows_null: bool,
+    /// True if a member is skipped that only the offered models have.
+    pub(crate) skips_later: bool,
     /// The error in the data, while serde returns from the nested calls.
     fault: Cell<Option<DataError>>,
     /// True if metadata are skipped, and a name needs no module if only one node has it.
@@ -70,6 +72,7 @@ impl<'s> JsonParser<'s> {
             seed,
             content,
             allows_null,
+            skips_later: content == ParsedContent::State,
             fault: Cell::new(None),
             is_file: false,
             last_address: Cell::new(0),
@@ -271,6 +274,10 @@ impl Object<'_, '_> {
                 Some(node) => check_content(schema, content, node).map(|()| node),
                 None => self.look_up(&name),
             };
+            if node.is_err() && parser.skips_later && schema.offers_child(self.node, &name) {
+                map.next_value::<de::IgnoredAny>()?;
+                continue;
+            }
             if parser.skipped.is_some() || parser.loss.get() == FaultCost::Member {
                 let text = map.next_value::<&RawValue>()?.get();
                 let add = || {

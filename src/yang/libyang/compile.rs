@@ -67,6 +67,7 @@ pub(super) fn schema(
         expressions: std::sync::OnceLock::new(),
         tags: std::sync::OnceLock::new(),
         earlier: std::sync::OnceLock::new(),
+        offered: std::sync::OnceLock::new(),
     };
     for module in schema.modules.iter().filter(|it| it.implemented && is_lacking(&it.name)) {
         schema.content_id.0 = Sha256::new()

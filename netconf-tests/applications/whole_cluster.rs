@@ -136,6 +136,13 @@ fn the_attribute_member_reads_the_state_of_that_member() {
     for member in ["node-0", "node-1"] {
         has(&ask(&mut session, member, &get("health")), "", None);
     }
+    let on_operation = get("health{load}").replacen(
+        "<get",
+        "<get xmlns:q='urn:quorate:cluster' q:member='node-2'",
+        1,
+    );
+    has(&session.request(&on_operation), "health{load=7}", None);
+    ask(&mut session, "node-0", &on_operation).fails_with("bad-attribute");
     let get_data = format!(
         "<get-data xmlns=\"urn:ietf:params:xml:ns:yang:ietf-netconf-nmda\" \
          xmlns:ds=\"urn:ietf:params:xml:ns:yang:ietf-datastores\"><datastore>ds:operational</datastore>\

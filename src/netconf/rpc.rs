@@ -123,6 +123,26 @@ impl RpcAttributes {
         all
     }
 
+    /// Takes the attributes that may also stand on the operation at the reader, because many clients write `<rpc>` themselves.
+    fn add_of_operation(&mut self, reader: &Reader<'_>) -> Result<(), RequestError> {
+        for attribute in reader.attributes().filter(|it| it.namespace == Some(cluster::NAMESPACE)) {
+            let (name, value) = (attribute.name, attribute.value);
+            let known = match name {
+                CONSISTENCY => &mut self.consistency,
+                MEMBER => &mut self.member,
+                SCOPE => &mut self.scope,
+                _ => continue,
+            };
+            if known.get_or_insert_with(|| value.to_owned()) != value {
+                return Err(bad_attribute(
+                    name,
+                    format!("the rpc and its operation differ in the attribute {name}"),
+                ));
+            }
+        }
+        self.check()
+    }
+
     /// Returns the name that the client gave to this request, and its age.
     pub(crate) fn client_name(&self, arrival: Arrival) -> Option<ClientName> {
         let name = self.transaction.clone()?;
@@ -375,7 +395,10 @@ impl RpcInput<'_, '_> {
         *attributes = RpcAttributes::of(self.reader);
         attributes.check()?;
         let operation = match self.next_child("rpc")? {
-            true => self.operation()?,
+            true => {
+                attributes.add_of_operation(self.reader)?;
+                self.operation()?
+            }
             // The error names the substitution group of all operations (RFC 6241, appendix B).
             false => return Err(missing_element("rpcOperation").into()),
         };

@@ -78,6 +78,7 @@ fn replicated_state_outlives_its_member_and_restarts_of_the_others() {
     push(&mut attach(&cluster.nodes[2].agent), sensor(3, 30)).unwrap();
     await_health(&cluster.nodes[0].agent, "health{sensor{id=3 value=30}}");
     cluster.nodes[0].cluster_command(&["remove", "node-2"]);
+    // It waits for a successor first.
     await_health(&cluster.nodes[1].agent, "");
 }
 

@@ -5,7 +5,7 @@ use super::confirmations::Confirmations;
 use super::{ShareAnswer, Surroundings};
 use crate::agent::event::{Answer, ReplyTo};
 use crate::base::ids::Incarnation;
-use crate::base::limits::{COPIES_BYTES_MAX, COPIES_MAX, COPY_WANTED_MS};
+use crate::base::limits::{COPIES_BYTES_MAX, COPIES_MAX, COPY_ORPHAN_MS, COPY_WANTED_MS};
 use crate::base::time::Timestamp;
 use crate::management::copies::{StateCopies, StateCopy};
 use crate::management::error::{ErrorTag, ErrorType, RequestError};
@@ -25,6 +25,8 @@ pub(super) struct CopyStore {
     wanted: BTreeMap<CopyName, WantedCopy>,
     audience: Audience,
     confirmations: Confirmations,
+    /// The names of the writers of the copies, and the time at which each was last a member.
+    writers: BTreeMap<Incarnation, (SmolStr, Timestamp)>,
 }
 
 /// A copy for which this member has asked. It asks for each one only once at a time, so a slow member skips
@@ -107,6 +109,9 @@ impl CopyStore {
         serial: Serial,
         copy: StateCopy,
     ) {
+        if let Some(writer) = around.state.member(name.0) {
+            self.writers.insert(name.0, (writer.name.clone(), around.now));
+        }
         self.serials.insert(name.clone(), serial);
         Arc::make_mut(&mut self.shown).insert(name, copy);
         *around.view_is_stale = true;
@@ -189,13 +194,40 @@ impl CopyStore {
     pub(super) fn look(&mut self, around: &mut Surroundings<'_>) {
         self.wanted.retain(|_, it| around.now < it.until);
         self.confirmations.settle(around);
-        self.serials.retain(|name, _| !around.was_removed(name.0));
+        self.pass_to_successors(around);
+        self.serials
+            .retain(|name, _| !around.was_removed(name.0) || self.writers.contains_key(&name.0));
         if self.serials.len() < self.shown.len() {
             Arc::make_mut(&mut self.shown).retain(|name, _| self.serials.contains_key(name));
             *around.view_is_stale = true;
         }
         self.audience.repeat();
         self.tell(around);
+    }
+
+    /// Gives the copies of a removed member to the member that has taken its name soon after, as after a lost disk.
+    fn pass_to_successors(&mut self, around: &mut Surroundings<'_>) {
+        let (state, now) = (around.state, around.now);
+        let present = self.serials.keys().filter_map(|name| state.member(name.0));
+        self.writers.extend(present.map(|it| (it.incarnation, (it.name.clone(), now))));
+        let is_orphan = |it: &(&CopyName, &Serial)| around.was_removed(it.0.0);
+        let orphans = Vec::from_iter(
+            self.serials.iter().filter(is_orphan).map(|(name, it)| (name.clone(), *it)),
+        );
+        for (name, old) in orphans {
+            let successor = self.writers.get(&name.0).and_then(|it| state.member_named(&it.0));
+            let Some((successor, copy)) = successor.zip(self.shown.get(&name).cloned()) else {
+                continue;
+            };
+            self.serials.remove(&name);
+            // The versions keep their order, and come before all of the successor, whose boots count from 1.
+            let serial = Serial { boot: 0, number: old.boot << 40 | old.number };
+            let name = (successor.incarnation, name.1);
+            if self.lacks(around, &name, serial) {
+                self.store(around, name, serial, copy);
+            }
+        }
+        self.writers.retain(|_, it| now.ms_since(it.1) < COPY_ORPHAN_MS);
     }
 
     fn tell(&mut self, around: &mut Surroundings<'_>) {
@@ -269,9 +301,24 @@ mod tests {
             SharedMessage::Copy { name: of_n2(), serial: serial(1), age_ms: 600, bytes: vec![7] };
         assert_eq!(bench.sent(), [(3, copy)]);
         bench.state.members = bench.state.members.iter().take(1).cloned().collect();
+        bench.now = bench.now.plus_ms(super::COPY_ORPHAN_MS);
         store.look(&mut bench.around());
         arrives(&mut store, &mut bench, 2);
         assert!(store.shown().is_empty());
+    }
+
+    #[test]
+    fn the_copy_of_a_replaced_member_belongs_to_its_successor() {
+        let (mut bench, mut store) = (Bench::new(), CopyStore::default());
+        arrives(&mut store, &mut bench, 1);
+        let mut members = bench.state.members.to_vec();
+        let mut successor = members.remove(1);
+        bench.state.members.clone_from(&members);
+        store.look(&mut bench.around());
+        successor.incarnation = Incarnation(9);
+        bench.state.members.push(successor);
+        store.look(&mut bench.around());
+        assert!(store.shown().keys().eq([&(Incarnation(9), of_n2().1)]));
     }
 
     #[test]

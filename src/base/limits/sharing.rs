@@ -24,3 +24,5 @@ pub(crate) const COPIES_MAX: usize = 256;
 pub(crate) const COPY_CONFIRMED_MS: u64 = 5_000;
 /// Milliseconds after which a member may ask again for a copy that has not come.
 pub(crate) const COPY_WANTED_MS: u64 = 10_000;
+/// Milliseconds for which the replicated state of a removed member waits for a new member of the same name.
+pub(crate) const COPY_ORPHAN_MS: u64 = 10_000;

@@ -42,6 +42,8 @@ fn settings_models_and_data_are_checked_beside_a_running_agent() {
     check(&agent, "").fails_with("m.yang");
     set_model(&agent, "uint8");
     check(&agent, "").fails_with("does not fit the models: /m:a");
+    check(&agent, "data-converter = '/bin/cat'").fails_with("was not tried");
     agent.session().edit("running", "<a>7</a>").ok();
     check(&agent, "").ok();
+    check(&agent, "data-converter = 'absent'").fails_with("cannot start the data-converter");
 }

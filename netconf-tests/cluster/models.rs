@@ -119,11 +119,14 @@ fn status_names_the_modules_and_each_member_can_go_back() {
     let mut cluster = start(|_, _| {});
     (0..2).for_each(|node| reboot(&mut cluster.nodes[node], NEW, Duration::ZERO));
     let text = "minor cluster: The cluster serves other YANG modules than those in the files of node-0 and node-1. \
-                These differ: added.\nThe cluster switches when they are installed on node-2, too. *";
+                These differ: added.\nTo switch to these modules, install them on node-2, too.\n\
+                To stay with the served modules, install those on node-0 and node-1.";
     await_alarm(&cluster.nodes[2].agent, "models-differ", text);
     assert!(
         cluster.nodes[0].refused_command(&["finish-upgrade"]).contains("different YANG modules")
     );
+    reboot(&mut cluster.nodes[1], "leaf other { type string; }", Duration::ZERO);
+    await_alarm(&cluster.nodes[2].agent, "models-differ", "*\n*also differ from each other.*");
     (0..2).for_each(|node| reboot(&mut cluster.nodes[node], OLD, Duration::ZERO));
     await_no_alarm(&cluster.nodes[2].agent, "models-differ");
     assert_eq!(read_ids(&mut cluster.session(0)), [8_000_000].into());
@@ -184,7 +187,7 @@ fn a_member_that_has_missed_the_switch_gets_the_models_from_the_others() {
     await_alarm(
         &cluster.nodes[0].agent,
         "models-differ",
-        "*in the files of node-2. These differ: added.\n*",
+        "*in the files of node-2. These differ: added.\n*\n*install those on node-2.",
     );
 }
 
@@ -213,7 +216,7 @@ fn a_member_that_follows_the_switch_without_a_majority_waits_for_one() {
 fn a_node_with_offered_models_joins_before_the_switch() {
     let mut cluster = start(|_, _| {});
     reboot(&mut cluster.nodes[1], NEW, Duration::ZERO);
-    await_alarm(&cluster.nodes[0].agent, "models-differ", "*\n*on node-0 and node-2, too.*");
+    await_alarm(&cluster.nodes[0].agent, "models-differ", "*\n*on node-0 and node-2, too.\n*");
     let node = add(&mut cluster, NEW);
     cluster.start_node(node);
     assert_eq!(read_ids(&mut cluster.session(node)), [8_000_000].into());

@@ -103,7 +103,7 @@ fn scan(agent: &Agent) -> BTreeSet<String> {
 
 #[test]
 fn members_share_host_keys_also_after_their_replacement_and_a_restore() {
-    let settings = Settings { ssh: Ssh::On, ..Settings::default() };
+    let settings = Settings { ssh: Ssh::On, file: SHARED.to_owned(), ..Settings::default() };
     let cluster = Cluster::start_like(2, &settings);
     let check = |node: usize, flags: &[&str]| {
         let printed = cluster.nodes[node].cluster_command(&[&["host-keys"], flags].concat());
@@ -114,7 +114,8 @@ fn members_share_host_keys_also_after_their_replacement_and_a_restore() {
         assert_eq!(keys.len(), 2);
         keys
     };
-    let keys = [check(1, &[]), check(1, &["--share"]), check(0, &["--replace"])];
+    assert!(cluster.nodes[1].refused_command(&["host-keys", "--share"]).contains("add --yes"));
+    let keys = [check(1, &[]), check(1, &["--share", "--yes"]), check(0, &["--replace"])];
     assert!(
         keys[0].is_disjoint(&keys[1])
             && keys[2].is_disjoint(&keys[0])
@@ -123,12 +124,14 @@ fn members_share_host_keys_also_after_their_replacement_and_a_restore() {
     cluster.session(0).edit("running", &routes([1])).ok();
     assert!(!cluster.session(0).request("<get/>").raw.contains("PRIVATE"));
 
+    cluster.session(1).edit("candidate", &routes([2])).ok();
     let (file, _) = crate::backup::back_up(&cluster.nodes[1].agent);
     let mut restored = Agent::stopped(settings)
         .with_arguments(&["--peer", &crate::support::cluster::free_address()]);
     assert!(restored.restore(&file, &[]).status.success());
     restored.run();
     assert_eq!(scan(&restored), keys[2]);
+    check_candidate(&mut restored.session(), &[1]);
 }
 
 #[test]

@@ -179,17 +179,30 @@ fn a_wrong_secret_or_a_used_name_admits_nobody() {
 
 #[test]
 fn a_seed_is_replaced_while_most_members_are_dead_learners() {
-    let mut cluster = formed(0);
+    let mut cluster = formed(600);
     start_learners(&mut cluster, 4);
     // Longer than a link may be silent, unless it rests.
     std::thread::sleep(Duration::from_secs(3));
     await_no_alarm(&cluster.nodes[3].agent, "member-silent");
     cluster.nodes[4].pause();
-    await_alarm(&cluster.nodes[3].agent, "member-silent", "major node-4: *\n*");
+    await_alarm(
+        &cluster.nodes[3].agent,
+        "member-silent",
+        "minor node-4: *\n*the leader removes a learner after*",
+    );
     cluster.nodes[3..].iter_mut().for_each(|it| it.agent.kill());
     lose_volume(&mut cluster.nodes[1]);
     start(&mut cluster, &[1]);
     await_members(&cluster, 7);
+}
+
+#[test]
+fn a_member_with_another_secret_is_an_alarm() {
+    let mut cluster = formed(0);
+    assert!(cluster.nodes[1].agent.terminate().success());
+    fs::write(cluster.nodes[1].agent.path("secret"), SECRET.to_uppercase()).unwrap();
+    start(&mut cluster, &[1]);
+    await_alarm(&cluster.nodes[0].agent, "settings-differ", "major node-1: *secret-file*\n*");
 }
 
 fn scale_to(members: usize) {

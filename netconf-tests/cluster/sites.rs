@@ -35,7 +35,7 @@ fn the_learners_follow_the_one_that_takes_over_and_become_voters_with_one_comman
     await_members(&cluster, &[3, 4, 5]);
     cluster.await_role(4, "learner");
     cluster.nodes[3].cluster_command(&["set", "node-4", "node-5", "--role", "voter"]);
-    [4, 5].into_iter().for_each(|node| cluster.await_role(node, "follower"));
+    [4, 5].into_iter().for_each(|node| cluster.await_role(node, "voter"));
     cluster.session(5).edit("running", &routes([2])).ok();
     assert_eq!(read_ids(&mut cluster.session(4)), [1, 2].into());
 }

@@ -83,13 +83,15 @@ impl BackupArguments {
         write_backup(Path::new(reply.value("data-directory").unwrap_or_default()), &self.file)?;
         let revision = reply.value("revision").unwrap_or_default();
         let authority = match state.cluster_name {
-            Some(_) => ", and the private key of the cluster's certificate authority",
+            Some(_) => {
+                ", the private key of the cluster's certificate authority, and the SSH host keys that the members share"
+            }
             None => "",
         };
         let mut text = format!(
             "Wrote {file}, with all changes up to revision {revision}.\n\
              Keep it secret: it contains all keys and password hashes of the configuration, also those of earlier revisions{authority}.\n\
-             It does not contain the configuration file or the SSH host keys.\n"
+             It does not contain the configuration file, or SSH host keys of this node alone.\n"
         );
         if state.confirmed_commit.is_some() {
             text += "A confirmed commit is pending. A restore leaves it out.\n";

@@ -6,6 +6,7 @@
 
 mod applications;
 mod members;
+mod models;
 mod node;
 #[cfg(test)]
 pub(crate) mod samples;

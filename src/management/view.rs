@@ -143,6 +143,8 @@ pub(crate) struct ClusterState {
     pub(crate) schema_id: String,
     /// The models that this node serves. After a switch, they differ from `schema_id` for a moment.
     pub(crate) served_models: ServedModels,
+    /// With seeds: the silence after which a leader removes a learner.
+    pub(crate) learner_timeout_ms: Option<u64>,
     /// The public halves of the shared host keys.
     pub(crate) host_keys: Vec<String>,
     pub(crate) feature_level: u32,

@@ -289,9 +289,9 @@ fn planted_bugs_of_seeds_are_detected() {
 #[test]
 fn planted_bugs_of_a_switch_to_new_models_are_detected() {
     for (rule, hint, by) in [
-        ("all-offer", 3, &["S33"][..]),
-        ("switch-drains", 3, &["S12", "S8"]),
-        ("switch-is-followed", 3, &["V2", "V14"]),
+        ("all-offer", 31, &["S33"][..]),
+        ("switch-drains", 164, &["S2", "S8", "S12"]),
+        ("switch-is-followed", 59, &["V2", "V14"]),
     ] {
         notices(rule, 3, (hint, 1000), by);
     }
@@ -303,11 +303,11 @@ fn planted_bugs_of_one_device_and_of_sites_are_detected() {
         ("unlock-discards", 26, "S34"),
         ("commit-empties", 26, "S34"),
         ("preferred-leads", 26, "V15"),
-        ("host-keys-stay", 1182, "S29"),
-        ("survivors-follow", 1182, "V16"),
+        ("host-keys-stay", 1013, "S29"),
     ] {
         notices(rule, 3, (hint, 2000), &[by]);
     }
+    notices("survivors-follow", 5, (1182, 2000), &["V16"]);
 }
 
 #[test]

@@ -35,6 +35,7 @@ impl Agent {
         let RequestContent::Control(body) = &asked.content else { return };
         let asks_ids = matches!(**body, Control::SessionIds { .. });
         let request = asked.head.clone();
+        let keys = self.leader.head().and_then(|it| it.host_keys.as_ref());
         let body = match (**body).clone() {
             Control::NodeUp { boot, name, address, participants, schema_id, key, newest_level } => {
                 let arrival =
@@ -56,11 +57,7 @@ impl Agent {
             {
                 return self.abort(now, request.txid, vec![fault::not_founded()]);
             }
-            Control::HostKeys(keys)
-                if self.leader.head().is_some_and(|it| it.host_keys.as_ref() == Some(&keys)) =>
-            {
-                return self.unchanged(now, request.txid);
-            }
+            Control::HostKeys(it) if keys == Some(&it) => return self.unchanged(now, request.txid),
             Control::HostKeys(keys) => Body::HostKeys { request, keys },
             Control::Token(token) => Body::Token { request, token },
             Control::LearnerToken(token) => Body::LearnerToken { request, token },

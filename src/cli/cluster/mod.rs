@@ -162,6 +162,9 @@ enum ClusterCommand {
     ///
     /// Before this command, each member can go back to the earlier version. After it, none can. If
     /// some members do not support the new formats yet, the command is refused.
+    ///
+    /// If all connected members have new YANG modules, the cluster also switches to them without
+    /// waiting for the others.
     FinishUpgrade,
     /// Show the SSH host keys of the cluster, or give all members the same ones.
     HostKeys(host_keys::HostKeyArguments),
@@ -320,7 +323,7 @@ fn carry_out(
         ClusterCommand::Replace { member } => return replace(client, &member),
         ClusterCommand::Leave => {
             call(client, "remove-member", Vec::new())?;
-            "Removed this node from the cluster. To join again, it needs a new token.".to_owned()
+            "Removed this node from the cluster. To join again, it needs a new token, unless it has seeds.".to_owned()
         }
         ClusterCommand::TransferLeadership { to } => {
             let to = to.as_deref().map(|to| ("to", to));

@@ -24,6 +24,7 @@ use crate::base::limits::{
 };
 use crate::base::token::JoinToken;
 use crate::management::read::Consistency;
+use crate::peer::authority::fingerprint;
 use crate::replication::message::CommonSettings;
 use crate::service::MinorityReads;
 use crate::service::auth::authorized_keys::AuthorizedKey;
@@ -268,7 +269,11 @@ impl Settings {
             .leads
             .then(|| ("call-home", format!("{:?}", Vec::from_iter(&self.call_home))));
         let seeds = self.cluster.seeds.as_ref().map(|it| ("seeds", format!("{:?}", it.addresses)));
-        let all = [Some(("datastores", self.datastores.to_string())), call_home, seeds];
+        let secret = self.cluster.seeds.as_ref().and_then(|it| it.secret().ok());
+        // The alarm shows the value, so it must be too short to confirm a guess.
+        let secret = secret
+            .map(|it| ("secret-file", format!("checksum {:.4}", fingerprint(&it.0.0).to_string())));
+        let all = [Some(("datastores", self.datastores.to_string())), call_home, seeds, secret];
         all.into_iter().flatten().map(|(name, value)| (name.to_owned(), value)).collect()
     }
 

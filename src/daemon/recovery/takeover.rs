@@ -123,8 +123,10 @@ pub(crate) fn restore(source: &Path, settings: &Settings) -> anyhow::Result<Rest
         random: random::number()?,
         followers: Vec::new(),
     };
-    let first = first_snapshot(&takeover, state, &log, &schema, Rules::default())
+    let mut first = first_snapshot(&takeover, state, &log, &schema, Rules::default())
         .map_err(anyhow::Error::msg)?;
+    // Nobody expects these changes in the next commit any more.
+    first.state.candidate = None;
     let counter = own.map_or(0, |own| own.boot.counter).max(former.boot.counter);
     let boot = Boot { counter, nonce: 0 };
     let identity =

@@ -456,7 +456,8 @@ impl Verification<'_> {
             misfits.extend(Some(misfit).filter(|it| !misfits.contains(it)));
         }
         if state.former.is_some() {
-            let note = |misfit| {
+            let note = |misfit: &String| {
+                let misfit = misfit.trim_end_matches('.');
                 format!(
                     "{name} does not fit the models: {misfit}. The next start serves the \
                      configuration without the parts that do not fit. It saves these parts, and \
@@ -464,7 +465,7 @@ impl Verification<'_> {
                 )
             };
             self.report.misfit_reasons.extend(misfits.iter().map(|it| format!("{name}: {it}")));
-            return self.report.notes.extend(misfits.into_iter().map(note));
+            return self.report.notes.extend(misfits.iter().map(note));
         }
         let advice = match same_models {
             true => "If the YANG modules have required this since their last change, set what is \

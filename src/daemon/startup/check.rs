@@ -45,6 +45,18 @@ pub(crate) fn problems(settings: &Settings) -> anyhow::Result<Vec<anyhow::Error>
         checked => problems.extend(checked.err()),
     }
     problems.extend(report.findings.iter().chain(report.misfits()).map(|it| anyhow!(it.clone())));
+    if let Some(converter) = &settings.data_converter {
+        let name = converter.display();
+        let runs = rustix::fs::access(converter, rustix::fs::Access::EXEC_OK);
+        problems.extend(
+            runs.err().map(|error| anyhow!("cannot start the data-converter {name}: {error}")),
+        );
+        if !report.misfit_reasons.is_empty() {
+            problems.push(anyhow!(
+                "the data-converter {name} was not tried: it may make these parts fit"
+            ));
+        }
+    }
     Ok(problems)
 }
 

@@ -11,7 +11,7 @@ pub(super) fn alarms(state: &ClusterState) -> Vec<NodeAlarm> {
     let of_cluster =
         [leader, full_disks, last_majority, members_without_data, fully_synchronous, upgrade];
     let mut all: Vec<NodeAlarm> = of_cluster.iter().filter_map(|check| check(state)).collect();
-    all.extend(other_models(state));
+    all.extend(super::models::differ(state));
     all.extend(without_contact(state).map(|member| silent(state, member)));
     for member in &state.members {
         all.extend(refused(member).into_iter().chain(broken_links(member)).chain(behind(member)));
@@ -131,7 +131,12 @@ fn leader(state: &ClusterState) -> Option<NodeAlarm> {
         String::new()
     } else {
         let lost: String = lost.map(|member| shell_flag(" --lost", &member.name)).collect();
-        format!("\nIf the missing members are lost for good: quorate cluster takeover{lost}")
+        let case = if lost.is_empty() {
+            "they stay quarantined"
+        } else {
+            "the missing members are lost for good"
+        };
+        format!("\nIf {case}: quorate cluster takeover{lost}")
     };
     let remedy = format!(
         "{start}\n\
@@ -190,36 +195,14 @@ fn other_settings(MemberState { name, other_settings, .. }: &MemberState) -> Opt
     ))
 }
 
-fn other_models(state: &ClusterState) -> Option<NodeAlarm> {
-    let offer = state.members.iter().find_map(|it| it.offer.as_ref())?;
-    let has_them =
-        |it: &&MemberState| it.offer.as_ref().is_some_and(|it| it.schema_id == offer.schema_id);
-    let others = || state.members.iter().filter(|it| !has_them(it));
-    let cause = format!(
-        "The cluster serves other YANG modules than those in the files of {}. These differ: {}.",
-        names(state.members.iter().filter(has_them), "and"),
-        offer.modules
-    );
-    let remedy = match names(others(), "and") {
-        all if all.is_empty() => "The cluster switches when no confirmed commit is pending. It waits up to a minute for locks, \
-                                  and for changes in a candidate of the cluster."
-            .to_owned(),
-        away if others().all(|it| !it.connected) => format!(
-            "The cluster switches at the return of {away} with the same modules.\n\
-             To switch without waiting: quorate cluster finish-upgrade"
-        ),
-        rest => format!(
-            "The cluster switches when they are installed on {rest}, too. Until then, each member can go back."
-        ),
-    };
-    Some(Minor.alarm("models-differ", CLUSTER, cause, remedy))
-}
-
 fn refused(member: &MemberState) -> Option<NodeAlarm> {
     let MemberState { name, refused: why, .. } = member;
     (!why.is_empty()).then(|| {
         let cause = format!("{name} runs, but does not work with this node: {why}");
-        let remedy = "Remove this reason. The members then connect by themselves.";
+        let remedy = match why.contains("has taken over") {
+            true => "If that is so, stop this node: it serves old data. To add it again: man quorate-lost-majority",
+            false => "Remove this reason. The members then connect by themselves.",
+        };
         Major.alarm("member-refused", name, cause, remedy)
     })
 }
@@ -251,6 +234,13 @@ fn silent(state: &ClusterState, member: &MemberState) -> NodeAlarm {
         Some(ms) => format!("No contact with {name} for {}.", duration(ms)),
         None => format!("This node has no connection to {name}."),
     };
+    if let Some(ms) = state.learner_timeout_ms.filter(|_| member.stays_learner) {
+        let remedy = format!(
+            "If it was stopped on purpose, do nothing: the leader removes a learner after {} of silence.",
+            duration(ms)
+        );
+        return Minor.alarm("member-silent", name, cause, remedy);
+    }
     let at = if member.address.is_empty() { "" } else { " at " };
     let mut remedy = format!("Is it running, and can it be reached{at}{}?", member.address);
     // The removal of a member is a change, too, so a majority must be able to store it.

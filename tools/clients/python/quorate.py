@@ -203,7 +203,7 @@ class Application:
     def push(self, path, value):
         """Replaces the state at `path`, which is below one of `states`. None removes it.
 
-        Below one of `replicated_states`, it returns when a majority of the members has the state.
+        Below one of `replicated_states`, it returns when a majority of the voters has the state.
         """
         op = "remove" if value is None else "replace"
         self.request("state", edits=[_members(path=path, op=op, value=value)])

@@ -104,6 +104,7 @@ fn leader() -> ClusterState {
         revision: 9,
         digest: "d".repeat(64),
         served_models: Default::default(),
+        learner_timeout_ms: None,
         host_keys: Vec::new(),
         schema_id: "5".repeat(64),
         layout: vec![

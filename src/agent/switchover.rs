@@ -12,7 +12,9 @@ use crate::agent::asked::LeaderRequest;
 use crate::agent::effects::{ModelsNote, ToPeer};
 use crate::agent::{Agent, ModelParameters, fault};
 use crate::base::ids::{Digest, Incarnation, LogIndex};
-use crate::base::limits::{SWITCH_OPENING_MS, SWITCH_STEP_MS, TICK_MS, TX_QUEUE_MAX};
+use crate::base::limits::{
+    SWITCH_LAG_ENTRIES, SWITCH_OPENING_MS, SWITCH_STEP_MS, TICK_MS, TX_QUEUE_MAX,
+};
 use crate::base::models::{ModelOffer, ServedModels};
 use crate::base::rules::Rule;
 use crate::base::time::{Now, Timestamp};
@@ -206,6 +208,9 @@ impl Agent {
                 && self.node.transferring_to().is_none()
                 && !self.member.is_about_to_end(),
             is_in_use: !head.locks.is_empty() || head.candidate.is_some(),
+            has_laggard: !self
+                .peers
+                .have_applied(LogIndex(self.applied.0.saturating_sub(SWITCH_LAG_ENTRIES))),
             is_quiet: is_idle || !self.rules.hold(Rule::SwitchDrains),
             is_clear: !self.rules.hold(Rule::SwitchDrains)
                 || self.peers.have_applied(last) && !self.peers.address.may_hold(),

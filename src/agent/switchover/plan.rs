@@ -1,6 +1,8 @@
 //! Decides when a leader switches its cluster to other models (PROTOCOL K2, K3).
 
-use crate::base::limits::{SWITCH_DRAIN_MS, SWITCH_PATIENCE_MS, SWITCH_PAUSE_MS, SWITCH_STEP_MS};
+use crate::base::limits::{
+    SWITCH_CATCH_UP_MS, SWITCH_DRAIN_MS, SWITCH_PATIENCE_MS, SWITCH_PAUSE_MS, SWITCH_STEP_MS,
+};
 use crate::base::time::Timestamp;
 
 /// The progress of a switch in one term.
@@ -33,6 +35,8 @@ pub(super) struct SwitchFacts {
     pub(super) is_possible: bool,
     /// True if a client would lose a lock, or changes in the candidate of the cluster.
     pub(super) is_in_use: bool,
+    /// True if a connected member is far behind, so that writes would pause while it catches up.
+    pub(super) has_laggard: bool,
     /// True if no request is open, and every reader sees the last entry.
     pub(super) is_quiet: bool,
     /// True if all connected members have applied the last entry, and this one has no virtual address.
@@ -47,7 +51,8 @@ impl SwitchPlan {
             return false;
         }
         let waited_ms = now.ms_since(*self.agreed_at.get_or_insert(now));
-        let may_begin = !facts.is_in_use || self.is_forced || waited_ms >= SWITCH_PATIENCE_MS;
+        let may_begin = (!facts.is_in_use || self.is_forced || waited_ms >= SWITCH_PATIENCE_MS)
+            && (!facts.has_laggard || waited_ms >= SWITCH_CATCH_UP_MS);
         if self.stage == Stage::Serving && may_begin && now >= self.next_attempt {
             self.stage = Stage::Draining(now);
         }
@@ -79,8 +84,13 @@ impl SwitchPlan {
 mod tests {
     use super::*;
 
-    const READY: SwitchFacts =
-        SwitchFacts { is_possible: true, is_in_use: false, is_quiet: true, is_clear: true };
+    const READY: SwitchFacts = SwitchFacts {
+        is_possible: true,
+        is_in_use: false,
+        has_laggard: false,
+        is_quiet: true,
+        is_clear: true,
+    };
     const BUSY: SwitchFacts = SwitchFacts { is_quiet: false, ..READY };
 
     /// Each step has a time and its facts, and says whether requests wait and whether the switch is due.
@@ -118,6 +128,13 @@ mod tests {
             (59_999, locked, false, false),
             (60_000, locked, true, true),
         ]);
+    }
+
+    #[test]
+    fn clients_go_on_while_the_last_member_catches_up() {
+        let behind = SwitchFacts { has_laggard: true, ..READY };
+        check(&[(0, behind, false, false), (300, READY, true, true)]);
+        check(&[(0, behind, false, false), (5_000, behind, true, true)]);
     }
 
     #[test]

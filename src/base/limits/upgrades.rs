@@ -2,6 +2,10 @@
 
 /// Milliseconds for which a switch waits for locks and for changes in the candidate of the cluster.
 pub(crate) const SWITCH_PATIENCE_MS: u64 = 60_000;
+/// Entries by which a member may be behind when a switch begins.
+pub(crate) const SWITCH_LAG_ENTRIES: u64 = 16;
+/// Milliseconds for which a switch waits for a member that is further behind.
+pub(crate) const SWITCH_CATCH_UP_MS: u64 = 5_000;
 /// Milliseconds for which the first attempt to switch holds new requests back, so that the open ones can end.
 /// Each further attempt waits twice as long, up to `SWITCH_PATIENCE_MS`.
 pub(crate) const SWITCH_DRAIN_MS: u64 = 500;

@@ -177,7 +177,8 @@ impl ModelChange<'_> {
             None => self.earlier_data(&self.first_line(revision, source.digest(&from)))?,
             Some(_) => None,
         };
-        let fits = [source, &state.running].into_iter().all(|it| self.all_fits(state, it));
+        let fits = self.all_fits(state, source)
+            && (state.confirmed.is_none() || self.all_fits(state, &state.running));
         if earlier.is_none() && self.settings.data_converter.is_none() && fits {
             tracing::info!("the models have changed, the stored configuration fits them");
             return Ok(Conversion { of, data: None });

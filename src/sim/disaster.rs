@@ -31,11 +31,16 @@ impl World {
             && !self.habits.applications_edit
     }
 
+    /// Returns whether this run checks what a takeover does from feature level 15 on.
+    pub(super) fn checks_followers(&self) -> bool {
+        self.seed > 1000 && self.oracle.history.last_state().level >= ONE_DEVICE
+    }
+
     /// Divides the members into two sides, and lets the operators act.
     pub(super) fn disaster(&mut self) -> Result<(), Violation> {
         self.wait_for_clients()?;
         let Some(leader) = self.nodes.iter().position(Node::decides) else { return Ok(()) };
-        if self.seed > 1000 && self.oracle.history.last_state().level >= ONE_DEVICE {
+        if self.checks_followers() {
             self.run_plan(
                 leader,
                 vec![Action::Operate(ClusterRequest::SetHostKeys { are_new: true })],
@@ -98,7 +103,7 @@ impl World {
         })?;
         self.oracle.counts.takeovers += 1;
         self.run_until(self.time + 200 * MS)?;
-        let has_level = self.oracle.history.last_state().level >= ONE_DEVICE && self.seed > 1000;
+        let has_level = self.checks_followers();
         let stays = |it: &&usize| {
             **it != n && !matches!(self.nodes[**it].next_start, Some(NextStart::Superseded { .. }))
         };

@@ -210,6 +210,9 @@ impl World {
         self.nodes[n].is_gone = true;
         if !is_planned {
             self.send_false_messages(n);
+        } else if self.checks_followers() {
+            self.close_after(n, 100 * MS);
+            return Ok(());
         }
         self.kill(n, Death { unsynced: Unsynced::Kept, power: false, down_us: 0 })
     }

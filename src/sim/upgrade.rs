@@ -99,9 +99,13 @@ impl World {
         Ok(())
     }
 
-    /// Lets the last messages of an agent travel before its connections end.
     pub(super) fn resume_soon(&mut self, n: usize) {
         let takes = self.chance.below(CLOSING_US);
+        self.close_after(n, takes);
+    }
+
+    /// Lets the last messages of an agent travel before its connections end.
+    pub(super) fn close_after(&mut self, n: usize, takes: u64) {
         self.nodes[n].paused_until = self.time + takes + 1;
         self.for_life(n, takes, |node, life| WorldEvent::Resume { node, life });
     }

@@ -101,7 +101,7 @@ pub(super) enum WorldEvent {
     Start(usize),
     FastDisk(usize),
     LargeDisk(usize),
-    /// An agent has ended for a start with other models.
+    /// The connections of an agent that has ended by itself are closed.
     Resume {
         node: usize,
         life: u64,

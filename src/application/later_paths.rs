@@ -64,11 +64,17 @@ mod tests {
         use crate::yang::{build::ParsedContent, tree::Seed};
         let [served, offered] = ["", "leaf b { type int8; }"].map(|more| {
             let leafs = format!("leaf a {{ type int8; }} {more}");
-            let text = format!("module m {{ namespace urn:m; prefix m; container c {{ {leafs} }} container s {{ config false; {leafs} }} }}");
+            let text = format!(
+                "module m {{ namespace urn:m; prefix m; container c {{ {leafs} }} \
+                 container s {{ config false; {leafs} }} }}"
+            );
             compile_for_test(&[("m", &text)])
         });
         served.offered.get_or_init(|| offered);
-        let edits = |top: &str, leaf: &str| json!([{"path": format!("/m:{top}"), "value": {"a": 1, leaf: 2}}, {"path": format!("/m:{top}/{leaf}"), "value": 2}]);
+        let edits = |top: &str, leaf: &str| {
+            let whole = json!({"path": format!("/m:{top}"), "value": {"a": 1, leaf: 2}});
+            json!([whole, {"path": format!("/m:{top}/{leaf}"), "value": 2}])
+        };
         let amend = |leaf| amendment(&served, &json!({"edits": edits("c", leaf)}).to_string());
         let only_a = edit_of(&served, r#"[{"path": "/m:c", "value": {"a": 1}}]"#).unwrap();
         assert!(amend("b").unwrap() == Some(only_a) && amend("typo").is_err());

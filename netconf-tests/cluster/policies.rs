@@ -1,5 +1,6 @@
 //! The guarantees of each policy, and the effect of a missing member.
 
+use crate::support::alarms::await_alarm;
 use crate::support::cluster::Cluster;
 use crate::support::eventually;
 use crate::support::routes::{read_ids, routes};
@@ -19,6 +20,8 @@ fn fully_synchronous_needs_all_members() {
     }
     let name = cluster.nodes[gone].name.clone();
     cluster.nodes[gone].agent.kill();
+    // A change that the leader has proposed before it notices the loss is committed.
+    await_alarm(&cluster.nodes[cluster.leader()].agent, "policy-needs-member", "critical *\n*\n*");
     for node in cluster.running() {
         let mut session = cluster.session(node);
         session.edit("candidate", &routes([7])).ok();

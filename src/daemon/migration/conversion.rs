@@ -226,6 +226,9 @@ impl ModelChange<'_> {
             (text.len() >> 10).saturating_add(1)
         );
         let mut comment = format!("models changed: {method}");
+        if matches!(method, Method::Fitted) && self.settings.data_converter.is_some() {
+            comment.push_str(", without the data-converter, which failed");
+        }
         if state.confirmed.is_some() {
             comment.push_str(", without the commit that was not confirmed yet");
         }

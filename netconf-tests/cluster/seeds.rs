@@ -6,6 +6,7 @@ use crate::support::alarms::{await_alarm, await_no_alarm};
 use crate::support::cluster::{Cluster, Node, free_address};
 use crate::support::eventually;
 use crate::support::routes::routes;
+use crate::support::socket::Socket;
 use std::fs;
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -159,6 +160,44 @@ fn two_empty_seeds_wait_for_the_third_and_follow_its_takeover() {
     cluster.ready(0);
     await_members(&cluster, 3);
     assert_eq!(cluster.session(0).read("running"), before);
+}
+
+#[test]
+fn empty_seeds_found_no_cluster_beside_a_learner_and_follow_its_takeover() {
+    let mut cluster = formed(300);
+    start_learners(&mut cluster, 1);
+    cluster.session(3).edit("running", &routes([1])).ok();
+    cluster.nodes[..3].iter_mut().for_each(lose_volume);
+    await_alarm(&cluster.nodes[3].agent, "no-majority", "*\n*\n*\n*\n*quorate cluster takeover*");
+    cluster.nodes[..3].iter_mut().for_each(|it| it.agent.spawn());
+    await_log(&cluster.nodes[0], &cluster.nodes[3].address);
+    let lost = ["--lost", "node-0", "--lost", "node-1", "--lost", "node-2"];
+    let takeover = [&["takeover", "--yes"], &lost[..]].concat();
+    eventually("the takeover", || {
+        cluster.nodes[3].try_cluster_command(&takeover).status.success().then_some(())
+    });
+    for seed in 0..3 {
+        cluster.ready(seed);
+        cluster.session(seed).holds("running", &routes([1]));
+    }
+}
+
+#[test]
+fn a_required_application_of_a_learner_counts_from_its_first_attachment() {
+    let mut cluster = formed(300);
+    cluster.file +=
+        "[[applications.required]]\nname = 'routes'\npaths = ['/bench-routes:routes']\n";
+    start_learners(&mut cluster, 1);
+    let learner = &cluster.nodes[3].agent;
+    await_alarm(learner, "application-missing", "major routes: *Z.\n*");
+    cluster.session(0).edit("running", &routes([1])).ok();
+    let wishes = serde_json::json!({ "phases": ["validate"], "subscriptions": [{ "path": "/bench-routes:routes" }] });
+    let mut application = Socket::attach(learner, "routes", wishes);
+    application.catch_up();
+    await_no_alarm(learner, "application-missing");
+    drop(application);
+    await_alarm(learner, "application-missing", "*are refused until it works.\n*");
+    cluster.session(0).edit("running", &routes([2])).fails_with("operation-failed");
 }
 
 #[test]

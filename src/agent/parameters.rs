@@ -100,15 +100,6 @@ pub(crate) struct SeedParameters {
 }
 
 impl SeedParameters {
-    /// Returns what an operator must know before a takeover on this node.
-    pub(super) fn warning_for(&self, is_learner: bool) -> Option<String> {
-        (self.count > 0 && is_learner).then(|| {
-            "If no seed is left, change `seeds` on all nodes to members of this cluster. Otherwise, the former seeds found \
-             a second cluster when they start with empty disks."
-                .to_owned()
-        })
-    }
-
     /// Returns whether the founder is still the only voter, so that the loss of its disk would take an ok back (PROTOCOL G1).
     pub(super) fn are_awaited(&self, state: &State, conf: &ConfState) -> bool {
         let is_on_way = conf.learners.iter().any(|it| !state.role_of(*it).stays_learner);

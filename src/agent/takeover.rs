@@ -85,12 +85,7 @@ impl Agent {
         let warnings = others
             .filter_map(|member| self.warning_about(member))
             .chain(unheard)
-            .chain(self.own_warnings())
-            .chain(
-                self.parameters
-                    .seeds
-                    .warning_for(self.state.role_of(self.parameters.incarnation).stays_learner),
-            );
+            .chain(self.own_warnings());
         output.extend(warnings.map(|warning| ("warning", warning)));
         if let Some(user) = operator {
             let followers = self.invite_followers(random);

@@ -10,7 +10,7 @@ use super::startup::listeners::Addresses;
 use super::startup::served::NodeModels;
 use super::startup::start::Started;
 use super::startup::users::UsersError;
-use super::startup::{start, users};
+use super::startup::{seeds, start, users};
 use crate::base::limits::RESUME_FINISH_MS;
 use crate::frontend::application::ApplicationService;
 use crate::frontend::monitor::Monitor;
@@ -294,6 +294,7 @@ impl RunningNode {
         let transport = peer_runtime()?;
         let admission = listeners::admission(settings);
         let peers = peers.serve(handle.clone(), admission.clone(), peers_shutdown);
+        seeds::remind(settings, &handle, &transport);
         let peers = transport.spawn(after_replay(replayed, Box::pin(peers)));
         let (local_open, is_open) = shutdown::channel();
         let computations = computations::threads()?;

@@ -145,6 +145,8 @@ pub(crate) struct ClusterState {
     pub(crate) served_models: ServedModels,
     /// With seeds: the silence after which a leader removes a learner.
     pub(crate) learner_timeout_ms: Option<u64>,
+    /// The required applications whose absence blocks nothing, because this learner is new.
+    pub(crate) excused_applications: Vec<String>,
     /// The public halves of the shared host keys.
     pub(crate) host_keys: Vec<String>,
     pub(crate) feature_level: u32,

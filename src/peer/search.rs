@@ -2,7 +2,7 @@
 
 use super::authority::{MemberKey, MemberName, create};
 use super::join::STEP_TIMEOUT;
-use super::seeds::{ClusterSecret, Question, SeedReply, answer};
+use super::seeds::{ClusterSecret, Question, REMINDER_PAUSE, SeedReply, answer};
 use super::tls::{SEED_PROTOCOL, Tls};
 use crate::base::ids::{ClusterId, Incarnation, Lineage};
 use crate::base::limits::{PEER_RETRY_MS_MAX, PEER_RETRY_MS_MIN, PEER_UNAUTHENTICATED_MAX};
@@ -16,12 +16,15 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_rustls::{LazyConfigAcceptor, TlsStream};
 
 const PAUSE_MIN: Duration = Duration::from_millis(PEER_RETRY_MS_MIN);
 const PAUSE_MAX: Duration = Duration::from_millis(PEER_RETRY_MS_MAX / 2);
+/// The time that learners have to tell a new node of their cluster, before it may found one.
+const REMINDER_WAIT: Duration = REMINDER_PAUSE.saturating_mul(4);
 const BACKLOG: u32 = 128;
 
 /// A node that belongs to no cluster.
@@ -33,13 +36,15 @@ pub(crate) struct Search<'a> {
     pub(crate) address: &'a str,
     /// True if it was removed from a cluster. Then that cluster exists, and nobody may found another one.
     pub(crate) was_member: bool,
+    /// The last learner that has told this node of its cluster. It stays known, because a takeover restarts it.
+    pub(crate) learner: watch::Sender<Option<String>>,
 }
 
 /// The end of a search.
 pub(crate) struct Found {
     /// The seed that this node is.
     pub(crate) own: Option<String>,
-    /// The seeds that are members. If there are none, this node must found the cluster.
+    /// The seeds that are members, and a learner that has called. If there are none, this node must found the cluster.
     pub(crate) members: Vec<String>,
 }
 
@@ -90,11 +95,10 @@ impl Search<'_> {
             };
             let found = Found {
                 own: with(SeedState::Own).next(),
-                members: with(SeedState::Member).collect(),
+                members: with(SeedState::Member).chain(self.learner.borrow().clone()).collect(),
             };
-            if !found.members.is_empty()
-                || founding.is_due(&round, Rules::default()) && !self.was_member
-            {
+            let may_found = !self.was_member && began.elapsed() >= REMINDER_WAIT;
+            if !found.members.is_empty() || founding.is_due(&round, Rules::default()) && may_found {
                 return found;
             }
             report(if reasons.is_empty() {
@@ -152,9 +156,16 @@ impl Search<'_> {
                 seeds: self.seeds.to_vec(),
             };
             let (tls, secret) = (Arc::clone(&tls), Some(self.secret));
+            let reminded = self.learner.clone();
+            let reply = move |question| {
+                if let Question::Reminder(member) = question {
+                    reminded.send_replace(Some(member));
+                }
+                std::future::ready(reply)
+            };
             // The node that asks reports a failure.
             answers.spawn(timeout(STEP_TIMEOUT, async move {
-                answer(accept(stream, tls).await?, secret, |_| std::future::ready(reply)).await
+                answer(accept(stream, tls).await?, secret, reply).await
             }));
         }
     }

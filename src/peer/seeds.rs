@@ -9,17 +9,24 @@ use crate::agent::event::{Answer, SessionEvent};
 use crate::base::ids::Digest;
 use crate::base::limits::PEER_OPENING_BYTES_MAX;
 use crate::base::token::JoinToken;
+use crate::management::view::ClusterState;
 use crate::replication::message::Invitee;
 use crate::runtime::handle::AgentHandle;
 use crate::runtime::random;
 use anyhow::{Context, bail};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::net::TcpStream;
-use tokio::time::timeout;
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
 use tokio_rustls::{TlsConnector, TlsStream};
 
 const OTHER_SECRET: &str = "it has another secret, or none";
+/// The time between two reminders to a seed that is no member.
+pub(super) const REMINDER_PAUSE: Duration = Duration::from_millis(150);
+/// The time after which a learner looks again at whether its seeds need reminders.
+const REMINDERS_FOR: Duration = Duration::from_secs(1);
 
 /// The digest of the text in `secret-file`.
 #[derive(Clone, Copy)]
@@ -38,6 +45,8 @@ pub(crate) struct TokenWish {
 pub(super) enum Question {
     State,
     Token(TokenWish),
+    /// The same as `State`, from a member that listens at this address.
+    Reminder(String),
 }
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -81,6 +90,38 @@ impl ClusterSecret {
             SeedReply::Searching { .. } | SeedReply::Member => bail!("it is no member any more"),
         }
     }
+}
+
+/// Tells the seeds of this learner where it is while no seed may be left, so that they found no second cluster
+/// (PROTOCOL G1). It never completes.
+pub(crate) async fn remind_seeds(seeds: Vec<String>, secret: ClusterSecret, agent: AgentHandle) {
+    loop {
+        let mut questions = JoinSet::new();
+        if let Some(address) = address_for_seeds(&agent.view().cluster, &seeds) {
+            for seed in seeds.iter().cloned() {
+                questions.spawn(remind(seed, secret, address.clone()));
+            }
+        }
+        sleep(REMINDERS_FOR).await;
+    }
+}
+
+/// Repeats a reminder until the seed answers as a member.
+async fn remind(seed: String, secret: ClusterSecret, address: String) {
+    loop {
+        let reply = secret.ask(&seed, Question::Reminder(address.clone())).await;
+        if let Ok(SeedReply::Member) = reply {
+            return;
+        }
+        sleep(REMINDER_PAUSE).await;
+    }
+}
+
+/// Returns the address of this member, unless it is a seed or follows a leader.
+fn address_for_seeds(state: &ClusterState, seeds: &[String]) -> Option<String> {
+    let own = state.members.iter().find(|it| it.incarnation == state.incarnation)?;
+    let follows = state.leader.as_ref().is_some_and(|leader| *leader != own.name);
+    (!follows && !seeds.contains(&own.address)).then(|| own.address.clone())
 }
 
 /// Reads one question, and answers it if it proves the secret.

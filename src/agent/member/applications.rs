@@ -23,6 +23,8 @@ pub(super) struct Applications {
     pub(super) required: BTreeMap<u32, (String, RequiredData)>,
     pub(super) attached: BTreeMap<u32, Application>,
     next_number: u32,
+    /// The required applications that have not taken part in this boot.
+    unseen: Vec<String>,
 }
 
 /// An application that is connected, or was connected a short time ago.
@@ -78,10 +80,11 @@ impl Application {
 
 impl Applications {
     pub(super) fn new(required: Vec<(String, RequiredData)>) -> Self {
+        let unseen = required.iter().map(|(name, _)| name.clone()).collect();
         let required: BTreeMap<u32, _> = (FIRST_APPLICATION..).zip(required).collect();
         let last = required.keys().next_back();
         let next_number = last.map_or(FIRST_APPLICATION, |last| last.saturating_add(1));
-        Self { required, attached: BTreeMap::new(), next_number }
+        Self { required, attached: BTreeMap::new(), next_number, unseen }
     }
 
     /// Returns the earliest deadline of an application.
@@ -192,11 +195,20 @@ impl Agent {
             .map(|(number, _)| *number)
             .collect();
         for number in admitted {
-            let attached = &mut self.member.participants.applications.attached;
+            let Applications { attached, unseen, .. } = &mut self.member.participants.applications;
             let Some(it) = attached.get_mut(&number) else { continue };
+            unseen.retain(|name| *name != it.registration.name);
             it.presence = Attendance::Voting;
             self.effects.hooks.push(HookCall { participant: it.connection, call: Hook::Voting });
         }
+    }
+
+    /// Returns the required applications whose absence blocks nothing yet, so that scaling out fails no
+    /// change (PROTOCOL M7).
+    pub(in crate::agent) fn excused_applications(&self) -> &[String] {
+        let is_added = self.parameters.seeds.count > 0
+            && self.state.role_of(self.parameters.incarnation).stays_learner;
+        if is_added { &self.member.participants.applications.unseen } else { &[] }
     }
 
     /// Returns whether the applied log lists this number for this boot.

@@ -138,6 +138,7 @@ impl Agent {
         let missing = participants
             .applications
             .missing()
+            .filter(|(name, _)| !self.excused_applications().contains(name))
             .find(|(_, data)| data.is_altered(&self.schema, [&question.before, &question.after]));
         let Some(participant) = missing.map(|(name, _)| name.clone()) else { return false };
         self.end_question(slot, Verdict::No { participant, reason: AWAY.to_owned() });

@@ -8,7 +8,7 @@ pub(super) mod member;
 pub(super) mod models;
 pub(super) mod replay;
 pub(crate) mod review;
-mod seeds;
+pub(super) mod seeds;
 pub(super) mod served;
 pub(crate) mod start;
 pub(crate) mod trial;

@@ -11,13 +11,15 @@ use crate::daemon::readiness::Supervisor;
 use crate::daemon::recovery::next_start;
 use crate::peer::authority::{self, Credentials, Proof};
 use crate::peer::search::Search;
-use crate::peer::seeds::TokenWish;
+use crate::peer::seeds::{TokenWish, remind_seeds};
 use crate::replication::message::Invitee;
 use crate::replication::state::ClusterIdentity;
 use crate::runtime::clock;
+use crate::runtime::handle::AgentHandle;
 use crate::storage::{MemberIdentity, replace_file};
 use anyhow::Context;
 use std::time::Duration;
+use tokio::runtime::Runtime;
 
 /// The file in the data directory with the entry of `seeds` that has led to this node.
 const FILE: &str = "seed";
@@ -65,8 +67,14 @@ pub(super) fn join(
     }
     let (secret, listen) =
         (seeds.secret()?, setup.listen.context("seeds need the setting listen")?);
-    let search =
-        Search { seeds: &seeds.addresses, secret, listen, address: &setup.address, was_member };
+    let search = Search {
+        seeds: &seeds.addresses,
+        secret,
+        listen,
+        address: &setup.address,
+        was_member,
+        learner: Default::default(),
+    };
     let (mut waiting, mut pause_ms) =
         (Waiting { since: clock::now(), reason: String::new() }, PAUSE_MS.0);
     loop {
@@ -97,6 +105,15 @@ pub(super) fn join(
         waiting.report(reasons.join("; "));
         setup.runtime.block_on(async { tokio::time::sleep(Duration::from_millis(pause_ms)).await });
         pause_ms = (pause_ms + pause_ms / 4).min(PAUSE_MS.1);
+    }
+}
+
+/// Starts the task that tells empty seeds of this member. It ends with `runtime`.
+pub(in crate::daemon) fn remind(settings: &Settings, agent: &AgentHandle, runtime: &Runtime) {
+    let Some(seeds) = &settings.cluster.seeds else { return };
+    // A node that needs the secret to start has reported that it cannot be read.
+    if let Ok(secret) = seeds.secret() {
+        drop(runtime.spawn(remind_seeds(seeds.addresses.clone(), secret, agent.clone())));
     }
 }
 

@@ -12,7 +12,9 @@ pub(super) fn alarms(state: &ClusterState, applications: &[ApplicationState]) ->
     let is_full = state.members.iter().any(|it| is_this_node(state, it) && it.disk_full);
     let is_out = matches!(state.phase, NodePhase::Joining | NodePhase::Diverged);
     let is_asked = state.leader.is_some() && !is_full && !is_out;
-    applications.iter().flat_map(|it| [away(it, is_asked), failed(it)]).flatten().collect()
+    let is_needed =
+        |it: &ApplicationState| is_asked && !state.excused_applications.contains(&it.name);
+    applications.iter().flat_map(|it| [away(it, is_needed(it)), failed(it)]).flatten().collect()
 }
 
 /// Reports an application that takes no part. `is_asked` states whether changes need the vote of its member.

@@ -105,6 +105,7 @@ fn leader() -> ClusterState {
         digest: "d".repeat(64),
         served_models: Default::default(),
         learner_timeout_ms: None,
+        excused_applications: Vec::new(),
         host_keys: Vec::new(),
         schema_id: "5".repeat(64),
         layout: vec![

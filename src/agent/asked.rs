@@ -6,6 +6,7 @@ use crate::base::ids::{Incarnation, LogIndex, Revision, SessionKey, Term, TxId};
 use crate::base::limits::{EVALUATION_STEPS_AT_ONCE, LOG_ENTRY_BYTES_MAX};
 use crate::base::steps::{Steps, Stopped};
 use crate::base::time::Now;
+use crate::datastore::ages::ClientEtags;
 use crate::datastore::apply::tree_of;
 use crate::datastore::candidate::Candidate;
 use crate::datastore::edit::Edit;
@@ -42,6 +43,8 @@ pub(super) struct LeaderRequest {
     /// The member whose view the request is for, if that is not its origin.
     pub(super) view: Option<SmolStr>,
     pub(super) content: RequestContent,
+    /// The transaction ids that must match, or else nothing changes.
+    pub(super) conditions: ClientEtags,
     /// True if the leader has made the content from the candidate of the cluster, which is empty after it.
     pub(super) empties_candidate: bool,
 }
@@ -72,6 +75,12 @@ impl RequestContent {
     /// Returns whether this is the request for more session-ids.
     pub(super) fn asks_session_ids(&self) -> bool {
         matches!(self, Self::Control(body) if matches!(**body, Control::SessionIds { .. }))
+    }
+
+    /// Returns whether this is a request for a lock on running or startup, or for a part of running.
+    pub(super) fn locks(&self) -> bool {
+        matches!(self, Self::Lock(_))
+            || matches!(self, Self::Control(body) if matches!(**body, Control::Partial(_)))
     }
 
     /// Returns the requested change of running, if there is one.
@@ -214,7 +223,9 @@ impl LeaderRequest {
 
     /// Returns whether a client has asked for a change of the cluster.
     pub(super) fn is_command(&self) -> bool {
-        matches!(self.content, RequestContent::Control(_)) && self.session().is_some()
+        matches!(self.content, RequestContent::Control(_))
+            && !self.content.locks()
+            && self.session().is_some()
     }
 
     /// Returns whether the request may be so long that frequent copies would keep both members
@@ -282,6 +293,7 @@ impl LeaderRequest {
             test_only: self.test_only,
             comment: self.comment.clone(),
             body,
+            conditions: ClientEtags::new(),
         })))
     }
 
@@ -292,7 +304,8 @@ impl LeaderRequest {
         request: TxRequest,
         view: Option<SmolStr>,
     ) -> (Self, RequestBody) {
-        let TxRequest { head, identity, held, age, test_only, comment, body, .. } = request;
+        let TxRequest { head, identity, held, age, test_only, comment, body, conditions, .. } =
+            request;
         let age = agent.leader.age_from_member(now, age);
         let content = RequestContent::Logged;
         (
@@ -305,6 +318,7 @@ impl LeaderRequest {
                 comment,
                 view,
                 content,
+                conditions,
                 empties_candidate: false,
             },
             body,

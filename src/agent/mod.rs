@@ -193,16 +193,23 @@ impl Agent {
         }
         match event {
             SessionEvent::Open(client) => self.open_session(now, reply, client),
-            SessionEvent::Request { session, message_id, request, transaction, scope } => {
+            SessionEvent::Request {
+                session,
+                message_id,
+                request,
+                transaction,
+                scope,
+                conditions,
+            } => {
                 tracing::debug!(session = session.id.0, message_id, "request");
                 self.session.note_request(session, request.name(), message_id, transaction);
-                self.session.note_scope(session, scope);
+                self.session.note_scope(session, scope, conditions);
                 self.request(now, Sender { reply, session }, request);
             }
             SessionEvent::Cluster { session, message_id, request, transaction, scope, fresh } => {
                 tracing::debug!(session = session.id.0, message_id, "request");
                 self.session.note_request(session, request.name(), message_id, transaction);
-                self.session.note_scope(session, scope);
+                self.session.note_scope(session, scope, Default::default());
                 self.cluster_request(now, Sender { reply, session }, request, fresh);
             }
             SessionEvent::Read { wait_ms } => self.read(now, reply, wait_ms),
@@ -256,6 +263,12 @@ impl Agent {
             PeerMessage::RequestFor(member, request) => {
                 self.take_request(now, from, *request, Some(member))
             }
+            PeerMessage::RequestIf(conditions, view, request) => self.take_request(
+                now,
+                from,
+                crate::replication::message::TxRequest { conditions, ..*request },
+                view,
+            ),
             PeerMessage::Abort { txid, term, errors } => {
                 let conclusion = Conclusion::Abort(fault::decode(&errors));
                 self.concluded(now, txid, term, conclusion);
@@ -400,6 +413,7 @@ impl Agent {
     /// Returns the effects of all events since the last call.
     pub(crate) fn take_effects(&mut self, now: Now) -> Effects {
         self.go_on_after_events(now);
+        self.ready_after_startup(now);
         while self.takes_part()
             && !self.writes_long()
             && let Some(ready) = self.node.ready()

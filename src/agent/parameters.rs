@@ -53,6 +53,8 @@ pub(crate) struct Parameters {
     pub(crate) session_lease_ms: u64,
     /// The initial configuration for an empty running datastore.
     pub(crate) initial: Option<Edit>,
+    /// The content that running gets at this start, if there is a startup datastore of its own.
+    pub(crate) startup: Option<Edit>,
     /// True if NETCONF stays closed until running has its first configuration.
     pub(crate) awaits_configuration: bool,
     /// The provisional change of an earlier boot, as `Effects::provisional` contained it.

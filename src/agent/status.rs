@@ -10,6 +10,8 @@ use crate::base::ids::{Incarnation, LogIndex, Revision, SessionKey, Term};
 use crate::base::limits::{EVENT_SKEW_MS_MAX, HISTORY_SHOWN_MAX, KEEPALIVE_MS, REFUSAL_COUNTS_MS};
 use crate::base::models::{ModelOffer, ServedModels};
 use crate::base::time::{Now, Timestamp, WallTime};
+use crate::datastore::ages::{Etag, Versions};
+use crate::datastore::partial_locks::LockGrant;
 use crate::datastore::store::Datastore;
 use crate::management::copies::{CopySummary, StateCopies};
 use crate::management::request::family_of;
@@ -90,6 +92,10 @@ impl Agent {
             shares_candidate,
             host_keys: self.state.shared_host_keys(),
             startup: None,
+            is_open: self.is_open,
+            // Without a leader, readers may see another revision.
+            versions: self.before_unconfirmed().is_none().then(|| self.versions_of(&self.state)),
+            partial_locks: self.state.partial_locks.clone(),
             has_access_control: self.state.has_access_control(),
             sessions,
             locks: self.lock_states(),
@@ -103,6 +109,13 @@ impl Agent {
         }
     }
 
+    pub(super) fn versions_of(&self, state: &State) -> Versions {
+        Versions {
+            newest: Etag::new(state.revision, self.parameters.lineage.0),
+            ages: state.ages.clone(),
+        }
+    }
+
     fn lock_states(&self) -> Vec<LockState> {
         let logged = |target, datastore| {
             self.state
@@ -113,7 +126,11 @@ impl Agent {
             true => logged(LockTarget::Candidate, Datastore::Candidate),
             false => self.session.candidate().and_then(NodeCandidate::lock_state),
         };
-        logged(LockTarget::Running, Datastore::Running).into_iter().chain(candidate).collect()
+        let startup = logged(LockTarget::Startup, Datastore::Startup);
+        [logged(LockTarget::Running, Datastore::Running), candidate, startup]
+            .into_iter()
+            .flatten()
+            .collect()
     }
 
     /// Returns the state of the cluster. It is computed only when somebody reads it.
@@ -381,6 +398,11 @@ pub(super) fn blocker(
 /// Describes the session that holds a lock on running.
 pub(super) fn lock_holder(state: &State, lock: &Lock) -> Blocker {
     blocker(state, lock.session, &lock.user, Some(lock.at))
+}
+
+/// Describes the holder of a partial lock.
+pub(super) fn partial_holder(state: &State, grant: &LockGrant) -> Blocker {
+    blocker(state, grant.session, &grant.user, Some(grant.at))
 }
 
 /// Describes the pending confirmed commit, and the session that started or last extended it.

@@ -207,7 +207,9 @@ impl Agent {
                 && head.confirmed.is_none()
                 && self.node.transferring_to().is_none()
                 && !self.member.is_about_to_end(),
-            is_in_use: !head.locks.is_empty() || head.candidate.is_some(),
+            is_in_use: !head.locks.is_empty()
+                || head.partial_locks.node_count() > 0
+                || head.candidate.is_some(),
             has_laggard: !self
                 .peers
                 .have_applied(LogIndex(self.applied.0.saturating_sub(SWITCH_LAG_ENTRIES))),

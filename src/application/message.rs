@@ -236,6 +236,7 @@ pub(crate) fn refusal(id: &str, error: &RequestError, schema: &Schema) -> Vec<u8
             ErrorInfo::SessionId(id) => ("session-id", json!(id)),
             ErrorInfo::NonUnique(path) => ("non-unique", json!(path_text::print(schema, path))),
             ErrorInfo::MissingChoice(name) => ("missing-choice", json!(name)),
+            ErrorInfo::EtagMismatch(_, etag) => ("mismatch-etag-value", json!(etag)),
             ErrorInfo::Quorate { element, text } => (&**element, json!(text)),
         };
         (name.to_owned(), value)

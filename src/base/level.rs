@@ -40,9 +40,11 @@ pub(crate) const SEEDS: FeatureLevel = FeatureLevel(14);
 /// From this level on, the cluster switches to new models when all members offer them, and members
 /// share host keys, the candidate, alarms and operational data.
 pub(crate) const ONE_DEVICE: FeatureLevel = FeatureLevel(15);
+/// From this level on, sessions can lock parts of running, and changes can depend on transaction ids.
+pub(crate) const PARTIAL_LOCKS: FeatureLevel = FeatureLevel(16);
 
 /// The newest level that this program supports.
-pub(crate) const NEWEST: FeatureLevel = ONE_DEVICE;
+pub(crate) const NEWEST: FeatureLevel = PARTIAL_LOCKS;
 
 impl FeatureLevel {
     pub(crate) const fn next(self) -> Self {

@@ -3,12 +3,15 @@
 
 mod applications;
 mod events;
+mod netconf;
 mod operators;
 mod recovery;
 mod sharing;
 mod upgrades;
 
-pub(crate) use {applications::*, events::*, operators::*, recovery::*, sharing::*, upgrades::*};
+pub(crate) use {
+    applications::*, events::*, netconf::*, operators::*, recovery::*, sharing::*, upgrades::*,
+};
 
 /// Bytes of the key values of a new list entry in the configuration. Applications get them again in
 /// the path of each changed node below the entry.

@@ -188,6 +188,10 @@ pub(crate) enum Rule {
     CommitEmpties,
     /// The end of the lock on the candidate of the cluster discards its changes (Q3).
     UnlockDiscards,
+    /// No change of another session touches a node that is in a partial lock (L16).
+    PartialLocksHold,
+    /// A change takes place only if its transaction ids match on the head (L17).
+    ConditionsHold,
     /// A member that has missed a switch learns of it from the others (K4).
     #[cfg(any(test, feature = "sim"))]
     SwitchIsFollowed,
@@ -324,6 +328,8 @@ impl Rule {
         (Rule::HostKeysStay, "host-keys-stay"),
         (Rule::CommitEmpties, "commit-empties"),
         (Rule::UnlockDiscards, "unlock-discards"),
+        (Rule::PartialLocksHold, "partial-locks-hold"),
+        (Rule::ConditionsHold, "conditions-hold"),
         (Rule::SwitchIsFollowed, "switch-is-followed"),
         (Rule::SwitchDrains, "switch-drains"),
         (Rule::AllOffer, "all-offer"),

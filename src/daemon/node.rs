@@ -6,12 +6,13 @@ use super::linked::server::LinkedSocket;
 use super::program::Program;
 use super::readiness::Signals;
 use super::startup::listeners;
-use super::startup::listeners::Addresses;
+use super::startup::listeners::{Addresses, ReservedRemote};
 use super::startup::served::NodeModels;
 use super::startup::start::Started;
 use super::startup::users::UsersError;
 use super::startup::{seeds, start, users};
 use crate::base::limits::RESUME_FINISH_MS;
+use crate::datastore::store::Datastore;
 use crate::frontend::application::ApplicationService;
 use crate::frontend::monitor::Monitor;
 use crate::management::server::Features;
@@ -24,7 +25,7 @@ use crate::service::SessionService;
 use crate::service::auth::accounts::Accounts;
 use crate::service::auth::host_keys;
 use crate::service::computations;
-use crate::transport::ssh::{ReservedSsh, SshServer};
+use crate::transport::ssh::ReservedSsh;
 use anyhow::Context;
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -130,10 +131,10 @@ pub(crate) enum StartupStage {
     Open,
 }
 
-/// Opens SSH when the agent is ready, however long that takes.
+/// Opens SSH and TLS when the agent is ready, however long that takes.
 struct SshOpener {
     settings: Settings,
-    reserved: Option<(ReservedSsh, Arc<Accounts>)>,
+    reserved: ReservedRemote,
     sessions: SessionService,
     admission: AdmissionControl,
     unfounded: oneshot::Receiver<()>,
@@ -174,32 +175,32 @@ impl SshOpener {
             if joining {
                 tracing::info!("this node has joined the cluster and is up to date");
             }
-            Some(listeners::open_ssh(&settings, reserved, sessions, admission))
+            Some(listeners::open_remote(&settings, reserved, sessions, admission))
         };
         let opened = tokio::select! {
             () = shutdown.requested() => return,
             opened = steps => opened,
         };
-        let server = match opened {
+        let (address, server) = match opened {
             None => return,
             Some(Err(error)) => {
                 // If the application no longer waits for stages, report the error in the log.
                 if let Err(mpsc::error::SendError(Err(error))) = stages.send(Err(error)).await {
-                    tracing::error!("could not open SSH, continuing without it: {error:#}");
+                    tracing::error!(
+                        "could not open SSH or TLS, continuing without them: {error:#}"
+                    );
                 }
                 return;
             }
             Some(Ok(server)) => server,
         };
-        if let Some(address) = server.as_ref().and_then(SshServer::address) {
+        if let Some(address) = address {
             // The address is set only here, so this cannot fail.
             ssh.set(address).unwrap_or_default();
         }
         stages.send(Ok(StartupStage::Open)).await.unwrap_or_default();
         local_open.request();
-        if let Some(server) = server {
-            server.serve(shutdown).await;
-        }
+        Box::pin(server).await;
     }
 }
 
@@ -218,7 +219,8 @@ fn server(models: &NodeModels, settings: &Settings) -> anyhow::Result<Arc<Server
     }
     let features = Features {
         candidate: datastores.may_commit(),
-        startup: false,
+        startup: datastores.has(Datastore::Startup),
+        url: settings.datastores.url_dir.is_some(),
         writable_running: datastores.writable_running(),
     };
     let capabilities = crate::netconf::hello::capabilities(schema, features);
@@ -278,15 +280,16 @@ impl RunningNode {
         let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
         // Reserve the address before joining. A node that joins can become a voter before it is
         // ready. If it ended then because SSH cannot open, the others might have no majority.
-        let reserved = listeners::reserve_ssh(settings)?;
+        let reserved = listeners::reserve_remote(settings)?;
         let (shutdown, shutdown_signal) = shutdown::channel();
         let monitor = Monitor::default();
         let pages =
             monitor.clone().serve(listeners::reserve_monitor(settings)?, shutdown_signal.clone());
         let mut serving = vec![runtime.spawn(pages)];
-        let accounts = reserved.as_ref().map(|(_, accounts)| Arc::clone(accounts));
+        let accounts = (reserved.ssh.is_some() || settings.tls.is_some())
+            .then(|| Arc::clone(&reserved.accounts));
         let host_keys =
-            reserved.as_ref().map_or_else(host_keys::generate, |(ssh, _)| ssh.host_keys())?;
+            reserved.ssh.as_ref().map_or_else(host_keys::generate, ReservedSsh::host_keys)?;
         let Started { running, peers, joining, name, applications, events } =
             start::start(settings, models, &program.participants, host_keys, &runtime)?;
         let engine::RunningEngine { handle, replayed, unfounded, ready, stop, ended } = running;
@@ -299,11 +302,16 @@ impl RunningNode {
         let (local_open, is_open) = shutdown::channel();
         let computations = computations::threads()?;
         let threads = computations.handle().clone();
-        let sessions =
-            listeners::sessions(settings, handle.clone(), server, threads, shutdown_signal.clone())
-                .limited_by(admission.clone())
-                .with_applications(applications)
-                .with_events(events);
+        let sessions = listeners::sessions(
+            settings,
+            handle.clone(),
+            server,
+            threads,
+            shutdown_signal.clone(),
+        )?
+        .limited_by(admission.clone())
+        .with_applications(applications)
+        .with_events(events);
         monitor.show(sessions.clone(), &settings.data_dir);
         serving.extend(sessions.spawn_chores(&runtime));
         serving.push(runtime.spawn(crate::frontend::serve_relayed(sessions.clone())));

@@ -11,7 +11,7 @@ use crate::base::steps::{Steps, Stopped};
 use crate::yang::error::DataError;
 use crate::yang::path::InstancePath;
 use crate::yang::schema::Schema;
-use crate::yang::tree::{KeyPath, Tree, diff_within};
+use crate::yang::tree::{KeyPath, Tree, diff, diff_within};
 use crate::yang::validate::Index;
 
 /// The number of computing steps to copy one root of a change into another tree, including new
@@ -197,6 +197,59 @@ impl Candidate {
         } else {
             Err(self.instance_paths(schema, &blocked, head))
         })
+    }
+
+    /// Returns the candidate with the same changes on a newer revision.
+    ///
+    /// # Errors
+    /// As `rebase`.
+    pub(crate) fn moved_to(
+        &self,
+        schema: &Schema,
+        revision: Revision,
+        head: &Tree,
+    ) -> Result<Self, Vec<InstancePath>> {
+        let tree = self.rebase(schema, revision, head)?;
+        Ok(Self::from_parts(
+            revision,
+            head.clone(),
+            tree,
+            self.footprint.clone(),
+            self.stated.clone(),
+        ))
+    }
+
+    /// Returns the candidate on a newer revision, without the changes that conflict with those of others.
+    pub(crate) fn yielding_to(&self, schema: &Schema, revision: Revision, head: &Tree) -> Self {
+        let [ours, theirs] = self.changes_beside(schema, head);
+        let mut result = Self { stated: self.stated.clone(), ..Self::new(revision, head) };
+        for root in ours.roots().filter(|root| !theirs.overlaps(root)) {
+            let mut tree = result.tree.clone();
+            if graft(schema, &mut tree, &self.tree, &root).is_ok() {
+                result.tree = tree;
+                result.footprint.add(root.0);
+            }
+        }
+        result
+    }
+
+    /// Returns `head` with the entries and containers that others have deleted, and in which the candidate has changes.
+    pub(crate) fn with_needed_parents(&self, schema: &Schema, head: &Tree) -> Tree {
+        let ([ours, theirs], mut restored) = (self.changes_beside(schema, head), head.clone());
+        let is_needed = |root: &KeyPath| {
+            !head.has(root) && self.tree.content_at(&root.0).is_some() && ours.overlaps(root)
+        };
+        for root in theirs.roots().filter(is_needed) {
+            // Without the parent, the edits of the candidate create what they can.
+            graft(schema, &mut restored, &self.base, &root).ok();
+        }
+        restored
+    }
+
+    /// Returns what the candidate has changed, and what others have changed in `head`.
+    fn changes_beside(&self, schema: &Schema, head: &Tree) -> [Footprint; 2] {
+        [&self.tree, head]
+            .map(|tree| Footprint::of_diff(schema, &self.base, &diff(&self.base, tree)))
     }
 
     fn instance_paths(&self, schema: &Schema, paths: &[KeyPath], head: &Tree) -> Vec<InstancePath> {

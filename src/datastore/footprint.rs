@@ -56,7 +56,6 @@ impl Footprint {
     }
 
     /// Returns whether the node at `path`, or anything above or below it, was touched.
-    #[cfg(test)]
     pub(super) fn overlaps(&self, path: &KeyPath) -> bool {
         self.above(&path.0).is_some() || self.below(&path.0).next().is_some()
     }
@@ -217,7 +216,7 @@ fn depth(steps: &[KeyStep]) -> usize {
 }
 
 /// Returns whether `root` lies at or below `steps`.
-fn lies_in(root: &[KeyStep], steps: &[KeyStep]) -> bool {
+pub(super) fn lies_in(root: &[KeyStep], steps: &[KeyStep]) -> bool {
     let Some((last, parents)) = steps.split_last() else { return true };
     let Some(rest) = root.strip_prefix(parents) else { return false };
     rest.first().is_some_and(|(node, key)| *node == last.0 && (last.1.is_none() || *key == last.1))

@@ -1,6 +1,7 @@
 //! Datastores (RFC 8342) and the effect of an edit on a data tree (RFC 6241, 7.2; RFC 7950, 7 and
 //! 8.3).
 
+pub(crate) mod ages;
 pub(crate) mod apply;
 mod apply_at;
 mod apply_entries;
@@ -16,6 +17,7 @@ pub(crate) mod named_footprint;
 pub(crate) mod new_values;
 mod operation;
 pub(crate) mod overlay;
+pub(crate) mod partial_locks;
 pub(crate) mod running;
 pub(crate) mod stated;
 pub(crate) mod store;

@@ -16,6 +16,12 @@ pub(crate) const BASE_MODULE: &str = "ietf-netconf";
 /// The module of `<get-data>` and `<edit-data>` (RFC 8526).
 pub(crate) const NMDA_MODULE: &str = "ietf-netconf-nmda";
 
+/// The module of `<partial-lock>` and `<partial-unlock>` (RFC 5717).
+pub(crate) const PARTIAL_LOCK_MODULE: &str = "ietf-netconf-partial-lock";
+
+/// The module of `<update>`.
+pub(crate) const PRIVATE_CANDIDATE_MODULE: &str = "ietf-netconf-private-candidate";
+
 /// Whether access rules are enforced.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) enum Enforcement {

@@ -13,6 +13,7 @@ pub(crate) mod samples;
 #[cfg(test)]
 mod tests;
 pub(crate) mod tracker;
+pub(crate) mod transports;
 
 use super::view::{ApplicationState, ClusterState};
 
@@ -89,6 +90,8 @@ pub(crate) const ALARM_IDS: &[&str] = &[
     "settings-differ",
     "models-differ",
     "unattended",
+    "transport-failed",
+    "certificate-expires",
     "disk-slow",
     "thread-slow",
     "clock-jumped",

@@ -130,6 +130,10 @@ pub(crate) fn updated(
     running: &Tree,
 ) -> Result<Candidate, RequestError> {
     let mut updated = Candidate::new(revision, running);
+    updated.restore(
+        schema,
+        &edit_between(schema, running, &candidate.with_needed_parents(schema, running))?,
+    )?;
     let own = changes(schema, candidate.base(), candidate.tree());
     for edit in own.into_iter().flat_map(|change| change.edits(schema)) {
         // Others may have deleted the parent of a removed node, or the neighbour of a moved one.

@@ -68,6 +68,18 @@ pub(crate) enum ErrorInfo {
         element: Cow<'static, str>,
         text: String,
     },
+    /// A node whose transaction id does not match, and that id. Only from the feature level `PARTIAL_LOCKS` on.
+    EtagMismatch(InstancePath, String),
+}
+
+/// Returns the error for a partial lock that selects nothing (RFC 5717, 2.4.1.1).
+pub(crate) fn no_matches() -> RequestError {
+    RequestError::new(
+        ErrorType::Protocol,
+        ErrorTag::OperationFailed,
+        "the expressions select no node of running",
+    )
+    .tagged("no-matches")
 }
 
 impl RequestError {

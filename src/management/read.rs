@@ -143,8 +143,8 @@ pub(crate) struct Reading {
 pub(crate) enum ReadOutput {
     /// A tree, and the defaults that it still lacks.
     Tree(Tree, LateDefaults),
-    /// The same for `<get-data>`.
-    Data(Tree, LateDefaults, Origins),
+    /// The same for `<get-data>`, with the origins of the data.
+    Data(Tree, LateDefaults, Origins, Provenance),
     /// The text of a module or submodule.
     Schema(Arc<str>),
 }
@@ -214,7 +214,7 @@ fn answer(reading: &Reading, steps: &Steps<'_>) -> Result<ReadOutput, Failure> {
         .into());
     };
     if !read.has_state() {
-        return tree(reading, mode, datastore, &Provenance::default(), steps);
+        return tree(reading, mode, datastore, Provenance::default(), steps);
     }
     let mut state = operational(server, view, read.filter());
     if let Some(rights) = rights {
@@ -242,14 +242,14 @@ fn answer(reading: &Reading, steps: &Steps<'_>) -> Result<ReadOutput, Failure> {
     };
     let (all, provenance) =
         overlaid(&server.schema, &all, &reported.root, wanted, steps).map_err(Failure::Stopped)?;
-    tree(reading, mode, &all, &provenance, steps)
+    tree(reading, mode, &all, provenance, steps)
 }
 
 fn tree(
     Reading { read, server, view, rights, .. }: &Reading,
     mode: RetrievalMode,
     tree: &Tree,
-    provenance: &Provenance,
+    provenance: Provenance,
     steps: &Steps<'_>,
 ) -> Result<ReadOutput, Failure> {
     let visibility: Option<&dyn Visibility> = match rights {
@@ -258,7 +258,7 @@ fn tree(
         None => Some(&WithoutNacm(&server.schema)),
     };
     let mut reported = ReportedTree::new(&server.schema, tree, mode, visibility, steps)
-        .with_provenance(provenance);
+        .with_provenance(&provenance);
     if read.has_state() && read.adds_defaults() {
         reported = reported.with_state_defaults();
     }
@@ -288,11 +288,12 @@ fn tree(
         )),
     })?;
     if nmda_origins == Some(Origins::Shown) {
-        add_origins(&mut selected.root, provenance);
+        add_origins(&mut selected.root, &provenance);
     }
+    let late = { reported }.late;
     Ok(match nmda_origins {
-        Some(origins) => ReadOutput::Data(selected, reported.late, origins),
-        None => ReadOutput::Tree(selected, reported.late),
+        Some(origins) => ReadOutput::Data(selected, late, origins, provenance),
+        None => ReadOutput::Tree(selected, late),
     })
 }
 

@@ -4,9 +4,13 @@ use crate::base::ids::{RequestDigest, SessionId};
 use crate::base::policy::Policy;
 use crate::base::time::Timestamp;
 use crate::datastore::candidate::Candidate;
+use crate::datastore::edit::DefaultOperation;
 pub(crate) use crate::datastore::edit::Edit;
 use crate::datastore::layout::LayoutPaths;
+use crate::datastore::partial_locks::PartialStep;
 pub(crate) use crate::datastore::store::Datastore;
+use crate::yang::tree::KeyPath;
+use crate::yang::xpath::RetrievalMode;
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 
@@ -16,31 +20,87 @@ use smol_str::SmolStr;
 pub(crate) enum Request {
     /// `<edit-config>` (RFC 6241, 7.2). `error-option` is parsed and checked, but it makes no
     /// difference: every edit is applied completely or not at all.
-    EditConfig { target: Datastore, test_option: TestOption, edit: Edit },
+    EditConfig {
+        target: Datastore,
+        test_option: TestOption,
+        edit: Edit,
+    },
     /// `<copy-config>` (RFC 6241, 7.3).
-    CopyConfig { source: ConfigSource, target: Datastore },
+    CopyConfig {
+        source: ConfigSource,
+        target: Datastore,
+    },
     /// `<delete-config>` (RFC 6241, 7.4).
-    DeleteConfig { target: Datastore },
+    DeleteConfig {
+        target: Datastore,
+    },
     /// `<lock>` (RFC 6241, 7.5).
-    Lock { target: Datastore },
+    Lock {
+        target: Datastore,
+    },
     /// `<unlock>` (RFC 6241, 7.6).
-    Unlock { target: Datastore },
+    Unlock {
+        target: Datastore,
+    },
     /// `<close-session>` (RFC 6241, 7.8). The session ends after the reply.
     CloseSession,
     /// `<kill-session>` (RFC 6241, 7.9).
-    KillSession { session: SessionId },
+    KillSession {
+        session: SessionId,
+    },
     /// `<commit>` (RFC 6241, 8.3.4.1 and 8.4).
     Commit(Commit),
     /// `<discard-changes>` (RFC 6241, 8.3.4.2).
     DiscardChanges,
     /// `<cancel-commit>` (RFC 6241, 8.4.4.1).
-    CancelCommit { persist_id: Option<String> },
+    CancelCommit {
+        persist_id: Option<String>,
+    },
     /// `<validate>` (RFC 6241, 8.6.4.1).
-    Validate { source: ConfigSource },
+    Validate {
+        source: ConfigSource,
+    },
     /// `<edit-data>` (RFC 8526, 3.1.2).
-    EditData { target: Datastore, edit: Edit },
+    EditData {
+        target: Datastore,
+        edit: Edit,
+    },
     /// An operation on a candidate that belongs to one session.
     Transact(Box<Transaction>),
+    /// `<partial-lock>` for these nodes, or `<partial-unlock>` (RFC 5717).
+    Partial(PartialStep<KeyPath>),
+    Url(UrlRequest),
+}
+
+/// An operation that the capability `:url` adds (RFC 6241, 8.8.5). Each has the name of a file.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub(crate) enum UrlRequest {
+    /// `<edit-config>` with the content of the file.
+    Edit {
+        file: String,
+        target: Datastore,
+        test_option: TestOption,
+        default_operation: DefaultOperation,
+    },
+    /// `<copy-config>` to the file.
+    Export {
+        file: String,
+        source: ConfigSource,
+        /// The agent never gets this request.
+        #[serde(skip)]
+        mode: RetrievalMode,
+    },
+    Delete {
+        file: String,
+    },
+}
+
+/// The `resolution-mode` of `<update>`: the value that counts where a private candidate conflicts with running.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Resolution {
+    Revert,
+    PreferCandidate,
+    PreferRunning,
 }
 
 impl Request {
@@ -60,7 +120,47 @@ impl Request {
             Self::Validate { .. } => "validate",
             Self::EditData { .. } => "edit-data",
             Self::Transact(transaction) => transaction.kind.operation(),
+            Self::Partial(PartialStep::Lock(_)) => "partial-lock",
+            Self::Partial(PartialStep::Unlock(_)) => "partial-unlock",
+            Self::Url(UrlRequest::Edit { .. }) => "edit-config",
+            Self::Url(UrlRequest::Export { .. }) => "copy-config",
+            Self::Url(UrlRequest::Delete { .. }) => "delete-config",
         }
+    }
+
+    /// Returns the datastore that the request names as its target.
+    pub(crate) fn target(&self) -> Option<Datastore> {
+        match self {
+            Self::EditConfig { target, .. }
+            | Self::EditData { target, .. }
+            | Self::CopyConfig { target, .. }
+            | Self::DeleteConfig { target }
+            | Self::Lock { target }
+            | Self::Unlock { target }
+            | Self::Url(UrlRequest::Edit { target, .. }) => Some(*target),
+            _ => None,
+        }
+    }
+
+    /// Returns the configuration that the request copies or validates.
+    pub(crate) fn source(&self) -> Option<&ConfigSource> {
+        match self {
+            Self::CopyConfig { source, .. }
+            | Self::Validate { source }
+            | Self::Url(UrlRequest::Export { source, .. }) => Some(source),
+            _ => None,
+        }
+    }
+
+    /// Returns whether the request names this datastore.
+    pub(crate) fn names(&self, datastore: Datastore) -> bool {
+        self.target() == Some(datastore)
+            || matches!(self.source(), Some(ConfigSource::Datastore(it)) if *it == datastore)
+    }
+
+    /// Returns whether the request reads, changes or locks the candidate.
+    pub(crate) fn touches_candidate(&self) -> bool {
+        self.names(Datastore::Candidate) || matches!(self, Self::Commit(_) | Self::DiscardChanges)
     }
 
     /// Returns whether the request asks for another content of running.
@@ -74,6 +174,7 @@ impl Request {
                 | Self::EditConfig { target: Datastore::Running, .. }
                 | Self::EditData { target: Datastore::Running, .. }
                 | Self::CopyConfig { target: Datastore::Running, .. }
+                | Self::Url(UrlRequest::Edit { target: Datastore::Running, .. })
         )
     }
 
@@ -94,6 +195,8 @@ impl Request {
             | Self::Commit(_)
             | Self::DiscardChanges
             | Self::Transact(_)
+            | Self::Partial(_)
+            | Self::Url(_)
             | Self::CancelCommit { .. } => None,
         }
     }
@@ -118,6 +221,8 @@ pub(crate) struct Transaction {
     /// A new persist-id, for a confirmed commit.
     pub(crate) persist: String,
     pub(crate) may_end: MayEnd,
+    /// The parameters of a `<commit>` of NETCONF. They replace `persist` and `may_end`.
+    pub(crate) commit: Option<Commit>,
 }
 
 /// The pending commit that a `Transaction` may confirm, extend or cancel. Any other one makes it fail.
@@ -144,13 +249,15 @@ pub(crate) enum TransactionKind {
     },
     /// Undoes the commit that waits for confirmation. The candidate is not used.
     Cancel,
+    /// Validates the candidate as it is, without the newer changes of running.
+    Validate,
 }
 
 impl TransactionKind {
     /// Returns the operation of NETCONF whose access rules apply.
     pub(crate) fn operation(self) -> &'static str {
         match self {
-            Self::Check => "validate",
+            Self::Check | Self::Validate => "validate",
             Self::Commit | Self::Confirmed { .. } => "commit",
             Self::Cancel => "cancel-commit",
         }
@@ -282,6 +389,8 @@ pub(crate) enum ConfigSource {
     Datastore(Datastore),
     /// The content of `<config>` in the request. It replaces everything.
     Inline(Edit),
+    /// The name of a file in the directory for `<url>`.
+    Url(String),
 }
 
 /// The `test-option` of `<edit-config>` (RFC 6241, 7.2).

@@ -1,7 +1,7 @@
 //! The data that all sessions of a server share.
 
 use super::alarms::tracker::DatedAlarm;
-use super::alarms::{NodeAlarm, alarms};
+use super::alarms::{NodeAlarm, alarms, rank};
 use super::operational::streams::ReplayLog;
 use super::operational::{library, monitoring};
 use super::request::Datastore;
@@ -28,6 +28,8 @@ pub(crate) struct Server {
     pub(crate) replay_log: OnceLock<Box<dyn Fn() -> ReplayLog + Send + Sync>>,
     /// Set before the first session, if the settings have streams.
     pub(crate) streams: OnceLock<Streams>,
+    /// Returns the alarms about certificates and endpoints.
+    pub(crate) transport_alarms: OnceLock<Box<dyn Fn() -> Vec<NodeAlarm> + Send + Sync>>,
     /// Adds to an alarm the time at which its cause began. It is set when the agent has started.
     pub(crate) date_alarm: OnceLock<Box<dyn Fn(NodeAlarm) -> DatedAlarm + Send + Sync>>,
 }
@@ -56,6 +58,7 @@ impl Server {
             applications,
             replay_log,
             streams: OnceLock::new(),
+            transport_alarms: OnceLock::new(),
             date_alarm,
         })
     }
@@ -85,7 +88,23 @@ impl Server {
             Some(date) => date(alarm),
             None => DatedAlarm { alarm, since: self.statistics.start_time, age_ms: 0 },
         };
-        alarms(cluster, applications).into_iter().map(dated).collect()
+        self.alarms_with(cluster, applications).into_iter().map(dated).collect()
+    }
+
+    /// Returns the same alarms without their times.
+    pub(crate) fn undated_alarms(&self, cluster: &ClusterState) -> Vec<NodeAlarm> {
+        self.alarms_with(cluster, &self.application_states())
+    }
+
+    fn alarms_with(
+        &self,
+        cluster: &ClusterState,
+        applications: &[ApplicationState],
+    ) -> Vec<NodeAlarm> {
+        let mut all = alarms(cluster, applications);
+        all.extend(self.transport_alarms.get().into_iter().flat_map(|more| more()));
+        all.sort_by_key(|alarm| rank(alarm.id));
+        all
     }
 }
 
@@ -96,6 +115,8 @@ pub(crate) struct Features {
     pub(crate) candidate: bool,
     /// The capability `:startup`.
     pub(crate) startup: bool,
+    /// The capability `:url`.
+    pub(crate) url: bool,
     /// The capability `:writable-running`.
     pub(crate) writable_running: bool,
 }

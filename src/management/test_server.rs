@@ -13,9 +13,9 @@ use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 
 pub(crate) const ALL_FEATURES: Features =
-    Features { candidate: true, startup: true, writable_running: true };
+    Features { candidate: true, startup: true, url: false, writable_running: true };
 pub(crate) const NO_FEATURES: Features =
-    Features { candidate: false, startup: false, writable_running: false };
+    Features { candidate: false, startup: false, url: false, writable_running: false };
 
 const OLD: &str = "module t { namespace urn:t; prefix t; revision 2026-01-01; feature f; feature g;
     identity local { base kind; } identity kind;
@@ -105,6 +105,9 @@ pub(crate) fn view() -> View {
         shares_candidate: false,
         host_keys: None,
         startup: None,
+        versions: None,
+        is_open: true,
+        partial_locks: Default::default(),
         sessions: Arc::new(vec![session]),
         locks: vec![lock],
         cluster: Arc::default(),

@@ -8,7 +8,9 @@ use crate::base::ids::{Digest, SessionId};
 use crate::base::models::{ModelOffer, ServedModels};
 use crate::base::report::{CommitWait, ReportedAlarm};
 use crate::base::time::WallTime;
+use crate::datastore::ages::Versions;
 use crate::datastore::layout::{DataClass, LayoutPaths};
+use crate::datastore::partial_locks::PartialLocks;
 use crate::datastore::running::Running;
 use crate::datastore::store::Datastore;
 use crate::management::error::RequestError;
@@ -33,7 +35,13 @@ pub(crate) struct View {
     pub(crate) shares_candidate: bool,
     /// The SSH host keys that the members share.
     pub(crate) host_keys: Option<Arc<HostKeys>>,
+    /// A session puts it here, because the agent does not know it.
     pub(crate) startup: Option<Tree>,
+    /// The transaction ids of `running`, if it has any.
+    pub(crate) versions: Option<Versions>,
+    pub(crate) partial_locks: PartialLocks,
+    /// True if the start is complete, so that the agent accepts changes.
+    pub(crate) is_open: bool,
     /// True if the rules in `/nacm` of running apply.
     pub(crate) has_access_control: bool,
     /// The open sessions, sorted by id.
@@ -383,6 +391,7 @@ pub(crate) enum Transport {
     /// The command line, in the same two ways.
     SshShell,
     UnixShell,
+    Tls,
 }
 
 impl Transport {
@@ -393,6 +402,7 @@ impl Transport {
             Self::Unix => "unix",
             Self::SshShell => "ssh-cli",
             Self::UnixShell => "unix-cli",
+            Self::Tls => "tls",
         }
     }
 

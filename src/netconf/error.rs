@@ -54,6 +54,12 @@ fn write_info(writer: &mut Writer<'_>, info: &ErrorInfo, schema: &Schema) {
         ErrorInfo::SessionId(session) => leaf("session-id", None, &session.to_string()),
         ErrorInfo::MissingChoice(choice) => leaf("missing-choice", Some(YANG_NAMESPACE), choice),
         ErrorInfo::Quorate { element, text } => leaf(element, Some(QUORATE_NAMESPACE), text),
+        ErrorInfo::EtagMismatch(path, etag) => {
+            let (name, namespace) = ("txid-value-mismatch-error-info", super::txid::NAMESPACE);
+            writer.start(name).default_namespace(namespace);
+            write_path(writer, "mismatch-path", Some(namespace), path, schema);
+            writer.leaf("mismatch-etag-value", etag).end(name);
+        }
         ErrorInfo::NonUnique(path) => {
             write_path(writer, "non-unique", Some(YANG_NAMESPACE), path, schema);
         }
@@ -62,7 +68,7 @@ fn write_info(writer: &mut Writer<'_>, info: &ErrorInfo, schema: &Schema) {
 
 /// Writes an element that contains an instance-identifier (RFC 7950, 9.13). The element declares
 /// the prefixes of the instance-identifier.
-fn write_path(
+pub(super) fn write_path(
     writer: &mut Writer<'_>,
     element: &str,
     namespace: Option<&str>,
@@ -80,6 +86,9 @@ fn write_path(
         text = format!("/{}:rpc", declarations.prefix(BASE_NAMESPACE, "nc"));
     }
     text += &instance_identifier(schema, path, &mut declarations);
+    if text.is_empty() && namespace.is_some() {
+        text.push('/');
+    }
     writer.start(element);
     if let Some(namespace) = namespace {
         writer.default_namespace(namespace);

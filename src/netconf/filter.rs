@@ -5,6 +5,7 @@ use crate::management::filter::subtree::{Subtree, SubtreeBuilder};
 use crate::management::notification;
 use crate::xml::{Event, Reader, Scope, XmlError, trim};
 use crate::yang::any_content::AnyElement;
+use crate::yang::print::ETAG_NAMESPACE;
 use crate::yang::schema::{NodeId, NodeKind, Schema};
 use crate::yang::tree::Text;
 use crate::yang::xpath::{
@@ -75,7 +76,7 @@ fn candidates(
     target: FilterTarget,
 ) -> Vec<NodeId> {
     // Data has no attributes, so an attribute match expression never holds (6.2.2).
-    if reader.has_attributes() {
+    if reader.attributes().any(|it| it.namespace != Some(ETAG_NAMESPACE)) {
         return Vec::new();
     }
     let is_of_protocol =

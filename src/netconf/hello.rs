@@ -2,10 +2,10 @@
 //! server.
 
 use super::framing::Framing;
-use super::{is_base_element, with_defaults};
+use super::{is_base_element, txid, with_defaults};
 use crate::base::BASE_NAMESPACE;
 use crate::base::ids::SessionId;
-use crate::management::access::NMDA_MODULE;
+use crate::management::access::{NMDA_MODULE, PARTIAL_LOCK_MODULE, PRIVATE_CANDIDATE_MODULE};
 use crate::management::notification;
 use crate::management::operational::library;
 use crate::management::server::Features;
@@ -16,6 +16,8 @@ use crate::yang::schema::{Module, Schema};
 const BASE_1_0: &str = "urn:ietf:params:netconf:base:1.0";
 /// The capability of NETCONF 1.1, which uses chunked framing.
 pub(crate) const BASE_1_1: &str = "urn:ietf:params:netconf:base:1.1";
+/// The capability with which a client asks for a candidate of its own.
+const PRIVATE_CANDIDATE: &str = "urn:ietf:params:netconf:capability:private-candidate:1.0";
 
 /// Returns all capabilities in the order in which the `<hello>` lists them: those of the protocol,
 /// those of the YANG library (RFC 7950, 5.6.4; RFC 8526, 2), and the modules of YANG version 1 (RFC
@@ -30,7 +32,15 @@ pub(crate) fn capabilities(schema: &Schema, features: Features) -> Vec<String> {
         (true, "validate:1.0"),
         (true, "validate:1.1"),
         (features.startup, "startup:1.0"),
+        (features.url, "url:1.0?scheme=file"),
         (true, "xpath:1.0"),
+        (schema.module_by_name(PARTIAL_LOCK_MODULE).is_some(), "partial-lock:1.0"),
+        (
+            features.candidate && schema.module_by_name(PRIVATE_CANDIDATE_MODULE).is_some(),
+            "private-candidate:1.0",
+        ),
+        (schema.module_by_name(txid::MODULE).is_some(), "txid:1.0"),
+        (schema.module_by_name(txid::MODULE).is_some(), "txid:etag:1.0"),
         (schema.module_by_name(with_defaults::MODULE).is_some(), with_defaults::CAPABILITY),
         (schema.module_by_name(NMDA_MODULE).is_some(), "with-operational-defaults:1.0"),
         (schema.module_by_name(notification::MODULE).is_some(), "notification:1.0"),
@@ -100,16 +110,24 @@ pub(crate) enum HelloError {
     NoCommonBase,
 }
 
-/// Parses the `<hello>` of a client. Returns the framing of the following messages.
+/// The wishes of a client for its session.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct ClientHello {
+    /// The framing of the following messages.
+    pub(crate) framing: Framing,
+    pub(crate) wants_private_candidate: bool,
+}
+
+/// Parses the `<hello>` of a client.
 ///
 /// Elements without a namespace are accepted as elements of the protocol, and unknown elements are
 /// ignored.
-pub(crate) fn read_client_hello(message: &[u8]) -> Result<Framing, HelloError> {
+pub(crate) fn read_client_hello(message: &[u8]) -> Result<ClientHello, HelloError> {
     let mut reader = Reader::new(message)?;
     if reader.next()? != Event::Start || !is_base_element(&reader, "hello") {
         return Err(HelloError::NotHello);
     }
-    let (mut base_1_0, mut base_1_1) = (false, false);
+    let (mut base_1_0, mut base_1_1, mut wants_private_candidate) = (false, false, false);
     loop {
         match reader.next()? {
             Event::Start if is_base_element(&reader, "session-id") => {
@@ -127,6 +145,7 @@ pub(crate) fn read_client_hello(message: &[u8]) -> Result<Framing, HelloError> {
                 let capability = capability.split('?').next().unwrap_or_default();
                 base_1_0 |= capability == BASE_1_0;
                 base_1_1 |= capability == BASE_1_1;
+                wants_private_candidate |= capability == PRIVATE_CANDIDATE;
             }
             Event::Start => reader.skip()?,
             Event::Text | Event::End => {}
@@ -134,8 +153,10 @@ pub(crate) fn read_client_hello(message: &[u8]) -> Result<Framing, HelloError> {
         }
     }
     match (base_1_0, base_1_1) {
-        (_, true) => Ok(Framing::Chunked),
-        (true, false) => Ok(Framing::EndOfMessage),
+        (_, true) => Ok(ClientHello { framing: Framing::Chunked, wants_private_candidate }),
+        (true, false) => {
+            Ok(ClientHello { framing: Framing::EndOfMessage, wants_private_candidate })
+        }
         (false, false) => Err(HelloError::NoCommonBase),
     }
 }
@@ -184,7 +205,7 @@ mod tests {
 
     #[track_caller]
     fn check(hello: &str, expected: Result<Framing, HelloError>) {
-        assert_eq!(read_client_hello(hello.as_bytes()), expected, "{hello}");
+        assert_eq!(read_client_hello(hello.as_bytes()).map(|it| it.framing), expected, "{hello}");
     }
 
     #[test]

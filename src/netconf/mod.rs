@@ -2,6 +2,7 @@
 
 mod arrival;
 mod call;
+pub(crate) mod compare;
 pub(crate) mod error;
 mod filter;
 pub(crate) mod framing;
@@ -9,12 +10,14 @@ pub(crate) mod hello;
 mod nmda;
 pub(crate) mod notification;
 mod parameters;
+pub(crate) mod partial_lock;
 pub(crate) mod relayed;
 pub(crate) mod reply;
 mod request_digest;
 pub(crate) mod rpc;
 pub(crate) mod session;
 mod subscription;
+pub(crate) mod txid;
 mod with_defaults;
 
 use crate::base::BASE_NAMESPACE;

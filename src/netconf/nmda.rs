@@ -90,23 +90,7 @@ impl RpcInput<'_, '_> {
     ) -> Result<(), RpcFault> {
         match name {
             DATASTORE => all.store = Some(self.named_store(&["get-data", name])?),
-            "subtree-filter" | "xpath-filter" if all.filter.is_some() => {
-                return Err(bad_element(name, "there can be only one filter".to_owned()).into());
-            }
-            "subtree-filter" => {
-                all.filter = Some(Filter::Subtree(filter::subtree(
-                    self.reader,
-                    self.schema,
-                    FilterTarget::Data,
-                )?))
-            }
-            "xpath-filter" => {
-                let text = self.text(name)?;
-                let filter = filter::xpath(&text, self.reader.scope(), self.schema)
-                    .and_then(|it| Xpath::new(it, self.schema));
-                all.filter =
-                    Some(Filter::Xpath(filter.map_err(|error| invalid_value(error.to_string()))?));
-            }
+            "subtree-filter" | "xpath-filter" => self.nmda_filter(name, &mut all.filter)?,
             "config-filter" => {
                 all.narrowing.config = Some(self.one_of(name, &[("true", true), ("false", false)])?)
             }
@@ -134,6 +118,35 @@ impl RpcInput<'_, '_> {
             _ => return Err(unknown_element(name).into()),
         }
         Ok(())
+    }
+
+    /// Parses `subtree-filter` or `xpath-filter` into `filter`.
+    pub(super) fn nmda_filter(
+        &mut self,
+        name: &str,
+        filter: &mut Option<Filter>,
+    ) -> Result<(), RpcFault> {
+        if filter.is_some() {
+            return Err(bad_element(name, "there can be only one filter".to_owned()).into());
+        }
+        *filter = Some(if name == "subtree-filter" {
+            Filter::Subtree(filter::subtree(self.reader, self.schema, FilterTarget::Data)?)
+        } else {
+            let text = self.text(name)?;
+            let filter = filter::xpath(&text, self.reader.scope(), self.schema)
+                .and_then(|it| Xpath::new(it, self.schema));
+            Filter::Xpath(filter.map_err(|error| invalid_value(error.to_string()))?)
+        });
+        Ok(())
+    }
+
+    /// Parses the identity of a datastore that is read without origins.
+    pub(super) fn data_source(&mut self, path: &[&str]) -> Result<DataSource, RpcFault> {
+        Ok(match self.named_store(path)? {
+            NamedStore::Conventional(datastore) => DataSource::Configuration(datastore),
+            NamedStore::Intended => DataSource::Configuration(Datastore::Running),
+            NamedStore::Operational => DataSource::Operational(Origins::Hidden),
+        })
     }
 
     pub(super) fn edit_data(&mut self) -> Result<Request, RpcFault> {
@@ -220,7 +233,7 @@ impl RpcInput<'_, '_> {
     /// Returns the path with these names. The first one is that of the operation.
     fn parameter_path(&self, names: &[&str]) -> Option<InstancePath> {
         let (operation, names) = names.split_first()?;
-        let mut node = [NMDA_MODULE, BASE_MODULE]
+        let mut node = [NMDA_MODULE, BASE_MODULE, crate::management::compare::MODULE]
             .into_iter()
             .find_map(|module| operation_node(self.schema, module, operation))?;
         let mut path = InstancePath::default().child(node, Selector::None);

@@ -5,7 +5,7 @@
 
 use super::filter::FilterTarget;
 use super::rpc::{RpcFault, RpcInput};
-use super::{filter, nmda, stated_namespace, with_defaults};
+use super::{filter, nmda, stated_namespace, txid, with_defaults};
 use crate::base::BASE_NAMESPACE;
 use crate::datastore::edit::{DefaultOperation, Edit};
 use crate::document;
@@ -14,14 +14,16 @@ use crate::document::payload::Operations;
 use crate::management::error::{ErrorInfo, ErrorTag, ErrorType, RequestError};
 use crate::management::filter::Filter;
 use crate::management::filter::xpath::Xpath;
-use crate::management::input::control::{ALL, ALL_AND_CONFIG, ControlInput, Stores};
+use crate::management::input::control::{
+    ALL, ALL_AND_CONFIG, ALL_AND_URL, ControlInput, Stores, datastore_of,
+};
 use crate::management::input::{
     OperationInput, TakeParameter, bad_element, invalid_value, required, unknown, unknown_element,
 };
 use crate::management::notification;
 use crate::management::operational::{cluster, monitoring};
 use crate::management::read::{Read, SchemaFormat};
-use crate::management::request::{ConfigSource, Request, TestOption};
+use crate::management::request::{ConfigSource, Request, Resolution, TestOption, UrlRequest};
 use crate::management::server::Features;
 use crate::xml::{Attribute, ElementContent, trim};
 use crate::yang::xpath::{CompiledExpression, RetrievalMode};
@@ -33,8 +35,12 @@ pub(super) const DEFAULT_OPERATIONS: [(&str, DefaultOperation); 3] = [
     ("none", DefaultOperation::None),
 ];
 
+pub(super) const PRIVATE_CANDIDATE_NAMESPACE: &str =
+    "urn:ietf:params:xml:ns:yang:ietf-netconf-private-candidate";
+
 /// The parameters that may be repeated.
-const LEAF_LISTS: [&str; 5] = ["lost", "origin-filter", "negated-origin-filter", "local", "shared"];
+const LEAF_LISTS: [&str; 6] =
+    ["select", "lost", "origin-filter", "negated-origin-filter", "local", "shared"];
 
 impl RpcInput<'_, '_> {
     /// Parses the operation `name` up to its end. Returns `None` if there is no such operation.
@@ -107,7 +113,7 @@ impl RpcInput<'_, '_> {
     }
 
     fn edit_config(&mut self) -> Result<Request, RpcFault> {
-        let (mut target, mut edit) = (None, None);
+        let (mut target, mut edit, mut file) = (None, None, None);
         let (mut default_operation, mut test_option) = (None, TestOption::default());
         let stores = self.written(Stores { names: &["candidate", "running"], ..ALL });
         self.parameters("edit-config", BASE_NAMESPACE, &mut |input, name| {
@@ -130,6 +136,12 @@ impl RpcInput<'_, '_> {
                     let names = ["stop-on-error", "continue-on-error", "rollback-on-error"];
                     input.one_of(name, &names.map(|name| (name, ())))?;
                 }
+                "config" | "url" if edit.is_some() || file.is_some() => {
+                    return Err(
+                        bad_element(name, "config and url exclude each other".to_owned()).into()
+                    );
+                }
+                "url" => file = Some(input.url()?),
                 "config" => {
                     let default_operation = default_operation.unwrap_or(input.default_operation);
                     edit = Some(input.config(Operations::Allowed(default_operation))?);
@@ -138,7 +150,17 @@ impl RpcInput<'_, '_> {
             }
             Ok(())
         })?;
-        let (target, edit) = (required(target, "target")?, required(edit, "config")?);
+        let target = required(target, "target")?;
+        if let Some(file) = file {
+            let default_operation = default_operation.unwrap_or_default();
+            return Ok(Request::Url(UrlRequest::Edit {
+                file,
+                target,
+                test_option,
+                default_operation,
+            }));
+        }
+        let edit = required(edit, "config")?;
         match default_operation {
             Some(other) if other != edit.default_operation => Err(RpcFault::Again(other)),
             Some(_) | None => Ok(Request::EditConfig { target, test_option, edit }),
@@ -146,24 +168,46 @@ impl RpcInput<'_, '_> {
     }
 
     fn copy_config(&mut self) -> Result<Request, RpcFault> {
-        let (mut source, mut target) = (None, None);
-        let stores = self.written(Stores { saves: true, ..ALL });
+        let (mut source, mut target, mut mode) = (None, None, RetrievalMode::default());
+        let stores = self.written(Stores { saves: true, ..ALL_AND_URL });
         self.parameters("copy-config", BASE_NAMESPACE, &mut |input, name| {
             match name {
-                "target" => target = Some(input.datastore(name, stores)?),
+                "target" => target = Some(input.source(name, stores)?),
                 "source" => source = Some(input.source(name, ALL_AND_CONFIG)?),
                 // The mode has no effect if the target is a datastore (RFC 6243, 4.5.1).
-                with_defaults::PARAMETER => _ = input.retrieval_mode("copy-config")?,
+                with_defaults::PARAMETER => mode = input.retrieval_mode("copy-config")?,
                 _ => return Err(unknown_element(name).into()),
             }
             Ok(())
         })?;
         let (source, target) = (required(source, "source")?, required(target, "target")?);
-        if source == ConfigSource::Datastore(target) {
+        if source == target {
             // This error is required by RFC 6241, 7.3.
-            return Err(invalid_value("source and target are the same datastore").into());
+            let same = if matches!(target, ConfigSource::Url(_)) { "file" } else { "datastore" };
+            return Err(invalid_value(format!("source and target are the same {same}")).into());
         }
-        Ok(Request::CopyConfig { source, target })
+        Ok(match target {
+            ConfigSource::Url(file) => Request::Url(UrlRequest::Export { file, source, mode }),
+            other => Request::CopyConfig { source, target: datastore_of(other)? },
+        })
+    }
+
+    /// Parses the `<update>` of a private candidate.
+    pub(super) fn update(&mut self) -> Result<Resolution, RpcFault> {
+        let mut resolution = Resolution::Revert;
+        self.parameters("update", PRIVATE_CANDIDATE_NAMESPACE, &mut |input, name| {
+            if name != "resolution-mode" {
+                return Err(unknown_element(name).into());
+            }
+            let modes = [
+                ("revert-on-conflict", Resolution::Revert),
+                ("prefer-candidate", Resolution::PreferCandidate),
+                ("prefer-running", Resolution::PreferRunning),
+            ];
+            resolution = input.one_of(name, &modes)?;
+            Ok(())
+        })?;
+        Ok(resolution)
     }
 
     /// Returns the error for an operation or parameter in an unexpected namespace. `namespace` is
@@ -282,6 +326,13 @@ impl OperationInput for RpcInput<'_, '_> {
         let mut seen = Vec::new();
         while self.next_child(element)? {
             let name = self.reader.name();
+            if (name, self.reader.namespace()) == (txid::WITH_ETAG.0, Some(txid::NAMESPACE))
+                && txid::WITH_ETAG.1.contains(&element)
+            {
+                // `txid::wishes` reads it.
+                self.text(name)?;
+                continue;
+            }
             let is_expected = |stated: &str| match name {
                 // `<get-data>` has its own copy of the parameter, but clients also send the original.
                 with_defaults::PARAMETER => {

@@ -9,7 +9,7 @@ use crate::management::error::RequestError;
 use crate::management::operational::monitoring;
 use crate::management::read::ReadOutput;
 use crate::xml::Writer;
-use crate::yang::print::{PrintProgress, Printer};
+use crate::yang::print::{PrintProgress, Printer, write_etag};
 use crate::yang::schema::Schema;
 use crate::yang::xpath::Origins;
 use std::sync::Arc;
@@ -23,7 +23,9 @@ pub(super) fn ok(attributes: &RpcAttributes) -> Vec<u8> {
     let mut out = Vec::with_capacity(SHORT_REPLY_BYTES);
     let mut writer = Writer::new(&mut out);
     start(&mut writer, attributes);
-    writer.empty("ok").end(ELEMENT);
+    writer.start("ok");
+    attributes.etag.iter().for_each(|etag| write_etag(&mut writer, etag));
+    writer.end("ok").end(ELEMENT);
     out
 }
 
@@ -120,11 +122,12 @@ impl DataReply {
         let mut writer = Writer::new(&mut piece);
         start(&mut writer, attributes);
         writer.start("data");
+        attributes.etag.iter().for_each(|etag| write_etag(&mut writer, etag));
         let rest = match output {
             ReadOutput::Tree(tree, late) => {
                 Rest::Tree(Printer::new(Arc::clone(schema), &tree).adding(late))
             }
-            ReadOutput::Data(tree, late, origins) => {
+            ReadOutput::Data(tree, late, origins, _) => {
                 writer.default_namespace(nmda::NAMESPACE);
                 let printer = Printer::new(Arc::clone(schema), &tree).adding(late);
                 Rest::Tree(if origins == Origins::Shown { printer.with_origins() } else { printer })

@@ -2,27 +2,32 @@
 
 use super::arrival::Arrival;
 use super::error::{QUORATE_NAMESPACE, YANG_NAMESPACE};
+use super::parameters::PRIVATE_CANDIDATE_NAMESPACE;
 use super::request_digest::request_digest;
-use super::{is_base_element, nmda, stated_namespace};
+use super::txid::{self, TxidWishes};
+use super::{is_base_element, nmda, partial_lock, stated_namespace};
 use crate::base::BASE_NAMESPACE;
 use crate::base::ids::RequestDigest;
 use crate::base::limits::TRANSACTION_ID_CHARS_MAX;
 use crate::base::limits::{NODE_NAME_BYTES_MAX, RELAYED_REQUEST_BYTES_MAX};
 use crate::datastore::edit::DefaultOperation;
 use crate::document::payload::PayloadError;
+use crate::management::access::{PARTIAL_LOCK_MODULE, PRIVATE_CANDIDATE_MODULE};
 use crate::management::call::Call;
+use crate::management::compare::{self, Compare};
 use crate::management::error::{ErrorInfo, ErrorTag, ErrorType, RequestError};
 use crate::management::input::cluster::ClusterInput;
 use crate::management::input::{bad_element, missing_element, unknown_element};
 use crate::management::notification::{self, Subscribe};
 use crate::management::operational::{cluster, monitoring};
 use crate::management::read::{Consistency, Read};
-use crate::management::request::{ClientName, ClusterRequest, Request};
-use crate::management::request::{ConfigSource, Datastore, ViewScope};
+use crate::management::request::{ClientName, ClusterRequest, Request, Resolution};
+use crate::management::request::{ConfigSource, Datastore, UrlRequest, ViewScope};
 use crate::management::server::Features;
 use crate::xml::{Event, Reader, XmlError, is_white_space};
 use crate::yang::path::InstancePath;
 use crate::yang::schema::Schema;
+use crate::yang::xpath::CompiledExpression;
 
 /// A parsed `<rpc>`.
 #[derive(Debug, Clone, PartialEq)]
@@ -45,6 +50,15 @@ pub(crate) enum Operation {
     /// An rpc or action that an application executes.
     Call(Call),
     Subscribe(Subscribe),
+    Prepared(PreparedOperation),
+}
+
+/// An operation for which the session reads data before it answers, or asks the agent.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) enum PreparedOperation {
+    PartialLock(Vec<CompiledExpression>),
+    Compare(Box<Compare>),
+    Update(Resolution),
 }
 
 impl Operation {
@@ -89,6 +103,9 @@ pub(crate) struct RpcAttributes {
     request: RequestDigest,
     /// The whole message, if it is for the state or an operation of the member in `member`.
     pub(super) for_member: Option<Vec<u8>>,
+    pub(super) txid: TxidWishes,
+    /// The transaction id for `<ok>` or `<data>` in the reply.
+    pub(super) etag: Option<String>,
 }
 
 impl RpcAttributes {
@@ -210,6 +227,7 @@ impl RpcAttributes {
             Operation::Request(
                 Request::EditConfig { target: Datastore::Running, .. }
                     | Request::EditData { target: Datastore::Running, .. }
+                    | Request::Url(UrlRequest::Edit { target: Datastore::Running, .. })
             )
         );
         let read = if let Operation::Read(read) = operation { Some(read) } else { None };
@@ -329,7 +347,10 @@ pub(crate) fn parse(message: &[u8], schema: &Schema, features: Features) -> Resu
     let mut attempt = |default_operation| {
         let mut reader = Reader::new(message)?;
         let mut input = RpcInput { reader: &mut reader, schema, features, default_operation };
-        let operation = input.rpc(&mut attributes);
+        let operation = input.rpc(&mut attributes).and_then(|operation| {
+            attributes.txid = txid::wishes(message, schema)?;
+            Ok(operation)
+        });
         match operation {
             Err(RpcFault::Rpc(_)) => input.rest_of_message().and(operation),
             Ok(_) | Err(RpcFault::Xml(_) | RpcFault::NotRpc | RpcFault::Again(_)) => operation,
@@ -437,7 +458,7 @@ impl RpcInput<'_, '_> {
         let name = self.reader.name();
         let operation = match (stated_namespace(self.reader), name) {
             (Some(""), _) => return Err(self.foreign(name, String::new()).into()),
-            (Some(monitoring::NAMESPACE), "get-schema") if self.has_monitoring() => {
+            (Some(monitoring::NAMESPACE), "get-schema") if self.has(monitoring::MODULE) => {
                 return self.get_schema().map(Operation::Read);
             }
             (None | Some(BASE_NAMESPACE), "get") => return self.get().map(Operation::Read),
@@ -445,7 +466,7 @@ impl RpcInput<'_, '_> {
                 return self.get_config().map(Operation::Read);
             }
             (None | Some(BASE_NAMESPACE), _) => self.request(name)?.map(Operation::Request),
-            (Some(cluster::NAMESPACE), _) if self.has_cluster() && name != "get-changes" => {
+            (Some(cluster::NAMESPACE), _) if self.has(cluster::MODULE) && name != "get-changes" => {
                 self.cluster(name)?.map(Operation::Cluster)
             }
             (Some(nmda::NAMESPACE), "get-data") if self.has_nmda() => {
@@ -453,6 +474,18 @@ impl RpcInput<'_, '_> {
             }
             (Some(nmda::NAMESPACE), "edit-data") if self.has_nmda() => {
                 Some(Operation::Request(self.edit_data()?))
+            }
+            (Some(partial_lock::NAMESPACE), "partial-lock") if self.has(PARTIAL_LOCK_MODULE) => {
+                Some(Operation::Prepared(PreparedOperation::PartialLock(self.partial_lock()?)))
+            }
+            (Some(partial_lock::NAMESPACE), "partial-unlock") if self.has(PARTIAL_LOCK_MODULE) => {
+                Some(Operation::Request(self.partial_unlock()?))
+            }
+            (Some(super::compare::NAMESPACE), "compare") if self.has(compare::MODULE) => {
+                Some(Operation::Prepared(PreparedOperation::Compare(Box::new(self.compare()?))))
+            }
+            (Some(PRIVATE_CANDIDATE_NAMESPACE), "update") if self.has(PRIVATE_CANDIDATE_MODULE) => {
+                Some(Operation::Prepared(PreparedOperation::Update(self.update()?)))
             }
             (Some(notification::NAMESPACE), notification::OPERATION) => {
                 Some(Operation::Subscribe(self.create_subscription()?))
@@ -475,14 +508,9 @@ impl RpcInput<'_, '_> {
         operation.ok_or_else(|| RequestError::not_supported(message()).into())
     }
 
-    /// Returns whether RFC 6022 is implemented.
-    fn has_monitoring(&self) -> bool {
-        self.schema.module_by_name(monitoring::MODULE).is_some()
-    }
-
-    /// Returns whether the module `quorate-cluster` is implemented.
-    fn has_cluster(&self) -> bool {
-        self.schema.module_by_name(cluster::MODULE).is_some()
+    /// Returns whether a module is implemented.
+    fn has(&self, module: &str) -> bool {
+        self.schema.module_by_name(module).is_some()
     }
 }
 

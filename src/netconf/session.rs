@@ -8,9 +8,10 @@
 
 use super::arrival::Arrival;
 use super::framing::{Decoder, Encoder, Framing, FramingError, Pieces};
-use super::hello::{self, HelloError};
+use super::hello::{self, ClientHello, HelloError};
 use super::reply::{self, DataReply};
-use super::rpc::{self, NotRpc, Operation, Rpc, RpcAttributes};
+use super::rpc::{self, NotRpc, Operation, PreparedOperation, Rpc, RpcAttributes};
+use super::txid::TxidWishes;
 use crate::base::ids::SessionId;
 use crate::base::limits::{
     HELLO_BYTES_MAX, MESSAGE_BYTES_MAX, READ_AHEAD_BYTES, REQUESTS_IN_FLIGHT_MAX,
@@ -42,6 +43,7 @@ pub(crate) struct Session {
     opened: bool,
     /// The framing that follows from the `<hello>` of the client. `None` until it is received.
     client_framing: Option<Framing>,
+    has_private_candidate: bool,
     /// Received messages that have not been processed.
     received: VecDeque<Pieces>,
     received_bytes: usize,
@@ -77,6 +79,8 @@ pub(crate) enum SessionStep {
     Call(Call),
     /// Begin the subscription, then call `answered`.
     Subscribe(Subscribe),
+    /// Carry out the operation, then call `answered` or `called`.
+    Prepare(PreparedOperation),
     /// Send these bytes.
     Send(Vec<u8>),
     /// Close the transport. All earlier replies have been sent.
@@ -135,6 +139,7 @@ impl Session {
             encoder: Encoder::new(Framing::EndOfMessage),
             opened: false,
             client_framing: None,
+            has_private_candidate: false,
             received: VecDeque::new(),
             received_bytes: 0,
             parsed: None,
@@ -284,6 +289,26 @@ impl Session {
         self.asked.as_ref().and_then(|asked| asked.attributes.consistency())
     }
 
+    /// Returns whether the client has asked for a candidate of its own.
+    pub(crate) fn has_private_candidate(&self) -> bool {
+        self.has_private_candidate
+    }
+
+    /// Takes the transaction ids of the open request.
+    pub(crate) fn take_txid(&mut self) -> TxidWishes {
+        self.asked
+            .as_mut()
+            .map(|asked| std::mem::take(&mut asked.attributes.txid))
+            .unwrap_or_default()
+    }
+
+    /// Gives a transaction id to the `<ok>` or `<data>` that answers the open request.
+    pub(crate) fn set_etag(&mut self, etag: Option<String>) {
+        if let Some(asked) = &mut self.asked {
+            asked.attributes.etag = etag;
+        }
+    }
+
     /// Returns the part of the configuration that the open request is for.
     pub(crate) fn scope(&self) -> ViewScope {
         self.asked.as_ref().map(|asked| asked.attributes.view_scope()).unwrap_or_default()
@@ -387,7 +412,9 @@ impl Session {
     /// the server has sent nothing but its own `<hello>` until then.
     fn client_hello(&mut self, message: &[u8]) {
         match hello::read_client_hello(message) {
-            Ok(framing) => {
+            Ok(ClientHello { framing, wants_private_candidate }) => {
+                self.has_private_candidate =
+                    wants_private_candidate && self.server.features.candidate;
                 self.client_framing = Some(framing);
                 self.decoder.set_framing(framing);
                 self.decoder.set_limit(MESSAGE_BYTES_MAX);
@@ -437,6 +464,10 @@ impl Session {
             Ok(Operation::Subscribe(request)) => {
                 self.asked = Some(OpenRpc { attributes, closes: false });
                 SessionStep::Subscribe(request)
+            }
+            Ok(Operation::Prepared(operation)) => {
+                self.asked = Some(OpenRpc { attributes, closes: false });
+                SessionStep::Prepare(operation)
             }
             Err(error) => SessionStep::Send(self.errors(&attributes, &[error])),
         }

@@ -5,7 +5,7 @@ use super::apply_cluster::{
     add_token, init, raise_level, seat, set_host_keys, set_policy, set_switch,
 };
 use super::apply_layout::{change_layout, rename};
-use super::apply_sessions::{lock, release, session_end, unlock};
+use super::apply_sessions::{forget_deleted, lock, partial_step, release, session_end, unlock};
 use super::candidate::edit_candidate;
 use super::entry::{Author, Body, Decision, Entry, RequestHead};
 use super::models::change_models;
@@ -13,9 +13,10 @@ use super::state::{Committed, FIRST_EARLY_ID, LockTarget, Member, State};
 use crate::base::ids::{
     Digest, Incarnation, LogIndex, Revision, SessionId, SessionKey, Term, TxId,
 };
-use crate::base::level::{ACCESS_RULES, FeatureLevel, HOLDERS};
+use crate::base::level::{ACCESS_RULES, FeatureLevel, HOLDERS, PARTIAL_LOCKS};
 use crate::base::rules::{Rule, Rules};
 use crate::base::time::WallTime;
+use crate::datastore::ages::Ages;
 use crate::datastore::running::Running;
 use crate::nacm::configuration::with_first_rules;
 use crate::replication::confirmed::{ConfirmedCommit, ConfirmedStep};
@@ -100,6 +101,15 @@ pub(crate) fn apply(
         let earlier = rules.hold(Rule::EventTimesRise).then_some(state.event_time);
         next.event_time = earlier.unwrap_or_default().followed_by(line.at);
     }
+    if next.level < PARTIAL_LOCKS || matches!(entry.body, Body::Schema { .. }) {
+        next.ages = Ages::since(next.revision);
+    } else if next.revision != state.revision {
+        next.ages.note(
+            state.models(knowledge.schema),
+            next.revision,
+            [&state.running, &next.running],
+        );
+    }
     if !rules.hold(Rule::UnlockDiscards) && next.locks.len() < state.locks.len() {
         next.candidate.clone_from(&state.candidate);
     }
@@ -160,6 +170,7 @@ fn apply_body(
             edit_candidate(state, request, step.as_deref(), knowledge.schema)
         }
         Body::HostKeys { request, keys } => set_host_keys(state, request, keys),
+        Body::Partial { request, step } => partial_step(state, request, step, knowledge.schema),
     }
 }
 
@@ -225,7 +236,7 @@ fn node_up(state: &mut State, body: &Body) -> Applied {
     };
     let earlier =
         |session: &SessionKey| session.incarnation == incarnation && session.boot < boot.counter;
-    state.release_locks(|lock| earlier(&lock.session));
+    state.release_sessions(|session| earlier(&session));
     if let Some(pending) = &mut state.confirmed {
         pending.alive.retain(|(alive, counter)| *alive != incarnation || *counter >= boot.counter);
     }
@@ -405,6 +416,7 @@ fn decide(
     let (revision, before) =
         state.next_revision(running, u64::try_from(decision.diff.len()).unwrap_or(u64::MAX));
     take_step(state, position, decision, before.clone(), base_revision);
+    forget_deleted(state, schema, request, &before);
     state.time = state.time.max(decision.time);
     if decision.empties_candidate && rules.hold(Rule::CommitEmpties) {
         state.candidate = None;

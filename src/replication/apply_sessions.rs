@@ -5,6 +5,10 @@ use super::entry::RequestHead;
 use super::state::{Committed, Lock, LockTarget, State};
 use crate::base::ids::{SessionKey, TxId};
 use crate::base::time::WallTime;
+use crate::datastore::named_footprint::NamedPath;
+use crate::datastore::partial_locks::{LockGrant, PartialLock, PartialStep};
+use crate::datastore::running::Running;
+use crate::yang::schema::Schema;
 use smol_str::SmolStr;
 
 /// Applies a lock (A4). It is granted if the datastore is not locked and the session is alive.
@@ -22,7 +26,8 @@ pub(super) fn lock(
         return Applied::Void;
     };
     let foreign = state.confirmed.as_ref().is_some_and(|pending| pending.owner != session);
-    if state.lock(target).is_some() || (foreign && target == LockTarget::Running) {
+    let is_in_use = foreign || state.partial_locks.iter().next().is_some();
+    if state.lock(target).is_some() || (is_in_use && target == LockTarget::Running) {
         return Applied::Void;
     }
     let (fence, at, user) = (position.index, request.at, state.holder(request));
@@ -42,6 +47,52 @@ pub(super) fn unlock(state: &mut State, request: &RequestHead, target: LockTarge
     state.release_locks(|lock| lock.target == target);
     state.applied_requests.insert(request.txid);
     Applied::Done(Effect::default())
+}
+
+/// Applies a partial lock or its end (A4). The leader has checked that nothing is in its way (L16).
+pub(super) fn partial_step(
+    state: &mut State,
+    request: &RequestHead,
+    step: &PartialStep<NamedPath>,
+    own: &Schema,
+) -> Applied {
+    if is_closed(state, request) {
+        return Applied::Known;
+    }
+    let Some(session) = request.session().filter(|session| state.is_alive(*session)) else {
+        return Applied::Void;
+    };
+    match step {
+        PartialStep::Lock(paths) => {
+            let grant = LockGrant {
+                session,
+                txid: request.txid,
+                user: request.user.clone(),
+                at: request.at,
+            };
+            let nodes = paths.iter().filter_map(|it| it.resolve(state.models(own))).collect();
+            state.partial_locks.grant(PartialLock { grant, nodes });
+        }
+        PartialStep::Unlock(id) => state.partial_locks.release(*id),
+    }
+    state.applied_requests.insert(request.txid);
+    Applied::Done(Effect::default())
+}
+
+/// Takes the nodes that a request has deleted out of the partial locks of its session (RFC 5717, 2.4.1).
+pub(super) fn forget_deleted(
+    state: &mut State,
+    schema: &Schema,
+    request: &RequestHead,
+    before: &Running,
+) {
+    if let Some(session) =
+        request.session().filter(|it| state.partial_locks.of(*it).next().is_some())
+    {
+        let [before, after] =
+            [before, &state.running].map(|it| it.view(state.name_of(session.incarnation)));
+        state.partial_locks.forget_deleted(schema, session, [&before, &after]);
+    }
 }
 
 /// Applies the end of a session (A5): rolls back its confirmed commit if that has no persist-id,
@@ -88,7 +139,7 @@ pub(super) fn release(
             message_id: None,
         });
     }
-    state.release_locks(|lock| lock.session == session);
+    state.release_sessions(|holder| holder == session);
 }
 
 /// Marks the session as ended. If its own member requested the end, also notes the number of the

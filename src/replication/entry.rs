@@ -10,6 +10,8 @@ use crate::base::level::{self, FeatureLevel};
 use crate::base::policy::Policy;
 use crate::base::time::{LogTime, WallTime};
 use crate::datastore::layout::LayoutPaths;
+use crate::datastore::named_footprint::NamedPath;
+use crate::datastore::partial_locks::PartialStep;
 use crate::datastore::running::LocalDifference;
 use crate::replication::confirmed::ConfirmedStep;
 use crate::yang::schema::Schema;
@@ -140,6 +142,11 @@ pub(crate) enum Body {
         request: RequestHead,
         keys: Arc<HostKeys>,
     },
+    /// A partial lock, or its end. From the feature level `PARTIAL_LOCKS` on.
+    Partial {
+        request: RequestHead,
+        step: PartialStep<NamedPath>,
+    },
 }
 
 /// Something that is switched on or off.
@@ -210,6 +217,7 @@ impl Body {
             | Self::LearnerToken { request, .. }
             | Self::Candidate { request, .. }
             | Self::HostKeys { request, .. }
+            | Self::Partial { request, .. }
             | Self::Policy { request, .. }
             | Self::Level { request, .. }
             | Self::Layout { request, .. }

@@ -9,8 +9,10 @@ use crate::base::level::FeatureLevel;
 use crate::base::models::{ModelOffer, ServedModels};
 use crate::base::policy::Policy;
 use crate::base::time::Timestamp;
+use crate::datastore::ages::ClientEtags;
 use crate::datastore::edit::Edit;
 use crate::datastore::footprint::Footprint;
+use crate::datastore::partial_locks::PartialStep;
 use crate::raft::{EntryPayload, LogPosition};
 use crate::replication::candidate::SharedRequest;
 use crate::replication::confirmed::CommitParameters;
@@ -19,6 +21,7 @@ use crate::replication::entry::{LayoutChange, RequestHead};
 use crate::replication::shared::SharedMessage;
 use crate::replication::state::{ClusterIdentity, LockTarget, RegisteredParticipant, Token};
 use crate::yang::path::InstancePath;
+use crate::yang::tree::KeyPath;
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 use std::collections::{BTreeMap, BTreeSet};
@@ -119,6 +122,8 @@ pub(crate) enum PeerMessage {
     Follow([u8; 16]),
     /// Something that members share outside the log. From the feature level `ONE_DEVICE` on.
     Shared(Box<SharedMessage>),
+    /// A `Request` or `RequestFor` that depends on transaction ids. From the feature level `PARTIAL_LOCKS` on.
+    RequestIf(ClientEtags, Option<SmolStr>, Box<TxRequest>),
 }
 
 /// The last message of a leader before the members start again with other models.
@@ -238,6 +243,9 @@ pub(crate) struct TxRequest {
     pub(crate) test_only: bool,
     pub(crate) comment: Option<String>,
     pub(crate) body: RequestBody,
+    /// A message has them in `RequestIf`.
+    #[serde(skip)]
+    pub(crate) conditions: ClientEtags,
 }
 
 /// The age of a request at the time `at`. In a message, `at` is a time of the leader's clock.
@@ -367,6 +375,8 @@ pub(crate) enum Control {
     Invite(Token, Invitee),
     /// From the feature level `ONE_DEVICE` on.
     HostKeys(Arc<HostKeys>),
+    /// From the feature level `PARTIAL_LOCKS` on.
+    Partial(PartialStep<KeyPath>),
 }
 
 impl Control {
@@ -519,7 +529,7 @@ impl PeerMessage {
 
     /// Returns whether this is a request whose encoded form is longer than `bytes`.
     pub(crate) fn is_long_request(&self, bytes: usize) -> bool {
-        matches!(self, Self::Request(_) | Self::RequestFor(..))
+        matches!(self, Self::Request(_) | Self::RequestFor(..) | Self::RequestIf(..))
             && postcard::serialize_with_flavor(self, BytesLeft(bytes)).is_err()
     }
 
@@ -569,6 +579,7 @@ impl PeerMessage {
             | Self::Prepare(_)
             | Self::ScopedPrepare(..)
             | Self::RequestFor(..)
+            | Self::RequestIf(..)
             | Self::PrepareFor(..)
             | Self::Vote { .. }
             | Self::SlotAbort { .. }

@@ -69,6 +69,7 @@ pub(super) fn change_models(
     effect.has_new_models = former.is_some() || data.is_some();
     state.schema_id = schema_id;
     state.candidate = None;
+    state.partial_locks.release_all(|_| true);
     Applied::Done(effect)
 }
 

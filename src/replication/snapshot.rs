@@ -16,6 +16,8 @@ use crate::base::ids::{Digest, Incarnation, LogIndex, Revision, SessionKey, TxId
 use crate::base::level::{self, FeatureLevel, HOLDERS, LOCAL_DATA, ROLES};
 use crate::base::policy::Policy;
 use crate::base::time::{EventTime, LogTime, WallTime};
+use crate::datastore::ages::{Ages, NamedAges};
+use crate::datastore::partial_locks::NamedLocks;
 use crate::datastore::running::LocalDifference;
 use crate::replication::confirmed::ConfirmedCommit;
 use crate::yang::schema::Schema;
@@ -176,7 +178,28 @@ pub(crate) fn encode(
         tokens: state.tokens.clone(),
         policy: state.policy,
     };
-    let mut head = postcard::to_stdvec(&head).map_err(error)?;
+    let head = with_later_parts(postcard::to_stdvec(&head).map_err(error)?, state, schema)?;
+    write(MAGIC);
+    write(&u64::try_from(head.len()).map_err(error)?.to_le_bytes());
+    write(&head);
+    let mut newer = &state.running.shared;
+    write_tree(newer, schema, write);
+    if let Some(pending) = &state.confirmed {
+        write_diff(newer, &pending.base.shared, schema, write);
+    }
+    for kept in state.kept.iter().rev() {
+        write_diff(newer, &kept.running.shared, schema, write);
+        newer = &kept.running.shared;
+    }
+    Ok(())
+}
+
+/// Appends the parts that the feature levels have added to the head.
+fn with_later_parts(
+    mut head: Vec<u8>,
+    state: &State,
+    schema: &Schema,
+) -> Result<Vec<u8>, SnapshotError> {
     if state.level >= HOLDERS {
         let holders = HoldersHead {
             locks: state.locks.iter().map(|lock| lock.user.clone()).collect(),
@@ -199,21 +222,12 @@ pub(crate) fn encode(
     if state.level >= level::ONE_DEVICE {
         head = postcard::to_extend(&DeviceHead::of(state, schema), head).map_err(error)?;
     }
+    if state.level >= level::PARTIAL_LOCKS {
+        let parts = (state.partial_locks.named(schema), state.ages.named(schema));
+        head = postcard::to_extend(&parts, head).map_err(error)?;
+    }
     // Earlier programs ignore the end of the head, so this needs no feature level.
-    head = postcard::to_extend(&state.event_time, head).map_err(error)?;
-    write(MAGIC);
-    write(&u64::try_from(head.len()).map_err(error)?.to_le_bytes());
-    write(&head);
-    let mut newer = &state.running.shared;
-    write_tree(newer, schema, write);
-    if let Some(pending) = &state.confirmed {
-        write_diff(newer, &pending.base.shared, schema, write);
-    }
-    for kept in state.kept.iter().rev() {
-        write_diff(newer, &kept.running.shared, schema, write);
-        newer = &kept.running.shared;
-    }
-    Ok(())
+    postcard::to_extend(&state.event_time, head).map_err(error)
 }
 
 /// Forgets the oldest revisions, so that the others take at most `bytes_max` bytes in a snapshot.
@@ -282,6 +296,8 @@ pub(crate) struct SnapshotDecoder<'a> {
     holders: HoldersHead,
     local: LocalHead,
     device: DeviceHead,
+    /// The part of the head that the feature level `PARTIAL_LOCKS` has added.
+    partial: Option<(NamedLocks, NamedAges)>,
     event_time: EventTime,
     is_read_only: bool,
     part: Part<'a>,
@@ -328,6 +344,7 @@ impl<'a> SnapshotDecoder<'a> {
             holders,
             local,
             device,
+            partial: None,
             event_time,
             is_read_only: false,
             part,
@@ -395,7 +412,10 @@ impl<'a> SnapshotDecoder<'a> {
         let kept_bytes = kept.iter().map(|kept| kept.cost).fold(0, u64::saturating_add);
         let kept_memory = kept.iter().map(|kept| kept.memory).sum();
         let candidate = self.device.candidate.map(|it| it.applied(self.schema, &running, None));
+        let (partial_locks, ages) = self.partial.unzip();
         Ok(State {
+            partial_locks: partial_locks.unwrap_or_default().resolve(self.schema),
+            ages: ages.map_or(Ages::since(head.revision), |it| it.resolve(self.schema)),
             candidate: candidate.transpose().map_err(error)?.map(Arc::new),
             host_keys: self.device.host_keys,
             level: head.level,
@@ -495,6 +515,11 @@ impl<'a> SnapshotDecoder<'a> {
         }
         if level >= level::ONE_DEVICE {
             (self.device, rest) = postcard::take_from_bytes(rest).map_err(error)?;
+        }
+        if level >= level::PARTIAL_LOCKS {
+            let parts;
+            (parts, rest) = postcard::take_from_bytes(rest).map_err(error)?;
+            self.partial = Some(parts);
         }
         let times = head.history.iter().map(|line| line.at);
         self.event_time = postcard::from_bytes(rest)

@@ -9,6 +9,8 @@ use crate::base::ids::{
 use crate::base::level::{FeatureLevel, HOLDERS};
 use crate::base::policy::Policy;
 use crate::base::time::{EventTime, LogTime, WallTime};
+use crate::datastore::ages::Ages;
+use crate::datastore::partial_locks::PartialLocks;
 use crate::datastore::running::{MemberNames, Running};
 use crate::replication::confirmed::ConfirmedCommit;
 use crate::replication::entry::RequestHead;
@@ -45,6 +47,16 @@ pub(crate) enum LockTarget {
     Startup,
     /// The candidate of the cluster. From the feature level `ONE_DEVICE` on.
     Candidate,
+}
+
+impl LockTarget {
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Self::Running => "running",
+            Self::Startup => "startup",
+            Self::Candidate => "candidate",
+        }
+    }
 }
 
 /// A lock that a session holds.
@@ -228,6 +240,9 @@ pub(crate) struct State {
     pub(crate) running: Running,
     pub(crate) members: Vec<Member>,
     pub(crate) locks: Vec<Lock>,
+    pub(crate) partial_locks: PartialLocks,
+    /// The transaction ids. Below the feature level `PARTIAL_LOCKS`, all of them are `revision`.
+    pub(crate) ages: Ages,
     pub(crate) confirmed: Option<ConfirmedCommit>,
     pub(crate) outcomes: imbl::OrdMap<TxId, Revision>,
     /// The ids of requests that took effect and are not closed by the floor of their origin yet.
@@ -351,6 +366,8 @@ impl State {
             running: shared.into(),
             members: Vec::new(),
             locks: Vec::new(),
+            partial_locks: PartialLocks::default(),
+            ages: Ages::default(),
             confirmed: None,
             outcomes: imbl::OrdMap::new(),
             applied_requests: imbl::OrdSet::new(),
@@ -394,7 +411,12 @@ impl State {
     /// commit without a persist-id. A session can occur twice.
     pub(crate) fn holders(&self) -> impl Iterator<Item = SessionKey> + '_ {
         let owner = self.confirmed.as_ref().filter(|pending| pending.ends_with(pending.owner));
-        self.locks.iter().map(|lock| lock.session).chain(owner.map(|pending| pending.owner))
+        let partial = self.partial_locks.iter().map(|(_, lock)| lock.grant.session);
+        self.locks
+            .iter()
+            .map(|lock| lock.session)
+            .chain(partial)
+            .chain(owner.map(|pending| pending.owner))
     }
 
     /// Returns the user in a request, if the state of this feature level contains users who hold
@@ -507,6 +529,12 @@ impl State {
             self.candidate = None;
         }
         self.locks.retain(|lock| !ends(lock));
+    }
+
+    /// Releases all locks of the sessions that have ended.
+    pub(super) fn release_sessions(&mut self, has_ended: impl Fn(SessionKey) -> bool) {
+        self.release_locks(|lock| has_ended(lock.session));
+        self.partial_locks.release_all(has_ended);
     }
 
     /// Ends the pending confirmed commit, because running becomes again what it was before. The

@@ -5,6 +5,7 @@ use super::state::{Committed, Member, State, Token};
 use crate::base::ids::{Digest, Incarnation, Revision};
 use crate::base::rules::{Rule, Rules};
 use crate::base::time::WallTime;
+use crate::datastore::ages::Ages;
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 
@@ -46,7 +47,7 @@ impl Takeover {
             .filter(|it| it.incarnation == self.survivor)
             .copied()
             .collect();
-        state.release_locks(|_| true);
+        state.release_sessions(|_| true);
         state.host_keys = state.host_keys.filter(|_| rules.hold(Rule::HostKeysStay));
         // The lost members know the digests of the earlier tokens.
         let expires = WallTime(self.at.0.saturating_add(FOLLOWER_TOKEN_S * 1000));
@@ -62,6 +63,7 @@ impl Takeover {
             let (next, _) = state.next_revision(running, 0);
             state.revision = Revision(next.0.saturating_add((steps + 1) * REVISION_JUMP));
         }
+        state.ages = Ages::since(state.revision);
         state.event_time = state.event_time.followed_by(self.at);
         state.record(Committed {
             number: 0,

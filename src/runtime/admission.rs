@@ -96,6 +96,7 @@ pub(crate) struct Shortage {
 pub(crate) struct LimitedService<S> {
     service: S,
     admission: AdmissionControl,
+    idle_timeout: Option<Duration>,
 }
 
 /// The place of a session. It is free again when this value is dropped.
@@ -195,7 +196,9 @@ impl AdmissionControl {
     ) -> Result<SessionPlace<'a>, SessionRefusal> {
         let priority = match (peer.admin, peer.transport) {
             (true, Transport::Unix | Transport::UnixShell) => Priority::LocalAdministrator,
-            (true, Transport::Ssh | Transport::SshShell) => Priority::Administrator,
+            (true, Transport::Ssh | Transport::SshShell | Transport::Tls) => {
+                Priority::Administrator
+            }
             (false, _) => Priority::User,
         };
         let mut state = self.lock();
@@ -240,7 +243,7 @@ impl AdmissionState {
             Listener::Ssh => tracing::warn!(
                 %source,
                 "too many SSH connections without a session, closing an old one of the source or \
-                 user that has the most"
+                 user that has the most. Those of TLS count too"
             ),
             Listener::Members => tracing::warn!(
                 %source,
@@ -396,7 +399,7 @@ impl Drop for SessionPlace<'_> {
 impl<S> LimitedService<S> {
     /// Limits the sessions of `service`.
     pub(crate) fn new(service: S, admission: AdmissionControl) -> Self {
-        Self { service, admission }
+        Self { service, admission, idle_timeout: None }
     }
 }
 
@@ -404,7 +407,11 @@ impl<S: Service> Service for LimitedService<S> {
     async fn serve(&self, connection: Connection) -> Result<EndCause, SessionRefusal> {
         let peer = connection.peer.clone();
         let _place = self.admission.begin_session(&peer)?;
-        self.service.serve(connection).await
+        self.service.serve(Connection { idle_timeout: self.idle_timeout, ..connection }).await
+    }
+
+    fn with_idle_timeout(&self, idle_timeout: Option<Duration>) -> Self {
+        Self { idle_timeout, ..self.clone() }
     }
 }
 

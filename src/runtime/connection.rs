@@ -12,6 +12,7 @@ use std::future::Future;
 use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
+use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpSocket;
 use tokio::sync::oneshot;
@@ -53,6 +54,8 @@ pub(crate) struct Connection {
     pub(crate) stopped_reading: Pin<Box<dyn Future<Output = ()> + Send>>,
     /// Set if the client wants the command line instead of NETCONF.
     pub(crate) shell: Option<ShellRequest>,
+    /// The `idle-timeout` of its endpoint. It applies beside that of the settings.
+    pub(crate) idle_timeout: Option<Duration>,
 }
 
 impl Connection {
@@ -76,6 +79,7 @@ impl Connection {
             gone: Box::pin(gone),
             stopped_reading,
             shell: None,
+            idle_timeout: None,
         }
     }
 }
@@ -118,6 +122,11 @@ pub(crate) trait Service: Clone + Send + Sync + 'static {
         &self,
         connection: Connection,
     ) -> impl Future<Output = Result<EndCause, SessionRefusal>> + Send;
+
+    /// Returns the service for an endpoint with this `idle-timeout`.
+    fn with_idle_timeout(&self, _timeout: Option<Duration>) -> Self {
+        self.clone()
+    }
 }
 
 /// Reserves an address. The socket accepts none until it listens. The machine need not have the address yet,

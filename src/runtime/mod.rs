@@ -10,6 +10,7 @@ pub(crate) mod host;
 pub(crate) mod moving;
 pub(crate) mod operator_file;
 pub(crate) mod pace;
+pub(crate) mod plain_files;
 pub(crate) mod random;
 pub(crate) mod rare_line;
 pub(crate) mod shutdown;

@@ -6,8 +6,10 @@ use crate::base::identity::Identity;
 use crate::base::limits::{DENIALS_LOGGED, READABLE_BYTES_MAX, SHORT_FILTER_STEPS};
 use crate::base::steps::{Steps, Stopped};
 use crate::base::time::Timestamp;
+use crate::datastore::partial_locks::PartialStep;
 use crate::management::access::{
-    BASE_MODULE, NMDA_MODULE, check_operation, operation_denied, operation_node,
+    BASE_MODULE, NMDA_MODULE, PARTIAL_LOCK_MODULE, check_operation, operation_denied,
+    operation_node,
 };
 use crate::management::call::Call;
 use crate::management::error::{ErrorTag, ErrorType, RequestError};
@@ -72,7 +74,7 @@ impl ClientSession {
         )
     }
 
-    fn also_permits(
+    pub(super) fn also_permits(
         &self,
         access: Authorized,
         module: &str,
@@ -123,19 +125,27 @@ impl ClientSession {
         );
         let is_edit_data = matches!(request, Request::EditData { .. });
         // No leader checks an edit of the candidate, and somebody else may commit it. Nor does the leader
-        // learn that an edit was `<edit-data>`. So the rules must be current.
-        let view = if (is_for_candidate || is_edit_data) && !self.is_recovery() {
+        // learn that an edit was `<edit-data>`, or of files, startup and the right to lock. So the rules must be current.
+        let is_only_here = self.needs_transfer(request, None)
+            || matches!(request, Request::Partial(PartialStep::Lock(_)));
+        let view = if (is_for_candidate || is_edit_data || is_only_here) && !self.is_recovery() {
             self.service.leased().await?
         } else {
             self.service.agent.view()
         };
-        let module = if is_edit_data { NMDA_MODULE } else { BASE_MODULE };
+        let module = match request {
+            Request::EditData { .. } => NMDA_MODULE,
+            Request::Partial(_) => PARTIAL_LOCK_MODULE,
+            _ => BASE_MODULE,
+        };
         let access = self.authorize(&view, module, request.name()).await?;
         let discards = is_for_candidate
             && matches!(request, Request::CopyConfig { source: ConfigSource::Datastore(_), .. });
         let implied =
             discards.then_some("discard-changes").or(is_edit_data.then_some("edit-config"));
+        // Rules that deny all locks were written before there were partial ones.
         implied
+            .or((request.name() == "partial-lock").then_some("lock"))
             .into_iter()
             .try_fold(access, |access, name| self.also_permits(access, BASE_MODULE, name))
     }

@@ -7,7 +7,7 @@ use crate::agent::sharing::ShareRequest;
 use crate::base::limits::{ALARM_LOOK_MS, REPORT_LOOK_MS};
 use crate::base::time::Now;
 use crate::management::alarms::tracker::{AlarmChange, AlarmTracker};
-use crate::management::alarms::{AlarmSeverity, NodeAlarm, alarms};
+use crate::management::alarms::{AlarmSeverity, NodeAlarm};
 use crate::notification::event::StreamEvent;
 use crate::runtime::shutdown::Shutdown;
 use crate::runtime::{clock, lock};
@@ -37,7 +37,7 @@ async fn tell_operators(sessions: &SessionService, tracker: &Mutex<AlarmTracker>
     loop {
         await_next_look(sessions).await;
         let cluster = sessions.cluster();
-        let found = alarms(&cluster, &sessions.server().application_states());
+        let found = sessions.server().undated_alarms(&cluster);
         let changes = lock(tracker).observe(now(), cluster.phase, found);
         for (change, dated) in changes {
             log(change, &dated.alarm);
@@ -54,7 +54,7 @@ async fn tell_members(sessions: &SessionService, tracker: &Mutex<AlarmTracker>) 
     loop {
         // The view must not be kept during a wait, because it holds earlier revisions.
         let report = Some(sessions.cluster()).filter(|it| it.members.len() > 1).map(|cluster| {
-            let found = alarms(&cluster, &sessions.server().application_states());
+            let found = sessions.server().undated_alarms(&cluster);
             lock(tracker).report(now(), found)
         });
         let pause_ms = if report.is_some() { REPORT_LOOK_MS } else { ALARM_LOOK_MS };

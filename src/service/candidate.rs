@@ -1,5 +1,7 @@
 //! A candidate that belongs to one session. The agent sees it only when it is checked or committed.
 
+mod requests;
+
 use super::ClientSession;
 use super::access::Authorized;
 use crate::base::ids::Revision;
@@ -31,12 +33,20 @@ pub(crate) struct PrivateCandidate<'a> {
     bytes: usize,
     /// The limit of `bytes`.
     pub(crate) bytes_max: usize,
+    /// True after a `<lock>`, which keeps nobody out.
+    is_locked: bool,
 }
 
 impl ClientSession {
     /// Returns a new private candidate whose edits may take so many bytes.
     pub(crate) fn candidate(&self, bytes_max: usize) -> PrivateCandidate<'_> {
-        PrivateCandidate { session: self, candidate: Candidate::default(), bytes: 0, bytes_max }
+        PrivateCandidate {
+            session: self,
+            candidate: Candidate::default(),
+            bytes: 0,
+            bytes_max,
+            is_locked: false,
+        }
     }
 
     /// Checks an operation of NETCONF in advance, and returns the newest state of the cluster.
@@ -180,13 +190,23 @@ impl PrivateCandidate<'_> {
         &mut self,
         transaction: Transaction,
     ) -> Result<Accepted, NotAccepted> {
+        self.transact_with(transaction, RequestOptions::default()).await
+    }
+
+    async fn transact_with(
+        &mut self,
+        transaction: Transaction,
+        options: RequestOptions,
+    ) -> Result<Accepted, NotAccepted> {
         let kind = transaction.kind;
         self.begin(kind.operation()).await?;
         let transaction =
             Box::new(Transaction { candidate: self.candidate.clone(), ..transaction });
-        let accepted =
-            self.session.request(Request::Transact(transaction), RequestOptions::default()).await?;
-        if !matches!(kind, TransactionKind::Check | TransactionKind::Cancel) {
+        let accepted = self.session.request(Request::Transact(transaction), options).await?;
+        if !matches!(
+            kind,
+            TransactionKind::Check | TransactionKind::Validate | TransactionKind::Cancel
+        ) {
             self.discard();
         }
         Ok(accepted)
@@ -240,7 +260,7 @@ impl PrivateCandidate<'_> {
         if bytes > self.bytes_max {
             let limit = self.bytes_max >> 20;
             let message = format!(
-                "the changes would take more than {limit} MiB: commit them in parts, or use NETCONF"
+                "the changes would take more than {limit} MiB: commit them in parts, or use the shared candidate of NETCONF"
             );
             return Err(RequestError::new(ErrorType::Application, ErrorTag::TooBig, message));
         }

@@ -8,6 +8,7 @@ mod alarms;
 pub(crate) mod applications;
 pub(crate) mod auth;
 pub(crate) mod candidate;
+mod compare;
 pub(crate) mod computations;
 mod consistency;
 pub(crate) mod device;
@@ -16,22 +17,28 @@ mod fair_queue;
 mod get_changes;
 mod history;
 mod operations;
+mod partial_lock;
 pub(crate) mod reads;
 pub(crate) mod relay;
 pub(crate) mod requests;
 mod session;
+pub(crate) mod startup;
 mod status;
 pub(crate) mod subscription;
+mod transfers;
 pub(crate) mod trusted;
 
 pub(crate) use self::session::ClientSession;
 
 use self::access::SharedAccess;
 use self::applications::registry::Registry;
+use self::auth::private_keys::KeyLeafs;
 use self::computations::Computations;
 use self::device::Device;
 use self::events::EventStream;
+use self::startup::Startup;
 use crate::base::limits::WRITE_STALL_TIMEOUT_S;
+use crate::management::alarms::transports::{TransportSource, TransportState};
 use crate::management::error::{ErrorTag, ErrorType, RequestError};
 use crate::management::passwords::PasswordLeafs;
 use crate::management::read::Consistency;
@@ -39,8 +46,12 @@ use crate::management::server::Server;
 use crate::runtime::admission::AdmissionControl;
 use crate::runtime::handle::{AgentHandle, report_hangs};
 use crate::runtime::moving::MovingAddresses;
+use crate::runtime::plain_files::PlainFiles;
 use crate::runtime::shutdown::Shutdown;
-use std::sync::Arc;
+use crate::runtime::{clock, lock};
+use crate::yang::tree::Tree;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::runtime::Runtime;
 use tokio::sync::mpsc;
@@ -99,6 +110,11 @@ pub(crate) struct SessionService {
     shutdown: Shutdown,
     admission: AdmissionControl,
     passwords: Arc<PasswordLeafs>,
+    key_leafs: Arc<KeyLeafs>,
+    startup: Startup,
+    /// The directory for `<url>`.
+    files: Option<Arc<PlainFiles>>,
+    transports: Arc<Mutex<BTreeMap<TransportSource, TransportState>>>,
     access: Arc<SharedAccess>,
     applications: Registry,
     device: Device,
@@ -117,7 +133,17 @@ impl SessionService {
         computations: Computations,
         shutdown: Shutdown,
     ) -> Self {
+        let transports = Arc::<Mutex<BTreeMap<_, TransportState>>>::default();
+        let shown = Arc::clone(&transports);
+        let alarms = move || {
+            lock(&shown).iter().flat_map(|(source, it)| it.alarms(*source, clock::wall())).collect()
+        };
+        server.transport_alarms.get_or_init(|| Box::new(alarms));
         Self {
+            key_leafs: Arc::default(),
+            startup: Startup::Absent,
+            files: None,
+            transports,
             passwords: Arc::new(PasswordLeafs::of(&server.schema)),
             access: Arc::default(),
             events: EventStream::default(),
@@ -157,6 +183,32 @@ impl SessionService {
         self.server.replay_log.get_or_init(|| Box::new(move || shown.replay_log()));
         events.announce(&self.server.capabilities);
         Self { events, ..self }
+    }
+
+    /// Returns the service with a startup datastore, and with a directory for `<url>`.
+    pub(crate) fn with_stores(self, startup: Startup, files: Option<PlainFiles>) -> Self {
+        Self { startup, files: files.map(Arc::new), ..self }
+    }
+
+    /// Returns the service that checks the keys and certificates in these leafs, and seals the keys.
+    pub(crate) fn with_key_leafs(self, leafs: KeyLeafs) -> Self {
+        Self { key_leafs: Arc::new(leafs), ..self }
+    }
+
+    /// Sets the state from which the alarms about certificates and endpoints follow.
+    pub(crate) fn report_transport(&self, source: TransportSource, state: TransportState) {
+        lock(&self.transports).insert(source, state);
+    }
+
+    /// Returns running as this node uses it, as soon as `is_wanted` says so, or after `within`.
+    pub(crate) async fn running_when(
+        &self,
+        within: Duration,
+        is_wanted: impl Fn(&Tree) -> bool,
+    ) -> Tree {
+        let seen =
+            self.agent.seen(within, |view| is_wanted(&view.running).then(|| view.running.clone()));
+        seen.await.unwrap_or_else(|| self.agent.view().running.clone())
     }
 
     /// Starts the tasks that run beside the sessions until the shutdown signal.

@@ -5,14 +5,20 @@ use super::access::Authorized;
 use super::computations::filter_failed;
 use crate::application::requests::ChangeSide;
 use crate::application::state::FailedProvider;
+use crate::datastore::ages::ClientEtags;
 use crate::management::error::RequestError;
+use crate::management::etags::{ConditionalRead, UNCHANGED};
 use crate::management::keyed_path::KeyedPath;
 use crate::management::read::{Consistency, Read, ReadOutput, Reading};
 use crate::management::request::{Datastore, ViewScope};
 use crate::management::view::{ClusterView, View};
+use crate::nacm::configuration::nacm_node;
 use crate::nacm::rights::Rights;
 use crate::service::applications::link::ApplicationLink;
+use crate::yang::origin::Provenance;
+use crate::yang::print::LateDefaults;
 use crate::yang::tree::Tree;
+use crate::yang::xpath::Origins;
 use std::sync::Arc;
 
 /// The optional properties of a read.
@@ -21,6 +27,10 @@ pub(crate) struct ReadOptions {
     /// How new the data must be. The settings have the default.
     pub(crate) consistency: Option<Consistency>,
     pub(crate) scope: ViewScope,
+    /// The private candidate of the session, if it has one.
+    pub(crate) private: Option<Tree>,
+    /// The transaction ids of the data that the client has.
+    pub(crate) etags: ClientEtags,
 }
 
 /// The answer to a read.
@@ -30,6 +40,8 @@ pub(crate) struct Answered {
     pub(crate) cluster: Arc<ClusterView>,
     /// The paths of the providers whose state is missing.
     pub(crate) incomplete: Vec<String>,
+    /// The transaction id of the root, if the client has asked for it.
+    pub(crate) etag: Option<String>,
 }
 
 impl ClientSession {
@@ -42,7 +54,7 @@ impl ClientSession {
         read: Read,
         options: ReadOptions,
     ) -> Result<Answered, RequestError> {
-        let ReadOptions { consistency: stated, scope } = options;
+        let ReadOptions { consistency: stated, scope, private, etags } = options;
         let wanted = stated.unwrap_or(self.service.limits.reads.consistency);
         let mut consistency = read.reads_running(&self.service.server.schema).then_some(wanted);
         let is_candidate = read.datastore() == Some(Datastore::Candidate);
@@ -71,7 +83,72 @@ impl ClientSession {
         if scope != ViewScope::default() {
             view = Arc::new(View { running: view.running_in(&scope)?, ..View::clone(&view) });
         }
-        self.answer(access, read, view).await
+        if let Some(datastore @ (Datastore::Candidate | Datastore::Startup)) = read.datastore() {
+            view = Box::pin(self.completed(view, datastore, private)).await?;
+        }
+        // Only `<get-config>` and `<get-data>` have ids, and state has none.
+        if etags.is_empty() || read.has_state() || read.datastore().is_none() {
+            return self.answer(access, read, view).await;
+        }
+        Box::pin(self.answer_changed(access, read, view, etags)).await
+    }
+
+    /// Returns the view with a datastore that the agent does not have: startup, or a private candidate.
+    pub(super) async fn completed(
+        &self,
+        view: Arc<View>,
+        datastore: Datastore,
+        private: Option<Tree>,
+    ) -> Result<Arc<View>, RequestError> {
+        Ok(match (datastore, private) {
+            (Datastore::Startup, _) => {
+                Arc::new(View { startup: self.startup(&view).await?, ..View::clone(&view) })
+            }
+            (Datastore::Candidate, candidate @ Some(_)) => {
+                Arc::new(View { candidate, ..View::clone(&view) })
+            }
+            (Datastore::Candidate | Datastore::Running, _) => view,
+        })
+    }
+
+    /// Answers with the data that have changed since the client got its ids.
+    async fn answer_changed(
+        &self,
+        access: Authorized,
+        read: Read,
+        view: Arc<View>,
+        etags: ClientEtags,
+    ) -> Result<Answered, RequestError> {
+        let source =
+            read.datastore().and_then(|it| view.datastore(it)).cloned().unwrap_or_default();
+        let rules = nacm_node(self.schema()).filter(|_| !self.is_recovery()).map(Some);
+        let conditional = ConditionalRead {
+            etags,
+            versions: view.versions.clone(),
+            rules,
+            sides: [view.running.clone(), source],
+        };
+        let etag = conditional.root();
+        if etag.as_deref() == Some(UNCHANGED) {
+            let (nothing, late) = (Tree::empty(view.running.seed), LateDefaults::default());
+            let output = match read {
+                Read::GetData { .. } => {
+                    ReadOutput::Data(nothing, late, Origins::Hidden, Provenance::default())
+                }
+                _ => ReadOutput::Tree(nothing, late),
+            };
+            return Ok(Answered {
+                output,
+                cluster: Arc::clone(&view.cluster),
+                incomplete: Vec::new(),
+                etag,
+            });
+        }
+        let mut answered = self.answer(access, read, view).await?;
+        if let ReadOutput::Tree(tree, _) | ReadOutput::Data(tree, ..) = &mut answered.output {
+            conditional.mark(tree);
+        }
+        Ok(Answered { etag, ..answered })
     }
 
     /// Answers a read from running before or after the change that an application is asked about.
@@ -94,7 +171,7 @@ impl ClientSession {
         .await
     }
 
-    async fn answer(
+    pub(super) async fn answer(
         &self,
         access: Authorized,
         read: Read,
@@ -126,7 +203,7 @@ impl ClientSession {
             .answer(&self.user, reading)
             .await
             .map_err(filter_failed)??;
-        Ok(Answered { output, cluster, incomplete })
+        Ok(Answered { output, cluster, incomplete, etag: None })
     }
 
     async fn with_device_state(

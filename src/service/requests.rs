@@ -1,12 +1,15 @@
 //! Requests to the agent: each is authorized, has its passwords hashed, and is submitted.
 
 use super::access::Authorized;
+use super::startup::{STARTUP_NEEDS_SINGLE, Startup};
 use super::{ClientSession, not_ready};
 use crate::agent::event::{Answer, Fresh, SessionEvent};
 use crate::base::ids::{Revision, SessionKey};
+use crate::datastore::ages::{ClientEtags, Versions};
 use crate::datastore::edit::Edit;
 use crate::management::access::concealed;
 use crate::management::error::{ErrorTag, ErrorType, RequestError};
+use crate::management::etags::check_etags;
 use crate::management::operational::cluster;
 use crate::management::request::{ClientName, ClusterRequest, Datastore, Request, ViewScope};
 use crate::peer::authority;
@@ -23,6 +26,8 @@ pub(crate) struct RequestOptions {
     /// The idempotency key of the client.
     pub(crate) transaction: Option<ClientName>,
     pub(crate) scope: ViewScope,
+    /// The transaction ids that must match, or else nothing changes.
+    pub(crate) conditions: ClientEtags,
     /// Memory that stays reserved until the agent has answered, even if the session ends earlier.
     pub(crate) memory: Option<Arc<MemoryReservation>>,
 }
@@ -80,12 +85,51 @@ impl ClientSession {
         request: Request,
         options: RequestOptions,
     ) -> Result<Accepted, NotAccepted> {
-        let session = self.open().await?;
+        self.open().await?;
         let access = self.authorize_request(&request).await?;
+        if !self.needs_transfer(&request, None) {
+            return self.ask_agent(access, request, options).await;
+        }
+        let Some(request) = Box::pin(self.transfer(&access, request, None)).await? else {
+            return Ok(Accepted::default());
+        };
+        // A save that has begun ends before the lock is granted.
+        let _turn = match (&request, &self.service.startup) {
+            (Request::Lock { .. }, Startup::Distinct(file)) => Some(file.turn().await),
+            _ => None,
+        };
+        Box::pin(self.ask_agent(access, request, options)).await
+    }
+
+    /// Carries out a request that the agent understands as it is.
+    pub(super) async fn ask_agent(
+        &self,
+        access: Authorized,
+        request: Request,
+        options: RequestOptions,
+    ) -> Result<Accepted, NotAccepted> {
+        let session = self.open().await?;
+        if request.changes_running() {
+            self.begin_startup().await?;
+        }
         let request = self.hash_passwords(request).await?;
-        let RequestOptions { message_id, transaction, scope, memory } = options;
-        let event = SessionEvent::Request { session, message_id, request, transaction, scope };
+        let RequestOptions { message_id, transaction, scope, conditions, memory } = options;
+        let event =
+            SessionEvent::Request { session, message_id, request, transaction, scope, conditions };
         self.submit(access, session, event, memory).await
+    }
+
+    /// Returns the transaction ids of running, as far as this node knows it.
+    pub(crate) fn versions(&self) -> Option<Versions> {
+        self.service.agent.view().versions.clone()
+    }
+
+    /// Checks transaction ids in advance.
+    pub(crate) async fn check_conditions(&self, etags: &ClientEtags) -> Result<(), RequestError> {
+        let view = self.service.leased().await?;
+        view.versions
+            .as_ref()
+            .map_or(Ok(()), |versions| check_etags(self.schema(), versions, etags))
     }
 
     /// Carries out an operation of the module `quorate-cluster`.
@@ -97,14 +141,17 @@ impl ClientSession {
         let session = self.open().await?;
         let access =
             self.authorize(&self.service.agent.view(), cluster::MODULE, request.name()).await?;
-        let fresh = fresh_for(&request).map_err(|error| {
+        if let (ClusterRequest::Token { .. }, Startup::Distinct(_)) = (&request, &self.service.startup) {
+return Err(RequestError::not_supported(STARTUP_NEEDS_SINGLE).into());
+}
+let fresh = fresh_for(&request).map_err(|error| {
             RequestError::new(ErrorType::Application, ErrorTag::OperationFailed, error)
         })?;
         // Log the request and not its answer, because the operation may take effect without one.
         if !matches!(request, ClusterRequest::Outcome { .. }) {
             self.note_cluster_operation(&access);
         }
-        let RequestOptions { message_id, transaction, scope, memory } = options;
+        let RequestOptions { message_id, transaction, scope, memory, .. } = options;
         let event =
             SessionEvent::Cluster { session, message_id, request, transaction, scope, fresh };
         self.submit(access, session, event, memory).await
@@ -153,8 +200,19 @@ impl ClientSession {
         Ok(request.edit_mut().map(std::mem::take).unwrap_or_default())
     }
 
-    /// Replaces the passwords in clear text by their hashes.
+    /// Replaces the passwords in clear text by their hashes, and seals the private keys.
     async fn hash_passwords(&self, mut request: Request) -> Result<Request, RequestError> {
+        if request.edit_mut().is_some_and(|edit| self.service.key_leafs.may_be_in(edit)) {
+            let (leafs, schema, seed) =
+                (Arc::clone(&self.service.key_leafs), Arc::clone(self.schema()), self.seed());
+            let seal = move || {
+                request
+                    .edit_mut()
+                    .map_or(Ok(()), |edit| leafs.seal(&schema, seed, edit))
+                    .map(|()| request)
+            };
+            request = self.work(seal).await?;
+        }
         if !self.service.passwords.may_be_in(&mut request) {
             return Ok(request);
         }

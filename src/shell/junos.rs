@@ -59,7 +59,9 @@ pub(super) fn setting(parser: &mut WordParser<'_>) -> WordResult<TerminalSetting
 pub(crate) fn success(kind: TransactionKind) -> Vec<String> {
     let complete = "commit complete".to_owned();
     match kind {
-        TransactionKind::Check => vec!["configuration check succeeds".to_owned()],
+        TransactionKind::Check | TransactionKind::Validate => {
+            vec!["configuration check succeeds".to_owned()]
+        }
         TransactionKind::Commit | TransactionKind::Cancel => vec![complete],
         TransactionKind::Confirmed { timeout_s } => {
             vec![

@@ -248,6 +248,7 @@ impl World {
         let transaction = self.name_for(c, &action, &written);
         let event = SessionEvent::Request {
             scope: ViewScope::default(),
+            conditions: Default::default(),
             session,
             message_id,
             transaction,

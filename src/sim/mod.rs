@@ -35,6 +35,7 @@ mod one_device;
 mod oracle;
 mod overtaking;
 mod own_edits;
+mod partial_locks;
 mod participants;
 mod plans;
 mod reads;
@@ -205,6 +206,7 @@ impl World {
         }
         if self.is_one_device() {
             self.work_as_one_device()?;
+            self.lock_parts()?;
         }
         if self.has_upgrade() {
             self.upgrade()?;

@@ -169,7 +169,10 @@ impl World {
             message,
             PeerMessage::Consensus { .. } | PeerMessage::Hello { .. } | PeerMessage::Removed
         );
-        let is_request = matches!(message, PeerMessage::Request(_) | PeerMessage::RequestFor(..));
+        let is_request = matches!(
+            message,
+            PeerMessage::Request(_) | PeerMessage::RequestFor(..) | PeerMessage::RequestIf(..)
+        );
         if may_stray
             && self.network.pair(from, to).connected
             && self.strays(from, to, &bytes, is_request)

@@ -13,6 +13,7 @@ use crate::base::ids::SessionKey;
 use crate::base::level::ONE_DEVICE;
 use crate::base::limits::PREFERENCE_FIT_MS;
 use crate::base::time::WallTime;
+use crate::datastore::ages::ClientEtags;
 use crate::datastore::store::Datastore;
 use crate::management::request::{Commit, Request, TestOption, ViewScope};
 use crate::management::view::Transport;
@@ -107,18 +108,18 @@ impl World {
         ensure("S34", lost.is_none(), || format!("the commit at {n} lacks {lost:?}"))
     }
 
-    fn any_node(&mut self) -> usize {
+    pub(super) fn any_node(&mut self) -> usize {
         let members = self.members();
         members[self.chance.place(members.len())]
     }
 
-    fn crash_and_return(&mut self, n: usize) -> Result<(), Violation> {
+    pub(super) fn crash_and_return(&mut self, n: usize) -> Result<(), Violation> {
         self.kill(n, Death { unsynced: Unsynced::Lost, power: false, down_us: 100 * MS })?;
         self.run_until(self.time + 1_500 * MS)?;
         self.come_to_rest()
     }
 
-    fn connect_anywhere(&mut self) -> Result<(usize, SessionKey), Violation> {
+    pub(super) fn connect_anywhere(&mut self) -> Result<(usize, SessionKey), Violation> {
         let (n, identity) =
             (self.any_node(), Identity { recovery: true, ..Identity::of_user("manager") });
         let (source_host, counters) = Default::default();
@@ -138,16 +139,32 @@ impl World {
 
     /// Sends a request that must succeed.
     fn demand(&mut self, n: usize, session: SessionKey, request: Request) -> Result<(), Violation> {
-        let (name, message_id, scope) =
-            (request.name(), self.next_reply.to_string(), ViewScope::default());
-        let answer = self.question(
-            n,
-            SessionEvent::Request { session, message_id, request, transaction: None, scope },
-        )?;
+        let name = request.name();
+        let answer = self.request_at((n, session), request, ClientEtags::new())?;
         ensure("S34", answer == Answer::Ok, || format!("{name} at {n}: {answer:?}"))
     }
 
-    fn question(&mut self, n: usize, event: SessionEvent) -> Result<Answer, Violation> {
+    pub(super) fn request_at(
+        &mut self,
+        (n, session): (usize, SessionKey),
+        request: Request,
+        conditions: ClientEtags,
+    ) -> Result<Answer, Violation> {
+        let (message_id, scope) = (self.next_reply.to_string(), ViewScope::default());
+        self.question(
+            n,
+            SessionEvent::Request {
+                session,
+                message_id,
+                request,
+                transaction: None,
+                scope,
+                conditions,
+            },
+        )
+    }
+
+    pub(super) fn question(&mut self, n: usize, event: SessionEvent) -> Result<Answer, Violation> {
         self.next_reply += 1;
         let (reply, end) = (ReplyTo(self.next_reply), self.time + PROBE_US);
         self.device.asked = Some((reply, None));

@@ -303,6 +303,8 @@ fn planted_bugs_of_one_device_and_of_sites_are_detected() {
         ("unlock-discards", 26, "S34"),
         ("commit-empties", 26, "S34"),
         ("preferred-leads", 26, "V15"),
+        ("partial-locks-hold", 26, "S42"),
+        ("conditions-hold", 26, "S43"),
         ("host-keys-stay", 1013, "S29"),
     ] {
         notices(rule, 3, (hint, 2000), &[by]);

@@ -1,4 +1,9 @@
 //! Accepts connections, authenticates their clients, and gives them to a front end.
 
+pub(crate) mod call_home;
+pub(crate) mod configured;
+pub(crate) mod listener;
 pub(crate) mod ssh;
+mod stream;
+pub(crate) mod tls;
 pub(crate) mod unix;

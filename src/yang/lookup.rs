@@ -25,6 +25,13 @@ fn at<'a, T>(items: &'a [T], id: u32, what: &str) -> &'a T {
 }
 
 impl Schema {
+    /// Returns whether a node has a transaction id of its own: it is a container outside lists.
+    pub(crate) fn is_versioned(&self, node: &SchemaNode) -> bool {
+        let mut upwards =
+            std::iter::successors(Some(node), |it| it.parent.map(|parent| self.node(parent)));
+        node.config && upwards.all(|it| matches!(it.kind, NodeKind::Container { .. }))
+    }
+
     /// Returns the other schemas under which stored data may have been written.
     pub(crate) fn earlier_models(&self) -> &[Arc<Schema>] {
         self.earlier.get().map_or(&[][..], Vec::as_slice)

@@ -19,7 +19,7 @@ use long_values::{LongValue, OpenValue};
 use std::sync::{Arc, OnceLock};
 
 pub(super) use annotations::Annotations;
-pub(crate) use annotations::add_origins;
+pub(crate) use annotations::{ETAG_NAMESPACE, add_etag, add_origins, write_etag};
 pub(crate) use identifier::instance_identifier;
 pub(super) use identifier::push_quoted;
 pub(crate) use late_defaults::LateDefaults;
@@ -195,6 +195,8 @@ struct Tag {
     start: Markup,
     end: Markup,
     value: ValueForm,
+    /// True if the node can have an etag.
+    is_versioned: bool,
 }
 
 /// Bytes that are written often.
@@ -296,7 +298,7 @@ fn tag(schema: &Schema, node: &SchemaNode, has_origin: bool) -> Tag {
     }
     writer.content();
     let end = Markup::new(format!("</{}>", node.name).as_bytes());
-    Tag { start: Markup::new(&start), end, value }
+    Tag { start: Markup::new(&start), end, value, is_versioned: schema.is_versioned(node) }
 }
 
 fn value_of(schema: &Schema, type_id: TypeId) -> ValueForm {

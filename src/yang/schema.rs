@@ -103,17 +103,14 @@ pub(crate) struct Module {
 /// Returns whether a module describes a part of the protocol that the agent does not have. It can be
 /// compiled, so that other modules and stored data keep working, but it is listed as imported.
 pub(crate) fn is_lacking(module: &str) -> bool {
-    const BEGINNINGS: [&str; 11] = [
+    const BEGINNINGS: [&str; 8] = [
         "ietf-subscribed-notif",
         "ietf-yang-push",
         "ietf-udp-notif",
         "ietf-restconf-monitoring",
         "ietf-restconf-subscribed",
-        "ietf-netconf-partial-lock",
         "ietf-netconf-time",
-        "ietf-netconf-txid",
-        "ietf-netconf-private-candidate",
-        "ietf-nmda-compare",
+        "ietf-netconf-txid-",
         "ietf-list-pagination",
     ];
     BEGINNINGS.iter().any(|it| module.starts_with(it))

@@ -133,6 +133,7 @@ const ROOMS: &[Room] = &[
             "datastore",
             "nacm",
             "management",
+            "document",
             "replication",
             "notification",
             "storage",
@@ -143,7 +144,7 @@ const ROOMS: &[Room] = &[
             "peer",
         ],
     ),
-    shell("transport", &["base", "admission", "management", "agent", "runtime", "service"]),
+    shell("transport", &["base", "admission", "yang", "management", "agent", "runtime", "service"]),
     shell(
         "frontend",
         &[

@@ -141,6 +141,7 @@ impl Agent {
             age: Age::default(),
             test_only: false,
             view: None,
+            conditions: Default::default(),
             empties_candidate: false,
             comment: Some(comment.to_owned()),
             content: RequestContent::of(RequestedChange::Rollback(step.clone())),

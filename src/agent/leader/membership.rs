@@ -42,6 +42,7 @@ impl Agent {
                     StartedMember { boot, name, address, participants, key, newest_level };
                 return self.evaluate_node_up(now, &asked, schema_id, arrival);
             }
+            Control::Partial(step) => return self.evaluate_partial(now, &asked, step),
             Control::SessionIds { lowest } => {
                 let TxId { incarnation, boot, .. } = request.txid;
                 Body::SessionIds { incarnation, boot, lowest }

@@ -99,6 +99,9 @@ impl Agent {
             self.effects.snapshot_wanted |= is_newer && !self.room.is_full();
             return self.abort(now, asked.txid(), vec![fault::storage_full()]);
         }
+        if let Err(error) = self.check_partial_locks(asked, &evaluated) {
+            return self.abort(now, asked.txid(), vec![error]);
+        }
         let Some(head) = self.leader.head.state() else { return };
         let undoes = asked.content.change().is_some_and(RequestedChange::undoes);
         let concerned = if undoes || evaluated.is_unchecked {

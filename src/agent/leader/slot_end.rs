@@ -38,6 +38,7 @@ impl Agent {
         let Some((slot, head)) = slots.open.get(&number).zip(self.to_decide_on()) else { return };
         let asked = &slot.attempt.asked;
         let admitted = asked.content.change().map(|change| admit(head, asked, change, self.rules));
+        let admitted = admitted.filter(|_| self.check_conditions(head, asked).is_ok());
         // If the request is not allowed any more, its new evaluation finds the answer.
         let (Some(Ok(step)), ByName::New) = (admitted, self.look_up(now, asked)) else {
             return self.restart_vote(now, number);

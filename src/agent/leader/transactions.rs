@@ -7,6 +7,7 @@ use crate::agent::evaluation::{Evaluation, Outcome, Subject};
 use crate::agent::leader::evaluations::{Attempt, EvaluationPurpose};
 use crate::agent::leader::head::NotProposed;
 use crate::agent::leader::named::ByName;
+use crate::agent::leader::partial;
 use crate::agent::status::{lock_holder, pending_commit};
 use crate::agent::views::Views;
 use crate::agent::{Agent, fault};
@@ -15,6 +16,7 @@ use crate::base::rules::{Rule, Rules};
 use crate::base::steps::{Steps, Stopped};
 use crate::base::time::Now;
 use crate::management::error::RequestError;
+use crate::management::etags::check_etags;
 use crate::nacm::write::WriteDenied;
 use crate::replication::confirmed::{ConfirmedStep, NotYours, cancel_step, commit_step};
 use crate::replication::entry::{Author, Body, Decision};
@@ -105,7 +107,33 @@ impl Agent {
     ) -> Result<Option<ConfirmedStep>, Vec<RequestError>> {
         self.all_members_are_connected().map_err(|error| vec![error])?;
         let head = self.to_decide_on().ok_or_else(|| vec![fault::no_leader()])?;
+        self.check_conditions(head, asked).map_err(|error| vec![error])?;
         admit(head, asked, change, self.rules)
+    }
+
+    /// Checks the transaction ids on which a change depends (PROTOCOL L17).
+    pub(super) fn check_conditions(
+        &self,
+        head: &State,
+        asked: &LeaderRequest,
+    ) -> Result<(), RequestError> {
+        if asked.conditions.is_empty() || !self.rules.hold(Rule::ConditionsHold) {
+            return Ok(());
+        }
+        check_etags(&self.schema, &self.versions_of(head), &asked.conditions)
+    }
+
+    /// Checks that a change leaves the partial locks of others alone. A `<validate>` changes nothing.
+    pub(super) fn check_partial_locks(
+        &self,
+        asked: &LeaderRequest,
+        change: &Evaluated,
+    ) -> Result<(), RequestError> {
+        let is_validation = matches!(asked.content.change(), Some(RequestedChange::Validate(_)));
+        let head = self
+            .to_decide_on()
+            .filter(|_| !is_validation && self.rules.hold(Rule::PartialLocksHold));
+        head.map_or(Ok(()), |head| partial::check_change(&self.schema, head, asked, change))
     }
 
     /// Returns whether the disks have space for an evaluated change. A change that only ends a
@@ -252,6 +280,10 @@ impl Agent {
         if head.revision != evaluated.base || !evaluated.views.hold_for(head) {
             return Decided::HeadMoved;
         }
+        // A lock may have been granted during the vote.
+        if let Err(error) = self.check_partial_locks(asked, &evaluated) {
+            return Decided::Refused(error);
+        }
         let is_first = head.revision == Revision(0)
             && matches!(asked.content.change(), Some(RequestedChange::Initial(_)));
         // Even an empty first configuration ends the wait for one.
@@ -329,72 +361,6 @@ impl Agent {
                 self.abort(now, txid, vec![fault::not_proposed(&error)]);
             }
         }
-    }
-
-    pub(super) fn evaluate_lock(&mut self, now: Now, asked: &LeaderRequest, target: LockTarget) {
-        if let Err(error) = self.may_lock(asked, target) {
-            return self.abort(now, asked.txid(), vec![error]);
-        }
-        let body = Body::Lock { request: asked.head.clone(), target };
-        self.propose_asked(now, asked, body);
-    }
-
-    /// Checks that a session may lock a datastore (RFC 6241, 7.5).
-    fn may_lock(&self, asked: &LeaderRequest, target: LockTarget) -> Result<(), RequestError> {
-        let Some(head) = self.to_decide_on() else { return Err(fault::no_leader()) };
-        let Some(session) = asked.session().filter(|session| head.is_alive(*session)) else {
-            return Err(fault::operation_failed("the session is over"));
-        };
-        if !head.is_up(session) {
-            return Err(fault::not_ready());
-        }
-        // Space for removals is enough, because a client may lock the datastore before it removes
-        // data.
-        if !self.disks_have(|room| room.removal > 0) {
-            return Err(fault::storage_full());
-        }
-        let is_candidate = target == LockTarget::Candidate;
-        if let Some(lock) = head.lock(target) {
-            let message = if lock.session == session {
-                "this session already holds the lock".to_owned()
-            } else {
-                fault::locked(
-                    if is_candidate { "candidate" } else { "running" },
-                    &lock_holder(head, lock),
-                )
-            };
-            return Err(fault::lock_denied(lock.session.id.0, message));
-        }
-        if is_candidate && head.candidate.as_ref().is_some_and(|it| it.candidate.is_modified()) {
-            return Err(fault::candidate_has_changes());
-        }
-        match &head.confirmed {
-            Some(pending) if pending.owner != session && !is_candidate => {
-                // 0 stands for no session: the session that started a persistent confirmed commit
-                // may have ended.
-                let owner = if self.is_open(pending.owner) { pending.owner.id.0 } else { 0 };
-                let why = pending_commit(head).map(|it| fault::pending_commit(&it, Some(session)));
-                Err(fault::lock_denied(owner, why.unwrap_or_default()))
-            }
-            Some(_) | None => Ok(()),
-        }
-    }
-
-    /// Returns whether a session is open, as far as this node knows.
-    fn is_open(&self, session: SessionKey) -> bool {
-        let own = session.incarnation == self.parameters.incarnation;
-        !self.leader.is_over(session) && (!own || self.session.is_open(session.id))
-    }
-
-    /// Handles a request to unlock a datastore (RFC 6241, 7.6).
-    pub(super) fn evaluate_unlock(&mut self, now: Now, asked: &LeaderRequest, target: LockTarget) {
-        let held = self.to_decide_on().and_then(|head| head.lock(target));
-        if held.is_none_or(|lock| Some(lock.session) != asked.session()) {
-            let error = fault::operation_failed("this session does not hold the lock");
-            return self.abort(now, asked.txid(), vec![error]);
-        }
-        let body = Body::Unlock { request: asked.head.clone(), target };
-        self.propose_asked(now, asked, body);
     }
 
     pub(super) fn evaluate_session_end(
@@ -532,6 +498,7 @@ pub(super) fn nobody_blocks(head: &State, asking: Option<SessionKey>) -> Result<
     if let Some(lock) = head.lock(LockTarget::Running).filter(|lock| Some(lock.session) != asking) {
         return Err(fault::locked_by("running", &lock_holder(head, lock)));
     }
+    partial::whole_is_free(head, asking).map_err(|error| fault::in_use(error.message))?;
     pending_commit(head).map_or(Ok(()), |it| Err(fault::in_use(fault::pending_commit(&it, asking))))
 }
 

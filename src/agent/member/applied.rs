@@ -348,6 +348,7 @@ impl Agent {
             | Body::LearnerToken { .. }
             | Body::Candidate { .. }
             | Body::HostKeys { .. }
+            | Body::Partial { .. }
             | Body::Policy { .. }
             | Body::Level { .. }
             | Body::Layout { .. }
@@ -448,6 +449,7 @@ fn author(body: &Body) -> (String, Option<crate::base::ids::SessionId>) {
         | Body::LearnerToken { .. }
         | Body::Candidate { .. }
         | Body::HostKeys { .. }
+        | Body::Partial { .. }
         | Body::Policy { .. }
         | Body::Level { .. }
         | Body::Layout { .. }

@@ -124,15 +124,14 @@ impl Agent {
     }
 
     /// Refuses a change if it needs a required application that is away, and returns true then. The
-    /// initial configuration, which has no session, needs none.
+    /// initial configuration and startup, which have no session, need none.
     fn refuse_for_missing(&mut self, slot: SlotId) -> bool {
         let participants = &self.member.participants;
         let Some(Answering { question, .. }) = participants.answering.get(&slot) else {
             return false;
         };
-        if self.state.revision == Revision(0) && question.session.is_none()
-            || !self.rules.hold(Rule::RequiredBlocks)
-        {
+        let is_first = self.state.revision == Revision(0) || self.peers.alone && !self.is_open;
+        if is_first && question.session.is_none() || !self.rules.hold(Rule::RequiredBlocks) {
             return false;
         }
         let missing = participants

@@ -83,7 +83,10 @@ impl Agent {
 fn is_repeated(message: &PeerMessage) -> bool {
     matches!(
         message,
-        PeerMessage::Keepalive(_) | PeerMessage::Request(_) | PeerMessage::RequestFor(..)
+        PeerMessage::Keepalive(_)
+            | PeerMessage::Request(_)
+            | PeerMessage::RequestFor(..)
+            | PeerMessage::RequestIf(..)
     )
 }
 

@@ -11,8 +11,11 @@ use crate::agent::{Agent, Phase};
 use crate::base::ids::{Digest, LogIndex, Revision, TxId};
 use crate::base::rules::Rule;
 use crate::base::time::Now;
+use crate::datastore::apply::tree_of;
 use crate::datastore::edit::Edit;
 use crate::datastore::running::{LocalDifference, Running};
+use crate::datastore::stated::Stated;
+use crate::datastore::store::Datastore;
 use crate::management::error::RequestError;
 use crate::replication::entry::{Body, NewData, Task};
 use crate::replication::message::Control;
@@ -178,6 +181,30 @@ impl Agent {
         self.order(now, order);
     }
 
+    /// Requests that running gets the content of startup (RFC 6241, 8.7).
+    fn load_startup(&mut self, now: Now, startup: &Edit) {
+        match tree_of(&self.schema, self.state.running.shared.seed, startup) {
+            Ok(tree) => {
+                let content =
+                    RequestContent::of(asked::RequestedChange::Replace(tree, Stated::Everything));
+                let order = Order::of_agent(now, Task::InitialConfiguration, content);
+                self.order(now, Order { comment: Some("loaded startup".to_owned()), ..order });
+                self.ready_when_started(now);
+            }
+            Err(error) => self.give_up(format!("startup cannot be loaded: {}", error.message)),
+        }
+    }
+
+    /// Goes on with the start if startup has changed nothing, because no log entry follows then.
+    pub(in crate::agent) fn ready_after_startup(&mut self, now: Now) {
+        if self.phase == Phase::Starting
+            && self.peers.alone
+            && self.parameters.datastores.has(Datastore::Startup)
+        {
+            self.ready_when_started(now);
+        }
+    }
+
     /// Handles the first configuration from an application. The leader ignores it if another one came first.
     pub(in crate::agent) fn first_configuration(
         &mut self,
@@ -241,6 +268,7 @@ impl Agent {
             | Body::LearnerToken { .. }
             | Body::Candidate { .. }
             | Body::HostKeys { .. }
+            | Body::Partial { .. }
             | Body::Policy { .. }
             | Body::Level { .. }
             | Body::Layout { .. }
@@ -327,7 +355,10 @@ impl Agent {
         let undecided =
             self.state.confirmed.as_ref().is_some_and(|pending| pending.alive.is_empty());
         let initial = |content: &RequestContent| {
-            matches!(content.change(), Some(asked::RequestedChange::Initial(_)))
+            matches!(
+                content.change(),
+                Some(asked::RequestedChange::Initial(_) | asked::RequestedChange::Replace(..))
+            )
         };
         if self.phase != Phase::Starting
             || undecided
@@ -335,6 +366,9 @@ impl Agent {
             || self.session.has_pending(initial)
         {
             return;
+        }
+        if let Some(startup) = self.parameters.startup.take() {
+            return self.load_startup(now, &startup);
         }
         self.phase = Phase::Ready;
         self.view_is_stale = true;

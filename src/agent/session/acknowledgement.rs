@@ -28,7 +28,7 @@ impl Agent {
             && self.rules.hold(Rule::MembersBeforeOk);
         let Some(pending) = self.session.pending.get_mut(&txid) else { return };
         // The owner of a lock may read on any member, and must not see data from before the lock.
-        let is_lock = matches!(pending.asked.content, RequestContent::Lock(_));
+        let is_lock = pending.asked.content.locks();
         let is_shared =
             matches!(pending.asked.content, RequestContent::Shared(_)) && !pending.asked.test_only;
         if !waits || !about_data && !is_lock && !is_shared {

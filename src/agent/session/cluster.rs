@@ -315,6 +315,13 @@ impl Agent {
             return Answer::Ok;
         };
         match &**body {
+            Control::Partial(_) => {
+                let mut own =
+                    asked.session().into_iter().flat_map(|it| self.state.partial_locks.of(it));
+                let granted = own.find(|(_, lock)| lock.grant.txid == asked.txid());
+                granted
+                    .map_or(Answer::Ok, |(id, _)| Answer::Output(vec![("lock-id", id.to_string())]))
+            }
             Control::Token(token) | Control::LearnerToken(token) | Control::Invite(token, _) => {
                 let secret = self.session.token_secrets.remove(&token.digest).unwrap_or_default();
                 let authority = match &self.state.cluster_identity {

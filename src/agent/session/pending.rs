@@ -136,6 +136,7 @@ impl Agent {
             comment,
             view,
             content,
+            conditions: open.map(|open| open.conditions.clone()).unwrap_or_default(),
             empties_candidate: false,
         };
         let pending = Pending {
@@ -251,7 +252,11 @@ impl Agent {
             }
             ForLeader::Request(request) => {
                 pending.term = on_way.to_term;
+                let conditions = &pending.asked.conditions;
                 let message = match pending.asked.view.clone() {
+                    view if !conditions.is_empty() => {
+                        PeerMessage::RequestIf(conditions.clone(), view, request)
+                    }
                     Some(member) => PeerMessage::RequestFor(member, request),
                     None => PeerMessage::Request(request),
                 };
@@ -455,6 +460,14 @@ impl Agent {
         {
             let why = self.first(&errors);
             return self.give_up(format!("the initial configuration was refused: {why}"));
+        }
+        if let (Some(RequestedChange::Replace(..)), None) =
+            (pending.asked.content.change(), pending.reply)
+        {
+            return tracing::error!(
+                error = self.first(&errors),
+                "startup is not valid, so running stays as it was"
+            );
         }
         if let Some(reply) = pending.reply {
             self.answer(reply, Answer::Errors(errors));

@@ -1,8 +1,9 @@
 //! The requests of sessions that have a candidate of their own.
 
-use crate::agent::asked::{RequestContent, RequestedChange};
+use crate::agent::asked::{RequestContent, RequestedChange, ValidatedContent};
 use crate::agent::event::{Answer, ReplyTo, Sender};
 use crate::agent::session::pending::{Order, Pending};
+use crate::agent::session::requests::parameters_of;
 use crate::agent::status::pending_commit;
 use crate::agent::{Agent, fault};
 use crate::base::ids::{Revision, SessionKey};
@@ -13,7 +14,26 @@ use crate::replication::confirmed::{CommitParameters, NotYours};
 impl Agent {
     /// Checks or commits a candidate. For the leader, this is like a commit of the shared one.
     pub(super) fn transact(&mut self, now: Now, from: Sender, transaction: Transaction) {
-        let Transaction { candidate, kind, comment, persist, may_end } = transaction;
+        let Transaction { candidate, kind, comment, persist, may_end, commit } = transaction;
+        if kind == TransactionKind::Validate {
+            let content =
+                ValidatedContent::Tree(candidate.tree().clone(), candidate.stated().clone());
+            let order = Order::of_session(
+                self,
+                now,
+                from,
+                RequestContent::of(RequestedChange::Validate(content)),
+            );
+            return self.order(now, Order { test_only: true, ..order });
+        }
+        if let Some(parameters) = commit.map(parameters_of) {
+            // The leader knows a repeated commit by its name. It must not become a new one.
+            let confirms =
+                self.knows_name(from.session) || self.may_confirm(from.session, &parameters);
+            let change =
+                RequestedChange::Candidate { candidate: Box::new(candidate), parameters, confirms };
+            return self.order(now, Order::of_session(self, now, from, RequestContent::of(change)));
+        }
         let has_edits = kind != TransactionKind::Cancel && !candidate.footprint().is_empty();
         // A script that extends its commit too late must not begin an empty one.
         if matches!(kind, TransactionKind::Confirmed { .. })

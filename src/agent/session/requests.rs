@@ -5,10 +5,11 @@ use crate::agent::event::{Answer, Sender};
 use crate::agent::session::pending::Order;
 use crate::agent::{Agent, Phase, fault};
 use crate::base::ids::SessionKey;
-use crate::base::level::LOCAL_DATA;
+use crate::base::level::{LOCAL_DATA, PARTIAL_LOCKS};
 use crate::base::time::Now;
 use crate::datastore::candidate::Candidate;
 use crate::datastore::edit::Edit;
+use crate::datastore::partial_locks::PartialStep;
 use crate::datastore::stated::Stated;
 use crate::datastore::store::Datastore;
 use crate::management::error::RequestError;
@@ -17,8 +18,9 @@ use crate::management::request::{Commit, ConfigSource, Request, TestOption};
 use crate::nacm::configuration::{changed_rules, names_nacm};
 use crate::replication::candidate::SharedRequest;
 use crate::replication::confirmed::{CommitParameters, commit_step};
+use crate::replication::message::Control;
 use crate::replication::state::LockTarget;
-use crate::yang::tree::Tree;
+use crate::yang::tree::{KeyPath, Tree};
 use std::sync::Arc;
 
 impl Agent {
@@ -31,7 +33,7 @@ impl Agent {
             let error = self.not_ready();
             return self.answer(from.reply, Answer::Errors(vec![error]));
         }
-        if self.touches_candidate(&request) && self.session.candidate_must_wait(from, &request) {
+        if request.touches_candidate() && self.session.candidate_must_wait(from, &request) {
             return;
         }
         self.begin_request(now, from, request);
@@ -49,27 +51,6 @@ impl Agent {
         if self.phase == Phase::Unfounded { fault::unfounded() } else { fault::not_ready() }
     }
 
-    fn touches_candidate(&self, request: &Request) -> bool {
-        let is_candidate =
-            |source: &ConfigSource| matches!(source, ConfigSource::Datastore(Datastore::Candidate));
-        match request {
-            Request::EditConfig { target, .. }
-            | Request::EditData { target, .. }
-            | Request::Lock { target }
-            | Request::Unlock { target }
-            | Request::DeleteConfig { target } => *target == Datastore::Candidate,
-            Request::CopyConfig { source, target } => {
-                is_candidate(source) || *target == Datastore::Candidate
-            }
-            Request::Validate { source } => is_candidate(source),
-            Request::Commit(_) | Request::DiscardChanges => true,
-            Request::CloseSession
-            | Request::KillSession { .. }
-            | Request::Transact(_)
-            | Request::CancelCommit { .. } => false,
-        }
-    }
-
     fn try_request(
         &mut self,
         now: Now,
@@ -83,7 +64,12 @@ impl Agent {
             return Err(vec![fault::not_upgraded("access control")]);
         }
         self.check_scope(from.session).map_err(|error| vec![error])?;
-        if self.parameters.shares_candidate_in(&self.state) && self.touches_candidate(&request) {
+        let is_conditional =
+            self.session.open.get(&from.session.id).is_some_and(|it| !it.conditions.is_empty());
+        if self.state.level < PARTIAL_LOCKS && is_conditional {
+            return Err(vec![fault::not_upgraded("conditional edit")]);
+        }
+        if self.parameters.shares_candidate_in(&self.state) && request.touches_candidate() {
             let Some(other) = self.order_shared(now, from, request)? else { return Ok(()) };
             request = other;
         }
@@ -116,18 +102,18 @@ impl Agent {
             }
             Request::Commit(commit) => self.commit(now, from, commit),
             Request::Transact(transaction) => {
+                let [base, tree] = [transaction.candidate.base(), transaction.candidate.tree()];
                 if !self.state.has_access_control()
-                    && changed_rules(
-                        &self.schema,
-                        transaction.candidate.base(),
-                        transaction.candidate.tree(),
-                    )
-                    .is_some()
+                    && changed_rules(&self.schema, base, tree).is_some()
                 {
                     return Err(vec![fault::not_upgraded("access control")]);
                 }
                 self.transact(now, from, *transaction);
                 Ok(())
+            }
+            Request::Partial(step) => self.order_partial(now, from, step),
+            Request::Url(_) | Request::CopyConfig { source: ConfigSource::Url(_), .. } => {
+                Err(no_files())
             }
             Request::DiscardChanges => self.discard_changes(from),
             Request::CancelCommit { persist_id } => {
@@ -136,6 +122,20 @@ impl Agent {
             }
             Request::Validate { source } => self.validate_source(now, from, source),
         }
+    }
+
+    fn order_partial(
+        &mut self,
+        now: Now,
+        from: Sender,
+        step: PartialStep<KeyPath>,
+    ) -> Result<(), Vec<RequestError>> {
+        if self.state.level < PARTIAL_LOCKS {
+            return Err(vec![fault::not_upgraded("partial lock")]);
+        }
+        let content = RequestContent::Control(Box::new(Control::Partial(step)));
+        self.order(now, Order::of_session(self, now, from, content));
+        Ok(())
     }
 
     /// Sends a request on the candidate of the cluster to the leader. Returns the request if it takes the usual way.
@@ -185,6 +185,8 @@ impl Agent {
             | Request::CloseSession
             | Request::KillSession { .. }
             | Request::Transact(_)
+            | Request::Partial(_)
+            | Request::Url(_)
             | Request::CancelCommit { .. } => return Ok(Some(request)),
         };
         self.order(
@@ -286,7 +288,7 @@ impl Agent {
         Ok(())
     }
 
-    fn may_confirm(&self, session: SessionKey, parameters: &CommitParameters) -> bool {
+    pub(super) fn may_confirm(&self, session: SessionKey, parameters: &CommitParameters) -> bool {
         let pending = self.leader.head().unwrap_or(&self.state).confirmed.as_ref();
         pending.is_some() && commit_step(pending, session, parameters).is_ok()
     }
@@ -363,6 +365,7 @@ impl Agent {
     ) -> Result<(), Vec<RequestError>> {
         let content = match source {
             ConfigSource::Inline(edit) => ValidatedContent::Inline(edit),
+            ConfigSource::Url(_) => return Err(no_files()),
             ConfigSource::Datastore(source) => {
                 let (tree, stated) = self.source_tree(from, source)?;
                 ValidatedContent::Tree(tree, stated)
@@ -373,16 +376,9 @@ impl Agent {
     }
 
     fn lock(&mut self, now: Now, from: Sender, target: Datastore) -> Result<(), Vec<RequestError>> {
-        match target {
-            Datastore::Candidate => self.lock_candidate(from, now.wall),
-            Datastore::Running => {
-                let content = RequestContent::Lock(LockTarget::Running);
-                let order = Order::of_session(self, now, from, content);
-                self.order(now, order);
-                Ok(())
-            }
-            Datastore::Startup => Err(no_startup()),
-        }
+        let Some(target) = logged_lock(target) else { return self.lock_candidate(from, now.wall) };
+        self.order(now, Order::of_session(self, now, from, RequestContent::Lock(target)));
+        Ok(())
     }
 
     fn unlock(
@@ -391,27 +387,34 @@ impl Agent {
         from: Sender,
         target: Datastore,
     ) -> Result<(), Vec<RequestError>> {
-        match target {
-            Datastore::Candidate => self.unlock_candidate(from),
-            Datastore::Running => {
-                let content = RequestContent::Unlock(LockTarget::Running);
-                let order = Order::of_session(self, now, from, content);
-                self.order(now, order);
-                Ok(())
-            }
-            Datastore::Startup => Err(no_startup()),
-        }
+        let Some(target) = logged_lock(target) else { return self.unlock_candidate(from) };
+        self.order(now, Order::of_session(self, now, from, RequestContent::Unlock(target)));
+        Ok(())
     }
 }
 
-fn parameters_of(commit: Commit) -> CommitParameters {
+/// Returns `None` for the candidate of this node, whose lock is not in the log.
+fn logged_lock(target: Datastore) -> Option<LockTarget> {
+    match target {
+        Datastore::Running => Some(LockTarget::Running),
+        Datastore::Startup => Some(LockTarget::Startup),
+        Datastore::Candidate => None,
+    }
+}
+
+/// Returns the error for a request with a URL. Sessions read and write the files themselves.
+fn no_files() -> Vec<RequestError> {
+    vec![fault::not_supported("the agent has no access to files")]
+}
+
+pub(super) fn parameters_of(commit: Commit) -> CommitParameters {
     CommitParameters {
         confirmed: commit.confirmed.map(|confirmed| (confirmed.timeout_s, confirmed.persist)),
         persist_id: commit.persist_id,
     }
 }
 
-/// Returns the error for operations on startup. The capability :startup is not advertised.
+/// Returns the error for operations on startup. If there is such a datastore, sessions carry them out.
 fn no_startup() -> Vec<RequestError> {
     vec![fault::not_supported("there is no startup datastore: running is durable")]
 }

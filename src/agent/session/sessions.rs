@@ -10,6 +10,7 @@ use crate::base::identity::Identity;
 use crate::base::ids::{SessionId, SessionKey};
 use crate::base::limits::EARLY_SESSIONS_MAX;
 use crate::base::time::Now;
+use crate::datastore::ages::ClientEtags;
 use crate::management::request::ClientName;
 use crate::management::request::ViewScope;
 use crate::management::view::SessionState;
@@ -45,6 +46,8 @@ pub(in crate::agent) struct OpenSession {
     pub(in crate::agent) transaction: Option<NamedRequest>,
     /// The view that the last request is for.
     pub(super) scope: ViewScope,
+    /// The transaction ids on which that request depends.
+    pub(super) conditions: ClientEtags,
     /// The age of the last request, if it has a name.
     pub(in crate::agent) age: Option<Age>,
 }
@@ -202,6 +205,7 @@ impl Agent {
                 message_id: None,
                 transaction: None,
                 scope: ViewScope::default(),
+                conditions: ClientEtags::new(),
                 age: None,
             },
         );
@@ -314,10 +318,15 @@ impl SessionRole {
         }
     }
 
-    /// Records the view that the next request of a session is for.
-    pub(in crate::agent) fn note_scope(&mut self, session: SessionKey, scope: ViewScope) {
+    /// Records the view that the next request of a session is for, and the ids on which it depends.
+    pub(in crate::agent) fn note_scope(
+        &mut self,
+        session: SessionKey,
+        scope: ViewScope,
+        conditions: ClientEtags,
+    ) {
         if let Some(open) = self.open.get_mut(&session.id) {
-            open.scope = scope;
+            (open.scope, open.conditions) = (scope, conditions);
         }
     }
 

@@ -5,13 +5,38 @@ use super::value::RunningAccessChoice;
 use serde::Deserialize;
 
 /// The datastores that clients can use, and the access to running.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct DatastoreSettings {
     // Invariant: `ThroughCandidate` requires a candidate.
     pub(crate) running_access: RunningAccessChoice,
     pub(crate) candidate: bool,
     /// True for `candidate-scope = "cluster"`, which requires a candidate.
     pub(crate) shares_candidate: bool,
+    pub(crate) startup: StartupChoice,
+    /// The directory for `<url>`.
+    pub(crate) url_dir: Option<std::path::PathBuf>,
+}
+
+/// The setting `startup`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(try_from = "toml::Value")]
+pub(crate) enum StartupChoice {
+    Off,
+    Mirror,
+    Distinct,
+}
+
+impl TryFrom<toml::Value> for StartupChoice {
+    type Error = &'static str;
+
+    fn try_from(value: toml::Value) -> Result<Self, Self::Error> {
+        match (value.as_bool(), value.as_str()) {
+            (Some(false), _) => Ok(Self::Off),
+            (Some(true), _) => Ok(Self::Distinct),
+            (_, Some("mirror")) => Ok(Self::Mirror),
+            _ => Err("expected true, false or \"mirror\""),
+        }
+    }
 }
 
 /// The clients that share a candidate: those of one node, or those of all members.
@@ -30,7 +55,12 @@ impl std::fmt::Display for DatastoreSettings {
             (RunningAccessChoice::ReadWrite, true) => "read-write",
             (RunningAccessChoice::ReadWrite, false) => "no candidate",
         })?;
-        f.write_str(if self.shares_candidate { ", candidate-scope cluster" } else { "" })
+        f.write_str(if self.shares_candidate { ", candidate-scope cluster" } else { "" })?;
+        f.write_str(match self.startup {
+            StartupChoice::Off => "",
+            StartupChoice::Mirror => ", startup mirror",
+            StartupChoice::Distinct => ", startup",
+        })
     }
 }
 
@@ -51,6 +81,13 @@ impl DatastoreSettings {
                 "datastores: candidate-scope \"cluster\" requires candidate = true".to_owned()
             );
         }
-        Ok(Self { running_access, candidate, shares_candidate })
+        let startup = file.startup.unwrap_or(StartupChoice::Off);
+        Ok(Self {
+            running_access,
+            candidate,
+            shares_candidate,
+            startup,
+            url_dir: file.url_dir.clone(),
+        })
     }
 }

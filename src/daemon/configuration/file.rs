@@ -30,7 +30,11 @@ pub(super) struct ConfigurationFile {
     pub(super) data_converter: Option<PathBuf>,
     pub(super) data_converter_timeout_s: Option<Bounded<1, 3600>>,
     #[serde(default)]
+    pub(super) netconf_server: bool,
+    #[serde(default)]
     pub(super) ssh: SshTable,
+    #[serde(default)]
+    pub(super) tls: super::tls::TlsTable,
     #[serde(default)]
     pub(super) call_home: CallHomeTable,
     #[serde(default)]
@@ -81,6 +85,8 @@ pub(super) struct SshTable {
 pub(super) struct CallHomeTable {
     #[serde(default)]
     pub(super) addresses: Vec<HostPort>,
+    #[serde(default)]
+    pub(super) tls_addresses: Vec<HostPort>,
 }
 
 /// The table `[unix]`.
@@ -136,6 +142,8 @@ pub(super) struct DatastoresTable {
     pub(super) running_access: Option<RunningAccessChoice>,
     pub(super) candidate: Option<bool>,
     pub(super) candidate_scope: Option<super::datastores::CandidateScope>,
+    pub(super) startup: Option<super::datastores::StartupChoice>,
+    pub(super) url_dir: Option<PathBuf>,
 }
 
 /// The table `[sessions]`.
@@ -209,6 +217,8 @@ pub(super) fn parse(path: &Path, text: &str) -> Result<ConfigurationFile, String
     file.yang_dirs.iter_mut().flatten().for_each(rebase);
     file.initial_config.iter_mut().for_each(rebase);
     file.yang_library.iter_mut().for_each(rebase);
+    file.tls.paths().for_each(rebase);
+    file.datastores.url_dir.iter_mut().for_each(rebase);
     file.data_converter.iter_mut().for_each(rebase);
     file.ssh.host_keys.iter_mut().flatten().for_each(rebase);
     for socket in [&mut file.unix.path, &mut file.applications.path] {

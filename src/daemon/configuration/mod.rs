@@ -9,10 +9,12 @@ mod served;
 mod streams;
 #[cfg(test)]
 mod tests;
+mod tls;
 pub(crate) mod value;
 
+use crate::service::startup::STARTUP_NEEDS_SINGLE;
 use self::applications::ApplicationSettings;
-pub(crate) use self::datastores::DatastoreSettings;
+pub(crate) use self::datastores::{DatastoreSettings, StartupChoice};
 use self::value::{
     FeatureChoice, HostPort, ListenChoice, ListenList, LogFormat, LogLevel, Mode, ModuleChoice,
     NodeName, PeerListen, UnixListen,
@@ -67,6 +69,11 @@ pub(crate) struct Settings {
     pub(crate) ssh: SshTransportSettings,
     /// The `host:port` of each manager that the leader calls (RFC 8071).
     pub(crate) call_home: BTreeSet<String>,
+    /// The same for managers that speak TLS.
+    pub(crate) tls_call_home: BTreeSet<String>,
+    pub(crate) tls: Option<tls::TlsSettings>,
+    /// True if running can have listeners, managers, keys and trust anchors.
+    pub(crate) netconf_server: bool,
     pub(crate) unix: LocalSocketSettings,
     pub(crate) applications: ApplicationSettings,
     pub(crate) users: Vec<User>,
@@ -264,10 +271,12 @@ impl Settings {
 
     /// Returns the settings that members compare. A witness never calls home.
     pub(crate) fn common(&self) -> CommonSettings {
-        let call_home = self
-            .cluster
-            .leads
-            .then(|| ("call-home", format!("{:?}", Vec::from_iter(&self.call_home))));
+        let call_home = self.cluster.leads.then(|| {
+            (
+                "call-home",
+                format!("{:?}", Vec::from_iter(self.call_home.iter().chain(&self.tls_call_home))),
+            )
+        });
         let seeds = self.cluster.seeds.as_ref().map(|it| ("seeds", format!("{:?}", it.addresses)));
         let secret = self.cluster.seeds.as_ref().and_then(|it| it.secret().ok());
         // The alarm shows the value, so it must be too short to confirm a guess.
@@ -287,7 +296,16 @@ impl Settings {
             return Err("cluster.attended: `quorate attend` needs the local socket, which is off"
                 .to_owned());
         }
+        let datastores = DatastoreSettings::merge(&file.datastores)?;
+        if datastores.startup == StartupChoice::Distinct
+            && (cluster.join.is_some() || cluster.seeds.is_some())
+        {
+            return Err(format!("datastores: {STARTUP_NEEDS_SINGLE}"));
+        }
+        let tls = file.tls.merge(!file.call_home.tls_addresses.is_empty())?;
         Ok(Self {
+            tls_call_home: file.call_home.tls_addresses.iter().map(ToString::to_string).collect(),
+            netconf_server: file.netconf_server,
             yang_dirs: list(flags.yang_dirs, file.yang_dirs),
             modules: list(flags.modules, file.modules),
             features: list(flags.features, file.features),
@@ -309,8 +327,9 @@ impl Settings {
             )?
             .on_member(cluster.leads),
             unix,
-            users: users(file.users)?,
-            datastores: DatastoreSettings::merge(&file.datastores)?,
+            users: users(file.users, tls.is_some() || file.netconf_server)?,
+            tls,
+            datastores,
             sessions: SessionSettings::merge(&file.sessions),
             cluster,
             storage: StorageSettings::merge(&file.storage),
@@ -461,7 +480,8 @@ impl LogSettings {
     }
 }
 
-fn users(file: Vec<file::UserTable>) -> Result<Vec<User>, String> {
+/// Checks the users. With TLS, a certificate can name one that has neither a password nor a key.
+fn users(file: Vec<file::UserTable>, has_tls: bool) -> Result<Vec<User>, String> {
     let mut names = BTreeSet::new();
     for user in &file {
         let name = &user.name;
@@ -475,7 +495,8 @@ fn users(file: Vec<file::UserTable>) -> Result<Vec<User>, String> {
         if user.groups.iter().any(|group| group.is_empty() || group.starts_with('*')) {
             return Err(format!("users: a group of `{name}` is empty or begins with `*`"));
         }
-        if user.password_hash.is_none()
+        if !has_tls
+            && user.password_hash.is_none()
             && user.authorized_keys.is_empty()
             && user.authorized_keys_file.is_none()
         {

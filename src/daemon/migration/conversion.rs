@@ -15,6 +15,7 @@
 //! All files are written before anything is proposed, so a crash cannot lose them. The leader
 //! proposes its result as the log entry `Schema`, and all members apply it.
 
+mod startup;
 mod views;
 
 use self::views::ConvertedViews;
@@ -171,6 +172,11 @@ impl ModelChange<'_> {
     fn convert(&self, state: &State, initial: Option<&Edit>) -> anyhow::Result<Conversion> {
         let from = state.shared_models(self.schema);
         let of = state.running.digest(&from);
+        let started = self.with_startup(state);
+        let is_unsaved = started
+            .as_ref()
+            .is_some_and(|it| it.running != state.running || state.confirmed.is_some());
+        let state = started.as_ref().unwrap_or(state);
         let (source, revision) = data_to_convert(state);
         // A backup does not contain the layout.
         let earlier = match source.layout() {
@@ -179,12 +185,15 @@ impl ModelChange<'_> {
         };
         let fits = self.all_fits(state, source)
             && (state.confirmed.is_none() || self.all_fits(state, &state.running));
-        if earlier.is_none() && self.settings.data_converter.is_none() && fits {
+        if earlier.is_none() && self.settings.data_converter.is_none() && fits && !is_unsaved {
             tracing::info!("the models have changed, the stored configuration fits them");
             return Ok(Conversion { of, data: None });
         }
         let converted = self.converted_views(state, earlier, initial);
         let comment = self.save(state, &converted)?;
+        if started.is_some() {
+            self.save_startup(state, &converted.running)?;
+        }
         Ok(Conversion { of, data: Some((converted.running, comment)) })
     }
 

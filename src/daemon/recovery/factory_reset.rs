@@ -30,6 +30,8 @@ const OWN_FILES: &[&str] = &[
     "snapshot-",
     "spare",
     "ssh_host_key",
+    "startup-unused.xml",
+    "startup.xml",
     "tried-models",
 ];
 

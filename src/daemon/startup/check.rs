@@ -33,6 +33,7 @@ pub(crate) fn problems(settings: &Settings) -> anyhow::Result<Vec<anyhow::Error>
     problems.extend(settings.applications.required_in(&schema).err());
     problems.extend(settings.streams_in(&schema).err());
     problems.extend(listeners::check_ssh(settings).err());
+    problems.extend(listeners::check_tls(settings).err());
     problems.extend(settings.cluster.seeds.as_ref().and_then(|it| it.secret().err()));
     let report = stored(&settings.data_dir, &schema).unwrap_or_else(|error| {
         problems.push(error);

@@ -1,6 +1,6 @@
-//! Opens the transports for clients: SSH and the local socket.
+//! Opens the transports for clients: SSH, TLS and the local socket.
 
-use super::users;
+use super::{stores, users};
 use crate::admission::Limits;
 use crate::admission::connections::ConnectionLimits;
 use crate::daemon::configuration::value::{ListenChoice, UnixListen};
@@ -19,8 +19,12 @@ use crate::service::auth::system_users::SystemUsers;
 use crate::service::computations::Computations;
 use crate::service::device::logins::DeviceLogins;
 use crate::service::{ReadPolicy, SessionLimits, SessionService};
-use crate::transport::ssh::call_home::IsCaller;
+use crate::transport::call_home::IsCaller;
+use crate::transport::configured::ConfiguredEndpoints;
 use crate::transport::ssh::{ReservedSsh, SshServer, SshSettings};
+use crate::transport::tls::ReservedTls;
+use crate::transport::tls::connection::TlsContext;
+use crate::transport::tls::files::TlsFiles;
 use crate::transport::unix::UnixServer;
 use anyhow::Context;
 use std::net::{SocketAddr, TcpListener};
@@ -47,7 +51,7 @@ pub(crate) fn sessions(
     server: Arc<Server>,
     threads: Handle,
     shutdown: Shutdown,
-) -> SessionService {
+) -> anyhow::Result<SessionService> {
     let SessionSettings { hello_timeout_s, idle_timeout_s, filter_budget_ms, .. } =
         settings.sessions;
     let reads = ReadPolicy {
@@ -57,7 +61,11 @@ pub(crate) fn sessions(
     };
     let limits = SessionLimits::new(hello_timeout_s, idle_timeout_s, reads);
     let computations = Computations::new(threads, Duration::from_millis(filter_budget_ms));
-    SessionService::new(agent, server, limits, computations, shutdown)
+    let key_leafs = stores::key_leafs(settings, &server.schema);
+    let service = SessionService::new(agent, server, limits, computations, shutdown);
+    Ok(service
+        .with_stores(stores::startup(settings), stores::url_files(settings)?)
+        .with_key_leafs(key_leafs))
 }
 
 /// Creates the admission control, with the limits that the configuration and the limit of open
@@ -81,16 +89,86 @@ pub(crate) fn admission(settings: &Settings) -> AdmissionControl {
     AdmissionControl::new(limits)
 }
 
-/// If SSH is configured, reserves its address and reads its users.
+/// The addresses, keys and users of the transports for remote clients, before they listen.
+pub(crate) struct ReservedRemote {
+    pub(crate) ssh: Option<ReservedSsh>,
+    tls: Option<ReservedTls>,
+    pub(crate) accounts: Arc<Accounts>,
+}
+
+/// Reserves the addresses of SSH and TLS, and reads their keys and users.
 ///
 /// # Errors
-/// If the address is in use, or if a host key or a file with public keys cannot be read.
-pub(crate) fn reserve_ssh(
+/// If an address is in use, or if a file cannot be used.
+pub(crate) fn reserve_remote(settings: &Settings) -> anyhow::Result<ReservedRemote> {
+    let ssh = ssh_settings(settings);
+    let users = if ssh.is_some() || settings.tls.is_some() {
+        users::accounts(&settings.users)?
+    } else {
+        Vec::new()
+    };
+    let tls = settings
+        .tls
+        .as_ref()
+        .map(|tls| ReservedTls::reserve(tls.files.clone(), &tls.listen))
+        .transpose()?;
+    Ok(ReservedRemote {
+        ssh: ssh.map(ReservedSsh::reserve).transpose()?,
+        tls,
+        accounts: Arc::new(Accounts::new(users)),
+    })
+}
+
+/// Reads the files that TLS needs.
+pub(in crate::daemon) fn check_tls(settings: &Settings) -> anyhow::Result<()> {
+    settings
+        .tls
+        .iter()
+        .try_for_each(|tls| TlsFiles::open(tls.files.clone()).map(drop).map_err(anyhow::Error::msg))
+}
+
+/// Opens SSH and TLS, as far as they are configured. Returns the first address of SSH, and the future that serves the
+/// clients until the shutdown signal.
+///
+/// # Errors
+/// If another program has begun to listen on an address.
+pub(crate) fn open_remote(
     settings: &Settings,
-) -> anyhow::Result<Option<(ReservedSsh, Arc<Accounts>)>> {
-    let Some(ssh) = ssh_settings(settings) else { return Ok(None) };
-    let accounts = Accounts::new(users::accounts(&settings.users)?);
-    Ok(Some((ReservedSsh::reserve(ssh)?, Arc::new(accounts))))
+    ReservedRemote { ssh, tls, accounts }: ReservedRemote,
+    sessions: SessionService,
+    admission: AdmissionControl,
+) -> anyhow::Result<(Option<SocketAddr>, impl Future<Output = ()> + use<>)> {
+    let (service, may_lead) = (sessions.clone(), settings.cluster.leads);
+    let leads: IsCaller = Arc::new(move || may_lead && service.cluster().role == "leader");
+    let context = TlsContext {
+        service: LimitedService::new(NetconfOrShell(sessions.clone()), admission.clone()),
+        accounts,
+        admission,
+        addresses: sessions.addresses.clone(),
+        handshake_timeout: Duration::from_secs(settings.ssh.auth_timeout_s),
+    };
+    let ssh = ssh.map(|ssh| open_ssh(settings, ssh, &sessions, &context, &leads)).transpose()?;
+    let (shutdown, managers) = (
+        sessions.shutdown(),
+        (Vec::from_iter(settings.tls_call_home.iter().cloned()), Arc::clone(&leads)),
+    );
+    let tls = tls
+        .map(|tls| tls.open(context.clone(), sessions.clone(), managers, shutdown.clone()))
+        .transpose()?;
+    let configured = ssh
+        .as_ref()
+        .filter(|_| settings.netconf_server)
+        .map(|ssh| ConfiguredEndpoints::new(sessions, ssh, context, leads));
+    let address = ssh.as_ref().and_then(SshServer::address);
+    let (ssh, configured) =
+        (ssh.map(|it| it.serve(shutdown.clone())), configured.map(|it| it.serve(shutdown)));
+    Ok((address, async move { _ = tokio::join!(if_any(ssh), if_any(tls), if_any(configured)) }))
+}
+
+async fn if_any(server: Option<impl Future<Output = ()>>) {
+    if let Some(server) = server {
+        server.await;
+    }
 }
 
 /// Reads the keys that SSH needs, without reserving an address or creating a host key.
@@ -107,18 +185,15 @@ pub(in crate::daemon) fn check_ssh(settings: &Settings) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Opens SSH, if it is configured. Clients can connect from now on, but are only served when the
-/// server runs.
-///
-/// # Errors
-/// If another program has begun to listen on the address.
-pub(crate) fn open_ssh(
+fn open_ssh(
     settings: &Settings,
-    reserved: Option<(ReservedSsh, Arc<Accounts>)>,
-    sessions: SessionService,
-    admission: AdmissionControl,
-) -> anyhow::Result<Option<SshServer<LimitedService<NetconfOrShell>>>> {
-    let Some((mut ssh, accounts)) = reserved else { return Ok(None) };
+    mut ssh: ReservedSsh,
+    sessions: &SessionService,
+    TlsContext { service: limited, accounts, admission, .. }: &TlsContext<
+        LimitedService<NetconfOrShell>,
+    >,
+    leads: &IsCaller,
+) -> anyhow::Result<SshServer<LimitedService<NetconfOrShell>>> {
     let service = sessions.clone();
     ssh.addresses = sessions.addresses.clone();
     if !settings.ssh.has_own_keys {
@@ -128,19 +203,17 @@ pub(crate) fn open_ssh(
         sessions.applications().expect_logins(name);
         accounts.include_device(DeviceLogins::new(sessions.device().clone()));
     }
-    if let Some(system_users) = SystemUsers::of(&sessions) {
+    if let Some(system_users) = SystemUsers::of(sessions) {
         accounts.include(system_users);
     } else if settings.users.is_empty() && settings.applications.logins.is_none() {
         tracing::warn!("no users are configured, so all SSH logins will be refused");
     }
-    let service = sessions.clone();
-    let leads: IsCaller = Arc::new(move || service.cluster().role == "leader");
-    let sessions = LimitedService::new(NetconfOrShell(sessions), admission.clone());
-    let mut server = SshServer::open(ssh, accounts, sessions, admission)?;
+    let mut server =
+        SshServer::open(ssh, Arc::clone(accounts), limited.clone(), admission.clone())?;
     for manager in settings.call_home.iter().filter(|_| settings.cluster.leads) {
-        server.call_home(manager.clone(), Arc::clone(&leads));
+        server.call_home(manager.clone(), Arc::clone(leads));
     }
-    Ok(Some(server))
+    Ok(server)
 }
 
 /// Opens the local socket, if it is configured. Clients can connect from now on, but are only
@@ -232,12 +305,14 @@ pub(crate) fn reserve_monitor(settings: &Settings) -> anyhow::Result<Option<TcpL
 
 fn ssh_settings(settings: &Settings) -> Option<SshSettings> {
     let ssh = &settings.ssh;
-    (!ssh.listen.is_empty() || !settings.call_home.is_empty()).then(|| SshSettings {
-        listen: ssh.listen.clone(),
-        host_keys: ssh.host_keys.clone(),
-        auth_attempts_max: ssh.auth_attempts_max,
-        auth_timeout: Duration::from_secs(ssh.auth_timeout_s),
-    })
+    (!ssh.listen.is_empty() || !settings.call_home.is_empty() || settings.netconf_server).then(
+        || SshSettings {
+            listen: ssh.listen.clone(),
+            host_keys: ssh.host_keys.clone(),
+            auth_attempts_max: ssh.auth_attempts_max,
+            auth_timeout: Duration::from_secs(ssh.auth_timeout_s),
+        },
+    )
 }
 
 impl std::fmt::Display for Addresses {

@@ -6,7 +6,7 @@ use crate::base::steps::Steps;
 use crate::daemon::configuration::Settings;
 use crate::daemon::configuration::value::ModuleChoice;
 use crate::datastore::layout::Layout;
-use crate::datastore::store::Datastores;
+use crate::datastore::store::{Datastore, Datastores};
 use crate::yang::error::DataError;
 use crate::yang::libyang::library::{ListedModule, read_library};
 use crate::yang::libyang::selection::{is_excluded, name_matches};
@@ -24,8 +24,13 @@ use std::sync::Arc;
 
 /// The modules that the agent itself implements: NETCONF with access control (RFC 8341), monitoring
 /// (RFC 6022) and default values (RFC 6243), the YANG library (RFC 8525, and RFC 7895 within it), the
-/// datastores of NMDA (RFC 8342 and 8526), notifications (RFC 5277 and 6470), and the cluster.
-const OWN_MODULES: [&str; 14] = [
+/// datastores of NMDA (RFC 8342 and 8526), notifications (RFC 5277 and 6470), partial locks (RFC 5717),
+/// `<compare>` (RFC 9144), private candidates, transaction ids, and the cluster.
+const OWN_MODULES: [&str; 18] = [
+    "ietf-netconf-partial-lock",
+    "ietf-netconf-private-candidate",
+    "ietf-netconf-txid",
+    "ietf-nmda-compare",
     "ietf-datastores",
     "ietf-netconf",
     "ietf-netconf-acm",
@@ -45,7 +50,17 @@ const OWN_MODULES: [&str; 14] = [
 /// The texts of these modules and of everything that they import, so that the program needs no
 /// files. Directories can provide other texts. The newest revision is used; if the revisions are
 /// equal, the text in this list is used.
-const SOURCES: [(&str, &str); 20] = [
+const SOURCES: [(&str, &str); 24] = [
+    (
+        "ietf-netconf-partial-lock",
+        include_str!("../../../yang/ietf/ietf-netconf-partial-lock.yang"),
+    ),
+    (
+        "ietf-netconf-private-candidate",
+        include_str!("../../../yang/ietf-netconf-private-candidate.yang"),
+    ),
+    ("ietf-netconf-txid", include_str!("../../../yang/ietf-netconf-txid.yang")),
+    ("ietf-nmda-compare", include_str!("../../../yang/ietf-nmda-compare.yang")),
     ("notifications", include_str!("../../../yang/notifications.yang")),
     ("nc-notifications", include_str!("../../../yang/nc-notifications.yang")),
     ("quorate-notifications", include_str!("../../../yang/quorate-notifications.yang")),
@@ -210,9 +225,18 @@ pub(in crate::daemon) fn options(
     options.features.retain(|(module, _)| !OWN_MODULES.contains(&&**module));
     let own = netconf_features(datastores)
         .into_iter()
+        .chain(settings.datastores.url_dir.as_ref().map(|_| "url"))
         .map(|feature| ("ietf-netconf", feature))
+        .chain(
+            datastores
+                .may_commit()
+                .then_some(("ietf-netconf-private-candidate", "private-candidate")),
+        )
         .chain([("ietf-netconf-nmda", "origin"), ("ietf-netconf-nmda", "with-defaults")]);
     options.features.extend(own.map(|(module, feature)| (module.to_owned(), feature.to_owned())));
+    if settings.netconf_server {
+        super::server_models::add(&mut options);
+    }
     Ok(options)
 }
 
@@ -245,6 +269,9 @@ fn netconf_features(datastores: Datastores) -> Vec<&'static str> {
     if datastores.writable_running() {
         features.push("writable-running");
     }
+    if datastores.has(Datastore::Startup) {
+        features.push("startup");
+    }
     features
 }
 
@@ -263,6 +290,10 @@ mod tests {
             &[
                 "ietf-netconf-with-defaults",
                 "ietf-netconf-nmda",
+                "ietf-netconf-partial-lock",
+                "ietf-netconf-private-candidate",
+                "ietf-netconf-txid",
+                "ietf-nmda-compare",
                 "ietf-origin",
                 "ietf-netconf-notifications",
                 "nc-notifications",

@@ -22,7 +22,15 @@ use std::sync::Arc;
 /// The file in the data directory with the last `ModelsNote`.
 const FILE: &str = "served-models";
 /// The modules that describe what this program does. They are never taken from the data directory.
-const OF_PROGRAM: [&str; 3] = ["quorate-cluster", "quorate-netconf", "quorate-notifications"];
+const OF_PROGRAM: [&str; 7] = [
+    "quorate-cluster",
+    "quorate-netconf",
+    "quorate-notifications",
+    "ietf-netconf-partial-lock",
+    "ietf-netconf-private-candidate",
+    "ietf-netconf-txid",
+    "ietf-nmda-compare",
+];
 
 /// The compiled models of one start.
 #[derive(Clone)]

@@ -5,6 +5,7 @@
 use super::member::{self, MembershipSetup, name_of, read_identity};
 use super::replay::recovered_state;
 use super::served::NodeModels;
+use super::stores;
 use crate::agent::Parameters;
 use crate::agent::effects::MemberList;
 use crate::agent::input::AgentStart;
@@ -19,7 +20,7 @@ use crate::base::level;
 use crate::base::limits::{EVALUATION_STEPS_AT_ONCE, PARTICIPANTS_MAX};
 use crate::base::rules::Rules;
 use crate::base::timing::Timing;
-use crate::daemon::configuration::{Settings, value};
+use crate::daemon::configuration::{Settings, StartupChoice, value};
 use crate::daemon::engine;
 use crate::daemon::engine::{Parts, RunningEngine, Usage};
 use crate::daemon::migration::misfits::misfits;
@@ -128,6 +129,19 @@ pub(crate) fn start(
         conversion::ModelChange { settings, disk: &disk, schema, lineage: identity.lineage };
     let state = recovered_state(&disk, &raft, schema, &identity)?;
     let (conversion, initial) = model_change.prepare(&raft, &state, initial)?;
+    let seed = state.running.shared.seed;
+    let initial = stores::sealed(settings, schema, seed, initial)?;
+    let startup = stores::sealed(
+        settings,
+        schema,
+        seed,
+        stores::to_load(
+            settings,
+            schema,
+            members.members.len().max(state.members.len()),
+            initial.as_ref(),
+        )?,
+    )?;
     let joining = raft.last().index == LogIndex(0) && identity.incarnation != FOUNDER;
     if !conversion::has_data(&raft, &state)
         && initial.is_none()
@@ -168,6 +182,7 @@ pub(crate) fn start(
         preference: settings.cluster.preference,
         session_lease_ms: settings.cluster.session_lease_s.saturating_mul(1000),
         initial,
+        startup,
         awaits_configuration: settings.applications.first_configuration,
         provisional: crate::daemon::provisional::read(&*disk)?,
         fed_line: writer.fed_line(),
@@ -349,7 +364,12 @@ pub(crate) fn datastores(settings: &Settings) -> anyhow::Result<Datastores> {
         value::RunningAccessChoice::ThroughCandidate => RunningAccess::ThroughCandidate,
     };
     let candidate = if settings.datastores.candidate { Presence::On } else { Presence::Off };
-    Ok(Datastores::new(running, candidate, Presence::Off)?)
+    let startup = if settings.datastores.startup == StartupChoice::Off {
+        Presence::Off
+    } else {
+        Presence::On
+    };
+    Ok(Datastores::new(running, candidate, startup)?)
 }
 
 /// Returns the size of the newest snapshot in bytes, or 0 if there is none.
@@ -397,6 +417,9 @@ fn view_of(state: &State, own: Incarnation, datastores: Datastores) -> View {
         shares_candidate: false,
         host_keys: None,
         startup: None,
+        versions: None,
+        partial_locks: Default::default(),
+        is_open: false,
         has_access_control: state.has_access_control(),
         copies: Arc::default(),
         leader_term: None,

@@ -109,7 +109,7 @@ impl ApplicationUser {
     async fn get(&self, id: &str, params: String) -> Result<QueuedMessage, RequestError> {
         let get = self.parse(params, |it, params| Get::parse(&it.schema, params));
         let Get { read, consistency, question } = get.await?;
-        let Answered { output, cluster, incomplete } = match question {
+        let Answered { output, cluster, incomplete, .. } = match question {
             None => {
                 self.session
                     .read(read, ReadOptions { consistency, ..ReadOptions::default() })
@@ -118,7 +118,7 @@ impl ApplicationUser {
             Some(question) => self.session.read_question(read, &self.link, question).await?,
         };
         let revision = cluster.revision;
-        let (ReadOutput::Tree(tree, late) | ReadOutput::Data(tree, late, _)) = output else {
+        let (ReadOutput::Tree(tree, late) | ReadOutput::Data(tree, late, ..)) = output else {
             return Err(invalid("the result is not data"));
         };
         let schema = Arc::clone(self.session.schema());

@@ -1,6 +1,7 @@
 //! A session of NETCONF. It moves bytes between the transport and the protocol, and carries out the steps
 //! that the protocol asks for.
 
+mod changes;
 mod notifications;
 pub(super) mod relayed;
 #[cfg(test)]
@@ -11,15 +12,17 @@ use crate::agent::event::EndCause;
 use crate::base::ids::SessionId;
 use crate::base::limits::REPLY_CHUNK_BYTES;
 use crate::base::time::Timestamp;
+use crate::datastore::ages::ClientEtags;
 use crate::management::call::Call;
 use crate::management::error::RequestError;
 use crate::management::read::Read;
-use crate::management::request::ClientName;
+use crate::management::request::{ClientName, Datastore};
 use crate::netconf::reply::{DataReply, Fill};
 use crate::netconf::session::{Closing, Session, SessionStep};
 use crate::runtime::admission::MemoryAccount;
 use crate::runtime::clock;
 use crate::runtime::connection::{Connection, SessionRefusal};
+use crate::service::candidate::PrivateCandidate;
 use crate::service::reads::ReadOptions;
 use crate::service::requests::{Accepted, NotAccepted, RequestOptions};
 use crate::service::subscription::Subscription;
@@ -29,6 +32,7 @@ use crate::yang::tree::Tree;
 use smol_str::SmolStr;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::task::yield_now;
 use tokio::time::{Instant, timeout, timeout_at};
@@ -41,7 +45,9 @@ pub(super) async fn serve(
     service: &SessionService,
     connection: Connection,
 ) -> Result<EndCause, SessionRefusal> {
-    let Connection { peer, reader, writer, gone, mut stopped_reading, .. } = connection;
+    let Connection { peer, reader, writer, gone, mut stopped_reading, idle_timeout, .. } =
+        connection;
+    let idle_timeout = idle_timeout.into_iter().chain(service.limits().idle_timeout).min();
     let (session, stopped_reading) = (&ClientSession::new(service, peer), stopped_reading.as_mut());
     let conversation = move |id| {
         let machine = Session::new(Arc::clone(service.server()), session.counters());
@@ -55,7 +61,10 @@ pub(super) async fn serve(
             stopped_reading,
             memory,
             read_at,
+            idle_timeout,
             subscription: None,
+            private: None,
+            staged: ClientEtags::new(),
         }
         .run()
     };
@@ -73,7 +82,12 @@ struct Conversation<'a> {
     memory: MemoryAccount,
     /// The time of the last successful read from the client.
     read_at: Timestamp,
+    idle_timeout: Option<Duration>,
     subscription: Option<Box<Subscription<'a>>>,
+    /// `None` until it is first used.
+    private: Option<Box<PrivateCandidate<'a>>>,
+    /// The transaction ids in this session's edits of the candidate.
+    staged: ClientEtags,
 }
 
 /// The result of waiting for input.
@@ -121,8 +135,7 @@ impl Conversation<'_> {
         loop {
             match self.machine.next_step() {
                 SessionStep::Ask { message_id, request, transaction } => {
-                    let result =
-                        self.session.request(request, self.options(message_id, transaction)).await;
+                    let result = self.ask(request, self.options(message_id, transaction)).await;
                     self.reply(result).await?;
                 }
                 SessionStep::AskCluster { message_id, request, transaction } => {
@@ -144,6 +157,7 @@ impl Conversation<'_> {
                     None => self.call(call).await?,
                 },
                 SessionStep::Subscribe(request) => Box::pin(self.subscribe(request)).await?,
+                SessionStep::Prepare(operation) => Box::pin(self.prepare(operation)).await?,
                 SessionStep::Send(bytes) => self.write(&bytes).await?,
                 SessionStep::Close(closing) => return Ok(ending_of(&closing)),
                 SessionStep::Wait => {
@@ -181,6 +195,7 @@ impl Conversation<'_> {
             message_id,
             transaction,
             scope: self.machine.scope(),
+            conditions: ClientEtags::new(),
             memory: Some(self.memory.reservation()),
         }
     }
@@ -208,8 +223,14 @@ impl Conversation<'_> {
     }
 
     async fn read(&mut self, read: Read) -> Result<(), Ending> {
+        let private =
+            match self.private_content(read.datastore() == Some(Datastore::Candidate)).await {
+                Ok(private) => private,
+                Err(error) => return self.refuse(error).await,
+            };
+        let (consistency, scope) = (self.machine.consistency(), self.machine.scope());
         let options =
-            ReadOptions { consistency: self.machine.consistency(), scope: self.machine.scope() };
+            ReadOptions { consistency, scope, private, etags: self.machine.take_txid().etags };
         let answer = tokio::select! {
             biased;
             answer = self.session.read(read, options) => answer,
@@ -220,6 +241,7 @@ impl Conversation<'_> {
                 // A slow reader must not keep the earlier revisions of that time in memory.
                 drop(answer.cluster);
                 self.machine.lacks(&answer.incomplete);
+                self.machine.set_etag(answer.etag);
                 let reply = self.machine.data(Ok(answer.output));
                 self.stream(reply).await
             }
@@ -295,8 +317,7 @@ impl Conversation<'_> {
     ) -> Result<InputOutcome, Ending> {
         self.flush().await?;
         let hello_done = self.machine.hello_done();
-        let idle_timeout =
-            self.session.service().limits().idle_timeout.filter(|_| self.subscription.is_none());
+        let idle_timeout = self.idle_timeout.filter(|_| self.subscription.is_none());
         let events = async {
             match &mut self.subscription {
                 Some(subscription) => subscription.ready().await,

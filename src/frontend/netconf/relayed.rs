@@ -61,7 +61,10 @@ async fn carry_out(
             let root = session.call(call).await?;
             session.work(move || rpc.output(root)).await
         }
-        Operation::Request(_) | Operation::Cluster(_) | Operation::Subscribe(_) => {
+        Operation::Request(_)
+        | Operation::Cluster(_)
+        | Operation::Subscribe(_)
+        | Operation::Prepared(_) => {
             Err(RequestError::not_supported("members do not pass this operation on"))
         }
     }

@@ -170,7 +170,9 @@ impl<'a> ShellSession<'a> {
             self.console.print(&format!("Committed as revision {revision}."));
         }
         match kind {
-            TransactionKind::Check => self.console.print("The changes are valid."),
+            TransactionKind::Check | TransactionKind::Validate => {
+                self.console.print("The changes are valid.")
+            }
             TransactionKind::Cancel => self.console.print("The commit is rolled back."),
             TransactionKind::Confirmed { timeout_s } => {
                 let at = WallTime(clock::wall().0.saturating_add(u64::from(timeout_s) * 1000))

@@ -1,10 +1,12 @@
 //! The whole text of every alarm. `texts.txt` has the name of each situation, followed by its alarms.
 
 use super::samples::{full, member, own, progress, silent, state, three};
+use super::transports::{TransportSource, TransportState};
 use super::{ALARM_IDS, NodeAlarm, alarms};
 use crate::attend::AttendTrouble;
 use crate::base::limits::ALARM_LAG_ENTRIES;
 use crate::base::policy::Policy;
+use crate::base::time::WallTime;
 use crate::management::access::Enforcement;
 use crate::management::view::{
     ApplicationPresence, ApplicationState, ClusterState, MemberState, NodePhase, OwnDataState,
@@ -170,6 +172,12 @@ fn every_situation_has_exactly_these_alarms() {
 #[test]
 fn the_situations_produce_all_alarms_and_only_details_contain_data() {
     let all: Vec<NodeAlarm> = all_situations().into_iter().flat_map(|(_, alarms)| alarms).collect();
+    let secret = || "SECRET".to_owned();
+    let transport =
+        TransportState { first_end: Some((WallTime(1), secret())), faults: vec![secret()] };
+    let all = Vec::from_iter(
+        all.into_iter().chain(transport.alarms(TransportSource::Configuration, WallTime(0))),
+    );
     let ids: BTreeSet<&str> = all.iter().map(|alarm| alarm.id).collect();
     assert_eq!(ids, ALARM_IDS.iter().copied().collect());
     for alarm in all {

@@ -1,12 +1,13 @@
 //! Parses the operations of RFC 6241 that need no configuration data.
 
+use super::url::file_of;
 use crate::base::BASE_NAMESPACE;
 use crate::base::ids::SessionId;
 use crate::management::error::RequestError;
 use crate::management::input::{
     OperationInput, bad_element, missing_element, required, unknown, unknown_element,
 };
-use crate::management::request::{Commit, ConfigSource, Confirmed, Datastore, Request};
+use crate::management::request::{Commit, ConfigSource, Confirmed, Datastore, Request, UrlRequest};
 
 /// The default of `confirm-timeout` (RFC 6241, 8.4.5.1).
 const CONFIRM_TIMEOUT_DEFAULT_S: u32 = 600;
@@ -31,9 +32,12 @@ pub(crate) const ALL: Stores = Stores {
     nmda_operation: None,
     saves: false,
 };
-/// Any datastore, or a configuration in the request.
+/// Any datastore, a file, or a configuration in the request.
 pub(crate) const ALL_AND_CONFIG: Stores =
-    Stores { names: &["running", "candidate", "startup", "config"], ..ALL };
+    Stores { names: &["running", "candidate", "startup", "config", "url"], ..ALL };
+/// Any datastore, or a file.
+pub(crate) const ALL_AND_URL: Stores =
+    Stores { names: &["running", "candidate", "startup", "url"], ..ALL };
 const LOCK: Stores = Stores { nmda_operation: Some("lock"), ..ALL };
 const UNLOCK: Stores = Stores { nmda_operation: Some("unlock"), ..ALL };
 const VALIDATE: Stores = Stores { nmda_operation: Some("validate"), ..ALL_AND_CONFIG };
@@ -46,11 +50,12 @@ pub(crate) trait ControlInput: OperationInput {
     fn control(&mut self, name: &str) -> Result<Option<Request>, Self::Fault> {
         let candidate = self.features().candidate;
         Ok(Some(match name {
-            "delete-config" => {
-                Request::DeleteConfig { target: self.only_store(name, "target", ALL)? }
-            }
-            "lock" => Request::Lock { target: self.only_store(name, "target", LOCK)? },
-            "unlock" => Request::Unlock { target: self.only_store(name, "target", UNLOCK)? },
+            "delete-config" => match self.only_target(name, ALL_AND_URL)? {
+                ConfigSource::Url(file) => Request::Url(UrlRequest::Delete { file }),
+                other => Request::DeleteConfig { target: datastore_of(other)? },
+            },
+            "lock" => Request::Lock { target: datastore_of(self.only_target(name, LOCK)?)? },
+            "unlock" => Request::Unlock { target: datastore_of(self.only_target(name, UNLOCK)?)? },
             "close-session" => {
                 self.no_parameters(name)?;
                 Request::CloseSession
@@ -130,30 +135,37 @@ pub(crate) trait ControlInput: OperationInput {
         self.parameters(operation, BASE_NAMESPACE, &mut |_, name| Err(unknown_element(name).into()))
     }
 
-    /// Parses an operation whose only parameter is a datastore.
-    fn only_store(
+    /// Parses an operation whose only parameter is `target`.
+    fn only_target(
         &mut self,
         operation: &str,
-        parameter: &'static str,
         stores: Stores,
-    ) -> Result<Datastore, Self::Fault> {
+    ) -> Result<ConfigSource, Self::Fault> {
         let mut store = None;
         self.parameters(operation, BASE_NAMESPACE, &mut |input, name| {
-            if name != parameter {
+            if name != "target" {
                 return Err(unknown_element(name).into());
             }
-            store = Some(input.datastore(name, stores)?);
+            store = Some(input.source(name, stores)?);
             Ok(())
         })?;
-        Ok(required(store, parameter)?)
+        Ok(required(store, "target")?)
     }
 
     fn datastore(&mut self, element: &str, stores: Stores) -> Result<Datastore, Self::Fault> {
-        match self.source(element, stores)? {
-            ConfigSource::Datastore(datastore) => Ok(datastore),
-            // This cannot happen, because `stores` does not contain `config`.
-            ConfigSource::Inline(_) => Err(unknown_element("config").into()),
+        Ok(datastore_of(self.source(element, stores)?)?)
+    }
+
+    /// Parses `<url>`, and returns the name of its file.
+    fn url(&mut self) -> Result<String, Self::Fault> {
+        if !self.features().url {
+            return Err(unknown(
+                "url",
+                "this agent has no files for <url>: set url-dir in [datastores]".to_owned(),
+            )
+            .into());
         }
+        Ok(file_of(self.text("url")?.trim_ascii())?)
     }
 
     /// Parses the only child of `source` or `target`.
@@ -180,6 +192,9 @@ pub(crate) trait ControlInput: OperationInput {
             ))
             .into());
         }
+        if name == "url" && stores.names.contains(&name) {
+            return self.url().map(ConfigSource::Url);
+        }
         if name == "config" || !stores.names.contains(&name) {
             return self.other_source(name, stores);
         }
@@ -195,5 +210,14 @@ pub(crate) trait ControlInput: OperationInput {
         })?;
         self.empty(name)?;
         Ok(ConfigSource::Datastore(datastore))
+    }
+}
+
+/// Returns the datastore of a choice that has nothing else.
+pub(crate) fn datastore_of(source: ConfigSource) -> Result<Datastore, RequestError> {
+    match source {
+        ConfigSource::Datastore(datastore) => Ok(datastore),
+        ConfigSource::Inline(_) => Err(unknown_element("config")),
+        ConfigSource::Url(_) => Err(unknown_element("url")),
     }
 }

@@ -15,6 +15,7 @@
 pub(crate) mod cluster;
 pub(crate) mod control;
 pub(crate) mod decoded;
+pub(crate) mod url;
 
 use self::control::Stores;
 use crate::base::limits::PERSIST_ID_BYTES_MAX;

@@ -2,11 +2,14 @@
 //! sessions and its locks.
 
 use super::grow::Grow;
+use crate::datastore::footprint::instance_path;
+use crate::datastore::partial_locks::{PartialLock, exists};
 use crate::management::request::Datastore;
 use crate::management::server::Server;
 use crate::management::view::{Counters, LockState, SessionState, Transport, View};
+use crate::yang::path_text;
 use crate::yang::schema::{Lookup, NodeId, Schema};
-use crate::yang::tree::Container;
+use crate::yang::tree::{Container, Tree};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
@@ -84,6 +87,15 @@ pub(crate) fn add_current(server: &Server, view: &View, root: &mut Container) {
             entry.leaf("name", name);
             entry.container("locks", |locks| {
                 locks.container("global-lock", |lock| global_lock(lock, datastore, &view.locks));
+                let partial = view.partial_locks.iter().filter(|_| datastore == Datastore::Running);
+                locks.list("partial-lock", partial, |entry, (id, lock)| {
+                    partial_lock(
+                        schema,
+                        entry.leaf("lock-id", id.to_string()),
+                        lock,
+                        &view.running,
+                    );
+                });
             });
         });
     });
@@ -108,6 +120,19 @@ fn global_lock(entry: &mut Grow<'_>, datastore: Datastore, locks: &[LockState]) 
     }
 }
 
+/// Adds a lock with those of its nodes that `readable` has. The expressions of the client could reveal other data.
+fn partial_lock(schema: &Schema, entry: &mut Grow<'_>, lock: &PartialLock, readable: &Tree) {
+    let shown =
+        lock.nodes.iter().filter(|node| !node.0.is_empty() && exists(schema, readable, node));
+    let nodes = Vec::from_iter(
+        shown.map(|node| path_text::print(schema, &instance_path(schema, node, &[readable]))),
+    );
+    entry.leaf("locked-by-session", lock.grant.session.id.to_string());
+    entry.leaf("locked-time", lock.grant.at.date_and_time());
+    entry.leaf_list("select", nodes.iter().map(String::as_str));
+    entry.leaf_list("locked-node", nodes.iter().map(String::as_str));
+}
+
 fn session(schema: &Schema, entry: &mut Grow<'_>, session: &SessionState) {
     entry.leaf("session-id", session.id.to_string());
     entry.leaf_if("transport", transport(schema, session.transport));
@@ -121,6 +146,7 @@ fn session(schema: &Schema, entry: &mut Grow<'_>, session: &SessionState) {
 fn transport(schema: &Schema, transport: Transport) -> Option<String> {
     let (module, name) = match transport {
         Transport::Ssh => (MODULE, "netconf-ssh"),
+        Transport::Tls => (MODULE, "netconf-tls"),
         Transport::Unix => (LOCAL_MODULE, LOCAL_IDENTITY),
         Transport::SshShell | Transport::UnixShell => (LOCAL_MODULE, "command-line"),
     };

@@ -163,6 +163,18 @@ impl Accounts {
         Some(AuthenticatedClient { identity, transport: Transport::Ssh, source_host: None, admin })
     }
 
+    /// Returns the client whose certificate names this user. It needs no account, but gets the groups of one in the file.
+    pub(crate) fn certified(&self, user: &str) -> AuthenticatedClient {
+        let without_account = || AuthenticatedClient {
+            identity: Identity::of_user(user),
+            transport: Transport::Tls,
+            source_host: None,
+            admin: false,
+        };
+        let client = self.client(user, DefinedIn::File).unwrap_or_else(without_account);
+        AuthenticatedClient { transport: Transport::Tls, ..client }
+    }
+
     /// Returns the keys of a user. This may read a file, so it must not run on an async thread.
     pub(crate) fn keys_of(&self, user: &str) -> Vec<AuthorizedKey> {
         let Some(Account { mut keys, keys_file, .. }) = self.find(user).0 else {

@@ -1,6 +1,5 @@
 //! SSH for NETCONF (RFC 6242) and for the command line: the server, its users and its host keys.
 
-pub(crate) mod call_home;
 mod certificate;
 mod channel;
 mod connection;
@@ -8,16 +7,16 @@ mod greeting;
 pub(crate) mod host_key;
 mod patch;
 pub(crate) mod presented;
-mod stream;
 #[cfg(test)]
 mod tests;
 
-use self::call_home::{HomeCall, IsCaller};
 use self::connection::{METHODS, SharedBackoff, SshConnection};
 use self::greeting::SshGreeting;
 use self::host_key::HostKeyError;
 use self::presented::{PresentedKeys, SharedKeys};
-use self::stream::{READ_AHEAD_BYTES, Stream};
+use super::call_home::{HomeCall, IsCaller};
+use super::listener::{BACKLOG, Protocol, Served, Surroundings, bind};
+use super::stream::{READ_AHEAD_BYTES, Stream};
 use crate::admission::connections::Listener;
 use crate::base::host_keys::HostKeys;
 use crate::base::limits::ADDRESS_FAREWELL_MS;
@@ -42,15 +41,11 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::task::Poll;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, BufReader};
-use tokio::net::{TcpListener, TcpSocket, TcpStream};
+use tokio::net::{TcpListener, TcpSocket};
 use tokio::sync::{oneshot, watch};
 use tokio::time::timeout;
-
-/// Connections that the system accepts while the server is busy.
-const BACKLOG: u32 = 1024;
 
 /// The identification string of the server (RFC 4253, 4.2).
 const SOFTWARE: &str = concat!("SSH-2.0-Quorate_", env!("CARGO_PKG_VERSION"));
@@ -116,32 +111,6 @@ impl ReservedSsh {
     }
 }
 
-/// Reserves one of `all` addresses.
-fn bind(address: SocketAddr, all: &[SocketAddr]) -> io::Result<TcpSocket> {
-    let shares_port = |other: &SocketAddr| other.is_ipv4() && other.port() == address.port();
-    if address.is_ipv4() || !all.iter().any(shares_port) {
-        return crate::runtime::connection::bind(address);
-    }
-    // `[::]` would also occupy the port for IPv4.
-    let socket = TcpSocket::new_v6()?;
-    rustix::net::sockopt::set_ipv6_v6only(&socket, true)?;
-    socket.set_reuseaddr(true)?;
-    socket.bind(address)?;
-    Ok(socket)
-}
-
-/// Accepts the next connection. The listeners take turns, so that a busy one blocks no other.
-async fn accept_any(
-    listeners: &mut [(TcpListener, SocketAddr)],
-) -> io::Result<(TcpStream, SocketAddr)> {
-    listeners.rotate_left(1);
-    std::future::poll_fn(|context| {
-        let mut polls = listeners.iter().map(|(listener, _)| listener.poll_accept(context));
-        polls.find(Poll::is_ready).unwrap_or(Poll::Pending)
-    })
-    .await
-}
-
 /// An SSH server that accepts connections.
 pub(crate) struct SshServer<S> {
     listeners: Vec<(TcpListener, SocketAddr)>,
@@ -152,7 +121,7 @@ pub(crate) struct SshServer<S> {
 
 /// Serves SSH on TCP connections, whichever side has opened them.
 #[derive(Clone)]
-struct Acceptor<S> {
+pub(super) struct Acceptor<S> {
     auth_timeout: Duration,
     admission: AdmissionControl,
     shared: Arc<SshContext<S>>,
@@ -193,17 +162,9 @@ impl<S: Service> SshServer<S> {
             }
             listeners.push((listener, address));
         }
-        let shared = SshContext {
-            keys: PresentedKeys::new(host_keys, shared_keys, settings.auth_attempts_max),
-            addresses,
-            accounts,
-            backoff: SharedBackoff::default(),
-            failed_logins: RareLine::up_to(FAILED_LOGINS_LOGGED),
-            refused_keys: RareLine::up_to(FAILED_LOGINS_LOGGED),
-            failed_negotiations: RareLine::up_to(FAILED_LOGINS_LOGGED),
-            attempts_max: settings.auth_attempts_max,
-            service,
-        };
+        let keys = PresentedKeys::new(host_keys, shared_keys, settings.auth_attempts_max);
+        let shared =
+            SshContext::new(keys, addresses, accounts, settings.auth_attempts_max, service);
         let auth_timeout = settings.auth_timeout;
         let acceptor = Acceptor { auth_timeout, admission, shared: Arc::new(shared) };
         Ok(Self { listeners, managers: Vec::new(), acceptor })
@@ -222,52 +183,58 @@ impl<S: Service> SshServer<S> {
 
     /// Serves clients until the shutdown signal. Then waits for the sessions to end, and closes the
     /// connections.
-    pub(crate) async fn serve(self, mut shutdown: Shutdown) {
+    pub(crate) async fn serve(self, shutdown: Shutdown) {
         let (tasks, running) = tasks::channel();
-        let Self { mut listeners, managers, acceptor } = self;
+        let Self { listeners, managers, acceptor } = self;
+        let around = Surroundings { admission: acceptor.admission.clone(), tasks, shutdown };
+        let protocol: Arc<dyn Protocol> = Arc::new(acceptor);
         for (manager, is_caller) in managers {
-            let call =
-                HomeCall { manager, is_caller, acceptor: acceptor.clone(), tasks: tasks.clone() };
-            tasks.spawn(call.run(shutdown.clone()));
+            HomeCall::spawn(manager, Arc::clone(&protocol), is_caller, &around);
         }
-        while !listeners.is_empty() {
-            let accept = async {
-                acceptor.admission.ready(Listener::Ssh).await;
-                accept_any(&mut listeners).await
-            };
-            let accepted = tokio::select! {
-                () = shutdown.requested() => break,
-                accepted = accept => accepted,
-            };
-            match accepted {
-                Ok((stream, source)) => {
-                    if let Some(served) =
-                        acceptor.accept(Stream::new(stream), source, &tasks, &shutdown)
-                    {
-                        tasks.spawn(served);
-                    }
-                    // Let the task of this connection run first. It records whether the client has
-                    // already sent data, which matters if the next connection displaces a silent
-                    // one.
-                    tokio::task::yield_now().await;
-                }
-                Err(error) => acceptor.admission.accept_failed("SSH", &error).await,
-            }
+        for (listener, _) in listeners {
+            around.spawn_listener(listener, Arc::clone(&protocol));
         }
-        drop((listeners, acceptor, tasks));
+        drop(around);
         running.ended().await;
+    }
+
+    /// Returns the part that serves connections.
+    pub(super) fn acceptor(&self) -> Acceptor<S> {
+        self.acceptor.clone()
     }
 }
 
 impl<S: Service> Acceptor<S> {
-    /// Returns the future that serves a connection, unless there are too many.
+    /// Returns the protocol for an endpoint with other host keys. Its users and limits are the same.
+    pub(super) fn for_endpoint(
+        &self,
+        host_keys: Vec<PrivateKey>,
+        idle_timeout: Option<Duration>,
+    ) -> Arc<dyn Protocol> {
+        let SshContext { addresses, accounts, backoff, attempts_max, service, .. } = &*self.shared;
+        let keys = PresentedKeys::new(host_keys, None, *attempts_max);
+        let shared = SshContext {
+            backoff: Arc::clone(backoff),
+            ..SshContext::new(
+                keys,
+                addresses.clone(),
+                Arc::clone(accounts),
+                *attempts_max,
+                service.with_idle_timeout(idle_timeout),
+            )
+        };
+        Arc::new(Self { shared: Arc::new(shared), ..self.clone() })
+    }
+}
+
+impl<S: Service> Protocol for Acceptor<S> {
     fn accept(
         &self,
         stream: Stream,
         source: SocketAddr,
         tasks: &Tasks,
         shutdown: &Shutdown,
-    ) -> Option<impl Future<Output = ()> + use<S>> {
+    ) -> Option<Served> {
         let place = self.admission.enter(Listener::Ssh, source)?;
         let accepted = Accepted {
             shared: Arc::clone(&self.shared),
@@ -277,7 +244,7 @@ impl<S: Service> Acceptor<S> {
             source,
             auth_timeout: self.auth_timeout,
         };
-        Some(accepted.serve(Arc::new(place), shutdown.clone()))
+        Some(Box::pin(accepted.serve(Arc::new(place), shutdown.clone())))
     }
 }
 
@@ -354,6 +321,29 @@ impl<S: Service> Accepted<S> {
 }
 
 impl<S: Service> SshContext<S> {
+    fn new(
+        keys: PresentedKeys,
+        addresses: MovingAddresses,
+        accounts: Arc<Accounts>,
+        attempts_max: usize,
+        service: S,
+    ) -> Self {
+        let [failed_logins, refused_keys, failed_negotiations] =
+            [FAILED_LOGINS_LOGGED; 3].map(RareLine::up_to);
+        let backoff = SharedBackoff::default();
+        Self {
+            keys,
+            addresses,
+            accounts,
+            backoff,
+            failed_logins,
+            refused_keys,
+            failed_negotiations,
+            attempts_max,
+            service,
+        }
+    }
+
     /// Speaks SSH on a connection until it ends.
     async fn run(
         &self,

@@ -1,7 +1,7 @@
-//! The attributes `default` (RFC 6243, 6) and `origin` (RFC 8342, 7) in replies.
+//! The attributes `default` (RFC 6243, 6), `origin` (RFC 8342, 7) and `etag` in replies.
 //!
 //! In the tree of a reply, a value that gets one of them begins with a character that no YANG value
-//! contains. A container or entry with an origin has such a value under its own schema number, which no
+//! contains. A container or entry with an origin or an etag has such a value under its own schema number, which no
 //! child can have. Such a tree is only good for printing.
 
 use super::{DEFAULT_ATTRIBUTE_NAMESPACE, NodeWriter};
@@ -18,6 +18,9 @@ const ORIGIN_NAMESPACE: &str = "urn:ietf:params:xml:ns:yang:ietf-origin";
 const DEFAULT_MARK: &str = "\0";
 /// It stands before and after the name of an origin.
 const ORIGIN_MARK: &str = "\u{1}";
+const ETAG_MARK: &str = "\u{2}";
+/// The namespace of the attribute `etag`.
+pub(crate) const ETAG_NAMESPACE: &str = "urn:ietf:params:xml:ns:netconf:txid:1.0";
 
 /// The attributes of a value.
 #[derive(Debug, Clone, Copy)]
@@ -78,9 +81,19 @@ pub(crate) fn add_origins(data: &mut Container, parent: &Provenance) {
     }
 }
 
+/// Gives the attribute `etag` to the container `id` outside lists, whose content is `data`.
+pub(crate) fn add_etag(id: NodeId, data: &mut Container, etag: &str) {
+    data.set(id, Child::Leaf([ETAG_MARK, etag].into_iter().collect()));
+}
+
+/// Adds the attribute `etag` to the start tag that is being written.
+pub(crate) fn write_etag(writer: &mut Writer<'_>, etag: &str) {
+    writer.declare("txid", ETAG_NAMESPACE).attribute("txid:etag", etag);
+}
+
 /// Returns whether a value has attributes.
 pub(super) fn is_annotated(value: &str) -> bool {
-    matches!(value.as_bytes(), [0 | 1, ..])
+    matches!(value.as_bytes(), [0..=2, ..])
 }
 
 /// Returns whether the node has the origin `intended` in a reply with origins, unless it is annotated.
@@ -98,9 +111,16 @@ pub(super) fn write_origin(writer: &mut Writer<'_>, declarations: &mut Declarati
 impl NodeWriter<'_> {
     /// Writes the start tag of a container or entry.
     pub(super) fn start(&self, id: NodeId, data: &Container, out: &mut Vec<u8>) {
-        let own = if self.tags.has_origins { data.leaf(id) } else { None };
+        let tag = self.tags.of(id);
+        let own = if self.tags.has_origins || tag.is_versioned { data.leaf(id) } else { None };
         let Some((origin, _)) = own.and_then(split_origin) else {
-            return self.tags.of(id).start.push(out);
+            tag.start.push(out);
+            if let Some(etag) = own.and_then(|it| it.strip_prefix(ETAG_MARK)) {
+                out.pop();
+                write_etag(&mut Writer::new(out), etag);
+                out.push(b'>');
+            }
+            return;
         };
         let mut declarations = Declarations::default();
         self.schema.tags().of(id).start.push(out);

@@ -5,7 +5,9 @@ use crate::yang::schema::NodeId;
 
 /// The path from the root to a node. A step to a list or leaf-list has the key of one entry, or no
 /// key if it means all entries. The empty path is the whole tree.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Default)]
+#[derive(
+    Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Default, serde::Serialize, serde::Deserialize,
+)]
 pub(crate) struct KeyPath(pub(crate) Vec<(NodeId, Option<Key>)>);
 
 impl KeyPath {
@@ -23,6 +25,14 @@ impl Tree {
     /// Returns whether the node at `path` is stored.
     pub(crate) fn has(&self, path: &KeyPath) -> bool {
         exists(&self.root, &path.0)
+    }
+
+    /// Returns the content of the container or list entry at `steps`.
+    pub(crate) fn content_at(&self, steps: &[(NodeId, Option<Key>)]) -> Option<&Container> {
+        steps.iter().try_fold(&self.root, |parent, (node, key)| match key {
+            Some(key) => parent.list(*node)?.get(key),
+            None => parent.container(*node),
+        })
     }
 }
 

@@ -64,7 +64,7 @@ pub(crate) use report::{
     Baseline, DefaultSearch, Influences, Narrowing, OriginFilter, Origins, ReportedTree,
     RetrievalMode,
 };
-pub(crate) use select::select;
+pub(crate) use select::{select, selected_paths};
 
 /// The reason why a text is not an XPath expression.
 #[derive(Debug, Clone, PartialEq, Eq)]

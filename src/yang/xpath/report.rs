@@ -130,7 +130,6 @@ impl<'a> ReportedTree<'a> {
     }
 
     /// Returns `tree` as it is stored.
-    #[cfg(test)]
     pub(crate) fn explicit(schema: &'a Schema, tree: &'a Tree, steps: &'a Steps<'a>) -> Self {
         Self::new(schema, tree, RetrievalMode::Explicit, None, steps)
     }

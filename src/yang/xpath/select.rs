@@ -10,7 +10,7 @@ use super::report::ReportedTree;
 use crate::yang::schema::{NodeId, OrderedBy};
 use crate::yang::tree::container::ContainerBuilder;
 use crate::yang::tree::entries::EntriesBuilder;
-use crate::yang::tree::{Child, ChildRef, Container, Key, LeafListEntries, Tree};
+use crate::yang::tree::{Child, ChildRef, Container, Key, KeyPath, LeafListEntries, Tree};
 
 /// Returns the part of a tree that a node-set expression selects.
 ///
@@ -33,6 +33,33 @@ pub(crate) fn select<'a>(
     }
     let seed = tree.seed;
     Ok(Tree { root: SelectionBuilder { tree }.inner(&nodes, 0)?.unwrap_or_default(), seed })
+}
+
+/// Returns the paths of the first `limit` nodes that a node-set expression selects. A text node counts as its leaf.
+///
+/// # Errors
+/// As `select`.
+pub(crate) fn selected_paths<'a>(
+    tree: &mut ReportedTree<'a>,
+    compiled: &'a CompiledExpression,
+    limit: usize,
+) -> Result<Vec<KeyPath>, EvaluationError> {
+    let (evaluator, mut frame) = (&mut tree.evaluator, EvaluationFrame::new(compiled, ROOT));
+    let context = EvaluationContext { node: ROOT, position: 1, size: 1 };
+    let nodes = evaluator.nodes(&mut frame, &compiled.root, context)?;
+    let arena = &evaluator.arena;
+    let path = |node: XpathNode| {
+        let upwards = std::iter::successors(Some(arena.get(node)), |it| Some(arena.get(it.parent)));
+        let elements =
+            upwards.take_while(|it| it.depth > 0).filter(|it| !matches!(it.data, Data::Text(_)));
+        let key = |it: &NodeFacts<'_>| {
+            if let Instance::Entry(key) = it.place { Some(key.clone()) } else { None }
+        };
+        let mut steps = Vec::from_iter(elements.filter_map(|it| Some((it.schema?, key(it)))));
+        steps.reverse();
+        KeyPath(steps)
+    };
+    Ok(nodes.into_iter().take(limit).map(path).collect())
 }
 
 impl<'a> Evaluator<'a> {

@@ -86,6 +86,11 @@ impl Stream {
         self.signals.arrived.notified().await;
     }
 
+    /// Returns whether the client has sent data.
+    pub(super) fn has_input(&self) -> bool {
+        self.signals.has_arrived.load(Ordering::Relaxed)
+    }
+
     /// Acknowledges received data immediately, and not together with a reply.
     ///
     /// A client that uses Nagle's algorithm holds back its next packet until it gets this

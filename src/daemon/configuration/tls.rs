@@ -1,0 +1,94 @@
+//! The settings under `[tls]`.
+
+use super::value::ListenList;
+use crate::transport::tls::files::TlsFileNames;
+use crate::transport::tls::names::{CertToName, MapType};
+use serde::Deserialize;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::path::PathBuf;
+
+/// The port for NETCONF over TLS (RFC 7589, 2).
+const DEFAULT_PORT: u16 = 6513;
+
+/// The settings for NETCONF over TLS.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct TlsSettings {
+    /// Empty if the server only calls home.
+    pub(crate) listen: Vec<SocketAddr>,
+    pub(crate) files: TlsFileNames,
+}
+
+/// The table in the file.
+#[derive(Debug, Default, Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "kebab-case")]
+pub(super) struct TlsTable {
+    listen: Option<ListenList>,
+    certificate: Option<PathBuf>,
+    key: Option<PathBuf>,
+    client_authorities: Option<Paths>,
+    revocation_lists: Option<Paths>,
+    #[serde(default)]
+    cert_to_name: Vec<CertToName>,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(untagged, expecting = "expected the name of a file, or a list of names")]
+enum Paths {
+    One(PathBuf),
+    Several(Vec<PathBuf>),
+}
+
+impl Paths {
+    fn all(&mut self) -> &mut [PathBuf] {
+        match self {
+            Self::One(path) => std::slice::from_mut(path),
+            Self::Several(paths) => paths,
+        }
+    }
+}
+
+impl TlsTable {
+    /// Returns the names of all files.
+    pub(super) fn paths(&mut self) -> impl Iterator<Item = &mut PathBuf> {
+        let lists = self
+            .client_authorities
+            .iter_mut()
+            .chain(&mut self.revocation_lists)
+            .flat_map(Paths::all);
+        self.certificate.iter_mut().chain(&mut self.key).chain(lists)
+    }
+
+    /// Returns the settings, or `None` if TLS is not used. `calls` is true if the node calls home with TLS.
+    pub(super) fn merge(mut self, calls: bool) -> Result<Option<TlsSettings>, String> {
+        let listens = self.listen.as_ref().map(|it| !it.0.is_empty());
+        if !calls
+            && !listens
+                .unwrap_or_else(|| self.paths().next().is_some() || !self.cert_to_name.is_empty())
+        {
+            return Ok(None);
+        }
+        let list = |paths: Option<Paths>| paths.map(|mut it| it.all().to_vec()).unwrap_or_default();
+        let authorities = list(self.client_authorities);
+        let Some(certificate) = self.certificate.filter(|_| !authorities.is_empty()) else {
+            return Err("tls: certificate and client-authorities are required".to_owned());
+        };
+        if self
+            .cert_to_name
+            .iter()
+            .any(|it| it.name.is_some() != (it.map_type == MapType::Specified))
+        {
+            return Err("tls.cert-to-name: the map-type \"specified\" needs a name, and the others must have none".to_owned());
+        }
+        let key = self.key.unwrap_or_else(|| certificate.clone());
+        let files = TlsFileNames {
+            certificate,
+            key,
+            authorities,
+            revocation_lists: list(self.revocation_lists),
+            map: self.cert_to_name,
+        };
+        let listen =
+            self.listen.map_or(vec![(Ipv4Addr::UNSPECIFIED, DEFAULT_PORT).into()], |it| it.0);
+        Ok(Some(TlsSettings { listen, files }))
+    }
+}

@@ -1,0 +1,31 @@
+//! A node with a startup datastore of its own converts that, because it replaces running at each start.
+
+use super::ModelChange;
+use crate::base::rules::Rules;
+use crate::daemon::configuration::StartupChoice;
+use crate::datastore::apply::tree_of;
+use crate::datastore::running::Running;
+use crate::replication::state::State;
+use crate::service::startup::StartupFile;
+
+impl ModelChange<'_> {
+    /// Returns the state with the content of startup as running, if the earlier models can read it.
+    pub(super) fn with_startup(&self, state: &State) -> Option<State> {
+        let (from, [member]) = (state.models(self.schema), &*state.members) else { return None };
+        let file = (self.settings.datastores.startup == StartupChoice::Distinct)
+            .then(|| StartupFile::new(&self.settings.data_dir))?;
+        let edit = file.read(from).ok()?.filter(|edit| !edit.nodes.is_empty())?;
+        let tree = tree_of(from, state.running.shared.seed, &edit).ok()?;
+        Some(State {
+            running: state.running.with_view(&member.name, tree, Rules::default()),
+            confirmed: None,
+            ..state.clone()
+        })
+    }
+
+    /// Stores the converted content of startup.
+    pub(super) fn save_startup(&self, state: &State, converted: &Running) -> std::io::Result<()> {
+        let name = state.members.first().map_or("", |member| &member.name);
+        StartupFile::new(&self.settings.data_dir).write(self.schema, converted.view(name))
+    }
+}

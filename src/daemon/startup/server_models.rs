@@ -1,0 +1,68 @@
+//! The modules that the setting `netconf-server` adds: listeners, call home, keys and trust anchors.
+
+use crate::yang::libyang::CompileOptions;
+
+/// The implemented modules, with the features that the agent has.
+const MODULES: [(&str, &[&str]); 6] = [
+    (
+        "ietf-netconf-server",
+        &[
+            "central-netconf-server-supported",
+            "ssh-listen",
+            "tls-listen",
+            "ssh-call-home",
+            "tls-call-home",
+        ],
+    ),
+    (
+        "ietf-keystore",
+        &["central-keystore-supported", "inline-definitions-supported", "asymmetric-keys"],
+    ),
+    (
+        "ietf-truststore",
+        &["central-truststore-supported", "inline-definitions-supported", "certificates"],
+    ),
+    ("ietf-crypto-types", &["cleartext-private-keys", "one-asymmetric-key-format"]),
+    (
+        "ietf-tls-server",
+        &["server-ident-x509-cert", "client-auth-supported", "client-auth-x509-cert"],
+    ),
+    ("ietf-x509-cert-to-name", &[]),
+];
+
+macro_rules! texts {
+    ($($name:literal),*) => { [$(($name, include_str!(concat!("../../../yang/ietf/server/", $name, ".yang")))),*] };
+}
+
+/// The texts of these modules and of their imports.
+const SOURCES: [(&str, &str); 18] = texts![
+    "ietf-netconf-server",
+    "ietf-keystore",
+    "ietf-truststore",
+    "ietf-crypto-types",
+    "ietf-ssh-server",
+    "ietf-ssh-common",
+    "ietf-tls-server",
+    "ietf-tls-common",
+    "ietf-tcp-client",
+    "ietf-tcp-server",
+    "ietf-tcp-common",
+    "ietf-x509-cert-to-name",
+    "iana-crypt-hash",
+    "iana-tls-cipher-suite-algs",
+    "iana-ssh-mac-algs",
+    "iana-ssh-encryption-algs",
+    "iana-ssh-public-key-algs",
+    "iana-ssh-key-exchange-algs"
+];
+
+/// Adds the modules. The features of the settings stay, because applications can use the keystore too.
+pub(super) fn add(options: &mut CompileOptions) {
+    options.sources.extend(SOURCES.map(|(name, text)| (name.to_owned(), text.to_owned())));
+    for (module, features) in MODULES {
+        if options.modules.iter().all(|it| it.0 != module) {
+            options.modules.push((module.to_owned(), None));
+        }
+        options.features.extend(features.iter().map(|it| (module.to_owned(), (*it).to_owned())));
+    }
+}

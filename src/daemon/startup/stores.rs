@@ -1,0 +1,92 @@
+//! Prepares startup and the directory for `<url>`.
+
+use crate::daemon::configuration::{Settings, StartupChoice};
+use crate::datastore::edit::Edit;
+use crate::management::passwords::PasswordLeafs;
+use crate::runtime::plain_files::PlainFiles;
+use crate::service::auth::password::PasswordHash;
+use crate::service::auth::private_keys::KeyLeafs;
+use crate::service::startup::{STARTUP_FILE, STARTUP_NEEDS_SINGLE, Startup, StartupFile};
+use crate::yang::schema::Schema;
+use crate::yang::tree::Seed;
+use anyhow::{Context, anyhow, ensure};
+use std::os::unix::fs::DirBuilderExt;
+use std::sync::Arc;
+
+/// Returns the startup datastore for the sessions.
+pub(super) fn startup(settings: &Settings) -> Startup {
+    match settings.datastores.startup {
+        StartupChoice::Off => Startup::Absent,
+        StartupChoice::Mirror => Startup::Mirror,
+        StartupChoice::Distinct => {
+            Startup::Distinct(Arc::new(StartupFile::new(&settings.data_dir)))
+        }
+    }
+}
+
+/// Returns the configuration that running gets at this start, if there is one. An empty startup means the initial one.
+pub(super) fn to_load(
+    settings: &Settings,
+    schema: &Schema,
+    members: usize,
+    initial: Option<&Edit>,
+) -> anyhow::Result<Option<Edit>> {
+    let path = settings.data_dir.join(STARTUP_FILE);
+    let Startup::Distinct(file) = startup(settings) else {
+        // It must not bring back an old configuration when the setting returns.
+        if std::fs::rename(&path, path.with_file_name(UNUSED_FILE)).is_ok() {
+            tracing::warn!(
+                file = UNUSED_FILE,
+                "running is used as it was, and the earlier startup is now in this file"
+            );
+        }
+        return Ok(None);
+    };
+    ensure!(members <= 1, "this node is a member of a cluster, and {STARTUP_NEEDS_SINGLE}");
+    let advice = || {
+        format!(
+            "cannot load {}. Correct it, or delete it to keep running as it was",
+            path.display()
+        )
+    };
+    let Some(mut edit) = file.read(schema).with_context(advice)? else { return Ok(None) };
+    PasswordLeafs::of(schema).hash_stored(&mut edit, &PasswordHash::text_of);
+    Ok(Some(initial.filter(|_| edit.nodes.is_empty()).cloned().unwrap_or(edit)))
+}
+
+/// The name that the file gets when the setting is removed.
+const UNUSED_FILE: &str = "startup-unused.xml";
+
+/// Seals the private keys in a configuration from a file.
+pub(super) fn sealed(
+    settings: &Settings,
+    schema: &Schema,
+    seed: Seed,
+    mut edit: Option<Edit>,
+) -> anyhow::Result<Option<Edit>> {
+    let sealed =
+        edit.as_mut().map_or(Ok(()), |edit| key_leafs(settings, schema).seal(schema, seed, edit));
+    sealed.map(|()| edit).map_err(|error| {
+        anyhow!("the configuration for this start is not valid: {}", error.message)
+    })
+}
+
+/// Returns the leafs with private keys and certificates. Without the setting, they belong to applications.
+pub(super) fn key_leafs(settings: &Settings, schema: &Schema) -> KeyLeafs {
+    if settings.netconf_server { KeyLeafs::of(schema) } else { KeyLeafs::default() }
+}
+
+/// Returns the directory for `<url>`, and creates it if it is missing.
+pub(super) fn url_files(settings: &Settings) -> anyhow::Result<Option<PlainFiles>> {
+    let Some(directory) = &settings.datastores.url_dir else { return Ok(None) };
+    let created = std::fs::DirBuilder::new().recursive(true).mode(0o700).create(directory);
+    let path = created
+        .and_then(|()| directory.canonicalize())
+        .with_context(|| format!("cannot use the url-dir {}", directory.display()))?;
+    let is_data = settings.data_dir.canonicalize().is_ok_and(|data| data == path);
+    ensure!(
+        !is_data,
+        "url-dir must not be the data directory, because clients can replace its files"
+    );
+    Ok(Some(PlainFiles(path)))
+}

@@ -1,0 +1,153 @@
+//! Requests that change or lock data, with their transaction ids, and the operations that a session prepares itself.
+
+use super::Conversation;
+use crate::base::limits::PRIVATE_CANDIDATE_BYTES_MAX;
+use crate::datastore::ages::{ClientEtags, Etag};
+use crate::frontend::ending::Ending;
+use crate::management::compare::Compare;
+use crate::management::error::RequestError;
+use crate::management::etags::UNKNOWN;
+use crate::management::read::DataSource;
+use crate::management::request::{Datastore, Request, TestOption, UrlRequest};
+use crate::netconf::compare::differences;
+use crate::netconf::partial_lock::granted;
+use crate::netconf::rpc::PreparedOperation;
+use crate::netconf::txid::TxidWishes;
+use crate::service::candidate::PrivateCandidate;
+use crate::service::requests::{Accepted, NotAccepted, RequestOptions};
+use crate::yang::tree::Tree;
+use std::sync::Arc;
+
+/// The effect of a request on the transaction ids that the next commit of its session checks.
+#[derive(Clone, Copy, PartialEq)]
+enum Staging {
+    None,
+    Adds,
+    Uses,
+    Drops,
+}
+
+impl Staging {
+    fn of(request: &Request) -> Self {
+        match request {
+            _ if !request.touches_candidate() => Self::None,
+            _ if request.changes_running() => Self::Uses,
+            Request::EditConfig { test_option: TestOption::TestOnly, .. }
+            | Request::Lock { .. } => Self::None,
+            Request::EditConfig { .. }
+            | Request::EditData { .. }
+            | Request::Url(UrlRequest::Edit { .. }) => Self::Adds,
+            _ if request.target().is_none_or(|it| it != Datastore::Candidate)
+                && *request != Request::DiscardChanges =>
+            {
+                Self::None
+            }
+            _ => Self::Drops,
+        }
+    }
+}
+
+impl<'a> Conversation<'a> {
+    /// Returns the private candidate, if the client has asked for one.
+    fn private(&mut self) -> Option<&mut PrivateCandidate<'a>> {
+        let new = || Box::new(self.session.candidate(PRIVATE_CANDIDATE_BYTES_MAX));
+        self.machine.has_private_candidate().then(|| &mut **self.private.get_or_insert_with(new))
+    }
+
+    /// Returns the content of the private candidate, if there is one and `is_read`.
+    pub(super) async fn private_content(
+        &mut self,
+        is_read: bool,
+    ) -> Result<Option<Tree>, RequestError> {
+        match self.private().filter(|_| is_read) {
+            Some(private) => Box::pin(private.content()).await.map(Some),
+            None => Ok(None),
+        }
+    }
+
+    /// Carries out a request.
+    pub(super) async fn ask(
+        &mut self,
+        request: Request,
+        mut options: RequestOptions,
+    ) -> Result<Accepted, NotAccepted> {
+        let (TxidWishes { etags, with_etag }, staging) =
+            (self.machine.take_txid(), Staging::of(&request));
+        let changes_running = request.changes_running();
+        let before = with_etag.then(|| self.session.versions()).flatten();
+        options.conditions = match staging {
+            Staging::Uses => self.staged.clone(),
+            Staging::None if changes_running => etags.clone(),
+            Staging::None | Staging::Adds | Staging::Drops => ClientEtags::new(),
+        };
+        // Another session may commit the shared candidate, and would not check them.
+        if staging == Staging::Adds && !etags.is_empty() && self.private().is_none() {
+            self.session.check_conditions(&etags).await?;
+        }
+        let session = self.session;
+        let accepted = match self.private().filter(|_| request.touches_candidate()) {
+            Some(private) => Box::pin(private.request(request, options)).await?,
+            None => session.request(request, options).await?,
+        };
+        match staging {
+            Staging::Adds => self.staged.extend(etags),
+            Staging::Uses | Staging::Drops => self.staged.clear(),
+            Staging::None => {}
+        }
+        if with_etag {
+            // The id must not stand for later changes of others, which the client has not seen.
+            let etag = match accepted.revision {
+                Some(own) => session
+                    .versions()
+                    .map(|it| Etag { revision: it.ages.of(None).min(own), ..it.newest }),
+                None => before.map(|it| it.of(None)),
+            };
+            self.machine.set_etag(Some(
+                etag.filter(|_| changes_running).map_or(UNKNOWN.to_owned(), |it| it.to_string()),
+            ));
+        }
+        Ok(accepted)
+    }
+
+    /// Carries out an operation, and sends the reply.
+    pub(super) async fn prepare(&mut self, operation: PreparedOperation) -> Result<(), Ending> {
+        let content = match operation {
+            PreparedOperation::PartialLock(selects) => {
+                let locked =
+                    self.session.lock_part(selects, self.options(String::new(), None)).await;
+                locked.map(|(id, nodes)| granted(self.session.schema(), id, &nodes))
+            }
+            PreparedOperation::Compare(compare) => {
+                self.compare(*compare).await.map_err(NotAccepted::from)
+            }
+            PreparedOperation::Update(resolution) => {
+                let message = "this session uses the shared candidate: a client asks for a private one with the capability \
+                               :private-candidate in its hello";
+                let updated = match self.private() {
+                    Some(private) => private.resolve(resolution).await,
+                    None => Err(RequestError::not_supported(message).into()),
+                };
+                return self.reply(updated.map(|()| Accepted::default())).await;
+            }
+        };
+        match content {
+            Ok(xml) => {
+                let reply = self.machine.called(&xml);
+                self.write(&reply).await
+            }
+            Err(errors) => self.reply(Err(errors)).await,
+        }
+    }
+
+    async fn compare(&mut self, compare: Compare) -> Result<Vec<u8>, RequestError> {
+        let private = self
+            .private_content(
+                compare.sides.contains(&DataSource::Configuration(Datastore::Candidate)),
+            )
+            .await?;
+        let (sides, incomplete) = self.session.compared(&compare, private).await?;
+        self.machine.lacks(&incomplete);
+        let schema = Arc::clone(self.session.schema());
+        self.session.work(move || differences(&schema, &compare, &sides)).await
+    }
+}

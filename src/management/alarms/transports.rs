@@ -1,0 +1,62 @@
+//! The alarms about certificates and endpoints.
+
+use super::AlarmSeverity::{Major, Minor};
+use super::NodeAlarm;
+use crate::base::limits::CERTIFICATE_ALARM_DAYS;
+use crate::base::time::WallTime;
+
+const DAY_MS: u64 = 86_400_000;
+
+/// The certificates and endpoints from one place: the table `[tls]`, or the configuration.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct TransportState {
+    /// The end and the subject of the certificate that expires first.
+    pub(crate) first_end: Option<(WallTime, String)>,
+    /// The reasons why a part cannot be used.
+    pub(crate) faults: Vec<String>,
+}
+
+/// The source of a `TransportState`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum TransportSource {
+    Files,
+    Configuration,
+}
+
+impl TransportState {
+    /// Returns the alarms at the time `now`.
+    pub(crate) fn alarms(
+        &self,
+        source: TransportSource,
+        now: WallTime,
+    ) -> impl Iterator<Item = NodeAlarm> {
+        let (resource, place, fault, remedy) = match source {
+            TransportSource::Files => (
+                "tls",
+                "the files of [tls]",
+                "The files of [tls] have changed, and cannot be used. New connections still get their earlier content.",
+                "Correct the files. They are read again without a restart.",
+            ),
+            TransportSource::Configuration => (
+                "netconf-server",
+                "/netconf-server",
+                "An endpoint in /netconf-server cannot be used on this node.",
+                "Correct its configuration, or free its address.",
+            ),
+        };
+        let [minor, major] =
+            CERTIFICATE_ALARM_DAYS.map(|days| WallTime(now.0.saturating_add(days * DAY_MS)));
+        let expires = self.first_end.as_ref().filter(|(end, _)| *end <= minor).map(|(end, subject)| {
+            let verb = if *end <= now { "has expired" } else { "expires" };
+            let cause = format!("A certificate in {place} {verb} at {}. After that, new sessions that need it fail.", end.date_and_time());
+            let severity = if *end <= major { Major } else { Minor };
+            let alarm = severity.alarm("certificate-expires", resource, cause, "Replace it. No restart is needed.");
+            NodeAlarm { detail: Some(subject.clone()), ..alarm }
+        });
+        let failed = (!self.faults.is_empty()).then(|| NodeAlarm {
+            detail: Some(self.faults.join("; ")),
+            ..Major.alarm("transport-failed", resource, fault, remedy)
+        });
+        failed.into_iter().chain(expires)
+    }
+}

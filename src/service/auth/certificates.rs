@@ -1,0 +1,122 @@
+//! Reads certificates, private keys and revocation lists in the forms in which tools save them.
+
+use crate::base::text::decode;
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use x509_parser::asn1_rs::{Any, Class, FromDer};
+use x509_parser::pem::Pem;
+use x509_parser::prelude::{CertificateRevocationList, X509Certificate};
+
+/// The issuer and the serial number of a certificate, as they are encoded.
+pub(crate) type IssuedSerial = (Vec<u8>, Vec<u8>);
+
+/// Returns the blocks of PEM whose label has one of these endings. Other data count as one block of DER.
+fn blocks(bytes: &[u8], endings: &[&str]) -> Result<Vec<Vec<u8>>, String> {
+    let Some(text) = decode(bytes).ok().filter(|text| text.contains("-----BEGIN ")) else {
+        return Ok(Vec::from_iter((!bytes.trim_ascii().is_empty()).then(|| bytes.to_vec())));
+    };
+    // Files that were joined may lack a line break between them.
+    let text = text.replace("-----BEGIN ", "\n-----BEGIN ");
+    let lines: String = text.split(['\r', '\n']).flat_map(|line| [line.trim(), "\n"]).collect();
+    let mut found = Vec::new();
+    for block in lines.split("-----BEGIN ").skip(1) {
+        let label = block.split_once("-----").map_or("", |(label, _)| label);
+        if !endings.iter().any(|it| label.ends_with(it)) {
+            continue;
+        }
+        if block.contains("ENCRYPTED") {
+            return Err(
+                "the private key is encrypted: save it without a passphrase, with `openssl pkey`"
+                    .to_owned(),
+            );
+        }
+        let whole = format!("-----BEGIN {block}");
+        let pem = Pem::iter_from_buffer(whole.as_bytes()).next().and_then(Result::ok);
+        found
+            .push(pem.ok_or_else(|| format!("a block {label} is damaged or incomplete"))?.contents);
+    }
+    Ok(found)
+}
+
+/// Parses a certificate.
+pub(crate) fn parse(der: &[u8]) -> Result<X509Certificate<'_>, String> {
+    X509Certificate::from_der(der)
+        .map(|(_, it)| it)
+        .map_err(|error| format!("it is no X.509 certificate: {error}"))
+}
+
+/// Returns the certificates in PEM, in DER, or in a CMS structure (RFC 9640, `trust-anchor-cert-cms`).
+///
+/// # Errors
+/// There are none, or one is damaged.
+pub(crate) fn certificates(bytes: &[u8]) -> Result<Vec<CertificateDer<'static>>, String> {
+    let mut all = Vec::new();
+    for block in blocks(bytes, &["CERTIFICATE", "PKCS7", "CMS"])? {
+        let joined = signed_certificates(&block).unwrap_or(&block);
+        let (mut rest, first) = (joined, all.len());
+        // A block with a trusted certificate has further data after it.
+        while let Ok((after, _)) = X509Certificate::from_der(rest) {
+            all.extend(
+                rest.get(..rest.len() - after.len()).map(|it| CertificateDer::from(it.to_vec())),
+            );
+            rest = after;
+        }
+        if all.len() == first {
+            return Err("it is no certificate in PEM, DER or CMS. To convert PKCS #12, use `openssl pkcs12 -nodes`".to_owned());
+        }
+    }
+    if all.is_empty() { Err("it contains no certificate".to_owned()) } else { Ok(all) }
+}
+
+/// Returns the content of the field `certificates` in the `SignedData` of a `ContentInfo` (RFC 5652, 5.1).
+fn signed_certificates(der: &[u8]) -> Option<&[u8]> {
+    fn elements(mut der: &[u8]) -> impl Iterator<Item = Any<'_>> {
+        std::iter::from_fn(move || Any::from_der(der).ok().map(|(rest, it)| (der = rest, it).1))
+    }
+    let tagged = |der| {
+        let content = elements(elements(der).next()?.data);
+        content
+            .into_iter()
+            .find(|it| it.class() == Class::ContextSpecific && it.tag().0 == 0)
+            .map(|it| it.data)
+    };
+    tagged(tagged(der)?)
+}
+
+/// Returns the private key in PEM or DER: PKCS #8, PKCS #1 or SEC 1.
+pub(crate) fn private_key(bytes: &[u8]) -> Result<PrivateKeyDer<'static>, String> {
+    let der =
+        blocks(bytes, &["PRIVATE KEY"])?.into_iter().next().ok_or("it contains no private key")?;
+    PrivateKeyDer::try_from(der)
+        .ok()
+        .ok_or_else(|| "it is no private key in PKCS #8, PKCS #1 or SEC 1".to_owned())
+}
+
+/// Returns a private key as a host key for SSH. It may also have the format of OpenSSH.
+pub(crate) fn host_key(bytes: &[u8]) -> Result<russh::keys::PrivateKey, String> {
+    let der = blocks(bytes, &["PRIVATE KEY"])?.into_iter().next().unwrap_or_default();
+    let label = match PrivateKeyDer::try_from(der.as_slice()) {
+        Ok(PrivateKeyDer::Pkcs1(_)) => "RSA PRIVATE KEY",
+        Ok(PrivateKeyDer::Sec1(_)) => "EC PRIVATE KEY",
+        Ok(_) => "PRIVATE KEY",
+        Err(_) => "OPENSSH PRIVATE KEY",
+    };
+    let pem = format!("-----BEGIN {label}-----\n{}\n-----END {label}-----\n", STANDARD.encode(der));
+    russh::keys::decode_secret_key(&pem, None)
+        .map_err(|error| format!("it is no private key for SSH: {error}"))
+}
+
+/// Returns the certificates that the revocation lists in PEM or DER name.
+pub(crate) fn revoked(bytes: &[u8]) -> Result<Vec<IssuedSerial>, String> {
+    let (lists, mut all) = (blocks(bytes, &["CRL"])?, Vec::new());
+    for der in &lists {
+        let (_, list) = CertificateRevocationList::from_der(der)
+            .map_err(|error| format!("it is no revocation list: {error}"))?;
+        all.extend(
+            list.iter_revoked_certificates()
+                .map(|it| (list.issuer().as_raw().to_vec(), it.serial().to_bytes_be())),
+        );
+    }
+    if lists.is_empty() { Err("it contains no revocation list".to_owned()) } else { Ok(all) }
+}

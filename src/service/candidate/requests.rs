@@ -1,0 +1,156 @@
+//! The operations of NETCONF on a private candidate (draft-ietf-netconf-privcand).
+
+use super::{PrivateCandidate, unedited};
+use crate::datastore::edit::Edit;
+use crate::management::access::{PRIVATE_CANDIDATE_MODULE, concealed};
+use crate::management::error::{ErrorInfo, ErrorTag, ErrorType, RequestError};
+use crate::management::request::{
+    ConfigSource, Datastore, Request, Resolution, TestOption, Transaction, TransactionKind,
+};
+use crate::service::access::Authorized;
+use crate::service::requests::{Accepted, NotAccepted, RequestOptions};
+use crate::yang::tree::Tree;
+use std::sync::Arc;
+
+const CANDIDATE: Datastore = Datastore::Candidate;
+
+impl PrivateCandidate<'_> {
+    /// Returns the whole content, for a read that checks the rights of the user.
+    pub(crate) async fn content(&mut self) -> Result<Tree, RequestError> {
+        if !self.has_changes() {
+            self.candidate = unedited(
+                &*self
+                    .session
+                    .service
+                    .newest(Some(self.session.service.limits.reads.consistency))
+                    .await?,
+            )?;
+        }
+        Ok(self.candidate.tree().clone())
+    }
+
+    /// Carries out a request in which `candidate` means this one.
+    pub(crate) async fn request(
+        &mut self,
+        mut request: Request,
+        options: RequestOptions,
+    ) -> Result<Accepted, NotAccepted> {
+        let session = self.session;
+        let access = session.authorize_request(&request).await?;
+        let content = self.content().await?;
+        if request == (Request::Validate { source: ConfigSource::Datastore(CANDIDATE) }) {
+            return self.validate().await;
+        }
+        if session.needs_transfer(&request, Some(&content)) {
+            let Some(rest) = session.transfer(&access, request, Some(&content)).await? else {
+                return Ok(Accepted::default());
+            };
+            request = rest;
+        }
+        match request {
+            Request::EditConfig { target: CANDIDATE, test_option, edit } => {
+                self.tested_edit(access, edit, test_option).await?
+            }
+            Request::EditData { target: CANDIDATE, edit } => {
+                self.add(access, edit, self.bytes).await?
+            }
+            Request::CopyConfig { source: ConfigSource::Inline(edit), target: CANDIDATE } => {
+                self.add(access, edit, 0).await?
+            }
+            Request::CopyConfig { target: CANDIDATE, .. }
+            | Request::DeleteConfig { .. }
+            | Request::DiscardChanges => self.discard(),
+            Request::Lock { .. } if self.is_locked => {
+                let error = RequestError::new(
+                    ErrorType::Protocol,
+                    ErrorTag::LockDenied,
+                    "this session already holds the lock",
+                );
+                return Err(error
+                    .with(ErrorInfo::SessionId(session.id().map_or(0, |id| id.0)))
+                    .into());
+            }
+            Request::Unlock { .. } if !self.is_locked => {
+                return Err(RequestError::new(
+                    ErrorType::Protocol,
+                    ErrorTag::OperationFailed,
+                    "this session does not hold the lock",
+                )
+                .into());
+            }
+            Request::Lock { .. } => self.is_locked = true,
+            Request::Unlock { .. } => {
+                // The changes end with the lock, as in the shared candidate (RFC 6241, 8.3.5.2).
+                self.is_locked = false;
+                self.discard();
+            }
+            Request::Commit(commit) => {
+                return self
+                    .transact_with(
+                        Transaction { commit: Some(commit), ..Transaction::default() },
+                        options,
+                    )
+                    .await;
+            }
+            other => return session.ask_agent(access, other, options).await,
+        }
+        Ok(Accepted::default())
+    }
+
+    async fn validate(&mut self) -> Result<Accepted, NotAccepted> {
+        self.transact(Transaction { kind: TransactionKind::Validate, ..Transaction::default() })
+            .await
+    }
+
+    async fn tested_edit(
+        &mut self,
+        access: Authorized,
+        edit: Edit,
+        test: TestOption,
+    ) -> Result<(), NotAccepted> {
+        let before = (self.candidate.clone(), self.bytes);
+        self.add(access, edit, self.bytes).await?;
+        let tested = if matches!(test, TestOption::TestThenSet | TestOption::TestOnly) {
+            self.validate().await.map(drop)
+        } else {
+            Ok(())
+        };
+        if tested.is_err() || test == TestOption::TestOnly {
+            (self.candidate, self.bytes) = before;
+        }
+        tested
+    }
+
+    /// Carries out `<update>`: bases the changes on the newest revision.
+    pub(crate) async fn resolve(&mut self, resolution: Resolution) -> Result<(), NotAccepted> {
+        let session = self.session;
+        let view = session.service.leased().await?;
+        let access = session.authorize(&view, PRIVATE_CANDIDATE_MODULE, "update").await?;
+        if resolution == Resolution::PreferCandidate {
+            return Ok(self.update().await?);
+        }
+        let (own, newest, schema) =
+            (self.candidate.clone(), unedited(&view)?, Arc::clone(session.schema()));
+        let update = move || match resolution {
+            Resolution::PreferRunning => {
+                Ok(own.yielding_to(&schema, newest.base_revision(), newest.tree()))
+            }
+            _ => own.moved_to(&schema, newest.base_revision(), newest.tree()),
+        };
+        let conflict = |path| {
+            let message = "running was changed here too: send <update> with prefer-candidate or prefer-running";
+            RequestError::new(ErrorType::Application, ErrorTag::OperationFailed, message)
+                .tagged("quorate:conflict")
+                .at(path)
+        };
+        self.candidate = session.work(update).await.map_err(|paths| {
+            let errors = paths.into_iter().map(conflict).collect();
+            NotAccepted::Errors(if let Some(rights) = access.rights() {
+                concealed(errors, rights)
+            } else {
+                errors
+            })
+        })?;
+        Ok(())
+    }
+}

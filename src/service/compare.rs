@@ -1,0 +1,35 @@
+//! Reads the two datastores of a `<compare>` (RFC 9144), from the same revision.
+
+use super::ClientSession;
+use crate::management::access::NMDA_MODULE;
+use crate::management::compare::{self, Compare};
+use crate::management::error::RequestError;
+use crate::management::read::ReadOutput;
+use crate::yang::origin::Provenance;
+use crate::yang::tree::Tree;
+use std::sync::Arc;
+
+impl ClientSession {
+    /// Returns the data of the source and of the target, and the paths of the providers whose state is missing.
+    pub(crate) async fn compared(
+        &self,
+        compare: &Compare,
+        private: Option<Tree>,
+    ) -> Result<([(Tree, Provenance); 2], Vec<String>), RequestError> {
+        let view = self.service.newest(Some(self.service.limits.reads.consistency)).await?;
+        let access = self.authorize(&view, compare::MODULE, "compare").await?;
+        let access = self.also_permits(access, NMDA_MODULE, "get-data")?;
+        let (mut sides, mut incomplete) = (<[(Tree, Provenance); 2]>::default(), Vec::new());
+        for (side, read) in sides.iter_mut().zip(compare.reads()) {
+            let Some(datastore) = read.datastore() else { continue };
+            let view = self.completed(Arc::clone(&view), datastore, private.clone()).await?;
+            let answered = self.answer(access.clone(), read, view).await?;
+            incomplete.extend(answered.incomplete);
+            if let ReadOutput::Data(tree, _, _, provenance) = answered.output {
+                *side = (tree, provenance);
+            }
+        }
+        incomplete.dedup();
+        Ok((sides, incomplete))
+    }
+}

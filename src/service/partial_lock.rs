@@ -1,0 +1,70 @@
+//! Selects the nodes of a partial lock (RFC 5717), in the data that the user may read.
+
+use super::ClientSession;
+use super::requests::{NotAccepted, RequestOptions};
+use crate::base::limits::{PARTIAL_LOCK_NODES_MAX, PARTIAL_LOCK_STEPS_MAX};
+use crate::base::steps::Steps;
+use crate::datastore::footprint::instance_path;
+use crate::datastore::partial_locks::PartialStep;
+use crate::management::access::PARTIAL_LOCK_MODULE;
+use crate::management::error::{ErrorTag, ErrorType, RequestError};
+use crate::management::request::{Datastore, Request};
+use crate::yang::path::InstancePath;
+use crate::yang::schema::Schema;
+use crate::yang::tree::{KeyPath, Tree};
+use crate::yang::xpath::{CompiledExpression, ReportedTree, selected_paths};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+impl ClientSession {
+    /// Locks the nodes that the expressions select. Returns the id of the lock, and its nodes.
+    pub(crate) async fn lock_part(
+        &self,
+        selects: Vec<CompiledExpression>,
+        options: RequestOptions,
+    ) -> Result<(u32, Vec<InstancePath>), NotAccepted> {
+        let view = self.service.leased().await?;
+        let access = self.authorize(&view, PARTIAL_LOCK_MODULE, "partial-lock").await?;
+        let tree = self.readable(&access, Datastore::Running, view.running.clone()).await?;
+        let (schema, searched) = (Arc::clone(self.schema()), tree.clone());
+        let nodes = self.work(move || selected(&schema, &searched, &selects)).await?;
+        let accepted = self.request(Request::Partial(PartialStep::Lock(nodes)), options).await?;
+        let view = self.service.agent.view();
+        let granted = || {
+            let id = accepted.output?.first()?.1.parse().ok()?;
+            let nodes = view.partial_locks.get(id)?.nodes.iter();
+            Some((id, nodes.map(|node| instance_path(self.schema(), node, &[&tree])).collect()))
+        };
+        Ok(granted().ok_or_else(|| {
+            RequestError::new(ErrorType::Protocol, ErrorTag::OperationFailed, "the session is over")
+        })?)
+    }
+}
+
+fn selected(
+    schema: &Schema,
+    tree: &Tree,
+    selects: &[CompiledExpression],
+) -> Result<Vec<KeyPath>, RequestError> {
+    let (steps, mut nodes) = (Steps::only(PARTIAL_LOCK_STEPS_MAX), BTreeSet::new());
+    let denied =
+        |message| RequestError::new(ErrorType::Protocol, ErrorTag::ResourceDenied, message);
+    for select in selects {
+        let paths = selected_paths(
+            &mut ReportedTree::explicit(schema, tree, &steps),
+            select,
+            PARTIAL_LOCK_NODES_MAX + 1,
+        );
+        nodes.extend(
+            paths
+                .map_err(|error| denied(format!("the expression cannot be evaluated: {error}")))?,
+        );
+        if nodes.len() > PARTIAL_LOCK_NODES_MAX {
+            let message = format!(
+                "a partial lock can have {PARTIAL_LOCK_NODES_MAX} nodes: lock their parent"
+            );
+            return Err(denied(message).tagged("quorate:too-many-locks"));
+        }
+    }
+    Ok(Vec::from_iter(nodes))
+}

@@ -1,0 +1,152 @@
+//! The startup datastore (RFC 6241, 8.7). Only a single node has one of its own, so it is a file and not in the log.
+
+use super::ClientSession;
+use super::transfers::{failed, write_config};
+use crate::base::limits::MESSAGE_BYTES_MAX;
+use crate::datastore::apply::tree_of;
+use crate::datastore::edit::Edit;
+use crate::document::read_document;
+use crate::management::error::{ErrorTag, ErrorType, RequestError};
+use crate::management::request::Datastore;
+use crate::management::view::View;
+use crate::runtime::lock;
+use crate::runtime::plain_files::PlainFiles;
+use crate::yang::print::Printer;
+use crate::yang::schema::Schema;
+use crate::yang::tree::Tree;
+use std::io;
+use std::path::Path;
+use std::sync::{Arc, Mutex};
+use tokio::sync::OwnedMutexGuard;
+
+/// The name of the file in the data directory.
+pub(crate) const STARTUP_FILE: &str = "startup.xml";
+
+/// The reason why a member of a cluster has no startup datastore of its own.
+pub(crate) const STARTUP_NEEDS_SINGLE: &str = "startup = true is for a single node, because the restart of a member must not undo the changes of all: set startup = \"mirror\"";
+
+/// The kind of startup that a node has.
+#[derive(Clone)]
+pub(crate) enum Startup {
+    Absent,
+    /// It always equals running.
+    Mirror,
+    Distinct(Arc<StartupFile>),
+}
+
+/// The file, and its content.
+pub(crate) struct StartupFile {
+    directory: PlainFiles,
+    /// `None` until it is first needed.
+    content: Mutex<Option<Tree>>,
+    /// Held while the file is written, or a lock on it is requested.
+    turn: Arc<tokio::sync::Mutex<()>>,
+}
+
+impl StartupFile {
+    pub(crate) fn new(data_directory: &Path) -> Self {
+        Self {
+            directory: PlainFiles(data_directory.to_owned()),
+            content: Mutex::default(),
+            turn: Arc::default(),
+        }
+    }
+
+    /// Reads the file, if it exists. This blocks.
+    pub(crate) fn read(&self, schema: &Schema) -> io::Result<Option<Edit>> {
+        match self.directory.read(STARTUP_FILE, MESSAGE_BYTES_MAX) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+            text => read_document(&text?, schema).map(Some).map_err(io::Error::other),
+        }
+    }
+
+    /// Replaces the content, durably. This blocks.
+    pub(crate) fn write(&self, schema: &Arc<Schema>, tree: Tree) -> io::Result<()> {
+        let names = [STARTUP_FILE, &format!("{STARTUP_FILE}.tmp")];
+        self.directory
+            .replace(names, |file| write_config(Printer::new(Arc::clone(schema), &tree), file))?;
+        *lock(&self.content) = Some(tree);
+        Ok(())
+    }
+
+    /// Returns the content. A node without the file saves `running`. This blocks.
+    fn load(&self, schema: &Arc<Schema>, running: Tree) -> io::Result<Tree> {
+        if let Some(known) = lock(&self.content).clone() {
+            return Ok(known);
+        }
+        let Some(edit) = self.read(schema)? else {
+            return self.write(schema, running.clone()).map(|()| running);
+        };
+        let tree = tree_of(schema, running.seed, &edit)
+            .map_err(|error| io::Error::other(error.message))?;
+        // Equal trees should share their memory.
+        Ok(lock(&self.content).insert(if tree == running { running } else { tree }).clone())
+    }
+
+    pub(super) async fn turn(&self) -> OwnedMutexGuard<()> {
+        Arc::clone(&self.turn).lock_owned().await
+    }
+}
+
+impl ClientSession {
+    /// Returns the content of startup, if there is such a datastore.
+    pub(super) async fn startup(&self, view: &View) -> Result<Option<Tree>, RequestError> {
+        let file = match &self.service.startup {
+            Startup::Absent => return Ok(None),
+            Startup::Mirror => return Ok(Some(view.running.clone())),
+            Startup::Distinct(file) => Arc::clone(file),
+        };
+        if let Some(known) = lock(&file.content).clone() {
+            return Ok(Some(known));
+        }
+        if !view.is_open {
+            return Err(super::not_ready("this node is starting".to_owned()));
+        }
+        let (turn, schema, running) =
+            (file.turn().await, Arc::clone(self.schema()), view.running.clone());
+        let loaded = self.work(move || (file.load(&schema, running), turn).0).await;
+        loaded.map(Some).map_err(|error| failed("read", STARTUP_FILE, &error))
+    }
+
+    /// Makes sure that a node which has no startup yet saves running before its first change.
+    pub(super) async fn begin_startup(&self) -> Result<(), RequestError> {
+        let (Startup::Distinct(file), view) = (&self.service.startup, self.service.agent.view())
+        else {
+            return Ok(());
+        };
+        if lock(&file.content).is_some() || !view.is_open || file.directory.has(STARTUP_FILE) {
+            return Ok(());
+        }
+        Box::pin(self.startup(&view)).await.map(drop)
+    }
+
+    /// Replaces the content of startup, unless another session has locked it.
+    pub(super) async fn save(&self, tree: Tree) -> Result<(), RequestError> {
+        let file = if let Startup::Distinct(file) = &self.service.startup {
+            Some((Arc::clone(file), file.turn().await))
+        } else {
+            None
+        };
+        let view = self.service.leased().await?;
+        if let Some(held) = view
+            .locks
+            .iter()
+            .find(|it| it.datastore == Datastore::Startup && Some(it.holder.session) != self.id())
+        {
+            return Err(RequestError::new(
+                ErrorType::Protocol,
+                ErrorTag::InUse,
+                format!("startup is locked by {}", held.holder),
+            ));
+        }
+        let Some((file, turn)) = file else { return Ok(()) };
+        if !view.is_open {
+            return Err(super::not_ready("this node is starting".to_owned()));
+        }
+        let schema = Arc::clone(self.schema());
+        let written = self.work(move || (file.write(&schema, tree), turn).0).await;
+        written.map_err(|error| failed("write", STARTUP_FILE, &error))?;
+        tracing::info!(user = &*self.user, "startup saved");
+        Ok(())
+    }
+}

@@ -1,0 +1,237 @@
+//! Call home (RFC 8071): this node opens the TCP connection, and then is the server of SSH or TLS as usual.
+
+use super::listener::{Protocol, Surroundings};
+use super::stream::Stream;
+use crate::base::limits::{CALL_HOME_CONNECT_S, CALL_HOME_PAUSE_S_MAX};
+use crate::base::time::WallTime;
+use crate::runtime::{clock, random};
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::net::TcpStream;
+use tokio::sync::watch;
+use tokio::time::{sleep, timeout};
+
+/// The time between two looks at whether this node leads.
+const LOOK_PAUSE: Duration = Duration::from_millis(100);
+
+/// A connection that has lasted so long counts as a success.
+const STEADY: Duration = Duration::from_secs(10);
+
+const FIRST_PAUSE: Duration = Duration::from_secs(1);
+
+/// Returns whether this node is the one that calls. A manager must see a cluster as one device.
+pub(crate) type IsCaller = Arc<dyn Fn() -> bool + Send + Sync>;
+
+/// The way to one manager.
+pub(super) struct CallPlan {
+    /// Each `host:port` of the manager, with its protocol. There is at least one.
+    pub(super) endpoints: Vec<(String, Arc<dyn Protocol>)>,
+    /// The time between two calls, and a time at which one is due. `None` for a connection that is kept.
+    pub(super) period: Option<(Duration, Option<WallTime>)>,
+    pub(super) start_with: StartWith,
+    pub(super) connect_timeout: Duration,
+    /// The attempts at one endpoint before the next one is tried.
+    pub(super) attempts_max: u32,
+}
+
+/// The endpoint that is tried first after a connection.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum StartWith {
+    First,
+    Last,
+    Random,
+}
+
+impl CallPlan {
+    /// Returns the time from `now` to the next periodic call. Without an anchor, the first one is due at once.
+    fn until_due(&self, now: WallTime, is_first: bool) -> Option<Duration> {
+        let (period, anchor) = self.period?;
+        let Some(anchor) = anchor else {
+            return Some(if is_first { Duration::ZERO } else { period });
+        };
+        let period_ms = i128::try_from(period.as_millis()).ok()?;
+        let ms = (i128::from(anchor.0) - i128::from(now.0) - 1).checked_rem_euclid(period_ms)? + 1;
+        Some(Duration::from_millis(ms.try_into().ok()?))
+    }
+
+    /// Returns the place of the endpoint to begin with, after a connection to that at `last`.
+    fn start(&self, last: usize) -> usize {
+        match self.start_with {
+            StartWith::First => 0,
+            StartWith::Last => last,
+            StartWith::Random => random::number().map_or(0, |it| usize::from(it.to_le_bytes()[0])),
+        }
+    }
+}
+
+/// The calls to one manager. They end when `plan` has no sender.
+pub(super) struct HomeCall {
+    pub(super) plan: watch::Receiver<Arc<CallPlan>>,
+    pub(super) is_caller: IsCaller,
+    pub(super) around: Surroundings,
+}
+
+impl HomeCall {
+    /// Keeps a connection to a manager with one address, until the shutdown signal.
+    pub(super) fn spawn(
+        manager: String,
+        protocol: Arc<dyn Protocol>,
+        is_caller: IsCaller,
+        around: &Surroundings,
+    ) {
+        let (endpoints, connect_timeout) =
+            (vec![(manager, protocol)], Duration::from_secs(CALL_HOME_CONNECT_S));
+        let plan = CallPlan {
+            endpoints,
+            period: None,
+            start_with: StartWith::First,
+            connect_timeout,
+            attempts_max: 1,
+        };
+        let (constant, plan) = watch::channel(Arc::new(plan));
+        let calls = Self { plan, is_caller, around: around.clone() }.run();
+        around.tasks.spawn(async move { (calls.await, constant).0 });
+    }
+
+    /// Calls the manager while this node is the caller.
+    pub(super) async fn run(mut self) {
+        let mut shutdown = self.around.shutdown.clone();
+        let (mut pause, mut at, mut attempts, mut due) =
+            (Duration::ZERO, self.plan.borrow().start(0), 0, None);
+        loop {
+            let plan = Arc::clone(&self.plan.borrow_and_update());
+            at %= plan.endpoints.len().max(1);
+            let Some((manager, protocol)) = plan.endpoints.get(at) else { return };
+            let wait = due
+                .take()
+                .or_else(|| plan.until_due(clock::wall(), true).filter(|_| pause.is_zero()));
+            let dial = async {
+                sleep(wait.unwrap_or_default()).await;
+                // A new leader calls at once.
+                if timeout(pause, becomes_caller(&self.is_caller, false)).await.is_ok() {
+                    pause = Duration::ZERO;
+                }
+                becomes_caller(&self.is_caller, true).await;
+                timeout(plan.connect_timeout, TcpStream::connect(manager)).await?
+            };
+            let dialled = tokio::select! {
+                biased;
+                () = shutdown.requested() => return,
+                changed = self.plan.changed() => {
+                    (pause, attempts) = (Duration::ZERO, 0);
+                    if changed.is_ok() { continue } else { return }
+                }
+                dialled = dial => dialled,
+            };
+            let lasted = clock::stopwatch();
+            let ended = match dialled {
+                Ok(stream) => self.serve(stream, manager, &**protocol).await,
+                Err(error) => Err(error),
+            };
+            let has_succeeded = lasted() >= STEADY || ended.is_ok() && plan.period.is_some();
+            let last_pause = if has_succeeded { Duration::ZERO } else { pause };
+            (pause, attempts) = (next_pause(last_pause), attempts + 1);
+            if has_succeeded {
+                (at, attempts, due) = (plan.start(at), 0, plan.until_due(clock::wall(), false));
+            } else if attempts >= plan.attempts_max && plan.endpoints.len() > 1 {
+                (at, attempts, pause) = (at + 1, 0, FIRST_PAUSE);
+            }
+            log_end(
+                manager,
+                ended.map(|()| lasted()),
+                Some(due.unwrap_or(pause)).filter(|_| pause != last_pause),
+            );
+        }
+    }
+
+    async fn serve(
+        &self,
+        stream: TcpStream,
+        manager: &str,
+        protocol: &dyn Protocol,
+    ) -> io::Result<()> {
+        let source = stream.peer_addr()?;
+        let stream = Stream::new(stream);
+        let served =
+            protocol.accept(stream.clone(), source, &self.around.tasks, &self.around.shutdown);
+        let mut served =
+            served.ok_or_else(|| io::Error::other("there are too many connections"))?;
+        tracing::info!(manager, "called home");
+        let loses_turn = async {
+            while (self.is_caller)() {
+                becomes_caller(&self.is_caller, false).await;
+                // The request that has moved the leadership still gets its reply.
+                sleep(FIRST_PAUSE).await;
+            }
+        };
+        let mut plan = self.plan.clone();
+        let is_removed = async {
+            while plan.changed().await.is_ok()
+                && plan.borrow_and_update().endpoints.iter().any(|it| it.0 == manager)
+            {}
+            // So does the request that has removed the manager.
+            sleep(FIRST_PAUSE).await;
+        };
+        tokio::select! {
+            () = &mut served => return Ok(()),
+            () = loses_turn => {}
+            () = is_removed => {}
+        }
+        stream.close();
+        served.await;
+        Ok(())
+    }
+}
+
+async fn becomes_caller(is_caller: &IsCaller, wanted: bool) {
+    while is_caller() != wanted {
+        sleep(LOOK_PAUSE).await;
+    }
+}
+
+/// Logs the end of a call, with its duration. `pause` is the time to the next one, if that is news.
+fn log_end(manager: &str, ended: io::Result<Duration>, pause: Option<Duration>) {
+    match (ended, pause.map(|it| it.as_secs())) {
+        (Err(error), Some(pause_s)) => {
+            tracing::warn!(manager, %error, pause_s, "could not call home, trying again")
+        }
+        (Ok(lasted), Some(pause_s)) => {
+            tracing::info!(manager, seconds = lasted.as_secs(), pause_s, "the call has ended")
+        }
+        (_, None) => tracing::debug!(manager, "the call has ended"),
+    }
+}
+
+fn next_pause(last: Duration) -> Duration {
+    (last * 2).clamp(FIRST_PAUSE, Duration::from_secs(CALL_HOME_PAUSE_S_MAX))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn periodic_calls_keep_to_their_anchor() {
+        let until = |anchor: Option<u64>, is_first| {
+            let period = Some((Duration::from_secs(60), anchor.map(WallTime)));
+            let plan = CallPlan {
+                endpoints: Vec::new(),
+                period,
+                start_with: StartWith::First,
+                connect_timeout: STEADY,
+                attempts_max: 1,
+            };
+            plan.until_due(WallTime(600_000), is_first).unwrap().as_secs()
+        };
+        assert_eq!([until(None, true), until(None, false)], [0, 60]);
+        assert_eq!([0, 15_000, 915_000].map(|anchor| until(Some(anchor), true)), [60, 15, 15]);
+    }
+
+    #[test]
+    fn the_pauses_double_up_to_a_minute() {
+        let pauses = std::iter::successors(Some(Duration::ZERO), |last| Some(next_pause(*last)));
+        let seconds: Vec<u64> = pauses.take(9).map(|pause| pause.as_secs()).collect();
+        assert_eq!(seconds, [0, 1, 2, 4, 8, 16, 32, 60, 60]);
+    }
+}

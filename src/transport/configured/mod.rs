@@ -1,0 +1,153 @@
+//! Listens and calls home as `/netconf-server` in running says. A change concerns new connections: the sessions of a
+//! listener go on without it, so that their client can still confirm or cancel the change.
+
+mod plan;
+
+use self::plan::{Plan, Planner};
+use super::call_home::{CallPlan, HomeCall, IsCaller};
+use super::listener::{BACKLOG, Protocol, Surroundings, bind};
+use super::ssh::{Acceptor, SshServer};
+use super::tls::connection::TlsContext;
+use crate::management::alarms::transports::TransportSource;
+use crate::runtime::connection::Service;
+use crate::runtime::shutdown::Shutdown;
+use crate::runtime::tasks;
+use crate::service::SessionService;
+use crate::service::auth::private_keys::KeyLeafs;
+use crate::yang::tree::Tree;
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::watch;
+
+/// The time after which an address that was in use is tried again.
+const RETRY_PAUSE: Duration = Duration::from_secs(2);
+
+/// The endpoints of the configuration.
+pub(crate) struct ConfiguredEndpoints<S> {
+    sessions: SessionService,
+    protocols: Arc<(Acceptor<S>, TlsContext<S>)>,
+    is_caller: IsCaller,
+    /// Each listener and each call ends when its sender is dropped.
+    listeners: BTreeMap<SocketAddr, watch::Sender<Arc<dyn Protocol>>>,
+    calls: BTreeMap<String, watch::Sender<Arc<CallPlan>>>,
+}
+
+impl<S: Service> ConfiguredEndpoints<S> {
+    /// Creates the server. Its endpoints for SSH have the users and limits of `ssh`.
+    pub(crate) fn new(
+        sessions: SessionService,
+        ssh: &SshServer<S>,
+        tls: TlsContext<S>,
+        is_caller: IsCaller,
+    ) -> Self {
+        Self {
+            sessions,
+            protocols: Arc::new((ssh.acceptor(), tls)),
+            is_caller,
+            listeners: BTreeMap::new(),
+            calls: BTreeMap::new(),
+        }
+    }
+
+    /// Follows running until the shutdown signal. Then waits for the sessions to end.
+    pub(crate) async fn serve(mut self, mut shutdown: Shutdown) {
+        let (tasks, running) = tasks::channel();
+        let around = Surroundings {
+            admission: self.protocols.1.admission.clone(),
+            tasks,
+            shutdown: shutdown.clone(),
+        };
+        tokio::select! {
+            () = shutdown.requested() => {}
+            () = self.follow(around) => {}
+        }
+        running.ended().await;
+    }
+
+    async fn follow(&mut self, around: Surroundings) {
+        let schema = Arc::clone(&self.sessions.server().schema);
+        let (leafs, mut plan, mut planned) =
+            (KeyLeafs::of(&schema), Plan::default(), Tree::default());
+        loop {
+            let differs = |running: &Tree| {
+                leafs
+                    .tops()
+                    .iter()
+                    .any(|top| running.root.container(*top) != planned.root.container(*top))
+            };
+            let running = self.sessions.running_when(RETRY_PAUSE, differs).await;
+            if differs(&running) {
+                // Only these parts are kept, so that the rest of this revision can be freed.
+                planned = Tree::empty(running.seed);
+                running
+                    .root
+                    .iter()
+                    .filter(|it| leafs.tops().contains(&it.0))
+                    .for_each(|(top, it)| planned.root.set(top, it.to_owned()));
+                let (schema, tree, protocols) =
+                    (Arc::clone(&schema), planned.clone(), Arc::clone(&self.protocols));
+                let next = tokio::task::spawn_blocking(move || {
+                    Planner::plan(&schema, &tree, &protocols.0, &protocols.1)
+                });
+                plan = next.await.unwrap_or_default();
+                plan.state.faults.iter().for_each(|reason| {
+                    tracing::warn!(reason, "cannot use an endpoint of /netconf-server")
+                });
+                self.follow_calls(&plan, &around);
+            }
+            drop(running);
+            let mut state = plan.state.clone();
+            state.faults.extend(self.follow_listeners(&plan, &around).await);
+            self.sessions.report_transport(TransportSource::Configuration, state);
+        }
+    }
+
+    fn follow_calls(&mut self, plan: &Plan, around: &Surroundings) {
+        self.calls.retain(|name, _| plan.calls.contains_key(name));
+        for (name, call) in &plan.calls {
+            if let Some(known) = self.calls.get(name) {
+                known.send_replace(Arc::clone(call));
+                continue;
+            }
+            let (sender, plan) = watch::channel(Arc::clone(call));
+            around.tasks.spawn(
+                HomeCall { plan, is_caller: Arc::clone(&self.is_caller), around: around.clone() }
+                    .run(),
+            );
+            self.calls.insert(name.clone(), sender);
+        }
+    }
+
+    /// Returns the reasons why addresses cannot be used.
+    async fn follow_listeners(&mut self, plan: &Plan, around: &Surroundings) -> Vec<String> {
+        let (mut faults, count) = (Vec::new(), self.listeners.len());
+        self.listeners.retain(|address, _| plan.listeners.contains_key(address));
+        if self.listeners.len() < count {
+            tracing::info!(
+                count = count - self.listeners.len(),
+                "closed listeners that /netconf-server no longer has"
+            );
+            // They close their sockets meanwhile. If that takes longer, a new one on the same port is tried again.
+            tokio::time::sleep(RETRY_PAUSE / 100).await;
+        }
+        let all = Vec::from_iter(plan.listeners.keys().copied());
+        for (address, protocol) in &plan.listeners {
+            if let Some(known) = self.listeners.get(address) {
+                known.send_replace(Arc::clone(protocol));
+                continue;
+            }
+            match bind(*address, &all).and_then(|socket| socket.listen(BACKLOG)) {
+                Ok(listener) => {
+                    tracing::info!(%address, "listening as /netconf-server says");
+                    let (sender, protocol) = watch::channel(Arc::clone(protocol));
+                    around.tasks.spawn(around.clone().listen(listener, protocol));
+                    self.listeners.insert(*address, sender);
+                }
+                Err(error) => faults.push(format!("cannot listen on {address}: {error}")),
+            }
+        }
+        faults
+    }
+}

@@ -1,0 +1,299 @@
+//! Reads the endpoints in `/netconf-server`, with their keys in `/keystore` and their authorities in `/truststore`.
+
+use crate::base::limits::CONFIGURED_ENDPOINTS_MAX;
+use crate::base::time::WallTime;
+use crate::management::alarms::transports::TransportState;
+use crate::runtime::connection::Service;
+use crate::service::auth::certificates::{certificates, host_key, private_key};
+use crate::service::auth::private_keys::{Seal, binary};
+use crate::transport::call_home::{CallPlan, StartWith};
+use crate::transport::listener::Protocol;
+use crate::transport::ssh::Acceptor;
+use crate::transport::tls::connection::{IdentitySource, TlsContext};
+use crate::transport::tls::handshake::TlsIdentity;
+use crate::transport::tls::names::{CertToName, MapType};
+use crate::transport::tls::trust::ClientTrust;
+use crate::yang::schema::{NodeId, Schema};
+use crate::yang::tree::{Container, Tree};
+use rustls::pki_types::CertificateDer;
+use serde::Deserialize;
+use serde::de::IntoDeserializer;
+use std::collections::BTreeMap;
+use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
+use std::time::Duration;
+use time::OffsetDateTime;
+use time::format_description::well_known::Rfc3339;
+
+/// The listeners and the managers that the configuration asks for.
+#[derive(Default)]
+pub(super) struct Plan {
+    pub(super) listeners: BTreeMap<SocketAddr, Arc<dyn Protocol>>,
+    /// The managers by their names.
+    pub(super) calls: BTreeMap<String, Arc<CallPlan>>,
+    /// Its faults name the endpoints that are left out.
+    pub(super) state: TransportState,
+}
+
+/// A container or list entry, or the root.
+#[derive(Clone, Copy)]
+struct Place<'a> {
+    schema: &'a Schema,
+    node: Option<NodeId>,
+    content: &'a Container,
+}
+
+impl<'a> Place<'a> {
+    fn id(self, name: &str) -> Option<NodeId> {
+        let is_standard = |id: &NodeId| self.schema.module_of(*id).name.starts_with("ietf-");
+        self.schema.children_named(self.node, name).iter().copied().find(is_standard)
+    }
+
+    /// Returns the container at a path with slashes. The empty path is this place.
+    fn at(self, path: &str) -> Option<Self> {
+        path.split_terminator('/').try_fold(self, |parent, name| {
+            let node = parent.id(name)?;
+            Some(Self { node: Some(node), content: parent.content.container(node)?, ..parent })
+        })
+    }
+
+    /// Returns the parent of the node at a path, and that node.
+    fn last(self, path: &str) -> Option<(Self, NodeId)> {
+        let (parents, name) = path.rsplit_once('/').unwrap_or(("", path));
+        self.at(parents).and_then(|parent| Some((parent, parent.id(name)?)))
+    }
+
+    fn leaf(self, path: &str) -> Option<&'a str> {
+        self.last(path).and_then(|(parent, node)| parent.content.leaf(node))
+    }
+
+    fn number(self, path: &str, default: u16) -> u16 {
+        self.leaf(path).and_then(|it| it.parse().ok()).unwrap_or(default)
+    }
+
+    fn entries(self, path: &str) -> impl Iterator<Item = Self> + use<'a> {
+        let list =
+            self.last(path).and_then(|(parent, node)| Some((node, parent.content.list(node)?)));
+        list.into_iter().flat_map(move |(node, list)| {
+            list.iter().map(move |(_, content)| Self { node: Some(node), content, ..self })
+        })
+    }
+
+    fn name(self) -> &'a str {
+        self.leaf("name").unwrap_or_default()
+    }
+
+    /// Returns the entry of a list that a reference names.
+    fn named(self, list: &str, name: Option<&str>) -> Option<Self> {
+        self.entries(list).find(|it| Some(it.name()) == name)
+    }
+}
+
+/// Makes a plan from running.
+pub(super) struct Planner<'a, S> {
+    root: Place<'a>,
+    seal: Seal,
+    ssh: &'a Acceptor<S>,
+    tls: &'a TlsContext<S>,
+    plan: Plan,
+}
+
+impl<'a, S: Service> Planner<'a, S> {
+    /// Returns the plan. The defaults are those of the module. This takes long, because it parses keys.
+    pub(super) fn plan(
+        schema: &'a Schema,
+        running: &'a Tree,
+        ssh: &'a Acceptor<S>,
+        tls: &'a TlsContext<S>,
+    ) -> Plan {
+        let root = Place { schema, node: None, content: &running.root };
+        let mut planner =
+            Self { root, seal: Seal::of(running.seed), ssh, tls, plan: Plan::default() };
+        for endpoint in root.entries("netconf-server/listen/endpoints/endpoint") {
+            let added = planner
+                .add_listeners(endpoint, root.number("netconf-server/listen/idle-timeout", 180));
+            planner.note(endpoint, added);
+        }
+        for client in root.entries("netconf-server/call-home/netconf-client") {
+            let added = planner.add_manager(client);
+            planner.note(client, added);
+        }
+        planner.plan
+    }
+
+    fn note(&mut self, place: Place<'_>, result: Result<(), String>) {
+        self.plan.state.faults.extend(result.err().map(|why| format!("{}: {why}", place.name())));
+    }
+
+    fn add_listeners(&mut self, endpoint: Place<'a>, idle_s: u16) -> Result<(), String> {
+        let (transport, protocol, [port, _]) = self.protocol_of(endpoint, idle_s)?;
+        for bind in transport.entries("tcp-server-parameters/local-bind") {
+            let address = bind
+                .leaf("local-address")
+                .and_then(|it| it.parse::<IpAddr>().ok())
+                .ok_or("an address with a zone is not supported")?;
+            let address = SocketAddr::new(address, bind.number("local-port", port));
+            if self.plan.listeners.len() >= CONFIGURED_ENDPOINTS_MAX
+                || self.plan.listeners.contains_key(&address)
+            {
+                return Err(format!(
+                    "another endpoint has {address}, or there are more than {CONFIGURED_ENDPOINTS_MAX} addresses"
+                ));
+            }
+            self.plan.listeners.insert(address, Arc::clone(&protocol));
+        }
+        Ok(())
+    }
+
+    fn add_manager(&mut self, client: Place<'a>) -> Result<(), String> {
+        if self.plan.calls.len() >= CONFIGURED_ENDPOINTS_MAX {
+            return Err(format!("there are more than {CONFIGURED_ENDPOINTS_MAX} clients"));
+        }
+        let (periodic, mut endpoints) = (client.at("connection-type/periodic"), Vec::new());
+        for endpoint in client.entries("endpoints/endpoint") {
+            let found =
+                self.protocol_of(endpoint, periodic.map_or(0, |it| it.number("idle-timeout", 180)));
+            let added = found.map(|(transport, protocol, [_, port])| {
+                let host =
+                    transport.leaf("tcp-client-parameters/remote-address").unwrap_or_default();
+                let host = if host.contains(':') { format!("[{host}]") } else { host.to_owned() };
+                endpoints.push((
+                    format!(
+                        "{host}:{}",
+                        transport.number("tcp-client-parameters/remote-port", port)
+                    ),
+                    protocol,
+                ));
+            });
+            self.note(client, added.map_err(|why| format!("{}: {why}", endpoint.name())));
+        }
+        let anchor = |text| {
+            u64::try_from(OffsetDateTime::parse(text, &Rfc3339).ok()?.unix_timestamp())
+                .ok()
+                .map(|s| WallTime(s * 1000))
+        };
+        let period = periodic.map(|it| {
+            (
+                Duration::from_secs(60) * it.number("period", 60).max(1).into(),
+                it.leaf("anchor-time").and_then(anchor),
+            )
+        });
+        let start_with = match client.leaf("reconnect-strategy/start-with") {
+            Some("last-connected") => StartWith::Last,
+            Some("random-selection") => StartWith::Random,
+            _ => StartWith::First,
+        };
+        let connect_timeout =
+            Duration::from_secs(client.number("reconnect-strategy/max-wait", 5).into());
+        let attempts_max = client.number("reconnect-strategy/max-attempts", 3).into();
+        let plan = Some(CallPlan { endpoints, period, start_with, connect_timeout, attempts_max })
+            .filter(|it| !it.endpoints.is_empty());
+        self.plan.calls.extend(plan.map(|it| (client.name().to_owned(), Arc::new(it))));
+        Ok(())
+    }
+
+    /// Returns the container `ssh` or `tls` of an endpoint, its protocol, and its usual ports for listening and calling.
+    fn protocol_of(
+        &mut self,
+        endpoint: Place<'a>,
+        idle_s: u16,
+    ) -> Result<(Place<'a>, Arc<dyn Protocol>, [u16; 2]), String> {
+        let idle_timeout = (idle_s > 0).then(|| Duration::from_secs(idle_s.into()));
+        if let Some(ssh) = endpoint.at("ssh") {
+            let keys = ssh.entries("ssh-server-parameters/server-identity/host-key").map(|entry| {
+                let reference = entry.leaf("public-key/central-keystore-reference");
+                host_key(&self.key_in(
+                    entry.at("public-key/inline-definition").or_else(|| self.stored_key(reference)),
+                )?)
+            });
+            return Ok((
+                ssh,
+                self.ssh.for_endpoint(keys.collect::<Result<_, _>>()?, idle_timeout),
+                [830, 4334],
+            ));
+        }
+        let tls = endpoint.at("tls").ok_or("its transport is not supported")?;
+        let identity = self.identity_of(tls)?;
+        self.plan.state.first_end =
+            self.plan.state.first_end.take().into_iter().chain(identity.first_end()).min();
+        Ok((
+            tls,
+            self.tls.for_endpoint(IdentitySource::Fixed(Arc::new(identity)), idle_timeout),
+            [6513, 4335],
+        ))
+    }
+
+    fn stored_key(&self, name: Option<&str>) -> Option<Place<'a>> {
+        self.root.named("keystore/asymmetric-keys/asymmetric-key", name)
+    }
+
+    fn key_in(&self, place: Option<Place<'_>>) -> Result<Vec<u8>, String> {
+        let value = place
+            .and_then(|it| it.leaf("cleartext-private-key"))
+            .ok_or("it has no cleartext-private-key")?;
+        self.seal.open(value).map_err(|why| format!("cannot use its private key: {why}"))
+    }
+
+    fn identity_of(&self, tls: Place<'a>) -> Result<TlsIdentity, String> {
+        let own = tls
+            .at("tls-server-parameters/server-identity/certificate")
+            .ok_or("it has no certificate")?;
+        let (inline, stored) = (
+            own.at("inline-definition"),
+            self.stored_key(own.leaf("central-keystore-reference/asymmetric-key")),
+        );
+        let certificate = inline.or_else(|| {
+            stored?.named(
+                "certificates/certificate",
+                own.leaf("central-keystore-reference/certificate"),
+            )
+        });
+        let chain = certificates(&binary(
+            certificate.and_then(|it| it.leaf("cert-data")).ok_or("it has no cert-data")?,
+        ))?;
+        let [authorities, pinned] = ["ca-certs", "ee-certs"].map(|it| {
+            self.bag(tls.at(&format!("tls-server-parameters/client-authentication/{it}")))
+        });
+        let map = tls
+            .entries("netconf-server-parameters/client-identity-mappings/cert-to-name")
+            .map(map_entry);
+        let trust = ClientTrust {
+            authorities: authorities?,
+            pinned: pinned?,
+            map: map.collect::<Result<_, _>>()?,
+            ..ClientTrust::default()
+        };
+        if trust.authorities.is_empty() && trust.pinned.is_empty() {
+            return Err(
+                "it trusts no client: set ca-certs or ee-certs in client-authentication".to_owned()
+            );
+        }
+        TlsIdentity::new(chain, private_key(&self.key_in(inline.or(stored))?)?, trust)
+    }
+
+    fn bag(&self, place: Option<Place<'a>>) -> Result<Vec<CertificateDer<'static>>, String> {
+        let stored = |it: Place<'_>| {
+            self.root.named(
+                "truststore/certificate-bags/certificate-bag",
+                it.leaf("central-truststore-reference"),
+            )
+        };
+        let entries = place
+            .and_then(|it| it.at("inline-definition").or_else(|| stored(it)))
+            .into_iter()
+            .flat_map(|it| it.entries("certificate"));
+        let all = entries.filter_map(|it| it.leaf("cert-data")).map(|it| certificates(&binary(it)));
+        Ok(all.collect::<Result<Vec<_>, _>>()?.concat())
+    }
+}
+
+fn map_entry(entry: Place<'_>) -> Result<CertToName, String> {
+    let identity = entry.leaf("map-type").unwrap_or_default();
+    let name = identity.strip_prefix("ietf-x509-cert-to-name:").unwrap_or(identity);
+    Ok(CertToName {
+        fingerprint: entry.leaf("fingerprint").map(str::parse).transpose()?,
+        map_type: MapType::deserialize(name.into_deserializer())
+            .map_err(|error: serde::de::value::Error| error.to_string())?,
+        name: entry.leaf("name").map(str::to_owned),
+    })
+}

@@ -1,0 +1,117 @@
+//! The files of the table `[tls]`. They are read again when they change.
+
+use super::handshake::TlsIdentity;
+use super::names::CertToName;
+use super::trust::ClientTrust;
+use crate::base::limits::CERTIFICATE_FILE_BYTES_MAX;
+use crate::management::alarms::transports::TransportState;
+use crate::runtime::lock;
+use crate::service::auth::certificates::{certificates, private_key, revoked};
+use std::fs::{self, File};
+use std::io::Read;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex};
+
+/// The names of the files, and the map from certificates to users.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct TlsFileNames {
+    pub(crate) certificate: PathBuf,
+    pub(crate) key: PathBuf,
+    pub(crate) authorities: Vec<PathBuf>,
+    pub(crate) revocation_lists: Vec<PathBuf>,
+    pub(crate) map: Vec<CertToName>,
+}
+
+/// The properties of a file that change with its content or its permissions.
+type Stamp = Option<(u64, u64, i64, i64)>;
+
+/// The content of the files. All functions block.
+pub(crate) struct TlsFiles {
+    names: TlsFileNames,
+    known: Mutex<KnownFiles>,
+}
+
+struct KnownFiles {
+    stamps: Vec<Stamp>,
+    identity: Arc<TlsIdentity>,
+    state: TransportState,
+}
+
+impl TlsFileNames {
+    fn stamps(&self) -> Vec<Stamp> {
+        let paths = [&self.certificate, &self.key]
+            .into_iter()
+            .chain(&self.authorities)
+            .chain(&self.revocation_lists);
+        paths
+            .map(|path| {
+                fs::metadata(path).ok().map(|it| (it.ino(), it.len(), it.ctime(), it.ctime_nsec()))
+            })
+            .collect()
+    }
+
+    fn read(&self) -> Result<TlsIdentity, String> {
+        let mut trust = ClientTrust { map: self.map.clone(), ..ClientTrust::default() };
+        for path in &self.authorities {
+            trust.authorities.extend(read("client-authorities", path, certificates)?);
+        }
+        for path in &self.revocation_lists {
+            trust.revoked.extend(read("revocation-lists", path, revoked)?);
+        }
+        let chain = read("certificate", &self.certificate, certificates)?;
+        let key = read("key", &self.key, private_key).map_err(|why| {
+            match self.key == self.certificate {
+                true => format!("{why}. Append the key to that file, or set key in [tls]"),
+                false => why,
+            }
+        })?;
+        TlsIdentity::new(chain, key, trust)
+            .map_err(|why| format!("cannot use the key {} of [tls]: {why}", self.key.display()))
+    }
+}
+
+fn read<T>(setting: &str, path: &Path, parse: fn(&[u8]) -> Result<T, String>) -> Result<T, String> {
+    let mut bytes = Vec::new();
+    let read = File::open(path)
+        .and_then(|file| file.take(CERTIFICATE_FILE_BYTES_MAX + 1).read_to_end(&mut bytes));
+    let parsed = match read {
+        Ok(length) if u64::try_from(length).is_ok_and(|it| it <= CERTIFICATE_FILE_BYTES_MAX) => {
+            parse(&bytes)
+        }
+        Ok(_) => Err(format!("it has more than {CERTIFICATE_FILE_BYTES_MAX} bytes")),
+        Err(error) => Err(error.to_string()),
+    };
+    parsed.map_err(|why| format!("cannot use the {setting} {} of [tls]: {why}", path.display()))
+}
+
+impl TlsFiles {
+    /// Reads the files for the first time.
+    pub(crate) fn open(names: TlsFileNames) -> Result<Self, String> {
+        let (stamps, identity) = (names.stamps(), Arc::new(names.read()?));
+        let state = TransportState { first_end: identity.first_end(), faults: Vec::new() };
+        Ok(Self { names, known: Mutex::new(KnownFiles { stamps, identity, state }) })
+    }
+
+    /// Returns the newest content that could be used, and the state for the alarms.
+    pub(super) fn current(&self) -> (Arc<TlsIdentity>, TransportState) {
+        let mut known = lock(&self.known);
+        let stamps = self.names.stamps();
+        if stamps != known.stamps {
+            known.stamps = stamps;
+            match self.names.read() {
+                Ok(identity) => {
+                    tracing::info!("read the files of [tls] again");
+                    known.state =
+                        TransportState { first_end: identity.first_end(), faults: Vec::new() };
+                    known.identity = Arc::new(identity);
+                }
+                Err(reason) => {
+                    tracing::warn!(reason, "keeping the earlier content of the files of [tls]");
+                    known.state.faults = vec![reason];
+                }
+            }
+        }
+        (Arc::clone(&known.identity), known.state.clone())
+    }
+}

@@ -1,0 +1,222 @@
+//! The certificate of the server, and one handshake with it.
+
+use super::names::fingerprint;
+use super::trust::{ClientTrust, Presented, wall_time};
+use crate::base::time::WallTime;
+use crate::service::auth::certificates::parse;
+use rustls::client::danger::HandshakeSignatureValid;
+use rustls::crypto::{CryptoProvider, verify_tls13_signature_with_raw_key};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, SubjectPublicKeyInfoDer, UnixTime};
+use rustls::server::NoServerSessionStorage;
+use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
+use rustls::{
+    AlertDescription, CertificateError, DigitallySignedStruct, DistinguishedName, Error,
+    ServerConfig, SignatureScheme,
+};
+use std::io;
+use std::sync::{Arc, OnceLock};
+
+const KEY_TYPES: &str = "RSA with 2048 to 8192 bits, ECDSA with P-256 or P-384, or Ed25519";
+
+/// The certificate and the key of an endpoint, and the clients that it trusts.
+#[derive(Debug)]
+pub(in crate::transport) struct TlsIdentity {
+    provider: Arc<CryptoProvider>,
+    key: Arc<CertifiedKey>,
+    trust: ClientTrust,
+}
+
+impl TlsIdentity {
+    /// Creates an identity. The certificates in `chain` may be in any order.
+    ///
+    /// # Errors
+    /// The key has a type that is not supported, or belongs to none of the certificates.
+    pub(in crate::transport) fn new(
+        mut chain: Vec<CertificateDer<'static>>,
+        key: PrivateKeyDer<'static>,
+        trust: ClientTrust,
+    ) -> Result<Self, String> {
+        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let key = provider
+            .key_provider
+            .load_private_key(key)
+            .ok()
+            .ok_or_else(|| format!("the private key must be {KEY_TYPES}"))?;
+        let is_own = |der: &CertificateDer<'_>| {
+            parse(der)
+                .is_ok_and(|it| key.public_key().is_some_and(|own| *own == *it.public_key().raw))
+        };
+        let own = chain
+            .iter()
+            .position(is_own)
+            .ok_or("the private key does not belong to the certificate")?;
+        chain.swap(0, own);
+        // Each certificate is followed by its issuer, as TLS 1.2 requires.
+        for at in 1..chain.len() {
+            let issuer =
+                chain.get(at - 1).and_then(|it| Some(parse(it).ok()?.issuer().as_raw().to_vec()));
+            let is_issuer = |der: &CertificateDer<'_>| {
+                parse(der).is_ok_and(|it| Some(it.subject().as_raw()) == issuer.as_deref())
+            };
+            let next = chain.iter().skip(at).position(is_issuer).unwrap_or(0);
+            chain.swap(at, at + next);
+        }
+        Ok(Self { provider, key: Arc::new(CertifiedKey::new(chain, key)), trust })
+    }
+
+    /// Returns the end and the subject of the certificate that expires first. One that has been renewed does not count.
+    pub(in crate::transport) fn first_end(&self) -> Option<(WallTime, String)> {
+        let ends = |all: &[CertificateDer<'_>]| {
+            let ends = all
+                .iter()
+                .filter_map(|der| parse(der).ok())
+                .map(|it| (wall_time(it.validity().not_after), it.subject().to_string()));
+            let ends = Vec::from_iter(ends);
+            ends.iter()
+                .filter(|(end, subject)| !ends.iter().any(|it| it.1 == *subject && it.0 > *end))
+                .min()
+                .cloned()
+        };
+        [&self.key.cert, &self.trust.authorities, &self.trust.pinned]
+            .into_iter()
+            .filter_map(|all| ends(all))
+            .min()
+    }
+}
+
+/// The check of one client.
+#[derive(Debug)]
+pub(super) struct Handshake {
+    identity: Arc<TlsIdentity>,
+    /// The subject and the fingerprint of its certificate.
+    pub(super) certificate: OnceLock<(String, String)>,
+    /// The user, or the reason why the certificate is refused. The user counts only after the whole handshake.
+    pub(super) verdict: OnceLock<Result<String, String>>,
+}
+
+impl Handshake {
+    pub(super) fn new(identity: Arc<TlsIdentity>) -> Arc<Self> {
+        Arc::new(Self { identity, certificate: OnceLock::new(), verdict: OnceLock::new() })
+    }
+
+    /// Returns the settings for TLS 1.3 and 1.2. There is no resumption, so that each connection is checked, and no early data.
+    pub(super) fn config(self: &Arc<Self>) -> Result<Arc<ServerConfig>, Error> {
+        let mut config = ServerConfig::builder_with_provider(Arc::clone(&self.identity.provider))
+            .with_safe_default_protocol_versions()?
+            .with_client_cert_verifier(Arc::<Self>::clone(self))
+            .with_cert_resolver(Arc::new(SingleCertAndKey::from(Arc::clone(&self.identity.key))));
+        (config.session_storage, config.send_tls13_tickets) =
+            (Arc::new(NoServerSessionStorage {}), 0);
+        Ok(Arc::new(config))
+    }
+
+    /// Returns the reason for a failure in words.
+    pub(super) fn reason(&self, error: &io::Error) -> String {
+        use AlertDescription::{
+            BadCertificate, CertificateExpired, CertificateUnknown, DecryptError, UnknownCA,
+            UnsupportedCertificate,
+        };
+        if let Some(Err(reason)) = self.verdict.get() {
+            return reason.clone();
+        }
+        match error.get_ref().and_then(|it| it.downcast_ref::<Error>()) {
+            Some(Error::NoCertificatesPresented) => "the client has sent no certificate".to_owned(),
+            Some(Error::AlertReceived(UnknownCA)) => {
+                "the client does not trust the issuer of this server's certificate, or lacks an intermediate one (unknown_ca)".to_owned()
+            }
+            Some(Error::AlertReceived(alert @ (BadCertificate | CertificateExpired | CertificateUnknown | DecryptError | UnsupportedCertificate))) => {
+                format!("the client refuses this server's certificate, for example for its host name, dates or issuer ({alert:?})")
+            }
+            // OpenSSL sends such an alert without encryption.
+            Some(Error::DecryptError) if self.verdict.get().is_none() => {
+                "the client has ended the handshake, probably because it refuses this server's certificate".to_owned()
+            }
+            Some(Error::InvalidMessage(why)) => format!("the client does not speak TLS: it may expect SSH on this port ({why:?})"),
+            Some(Error::PeerIncompatible(why)) => {
+                format!("the client needs TLS 1.2 or 1.3, with ECDHE and AES-GCM or ChaCha20, and must support this server's type of key ({why:?})")
+            }
+            Some(Error::InvalidCertificate(_)) => format!("the client has not proved that it has its private key, which must be {KEY_TYPES}"),
+            Some(other) => other.to_string(),
+            None if error.kind() == io::ErrorKind::TimedOut => "the client has not completed the handshake in time".to_owned(),
+            None => format!("the client has closed the connection, perhaps because it refuses this server's certificate ({error})"),
+        }
+    }
+}
+
+/// Returns the public key in a certificate. The functions of the library would refuse version 1.
+fn public_key<'a>(
+    certificate: &'a CertificateDer<'_>,
+) -> Result<SubjectPublicKeyInfoDer<'a>, Error> {
+    Ok(parse(certificate)
+        .or(Err(CertificateError::BadEncoding))?
+        .tbs_certificate
+        .subject_pki
+        .raw
+        .into())
+}
+
+impl ClientCertVerifier for Handshake {
+    /// Names no authorities, so that a client sends its certificate in any case, and the log can say what is wrong with it.
+    fn root_hint_subjects(&self) -> &[DistinguishedName] {
+        &[]
+    }
+
+    fn verify_client_cert(
+        &self,
+        client: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        now: UnixTime,
+    ) -> Result<ClientCertVerified, Error> {
+        self.certificate.get_or_init(|| {
+            (
+                parse(client).map(|it| it.subject().to_string()).unwrap_or_default(),
+                fingerprint(client),
+            )
+        });
+        let algorithms = self.identity.provider.signature_verification_algorithms.all;
+        let user =
+            self.identity.trust.user_of(&Presented { client, intermediates, algorithms, now });
+        self.verdict.get_or_init(|| user.clone().map_err(|(_, reason)| reason));
+        user.map(|_| ClientCertVerified::assertion()).map_err(|(error, _)| error.into())
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        client: &CertificateDer<'_>,
+        signed: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        let key = public_key(client)?;
+        let key =
+            webpki::RawPublicKeyEntity::try_from(&key).or(Err(CertificateError::BadEncoding))?;
+        let schemes = self.identity.provider.signature_verification_algorithms.mapping.iter();
+        let mut algorithms =
+            schemes.filter(|(scheme, _)| *scheme == signed.scheme).flat_map(|(_, all)| all.iter());
+        let is_valid =
+            algorithms.any(|it| key.verify_signature(*it, message, signed.signature()).is_ok());
+        if is_valid {
+            Ok(HandshakeSignatureValid::assertion())
+        } else {
+            Err(CertificateError::BadSignature.into())
+        }
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        client: &CertificateDer<'_>,
+        signed: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        verify_tls13_signature_with_raw_key(
+            message,
+            &public_key(client)?,
+            signed,
+            &self.identity.provider.signature_verification_algorithms,
+        )
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.identity.provider.signature_verification_algorithms.supported_schemes()
+    }
+}

@@ -1,0 +1,96 @@
+//! NETCONF over TLS (RFC 7589): the listeners and calls of the settings.
+
+pub(crate) mod connection;
+pub(crate) mod files;
+#[cfg(test)]
+mod fuzz;
+pub(super) mod handshake;
+pub(crate) mod names;
+pub(super) mod trust;
+
+use self::connection::{IdentitySource, TlsContext};
+use self::files::{TlsFileNames, TlsFiles};
+use super::call_home::{HomeCall, IsCaller};
+use super::listener::{BACKLOG, Surroundings, bind};
+use crate::management::alarms::transports::TransportSource;
+use crate::runtime::connection::Service;
+use crate::runtime::shutdown::Shutdown;
+use crate::runtime::tasks;
+use crate::service::SessionService;
+use anyhow::Context;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::net::TcpSocket;
+use tokio::time::timeout;
+
+/// The time between two looks at the files, for the alarms. Each handshake looks too.
+const LOOK_PAUSE: Duration = Duration::from_secs(1);
+
+/// The files and the addresses of a server that does not listen yet.
+pub(crate) struct ReservedTls {
+    files: Arc<TlsFiles>,
+    sockets: Vec<(TcpSocket, SocketAddr)>,
+}
+
+impl ReservedTls {
+    /// Reads the files, and reserves the addresses.
+    ///
+    /// # Errors
+    /// If a file cannot be used, or an address is in use.
+    pub(crate) fn reserve(names: TlsFileNames, listen: &[SocketAddr]) -> anyhow::Result<Self> {
+        let files = Arc::new(TlsFiles::open(names).map_err(anyhow::Error::msg)?);
+        let reserve = |&address| {
+            Ok((
+                bind(address, listen)
+                    .with_context(|| format!("cannot listen for TLS on {address}"))?,
+                address,
+            ))
+        };
+        Ok(Self { files, sockets: listen.iter().map(reserve).collect::<anyhow::Result<_>>()? })
+    }
+
+    /// Begins to listen. Returns the future that serves clients and calls `managers` until the shutdown signal, and then
+    /// waits for the sessions to end.
+    ///
+    /// # Errors
+    /// If an address is in use.
+    pub(crate) fn open<S: Service>(
+        self,
+        context: TlsContext<S>,
+        sessions: SessionService,
+        (managers, is_caller): (Vec<String>, IsCaller),
+        mut shutdown: Shutdown,
+    ) -> anyhow::Result<impl Future<Output = ()> + use<S>> {
+        let (Self { files, sockets }, mut listeners) = (self, Vec::new());
+        for (socket, address) in sockets {
+            let listener = socket
+                .listen(BACKLOG)
+                .with_context(|| format!("cannot listen for TLS on {address}"))?;
+            tracing::info!(address = %listener.local_addr()?, "listening for TLS");
+            listeners.push(listener);
+        }
+        Ok(async move {
+            let (tasks, running) = tasks::channel();
+            let around = Surroundings {
+                admission: context.admission.clone(),
+                tasks,
+                shutdown: shutdown.clone(),
+            };
+            let protocol = context.for_endpoint(IdentitySource::Files(Arc::clone(&files)), None);
+            listeners.into_iter().for_each(|it| around.spawn_listener(it, Arc::clone(&protocol)));
+            managers.into_iter().for_each(|it| {
+                HomeCall::spawn(it, Arc::clone(&protocol), Arc::clone(&is_caller), &around)
+            });
+            drop(around);
+            while !shutdown.is_requested() {
+                let files = Arc::clone(&files);
+                if let Ok((_, state)) = tokio::task::spawn_blocking(move || files.current()).await {
+                    sessions.report_transport(TransportSource::Files, state);
+                }
+                timeout(LOOK_PAUSE, shutdown.requested()).await.unwrap_or_default();
+            }
+            running.ended().await;
+        })
+    }
+}

@@ -1,0 +1,223 @@
+//! Decides whether the certificate of a client is trusted (RFC 7589, 5), and says exactly why not.
+
+use super::names::{CertToName, user_of};
+use crate::base::time::WallTime;
+use crate::service::auth::certificates::{IssuedSerial, parse};
+use rustls::CertificateError;
+use rustls::pki_types::{CertificateDer, SignatureVerificationAlgorithm, UnixTime};
+use std::collections::BTreeSet;
+use webpki::{EndEntityCert, KeyUsage, anchor_from_trusted_cert};
+use x509_parser::prelude::{ASN1Time, ParsedExtension, X509Certificate};
+
+/// The clients that an endpoint accepts.
+#[derive(Debug, Clone, Default)]
+pub(in crate::transport) struct ClientTrust {
+    pub(in crate::transport) authorities: Vec<CertificateDer<'static>>,
+    /// Certificates of clients that are trusted by themselves.
+    pub(in crate::transport) pinned: Vec<CertificateDer<'static>>,
+    pub(in crate::transport) revoked: BTreeSet<IssuedSerial>,
+    pub(in crate::transport) map: Vec<CertToName>,
+}
+
+/// The reason why a client is refused: for its alert, and for the log.
+pub(super) type Distrust = (CertificateError, String);
+
+/// The certificates that a client has sent, and the means to check them.
+pub(super) struct Presented<'a> {
+    pub(super) client: &'a CertificateDer<'a>,
+    pub(super) intermediates: &'a [CertificateDer<'a>],
+    pub(super) algorithms: &'a [&'a dyn SignatureVerificationAlgorithm],
+    pub(super) now: UnixTime,
+}
+
+/// Returns a time of a certificate.
+pub(super) fn wall_time(time: ASN1Time) -> WallTime {
+    WallTime(u64::try_from(time.timestamp()).unwrap_or_default().saturating_mul(1000))
+}
+
+fn parsed(der: &[u8]) -> Result<X509Certificate<'_>, Distrust> {
+    parse(der).map_err(|why| (CertificateError::BadEncoding, why))
+}
+
+impl ClientTrust {
+    /// Returns the user of a client.
+    pub(super) fn user_of(&self, presented: &Presented<'_>) -> Result<String, Distrust> {
+        let client = parsed(presented.client)?;
+        self.check_alone(&client, presented.now)?;
+        let mut chain: Vec<&[u8]> = vec![presented.client];
+        if !self.pinned.iter().chain(&self.authorities).any(|it| it == presented.client) {
+            chain.extend(self.intermediates_of(&client, presented)?);
+        }
+        // A fingerprint or a revocation can also concern the authorities above the first one that is trusted.
+        while let Some(issuer) = chain
+            .last()
+            .and_then(|last| self.issuer_of(&parse(last).ok()?, presented.now))
+            .filter(|it| !chain.contains(it))
+        {
+            chain.push(issuer);
+        }
+        chain.iter().skip(1).try_for_each(|der| self.check_alone(&parsed(der)?, presented.now))?;
+        user_of(&self.map, &client, &chain)
+            .map_err(|why| (CertificateError::ApplicationVerificationFailure, why))
+    }
+
+    /// Checks the dates of a certificate, and that it is not revoked.
+    fn check_alone(
+        &self,
+        certificate: &X509Certificate<'_>,
+        now: UnixTime,
+    ) -> Result<(), Distrust> {
+        let (subject, now) = (certificate.subject(), WallTime(now.as_secs().saturating_mul(1000)));
+        let [begin, end] =
+            [certificate.validity().not_before, certificate.validity().not_after].map(wall_time);
+        let dated = |what, at: WallTime| {
+            format!(
+                "the certificate {subject} {what} {}, and the clock of this node says {}",
+                at.date_and_time(),
+                now.date_and_time()
+            )
+        };
+        if now > end {
+            Err((
+                CertificateError::Expired,
+                dated("has expired at", end) + ". Sessions that are open go on",
+            ))
+        } else if now < begin {
+            Err((CertificateError::NotValidYet, dated("is not valid before", begin)))
+        } else if self
+            .revoked
+            .contains(&(certificate.issuer().as_raw().to_vec(), certificate.serial.to_bytes_be()))
+        {
+            Err((
+                CertificateError::Revoked,
+                format!(
+                    "the certificate {subject} with the serial number {:X} is revoked",
+                    certificate.serial
+                ),
+            ))
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Returns the authority that has signed a certificate. After a renewal, that is the one which is valid.
+    fn issuer_of(&self, certificate: &X509Certificate<'_>, now: UnixTime) -> Option<&[u8]> {
+        let has_signed = |it: &X509Certificate<'_>| {
+            it.subject().as_raw() == certificate.issuer().as_raw()
+                && it.subject().as_raw() != certificate.subject().as_raw()
+                && certificate.verify_signature(Some(it.public_key())).is_ok()
+        };
+        let signers = self
+            .authorities
+            .iter()
+            .filter_map(|der| Some((parse(der).ok().filter(has_signed)?, &**der)));
+        signers.min_by_key(|(it, _)| self.check_alone(it, now).is_err()).map(|(_, der)| der)
+    }
+
+    /// Validates the path to an authority, and returns the certificates between the two.
+    fn intermediates_of<'a>(
+        &self,
+        client: &X509Certificate<'_>,
+        presented: &Presented<'a>,
+    ) -> Result<Vec<&'a [u8]>, Distrust> {
+        let Presented { intermediates, algorithms, now, .. } = *presented;
+        let (valid, others): (Vec<_>, Vec<_>) = self
+            .authorities
+            .iter()
+            .partition(|der| parse(der).is_ok_and(|it| self.check_alone(&it, now).is_ok()));
+        let verify = |authorities: &[&CertificateDer<'_>]| {
+            let anchors = Vec::from_iter(
+                authorities.iter().filter_map(|it| anchor_from_trusted_cert(it).ok()),
+            );
+            let certificate = EndEntityCert::try_from(presented.client)?;
+            let path = certificate.verify_for_usage(
+                algorithms,
+                &anchors,
+                intermediates,
+                now,
+                KeyUsage::client_auth(),
+                None,
+                None,
+            )?;
+            let used = |der: &&CertificateDer<'_>| {
+                path.intermediate_certificates().position(|it| it.der() == **der)
+            };
+            let mut between =
+                Vec::from_iter(intermediates.iter().filter(|der| used(der).is_some()));
+            between.sort_by_key(used);
+            Ok(between.into_iter().map(|der| &**der).collect())
+        };
+        // The caller says what is wrong with an authority that is not valid.
+        match verify(&valid).or_else(|error| verify(&others).or(Err(error))) {
+            Err(webpki::Error::UnsupportedCertVersion | webpki::Error::CaUsedAsEndEntity) => {
+                self.check_direct(client, now).map(|()| Vec::new())
+            }
+            verified => verified.map_err(|error| explained(client, presented, &error)),
+        }
+    }
+
+    /// Checks a certificate of version 1, or with `CA:TRUE`. OpenSSL makes these by default and accepts them, but the
+    /// library does not. They count if an authority without constraints has signed them itself.
+    fn check_direct(&self, client: &X509Certificate<'_>, now: UnixTime) -> Result<(), Distrust> {
+        let issuer = self.issuer_of(client, now).and_then(|der| parse(der).ok());
+        let is_unconstrained = |it: &X509Certificate<'_>| matches!(it.name_constraints(), Ok(None));
+        // SHA-1 is too weak, and the library accepts it nowhere else.
+        let is_strong = client.signature_algorithm.algorithm
+            != x509_parser::oid_registry::OID_PKCS1_SHA1WITHRSA
+            && client.signature_algorithm.algorithm != x509_parser::oid_registry::OID_SHA1_WITH_RSA;
+        if !issuer.as_ref().is_some_and(is_unconstrained) || !is_strong {
+            let reason = format!(
+                "the certificate {} has version 1 or CA:TRUE, and no trusted authority has signed it directly, with SHA-2. Its issuer is {}",
+                client.subject(),
+                client.issuer()
+            );
+            return Err((CertificateError::UnknownIssuer, reason));
+        }
+        let permits = |extension: &x509_parser::prelude::X509Extension<'_>| match extension
+            .parsed_extension()
+        {
+            ParsedExtension::ExtendedKeyUsage(usage) => usage.client_auth,
+            ParsedExtension::BasicConstraints(_)
+            | ParsedExtension::KeyUsage(_)
+            | ParsedExtension::SubjectAlternativeName(_) => true,
+            _ => !extension.critical,
+        };
+        if client.extensions().iter().all(permits) {
+            return Ok(());
+        }
+        Err((
+            CertificateError::InvalidPurpose,
+            "the certificate is not for clientAuth, or has an unknown critical extension"
+                .to_owned(),
+        ))
+    }
+}
+
+fn explained(
+    client: &X509Certificate<'_>,
+    presented: &Presented<'_>,
+    error: &webpki::Error,
+) -> Distrust {
+    use webpki::Error;
+    let last = presented.intermediates.last().and_then(|der| parse(der).ok());
+    let issuer = last.as_ref().unwrap_or(client).issuer();
+    match error {
+        Error::UnknownIssuer => (
+            CertificateError::UnknownIssuer,
+            format!("the issuer {issuer} is no trusted authority: add it to them, or let the client send its intermediate certificates"),
+        ),
+        Error::InvalidSignatureForPublicKey => (
+            CertificateError::BadSignature,
+            format!("a trusted authority has the name {issuer}, but another key has signed the certificate, or its key has less than 2048 bits"),
+        ),
+        Error::RequiredEkuNotFoundContext(_) => {
+            (CertificateError::InvalidPurpose, "the extended key usage of the certificate or of an issuer lacks clientAuth".to_owned())
+        }
+        Error::CertExpired { .. } => (CertificateError::Expired, "an intermediate certificate of the client has expired".to_owned()),
+        Error::UnsupportedSignatureAlgorithmContext(_) | Error::UnsupportedSignatureAlgorithmForPublicKeyContext(_) => (
+            CertificateError::BadSignature,
+            "a certificate is signed with an algorithm that is not supported: use SHA-2 with RSA, P-256 or P-384, or Ed25519".to_owned(),
+        ),
+        other => (CertificateError::ApplicationVerificationFailure, format!("the chain of certificates is not valid: {other}")),
+    }
+}

@@ -59,7 +59,10 @@ fn ncclient_works() {
 
 /// Runs a client as a reader, and as an operator who may change one subtree (RFC 8341).
 fn check_roles(python: PathBuf, client: &str) {
-    let agent = Agent::start_with(access::settings());
+    let mut settings = access::settings();
+    // Ansible saves only if the hello announces startup.
+    settings.file += "[datastores]\nstartup = \"mirror\"\n";
+    let agent = Agent::start_with(settings);
     let mut people = People::at(&agent);
     people.reset("permit * /a:interfaces", "box{name=public vault{x=classified}}");
     let output = without_keys(&python)

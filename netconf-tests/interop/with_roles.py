@@ -66,9 +66,9 @@ def with_scrapli(user, edits):
 def with_ansible(user, edits):
     with tempfile.TemporaryDirectory() as directory:
         playbook, read = Path(directory, "playbook.json"), Path(directory, "read.xml")
-        # Ansible shows only the message of an error, not its tag.
+        # Ansible shows only the message of an error, not its tag. `save` copies the target to startup, even the candidate.
         tasks = [{"ansible.netcommon.netconf_config": {"target": target, "content": content,
-                                                       "commit": target == "candidate"},
+                                                       "commit": target == "candidate", "save": True},
                   "register": "edit",
                   "failed_when": "edit is not changed" if permitted else "'access' not in edit.msg"}
                  for target, content, permitted in edits]

@@ -69,6 +69,14 @@ pub(crate) fn certificates(bytes: &[u8]) -> Result<Vec<CertificateDer<'static>>,
     if all.is_empty() { Err("it contains no certificate".to_owned()) } else { Ok(all) }
 }
 
+/// Checks certificates that other users can read. A file for a server often has the key too.
+pub(crate) fn check_public(bytes: &[u8]) -> Result<(), String> {
+    if decode(bytes).is_ok_and(|text| text.contains("PRIVATE KEY-----")) {
+        return Err("it contains a private key, which others could read here".to_owned());
+    }
+    certificates(bytes).map(drop)
+}
+
 /// Returns the content of the field `certificates` in the `SignedData` of a `ContentInfo` (RFC 5652, 5.1).
 fn signed_certificates(der: &[u8]) -> Option<&[u8]> {
     fn elements(mut der: &[u8]) -> impl Iterator<Item = Any<'_>> {
@@ -88,8 +96,10 @@ fn signed_certificates(der: &[u8]) -> Option<&[u8]> {
 pub(crate) fn private_key(bytes: &[u8]) -> Result<PrivateKeyDer<'static>, String> {
     let der =
         blocks(bytes, &["PRIVATE KEY"])?.into_iter().next().ok_or("it contains no private key")?;
+    let is_whole = Any::from_der(&der).is_ok();
     PrivateKeyDer::try_from(der)
         .ok()
+        .filter(|_| is_whole)
         .ok_or_else(|| "it is no private key in PKCS #8, PKCS #1 or SEC 1".to_owned())
 }
 

@@ -1,7 +1,7 @@
 //! Seals the private keys in the configuration, as passwords are hashed: before a request leaves its session. So
 //! neither a read, nor the history, nor an event has them in clear text.
 
-use super::certificates::{certificates, host_key, private_key};
+use super::certificates::{check_public, host_key, private_key};
 use crate::datastore::edit::{Edit, EditNode, EditValue};
 use crate::management::error::{ErrorTag, ErrorType, RequestError};
 use crate::management::path_edit::removes;
@@ -81,7 +81,7 @@ fn seal_below(
         EditValue::Entry(entry) => &mut entry.children,
         EditValue::Leaf(_) if removes(node.operation) => return Ok(()),
         EditValue::Leaf(text) if name == "cert-data" => {
-            return certificates(&binary(text)).map(drop).map_err(invalid);
+            return check_public(&binary(text)).map_err(invalid);
         }
         EditValue::Leaf(text) if name == "cleartext-private-key" => {
             let key = seal.open(text).map_err(invalid)?;

@@ -39,6 +39,13 @@ fn parsed(der: &[u8]) -> Result<X509Certificate<'_>, Distrust> {
     parse(der).map_err(|why| (CertificateError::BadEncoding, why))
 }
 
+/// Returns whether a trusted certificate may certify others. The library takes any, also that of a
+/// single client. Old roots have no extensions.
+fn is_authority(certificate: &X509Certificate<'_>) -> bool {
+    let is_root = certificate.subject().as_raw() == certificate.issuer().as_raw();
+    certificate.basic_constraints().is_ok_and(|it| it.map_or(is_root, |it| it.value.ca))
+}
+
 impl ClientTrust {
     /// Returns the user of a client.
     pub(super) fn user_of(&self, presented: &Presented<'_>) -> Result<String, Distrust> {
@@ -105,6 +112,7 @@ impl ClientTrust {
         let has_signed = |it: &X509Certificate<'_>| {
             it.subject().as_raw() == certificate.issuer().as_raw()
                 && it.subject().as_raw() != certificate.subject().as_raw()
+                && is_authority(it)
                 && certificate.verify_signature(Some(it.public_key())).is_ok()
         };
         let signers = self
@@ -121,10 +129,14 @@ impl ClientTrust {
         presented: &Presented<'a>,
     ) -> Result<Vec<&'a [u8]>, Distrust> {
         let Presented { intermediates, algorithms, now, .. } = *presented;
-        let (valid, others): (Vec<_>, Vec<_>) = self
-            .authorities
-            .iter()
-            .partition(|der| parse(der).is_ok_and(|it| self.check_alone(&it, now).is_ok()));
+        let (mut valid, mut others) = (Vec::new(), Vec::new());
+        for der in &self.authorities {
+            match parse(der).ok().filter(is_authority).map(|it| self.check_alone(&it, now)) {
+                Some(Ok(())) => valid.push(der),
+                Some(Err(why)) => others.push((der, why)),
+                None => {}
+            }
+        }
         let verify = |authorities: &[&CertificateDer<'_>]| {
             let anchors = Vec::from_iter(
                 authorities.iter().filter_map(|it| anchor_from_trusted_cert(it).ok()),
@@ -147,12 +159,14 @@ impl ClientTrust {
             between.sort_by_key(used);
             Ok(between.into_iter().map(|der| &**der).collect())
         };
-        // The caller says what is wrong with an authority that is not valid.
-        match verify(&valid).or_else(|error| verify(&others).or(Err(error))) {
+        match verify(&valid) {
             Err(webpki::Error::UnsupportedCertVersion | webpki::Error::CaUsedAsEndEntity) => {
                 self.check_direct(client, now).map(|()| Vec::new())
             }
-            verified => verified.map_err(|error| explained(client, presented, &error)),
+            verified => verified.map_err(|error| {
+                let invalid = others.into_iter().find(|(der, _)| verify(&[der]).is_ok());
+                invalid.map_or_else(|| explained(client, presented, &error), |(_, why)| why)
+            }),
         }
     }
 

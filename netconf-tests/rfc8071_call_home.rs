@@ -5,6 +5,8 @@ use crate::support::access::settings;
 use crate::support::agent::{Agent, PASSWORD, Settings, Ssh};
 use crate::support::cluster::{Cluster, free_address};
 use crate::support::eventually;
+use crate::support::tls::{AUTHORITY, Certificates, SERVER};
+use crate::support::wire::{PATIENCE, Wire};
 use std::io::Read;
 use std::net::{TcpListener, TcpStream};
 
@@ -14,7 +16,7 @@ fn calling(managers: &[String]) -> Settings {
 }
 
 /// Waits for a call with ncclient, and prints the name and the role of the member.
-const MANAGER: &str = r#"
+pub(crate) const MANAGER: &str = r#"
 import re, sys
 from ncclient import manager
 host, port = sys.argv[1].split(":")
@@ -84,4 +86,62 @@ fn a_manager_that_hangs_up_or_does_not_answer_is_reported() {
     for line in ["the call has ended", "timed out"] {
         eventually(line, || agent.log().contains(line).then_some(()));
     }
+}
+
+fn calling_with_tls(files: &Certificates, manager: &str, more: &str) -> Settings {
+    let file = format!("{}[call-home]\ntls-addresses = [{manager:?}]\n{more}", files.table("off"));
+    Settings { file, ssh: Ssh::Off, ..settings() }
+}
+
+/// Accepts calls with netconf-client, and prints the name and the role of each member. It keeps each
+/// session open while it waits for the next call.
+const TLS_MANAGER: &str = r#"
+import re, sys
+from netconf_client.connect import CallhomeManager
+from netconf_client.ncclient import Manager
+host, port = sys.argv[1].split(":")
+with CallhomeManager(bind_to=host, port=int(port)) as calls:
+    while True:
+        m = Manager(calls.accept_one_tls(certfile="boss.pem", ca_certs="ca.crt"))
+        state = m.get('<filter><cluster-state xmlns="urn:quorate:cluster"><member-name/><role/></cluster-state></filter>').data_xml.decode()
+        print(*(re.search(f"<{leaf}>(.*?)<", state)[1] for leaf in ["member-name", "role"]), flush=True)
+"#;
+
+/// Starts `TLS_MANAGER` at this address. Returns `None` if tests with Python are omitted.
+pub(crate) fn tls_manager(files: &Certificates, address: &str) -> Option<Wire> {
+    let mut command = std::process::Command::new(program("python")?);
+    command.current_dir(files.path("")).args(["-c", TLS_MANAGER, address]);
+    Some(Wire::command(&mut command).unwrap())
+}
+
+#[test]
+fn netconf_client_accepts_the_call_of_each_new_leader_over_tls() {
+    let (files, address) = (Certificates::new(), free_address());
+    // The manager knows only the root, and the file has the chain in the wrong order.
+    files.issue("middle", "ca", AUTHORITY, "");
+    files.issue("server", "middle", SERVER, "");
+    files.run("cat middle.crt server.key server.crt > server.pem");
+    let mut cluster = Cluster::start_like(3, &calling_with_tls(&files, &address, ""));
+    let Some(mut manager) = tls_manager(&files, &address) else { return };
+    for _ in 0..2 {
+        let caller = String::from_utf8(manager.until(b"\n").expect("a call")).unwrap();
+        let leader = cluster.leader();
+        assert_eq!(caller, format!("node-{leader} leader"));
+        cluster.nodes[leader].agent.kill();
+    }
+}
+
+#[test]
+fn a_manager_that_does_not_authenticate_loses_the_connection() {
+    let listeners = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
+    let [ssh, tls] = listeners.each_ref().map(|it| it.local_addr().unwrap().to_string());
+    let files = Certificates::new();
+    let more = format!("addresses = [{ssh:?}]\n[ssh]\nauth-timeout-s = 1\n{}", settings().file);
+    let agent = Agent::start_with(calling_with_tls(&files, &tls, &more));
+    for listener in listeners {
+        let (mut call, _) = listener.accept().unwrap();
+        call.set_read_timeout(Some(PATIENCE)).unwrap();
+        call.read_to_end(&mut Vec::new()).unwrap();
+    }
+    eventually("the reason", || agent.log().find("has not completed the handshake in time"));
 }

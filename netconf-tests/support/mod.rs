@@ -17,6 +17,7 @@ pub(crate) mod slow_link;
 pub(crate) mod small_disk;
 pub(crate) mod socket;
 pub(crate) mod ssh;
+pub(crate) mod tls;
 pub(crate) mod transcript;
 pub(crate) mod wire;
 pub(crate) mod xml;

@@ -2,14 +2,16 @@
 
 use crate::base::limits::LISTED_CHANGES_MAX;
 use crate::management::changes::{ChangeKind, TreeChange};
+use crate::management::compare::provenance_at;
 use crate::management::instances::{begins_module, instance_steps, part_of};
 use crate::management::path_edit::key_of;
 use crate::xml::writer::push_text;
 use crate::yang::build::rooted;
+use crate::yang::origin::{DataOrigin, Provenance};
 use crate::yang::path::{InstancePath, Selector};
-use crate::yang::print::print_all;
+use crate::yang::print::{Printer, add_origins};
 use crate::yang::schema::{NodeId, Schema};
-use crate::yang::tree::{Seed, Tree};
+use crate::yang::tree::{Child, Seed, Tree};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use std::sync::Arc;
 
@@ -32,7 +34,16 @@ pub(crate) fn patch_edits(
     schema: &Arc<Schema>,
     changes: Vec<TreeChange>,
 ) -> Option<Vec<PatchEdit>> {
-    let (mut edits, seed) = (Vec::new(), Seed::default());
+    edits_with_origins(schema, changes, [None, None])
+}
+
+/// As `patch_edits`. The values of a side that has a provenance get the attribute `origin`.
+pub(crate) fn edits_with_origins(
+    schema: &Arc<Schema>,
+    changes: Vec<TreeChange>,
+    [old_origins, new_origins]: [Option<&Provenance>; 2],
+) -> Option<Vec<PatchEdit>> {
+    let mut edits = Vec::new();
     let mut add = |edit| (edits.len() < LISTED_CHANGES_MAX).then(|| edits.push(edit));
     for TreeChange { parent, node, kind } in changes {
         let path = |selector| parent.child(node, selector);
@@ -50,23 +61,56 @@ pub(crate) fn patch_edits(
         };
         let operation =
             new.as_ref().map_or("delete", |_| old.as_ref().map_or("create", |_| "replace"));
-        let alone = |data| rooted(schema, seed, &[], node, data);
-        let both = [old.clone().map(alone), new.clone().map(alone)];
+        let alone = |data| rooted(schema, Seed::default(), &[], node, data);
+        let both = [(old.clone().map(alone), old_origins), (new.clone().map(alone), new_origins)];
         for step in instance_steps(schema, node, new.or(old)) {
-            let values = both.each_ref().map(|data| {
-                let root =
-                    alone(part_of(schema, data.as_ref()?, node, key_of(schema, &step).as_ref())?);
-                Some(element(schema, node, &Tree { root, seed }))
+            // State comes one instance at a time, because its entries need not have keys.
+            let key = key_of(schema, &step).filter(|_| schema.node(node).config);
+            let target = path(step.selector);
+            let values = both.each_ref().map(|(data, origins)| {
+                let part = part_of(schema, data.as_ref()?, node, key.as_ref())?;
+                let origins = origins
+                    .filter(|_| schema.node(node).config)
+                    .and_then(|it| origins_of(schema, it, &target));
+                Some(element(schema, node, part, origins))
             });
-            add(PatchEdit { operation, target: path(step.selector), point: None, values })?;
+            add(PatchEdit { operation, target, point: None, values })?;
         }
     }
     Some(edits)
 }
 
-/// Returns the only instance in `tree` as XML. The printer omits a namespace that the parent has.
-fn element(schema: &Arc<Schema>, node: NodeId, tree: &Tree) -> String {
-    let mut xml = print_all(schema, tree);
+/// Returns the provenance of a tree that has only the instance at `path`. Its root has another origin than the
+/// instance, so that the printer states the origin of the instance.
+fn origins_of(schema: &Schema, all: &Provenance, path: &InstancePath) -> Option<Provenance> {
+    let step = path.0.last()?;
+    let (nearest, is_own) = provenance_at(schema, all, &path.0);
+    let origin = DataOrigin::ALL.into_iter().find(|it| *it != nearest.origin)?;
+    let mut root = Provenance { origin, ..Provenance::default() };
+    let key = key_of(schema, step).filter(|_| schema.node(step.node).list().is_some());
+    root.add(step.node, key.as_ref(), if is_own { copy(nearest) } else { nearest.inherited() });
+    Some(root)
+}
+
+fn copy(provenance: &Provenance) -> Provenance {
+    let children =
+        provenance.children.iter().map(|(step, inner)| (step.clone(), copy(inner))).collect();
+    Provenance { children, ..*provenance }
+}
+
+/// Returns the only instance in `data` as XML. The printer omits a namespace that the parent has.
+fn element(schema: &Arc<Schema>, node: NodeId, data: Child, origins: Option<Provenance>) -> String {
+    let mut tree = Tree::default();
+    tree.root.set(node, data);
+    let mut printer = match origins {
+        Some(origins) => {
+            add_origins(&mut tree.root, &origins);
+            Printer::new(Arc::clone(schema), &tree).with_origins()
+        }
+        None => Printer::new(Arc::clone(schema), &tree),
+    };
+    let mut xml = Vec::new();
+    printer.fill(&mut xml, usize::MAX);
     if !begins_module(schema, node) {
         let (mut declaration, at) = (b" xmlns=\"".to_vec(), 1 + schema.node(node).name.len());
         push_text(&mut declaration, &schema.module_of(node).namespace);

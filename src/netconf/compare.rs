@@ -2,18 +2,12 @@
 
 use super::rpc::{RpcFault, RpcInput};
 use crate::base::limits::LISTED_CHANGES_MAX;
-use crate::document::patch::{PatchEdit, patch_edits, resource_path};
-use crate::management::changes::changes;
-use crate::management::compare::Compare;
+use crate::document::patch::{PatchEdit, edits_with_origins, resource_path};
+use crate::management::compare::{Compare, ComparedSide, changes_between};
 use crate::management::error::{ErrorTag, ErrorType, RequestError};
 use crate::management::input::{OperationInput, required, unknown_element};
-use crate::management::path_edit::key_of;
-use crate::management::read::DataSource;
 use crate::xml::Writer;
-use crate::yang::origin::Provenance;
-use crate::yang::path::InstancePath;
 use crate::yang::schema::Schema;
-use crate::yang::tree::Tree;
 use std::sync::Arc;
 
 pub(super) const NAMESPACE: &str = "urn:ietf:params:xml:ns:yang:ietf-nmda-compare";
@@ -45,15 +39,17 @@ impl RpcInput<'_, '_> {
 pub(crate) fn differences(
     schema: &Arc<Schema>,
     compare: &Compare,
-    sides: &[(Tree, Provenance); 2],
+    sides: &[ComparedSide; 2],
 ) -> Result<Vec<u8>, RequestError> {
-    let (mut out, [(source, _), (target, _)]) = (Vec::new(), sides);
+    let mut out = Vec::new();
     let mut writer = Writer::new(&mut out);
-    if compare.filter.is_some() && source.root.is_empty() && target.root.is_empty() {
+    if compare.filter.is_some() && sides.iter().all(|it| it.selected.root.is_empty()) {
         writer.start("no-matches").default_namespace(NAMESPACE).end("no-matches");
         return Ok(out);
     }
-    let edits = patch_edits(schema, changes(schema, source, target)).ok_or_else(|| {
+    let origins =
+        sides.each_ref().map(|it| it.provenance.as_ref().filter(|_| compare.reports_origin));
+    let edits = edits_with_origins(schema, changes_between(schema, sides), origins).ok_or_else(|| {
         let message = format!(
             "there are more than {LISTED_CHANGES_MAX} differences: compare a part, with a filter"
         );
@@ -73,13 +69,8 @@ pub(crate) fn differences(
         if operation == "move" {
             writer.leaf("where", if point.is_some() { "after" } else { "first" });
         }
-        let named =
-            ["source-value", "value"].into_iter().zip(values).zip(compare.sides.iter().zip(sides));
-        for ((name, xml), (side, (_, provenance))) in named.rev() {
-            let Some(mut xml) = xml else { continue };
-            if compare.reports_origin && matches!(side, DataSource::Operational(_)) {
-                add_origin(schema, &mut xml, &target, provenance);
-            }
+        for (name, xml) in ["source-value", "value"].into_iter().zip(values).rev() {
+            let Some(xml) = xml else { continue };
             writer.start(name).content().extend_from_slice(xml.as_bytes());
             writer.end(name);
         }
@@ -87,23 +78,4 @@ pub(crate) fn differences(
     }
     writer.end("yang-patch").end("differences");
     Ok(out)
-}
-
-/// Gives the attribute `origin` to the element of the instance at `path`, if it is configuration.
-fn add_origin(schema: &Schema, xml: &mut String, path: &InstancePath, mut provenance: &Provenance) {
-    let Some(node) = path.0.last().map(|step| schema.node(step.node)).filter(|node| node.config)
-    else {
-        return;
-    };
-    for step in &path.0 {
-        let key = key_of(schema, step).filter(|_| schema.node(step.node).list().is_some());
-        let Some(inner) = provenance.children.get(&(step.node, key)) else { break };
-        provenance = inner;
-    }
-    // The element may declare the usual prefix `or` for its value.
-    let attribute = format!(
-        " xmlns:ietf-origin=\"urn:ietf:params:xml:ns:yang:ietf-origin\" ietf-origin:origin=\"ietf-origin:{}\"",
-        provenance.origin.name()
-    );
-    xml.insert_str(1 + node.name.len(), &attribute);
 }

@@ -2,10 +2,9 @@
 
 use super::ClientSession;
 use crate::management::access::NMDA_MODULE;
-use crate::management::compare::{self, Compare};
+use crate::management::compare::{self, Compare, ComparedSide};
 use crate::management::error::RequestError;
 use crate::management::read::ReadOutput;
-use crate::yang::origin::Provenance;
 use crate::yang::tree::Tree;
 use std::sync::Arc;
 
@@ -15,18 +14,25 @@ impl ClientSession {
         &self,
         compare: &Compare,
         private: Option<Tree>,
-    ) -> Result<([(Tree, Provenance); 2], Vec<String>), RequestError> {
+    ) -> Result<([ComparedSide; 2], Vec<String>), RequestError> {
         let view = self.service.newest(Some(self.service.limits.reads.consistency)).await?;
         let access = self.authorize(&view, compare::MODULE, "compare").await?;
         let access = self.also_permits(access, NMDA_MODULE, "get-data")?;
-        let (mut sides, mut incomplete) = (<[(Tree, Provenance); 2]>::default(), Vec::new());
+        let (mut sides, mut incomplete) = (<[ComparedSide; 2]>::default(), Vec::new());
         for (side, read) in sides.iter_mut().zip(compare.reads()) {
             let Some(datastore) = read.datastore() else { continue };
             let view = self.completed(Arc::clone(&view), datastore, private.clone()).await?;
+            let whole = view.datastore(datastore).cloned().unwrap_or_default();
+            let configured = self.readable(&access, datastore, whole).await?;
+            let is_operational = read.has_state();
             let answered = self.answer(access.clone(), read, view).await?;
             incomplete.extend(answered.incomplete);
-            if let ReadOutput::Data(tree, _, _, provenance) = answered.output {
-                *side = (tree, provenance);
+            if let ReadOutput::Data(selected, _, _, provenance) = answered.output {
+                *side = ComparedSide {
+                    selected,
+                    configured,
+                    provenance: is_operational.then_some(provenance),
+                };
             }
         }
         incomplete.dedup();

@@ -8,6 +8,8 @@ use crate::datastore::footprint::instance_path;
 use crate::datastore::partial_locks::PartialStep;
 use crate::management::access::PARTIAL_LOCK_MODULE;
 use crate::management::error::{ErrorTag, ErrorType, RequestError};
+use crate::management::instances::{Instances, step_of};
+use crate::management::path_edit::key_of;
 use crate::management::request::{Datastore, Request};
 use crate::yang::path::InstancePath;
 use crate::yang::schema::Schema;
@@ -59,6 +61,13 @@ fn selected(
             paths
                 .map_err(|error| denied(format!("the expression cannot be evaluated: {error}")))?,
         );
+        // The root has no instance identifier, so it stands for the top-level nodes.
+        if nodes.remove(&KeyPath::default()) {
+            let top = Instances::of(tree.root.iter())
+                .take(PARTIAL_LOCK_NODES_MAX + 1)
+                .map(|it| step_of(schema, it));
+            nodes.extend(top.map(|step| KeyPath(vec![(step.node, key_of(schema, &step))])));
+        }
         if nodes.len() > PARTIAL_LOCK_NODES_MAX {
             let message = format!(
                 "a partial lock can have {PARTIAL_LOCK_NODES_MAX} nodes: lock their parent"

@@ -2,6 +2,7 @@
 //!
 //! The first line of a table is `# N sentences ...`. A row is `section | first words | test_name`,
 //! or `section | first words | no test: reason`. Other lines are empty or begin with `#`.
+//! A row can name several tests, with commas. A test outside the files of its RFC has its module: `ssh::name`.
 
 use crate::support::agent::root;
 use std::fs::{read_dir, read_to_string};
@@ -25,9 +26,21 @@ fn check(rfc: &str, table: &str) {
     for row in rows {
         let columns: Vec<&str> = row.split('|').map(str::trim).collect();
         assert!(columns.len() == 3 && !columns.contains(&""), "{rfc}: malformed row: {row}");
-        let test = format!("#[test]\nfn {}()", columns[2]);
-        let exists = sources.iter().any(|(_, source)| source.contains(&test));
-        assert!(exists || columns[2].starts_with("no test: "), "{rfc}: unknown test: {row}");
+        if columns[2].starts_with("no test: ") {
+            continue;
+        }
+        for test in columns[2].split(", ") {
+            let defines = |source: &str, name| source.contains(&format!("#[test]\nfn {name}()"));
+            let exists = match test.rsplit_once("::") {
+                Some((module, name)) => {
+                    let file =
+                        root().join(format!("netconf-tests/{}.rs", module.replace("::", "/")));
+                    read_to_string(file).is_ok_and(|source| defines(&source, name))
+                }
+                None => sources.iter().any(|(_, source)| defines(source, test)),
+            };
+            assert!(exists, "{rfc}: unknown test {test}: {row}");
+        }
     }
 }
 

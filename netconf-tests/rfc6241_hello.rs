@@ -22,6 +22,7 @@ fn hello_lists_bases_and_capabilities_exactly() {
         "validate:1.0",
         "validate:1.1",
         "xpath:1.0",
+        "partial-lock:1.0",
     ] {
         let wanted = format!("{CAPABILITY}{name}");
         assert!(session.capabilities.contains(&wanted), "{wanted}: {:?}", session.capabilities);
@@ -31,6 +32,10 @@ fn hello_lists_bases_and_capabilities_exactly() {
     }
     for absent in ["startup", "url"] {
         assert!(!session.has(&format!("{CAPABILITY}{absent}")), "{absent} must not be advertised");
+    }
+    for uri in &session.capabilities {
+        let has_scheme = ["urn:", "http://", "https://"].iter().any(|it| uri.starts_with(it));
+        assert!(has_scheme && uri.bytes().all(|it| it.is_ascii_graphic()), "{uri} is not a URI");
     }
     let mut sorted = session.capabilities.clone();
     sorted.sort();
@@ -160,6 +165,15 @@ fn the_common_base_version_selects_the_framing() {
     let mut new = Session::open_with(agent.connect(), &only_new, Speaks::Base11);
     new.request("<get-config><source><running/></source></get-config>").data();
     new.close();
+}
+
+/// 8 and 8.1: the server uses the highest common version, whatever else the client lists.
+#[test]
+fn unknown_capabilities_and_older_versions_are_ignored() {
+    let agent = Agent::start();
+    let hello =
+        hello(&["urn:example:unknown?a=b", BASE_10, BASE_11, "urn:ietf:params:netconf:base:2.0"]);
+    Session::open_with(agent.connect(), &(hello + END_OF_MESSAGE), Speaks::Base11).close();
 }
 
 /// Hellos in the form that scrapli, libnetconf2 and others send, with XML declarations, prefixes

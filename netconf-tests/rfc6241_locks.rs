@@ -1,5 +1,7 @@
 //! RFC 6241, sections 7.5, 7.6 and 8.3.5.2: locks of running and candidate.
 
+use crate::shell::script;
+use crate::support::access::settings;
 use crate::support::agent::Agent;
 use crate::support::eventually;
 use crate::support::session::{Session, edit_config};
@@ -71,6 +73,16 @@ fn other_sessions_cannot_change_a_locked_running() {
     holder.edit("running", NAMED).ok();
     holder.ok(&unlock("running"));
     other.edit("running", "<tag xmlns=\"urn:quorate:test\">x</tag>").ok();
+}
+
+/// 7.5: a lock also holds against other front ends.
+#[test]
+fn the_command_line_cannot_change_a_locked_running() {
+    let agent = Agent::start_with(settings());
+    let mut holder = agent.session();
+    holder.ok(&lock("running"));
+    script(&agent, "configure; set box name a; commit").fails_with("lock");
+    holder.holds("running", "");
 }
 
 /// 8.3.5.2: other sessions cannot change, discard or commit a locked candidate.

@@ -103,8 +103,8 @@ fn invalid_copies_are_refused() {
     let agent = Agent::start();
     let mut session = agent.session();
     for (operation, tags) in [
-        (copy("running", "<running/>"), "invalid-value operation-not-supported"),
-        (copy("candidate", "<candidate/>"), "invalid-value operation-not-supported"),
+        (copy("running", "<running/>"), "invalid-value"),
+        (copy("candidate", "<candidate/>"), "invalid-value"),
         (
             copy("candidate", "<config><nowhere xmlns=\"urn:quorate:test\"/></config>"),
             "unknown-element",

@@ -79,6 +79,8 @@ fn write_data() {
     session.edit("running", &CONTENT.replace("<user><name>jane</name></user>", "")).ok();
     session.edit("candidate", CONTENT).ok();
     session.ok("<commit/>");
+    let lock = "<partial-lock xmlns='urn:ietf:params:xml:ns:netconf:partial-lock:1.0'><select>/*</select></partial-lock>";
+    assert!(session.request(lock).element.find("lock-id").is_some());
     let filter = "<get><filter><cluster-state xmlns=\"urn:quorate:cluster\"><feature-level/>\
                   </cluster-state></filter></get>";
     let state = session.request(filter).data().child("cluster-state").value("feature-level");

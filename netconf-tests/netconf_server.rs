@@ -261,7 +261,17 @@ fn an_endpoint_has_an_alarm_until_its_address_and_its_certificate_are_good() {
     await_alarm(&agent, "transport-failed", &text("cannot listen on *"));
     drop(occupant);
     await_no_alarm(&agent, "transport-failed");
-    set(&agent, &stores(&files, KEY, "cat boss.crt"));
+    agent
+        .session()
+        .edit("running", &stores(&files, KEY, "cat boss.crt"))
+        .fails_with("invalid-value");
+    let other = format!("certificate{{name=own cert-data={}}}", files.run("base64 -w0 boss.crt"));
+    set(
+        &agent,
+        &top(&format!(
+            "keystore{{asymmetric-keys{{asymmetric-key{{name=own certificates{{{other}}}}}}}}}"
+        )),
+    );
     await_alarm(
         &agent,
         "transport-failed",

@@ -11,7 +11,7 @@ use std::net::Ipv4Addr;
 const OWN: &str = "urn:quorate:test:access";
 const NACM: &str = "urn:ietf:params:xml:ns:yang:ietf-netconf-acm";
 pub(crate) const NMDA: &str = "urn:ietf:params:xml:ns:yang:ietf-netconf-nmda";
-const PREFIXES: [(&str, &str); 13] = [
+const PREFIXES: [(&str, &str); 14] = [
     ("a", OWN),
     ("b", "urn:quorate:test:access:more"),
     ("n", NACM),
@@ -24,6 +24,7 @@ const PREFIXES: [(&str, &str); 13] = [
     ("ds", "urn:ietf:params:xml:ns:yang:ietf-datastores"),
     ("or", "urn:ietf:params:xml:ns:yang:ietf-origin"),
     ("tag", "urn:ietf:params:xml:ns:netconf:default:1.0"),
+    ("pc", "urn:ietf:params:xml:ns:yang:ietf-netconf-private-candidate"),
     ("absent", "urn:quorate:test:absent"),
 ];
 

@@ -144,6 +144,7 @@ impl AgentStart {
                 preference: 0,
                 session_lease_ms: 30_000,
                 initial: None,
+                startup: None,
                 awaits_configuration: false,
                 provisional: Vec::new(),
                 fed_line: 0,

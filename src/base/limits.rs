@@ -24,8 +24,6 @@ pub(crate) const LOCAL_PATH_CHARS_MAX: usize = 1024;
 pub(crate) const OWN_DATA_RETRY_MS: u64 = 1000;
 /// Open NETCONF sessions of one node.
 pub(crate) const SESSIONS_MAX: usize = 1024;
-/// Bytes of a client's `<hello>`, which is parsed on the thread that serves the session.
-pub(crate) const HELLO_BYTES_MAX: usize = 256 << 10;
 /// Bytes of one NETCONF message. A longer one is refused (`too-big`).
 pub(crate) const MESSAGE_BYTES_MAX: usize = 1 << 30;
 /// Nested elements in a message, and levels of a data tree. Many XML parsers of clients accept at most

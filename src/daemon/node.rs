@@ -23,9 +23,7 @@ use crate::runtime::shutdown::{Shutdown, ShutdownSender};
 use crate::runtime::{clock, shutdown};
 use crate::service::SessionService;
 use crate::service::auth::accounts::Accounts;
-use crate::service::auth::host_keys;
 use crate::service::computations;
-use crate::transport::ssh::ReservedSsh;
 use anyhow::Context;
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -281,15 +279,11 @@ impl RunningNode {
         // Reserve the address before joining. A node that joins can become a voter before it is
         // ready. If it ended then because SSH cannot open, the others might have no majority.
         let reserved = listeners::reserve_remote(settings)?;
-        let (shutdown, shutdown_signal) = shutdown::channel();
+        let (shutdown, signal) = shutdown::channel();
         let monitor = Monitor::default();
-        let pages =
-            monitor.clone().serve(listeners::reserve_monitor(settings)?, shutdown_signal.clone());
+        let pages = monitor.clone().serve(listeners::reserve_monitor(settings)?, signal.clone());
         let mut serving = vec![runtime.spawn(pages)];
-        let accounts = (reserved.ssh.is_some() || settings.tls.is_some())
-            .then(|| Arc::clone(&reserved.accounts));
-        let host_keys =
-            reserved.ssh.as_ref().map_or_else(host_keys::generate, ReservedSsh::host_keys)?;
+        let (accounts, host_keys) = (reserved.accounts(), reserved.host_keys()?);
         let Started { running, peers, joining, name, applications, events } =
             start::start(settings, models, &program.participants, host_keys, &runtime)?;
         let engine::RunningEngine { handle, replayed, unfounded, ready, stop, ended } = running;
@@ -302,20 +296,15 @@ impl RunningNode {
         let (local_open, is_open) = shutdown::channel();
         let computations = computations::threads()?;
         let threads = computations.handle().clone();
-        let sessions = listeners::sessions(
-            settings,
-            handle.clone(),
-            server,
-            threads,
-            shutdown_signal.clone(),
-        )?
-        .limited_by(admission.clone())
-        .with_applications(applications)
-        .with_events(events);
+        let sessions =
+            listeners::sessions(settings, handle.clone(), server, threads, signal.clone())?
+                .limited_by(admission.clone())
+                .with_applications(applications)
+                .with_events(events);
         monitor.show(sessions.clone(), &settings.data_dir);
         serving.extend(sessions.spawn_chores(&runtime));
         serving.push(runtime.spawn(crate::frontend::serve_relayed(sessions.clone())));
-        let local = open_local(settings, &sessions, &admission, is_open, &shutdown_signal);
+        let local = open_local(settings, &sessions, &admission, is_open, &signal);
         let (local, unix) = runtime.block_on(local)?.unzip();
         serving.extend(local);
         let own = (&*name, program.socket.clone());
@@ -334,7 +323,7 @@ impl RunningNode {
             local_open,
             joining,
         };
-        serving.push(runtime.spawn(ssh_opener.run(shutdown_signal)));
+        serving.push(runtime.spawn(ssh_opener.run(signal)));
         Ok(Self {
             agent: handle,
             #[cfg(test)]

@@ -59,6 +59,14 @@ impl PartialLocks {
         self.locks.iter().map(|(id, lock)| (*id, &**lock))
     }
 
+    /// Returns each session that has locks, once.
+    pub(crate) fn owners(&self) -> impl Iterator<Item = SessionKey> {
+        let next = |last: &SessionKey| {
+            self.sessions.range((*last, u32::MAX)..).map(|it| it.0).find(|it| it != last)
+        };
+        std::iter::successors(self.sessions.get_min().map(|it| it.0), next)
+    }
+
     /// Returns the locks of one session with their ids.
     pub(crate) fn of(&self, session: SessionKey) -> impl Iterator<Item = (u32, &PartialLock)> {
         let ids = self.sessions.range((session, 0)..=(session, u32::MAX));

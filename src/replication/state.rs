@@ -411,7 +411,7 @@ impl State {
     /// commit without a persist-id. A session can occur twice.
     pub(crate) fn holders(&self) -> impl Iterator<Item = SessionKey> + '_ {
         let owner = self.confirmed.as_ref().filter(|pending| pending.ends_with(pending.owner));
-        let partial = self.partial_locks.iter().map(|(_, lock)| lock.grant.session);
+        let partial = self.partial_locks.owners();
         self.locks
             .iter()
             .map(|lock| lock.session)

@@ -243,7 +243,7 @@ impl AdmissionState {
             Listener::Ssh => tracing::warn!(
                 %source,
                 "too many SSH connections without a session, closing an old one of the source or \
-                 user that has the most. Those of TLS count too"
+                 user that has the most. Connections of TLS count too"
             ),
             Listener::Members => tracing::warn!(
                 %source,

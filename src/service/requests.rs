@@ -141,10 +141,12 @@ impl ClientSession {
         let session = self.open().await?;
         let access =
             self.authorize(&self.service.agent.view(), cluster::MODULE, request.name()).await?;
-        if let (ClusterRequest::Token { .. }, Startup::Distinct(_)) = (&request, &self.service.startup) {
-return Err(RequestError::not_supported(STARTUP_NEEDS_SINGLE).into());
-}
-let fresh = fresh_for(&request).map_err(|error| {
+        if let (ClusterRequest::Token { .. }, Startup::Distinct(_)) =
+            (&request, &self.service.startup)
+        {
+            return Err(RequestError::not_supported(STARTUP_NEEDS_SINGLE).into());
+        }
+        let fresh = fresh_for(&request).map_err(|error| {
             RequestError::new(ErrorType::Application, ErrorTag::OperationFailed, error)
         })?;
         // Log the request and not its answer, because the operation may take effect without one.

@@ -23,7 +23,8 @@ use tokio::sync::OwnedMutexGuard;
 pub(crate) const STARTUP_FILE: &str = "startup.xml";
 
 /// The reason why a member of a cluster has no startup datastore of its own.
-pub(crate) const STARTUP_NEEDS_SINGLE: &str = "startup = true is for a single node, because the restart of a member must not undo the changes of all: set startup = \"mirror\"";
+pub(crate) const STARTUP_NEEDS_SINGLE: &str = "startup = true is for a single node, because the restart of a member \
+    must not undo the changes of all: set startup = \"mirror\"";
 
 /// The kind of startup that a node has.
 #[derive(Clone)]

@@ -46,6 +46,9 @@ impl ClientSession {
         private: Option<&Tree>,
     ) -> Result<Option<Request>, NotAccepted> {
         let is_mirror = matches!(self.service.startup, Startup::Mirror);
+        if let Some(running) = self.running_to_save(&request, private).await? {
+            return Ok(self.save(running).await.map(|()| None)?);
+        }
         match request {
             Request::Url(UrlRequest::Edit { file, target, test_option, default_operation }) => {
                 let edit = self.import(file, Operations::Allowed(default_operation)).await?;
@@ -61,13 +64,6 @@ impl ClientSession {
                     files.remove(&file).map_err(|error| failed("delete", &file, &error))
                 })
                 .await?;
-            }
-            // This needs no right to read or write (RFC 8341, 3.2.6).
-            Request::CopyConfig {
-                source: ConfigSource::Datastore(Datastore::Running),
-                target: Datastore::Startup,
-            } => {
-                self.save(self.service.leased().await?.running.clone()).await?;
             }
             Request::CopyConfig { target: Datastore::Startup, .. }
             | Request::DeleteConfig { .. }
@@ -102,6 +98,28 @@ impl ClientSession {
             other => return Ok(Some(other)),
         }
         Ok(None)
+    }
+
+    /// Returns running if the request copies it to startup, which needs no rights on data (RFC 8341, 3.2.6).
+    /// Ansible copies the candidate after its commit, so a candidate without changes counts too.
+    async fn running_to_save(
+        &self,
+        request: &Request,
+        private: Option<&Tree>,
+    ) -> Result<Option<Tree>, RequestError> {
+        let Request::CopyConfig {
+            source: ConfigSource::Datastore(source),
+            target: Datastore::Startup,
+        } = request
+        else {
+            return Ok(None);
+        };
+        let view = self.service.leased().await?;
+        let is_running = *source == Datastore::Running
+            || private
+                .or(view.datastore(*source))
+                .is_some_and(|it| it.root.known_equal(&view.running.root));
+        Ok(is_running.then(|| view.running.clone()))
     }
 
     /// Returns a source that the agent knows.

@@ -29,6 +29,8 @@ use crate::yang::schema::Schema;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+pub(super) const LINEAGE: Lineage = Lineage(1);
+
 /// Small segments, so that a short run has many segments and snapshots.
 const LOG: LogOptions = LogOptions { segment_bytes: 8 << 10, record_bytes_max: 1 << 20 };
 const SNAPSHOT_LOG_BYTES: u64 = 32 << 10;
@@ -183,7 +185,7 @@ impl World {
         }
         let identity = MemberIdentity {
             cluster: ClusterId(1),
-            lineage: Lineage(1),
+            lineage: LINEAGE,
             incarnation: self.nodes[n].incarnation,
             boot: Boot { counter: 1, nonce },
             tree_seed: [0; 16],
@@ -224,7 +226,7 @@ impl World {
             name: self.nodes[n].name.clone(),
             address: format!("node-{n}:1"),
             cluster: ClusterId(1),
-            lineage: Lineage(1),
+            lineage: LINEAGE,
             listens: false,
             leads: !self.is_witness(n),
             is_attended: !self.attendants.is_empty(),
@@ -241,6 +243,7 @@ impl World {
             preference: u8::from(self.device.preferred == Some(n)),
             session_lease_ms: crate::base::limits::SESSION_LEASE_S * 1000,
             initial: None,
+            startup: None,
             awaits_configuration: false,
             provisional: self.nodes[n].provisional.clone(),
             fed_line: self.oracle.events.fed_line(self.nodes[n].incarnation),

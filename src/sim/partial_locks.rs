@@ -1,6 +1,7 @@
 //! Partial locks and transaction ids (PROTOCOL L16, L17). In the end of some runs, managers on all members lock, write
 //! and delete, while members crash. The result of each request follows from the ones before it.
 
+use super::engine::LINEAGE;
 use super::model::{SPOTS, Spot};
 use super::oracle::{Fate, Violation, ensure};
 use super::world::World;
@@ -141,7 +142,7 @@ impl World {
         let (changed, kind) =
             (self.oracle.history.last_state().ages.of(None), self.chance.below(4));
         let is_stale = kind == 0 && changed > Revision(0);
-        let etag = Etag::new(Revision(changed.0 - u64::from(is_stale)), self.lineage_of(manager.0));
+        let etag = Etag::new(Revision(changed.0 - u64::from(is_stale)), LINEAGE.0);
         let conditions = ClientEtags::from_iter((kind < 2).then_some((None, Some(etag))));
         let is_locked = expected.blocks(manager.1, spot);
         let (rule, wanted) = match is_stale {

@@ -312,9 +312,14 @@ impl World {
         intent.member = scope.member.clone().unwrap_or(intent.member);
         self.oracle.history.intents.insert(message_id.clone(), intent);
         let event = match request {
-            Ok(request) => {
-                SessionEvent::Request { session, message_id, request, transaction: None, scope }
-            }
+            Ok(request) => SessionEvent::Request {
+                conditions: Default::default(),
+                session,
+                message_id,
+                request,
+                transaction: None,
+                scope,
+            },
             Err(request) => super::clients::operation(session, message_id, request, scope),
         };
         self.ask(c, Some(Action::View(action)), None, event);

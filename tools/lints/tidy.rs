@@ -151,6 +151,7 @@ const ROOMS: &[Room] = &[
             "base",
             "attend",
             "yang",
+            "datastore",
             "management",
             "netconf",
             "notification",
@@ -256,9 +257,9 @@ const OWNED_WORDS: &[(&str, &[&str])] = &[
     ("quick_xml", &["src/xml/"]),
     // The configuration checks the keys of users when it is read.
     ("russh", &["src/transport/", "src/service/auth/", "src/daemon/configuration/"]),
-    ("rustls", &["src/peer/"]),
-    ("tokio_rustls", &["src/peer/"]),
-    ("rcgen", &["src/peer/"]),
+    ("rustls", &["src/peer/", "src/transport/", "src/service/auth/"]),
+    ("tokio_rustls", &["src/peer/", "src/transport/"]),
+    ("rcgen", &["src/peer/", "src/transport/"]),
 ];
 
 /// The document that defines the labels in comments.

@@ -348,6 +348,7 @@ impl Cluster {
         self.send(
             id,
             SessionEvent::Request {
+                conditions: Default::default(),
                 scope: ViewScope::default(),
                 session,
                 message_id: "1".to_owned(),

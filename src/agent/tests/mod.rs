@@ -219,6 +219,7 @@ impl World {
         let reply = ReplyTo(self.next_reply);
         self.next_reply += 1;
         let event = SessionEvent::Request {
+            conditions: Default::default(),
             scope: ViewScope::default(),
             session,
             message_id: "1".to_owned(),

@@ -9,6 +9,7 @@ fn participants_are_asked_in_order_and_get_the_commit_when_it_is_durable() {
     world.hooks.clear();
     let edit = world.set(Datastore::Running, "a", Some("x"));
     let reply = world.send(SessionEvent::Request {
+        conditions: Default::default(),
         scope: ViewScope::default(),
         session,
         message_id: "1".into(),
@@ -39,6 +40,7 @@ fn one_refusal_aborts_the_change_at_all_participants() {
     world.hooks.clear();
     let edit = world.set(Datastore::Running, "a", Some("x"));
     let reply = world.send(SessionEvent::Request {
+        conditions: Default::default(),
         scope: ViewScope::default(),
         session,
         message_id: "1".into(),
@@ -64,6 +66,7 @@ fn a_participant_that_misses_its_deadline_refuses_and_the_next_change_continues(
     let other = world.open();
     let edit = world.set(Datastore::Running, "a", Some("x"));
     let first = world.send(SessionEvent::Request {
+        conditions: Default::default(),
         scope: ViewScope::default(),
         session,
         message_id: "1".into(),
@@ -71,6 +74,7 @@ fn a_participant_that_misses_its_deadline_refuses_and_the_next_change_continues(
         request: edit.clone(),
     });
     let second = world.send(SessionEvent::Request {
+        conditions: Default::default(),
         scope: ViewScope::default(),
         session: other,
         message_id: "1".into(),
@@ -94,6 +98,7 @@ fn a_rewriting_participant_amends_the_change_before_it_is_validated() {
     let session = world.open();
     let edit = world.set(Datastore::Running, "a", Some("x"));
     let reply = world.send(SessionEvent::Request {
+        conditions: Default::default(),
         scope: ViewScope::default(),
         session,
         message_id: "1".into(),
@@ -117,6 +122,7 @@ fn the_end_of_a_session_aborts_its_open_change() {
     let session = world.open();
     let edit = world.set(Datastore::Running, "a", Some("x"));
     world.send(SessionEvent::Request {
+        conditions: Default::default(),
         scope: ViewScope::default(),
         session,
         message_id: "1".into(),
@@ -136,6 +142,7 @@ fn participants_do_not_vote_on_a_rollback_but_are_told_of_it() {
     let session = world.open();
     world.stage(session, "a", "x");
     world.send(SessionEvent::Request {
+        conditions: Default::default(),
         scope: ViewScope::default(),
         session,
         message_id: "1".into(),

@@ -77,6 +77,7 @@ fn no_answer_is_sent_before_the_change_is_durable() {
         now,
         reply,
         SessionEvent::Request {
+            conditions: Default::default(),
             scope: ViewScope::default(),
             session,
             message_id: "1".into(),
@@ -90,6 +91,7 @@ fn no_answer_is_sent_before_the_change_is_durable() {
     // durable yet.
     let other = ReplyTo(10_000);
     let repeated = SessionEvent::Request {
+        conditions: Default::default(),
         scope: ViewScope::default(),
         session,
         message_id: "2".into(),

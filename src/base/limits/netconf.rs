@@ -1,4 +1,4 @@
-//! Limits of partial locks, private candidates, files and the endpoints of NETCONF.
+//! Limits of NETCONF: its partial locks, private candidates, files, endpoints and messages.
 
 /// Nodes in one partial lock.
 pub(crate) const PARTIAL_LOCK_NODES_MAX: usize = 1_000;
@@ -20,3 +20,5 @@ pub(crate) const CONFIGURED_ENDPOINTS_MAX: usize = 64;
 pub(crate) const CERTIFICATE_FILE_BYTES_MAX: u64 = 16 << 20;
 /// Days before the end of a certificate from which there is an alarm, and from which it is major.
 pub(crate) const CERTIFICATE_ALARM_DAYS: [u64; 2] = [30, 7];
+/// Bytes of a client's `<hello>`, which is parsed on the thread that serves the session.
+pub(crate) const HELLO_BYTES_MAX: usize = 256 << 10;

@@ -12,7 +12,6 @@ mod tests;
 mod tls;
 pub(crate) mod value;
 
-use crate::service::startup::STARTUP_NEEDS_SINGLE;
 use self::applications::ApplicationSettings;
 pub(crate) use self::datastores::{DatastoreSettings, StartupChoice};
 use self::value::{
@@ -31,6 +30,7 @@ use crate::replication::message::CommonSettings;
 use crate::service::MinorityReads;
 use crate::service::auth::authorized_keys::AuthorizedKey;
 use crate::service::auth::password::PasswordHash;
+use crate::service::startup::STARTUP_NEEDS_SINGLE;
 use std::collections::BTreeSet;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -485,7 +485,9 @@ fn users(file: Vec<file::UserTable>, has_tls: bool) -> Result<Vec<User>, String>
     let mut names = BTreeSet::new();
     for user in &file {
         let name = &user.name;
-        if name.is_empty() || name.chars().any(char::is_control) {
+        if name.is_empty()
+            || name.contains(|it: char| it.is_control() || matches!(it, '\u{fffe}' | '\u{ffff}'))
+        {
             return Err("users: a name must not be empty or contain control characters".to_owned());
         }
         if !names.insert(name.clone()) {

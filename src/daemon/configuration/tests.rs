@@ -18,6 +18,16 @@ const SAMPLE: &str = include_str!("../../../conf/quorate.toml");
 const KEY: &str =
     "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAILM+rvN+ot98qgEN796jTiQfZfG1KaT0PtFDJ/XFSqti";
 
+const KEYS: &str = "
+    data-dir yang-dirs modules features initial-config data-converter data-converter-timeout-s
+    call-home.addresses unix.path unix.mode users.name users.password-hash users.authorized-keys
+    users.authorized-keys-file users.admin users.groups datastores.running-access
+    datastores.candidate datastores.candidate-scope storage.snapshot-log-mib storage.log-segment-kib
+    storage.reserve-mib monitor.listen log.level log.format netconf-server call-home.tls-addresses
+    datastores.startup datastores.url-dir tls.listen tls.certificate tls.key tls.client-authorities
+    tls.revocation-lists tls.cert-to-name.fingerprint tls.cert-to-name.map-type
+    tls.cert-to-name.name";
+
 /// Returns the keys of a file that contains every setting. A new setting does not compile until it
 /// is added here.
 fn all_keys() -> BTreeSet<String> {
@@ -33,11 +43,20 @@ fn all_keys() -> BTreeSet<String> {
         data_converter: _,
         data_converter_timeout_s: _,
         ssh,
-        call_home: file::CallHomeTable { addresses: _ },
+        tls: _,
+        netconf_server: _,
+        call_home: file::CallHomeTable { addresses: _, tls_addresses: _ },
         unix: file::UnixTable { path: _, mode: _ },
         applications,
         users: _,
-        datastores: file::DatastoresTable { running_access: _, candidate: _, candidate_scope: _ },
+        datastores:
+            file::DatastoresTable {
+                running_access: _,
+                candidate: _,
+                candidate_scope: _,
+                startup: _,
+                url_dir: _,
+            },
         sessions,
         cluster,
         storage: file::StorageTable { snapshot_log_mib: _, log_segment_kib: _, reserve_mib: _ },
@@ -52,42 +71,15 @@ fn all_keys() -> BTreeSet<String> {
         admin: _,
         groups: _,
     } = user();
-    [
-        "data-dir",
-        "yang-dirs",
-        "modules",
-        "features",
-        "initial-config",
-        "data-converter",
-        "data-converter-timeout-s",
-        "call-home.addresses",
-        "unix.path",
-        "unix.mode",
-        "users.name",
-        "users.password-hash",
-        "users.authorized-keys",
-        "users.authorized-keys-file",
-        "users.admin",
-        "users.groups",
-        "datastores.running-access",
-        "datastores.candidate",
-        "datastores.candidate-scope",
-        "storage.snapshot-log-mib",
-        "storage.log-segment-kib",
-        "storage.reserve-mib",
-        "monitor.listen",
-        "log.level",
-        "log.format",
-    ]
-    .into_iter()
-    .chain(["yang-library", "streams.name", "streams.description", "streams.notifications"])
-    .chain(["mounts.module", "mounts.label", "mounts.modules", "mounts.parent-references"])
-    .chain(ssh_keys(&ssh))
-    .chain(application_keys(&applications))
-    .chain(session_keys(&sessions))
-    .chain(cluster_keys(&cluster))
-    .map(str::to_owned)
-    .collect()
+    KEYS.split_whitespace()
+        .chain(["yang-library", "streams.name", "streams.description", "streams.notifications"])
+        .chain(["mounts.module", "mounts.label", "mounts.modules", "mounts.parent-references"])
+        .chain(ssh_keys(&ssh))
+        .chain(application_keys(&applications))
+        .chain(session_keys(&sessions))
+        .chain(cluster_keys(&cluster))
+        .map(str::to_owned)
+        .collect()
 }
 
 fn ssh_keys(ssh: &file::SshTable) -> [&'static str; 5] {

@@ -3,6 +3,7 @@
 use super::{stores, users};
 use crate::admission::Limits;
 use crate::admission::connections::ConnectionLimits;
+use crate::base::host_keys::HostKeys;
 use crate::daemon::configuration::value::{ListenChoice, UnixListen};
 use crate::daemon::configuration::{SessionSettings, Settings, socket_beside};
 use crate::frontend::NetconfOrShell;
@@ -15,6 +16,7 @@ use crate::runtime::descriptors;
 use crate::runtime::handle::AgentHandle;
 use crate::runtime::shutdown::Shutdown;
 use crate::service::auth::accounts::Accounts;
+use crate::service::auth::host_keys;
 use crate::service::auth::system_users::SystemUsers;
 use crate::service::computations::Computations;
 use crate::service::device::logins::DeviceLogins;
@@ -91,9 +93,21 @@ pub(crate) fn admission(settings: &Settings) -> AdmissionControl {
 
 /// The addresses, keys and users of the transports for remote clients, before they listen.
 pub(crate) struct ReservedRemote {
-    pub(crate) ssh: Option<ReservedSsh>,
+    ssh: Option<ReservedSsh>,
     tls: Option<ReservedTls>,
-    pub(crate) accounts: Arc<Accounts>,
+    accounts: Arc<Accounts>,
+}
+
+impl ReservedRemote {
+    /// Returns the users, if a transport needs them.
+    pub(crate) fn accounts(&self) -> Option<Arc<Accounts>> {
+        (self.ssh.is_some() || self.tls.is_some()).then(|| Arc::clone(&self.accounts))
+    }
+
+    /// Returns the host keys for a cluster that this node founds.
+    pub(crate) fn host_keys(&self) -> anyhow::Result<HostKeys> {
+        Ok(self.ssh.as_ref().map_or_else(host_keys::generate, ReservedSsh::host_keys)?)
+    }
 }
 
 /// Reserves the addresses of SSH and TLS, and reads their keys and users.

@@ -228,6 +228,7 @@ fn withdraw(
         (Some(Child::List(mut list)), Some(key)) => {
             if below.is_empty() {
                 list.remove(key);
+                provenance.standing = Standing::NotApplied;
             } else if let Some(mut entry) = list.get(key).cloned() {
                 withdraw(schema, &mut entry, below, provenance);
                 list.insert(key.clone(), entry);

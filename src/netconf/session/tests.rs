@@ -46,7 +46,7 @@ fn run(session: &mut Session, done: &mut Done) {
     let mut sent = Vec::new();
     loop {
         match session.next_step() {
-            step @ (SessionStep::Call(_) | SessionStep::Subscribe(_)) => {
+            step @ (SessionStep::Call(_) | SessionStep::Subscribe(_) | SessionStep::Prepare(_)) => {
                 panic!("the test models have no such operation: {step:?}")
             }
             SessionStep::Ask { request, .. } => {

@@ -130,3 +130,17 @@ pub(crate) fn revoked(bytes: &[u8]) -> Result<Vec<IssuedSerial>, String> {
     }
     if lists.is_empty() { Err("it contains no revocation list".to_owned()) } else { Ok(all) }
 }
+
+/// Checks that one of the certificates has the public part of `key`. Keys that TLS cannot use may be for applications.
+pub(crate) fn check_pair(key: &[u8], chain: &[u8]) -> Result<(), String> {
+    let key = private_key(key)
+        .ok()
+        .and_then(|it| rustls::crypto::ring::sign::any_supported_type(&it).ok());
+    let Some(public) = key.as_ref().and_then(|it| it.public_key()) else { return Ok(()) };
+    let has_key = certificates(chain)?
+        .iter()
+        .any(|der| parse(der).is_ok_and(|it| *it.public_key().raw == *public));
+    has_key
+        .then_some(())
+        .ok_or_else(|| "the private key does not belong to the certificate".to_owned())
+}

@@ -1,7 +1,7 @@
 //! Seals the private keys in the configuration, as passwords are hashed: before a request leaves its session. So
 //! neither a read, nor the history, nor an event has them in clear text.
 
-use super::certificates::{check_public, host_key, private_key};
+use super::certificates::{check_pair, check_public, host_key, private_key};
 use crate::datastore::edit::{Edit, EditNode, EditValue};
 use crate::management::error::{ErrorTag, ErrorType, RequestError};
 use crate::management::path_edit::removes;
@@ -94,7 +94,24 @@ fn seal_below(
         }
         _ => return Ok(()),
     };
-    children.iter_mut().try_for_each(|child| seal_below(schema, seal, &path, child))
+    children.iter_mut().try_for_each(|child| seal_below(schema, seal, &path, child))?;
+    let is_key = |child: &&EditNode| &*schema.node(child.node).name == "cleartext-private-key";
+    let Some(EditValue::Leaf(key)) = children.iter().find(is_key).map(|it| &it.value) else {
+        return Ok(());
+    };
+    check_pairs(schema, &seal.open(key).map_err(invalid)?, children).map_err(invalid)
+}
+
+/// Checks that the certificates beside a private key belong to it. The recursion is as deep as the schema.
+fn check_pairs(schema: &Schema, key: &[u8], nodes: &[EditNode]) -> Result<(), String> {
+    nodes.iter().filter(|it| !removes(it.operation)).try_for_each(|node| match &node.value {
+        EditValue::Container(children) => check_pairs(schema, key, children),
+        EditValue::Entry(entry) => check_pairs(schema, key, &entry.children),
+        EditValue::Leaf(text) if &*schema.node(node.node).name == "cert-data" => {
+            check_pair(key, &binary(text))
+        }
+        _ => Ok(()),
+    })
 }
 
 /// Returns the bytes of a canonical value of the type `binary`.

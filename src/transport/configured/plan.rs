@@ -89,6 +89,9 @@ impl<'a> Place<'a> {
     }
 }
 
+/// The container `ssh` or `tls` of an endpoint, its protocol, and its usual ports for listening and calling.
+type PlannedEndpoint<'a> = (Place<'a>, Arc<dyn Protocol>, [u16; 2]);
+
 /// Makes a plan from running.
 pub(super) struct Planner<'a, S> {
     root: Place<'a>,
@@ -192,12 +195,11 @@ impl<'a, S: Service> Planner<'a, S> {
         Ok(())
     }
 
-    /// Returns the container `ssh` or `tls` of an endpoint, its protocol, and its usual ports for listening and calling.
     fn protocol_of(
         &mut self,
         endpoint: Place<'a>,
         idle_s: u16,
-    ) -> Result<(Place<'a>, Arc<dyn Protocol>, [u16; 2]), String> {
+    ) -> Result<PlannedEndpoint<'a>, String> {
         let idle_timeout = (idle_s > 0).then(|| Duration::from_secs(idle_s.into()));
         if let Some(ssh) = endpoint.at("ssh") {
             let keys = ssh.entries("ssh-server-parameters/server-identity/host-key").map(|entry| {

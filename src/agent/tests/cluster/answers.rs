@@ -42,6 +42,7 @@ fn the_leader_keeps_a_limited_number_of_changes_that_their_origin_has_not_logged
         let request = cluster.set(Datastore::Running, "a", Some(&number.to_string()));
         let (now, message_id) = (cluster.now(), "1".to_owned());
         let event = SessionEvent::Request {
+            conditions: Default::default(),
             scope: ViewScope::default(),
             session,
             message_id,

@@ -97,6 +97,7 @@ fn a_late_copy_of_a_refused_request_has_no_effect() {
     let (at, other) = (cluster.open(follower), cluster.open(leader));
     let edit = cluster.set(Datastore::Running, "needs", Some("a"));
     let event = SessionEvent::Request {
+        conditions: Default::default(),
         scope: ViewScope::default(),
         session: at.1,
         message_id: "1".to_owned(),
@@ -177,6 +178,7 @@ fn the_name_of_a_change_outlives_the_history_and_the_leader() {
 fn request_that_came(at: At, came: Timestamp, request: Request) -> SessionEvent {
     let transaction = named("change-7", None).map(|named| ClientName { came, ..named });
     SessionEvent::Request {
+        conditions: Default::default(),
         scope: ViewScope::default(),
         session: at.1,
         message_id: "1".to_owned(),

@@ -19,6 +19,7 @@ impl Cluster {
         self.next_reply += 1;
         let (now, message_id) = (self.now(), "1".to_owned());
         let event = SessionEvent::Request {
+            conditions: Default::default(),
             scope: ViewScope::default(),
             session,
             message_id,

@@ -314,3 +314,11 @@ fn the_example_of_the_manual_works() {
     ));
     calls.until(b" leader\n").expect("a call");
 }
+
+#[test]
+fn endpoints_have_no_users_of_their_own() {
+    let (mut agent, _files) = start();
+    agent.kill();
+    agent.add_arguments(&["--feature", "ietf-ssh-server:local-users-supported"]);
+    assert!(agent.try_run().unwrap_err().log.contains("[[users]]"));
+}

@@ -97,3 +97,12 @@ fn constraints_locks_and_access_rules_apply() {
          one read /a:box => box{name=n secret=s}",
     );
 }
+
+#[test]
+fn a_conflict_advises_update() {
+    let agent = Agent::start_with(settings());
+    let mut people = People::at(&agent);
+    people.set_session("one", private(agent.connect()));
+    people.check("one stage box{name=one} => ok\n root edit box{name=two} => ok");
+    assert!(people.ask("one", "commit").error().message.contains("<update>"));
+}

@@ -130,3 +130,18 @@ fn the_mirror_equals_running_on_all_members() {
          root delete-config{target{startup}} => operation-not-supported",
     );
 }
+
+#[test]
+fn the_command_line_saves_and_an_unconfirmed_commit_is_never_saved() {
+    let mut agent = start("true");
+    std::fs::write(agent.path("more"), "set box name typed").unwrap();
+    let mut import = std::process::Command::new(crate::support::agent::program());
+    import.args(["import", "--merge", "--socket"]).args([agent.socket(), agent.path("more")]);
+    assert!(import.output().unwrap().status.success());
+    check(
+        &agent,
+        "boss stage box{name=tried} => ok\n boss commit{confirmed persist=p} => ok\n ann SAVE => in-use",
+    );
+    agent.crash();
+    check(&agent, "boss read /a:box => box{name=typed}");
+}

@@ -310,6 +310,11 @@ fn ncclient_connects_as_the_manual_says() {
     files.run(block("sh\n"));
     let server = Server::start(&files, "");
     let (host, port) = server.address.split_once(':').unwrap();
+    // The reply ends in a record that would be longer than one read of ncclient.
+    server
+        .agent
+        .session()
+        .ok(&crate::support::access::operation(&format!("edit box{{name={}}}", "x".repeat(9000))));
     let (before, after) = block("python\n").split_once("host=").unwrap();
     let script = format!("{before}host={host:?}, port={port}, server_hostname={after}");
     std::fs::write(files.path("client.py"), script).unwrap();

@@ -185,12 +185,17 @@ impl PrivateCandidate<'_> {
         self.apply(access, (newest, 0), edit, Candidate::restore).await.map(|()| revision)
     }
 
-    /// Carries out `transaction` with this candidate. After a commit, it follows running again.
+    /// Carries out `transaction` with this candidate. After a commit, it follows running again, and startup has it too.
     pub(crate) async fn transact(
         &mut self,
         transaction: Transaction,
     ) -> Result<Accepted, NotAccepted> {
-        self.transact_with(transaction, RequestOptions::default()).await
+        let is_final = transaction.kind == TransactionKind::Commit;
+        let accepted = self.transact_with(transaction, RequestOptions::default()).await?;
+        if is_final {
+            self.session.save_commit().await?;
+        }
+        Ok(accepted)
     }
 
     async fn transact_with(

@@ -121,8 +121,24 @@ impl ClientSession {
         Box::pin(self.startup(&view)).await.map(drop)
     }
 
-    /// Replaces the content of startup, unless another session has locked it.
-    pub(super) async fn save(&self, tree: Tree) -> Result<(), RequestError> {
+    /// Saves running after a commit, for front ends whose commits are meant to survive a restart.
+    ///
+    /// # Errors
+    /// The commit is in running, but a restart would take it back.
+    pub(crate) async fn save_commit(&self) -> Result<(), RequestError> {
+        let Startup::Distinct(_) = self.service.startup else { return Ok(()) };
+        Box::pin(self.save(None)).await.map_err(|error| {
+            let message = format!(
+                "the change is in running, but is lost at a restart unless it is saved: {}",
+                error.message
+            );
+            RequestError::new(ErrorType::Application, ErrorTag::OperationFailed, message)
+                .tagged("quorate:outcome-unknown")
+        })
+    }
+
+    /// Replaces the content of startup by `tree`, or else by running, unless another session has locked it.
+    pub(super) async fn save(&self, tree: Option<Tree>) -> Result<(), RequestError> {
         let file = if let Startup::Distinct(file) = &self.service.startup {
             Some((Arc::clone(file), file.turn().await))
         } else {
@@ -141,10 +157,17 @@ impl ClientSession {
             ));
         }
         let Some((file, turn)) = file else { return Ok(()) };
+        // A restart must undo it (RFC 6241, 8.4.1).
+        if view.cluster.confirmed.is_some() {
+            let message = "a confirmed commit is pending: confirm it before you save";
+            return Err(RequestError::new(ErrorType::Protocol, ErrorTag::InUse, message)
+                .tagged("quorate:confirmed-commit-pending"));
+        }
         if !view.is_open {
             return Err(super::not_ready("this node is starting".to_owned()));
         }
-        let schema = Arc::clone(self.schema());
+        let (schema, tree) =
+            (Arc::clone(self.schema()), tree.unwrap_or_else(|| view.running.clone()));
         let written = self.work(move || (file.write(&schema, tree), turn).0).await;
         written.map_err(|error| failed("write", STARTUP_FILE, &error))?;
         tracing::info!(user = &*self.user, "startup saved");

@@ -46,8 +46,8 @@ impl ClientSession {
         private: Option<&Tree>,
     ) -> Result<Option<Request>, NotAccepted> {
         let is_mirror = matches!(self.service.startup, Startup::Mirror);
-        if let Some(running) = self.running_to_save(&request, private).await? {
-            return Ok(self.save(running).await.map(|()| None)?);
+        if self.saves_running(&request, private).await? {
+            return Ok(self.save(None).await.map(|()| None)?);
         }
         match request {
             Request::Url(UrlRequest::Edit { file, target, test_option, default_operation }) => {
@@ -81,9 +81,9 @@ impl ClientSession {
             Request::CopyConfig { source, target: Datastore::Startup } => {
                 let tree =
                     self.next_startup(access, self.brought(access, source, private).await?).await?;
-                self.save(tree).await?;
+                self.save(Some(tree)).await?;
             }
-            Request::DeleteConfig { .. } => self.save(Tree::empty(self.seed())).await?,
+            Request::DeleteConfig { .. } => self.save(Some(Tree::empty(self.seed()))).await?,
             Request::CopyConfig { source, target } => {
                 return Ok(Some(Request::CopyConfig {
                     source: self.brought(access, source, private).await?,
@@ -100,26 +100,25 @@ impl ClientSession {
         Ok(None)
     }
 
-    /// Returns running if the request copies it to startup, which needs no rights on data (RFC 8341, 3.2.6).
+    /// Returns whether the request copies running to startup, which needs no rights on data (RFC 8341, 3.2.6).
     /// Ansible copies the candidate after its commit, so a candidate without changes counts too.
-    async fn running_to_save(
+    async fn saves_running(
         &self,
         request: &Request,
         private: Option<&Tree>,
-    ) -> Result<Option<Tree>, RequestError> {
+    ) -> Result<bool, RequestError> {
         let Request::CopyConfig {
             source: ConfigSource::Datastore(source),
             target: Datastore::Startup,
         } = request
         else {
-            return Ok(None);
+            return Ok(false);
         };
         let view = self.service.leased().await?;
-        let is_running = *source == Datastore::Running
+        Ok(*source == Datastore::Running
             || private
                 .or(view.datastore(*source))
-                .is_some_and(|it| it.root.known_equal(&view.running.root));
-        Ok(is_running.then(|| view.running.clone()))
+                .is_some_and(|it| it.root.known_equal(&view.running.root)))
     }
 
     /// Returns a source that the agent knows.

@@ -235,7 +235,7 @@ pub(in crate::daemon) fn options(
         .chain([("ietf-netconf-nmda", "origin"), ("ietf-netconf-nmda", "with-defaults")]);
     options.features.extend(own.map(|(module, feature)| (module.to_owned(), feature.to_owned())));
     if settings.netconf_server {
-        super::server_models::add(&mut options);
+        super::server_models::add(&mut options)?;
     }
     Ok(options)
 }

@@ -57,7 +57,14 @@ const SOURCES: [(&str, &str); 18] = texts![
 ];
 
 /// Adds the modules. The features of the settings stay, because applications can use the keystore too.
-pub(super) fn add(options: &mut CompileOptions) {
+///
+/// # Errors
+/// A feature would let users configure logins that have no effect.
+pub(super) fn add(options: &mut CompileOptions) -> anyhow::Result<()> {
+    anyhow::ensure!(
+        options.features.iter().all(|it| it.0 != "ietf-ssh-server"),
+        "netconf-server has no features of ietf-ssh-server: its endpoints use [[users]], so leave out their client-authentication"
+    );
     options.sources.extend(SOURCES.map(|(name, text)| (name.to_owned(), text.to_owned())));
     for (module, features) in MODULES {
         if options.modules.iter().all(|it| it.0 != module) {
@@ -65,4 +72,5 @@ pub(super) fn add(options: &mut CompileOptions) {
         }
         options.features.extend(features.iter().map(|it| (module.to_owned(), (*it).to_owned())));
     }
+    Ok(())
 }

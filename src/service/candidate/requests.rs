@@ -12,6 +12,8 @@ use crate::service::requests::{Accepted, NotAccepted, RequestOptions};
 use crate::yang::tree::Tree;
 use std::sync::Arc;
 
+const CONFLICT: &str =
+    "running was changed here too: send <update> with prefer-candidate or prefer-running";
 const CANDIDATE: Datastore = Datastore::Candidate;
 
 impl PrivateCandidate<'_> {
@@ -90,7 +92,8 @@ impl PrivateCandidate<'_> {
                         Transaction { commit: Some(commit), ..Transaction::default() },
                         options,
                     )
-                    .await;
+                    .await
+                    .map_err(advising_update);
             }
             other => return session.ask_agent(access, other, options).await,
         }
@@ -138,8 +141,7 @@ impl PrivateCandidate<'_> {
             _ => own.moved_to(&schema, newest.base_revision(), newest.tree()),
         };
         let conflict = |path| {
-            let message = "running was changed here too: send <update> with prefer-candidate or prefer-running";
-            RequestError::new(ErrorType::Application, ErrorTag::OperationFailed, message)
+            RequestError::new(ErrorType::Application, ErrorTag::OperationFailed, CONFLICT)
                 .tagged("quorate:conflict")
                 .at(path)
         };
@@ -153,4 +155,14 @@ impl PrivateCandidate<'_> {
         })?;
         Ok(())
     }
+}
+
+/// Replaces the advice in conflicts, which is meant for the shared candidate.
+fn advising_update(mut refusal: NotAccepted) -> NotAccepted {
+    if let NotAccepted::Errors(errors) = &mut refusal {
+        let conflicts =
+            errors.iter_mut().filter(|it| it.app_tag.as_deref() == Some("quorate:conflict"));
+        conflicts.for_each(|it| it.message = CONFLICT.to_owned());
+    }
+    refusal
 }

@@ -17,6 +17,9 @@ use rustls::{
 use std::io;
 use std::sync::{Arc, OnceLock};
 
+/// ncclient reads so many bytes, and then waits for the socket. It would never see the rest of a longer record.
+const RECORD_BYTES_MAX: usize = 4096;
+
 const KEY_TYPES: &str = "RSA with 2048 to 8192 bits, ECDSA with P-256 or P-384, or Ed25519";
 
 /// The certificate and the key of an endpoint, and the clients that it trusts.
@@ -108,6 +111,7 @@ impl Handshake {
             .with_cert_resolver(Arc::new(SingleCertAndKey::from(Arc::clone(&self.identity.key))));
         (config.session_storage, config.send_tls13_tickets) =
             (Arc::new(NoServerSessionStorage {}), 0);
+        config.max_fragment_size = Some(RECORD_BYTES_MAX);
         Ok(Arc::new(config))
     }
 
@@ -121,7 +125,7 @@ impl Handshake {
             return reason.clone();
         }
         match error.get_ref().and_then(|it| it.downcast_ref::<Error>()) {
-            Some(Error::NoCertificatesPresented) => "the client has sent no certificate".to_owned(),
+            Some(Error::NoCertificatesPresented) => format!("the client has sent no certificate. If it has one, its key must be {KEY_TYPES}"),
             Some(Error::AlertReceived(UnknownCA)) => {
                 "the client does not trust the issuer of this server's certificate, or lacks an intermediate one (unknown_ca)".to_owned()
             }

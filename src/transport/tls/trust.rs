@@ -227,10 +227,15 @@ fn explained(
         Error::RequiredEkuNotFoundContext(_) => {
             (CertificateError::InvalidPurpose, "the extended key usage of the certificate or of an issuer lacks clientAuth".to_owned())
         }
+        Error::UnsupportedCriticalExtension => (
+            CertificateError::UnhandledCriticalExtension,
+            "a certificate has a critical extension that is not checked here, such as certificatePolicies".to_owned(),
+        ),
         Error::CertExpired { .. } => (CertificateError::Expired, "an intermediate certificate of the client has expired".to_owned()),
         Error::UnsupportedSignatureAlgorithmContext(_) | Error::UnsupportedSignatureAlgorithmForPublicKeyContext(_) => (
             CertificateError::BadSignature,
-            "a certificate is signed with an algorithm that is not supported: use SHA-2 with RSA, P-256 or P-384, or Ed25519".to_owned(),
+            "a certificate is signed with an algorithm that is not supported: use RSA with SHA-2 (PSS only with a salt as long as \
+             the digest), P-256 or P-384 with SHA-256 or SHA-384, or Ed25519".to_owned(),
         ),
         other => (CertificateError::ApplicationVerificationFailure, format!("the chain of certificates is not valid: {other}")),
     }

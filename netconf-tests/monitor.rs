@@ -74,7 +74,7 @@ fn wrong_requests_get_an_error_and_silent_clients_block_nobody() {
     assert_eq!(get(&agent, "/").0, 404);
     assert_eq!(ask(&agent, "POST /livez HTTP/1.1").0, 405);
     assert_eq!(ask(&agent, "hello").0, 400);
-    assert_eq!(ask(&agent, &format!("GET /{} HTTP/1.1", "x".repeat(100_000))).0, 400);
+    assert_eq!(ask(&agent, &format!("GET /{} HTTP/1.1", "x".repeat(100_000))).0, 431);
     assert_eq!(ask(&agent, "HEAD /livez HTTP/1.1"), (200, String::new()));
     assert_eq!(get(&agent, "/metrics?name=a").0, 200);
     // The oldest ones are closed at once, before their time to send a request is over.

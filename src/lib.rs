@@ -1,4 +1,8 @@
 #![doc = include_str!("docs/library.md")]
+#![cfg_attr(
+    not(feature = "http"),
+    allow(dead_code, reason = "the lower modules have parts for RESTCONF")
+)]
 
 pub(crate) mod admission;
 pub(crate) mod agent;
@@ -34,6 +38,8 @@ pub(crate) mod raft;
 pub mod replay;
 #[deny(clippy::wildcard_enum_match_arm)]
 pub(crate) mod replication;
+#[cfg(feature = "http")]
+pub(crate) mod restconf;
 pub(crate) mod runtime;
 pub(crate) mod service;
 pub(crate) mod shell;

@@ -6,9 +6,9 @@ use crate::base::ids::{Incarnation, LogIndex, Revision, SessionKey, Term, TxId};
 use crate::base::limits::{EVALUATION_STEPS_AT_ONCE, LOG_ENTRY_BYTES_MAX};
 use crate::base::steps::{Steps, Stopped};
 use crate::base::time::Now;
-use crate::datastore::ages::ClientEtags;
 use crate::datastore::apply::tree_of;
 use crate::datastore::candidate::Candidate;
+use crate::datastore::conditions::ChangeConditions;
 use crate::datastore::edit::Edit;
 use crate::datastore::new_values::with_final_values;
 use crate::datastore::stated::Stated;
@@ -43,8 +43,8 @@ pub(super) struct LeaderRequest {
     /// The member whose view the request is for, if that is not its origin.
     pub(super) view: Option<SmolStr>,
     pub(super) content: RequestContent,
-    /// The transaction ids that must match, or else nothing changes.
-    pub(super) conditions: ClientEtags,
+    /// The conditions that must hold, or else nothing changes.
+    pub(super) conditions: ChangeConditions,
     /// True if the leader has made the content from the candidate of the cluster, which is empty after it.
     pub(super) empties_candidate: bool,
 }
@@ -293,7 +293,7 @@ impl LeaderRequest {
             test_only: self.test_only,
             comment: self.comment.clone(),
             body,
-            conditions: ClientEtags::new(),
+            conditions: ChangeConditions::default(),
         })))
     }
 

@@ -167,8 +167,8 @@ pub(crate) enum SessionEvent {
         /// The name that the client gave to the request.
         transaction: Option<ClientName>,
         scope: ViewScope,
-        /// The transaction ids that must match, or else nothing changes.
-        conditions: crate::datastore::ages::ClientEtags,
+        /// The conditions that must hold, or else nothing changes.
+        conditions: crate::datastore::conditions::ChangeConditions,
     },
     /// An operation of the cluster module.
     Cluster {

@@ -92,6 +92,7 @@ impl Agent {
             shares_candidate,
             host_keys: self.state.shared_host_keys(),
             startup: None,
+            web_origin: None,
             is_open: self.is_open,
             // Without a leader, readers may see another revision.
             versions: self.before_unconfirmed().is_none().then(|| self.versions_of(&self.state)),
@@ -113,6 +114,7 @@ impl Agent {
         Versions {
             newest: Etag::new(state.revision, self.parameters.lineage.0),
             ages: state.ages.clone(),
+            changed_at: state.event_time,
         }
     }
 

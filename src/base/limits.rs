@@ -3,6 +3,7 @@
 
 mod applications;
 mod events;
+mod http;
 mod netconf;
 mod operators;
 mod recovery;
@@ -10,7 +11,8 @@ mod sharing;
 mod upgrades;
 
 pub(crate) use {
-    applications::*, events::*, netconf::*, operators::*, recovery::*, sharing::*, upgrades::*,
+    applications::*, events::*, http::*, netconf::*, operators::*, recovery::*, sharing::*,
+    upgrades::*,
 };
 
 /// Bytes of the key values of a new list entry in the configuration. Applications get them again in

@@ -218,6 +218,7 @@ fn server(models: &NodeModels, settings: &Settings) -> anyhow::Result<Arc<Server
     let features = Features {
         candidate: datastores.may_commit(),
         startup: datastores.has(Datastore::Startup),
+        restconf: settings.http.is_some(),
         url: settings.datastores.url_dir.is_some(),
         writable_running: datastores.writable_running(),
     };

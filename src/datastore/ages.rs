@@ -3,6 +3,7 @@
 use super::named_footprint::NamedPath;
 use super::running::Running;
 use crate::base::ids::Revision;
+use crate::base::time::EventTime;
 use crate::yang::schema::{NodeId, Schema};
 use crate::yang::tree::{ChildRef, Container, KeyPath, Tree};
 use imbl::OrdMap;
@@ -121,6 +122,8 @@ pub(crate) struct Versions {
     /// The id of that revision itself.
     pub(crate) newest: Etag,
     pub(crate) ages: Ages,
+    /// The time of the last line in the history.
+    pub(crate) changed_at: EventTime,
 }
 
 impl Versions {

@@ -7,6 +7,7 @@ mod apply_at;
 mod apply_entries;
 pub(crate) mod candidate;
 pub(crate) mod choices;
+pub(crate) mod conditions;
 pub(crate) mod edit;
 pub(crate) mod footprint;
 mod footprint_of_diff;

@@ -2,6 +2,7 @@
 //! save.
 
 mod json;
+pub(crate) mod nodes;
 pub(crate) mod patch;
 pub(crate) mod payload;
 #[cfg(test)]

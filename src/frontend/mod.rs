@@ -4,17 +4,24 @@
 pub(crate) mod application;
 pub(crate) mod attend;
 mod ending;
+#[cfg(feature = "http")]
+mod http;
 pub(crate) mod monitor;
 mod netconf;
+mod relayed;
 pub(crate) mod shell;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use self::netconf::relayed::serve_relayed;
+#[cfg(feature = "http")]
+pub(crate) use self::http::web_service;
+pub(crate) use self::relayed::serve_relayed;
 
 use crate::agent::event::EndCause;
 use crate::runtime::connection::{Connection, Service, SessionRefusal};
+use crate::service::ClientSession;
 use crate::service::SessionService;
+use crate::service::relay::RelayedMessage;
 
 /// Serves NETCONF, or the command line if the client asks for it.
 #[derive(Clone)]
@@ -27,4 +34,23 @@ impl Service for NetconfOrShell {
             None => netconf::serve(&self.0, connection).await,
         }
     }
+}
+
+/// Answers a request that another member has relayed, in the protocol of its client.
+async fn relayed_reply(session: &ClientSession, message: Vec<u8>) -> RelayedMessage {
+    #[cfg(feature = "http")]
+    if let Some(reply) = http::relayed::reply_to(session, &message).await {
+        return reply;
+    }
+    netconf::relayed::reply_to(session, message).await
+}
+
+/// Returns no service, because the program has no HTTP. The settings refuse `[http]` then.
+#[cfg(not(feature = "http"))]
+pub(crate) fn web_service(
+    _: &SessionService,
+    _: &std::sync::Arc<crate::service::auth::accounts::Accounts>,
+    _: &crate::runtime::admission::AdmissionControl,
+) -> std::io::Result<Option<crate::runtime::connection::WebService>> {
+    Ok(None)
 }

@@ -10,12 +10,16 @@ use crate::management::health::{blocking_alarm, why_closed, why_no_changes};
 use crate::management::view::ClusterView;
 use crate::runtime::shutdown::Shutdown;
 use crate::service::SessionService;
+use hyper::body::Incoming;
+use hyper::header::{ALLOW, CACHE_CONTROL, CONTENT_TYPE};
+use hyper::service::service_fn;
+use hyper::{Method, Request, Response};
+use hyper_util::rt::{TokioIo, TokioTimer};
 use std::collections::VecDeque;
-use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
+use tokio::io::AsyncWriteExt;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::timeout;
@@ -43,7 +47,7 @@ struct Monitored {
 
 /// An answer to a request.
 struct MonitorPage {
-    status: &'static str,
+    status: u16,
     media_type: &'static str,
     text: String,
 }
@@ -99,89 +103,54 @@ impl Monitor {
 }
 
 async fn answer(mut stream: TcpStream, monitor: Monitor) {
-    let request = timeout(PATIENCE, read_request(&mut stream)).await;
-    let Ok(Ok(request)) = request else { return };
-    let (method, page) = match request_line(&request) {
-        Ok((method, path)) => (method, page(path, monitor.0.get()).await),
-        Err(refusal) => (HttpMethod::Get, refusal),
+    let node = monitor.0.get();
+    let respond = service_fn(|request: Request<Incoming>| async move {
+        let MonitorPage { status, media_type, text } = match *request.method() {
+            Method::GET | Method::HEAD => {
+                page(request.uri().path(), request.uri().query().unwrap_or_default(), node).await
+            }
+            _ => MonitorPage::text(405, "only GET and HEAD are possible"),
+        };
+        Response::builder()
+            .status(status)
+            .header(CONTENT_TYPE, media_type)
+            .header(CACHE_CONTROL, "no-store")
+            .header(ALLOW, "GET, HEAD")
+            .body(text)
+    });
+    let served = hyper::server::conn::http1::Builder::new()
+        .timer(TokioTimer::new())
+        .header_read_timeout(PATIENCE)
+        .max_buf_size(MONITOR_REQUEST_BYTES_MAX)
+        .keep_alive(false)
+        .half_close(true)
+        .title_case_headers(true)
+        .serve_connection(TokioIo::new(&mut stream), respond);
+    if !matches!(timeout(READ_PATIENCE + 3 * PATIENCE, served).await, Ok(Ok(()))) {
+        tracing::debug!("a client of the monitoring port was too slow, or does not speak HTTP");
+    }
+    // If input is left when the socket is closed, the client may lose the answer.
+    let rest = async {
+        stream.shutdown().await.and(tokio::io::copy(&mut stream, &mut tokio::io::sink()).await)
     };
-    if !matches!(timeout(PATIENCE, page.send(&mut stream, method)).await, Ok(Ok(()))) {
-        tracing::debug!("a client of the monitoring port did not take its answer");
-    }
-}
-
-/// Reads up to the end of the header fields.
-async fn read_request<R: AsyncRead + Unpin>(stream: &mut R) -> io::Result<Vec<u8>> {
-    let mut request = Vec::new();
-    while !request.windows(4).any(|end| end == b"\r\n\r\n")
-        && request.len() < MONITOR_REQUEST_BYTES_MAX
-    {
-        if stream.read_buf(&mut request).await? == 0 {
-            break;
-        }
-    }
-    Ok(request)
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum HttpMethod {
-    Get,
-    /// The answer has no content.
-    Head,
-}
-
-/// Returns the method and the path of a request with its query, or the page that refuses the
-/// request.
-fn request_line(request: &[u8]) -> Result<(HttpMethod, &str), MonitorPage> {
-    let line = request.split(|byte| *byte == b'\r').next().unwrap_or_default();
-    let mut words = std::str::from_utf8(line).unwrap_or_default().split(' ');
-    match (words.next(), words.next(), words.next(), words.next()) {
-        (Some("GET"), Some(path), Some("HTTP/1.0" | "HTTP/1.1"), None) => {
-            Ok((HttpMethod::Get, path))
-        }
-        (Some("HEAD"), Some(path), Some("HTTP/1.0" | "HTTP/1.1"), None) => {
-            Ok((HttpMethod::Head, path))
-        }
-        (Some(_), Some(_), Some("HTTP/1.0" | "HTTP/1.1"), None) => {
-            Err(MonitorPage::text("405 Method Not Allowed", "only GET and HEAD are possible"))
-        }
-        _ => Err(MonitorPage::text("400 Bad Request", "this is not a request of HTTP/1.1")),
-    }
+    drop(timeout(PATIENCE, rest).await);
 }
 
 impl MonitorPage {
-    async fn send(self, stream: &mut TcpStream, method: HttpMethod) -> io::Result<()> {
-        let Self { status, media_type, text } = self;
-        let allow = if status.starts_with("405") { "Allow: GET, HEAD\r\n" } else { "" };
-        let length = text.len();
-        let content = if method == HttpMethod::Get { &*text } else { "" };
-        let answer = format!(
-            "HTTP/1.1 {status}\r\nContent-Type: {media_type}\r\nContent-Length: {length}\r\n\
-             Cache-Control: no-store\r\n{allow}Connection: close\r\n\r\n{content}"
-        );
-        stream.write_all(answer.as_bytes()).await?;
-        stream.shutdown().await?;
-        // If input is left when the socket is closed, the client may lose the answer.
-        let mut rest = [0; 1024];
-        while stream.read(&mut rest).await? > 0 {}
-        Ok(())
-    }
-
-    fn text(status: &'static str, text: &str) -> Self {
+    fn text(status: u16, text: &str) -> Self {
         Self { status, media_type: TEXT_TYPE, text: format!("{text}\n") }
     }
 
     /// Returns the page for a check: `Ok`, or the reason and what to do.
     fn check(outcome: Result<(), String>) -> Self {
         match outcome {
-            Ok(()) => Self::text("200 OK", "ok"),
-            Err(why) => Self::text("503 Service Unavailable", &why),
+            Ok(()) => Self::text(200, "ok"),
+            Err(why) => Self::text(503, &why),
         }
     }
 }
 
-async fn page(path: &str, node: Option<&Monitored>) -> MonitorPage {
-    let (path, query) = path.split_once('?').unwrap_or((path, ""));
+async fn page(path: &str, query: &str, node: Option<&Monitored>) -> MonitorPage {
     match (path, node) {
         // A start can take very long, for example until another member can be reached.
         ("/livez", None) => MonitorPage::check(Ok(())),
@@ -192,15 +161,12 @@ async fn page(path: &str, node: Option<&Monitored>) -> MonitorPage {
         ("/readyz", Some(node)) => match asks_for_writes(query) {
             Some(false) => MonitorPage::check(answers_reads(node).await.map(drop)),
             Some(true) => MonitorPage::check(accepts_changes(node).await),
-            None => MonitorPage::text("400 Bad Request", "writes must be 1, true, 0 or false"),
+            None => MonitorPage::text(400, "writes must be 1, true, 0 or false"),
         },
         ("/metrics", Some(node)) => {
-            MonitorPage { status: "200 OK", media_type: METRICS_TYPE, text: metrics(node).await }
+            MonitorPage { status: 200, media_type: METRICS_TYPE, text: metrics(node).await }
         }
-        _ => MonitorPage::text(
-            "404 Not Found",
-            "the pages are /livez, /readyz, /readyz?writes and /metrics",
-        ),
+        _ => MonitorPage::text(404, "the pages are /livez, /readyz, /readyz?writes and /metrics"),
     }
 }
 

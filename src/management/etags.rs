@@ -1,11 +1,13 @@
 //! Reads and edits that depend on transaction ids (draft-ietf-netconf-transaction-id).
 
 use super::error::{ErrorInfo, ErrorTag, ErrorType, RequestError};
+use crate::base::ids::Digest;
 use crate::datastore::ages::{ClientEtags, Etag, VersionedNode, Versions};
+use crate::datastore::conditions::digest_at;
 use crate::yang::path::{InstancePath, Selector};
 use crate::yang::print::add_etag;
 use crate::yang::schema::Schema;
-use crate::yang::tree::{Child, ChildRef, Container, Tree};
+use crate::yang::tree::{Child, ChildRef, Container, KeyPath, Tree};
 
 /// The id of a node that the client has already.
 pub(crate) const UNCHANGED: &str = "=";
@@ -29,6 +31,19 @@ pub(crate) fn check_etags(
     let message = "the etag does not match, because the configuration has changed: read it again";
     let error = RequestError::new(ErrorType::Protocol, ErrorTag::OperationFailed, message);
     Err(error.with(ErrorInfo::EtagMismatch(path, versions.of(*node).to_string())))
+}
+
+/// Checks that subtrees still have these digests.
+pub(crate) fn check_contents(
+    schema: &Schema,
+    view: &Tree,
+    contents: &[(KeyPath, Digest)],
+) -> Result<(), RequestError> {
+    if contents.iter().all(|(path, digest)| digest_at(schema, view, path) == *digest) {
+        return Ok(());
+    }
+    Err(RequestError::new(ErrorType::Protocol, ErrorTag::OperationFailed, "the data have changed")
+        .tagged("quorate:conflict"))
 }
 
 /// A read of a client that has sent ids, or has asked for them.

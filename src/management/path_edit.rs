@@ -95,6 +95,13 @@ pub(crate) fn key_of(schema: &Schema, step: &InstanceStep) -> Option<Key> {
     }
 }
 
+/// Returns a path in the form that trees use.
+pub(crate) fn key_path(schema: &Schema, path: &InstancePath) -> crate::yang::tree::KeyPath {
+    crate::yang::tree::KeyPath(
+        path.0.iter().map(|step| (step.node, key_of(schema, step))).collect(),
+    )
+}
+
 /// The edits of the children of one node.
 #[derive(Default)]
 struct EditDrafts {

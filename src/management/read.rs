@@ -48,6 +48,17 @@ pub(crate) enum DataSource {
     Configuration(Datastore),
     /// Running with the defaults in use, and the state (RFC 8342, 5.3).
     Operational(Origins),
+    /// The data of `<get>`, or without state those of `<get-config>` (RFC 8040, 3.3.1).
+    Unified {
+        has_state: bool,
+    },
+}
+
+impl DataSource {
+    /// Returns whether there is state beside the configuration.
+    pub(crate) fn has_state(self) -> bool {
+        matches!(self, Self::Operational(_) | Self::Unified { has_state: true })
+    }
 }
 
 impl Read {
@@ -56,6 +67,9 @@ impl Read {
         match self {
             Self::Get { .. } => (BASE_MODULE, "get"),
             Self::GetConfig { .. } => (BASE_MODULE, "get-config"),
+            Self::GetData { source: DataSource::Unified { has_state }, .. } => {
+                (BASE_MODULE, if *has_state { "get" } else { "get-config" })
+            }
             Self::GetData { .. } => (NMDA_MODULE, "get-data"),
             Self::GetSchema { .. } => (monitoring::MODULE, "get-schema"),
         }
@@ -73,7 +87,13 @@ impl Read {
 
     /// Returns whether the reply also contains state data.
     pub(crate) fn has_state(&self) -> bool {
-        matches!(self, Self::Get { .. } | Self::GetData { source: DataSource::Operational(_), .. })
+        matches!(self, Self::Get { .. })
+            || matches!(self, Self::GetData { source, .. } if source.has_state())
+    }
+
+    /// Returns whether the reply has the configuration in use instead of running.
+    pub(crate) fn is_operational(&self) -> bool {
+        matches!(self, Self::GetData { source: DataSource::Operational(_), .. })
     }
 
     /// Returns whether the reply contains defaults that are not stored.
@@ -235,10 +255,10 @@ fn answer(reading: &Reading, steps: &Steps<'_>) -> Result<ReadOutput, Failure> {
     if let Some(rights) = rights {
         reported = Readable::new(rights, &reported, None, steps).map_err(Failure::Stopped)?.tree;
     }
-    let wanted = if let Read::Get { .. } = read {
-        WantedConfiguration::Running
-    } else {
+    let wanted = if read.is_operational() {
         WantedConfiguration::InUse(device)
+    } else {
+        WantedConfiguration::Running
     };
     let (all, provenance) =
         overlaid(&server.schema, &all, &reported.root, wanted, steps).map_err(Failure::Stopped)?;
@@ -265,7 +285,9 @@ fn tree(
     let mut nmda_origins = None;
     if let Read::GetData { source, narrowing, .. } = read {
         (reported, nmda_origins) = match *source {
-            DataSource::Configuration(_) => (reported.narrowed(*narrowing), Some(Origins::Hidden)),
+            DataSource::Configuration(_) | DataSource::Unified { .. } => {
+                (reported.narrowed(*narrowing), Some(Origins::Hidden))
+            }
             DataSource::Operational(origins) => {
                 (reported.narrowed(*narrowing).operational(origins), Some(origins))
             }
@@ -328,6 +350,12 @@ pub(crate) fn operational(server: &Server, view: &View, filter: Option<&Filter>)
     if view.has_access_control && nacm_node(&server.schema).is_some_and(wanted) {
         nacm::add_current(server, &mut tree.root);
     }
+    super::operational::restconf::add_current(
+        server,
+        view.web_origin.as_deref(),
+        wanted,
+        &mut tree.root,
+    );
     streams::add_current(server, wanted, &mut tree.root);
     cluster::add_current(server, &view.cluster, wanted, &mut tree.root);
     tree

@@ -115,6 +115,8 @@ pub(crate) struct Features {
     pub(crate) candidate: bool,
     /// The capability `:startup`.
     pub(crate) startup: bool,
+    /// True if this node serves RESTCONF.
+    pub(crate) restconf: bool,
     /// The capability `:url`.
     pub(crate) url: bool,
     /// The capability `:writable-running`.

@@ -12,10 +12,20 @@ use crate::yang::tree::{Seed, Tree};
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 
-pub(crate) const ALL_FEATURES: Features =
-    Features { candidate: true, startup: true, url: false, writable_running: true };
-pub(crate) const NO_FEATURES: Features =
-    Features { candidate: false, startup: false, url: false, writable_running: false };
+pub(crate) const ALL_FEATURES: Features = Features {
+    candidate: true,
+    startup: true,
+    url: false,
+    restconf: false,
+    writable_running: true,
+};
+pub(crate) const NO_FEATURES: Features = Features {
+    candidate: false,
+    startup: false,
+    url: false,
+    restconf: false,
+    writable_running: false,
+};
 
 const OLD: &str = "module t { namespace urn:t; prefix t; revision 2026-01-01; feature f; feature g;
     identity local { base kind; } identity kind;
@@ -105,6 +115,7 @@ pub(crate) fn view() -> View {
         shares_candidate: false,
         host_keys: None,
         startup: None,
+        web_origin: None,
         versions: None,
         is_open: true,
         partial_locks: Default::default(),

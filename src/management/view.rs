@@ -37,6 +37,8 @@ pub(crate) struct View {
     pub(crate) host_keys: Option<Arc<HostKeys>>,
     /// A session puts it here, because the agent does not know it.
     pub(crate) startup: Option<Tree>,
+    /// The scheme and the host that a client of RESTCONF has used. Its session puts them here.
+    pub(crate) web_origin: Option<String>,
     /// The transaction ids of `running`, if it has any.
     pub(crate) versions: Option<Versions>,
     pub(crate) partial_locks: PartialLocks,
@@ -392,6 +394,7 @@ pub(crate) enum Transport {
     SshShell,
     UnixShell,
     Tls,
+    Restconf,
 }
 
 impl Transport {
@@ -403,6 +406,7 @@ impl Transport {
             Self::SshShell => "ssh-cli",
             Self::UnixShell => "unix-cli",
             Self::Tls => "tls",
+            Self::Restconf => "restconf",
         }
     }
 

@@ -213,16 +213,7 @@ impl RpcInput<'_, '_> {
     /// Returns the error for an operation or parameter in an unexpected namespace. `namespace` is
     /// empty if the element is in no namespace.
     pub(super) fn foreign(&self, name: &str, namespace: String) -> RequestError {
-        if namespace == BASE_NAMESPACE || self.schema.module_by_namespace(&namespace).is_some() {
-            return unknown_element(name);
-        }
-        let message = match &*namespace {
-            "" => format!("{name} has no namespace"),
-            _ => format!("no YANG module has the namespace of {name}"),
-        };
-        RequestError::new(ErrorType::Protocol, ErrorTag::UnknownNamespace, message)
-            .with(ErrorInfo::BadElement(name.to_owned()))
-            .with(ErrorInfo::BadNamespace(namespace))
+        crate::document::nodes::foreign(self.schema, name, namespace)
     }
 
     /// Returns `stores` for an operation that writes. Without `:writable-running`, running is

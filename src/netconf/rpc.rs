@@ -17,14 +17,14 @@ use crate::management::call::Call;
 use crate::management::compare::{self, Compare};
 use crate::management::error::{ErrorInfo, ErrorTag, ErrorType, RequestError};
 use crate::management::input::cluster::ClusterInput;
-use crate::management::input::{bad_element, missing_element, unknown_element};
+use crate::management::input::{missing_element, unknown_element};
 use crate::management::notification::{self, Subscribe};
 use crate::management::operational::{cluster, monitoring};
 use crate::management::read::{Consistency, Read};
 use crate::management::request::{ClientName, ClusterRequest, Request, Resolution};
 use crate::management::request::{ConfigSource, Datastore, UrlRequest, ViewScope};
 use crate::management::server::Features;
-use crate::xml::{Event, Reader, XmlError, is_white_space};
+use crate::xml::{Event, Reader, XmlError};
 use crate::yang::path::InstancePath;
 use crate::yang::schema::Schema;
 use crate::yang::xpath::CompiledExpression;
@@ -440,17 +440,7 @@ impl RpcInput<'_, '_> {
     /// Continues to the next child of the element `parent`. Returns false at the end of this
     /// element.
     pub(super) fn next_child(&mut self, parent: &str) -> Result<bool, RpcFault> {
-        loop {
-            match self.reader.next()? {
-                Event::Start => return Ok(true),
-                Event::Text if is_white_space(self.reader.text()) => {}
-                Event::Text => {
-                    let message = format!("{parent} contains text between its elements");
-                    return Err(bad_element(parent, message).into());
-                }
-                Event::End | Event::Eof => return Ok(false),
-            }
-        }
+        Ok(self.nodes().next_child(parent)?)
     }
 
     /// Parses an operation up to its end. Before the call, the reader is after its start tag.

@@ -9,7 +9,7 @@ use crate::base::level::FeatureLevel;
 use crate::base::models::{ModelOffer, ServedModels};
 use crate::base::policy::Policy;
 use crate::base::time::Timestamp;
-use crate::datastore::ages::ClientEtags;
+use crate::datastore::conditions::ChangeConditions;
 use crate::datastore::edit::Edit;
 use crate::datastore::footprint::Footprint;
 use crate::datastore::partial_locks::PartialStep;
@@ -122,8 +122,8 @@ pub(crate) enum PeerMessage {
     Follow([u8; 16]),
     /// Something that members share outside the log. From the feature level `ONE_DEVICE` on.
     Shared(Box<SharedMessage>),
-    /// A `Request` or `RequestFor` that depends on transaction ids. From the feature level `PARTIAL_LOCKS` on.
-    RequestIf(ClientEtags, Option<SmolStr>, Box<TxRequest>),
+    /// A `Request` or `RequestFor` with conditions. From the feature level `PARTIAL_LOCKS` on.
+    RequestIf(ChangeConditions, Option<SmolStr>, Box<TxRequest>),
 }
 
 /// The last message of a leader before the members start again with other models.
@@ -245,7 +245,7 @@ pub(crate) struct TxRequest {
     pub(crate) body: RequestBody,
     /// A message has them in `RequestIf`.
     #[serde(skip)]
-    pub(crate) conditions: ClientEtags,
+    pub(crate) conditions: ChangeConditions,
 }
 
 /// The age of a request at the time `at`. In a message, `at` is a time of the leader's clock.

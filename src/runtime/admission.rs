@@ -100,9 +100,9 @@ pub(crate) struct LimitedService<S> {
 }
 
 /// The place of a session. It is free again when this value is dropped.
-struct SessionPlace<'a> {
-    admission: &'a AdmissionControl,
-    user: &'a str,
+pub(crate) struct SessionPlace {
+    admission: AdmissionControl,
+    user: smol_str::SmolStr,
 }
 
 impl Default for AdmissionControl {
@@ -190,13 +190,13 @@ impl AdmissionControl {
     }
 
     /// Reserves a place for a session of this client.
-    fn begin_session<'a>(
-        &'a self,
-        peer: &'a AuthenticatedClient,
-    ) -> Result<SessionPlace<'a>, SessionRefusal> {
+    pub(crate) fn begin_session(
+        &self,
+        peer: &AuthenticatedClient,
+    ) -> Result<SessionPlace, SessionRefusal> {
         let priority = match (peer.admin, peer.transport) {
             (true, Transport::Unix | Transport::UnixShell) => Priority::LocalAdministrator,
-            (true, Transport::Ssh | Transport::SshShell | Transport::Tls) => {
+            (true, Transport::Ssh | Transport::SshShell | Transport::Tls | Transport::Restconf) => {
                 Priority::Administrator
             }
             (false, _) => Priority::User,
@@ -204,7 +204,7 @@ impl AdmissionControl {
         let mut state = self.lock();
         let user = peer.identity.user.as_str();
         match state.sessions.begin(user, priority) {
-            Ok(()) => Ok(SessionPlace { admission: self, user }),
+            Ok(()) => Ok(SessionPlace { admission: self.clone(), user: user.into() }),
             Err(reason) => {
                 let reason = reason.to_string();
                 if state.sessions.refused(clock::now()) {
@@ -390,9 +390,9 @@ impl Drop for InSession {
     }
 }
 
-impl Drop for SessionPlace<'_> {
+impl Drop for SessionPlace {
     fn drop(&mut self) {
-        self.admission.lock().sessions.end(self.user);
+        self.admission.lock().sessions.end(&self.user);
     }
 }
 

@@ -149,3 +149,22 @@ pub(crate) fn bind(address: SocketAddr) -> io::Result<TcpSocket> {
     }
     Ok(socket)
 }
+
+/// A connection of HTTPS after its handshake. Its users log in with each request.
+pub(crate) struct WebConnection {
+    pub(crate) stream: Box<dyn Duplex>,
+    pub(crate) source: SocketAddr,
+    pub(crate) is_http2: bool,
+    /// The user that the certificate of the client names.
+    pub(crate) certified: Option<String>,
+    pub(crate) place: std::sync::Arc<super::admission::ConnectionPlace>,
+}
+
+/// Both directions of a connection.
+pub(crate) trait Duplex: AsyncRead + AsyncWrite + Unpin + Send {}
+
+impl<T: AsyncRead + AsyncWrite + Unpin + Send> Duplex for T {}
+
+/// Serves a connection of HTTPS until it ends.
+pub(crate) type WebService =
+    std::sync::Arc<dyn Fn(WebConnection) -> Pin<Box<dyn Future<Output = ()> + Send>> + Send + Sync>;

@@ -198,16 +198,25 @@ impl PrivateCandidate<'_> {
         Ok(accepted)
     }
 
+    /// Returns the request that carries out `transaction` with this candidate.
+    pub(crate) async fn request_for(
+        &mut self,
+        transaction: Transaction,
+    ) -> Result<Request, RequestError> {
+        self.begin(transaction.kind.operation()).await?;
+        Ok(Request::Transact(Box::new(Transaction {
+            candidate: self.candidate.clone(),
+            ..transaction
+        })))
+    }
+
     async fn transact_with(
         &mut self,
         transaction: Transaction,
         options: RequestOptions,
     ) -> Result<Accepted, NotAccepted> {
         let kind = transaction.kind;
-        self.begin(kind.operation()).await?;
-        let transaction =
-            Box::new(Transaction { candidate: self.candidate.clone(), ..transaction });
-        let accepted = self.session.request(Request::Transact(transaction), options).await?;
+        let accepted = self.session.request(self.request_for(transaction).await?, options).await?;
         if !matches!(
             kind,
             TransactionKind::Check | TransactionKind::Validate | TransactionKind::Cancel

@@ -21,6 +21,7 @@ mod partial_lock;
 pub(crate) mod reads;
 pub(crate) mod relay;
 pub(crate) mod requests;
+pub(crate) mod resources;
 mod session;
 pub(crate) mod startup;
 mod status;
@@ -193,6 +194,12 @@ impl SessionService {
     /// Returns the service that checks the keys and certificates in these leafs, and seals the keys.
     pub(crate) fn with_key_leafs(self, leafs: KeyLeafs) -> Self {
         Self { key_leafs: Arc::new(leafs), ..self }
+    }
+
+    /// Returns a key for one purpose that all members have, and no client. It follows from the seed of the trees.
+    pub(crate) fn secret(&self, purpose: &str) -> ring::hmac::Key {
+        let seed = self.agent.view().running.seed.0.to_le_bytes();
+        ring::hmac::Key::new(ring::hmac::HMAC_SHA256, &[&seed, purpose.as_bytes()].concat())
     }
 
     /// Sets the state from which the alarms about certificates and endpoints follow.

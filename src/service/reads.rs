@@ -3,6 +3,7 @@
 use super::ClientSession;
 use super::access::Authorized;
 use super::computations::filter_failed;
+use super::resources::ResourceVersion;
 use crate::application::requests::ChangeSide;
 use crate::application::state::FailedProvider;
 use crate::datastore::ages::ClientEtags;
@@ -17,6 +18,7 @@ use crate::nacm::rights::Rights;
 use crate::service::applications::link::ApplicationLink;
 use crate::yang::origin::Provenance;
 use crate::yang::print::LateDefaults;
+use crate::yang::tree::KeyPath;
 use crate::yang::tree::Tree;
 use crate::yang::xpath::Origins;
 use std::sync::Arc;
@@ -31,6 +33,10 @@ pub(crate) struct ReadOptions {
     pub(crate) private: Option<Tree>,
     /// The transaction ids of the data that the client has.
     pub(crate) etags: ClientEtags,
+    /// The beginning of the URLs in the state.
+    pub(crate) web_origin: Option<String>,
+    /// The configuration whose version the answer must have.
+    pub(crate) resource: Option<KeyPath>,
 }
 
 /// The answer to a read.
@@ -42,6 +48,7 @@ pub(crate) struct Answered {
     pub(crate) incomplete: Vec<String>,
     /// The transaction id of the root, if the client has asked for it.
     pub(crate) etag: Option<String>,
+    pub(crate) version: Option<ResourceVersion>,
 }
 
 impl ClientSession {
@@ -54,7 +61,8 @@ impl ClientSession {
         read: Read,
         options: ReadOptions,
     ) -> Result<Answered, RequestError> {
-        let ReadOptions { consistency: stated, scope, private, etags } = options;
+        let ReadOptions { consistency: stated, scope, private, etags, web_origin, resource } =
+            options;
         let wanted = stated.unwrap_or(self.service.limits.reads.consistency);
         let mut consistency = read.reads_running(&self.service.server.schema).then_some(wanted);
         let is_candidate = read.datastore() == Some(Datastore::Candidate);
@@ -85,6 +93,13 @@ impl ClientSession {
         }
         if let Some(datastore @ (Datastore::Candidate | Datastore::Startup)) = read.datastore() {
             view = Box::pin(self.completed(view, datastore, private)).await?;
+        }
+        if web_origin.is_some() {
+            view = Arc::new(View { web_origin, ..View::clone(&view) });
+        }
+        if let Some((path, datastore)) = resource.zip(read.datastore()) {
+            let version = Some(Box::pin(self.version_of(&access, &view, datastore, path)).await?);
+            return Ok(Answered { version, ..self.answer(access, read, view).await? });
         }
         // Only `<get-config>` and `<get-data>` have ids, and state has none.
         if etags.is_empty() || read.has_state() || read.datastore().is_none() {
@@ -142,6 +157,7 @@ impl ClientSession {
                 cluster: Arc::clone(&view.cluster),
                 incomplete: Vec::new(),
                 etag,
+                version: None,
             });
         }
         let mut answered = self.answer(access, read, view).await?;
@@ -203,7 +219,7 @@ impl ClientSession {
             .answer(&self.user, reading)
             .await
             .map_err(filter_failed)??;
-        Ok(Answered { output, cluster, incomplete, etag: None })
+        Ok(Answered { output, cluster, incomplete, etag: None, version: None })
     }
 
     async fn with_device_state(
@@ -218,7 +234,7 @@ impl ClientSession {
         let is_wanted = |node| {
             rights.is_none_or(|rights| rights.may_read_all_of(node) != Some(false))
                 && (schema.node(node).config || !omits_state)
-                && (!matches!(reading.read, Read::Get { .. }) || schema.has_state(node))
+                && (reading.read.is_operational() || schema.has_state(node))
         };
         let state = self.service.device.gather(&self.user, &demand, is_wanted).await;
         let failed = state.failed.iter().map(|failed| &failed.path);

@@ -6,6 +6,7 @@ use super::{ClientSession, not_ready};
 use crate::agent::event::{Answer, Fresh, SessionEvent};
 use crate::base::ids::{Revision, SessionKey};
 use crate::datastore::ages::{ClientEtags, Versions};
+use crate::datastore::conditions::ChangeConditions;
 use crate::datastore::edit::Edit;
 use crate::management::access::concealed;
 use crate::management::error::{ErrorTag, ErrorType, RequestError};
@@ -19,15 +20,15 @@ use crate::service::auth::password::PasswordHash;
 use std::sync::Arc;
 
 /// The optional properties of a request.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct RequestOptions {
     /// The id by which `get-outcome` finds the request.
     pub(crate) message_id: String,
     /// The idempotency key of the client.
     pub(crate) transaction: Option<ClientName>,
     pub(crate) scope: ViewScope,
-    /// The transaction ids that must match, or else nothing changes.
-    pub(crate) conditions: ClientEtags,
+    /// The conditions that must hold, or else nothing changes.
+    pub(crate) conditions: ChangeConditions,
     /// Memory that stays reserved until the agent has answered, even if the session ends earlier.
     pub(crate) memory: Option<Arc<MemoryReservation>>,
 }

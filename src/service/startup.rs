@@ -121,6 +121,22 @@ impl ClientSession {
         Box::pin(self.startup(&view)).await.map(drop)
     }
 
+    /// Checks that no other session has locked startup.
+    pub(super) fn startup_is_free(&self, view: &View) -> Result<(), RequestError> {
+        if let Some(held) = view
+            .locks
+            .iter()
+            .find(|it| it.datastore == Datastore::Startup && Some(it.holder.session) != self.id())
+        {
+            return Err(RequestError::new(
+                ErrorType::Protocol,
+                ErrorTag::InUse,
+                format!("startup is locked by {}", held.holder),
+            ));
+        }
+        Ok(())
+    }
+
     /// Saves running after a commit, for front ends whose commits are meant to survive a restart.
     ///
     /// # Errors
@@ -145,17 +161,7 @@ impl ClientSession {
             None
         };
         let view = self.service.leased().await?;
-        if let Some(held) = view
-            .locks
-            .iter()
-            .find(|it| it.datastore == Datastore::Startup && Some(it.holder.session) != self.id())
-        {
-            return Err(RequestError::new(
-                ErrorType::Protocol,
-                ErrorTag::InUse,
-                format!("startup is locked by {}", held.holder),
-            ));
-        }
+        self.startup_is_free(&view)?;
         let Some((file, turn)) = file else { return Ok(()) };
         // A restart must undo it (RFC 6241, 8.4.1).
         if view.cluster.confirmed.is_some() {

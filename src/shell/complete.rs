@@ -5,13 +5,14 @@ use super::command;
 use super::line::{fitting_bytes, width};
 use super::names::{children, full_name, name, short_value};
 use super::parser::{NextWord, WordParser, last_node};
-use super::reports::{summary, type_text};
+use super::reports::summary;
 use super::words::{printable, quoted, split_unfinished};
 use crate::base::limits::{SHELL_COMPLETIONS_MAX, SHELL_SEARCH_ENTRIES_MAX};
 use crate::management::instances::content_at;
 use crate::yang::path::{InstancePath, InstanceStep, Selector};
 use crate::yang::schema::{NodeId, OrderedBy, Schema, Type, TypeId};
 use crate::yang::tree::{Container, Key, Text};
+use crate::yang::types::words::type_text;
 
 /// The place in a line at which the user asks.
 #[derive(Debug)]

@@ -3,7 +3,6 @@
 
 use super::ShellFault;
 use super::names::{Reach, children, full_name, is_operation, name, parse_value};
-use super::reports::type_text;
 use super::words::Word;
 use crate::datastore::edit::EditOperation;
 use crate::management::path_edit::{PathEdit, creation};
@@ -12,6 +11,7 @@ use crate::yang::build::add_value;
 use crate::yang::path::{InstancePath, InstanceStep, Selector};
 use crate::yang::schema::{NodeId, NodeKind, Schema, Type};
 use crate::yang::tree::{Child, Seed, Text};
+use crate::yang::types::words::type_text;
 
 /// A keyword, its help, and its meaning.
 pub(super) struct Keyword<T>(pub(super) &'static str, pub(super) &'static str, pub(super) T);

@@ -4,9 +4,9 @@ use super::names::name;
 use super::show::Lines;
 use super::words::printable;
 use crate::base::table::Table;
-use crate::yang::schema::{NodeId, NodeKind, Schema, Type, TypeId};
+use crate::yang::schema::{NodeId, NodeKind, Schema};
 use crate::yang::tree::Container;
-use crate::yang::types::decimal;
+use crate::yang::types::words::type_text;
 use std::sync::Arc;
 
 /// A table from the operational state of the agent.
@@ -173,37 +173,4 @@ pub(super) fn summary(schema: &Schema, id: NodeId) -> String {
     }
     let default = schema.node(id).defaults().first().map(|default| format!("Default: {default}."));
     words.into_iter().chain(default.as_deref()).collect::<Vec<_>>().join(" ")
-}
-
-/// Returns a short description of the values of a type. The schema has no circular types.
-pub(super) fn type_text(schema: &Schema, id: TypeId) -> String {
-    fn ranges<T: PartialEq>(ranges: &[(T, T)], text: impl Fn(&T) -> String) -> String {
-        let range = |(from, to): &(T, T)| {
-            if from == to { text(from) } else { format!("{}..{}", text(from), text(to)) }
-        };
-        ranges.iter().map(range).collect::<Vec<_>>().join(" | ")
-    }
-    match schema.type_facts(id) {
-        Type::Boolean => "true | false".to_owned(),
-        Type::Empty => "no value".to_owned(),
-        Type::Int { ranges: all, .. } => ranges(all, i64::to_string),
-        Type::Uint { ranges: all, .. } => ranges(all, u64::to_string),
-        Type::Decimal64 { ranges: all, fraction_digits, .. } => {
-            ranges(all, |it| decimal::canonical(*it, *fraction_digits))
-        }
-        Type::String { .. } | Type::Foreign { .. } => "text".to_owned(),
-        Type::Binary { .. } => "base64".to_owned(),
-        Type::Enumeration(names) => {
-            names.iter().map(|(name, _)| &**name).collect::<Vec<_>>().join(" | ")
-        }
-        Type::Bits(_) => "bits, in quotes".to_owned(),
-        Type::Identityref(_) => "identity".to_owned(),
-        Type::InstanceIdentifier { .. } => "path".to_owned(),
-        Type::Leafref { target_type, .. } => type_text(schema, *target_type),
-        Type::Union(members) => {
-            let mut texts: Vec<String> = members.iter().map(|it| type_text(schema, *it)).collect();
-            texts.dedup();
-            texts.join(" | ")
-        }
-    }
 }

@@ -13,7 +13,7 @@ use crate::base::ids::SessionKey;
 use crate::base::level::ONE_DEVICE;
 use crate::base::limits::PREFERENCE_FIT_MS;
 use crate::base::time::WallTime;
-use crate::datastore::ages::ClientEtags;
+use crate::datastore::conditions::ChangeConditions;
 use crate::datastore::store::Datastore;
 use crate::management::request::{Commit, Request, TestOption, ViewScope};
 use crate::management::view::Transport;
@@ -140,7 +140,7 @@ impl World {
     /// Sends a request that must succeed.
     fn demand(&mut self, n: usize, session: SessionKey, request: Request) -> Result<(), Violation> {
         let name = request.name();
-        let answer = self.request_at((n, session), request, ClientEtags::new())?;
+        let answer = self.request_at((n, session), request, ChangeConditions::default())?;
         ensure("S34", answer == Answer::Ok, || format!("{name} at {n}: {answer:?}"))
     }
 
@@ -148,7 +148,7 @@ impl World {
         &mut self,
         (n, session): (usize, SessionKey),
         request: Request,
-        conditions: ClientEtags,
+        conditions: ChangeConditions,
     ) -> Result<Answer, Violation> {
         let (message_id, scope) = (self.next_reply.to_string(), ViewScope::default());
         self.question(

@@ -8,7 +8,8 @@ use super::world::World;
 use crate::agent::event::{Answer, SessionEvent};
 use crate::base::ids::{Revision, SessionKey};
 use crate::base::level::PARTIAL_LOCKS;
-use crate::datastore::ages::{ClientEtags, Etag};
+use crate::datastore::ages::Etag;
+use crate::datastore::conditions::{ChangeConditions, digest_at};
 use crate::datastore::partial_locks::PartialStep;
 use crate::datastore::store::Datastore;
 use crate::management::error::ErrorTag;
@@ -104,7 +105,7 @@ impl World {
         let answer = self.request_at(
             manager,
             Request::Partial(PartialStep::Lock(nodes)),
-            ClientEtags::new(),
+            ChangeConditions::default(),
         )?;
         if let Answer::Output(output) = &answer {
             expected.locks.extend(
@@ -123,7 +124,7 @@ impl World {
         let answer = self.request_at(
             manager,
             Request::Partial(PartialStep::Unlock(id)),
-            ClientEtags::new(),
+            ChangeConditions::default(),
         )?;
         expected.locks.retain(|other, _| *other != id || owner != manager.1);
         ensure("S42", tag_of(&answer).is_none() == (owner == manager.1), || {
@@ -131,7 +132,7 @@ impl World {
         })
     }
 
-    /// Sets or removes a value. Some of the edits depend on the id of the root, or on the one before it.
+    /// Sets or removes a value. Some of the edits depend on the id or the content of the root, rightly or not.
     fn write_spot(
         &mut self,
         expected: &mut Expected,
@@ -143,7 +144,19 @@ impl World {
             (self.oracle.history.last_state().ages.of(None), self.chance.below(4));
         let is_stale = kind == 0 && changed > Revision(0);
         let etag = Etag::new(Revision(changed.0 - u64::from(is_stale)), LINEAGE.0);
-        let conditions = ClientEtags::from_iter((kind < 2).then_some((None, Some(etag))));
+        let mut conditions = ChangeConditions::default();
+        if kind < 2 && changed.0 % 2 == 0 {
+            conditions.etags.insert(None, Some(etag));
+        } else if kind < 2 {
+            let (view, root) =
+                (self.oracle.history.last_state().view(manager.1.incarnation), KeyPath::default());
+            let digest = if is_stale {
+                Default::default()
+            } else {
+                digest_at(&self.model.schema, &view, &root)
+            };
+            conditions.contents.push((root, digest));
+        }
         let is_locked = expected.blocks(manager.1, spot);
         let (rule, wanted) = match is_stale {
             true => ("S43", Some(ErrorTag::OperationFailed)),

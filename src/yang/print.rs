@@ -18,11 +18,12 @@ use annotations::{is_annotated, states_origin, write_origin};
 use long_values::{LongValue, OpenValue};
 use std::sync::{Arc, OnceLock};
 
-pub(super) use annotations::Annotations;
+pub(super) use annotations::{AnnotatedValue, Annotations};
 pub(crate) use annotations::{ETAG_NAMESPACE, add_etag, add_origins, write_etag};
 pub(crate) use identifier::instance_identifier;
 pub(super) use identifier::push_quoted;
 pub(crate) use late_defaults::LateDefaults;
+pub(super) use late_defaults::completed;
 
 /// The namespace of the attribute `default` (RFC 6243, 6).
 pub(crate) const DEFAULT_ATTRIBUTE_NAMESPACE: &str = "urn:ietf:params:xml:ns:netconf:default:1.0";

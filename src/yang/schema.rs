@@ -103,11 +103,10 @@ pub(crate) struct Module {
 /// Returns whether a module describes a part of the protocol that the agent does not have. It can be
 /// compiled, so that other modules and stored data keep working, but it is listed as imported.
 pub(crate) fn is_lacking(module: &str) -> bool {
-    const BEGINNINGS: [&str; 8] = [
+    const BEGINNINGS: [&str; 7] = [
         "ietf-subscribed-notif",
         "ietf-yang-push",
         "ietf-udp-notif",
-        "ietf-restconf-monitoring",
         "ietf-restconf-subscribed",
         "ietf-netconf-time",
         "ietf-netconf-txid-",

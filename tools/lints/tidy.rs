@@ -59,6 +59,7 @@ const ROOMS: &[Room] = &[
     pure("management", &["base", "attend", "yang", "datastore", "nacm"]),
     pure("document", &["base", "xml", "yang", "datastore", "management"]),
     pure("netconf", &["base", "xml", "yang", "datastore", "nacm", "management", "document"]),
+    pure("restconf", &["base", "xml", "yang", "datastore", "management", "document"]),
     pure("raft", &["base"]),
     pure("replication", &["base", "yang", "datastore", "nacm", "raft"]),
     pure("notification", &["base", "yang", "datastore", "nacm", "management", "replication"]),
@@ -153,7 +154,9 @@ const ROOMS: &[Room] = &[
             "yang",
             "datastore",
             "management",
+            "document",
             "netconf",
+            "restconf",
             "notification",
             "application",
             "shell",
@@ -210,7 +213,7 @@ const ROLES: &[(&str, &[&str])] =
     &[("leader", &[]), ("session", &["leader"]), ("member", &["session"])];
 
 /// The modules in `src/frontend`. A room with the same name belongs to that front end.
-const FRONT_ENDS: &[&str] = &["application", "attend", "monitor", "netconf", "shell"];
+const FRONT_ENDS: &[&str] = &["application", "attend", "http", "monitor", "netconf", "shell"];
 
 /// The ways to the agent and to its data that have no access control.
 const UNCHECKED_WAYS: &[&str] = &["AgentHandle", "SessionEvent", "View", "Input"];

@@ -16,7 +16,7 @@ use crate::base::rules::{Rule, Rules};
 use crate::base::steps::{Steps, Stopped};
 use crate::base::time::Now;
 use crate::management::error::RequestError;
-use crate::management::etags::check_etags;
+use crate::management::etags::{check_contents, check_etags};
 use crate::nacm::write::WriteDenied;
 use crate::replication::confirmed::{ConfirmedStep, NotYours, cancel_step, commit_step};
 use crate::replication::entry::{Author, Body, Decision};
@@ -111,7 +111,7 @@ impl Agent {
         admit(head, asked, change, self.rules)
     }
 
-    /// Checks the transaction ids on which a change depends (PROTOCOL L17).
+    /// Checks the conditions on which a change depends (PROTOCOL L17).
     pub(super) fn check_conditions(
         &self,
         head: &State,
@@ -120,7 +120,10 @@ impl Agent {
         if asked.conditions.is_empty() || !self.rules.hold(Rule::ConditionsHold) {
             return Ok(());
         }
-        check_etags(&self.schema, &self.versions_of(head), &asked.conditions)
+        check_etags(&self.schema, &self.versions_of(head), &asked.conditions.etags)?;
+        let member =
+            asked.view.as_deref().unwrap_or_else(|| head.name_of(asked.txid().incarnation));
+        check_contents(&self.schema, &head.running.view(member), &asked.conditions.contents)
     }
 
     /// Checks that a change leaves the partial locks of others alone. A `<validate>` changes nothing.

@@ -32,7 +32,9 @@ impl Agent {
                 self.knows_name(from.session) || self.may_confirm(from.session, &parameters);
             let change =
                 RequestedChange::Candidate { candidate: Box::new(candidate), parameters, confirms };
-            return self.order(now, Order::of_session(self, now, from, RequestContent::of(change)));
+            let order = Order::of_session(self, now, from, RequestContent::of(change));
+            return self
+                .order(now, Order { comment, test_only: kind == TransactionKind::Check, ..order });
         }
         let has_edits = kind != TransactionKind::Cancel && !candidate.footprint().is_empty();
         // A script that extends its commit too late must not begin an empty one.

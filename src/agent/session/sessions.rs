@@ -10,7 +10,7 @@ use crate::base::identity::Identity;
 use crate::base::ids::{SessionId, SessionKey};
 use crate::base::limits::EARLY_SESSIONS_MAX;
 use crate::base::time::Now;
-use crate::datastore::ages::ClientEtags;
+use crate::datastore::conditions::ChangeConditions;
 use crate::management::request::ClientName;
 use crate::management::request::ViewScope;
 use crate::management::view::SessionState;
@@ -47,7 +47,7 @@ pub(in crate::agent) struct OpenSession {
     /// The view that the last request is for.
     pub(super) scope: ViewScope,
     /// The transaction ids on which that request depends.
-    pub(super) conditions: ClientEtags,
+    pub(super) conditions: ChangeConditions,
     /// The age of the last request, if it has a name.
     pub(in crate::agent) age: Option<Age>,
 }
@@ -205,7 +205,7 @@ impl Agent {
                 message_id: None,
                 transaction: None,
                 scope: ViewScope::default(),
-                conditions: ClientEtags::new(),
+                conditions: ChangeConditions::default(),
                 age: None,
             },
         );
@@ -323,7 +323,7 @@ impl SessionRole {
         &mut self,
         session: SessionKey,
         scope: ViewScope,
-        conditions: ClientEtags,
+        conditions: ChangeConditions,
     ) {
         if let Some(open) = self.open.get_mut(&session.id) {
             (open.scope, open.conditions) = (scope, conditions);

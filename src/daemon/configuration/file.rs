@@ -36,6 +36,8 @@ pub(super) struct ConfigurationFile {
     #[serde(default)]
     pub(super) tls: super::tls::TlsTable,
     #[serde(default)]
+    pub(super) http: super::tls::TlsTable,
+    #[serde(default)]
     pub(super) call_home: CallHomeTable,
     #[serde(default)]
     pub(super) unix: UnixTable,
@@ -217,7 +219,7 @@ pub(super) fn parse(path: &Path, text: &str) -> Result<ConfigurationFile, String
     file.yang_dirs.iter_mut().flatten().for_each(rebase);
     file.initial_config.iter_mut().for_each(rebase);
     file.yang_library.iter_mut().for_each(rebase);
-    file.tls.paths().for_each(rebase);
+    file.tls.paths().chain(file.http.paths()).for_each(rebase);
     file.datastores.url_dir.iter_mut().for_each(rebase);
     file.data_converter.iter_mut().for_each(rebase);
     file.ssh.host_keys.iter_mut().flatten().for_each(rebase);

@@ -72,6 +72,7 @@ pub(crate) struct Settings {
     /// The same for managers that speak TLS.
     pub(crate) tls_call_home: BTreeSet<String>,
     pub(crate) tls: Option<tls::TlsSettings>,
+    pub(crate) http: Option<tls::TlsSettings>,
     /// True if running can have listeners, managers, keys and trust anchors.
     pub(crate) netconf_server: bool,
     pub(crate) unix: LocalSocketSettings,
@@ -302,6 +303,7 @@ impl Settings {
         {
             return Err(format!("datastores: {STARTUP_NEEDS_SINGLE}"));
         }
+        let http = file.http.merge_http(&data_dir)?;
         let tls = file.tls.merge(!file.call_home.tls_addresses.is_empty())?;
         Ok(Self {
             tls_call_home: file.call_home.tls_addresses.iter().map(ToString::to_string).collect(),
@@ -327,7 +329,8 @@ impl Settings {
             )?
             .on_member(cluster.leads),
             unix,
-            users: users(file.users, tls.is_some() || file.netconf_server)?,
+            users: users(file.users, tls.is_some() || http.is_some() || file.netconf_server)?,
+            http,
             tls,
             datastores,
             sessions: SessionSettings::merge(&file.sessions),

@@ -26,7 +26,8 @@ const KEYS: &str = "
     storage.reserve-mib monitor.listen log.level log.format netconf-server call-home.tls-addresses
     datastores.startup datastores.url-dir tls.listen tls.certificate tls.key tls.client-authorities
     tls.revocation-lists tls.cert-to-name.fingerprint tls.cert-to-name.map-type
-    tls.cert-to-name.name";
+    tls.cert-to-name.name
+    http.listen http.certificate http.key http.client-authorities http.revocation-lists";
 
 /// Returns the keys of a file that contains every setting. A new setting does not compile until it
 /// is added here.
@@ -44,6 +45,7 @@ fn all_keys() -> BTreeSet<String> {
         data_converter_timeout_s: _,
         ssh,
         tls: _,
+        http: _,
         netconf_server: _,
         call_home: file::CallHomeTable { addresses: _, tls_addresses: _ },
         unix: file::UnixTable { path: _, mode: _ },
@@ -359,7 +361,7 @@ fn errors_are_reported_in_one_line() {
         "data-dri = 'x'",
         "/etc/q/q.toml:1: data-dri: unknown field `data-dri`, expected one of `data-dir`, \
          `yang-dirs`, `modules`, `features`, `yang-library`, `mounts`, `streams`, `initial-config`, `data-converter`, \
-         `data-converter-timeout-s`, `ssh`, `call-home`, `unix`, `applications`, `users`, `datastores`, `sessions`, `cluster`, \
+         `data-converter-timeout-s`, `netconf-server`, `ssh`, `tls`, `http`, `call-home`, `unix`, `applications`, `users`, `datastores`, `sessions`, `cluster`, \
          `storage`, `monitor`, `log`",
     );
     check_refused(

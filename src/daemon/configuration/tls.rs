@@ -1,6 +1,7 @@
-//! The settings under `[tls]`.
+//! The settings under `[tls]` and `[http]`.
 
 use super::value::ListenList;
+use crate::transport::tls::TlsUse;
 use crate::transport::tls::files::TlsFileNames;
 use crate::transport::tls::names::{CertToName, MapType};
 use serde::Deserialize;
@@ -10,7 +11,7 @@ use std::path::PathBuf;
 /// The port for NETCONF over TLS (RFC 7589, 2).
 const DEFAULT_PORT: u16 = 6513;
 
-/// The settings for NETCONF over TLS.
+/// The settings for NETCONF over TLS, or for HTTPS.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct TlsSettings {
     /// Empty if the server only calls home.
@@ -67,20 +68,44 @@ impl TlsTable {
         {
             return Ok(None);
         }
-        let list = |paths: Option<Paths>| paths.map(|mut it| it.all().to_vec()).unwrap_or_default();
-        let authorities = list(self.client_authorities);
-        let Some(certificate) = self.certificate.filter(|_| !authorities.is_empty()) else {
+        let has_authorities =
+            self.client_authorities.as_mut().is_some_and(|it| !it.all().is_empty());
+        let Some(certificate) = self.certificate.take().filter(|_| has_authorities) else {
             return Err("tls: certificate and client-authorities are required".to_owned());
         };
+        self.settings(TlsUse::Netconf, certificate)
+    }
+
+    /// Returns the settings of HTTPS, or `None` if it is off.
+    pub(super) fn merge_http(
+        mut self,
+        data_dir: &std::path::Path,
+    ) -> Result<Option<TlsSettings>, String> {
+        if self.listen.as_ref().is_none_or(|it| it.0.is_empty()) {
+            return Ok(None);
+        }
+        if !cfg!(feature = "http") {
+            return Err("http: this program was built without the Cargo feature http".to_owned());
+        }
+        let certificate = self.certificate.take().unwrap_or_else(|| data_dir.join("https.pem"));
+        self.settings(TlsUse::Http, certificate)
+    }
+
+    fn settings(self, usage: TlsUse, certificate: PathBuf) -> Result<Option<TlsSettings>, String> {
+        let list = |paths: Option<Paths>| paths.map(|mut it| it.all().to_vec()).unwrap_or_default();
+        let (authorities, table) = (list(self.client_authorities), usage.table());
         if self
             .cert_to_name
             .iter()
             .any(|it| it.name.is_some() != (it.map_type == MapType::Specified))
         {
-            return Err("tls.cert-to-name: the map-type \"specified\" needs a name, and the others must have none".to_owned());
+            return Err(format!(
+                "{table}.cert-to-name: the map-type \"specified\" needs a name, and the others must have none"
+            ));
         }
         let key = self.key.unwrap_or_else(|| certificate.clone());
         let files = TlsFileNames {
+            usage,
             certificate,
             key,
             authorities,

@@ -14,6 +14,8 @@ const OWN_FILES: &[&str] = &[
     "diverged-",
     "events-",
     "former-",
+    "https.crt",
+    "https.pem",
     "identity",
     "host-name",
     "introduction",

@@ -95,13 +95,15 @@ pub(crate) fn admission(settings: &Settings) -> AdmissionControl {
 pub(crate) struct ReservedRemote {
     ssh: Option<ReservedSsh>,
     tls: Option<ReservedTls>,
+    http: Option<ReservedTls>,
     accounts: Arc<Accounts>,
 }
 
 impl ReservedRemote {
     /// Returns the users, if a transport needs them.
     pub(crate) fn accounts(&self) -> Option<Arc<Accounts>> {
-        (self.ssh.is_some() || self.tls.is_some()).then(|| Arc::clone(&self.accounts))
+        (self.ssh.is_some() || self.tls.is_some() || self.http.is_some())
+            .then(|| Arc::clone(&self.accounts))
     }
 
     /// Returns the host keys for a cluster that this node founds.
@@ -116,19 +118,18 @@ impl ReservedRemote {
 /// If an address is in use, or if a file cannot be used.
 pub(crate) fn reserve_remote(settings: &Settings) -> anyhow::Result<ReservedRemote> {
     let ssh = ssh_settings(settings);
-    let users = if ssh.is_some() || settings.tls.is_some() {
+    let users = if ssh.is_some() || settings.tls.is_some() || settings.http.is_some() {
         users::accounts(&settings.users)?
     } else {
         Vec::new()
     };
-    let tls = settings
-        .tls
-        .as_ref()
-        .map(|tls| ReservedTls::reserve(tls.files.clone(), &tls.listen))
-        .transpose()?;
+    let [tls, http] = [&settings.tls, &settings.http].map(|it| {
+        it.as_ref().map(|it| ReservedTls::reserve(it.files.clone(), &it.listen)).transpose()
+    });
     Ok(ReservedRemote {
         ssh: ssh.map(ReservedSsh::reserve).transpose()?,
-        tls,
+        tls: tls?,
+        http: http?,
         accounts: Arc::new(Accounts::new(users)),
     })
 }
@@ -138,6 +139,8 @@ pub(in crate::daemon) fn check_tls(settings: &Settings) -> anyhow::Result<()> {
     settings
         .tls
         .iter()
+        .chain(&settings.http)
+        .filter(|it| !it.files.is_created())
         .try_for_each(|tls| TlsFiles::open(tls.files.clone()).map(drop).map_err(anyhow::Error::msg))
 }
 
@@ -148,17 +151,21 @@ pub(in crate::daemon) fn check_tls(settings: &Settings) -> anyhow::Result<()> {
 /// If another program has begun to listen on an address.
 pub(crate) fn open_remote(
     settings: &Settings,
-    ReservedRemote { ssh, tls, accounts }: ReservedRemote,
+    ReservedRemote { ssh, tls, http, accounts }: ReservedRemote,
     sessions: SessionService,
     admission: AdmissionControl,
 ) -> anyhow::Result<(Option<SocketAddr>, impl Future<Output = ()> + use<>)> {
     let (service, may_lead) = (sessions.clone(), settings.cluster.leads);
     let leads: IsCaller = Arc::new(move || may_lead && service.cluster().role == "leader");
+    if ssh.is_some() || http.is_some() {
+        include_users(settings, &sessions, &accounts);
+    }
     let context = TlsContext {
         service: LimitedService::new(NetconfOrShell(sessions.clone()), admission.clone()),
         accounts,
         admission,
         addresses: sessions.addresses.clone(),
+        web: None,
         handshake_timeout: Duration::from_secs(settings.ssh.auth_timeout_s),
     };
     let ssh = ssh.map(|ssh| open_ssh(settings, ssh, &sessions, &context, &leads)).transpose()?;
@@ -169,6 +176,15 @@ pub(crate) fn open_remote(
     let tls = tls
         .map(|tls| tls.open(context.clone(), sessions.clone(), managers, shutdown.clone()))
         .transpose()?;
+    let web = TlsContext {
+        web: crate::frontend::web_service(&sessions, &context.accounts, &context.admission)?,
+        ..context.clone()
+    };
+    let http = http
+        .map(|it| {
+            it.open(web, sessions.clone(), (Vec::new(), Arc::clone(&leads)), shutdown.clone())
+        })
+        .transpose()?;
     let configured = ssh
         .as_ref()
         .filter(|_| settings.netconf_server)
@@ -176,7 +192,9 @@ pub(crate) fn open_remote(
     let address = ssh.as_ref().and_then(SshServer::address);
     let (ssh, configured) =
         (ssh.map(|it| it.serve(shutdown.clone())), configured.map(|it| it.serve(shutdown)));
-    Ok((address, async move { _ = tokio::join!(if_any(ssh), if_any(tls), if_any(configured)) }))
+    Ok((address, async move {
+        _ = tokio::join!(if_any(ssh), if_any(tls), if_any(http), if_any(configured))
+    }))
 }
 
 async fn if_any(server: Option<impl Future<Output = ()>>) {
@@ -199,6 +217,19 @@ pub(in crate::daemon) fn check_ssh(settings: &Settings) -> anyhow::Result<()> {
     Ok(())
 }
 
+/// Adds the users of running and of an application to those of the file.
+fn include_users(settings: &Settings, sessions: &SessionService, accounts: &Accounts) {
+    if let Some(name) = &settings.applications.logins {
+        sessions.applications().expect_logins(name);
+        accounts.include_device(DeviceLogins::new(sessions.device().clone()));
+    }
+    if let Some(system_users) = SystemUsers::of(sessions) {
+        accounts.include(system_users);
+    } else if settings.users.is_empty() && settings.applications.logins.is_none() {
+        tracing::warn!("no users are configured, so all SSH logins will be refused");
+    }
+}
+
 fn open_ssh(
     settings: &Settings,
     mut ssh: ReservedSsh,
@@ -212,15 +243,6 @@ fn open_ssh(
     ssh.addresses = sessions.addresses.clone();
     if !settings.ssh.has_own_keys {
         ssh.shared_keys = Some(Box::new(move || service.host_keys()));
-    }
-    if let Some(name) = &settings.applications.logins {
-        sessions.applications().expect_logins(name);
-        accounts.include_device(DeviceLogins::new(sessions.device().clone()));
-    }
-    if let Some(system_users) = SystemUsers::of(sessions) {
-        accounts.include(system_users);
-    } else if settings.users.is_empty() && settings.applications.logins.is_none() {
-        tracing::warn!("no users are configured, so all SSH logins will be refused");
     }
     let mut server =
         SshServer::open(ssh, Arc::clone(accounts), limited.clone(), admission.clone())?;

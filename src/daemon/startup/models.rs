@@ -234,6 +234,9 @@ pub(in crate::daemon) fn options(
         )
         .chain([("ietf-netconf-nmda", "origin"), ("ietf-netconf-nmda", "with-defaults")]);
     options.features.extend(own.map(|(module, feature)| (module.to_owned(), feature.to_owned())));
+    if settings.http.is_some() {
+        super::server_models::add_restconf(&mut options);
+    }
     if settings.netconf_server {
         super::server_models::add(&mut options)?;
     }
@@ -245,6 +248,7 @@ fn add_library(options: &mut CompileOptions, listed: Vec<ListedModule>) {
     for ListedModule { name, revision, is_implemented, features } in listed {
         let is_of_server = SOURCES.iter().any(|it| it.0 == name)
             || OTHER_SERVERS.iter().any(|it| name_matches(it, &name))
+            || name == "ietf-restconf-monitoring"
             || is_lacking(&name);
         if is_of_server || is_excluded(&options.modules, &name) {
             continue;

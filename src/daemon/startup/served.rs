@@ -22,7 +22,8 @@ use std::sync::Arc;
 /// The file in the data directory with the last `ModelsNote`.
 const FILE: &str = "served-models";
 /// The modules that describe what this program does. They are never taken from the data directory.
-const OF_PROGRAM: [&str; 7] = [
+const OF_PROGRAM: [&str; 8] = [
+    "ietf-restconf-monitoring",
     "quorate-cluster",
     "quorate-netconf",
     "quorate-notifications",

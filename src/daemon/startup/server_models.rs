@@ -1,4 +1,4 @@
-//! The modules that the setting `netconf-server` adds: listeners, call home, keys and trust anchors.
+//! The modules that the settings `netconf-server` and `[http]` add.
 
 use crate::yang::libyang::CompileOptions;
 
@@ -73,4 +73,21 @@ pub(super) fn add(options: &mut CompileOptions) -> anyhow::Result<()> {
         options.features.extend(features.iter().map(|it| (module.to_owned(), (*it).to_owned())));
     }
     Ok(())
+}
+
+/// Adds the modules of RESTCONF. They have no configuration, so members can differ in them.
+pub(super) fn add_restconf(options: &mut CompileOptions) {
+    for (module, text) in [
+        ("ietf-restconf", include_str!("../../../yang/ietf/ietf-restconf.yang")),
+        (
+            "ietf-restconf-monitoring",
+            include_str!("../../../yang/ietf/ietf-restconf-monitoring.yang"),
+        ),
+        ("ietf-yang-patch", include_str!("../../../yang/ietf/ietf-yang-patch.yang")),
+    ] {
+        options.sources.push((module.to_owned(), text.to_owned()));
+        if options.modules.iter().all(|it| it.0 != module) {
+            options.modules.push((module.to_owned(), None));
+        }
+    }
 }

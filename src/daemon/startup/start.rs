@@ -417,6 +417,7 @@ fn view_of(state: &State, own: Incarnation, datastores: Datastores) -> View {
         shares_candidate: false,
         host_keys: None,
         startup: None,
+        web_origin: None,
         versions: None,
         partial_locks: Default::default(),
         is_open: false,

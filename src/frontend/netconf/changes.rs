@@ -75,7 +75,7 @@ impl<'a> Conversation<'a> {
             (self.machine.take_txid(), Staging::of(&request));
         let changes_running = request.changes_running();
         let before = with_etag.then(|| self.session.versions()).flatten();
-        options.conditions = match staging {
+        options.conditions.etags = match staging {
             Staging::Uses => self.staged.clone(),
             Staging::None if changes_running => etags.clone(),
             Staging::None | Staging::Adds | Staging::Drops => ClientEtags::new(),

@@ -195,7 +195,7 @@ impl Conversation<'_> {
             message_id,
             transaction,
             scope: self.machine.scope(),
-            conditions: ClientEtags::new(),
+            conditions: Default::default(),
             memory: Some(self.memory.reservation()),
         }
     }
@@ -229,8 +229,13 @@ impl Conversation<'_> {
                 Err(error) => return self.refuse(error).await,
             };
         let (consistency, scope) = (self.machine.consistency(), self.machine.scope());
-        let options =
-            ReadOptions { consistency, scope, private, etags: self.machine.take_txid().etags };
+        let options = ReadOptions {
+            consistency,
+            scope,
+            private,
+            etags: self.machine.take_txid().etags,
+            ..ReadOptions::default()
+        };
         let answer = tokio::select! {
             biased;
             answer = self.session.read(read, options) => answer,

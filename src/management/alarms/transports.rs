@@ -19,7 +19,8 @@ pub(crate) struct TransportState {
 /// The source of a `TransportState`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum TransportSource {
-    Files,
+    /// The files that this table of the settings names.
+    Files(&'static str),
     Configuration,
 }
 
@@ -31,16 +32,18 @@ impl TransportState {
         now: WallTime,
     ) -> impl Iterator<Item = NodeAlarm> {
         let (resource, place, fault, remedy) = match source {
-            TransportSource::Files => (
-                "tls",
-                "the files of [tls]",
-                "The files of [tls] have changed, and cannot be used. New connections still get their earlier content.",
+            TransportSource::Files(table) => (
+                table,
+                format!("the files of [{table}]"),
+                format!(
+                    "The files of [{table}] have changed, and cannot be used. New connections still get their earlier content."
+                ),
                 "Correct the files. They are read again without a restart.",
             ),
             TransportSource::Configuration => (
                 "netconf-server",
-                "/netconf-server",
-                "An endpoint in /netconf-server cannot be used on this node.",
+                "/netconf-server".to_owned(),
+                "An endpoint in /netconf-server cannot be used on this node.".to_owned(),
                 "Correct its configuration, or free its address.",
             ),
         };

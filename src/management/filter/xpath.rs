@@ -77,11 +77,18 @@ impl Xpath {
 
 /// Returns the filter of an expression whose prefixes are the names of modules.
 pub(crate) fn by_module_names(schema: &Schema, text: &str) -> Result<Filter, String> {
+    let xpath = expression_by_module_names(schema, text).and_then(|it| Xpath::new(it, schema));
+    xpath.map(Filter::Xpath).map_err(|error| error.to_string())
+}
+
+/// Parses an expression whose prefixes are the names of modules.
+pub(crate) fn expression_by_module_names(
+    schema: &Schema,
+    text: &str,
+) -> Result<CompiledExpression, SyntaxError> {
     let modules = schema.modules.iter().zip(0..).filter(|(module, _)| module.implemented);
     let prefixes: PrefixMap = modules.map(|(it, id)| (it.name.clone(), ModuleId(id))).collect();
     let prefixes = ExpressionPrefixes::Modules(&prefixes);
     let names = NameResolution { prefixes, unprefixed: Unprefixed::OfAny };
-    let xpath =
-        CompiledExpression::parse(schema, text, names).and_then(|it| Xpath::new(it, schema));
-    xpath.map(Filter::Xpath).map_err(|error| error.to_string())
+    CompiledExpression::parse(schema, text, names)
 }

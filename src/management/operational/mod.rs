@@ -9,4 +9,5 @@ pub(crate) mod library;
 pub(crate) mod monitoring;
 pub(crate) mod mounts;
 pub(crate) mod nacm;
+pub(crate) mod restconf;
 pub(crate) mod streams;

@@ -146,6 +146,7 @@ fn session(schema: &Schema, entry: &mut Grow<'_>, session: &SessionState) {
 fn transport(schema: &Schema, transport: Transport) -> Option<String> {
     let (module, name) = match transport {
         Transport::Ssh => (MODULE, "netconf-ssh"),
+        Transport::Restconf => (LOCAL_MODULE, "restconf"),
         Transport::Tls => (MODULE, "netconf-tls"),
         Transport::Unix => (LOCAL_MODULE, LOCAL_IDENTITY),
         Transport::SshShell | Transport::UnixShell => (LOCAL_MODULE, "command-line"),

@@ -42,6 +42,7 @@ pub(crate) struct Accounts {
     users: RwLock<Arc<Users>>,
     system_users: OnceLock<SystemUsers>,
     device_logins: OnceLock<Arc<DeviceLogins>>,
+    pub(super) backoff: Arc<std::sync::Mutex<super::backoff::Backoff>>,
     unreadable_keys: RareLine,
     refused_lines: RareLine,
     defined_twice: RareLine,
@@ -49,7 +50,7 @@ pub(crate) struct Accounts {
 
 /// The place that defines a user. A connection remembers it, so that a user of running never gets
 /// the rights of a user with the same name who is later added to the file.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub(crate) enum DefinedIn {
     File,
     Running,
@@ -72,6 +73,7 @@ impl Accounts {
         Self {
             users,
             system_users: OnceLock::new(),
+            backoff: Arc::default(),
             device_logins: OnceLock::new(),
             unreadable_keys,
             refused_lines,
@@ -161,6 +163,11 @@ impl Accounts {
             (DefinedIn::File | DefinedIn::Running | DefinedIn::Application(_), _) => return None,
         };
         Some(AuthenticatedClient { identity, transport: Transport::Ssh, source_host: None, admin })
+    }
+
+    /// Returns a text that changes with the password of a user.
+    pub(super) fn password_stamp(&self, user: &str) -> String {
+        self.find(user).0.and_then(|it| it.password).map(|it| it.text).unwrap_or_default()
     }
 
     /// Returns the client whose certificate names this user. It needs no account, but gets the groups of one in the file.

@@ -21,7 +21,7 @@ const SHA_256: CryptMethod = CryptMethod { prefix: "$5$", digest_characters: 43 
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct PasswordHash {
     // Invariant: the text states this method and these rounds.
-    text: String,
+    pub(super) text: String,
     method: CryptMethod,
     rounds: u32,
 }

@@ -10,11 +10,10 @@ use crate::management::view::Transport;
 use crate::runtime::admission::{ConnectionPlace, InSession};
 use crate::runtime::clock;
 use crate::runtime::connection::{AuthenticatedClient, Service, ShellRequest};
-use crate::runtime::lock;
 use crate::runtime::tasks::Tasks;
 use crate::service::auth::accounts::DefinedIn;
 use crate::service::auth::authorized_keys::{AuthorizedKey, KeyUse};
-use crate::service::auth::backoff::Backoff;
+use crate::service::auth::logins::PasswordAttempt;
 use crate::service::device::logins::Credential;
 use russh::keys::{Algorithm, Certificate, HashAlg, PublicKey};
 use russh::server::{
@@ -26,10 +25,8 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, OnceLock};
-use std::time::Duration;
+use std::sync::{Arc, OnceLock};
 use tokio::sync::{oneshot, watch};
-use tokio::time::timeout;
 
 /// The only supported subsystem (RFC 6242, 3).
 const SUBSYSTEM: &str = "netconf";
@@ -190,40 +187,18 @@ impl<S: Service> SshConnection<S> {
             return self.reject_password().await;
         }
         self.place.keys_exchanged();
-        let source = self.source.ip();
-        let short: String = user.chars().take(STRANGER_NAME_CHARS_MAX).collect();
-        let logins = self.shared.accounts.device_logins(user);
-        let backoff = Arc::clone(logins.as_ref().map_or(&self.shared.backoff, |it| &it.backoff));
-        let turn = || lock(&backoff).turn(clock::now(), source, &short);
-        while let delay_ms @ 1.. = turn() {
-            // Nobody waits for the authentication any more if the server has closed the connection.
-            let Some(authenticated) = &mut self.authenticated else {
-                return self.reject_password().await;
-            };
-            if timeout(Duration::from_millis(delay_ms), authenticated.closed()).await.is_ok() {
-                return self.reject_password().await;
-            }
+        let attempt = PasswordAttempt::new(&self.shared.accounts, user, self.source.ip());
+        // Nobody waits for the authentication any more if the server has closed the connection.
+        let has_turn = tokio::select! {
+            biased;
+            () = attempt.turn() => true,
+            _ = async { self.authenticated.as_mut()?.closed().await; Some(()) } => false,
+        };
+        if !has_turn {
+            return self.reject_password().await;
         }
-        let accounts = Arc::clone(&self.shared.accounts);
-        let (name, password, counted) = (user.to_owned(), password.to_owned(), short.clone());
-        // This task reports the result even if the connection ends in the meantime.
-        let check = tokio::spawn(async move {
-            let (user, credential) = (name.clone(), Credential::Password(password.clone()));
-            let local = move || {
-                Some(accounts.defined_in(&name)).filter(|_| accounts.is_password(&name, &password))
-            };
-            let mut defined_in = tokio::task::spawn_blocking(local).await.unwrap_or_default();
-            if let Some(logins) = logins.filter(|_| defined_in.is_none()) {
-                defined_in =
-                    logins.check(&user, credential, source).await.map(DefinedIn::Application);
-            }
-            match defined_in {
-                Some(_) => lock(&backoff).succeeded(source, &counted),
-                None => lock(&backoff).failed(clock::now(), source, &counted),
-            }
-            defined_in
-        });
-        if let Ok(Some(defined_in)) = check.await {
+        let short = attempt.short.clone();
+        if let Some(defined_in) = attempt.check(password).await {
             return self.accept_as(user, method, defined_in);
         }
         if let Some(suppressed) = self.shared.failed_logins.admit(clock::now()) {
@@ -512,6 +487,3 @@ impl<S: Service> Handler for SshConnection<S> {
         session.channel_failure(id)
     }
 }
-
-/// The delays of all sources, shared by all connections. The lock is never held across an await.
-pub(super) type SharedBackoff = Arc<Mutex<Backoff>>;

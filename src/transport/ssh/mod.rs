@@ -10,7 +10,7 @@ pub(crate) mod presented;
 #[cfg(test)]
 mod tests;
 
-use self::connection::{METHODS, SharedBackoff, SshConnection};
+use self::connection::{METHODS, SshConnection};
 use self::greeting::SshGreeting;
 use self::host_key::HostKeyError;
 use self::presented::{PresentedKeys, SharedKeys};
@@ -132,7 +132,6 @@ struct SshContext<S> {
     keys: PresentedKeys,
     addresses: MovingAddresses,
     accounts: Arc<Accounts>,
-    backoff: SharedBackoff,
     failed_logins: RareLine,
     refused_keys: RareLine,
     failed_negotiations: RareLine,
@@ -211,18 +210,15 @@ impl<S: Service> Acceptor<S> {
         host_keys: Vec<PrivateKey>,
         idle_timeout: Option<Duration>,
     ) -> Arc<dyn Protocol> {
-        let SshContext { addresses, accounts, backoff, attempts_max, service, .. } = &*self.shared;
+        let SshContext { addresses, accounts, attempts_max, service, .. } = &*self.shared;
         let keys = PresentedKeys::new(host_keys, None, *attempts_max);
-        let shared = SshContext {
-            backoff: Arc::clone(backoff),
-            ..SshContext::new(
-                keys,
-                addresses.clone(),
-                Arc::clone(accounts),
-                *attempts_max,
-                service.with_idle_timeout(idle_timeout),
-            )
-        };
+        let shared = SshContext::new(
+            keys,
+            addresses.clone(),
+            Arc::clone(accounts),
+            *attempts_max,
+            service.with_idle_timeout(idle_timeout),
+        );
         Arc::new(Self { shared: Arc::new(shared), ..self.clone() })
     }
 }
@@ -330,12 +326,11 @@ impl<S: Service> SshContext<S> {
     ) -> Self {
         let [failed_logins, refused_keys, failed_negotiations] =
             [FAILED_LOGINS_LOGGED; 3].map(RareLine::up_to);
-        let backoff = SharedBackoff::default();
+
         Self {
             keys,
             addresses,
             accounts,
-            backoff,
             failed_logins,
             refused_keys,
             failed_negotiations,

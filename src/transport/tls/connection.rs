@@ -1,12 +1,15 @@
 //! One connection of NETCONF over TLS (RFC 7589), from the handshake to its closure.
 
+use super::TlsUse;
 use super::files::TlsFiles;
 use super::handshake::{Handshake, TlsIdentity};
 use crate::admission::connections::Listener;
 use crate::base::limits::FAILED_LOGINS_LOGGED;
 use crate::runtime::admission::{AdmissionControl, ConnectionPlace, InSession};
-use crate::runtime::connection::{AuthenticatedClient, Connection, Service};
-use crate::runtime::moving::MovingAddresses;
+use crate::runtime::connection::{
+    AuthenticatedClient, Connection, Service, WebConnection, WebService,
+};
+use crate::runtime::moving::{AddressUser, MovingAddresses};
 use crate::runtime::rare_line::RareLine;
 use crate::runtime::shutdown::Shutdown;
 use crate::runtime::tasks::Tasks;
@@ -38,6 +41,8 @@ pub(crate) struct TlsContext<S> {
     pub(crate) admission: AdmissionControl,
     pub(crate) addresses: MovingAddresses,
     pub(crate) handshake_timeout: Duration,
+    /// If this is set, the endpoints speak HTTP instead of NETCONF.
+    pub(crate) web: Option<WebService>,
 }
 
 /// The place of the certificates of an endpoint.
@@ -90,20 +95,8 @@ impl<S: Service> Protocol for TlsEndpoint<S> {
                 () = shutdown.requested() => return stream.close(),
             };
             if let Some((tls, user)) = opened {
-                place.user_authenticated(&user);
-                let _in_session = InSession::new(&place);
-                let source_host = Some(source.ip().to_canonical().to_string());
-                let peer = AuthenticatedClient {
-                    source_host,
-                    ..endpoint.context.accounts.certified(&user)
-                };
                 let mut tls = SharedTls(Arc::new(Mutex::new(tls)));
-                let connection = Connection::new(peer, tls.clone(), tls.clone(), async move {
-                    address.moved().await
-                });
-                if let Err(refusal) = Box::pin(endpoint.context.service.serve(connection)).await {
-                    tracing::debug!(%source, user, reason = refusal.0, "refused a session");
-                }
+                Box::pin(endpoint.serve(tls.clone(), (user, source), &place, address)).await;
                 // This sends close_notify (RFC 7589, 4).
                 drop(timeout(LINGER, tls.shutdown()).await);
             }
@@ -121,20 +114,59 @@ impl<S: Service> Protocol for TlsEndpoint<S> {
 }
 
 impl<S: Service> TlsEndpoint<S> {
-    /// Returns the connection and its user, or logs why there is none.
+    async fn serve(
+        &self,
+        tls: SharedTls,
+        (certified, source): (Option<String>, SocketAddr),
+        place: &Arc<ConnectionPlace>,
+        address: AddressUser,
+    ) {
+        if let Some(web) = &self.context.web {
+            place.keys_exchanged();
+            let is_http2 = lock(&tls.0).get_ref().1.alpn_protocol() == Some(b"h2");
+            let connection = WebConnection {
+                stream: Box::new(tls),
+                source,
+                is_http2,
+                certified,
+                place: Arc::clone(place),
+            };
+            tokio::select! {
+                () = web(connection) => {}
+                () = place.closed() => {}
+                () = address.moved() => {}
+            }
+        } else if let Some(user) = certified {
+            place.user_authenticated(&user);
+            let _in_session = InSession::new(place);
+            let source_host = Some(source.ip().to_canonical().to_string());
+            let peer =
+                AuthenticatedClient { source_host, ..self.context.accounts.certified(&user) };
+            let connection =
+                Connection::new(peer, tls.clone(), tls, async move { address.moved().await });
+            if let Err(refusal) = Box::pin(self.context.service.serve(connection)).await {
+                tracing::debug!(%source, user, reason = refusal.0, "refused a session");
+            }
+        }
+    }
+
+    /// Returns the connection and the user in its certificate, or logs why there is none.
     async fn handshake(
         &self,
         stream: &Stream,
         source: SocketAddr,
         place: &ConnectionPlace,
-    ) -> Option<(TlsStream<Stream>, String)> {
+    ) -> Option<(TlsStream<Stream>, Option<String>)> {
         let identity = match self.identity.clone() {
             IdentitySource::Files(files) => {
                 tokio::task::spawn_blocking(move || files.current().0).await.ok()?
             }
             IdentitySource::Fixed(identity) => identity,
         };
-        let handshake = Handshake::new(identity);
+        let handshake = Handshake::new(
+            identity,
+            self.context.web.as_ref().map_or(TlsUse::Netconf, |_| TlsUse::Http),
+        );
         let accept = async {
             tokio_rustls::TlsAcceptor::from(handshake.config().map_err(io::Error::other)?)
                 .accept(stream.clone())
@@ -155,8 +187,9 @@ impl<S: Service> TlsEndpoint<S> {
         match (accepted, handshake.verdict.get()) {
             (Ok(tls), Some(Ok(user))) => {
                 tracing::info!(user, %source, method = "certificate", subject, "authenticated");
-                return Some((tls, user.clone()));
+                return Some((tls, Some(user.clone())));
             }
+            (Ok(tls), None) => return Some((tls, None)),
             // A check of the port sends nothing, and is no failure.
             (Err(error), _) if stream.has_input() || error.kind() == io::ErrorKind::TimedOut => {
                 if let Some(suppressed) = self.refusals.admit(clock::now()) {

@@ -1,5 +1,6 @@
-//! The files of the table `[tls]`. They are read again when they change.
+//! The files of the table `[tls]` or `[http]`. They are read again when they change.
 
+use super::TlsUse;
 use super::handshake::TlsIdentity;
 use super::names::CertToName;
 use super::trust::ClientTrust;
@@ -16,6 +17,7 @@ use std::sync::{Arc, Mutex};
 /// The names of the files, and the map from certificates to users.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct TlsFileNames {
+    pub(crate) usage: TlsUse,
     pub(crate) certificate: PathBuf,
     pub(crate) key: PathBuf,
     pub(crate) authorities: Vec<PathBuf>,
@@ -28,7 +30,7 @@ type Stamp = Option<(u64, u64, i64, i64)>;
 
 /// The content of the files. All functions block.
 pub(crate) struct TlsFiles {
-    names: TlsFileNames,
+    pub(super) names: TlsFileNames,
     known: Mutex<KnownFiles>,
 }
 
@@ -39,6 +41,13 @@ struct KnownFiles {
 }
 
 impl TlsFileNames {
+    /// Returns whether the start creates the certificate and its key.
+    pub(crate) fn is_created(&self) -> bool {
+        self.usage == TlsUse::Http
+            && self.key == self.certificate
+            && self.certificate.symlink_metadata().is_err()
+    }
+
     fn stamps(&self) -> Vec<Stamp> {
         let paths = [&self.certificate, &self.key]
             .into_iter()
@@ -52,26 +61,32 @@ impl TlsFileNames {
     }
 
     fn read(&self) -> Result<TlsIdentity, String> {
+        let table = self.usage.table();
         let mut trust = ClientTrust { map: self.map.clone(), ..ClientTrust::default() };
         for path in &self.authorities {
-            trust.authorities.extend(read("client-authorities", path, certificates)?);
+            trust.authorities.extend(read(table, "client-authorities", path, certificates)?);
         }
         for path in &self.revocation_lists {
-            trust.revoked.extend(read("revocation-lists", path, revoked)?);
+            trust.revoked.extend(read(table, "revocation-lists", path, revoked)?);
         }
-        let chain = read("certificate", &self.certificate, certificates)?;
-        let key = read("key", &self.key, private_key).map_err(|why| {
+        let chain = read(table, "certificate", &self.certificate, certificates)?;
+        let key = read(table, "key", &self.key, private_key).map_err(|why| {
             match self.key == self.certificate {
-                true => format!("{why}. Append the key to that file, or set key in [tls]"),
+                true => format!("{why}. Append the key to that file, or set key in [{table}]"),
                 false => why,
             }
         })?;
         TlsIdentity::new(chain, key, trust)
-            .map_err(|why| format!("cannot use the key {} of [tls]: {why}", self.key.display()))
+            .map_err(|why| format!("cannot use the key {} of [{table}]: {why}", self.key.display()))
     }
 }
 
-fn read<T>(setting: &str, path: &Path, parse: fn(&[u8]) -> Result<T, String>) -> Result<T, String> {
+fn read<T>(
+    table: &str,
+    setting: &str,
+    path: &Path,
+    parse: fn(&[u8]) -> Result<T, String>,
+) -> Result<T, String> {
     let mut bytes = Vec::new();
     let read = File::open(path)
         .and_then(|file| file.take(CERTIFICATE_FILE_BYTES_MAX + 1).read_to_end(&mut bytes));
@@ -82,7 +97,7 @@ fn read<T>(setting: &str, path: &Path, parse: fn(&[u8]) -> Result<T, String>) ->
         Ok(_) => Err(format!("it has more than {CERTIFICATE_FILE_BYTES_MAX} bytes")),
         Err(error) => Err(error.to_string()),
     };
-    parsed.map_err(|why| format!("cannot use the {setting} {} of [tls]: {why}", path.display()))
+    parsed.map_err(|why| format!("cannot use the {setting} {} of [{table}]: {why}", path.display()))
 }
 
 impl TlsFiles {
@@ -96,18 +111,18 @@ impl TlsFiles {
     /// Returns the newest content that could be used, and the state for the alarms.
     pub(super) fn current(&self) -> (Arc<TlsIdentity>, TransportState) {
         let mut known = lock(&self.known);
-        let stamps = self.names.stamps();
+        let (stamps, table) = (self.names.stamps(), self.names.usage.table());
         if stamps != known.stamps {
             known.stamps = stamps;
             match self.names.read() {
                 Ok(identity) => {
-                    tracing::info!("read the files of [tls] again");
+                    tracing::info!("read the files of [{table}] again");
                     known.state =
                         TransportState { first_end: identity.first_end(), faults: Vec::new() };
                     known.identity = Arc::new(identity);
                 }
                 Err(reason) => {
-                    tracing::warn!(reason, "keeping the earlier content of the files of [tls]");
+                    tracing::warn!(reason, "keeping the earlier content of the files of [{table}]");
                     known.state.faults = vec![reason];
                 }
             }

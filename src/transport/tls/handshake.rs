@@ -1,5 +1,6 @@
 //! The certificate of the server, and one handshake with it.
 
+use super::TlsUse;
 use super::names::fingerprint;
 use super::trust::{ClientTrust, Presented, wall_time};
 use crate::base::time::WallTime;
@@ -91,6 +92,7 @@ impl TlsIdentity {
 /// The check of one client.
 #[derive(Debug)]
 pub(super) struct Handshake {
+    usage: TlsUse,
     identity: Arc<TlsIdentity>,
     /// The subject and the fingerprint of its certificate.
     pub(super) certificate: OnceLock<(String, String)>,
@@ -99,8 +101,8 @@ pub(super) struct Handshake {
 }
 
 impl Handshake {
-    pub(super) fn new(identity: Arc<TlsIdentity>) -> Arc<Self> {
-        Arc::new(Self { identity, certificate: OnceLock::new(), verdict: OnceLock::new() })
+    pub(super) fn new(identity: Arc<TlsIdentity>, usage: TlsUse) -> Arc<Self> {
+        Arc::new(Self { usage, identity, certificate: OnceLock::new(), verdict: OnceLock::new() })
     }
 
     /// Returns the settings for TLS 1.3 and 1.2. There is no resumption, so that each connection is checked, and no early data.
@@ -111,7 +113,12 @@ impl Handshake {
             .with_cert_resolver(Arc::new(SingleCertAndKey::from(Arc::clone(&self.identity.key))));
         (config.session_storage, config.send_tls13_tickets) =
             (Arc::new(NoServerSessionStorage {}), 0);
-        config.max_fragment_size = Some(RECORD_BYTES_MAX);
+        match self.usage {
+            TlsUse::Netconf => config.max_fragment_size = Some(RECORD_BYTES_MAX),
+            TlsUse::Http => {
+                config.alpn_protocols = ["h2", "http/1.1", "http/1.0"].map(Vec::from).into()
+            }
+        }
         Ok(Arc::new(config))
     }
 
@@ -136,7 +143,7 @@ impl Handshake {
             Some(Error::DecryptError) if self.verdict.get().is_none() => {
                 "the client has ended the handshake, probably because it refuses this server's certificate".to_owned()
             }
-            Some(Error::InvalidMessage(why)) => format!("the client does not speak TLS: it may expect SSH on this port ({why:?})"),
+            Some(Error::InvalidMessage(why)) => format!("the client does not speak TLS: it may expect SSH or plain HTTP on this port ({why:?})"),
             Some(Error::PeerIncompatible(why)) => {
                 format!("the client needs TLS 1.2 or 1.3, with ECDHE and AES-GCM or ChaCha20, and must support this server's type of key ({why:?})")
             }
@@ -161,6 +168,15 @@ fn public_key<'a>(
 }
 
 impl ClientCertVerifier for Handshake {
+    fn offer_client_auth(&self) -> bool {
+        let ClientTrust { authorities, pinned, .. } = &self.identity.trust;
+        self.client_auth_mandatory() || !authorities.is_empty() || !pinned.is_empty()
+    }
+
+    fn client_auth_mandatory(&self) -> bool {
+        self.usage == TlsUse::Netconf
+    }
+
     /// Names no authorities, so that a client sends its certificate in any case, and the log can say what is wrong with it.
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
         &[]

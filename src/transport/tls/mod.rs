@@ -1,4 +1,4 @@
-//! NETCONF over TLS (RFC 7589): the listeners and calls of the settings.
+//! TLS for NETCONF (RFC 7589) and for HTTP: the listeners and calls of the settings.
 
 pub(crate) mod connection;
 pub(crate) mod files;
@@ -6,6 +6,7 @@ pub(crate) mod files;
 mod fuzz;
 pub(super) mod handshake;
 pub(crate) mod names;
+mod self_signed;
 pub(super) mod trust;
 
 use self::connection::{IdentitySource, TlsContext};
@@ -27,6 +28,24 @@ use tokio::time::timeout;
 /// The time between two looks at the files, for the alarms. Each handshake looks too.
 const LOOK_PAUSE: Duration = Duration::from_secs(1);
 
+/// The protocol inside of TLS.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum TlsUse {
+    Netconf,
+    Http,
+}
+
+impl TlsUse {
+    /// Returns the name of its table in the settings.
+    pub(crate) fn table(self) -> &'static str {
+        if self == Self::Http { "http" } else { "tls" }
+    }
+
+    fn name(self) -> &'static str {
+        if self == Self::Http { "HTTPS" } else { "TLS" }
+    }
+}
+
 /// The files and the addresses of a server that does not listen yet.
 pub(crate) struct ReservedTls {
     files: Arc<TlsFiles>,
@@ -39,11 +58,16 @@ impl ReservedTls {
     /// # Errors
     /// If a file cannot be used, or an address is in use.
     pub(crate) fn reserve(names: TlsFileNames, listen: &[SocketAddr]) -> anyhow::Result<Self> {
+        let name = names.usage.name();
+        if names.is_created() {
+            self_signed::create(&names.certificate, listen)
+                .with_context(|| format!("cannot create {}", names.certificate.display()))?;
+        }
         let files = Arc::new(TlsFiles::open(names).map_err(anyhow::Error::msg)?);
         let reserve = |&address| {
             Ok((
                 bind(address, listen)
-                    .with_context(|| format!("cannot listen for TLS on {address}"))?,
+                    .with_context(|| format!("cannot listen for {name} on {address}"))?,
                 address,
             ))
         };
@@ -63,11 +87,12 @@ impl ReservedTls {
         mut shutdown: Shutdown,
     ) -> anyhow::Result<impl Future<Output = ()> + use<S>> {
         let (Self { files, sockets }, mut listeners) = (self, Vec::new());
+        let (name, table) = (files.names.usage.name(), files.names.usage.table());
         for (socket, address) in sockets {
             let listener = socket
                 .listen(BACKLOG)
-                .with_context(|| format!("cannot listen for TLS on {address}"))?;
-            tracing::info!(address = %listener.local_addr()?, "listening for TLS");
+                .with_context(|| format!("cannot listen for {name} on {address}"))?;
+            tracing::info!(address = %listener.local_addr()?, "listening for {name}");
             listeners.push(listener);
         }
         Ok(async move {
@@ -86,7 +111,7 @@ impl ReservedTls {
             while !shutdown.is_requested() {
                 let files = Arc::clone(&files);
                 if let Ok((_, state)) = tokio::task::spawn_blocking(move || files.current()).await {
-                    sessions.report_transport(TransportSource::Files, state);
+                    sessions.report_transport(TransportSource::Files(table), state);
                 }
                 timeout(LOOK_PAUSE, shutdown.requested()).await.unwrap_or_default();
             }

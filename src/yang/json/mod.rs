@@ -6,3 +6,4 @@ pub(crate) mod notes;
 pub(crate) mod parse;
 pub(crate) mod print;
 mod scalar;
+pub(crate) mod stream;

@@ -82,6 +82,11 @@ impl<'s> JsonParser<'s> {
         }
     }
 
+    /// Creates a parser that skips metadata, and needs a module only for names that several nodes have.
+    pub(crate) fn lenient(schema: &'s Schema, content: ParsedContent) -> Self {
+        Self { is_file: true, ..Self::new(schema, Seed::default(), content) }
+    }
+
     /// Parses the top-level nodes in a user's file. An error comes with its offset in `text`.
     pub(crate) fn file(
         schema: &'s Schema,

@@ -40,6 +40,22 @@ impl Annotations {
     }
 }
 
+/// A value in the tree of a reply, apart from its annotations.
+pub(in crate::yang) struct AnnotatedValue<'a> {
+    pub(in crate::yang) origin: Option<&'a str>,
+    pub(in crate::yang) is_default: bool,
+    pub(in crate::yang) text: &'a str,
+}
+
+impl<'a> AnnotatedValue<'a> {
+    pub(in crate::yang) fn of(value: &'a str) -> Self {
+        let (origin, rest) =
+            split_origin(value).map_or((None, value), |(origin, rest)| (Some(origin), rest));
+        let text = rest.strip_prefix(DEFAULT_MARK);
+        Self { origin, is_default: text.is_some(), text: text.unwrap_or(rest) }
+    }
+}
+
 fn with_origin(origin: DataOrigin, value: &str) -> Text {
     [ORIGIN_MARK, origin.name(), ORIGIN_MARK, value].into_iter().collect()
 }

@@ -18,6 +18,13 @@ pub(crate) struct LateDefaults {
 }
 
 impl LateDefaults {
+    /// Gives a part of a list the defaults that the whole one gets.
+    pub(crate) fn pass_on(&mut self, whole: &ListEntries, part: &ListEntries) {
+        if !part.is_empty() && self.are_for(whole) {
+            self.add_to(part);
+        }
+    }
+
     /// Sets the defaults for all instances of a list or container.
     pub(in crate::yang) fn set(&mut self, node: NodeId, content: Container) {
         self.content.insert(node, content);
@@ -61,7 +68,7 @@ pub(super) fn each_child<'a>(
 }
 
 /// Returns `stored` with the children of `defaults` that it lacks.
-pub(super) fn completed(mut stored: Container, defaults: &Container) -> Container {
+pub(in crate::yang) fn completed(mut stored: Container, defaults: &Container) -> Container {
     for (id, default) in defaults.iter() {
         if stored.get(id).is_none() {
             stored.set(id, default.to_owned());

@@ -13,6 +13,7 @@ mod lexical;
 mod new_values;
 mod number;
 mod text;
+pub(crate) mod words;
 mod xpath_names;
 
 #[cfg(test)]

@@ -1,0 +1,26 @@
+//! Limits of RESTCONF and the web page. Connections, sessions and bodies count as for NETCONF.
+
+/// Bytes of the request line and the header fields.
+pub(crate) const HTTP_HEAD_BYTES_MAX: u16 = 32 << 10;
+/// Seconds for the head of a request on a connection without a login, and between two parts of a body.
+pub(crate) const HTTP_PATIENCE_S: u64 = 10;
+/// Bytes that a body must bring for each further second.
+pub(crate) const HTTP_BODY_RATE_MIN: usize = 1 << 10;
+/// Seconds for which the connection of a user stays open without a request. Load balancers often wait for 60.
+pub(crate) const HTTP_IDLE_S: u64 = 75;
+/// Open requests on one connection.
+pub(crate) const HTTP_REQUESTS_MAX: u32 = 64;
+/// Seconds between two comments in an idle event stream.
+pub(crate) const HTTP_KEEPALIVE_S: u64 = 15;
+/// Edits in one YANG Patch.
+pub(crate) const PATCH_EDITS_MAX: usize = 100_000;
+/// Attempts at an edit whose targets others change at the same time.
+pub(crate) const EDIT_ATTEMPTS_MAX: usize = 64;
+/// Logins that are remembered, so that their passwords need not be hashed again.
+pub(crate) const REMEMBERED_LOGINS_MAX: usize = 1024;
+/// Milliseconds for which a login is remembered, and the same if an application has checked it.
+pub(crate) const REMEMBERED_LOGIN_MS: [u64; 2] = [300_000, 10_000];
+/// Milliseconds for which the cookie of the web page is valid, and for which it can be renewed.
+pub(crate) const TICKET_MS: [u64; 2] = [15 * 60_000, 12 * 3_600_000];
+/// Bytes of a comment or a persist-id in a URI.
+pub(crate) const HTTP_COMMENT_BYTES_MAX: usize = 1024;

@@ -1,0 +1,145 @@
+//! Receives and sends bodies, within limits on memory and time.
+
+use super::sessions::SessionLease;
+use crate::base::limits::{HTTP_BODY_RATE_MIN, HTTP_PATIENCE_S, MESSAGE_BYTES_MAX};
+use crate::management::error::ErrorTag;
+use crate::restconf::fault::HttpFault;
+use crate::restconf::print::BodyPieces;
+use crate::runtime::admission::MemoryAccount;
+use crate::runtime::clock;
+use crate::service::ClientSession;
+use bytes::Bytes;
+use hyper::body::{Body, Frame, Incoming, SizeHint};
+use std::future::poll_fn;
+use std::io;
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+use tokio::sync::mpsc;
+use tokio::time::timeout;
+
+/// The body of a reply.
+pub(super) enum ReplyBody {
+    Whole(Bytes),
+    /// An empty piece is the end. Without it, the client learns that the body is incomplete.
+    Streamed(mpsc::Receiver<Bytes>),
+}
+
+/// The other end of a streamed body.
+pub(super) struct BodySender {
+    pieces: mpsc::Sender<Bytes>,
+    patience: Duration,
+}
+
+impl ReplyBody {
+    /// Returns a body that a task fills.
+    pub(super) fn channel(session: &ClientSession) -> (BodySender, Self) {
+        let (pieces, receiver) = mpsc::channel(1);
+        (
+            BodySender { pieces, patience: session.service().limits().write_stall_timeout },
+            Self::Streamed(receiver),
+        )
+    }
+
+    /// Returns the body with these pieces. A long one keeps the session until the client has taken it.
+    pub(super) fn of(mut pieces: BodyPieces, session: Option<SessionLease>) -> Self {
+        match session {
+            Some(session) if !pieces.is_short() => {
+                let (sender, body) = Self::channel(&session);
+                tokio::spawn(async move {
+                    for piece in pieces.chain([Vec::new()]) {
+                        sender.send(piece.into()).await?;
+                    }
+                    session.give_back();
+                    Some(())
+                });
+                body
+            }
+            _ => {
+                session.into_iter().for_each(SessionLease::give_back);
+                Self::Whole(pieces.next().unwrap_or_default().into())
+            }
+        }
+    }
+}
+
+impl BodySender {
+    /// Returns `None` if the client has left, or reads nothing for too long.
+    pub(super) async fn send(&self, piece: Bytes) -> Option<()> {
+        self.pieces.send_timeout(piece, self.patience).await.ok()
+    }
+
+    /// Waits until the client has left.
+    pub(super) async fn closed(&self) {
+        self.pieces.closed().await;
+    }
+}
+
+impl Body for ReplyBody {
+    type Data = Bytes;
+    type Error = io::Error;
+
+    fn poll_frame(
+        self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+    ) -> Poll<Option<io::Result<Frame<Bytes>>>> {
+        let piece = match self.get_mut() {
+            Self::Whole(bytes) => std::mem::take(bytes),
+            Self::Streamed(pieces) => {
+                ready!(pieces.poll_recv(context)).ok_or(io::ErrorKind::ConnectionAborted)?
+            }
+        };
+        Poll::Ready((!piece.is_empty()).then(|| Ok(Frame::data(piece))))
+    }
+
+    fn is_end_stream(&self) -> bool {
+        matches!(self, Self::Whole(bytes) if bytes.is_empty())
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        match self {
+            Self::Whole(bytes) => {
+                bytes.len().try_into().map(SizeHint::with_exact).unwrap_or_default()
+            }
+            Self::Streamed(_) => SizeHint::default(),
+        }
+    }
+}
+
+/// Receives the body of a request. Its bytes count in `memory`, as those of a message of NETCONF do.
+pub(super) async fn receive(
+    mut body: Incoming,
+    memory: &mut MemoryAccount,
+) -> Result<Vec<u8>, HttpFault> {
+    let (mut bytes, took, patience) =
+        (Vec::new(), clock::stopwatch(), Duration::from_secs(HTTP_PATIENCE_S));
+    let too_big = |limit: usize| {
+        HttpFault::new(ErrorTag::TooBig, format!("a body can have {} MiB", limit >> 20))
+    };
+    while !body.is_end_stream() {
+        if bytes.len().saturating_add(body.size_hint().lower().try_into().unwrap_or(usize::MAX))
+            > MESSAGE_BYTES_MAX
+        {
+            return Err(too_big(MESSAGE_BYTES_MAX));
+        }
+        let earned =
+            Duration::from_secs((bytes.len() / HTTP_BODY_RATE_MIN).try_into().unwrap_or_default());
+        let next = timeout(
+            patience.min((patience + earned).saturating_sub(took())),
+            poll_fn(|it| Pin::new(&mut body).poll_frame(it)),
+        );
+        let frame = tokio::select! {
+            biased;
+            () = memory.refused() => {
+                let busy = || HttpFault::new(ErrorTag::ResourceDenied, "too many long requests are arriving").with_status(503);
+                return Err(memory.exceeded_limit().map_or_else(busy, too_big));
+            }
+            frame = next => frame.map_err(|_elapsed| HttpFault::malformed("it arrives too slowly").with_status(408))?,
+        };
+        let Some(frame) = frame.transpose().map_err(HttpFault::malformed)? else { break };
+        bytes.extend_from_slice(&frame.into_data().unwrap_or_default());
+        memory.hold(bytes.len(), false);
+    }
+    memory.hold(bytes.len(), true);
+    Ok(bytes)
+}

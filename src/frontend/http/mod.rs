@@ -1,0 +1,147 @@
+//! HTTP/1.1 and HTTP/2 for RESTCONF and the web page: the life of a connection.
+
+mod body;
+mod exchange;
+mod login;
+mod page;
+mod preconditions;
+mod reads;
+pub(super) mod relayed;
+mod restconf;
+mod routes;
+mod sessions;
+mod streams;
+mod writes;
+
+use self::login::Logins;
+use self::sessions::SessionPool;
+use crate::base::limits::{
+    DRAIN_TIMEOUT_S, HTTP_HEAD_BYTES_MAX, HTTP_IDLE_S, HTTP_PATIENCE_S, HTTP_REQUESTS_MAX,
+};
+use crate::base::time::Timestamp;
+use crate::runtime::admission::{AdmissionControl, ConnectionPlace, InSession};
+use crate::runtime::connection::{WebConnection, WebService};
+use crate::runtime::{clock, lock};
+use crate::service::SessionService;
+use crate::service::auth::accounts::Accounts;
+use hyper::server::conn::{http1, http2};
+use hyper::service::service_fn;
+use hyper_util::rt::{TokioExecutor, TokioIo};
+use std::convert::Infallible;
+use std::net::SocketAddr;
+use std::pin::Pin;
+use std::sync::{Arc, Mutex, OnceLock};
+use std::time::Duration;
+use tokio::io::AsyncWriteExt;
+use tokio::time::{sleep, timeout};
+
+/// The time that a client has to take the last bytes of an idle connection.
+const FAREWELL: Duration = Duration::from_secs(1);
+
+/// The things that the requests of one connection share.
+struct WebClient {
+    service: SessionService,
+    logins: Arc<Logins>,
+    source: SocketAddr,
+    /// The user that the certificate of the client names.
+    certified: Option<String>,
+    place: Arc<ConnectionPlace>,
+    /// Set at the first login. Strangers cannot displace the connection after it.
+    admitted: OnceLock<InSession>,
+    sessions: Arc<SessionPool>,
+    /// The time of the last request.
+    asked_at: Mutex<Option<Timestamp>>,
+}
+
+/// Returns the service for the listeners of `[http]`.
+pub(crate) fn web_service(
+    service: &SessionService,
+    accounts: &Arc<Accounts>,
+    admission: &AdmissionControl,
+) -> std::io::Result<Option<WebService>> {
+    let (service, logins, admission) =
+        (service.clone(), Arc::new(Logins::new(Arc::clone(accounts))?), admission.clone());
+    Ok(Some(Arc::new(move |connection| {
+        Box::pin(serve(service.clone(), Arc::clone(&logins), admission.clone(), connection))
+    })))
+}
+
+async fn serve(
+    service: SessionService,
+    logins: Arc<Logins>,
+    admission: AdmissionControl,
+    connection: WebConnection,
+) {
+    let WebConnection { stream, source, is_http2, certified, place } = connection;
+    let sessions = Arc::new(SessionPool::new(service.clone(), admission));
+    let client = Arc::new(WebClient {
+        service,
+        logins,
+        source,
+        certified,
+        place,
+        admitted: OnceLock::new(),
+        sessions,
+        asked_at: Mutex::default(),
+    });
+    let shared = Arc::clone(&client);
+    let respond = service_fn(move |request| {
+        let client = Arc::clone(&shared);
+        *lock(&client.asked_at) = Some(clock::now());
+        Box::pin(async move { Ok::<_, Infallible>(routes::respond(&client, request).await) })
+    });
+    if is_http2 {
+        let mut served = http2::Builder::new(TokioExecutor::new())
+            .max_concurrent_streams(HTTP_REQUESTS_MAX)
+            .max_header_list_size(HTTP_HEAD_BYTES_MAX.into())
+            .serve_connection(TokioIo::new(stream), respond);
+        return client.drive(&mut served, |it| it.graceful_shutdown()).await;
+    }
+    let mut served = http1::Builder::new()
+        .max_buf_size(HTTP_HEAD_BYTES_MAX.into())
+        .serve_connection(TokioIo::new(stream), respond);
+    client.drive(&mut served, |it| it.graceful_shutdown()).await;
+    // The library has closed its side, unless it still waits for the rest of a head.
+    let mut rest = served.into_parts();
+    if !rest.read_buf.is_empty() && lock(&client.asked_at).is_none() {
+        let reply =
+            b"HTTP/1.1 408 Request Timeout\r\nconnection: close\r\ncontent-length: 0\r\n\r\n";
+        drop(timeout(FAREWELL, rest.io.inner_mut().write_all(reply)).await);
+    }
+}
+
+impl WebClient {
+    /// Runs a connection until it ends, is idle for too long, or the node stops. Open requests can finish after `close`.
+    async fn drive<C: Future<Output = hyper::Result<()>> + Unpin>(
+        &self,
+        served: &mut C,
+        close: fn(Pin<&mut C>),
+    ) {
+        let mut shutdown = self.service.shutdown();
+        let grace = tokio::select! {
+            biased;
+            result = &mut *served => return result.unwrap_or_else(|error| tracing::debug!(%error, "a connection of HTTP has failed")),
+            () = shutdown.requested() => Duration::from_secs(DRAIN_TIMEOUT_S),
+            () = self.idle() => FAREWELL,
+        };
+        close(Pin::new(served));
+        drop(timeout(if self.sessions.is_in_use() { grace } else { FAREWELL }, served).await);
+    }
+
+    async fn idle(&self) {
+        let mut active_at = clock::now();
+        loop {
+            sleep(Duration::from_secs(1)).await;
+            active_at = if self.sessions.is_in_use() {
+                clock::now()
+            } else {
+                active_at.max(lock(&self.asked_at).unwrap_or(active_at))
+            };
+            if clock::now().ms_since(active_at)
+                >= 1000 * self.admitted.get().map_or(HTTP_PATIENCE_S, |_| HTTP_IDLE_S)
+            {
+                return;
+            }
+        }
+    }
+}

@@ -1,0 +1,34 @@
+// The entry point: shows the login or the frame with the views.
+
+import { user } from "./api.js";
+import { unconfirmed } from "./countdown.js";
+import { fill } from "./dom.js";
+import { draft } from "./draft.js";
+import { frame } from "./frame.js";
+import { followCluster } from "./live.js";
+import { loginView } from "./login-view.js";
+import { toast, toasts } from "./overlays.js";
+import { renewOnInput, signIn } from "./session.js";
+import { errorNotice } from "./widgets.js";
+
+let session = new AbortController();
+
+function show() {
+  session.abort();
+  session = new AbortController();
+  if (user.value === null) {
+    fill(document.body, loginView());
+    return;
+  }
+  const { signal } = session;
+  draft.persist(signal, `draft/${user.value}`, []);
+  unconfirmed.persist(signal, `unconfirmed/${user.value}`, null);
+  renewOnInput(signal);
+  followCluster(signal);
+  fill(document.body, frame(signal), toasts);
+}
+
+addEventListener("unhandledrejection", (event) => toast(errorNotice(event.reason)));
+await signIn().catch(() => user.set(null));
+user.addEventListener("change", show);
+show();

@@ -1,0 +1,104 @@
+// The pending changes, and their commit.
+
+import { ApiError, patch } from "./api.js";
+import { unconfirmed } from "./countdown.js";
+import { difference } from "./difference.js";
+import { div, fill, html } from "./dom.js";
+import { baseRevision, discard, draft, rebase } from "./draft.js";
+import { ask, toast } from "./overlays.js";
+import { linkTo, nameOf } from "./path.js";
+import { button, card, emptyState, errorNotice, heading, labelled, notice } from "./widgets.js";
+
+const COUNTDOWNS_S = [10, 60, 300, 600];
+
+/** @param {import("./draft.js").Edit} edit */
+function editRow(edit) {
+  const target = decodeURIComponent(edit.target);
+  /** @param {object} [data] */
+  const masked = (data) => (data && edit.secret ? { [nameOf(edit.target)]: "••••••••" } : data);
+  const change = {
+    ...edit,
+    target,
+    point: edit.point && decodeURIComponent(edit.point),
+    before: masked(edit.before),
+    after: masked(edit.value),
+  };
+  return difference(
+    change,
+    button("Discard", () => discard(edit), { class: "quiet", "aria-label": `Discard ${target}` }),
+  );
+}
+
+/**
+ * @param {string} comment
+ * @param {number} seconds 0 commits without a countdown.
+ */
+async function commit(comment, seconds) {
+  const edits = draft.value;
+  const id = crypto.randomUUID();
+  const deadline = Date.now() + 1000 * seconds;
+  const { headers } = await patch(edits, { base: baseRevision(), comment, ...(seconds > 0 && { confirmed: seconds, persist: id }) });
+  const revision = headers.get("Quorate-Revision") ?? "0";
+  const unapplied = headers.get("Quorate-Unapplied");
+  draft.set(draft.value.filter((edit) => !edits.includes(edit)));
+  if (seconds > 0) unconfirmed.set({ id, revision, seconds, deadline, edits });
+  if (unapplied) toast(notice("warning", `Committed, but not applied by: ${unapplied}`));
+  else if (seconds === 0) toast(notice("good", `Committed as revision ${revision}.`));
+}
+
+/** @param {unknown} error */
+function advice(error) {
+  if (!(error instanceof ApiError)) return null;
+  if (error.isOutcomeUnknown) return notice("warning", "A commit may have taken effect. Look at the history before you try again.");
+  return (
+    error.hasTag("quorate:conflict") &&
+    notice("warning", div("grow", "The same data were changed after you read them."), button("Compare with the current values", rebase))
+  );
+}
+
+/** @param {AbortSignal} signal */
+function commitForm(signal) {
+  const comment = html("input", { placeholder: "Optional, for the history" });
+  const seconds = html(
+    "select",
+    {},
+    COUNTDOWNS_S.map((value) => html("option", { value, selected: value === 60 }, `${value} seconds`)),
+  );
+  const outcome = div("outcome stack");
+  /** @param {Promise<unknown>} attempt */
+  const report = (attempt) => attempt.catch((error) => fill(outcome, errorNotice(error), advice(error)));
+  async function check() {
+    await patch(draft.value, { base: baseRevision(), "dry-run": true });
+    fill(outcome, notice("good", "The changes are valid."));
+  }
+  const label = () => `Commit for ${seconds.value} seconds`;
+  const timed = button(label(), () => report(commit(comment.value, Number(seconds.value))), { class: "primary" });
+  seconds.addEventListener("change", () => fill(timed, label()));
+  draft.watch(signal, () => fill(outcome));
+  return div(
+    "padded stack",
+    div("row", div("grow", labelled("Comment", comment)), labelled("Countdown", seconds)),
+    outcome,
+    div(
+      "row end",
+      div("grow muted small", "The device undoes a commit with a countdown unless you keep it, even if it locks you out."),
+      button("Check", () => report(check())),
+      button("Commit now", () => report(commit(comment.value, 0))),
+      timed,
+    ),
+  );
+}
+
+/** @param {AbortSignal} signal */
+export function changesView(signal) {
+  const content = div("stack");
+  const form = card("Commit", commitForm(signal));
+  const discardAll = button("Discard all", () =>
+    ask("Discard all changes?", ["The device stays as it is."], "Discard", () => draft.set([])),
+  );
+  const nothing = div("card", emptyState("changes", "No pending changes", html("a", { href: linkTo("") }, "Edit the configuration")));
+  draft.watch(signal, (edits) =>
+    fill(content, edits.length > 0 ? [card(`Pending (${edits.length})`, edits.map(editRow), discardAll), form] : nothing),
+  );
+  return div("page stack", heading("Changes", "Your edits stay in this browser tab until you commit them as one transaction."), content);
+}

@@ -1,0 +1,86 @@
+// The commit history, with differences and the rollback.
+
+import { invoke, read } from "./api.js";
+import { difference } from "./difference.js";
+import { div, fill, html } from "./dom.js";
+import { icon } from "./icons.js";
+import { cluster } from "./live.js";
+import { ask, toast } from "./overlays.js";
+import { badge, button, deferred, emptyState, heading, localTime, notice } from "./widgets.js";
+
+/** @typedef {{number: string, revision: string, user?: string, time?: string, origin?: string, comment?: string}} Commit */
+
+const CHANGES_PER_PAGE = 100;
+
+/** @param {string} revision */
+function rollBack(revision) {
+  const text =
+    "A new commit restores the configuration of this revision at once, without a countdown. Later revisions stay in the history.";
+  ask(`Roll back to revision ${revision}?`, [text], "Roll back", async () => {
+    await invoke("quorate-cluster", "rollback-to-revision", { revision });
+    toast(notice("good", `Revision ${revision} was restored.`));
+  });
+}
+
+/** @type {(changes: import("./difference.js").Change[]) => HTMLElement[]} */
+function differences(changes) {
+  const shown = changes.slice(0, CHANGES_PER_PAGE).map((change) => difference(change));
+  const rest = changes.slice(CHANGES_PER_PAGE);
+  const more = div(
+    "padded",
+    button(`Show more (${rest.length.toLocaleString()})`, () => more.replaceWith(...differences(rest))),
+  );
+  return rest.length > 0 ? [...shown, more] : shown;
+}
+
+/** @param {string} revision */
+async function changesOf(revision) {
+  const { change } = await invoke("quorate-cluster", "get-changes", { revision });
+  return change ? differences(change) : div("padded muted", "This commit has changed nothing that you may read.");
+}
+
+/** @type {(commit: Commit, previous?: Commit) => HTMLElement} */
+function commitRow({ revision, user, time, origin, comment }, previous) {
+  const facts = [
+    div("grow", html("strong", {}, comment ?? "Configuration change"), div("muted small", user ?? "system", origin && ` on ${origin}`)),
+    div("muted small", localTime(time)),
+  ];
+  // A change of members or policy repeats the current revision.
+  if (revision === (previous?.revision ?? "0")) return div("commit", div("row", icon("cluster"), badge("Cluster"), facts));
+  const row = html(
+    "details",
+    { class: "commit" },
+    html("summary", { class: "row" }, icon("chevron"), badge(`Revision ${revision}`, "info"), facts),
+  );
+  const load = () =>
+    row.append(
+      deferred(() => changesOf(revision)),
+      div(
+        "padded row end",
+        button("Roll back to this revision", () => rollBack(revision)),
+      ),
+    );
+  row.addEventListener("toggle", load, { once: true });
+  return row;
+}
+
+/** @param {AbortSignal} signal */
+export function historyView(signal) {
+  const list = div("card", emptyState("history", "No commits yet", "Each commit will appear here."));
+  let newest = 0;
+  // Only new rows are added, so that open ones stay open.
+  async function update() {
+    /** @type {Commit[]} */
+    const commits = (await read("/quorate-cluster:commit-history")).value?.commit ?? [];
+    commits.sort((a, b) => Number(a.number) - Number(b.number));
+    for (const [index, commit] of commits.entries()) {
+      if (Number(commit.number) <= newest) continue;
+      if (newest === 0) fill(list);
+      newest = Number(commit.number);
+      list.prepend(commitRow(commit, commits[index - 1]));
+    }
+    return list;
+  }
+  cluster.addEventListener("change", update, { signal });
+  return div("page stack", heading("History", "The latest commits of all members"), deferred(update));
+}

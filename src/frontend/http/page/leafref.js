@@ -1,0 +1,42 @@
+// Suggests values for a leafref. Predicates are ignored, so a suggestion can still be refused.
+
+import { read } from "./api.js";
+import { draft } from "./draft.js";
+import { keysOf, listOf, nameOf, parentOf, stepsOf } from "./path.js";
+import { describe, hasEntries } from "./schema.js";
+
+const SUGGESTIONS_MAX = 100;
+
+/** @type {(path: string, steps: string[]) => Promise<string[]>} */
+async function follow(path, [step, ...rest]) {
+  if (step === undefined) return [];
+  if (step === "..") return follow(parentOf(path), rest);
+  // The path has the prefixes of its module, so all nodes with the name are tried.
+  const nodes = (await describe(path)).children.filter((node) => node.name === nameOf(step));
+  const found = await Promise.all(
+    nodes.map((node) => (hasEntries(node) ? entries(`${path}/${node.step}`, node, rest) : follow(`${path}/${node.step}`, rest))),
+  );
+  return found.flat();
+}
+
+/** @type {(list: string, node: import("./schema.js").SchemaNode, rest: string[]) => Promise<string[]>} */
+async function entries(list, node, rest) {
+  const key = rest
+    .map(nameOf)
+    .join("/")
+    .replace(/^config\//, "");
+  const position = node.kind === "list" ? node.keys.indexOf(key) : 0;
+  if (position < 0) return [];
+  /** @type {any[]} */
+  const stored = (await read(list, { limit: SUGGESTIONS_MAX, fields: key })).value ?? [];
+  const added = draft.value.filter((edit) => edit.operation === "create" && listOf(edit.target) === list);
+  return [...added.map((edit) => keysOf(edit.target)[position]), ...stored.map((entry) => String(key ? entry[key] : entry))];
+}
+
+/**
+ * @param {string} leaf The path of the leaf that has the type.
+ * @param {string} leafref
+ */
+export function referredValues(leaf, leafref) {
+  return follow(leafref.startsWith("/") ? "" : leaf, stepsOf(leafref.replace(/\[[^\]]*\]|\s/g, "")));
+}

@@ -1,0 +1,68 @@
+// Keeps the state of the cluster current. Events cause a read at once; lag has no events, so the page also polls.
+
+import { read } from "./api.js";
+import { Cell } from "./cell.js";
+
+/**
+ * @typedef {{
+ *   name: string, address?: string, voting?: boolean, active?: boolean, witness?: boolean, "broken-link"?: string[], progress?: {lag?: string}
+ * }} Member
+ * @typedef {{
+ *   id: string, resource: string, severity: "info" | "minor" | "major" | "critical", cause: string, remedy?: string, since?: string, member?: string
+ * }} Alarm
+ * @typedef {{
+ *   "cluster-name"?: string, "member-name": string, leader?: string, term: string, revision: string, policy: string, phase: string,
+ *   "read-only"?: boolean, "last-leadership-change"?: string, "confirmed-commit"?: {user?: string}, transactions?: {"last-commit"?: string},
+ *   member?: Member[], alarm?: Alarm[], "member-alarm"?: Alarm[], application?: {name: string, presence: string, "revisions-behind"?: string}[]
+ * }} ClusterState
+ */
+
+const STATE = "/quorate-cluster:cluster-state";
+const POLL_MS = 2000;
+const PAUSE_MS = 250;
+
+export const cluster = new Cell(/** @type {ClusterState | null} */ (null));
+
+/** The reason why the last read failed, or an empty text. */
+export const failure = new Cell("");
+
+/**
+ * Only the leader knows the lag of the members. Without its answer, the lag stays unknown.
+ * @param {ClusterState} state
+ */
+async function addProgress(state) {
+  if (!state.leader || state.leader === state["member-name"]) return;
+  const reply = await read(STATE, { member: state.leader, fields: "member" }, { signal: AbortSignal.timeout(POLL_MS) }).catch(() => null);
+  /** @type {Member[]} */
+  const known = reply?.value?.member ?? [];
+  for (const member of state.member ?? []) member.progress = known.find(({ name }) => name === member.name)?.progress;
+}
+
+async function refresh() {
+  try {
+    const { value } = await read(STATE, {}, { signal: AbortSignal.timeout(5 * POLL_MS) });
+    if (!value?.["member-name"]) throw new Error("You may not read the state of the cluster.");
+    await addProgress(value);
+    cluster.set(value);
+    failure.set("");
+  } catch (error) {
+    failure.set(/** @type {Error} */ (error).message);
+  }
+}
+
+/** @param {AbortSignal} signal */
+export async function followCluster(signal) {
+  let due = 0;
+  const events = new EventSource("/restconf/streams/NETCONF/json");
+  events.addEventListener("message", () => (due = 0));
+  cluster.set(null);
+  failure.set("");
+  while (!signal.aborted) {
+    if (performance.now() >= due && !document.hidden) {
+      due = performance.now() + POLL_MS;
+      await refresh();
+    }
+    await new Promise((resolve) => setTimeout(resolve, PAUSE_MS));
+  }
+  events.close();
+}

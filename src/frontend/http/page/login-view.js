@@ -1,0 +1,34 @@
+// The form for the name and the password.
+
+import { ApiError } from "./api.js";
+import { div, fill, html } from "./dom.js";
+import { signIn } from "./session.js";
+import { errorNotice, exclusive, heading, labelled } from "./widgets.js";
+
+export function loginView() {
+  const name = html("input", { autocomplete: "username", autocapitalize: "none", required: true, autofocus: true });
+  const password = html("input", { type: "password", autocomplete: "current-password", required: true });
+  const outcome = div("outcome");
+  async function submit() {
+    try {
+      await signIn(`${name.value}:${password.value}`);
+    } catch (error) {
+      fill(outcome, errorNotice(error instanceof ApiError && error.status === 401 ? "The user name or the password is wrong." : error));
+      password.select();
+    }
+  }
+  return html(
+    "main",
+    { class: "login" },
+    html(
+      "form",
+      { class: "card stack", onsubmit: exclusive(submit) },
+      html("img", { src: "/page/logo.svg", alt: "", width: 44, height: 44 }),
+      heading("Sign in to Quorate", location.host),
+      labelled("User name", name),
+      labelled("Password", password),
+      outcome,
+      html("button", { class: "primary" }, "Sign in"),
+    ),
+  );
+}

@@ -1,0 +1,35 @@
+// Begins, renews and ends the session. Its cookie is not visible to scripts.
+
+import { request, user } from "./api.js";
+
+const RENEWAL_MS = 60_000;
+
+/**
+ * Without a password, the agent uses the cookie or the client certificate.
+ * @param {string} [credentials] NAME:PASSWORD
+ */
+export async function signIn(credentials) {
+  const headers = new Headers();
+  if (credentials) headers.set("Authorization", `Basic ${btoa(String.fromCharCode(...new TextEncoder().encode(credentials)))}`);
+  user.set((await request("/session", {}, { method: "POST", headers })).body.user);
+}
+
+export async function signOut() {
+  await request("/session", {}, { method: "DELETE" });
+  user.set(null);
+  sessionStorage.clear();
+}
+
+/**
+ * Only input renews the session, so that an unattended page signs out although it polls.
+ * @param {AbortSignal} signal
+ */
+export function renewOnInput(signal) {
+  let renewed = Date.now();
+  const renew = () => {
+    if (Date.now() - renewed < RENEWAL_MS) return;
+    renewed = Date.now();
+    signIn().catch(() => (renewed = 0));
+  };
+  for (const type of ["pointerdown", "keydown"]) addEventListener(type, renew, { signal });
+}

@@ -1,0 +1,177 @@
+//! Answers a request of RESTCONF by the kind of its resource.
+
+use super::exchange::{Exchange, HttpReply, header, reply_encoding};
+use crate::management::error::ErrorTag;
+use crate::management::input::decoded::Invocation;
+use crate::management::read::{Read, ReadOutput, SchemaFormat};
+use crate::management::request::{ClusterRequest, Request};
+use crate::restconf::ROOT;
+use crate::restconf::describe::{describe, search};
+use crate::restconf::fault::HttpFault;
+use crate::restconf::media::PATCH_TYPES;
+use crate::restconf::operation::{invocation, own_output};
+use crate::restconf::print::{BodyPieces, ShownData, api};
+use crate::restconf::query::Query;
+use crate::restconf::uri::Resource;
+use crate::service::reads::ReadOptions;
+use crate::service::requests::{Accepted, NotAccepted};
+use crate::yang::path::InstancePath;
+use crate::yang::schema::NodeId;
+use crate::yang::tree::Container;
+use hyper::Method;
+use std::sync::Arc;
+
+impl Exchange<'_> {
+    /// Answers a request for the API resource, or for one below it.
+    pub(super) async fn answer(&self) -> Result<HttpReply, HttpFault> {
+        let (server, method) = (self.session.service().server(), &self.head.method);
+        let resource =
+            Resource::parse(server, self.head.uri.path().strip_prefix(ROOT).unwrap_or_default())?;
+        let (mut query, methods) = (
+            Query::parse(self.head.uri.query().unwrap_or_default())?,
+            resource.methods(&server.schema),
+        );
+        if !methods.split(", ").any(|it| it == method.as_str()) {
+            let fault = HttpFault::new(
+                ErrorTag::OperationNotSupported,
+                format!("the methods of this resource are {methods}"),
+            );
+            return Ok(HttpReply::fault(&server.schema, self.head, &fault.with_status(405))
+                .with("allow", methods));
+        }
+        match resource {
+            _ if method == Method::OPTIONS => Ok(HttpReply::empty(200)
+                .with("allow", methods)
+                .with_some("accept-patch", methods.contains("PATCH").then_some(PATCH_TYPES))),
+            Resource::Data(data) if method.is_safe() => Box::pin(self.read(data, query)).await,
+            Resource::Data(data) => Box::pin(self.write(data, query)).await,
+            Resource::Operation(instance, operation) => {
+                Box::pin(self.invoke(instance, operation, query)).await
+            }
+            Resource::Module(name) => Box::pin(self.module(&name, query)).await,
+            Resource::Stream(name, encoding) => {
+                server
+                    .streams()
+                    .events(&server.schema, &name)
+                    .map_err(|error| HttpFault::not_found(error.message))?;
+                if header(self.head, "accept").is_some_and(|it| {
+                    !["text/event-stream", "text/*", "*/*"].iter().any(|own| it.contains(own))
+                }) {
+                    return Err(HttpFault::invalid("accept text/event-stream").with_status(406));
+                }
+                let events = Some((query.subscription(&server.schema, name)?, encoding));
+                Ok(HttpReply { events, ..HttpReply::text("text/event-stream", "") }
+                    .with("x-accel-buffering", "no"))
+            }
+            Resource::Description(node) => {
+                let (schema, words) = (Arc::clone(&server.schema), query.text("search"));
+                query.finish()?;
+                let facts = move || {
+                    words
+                        .map_or_else(|| describe(&schema, node), |it| search(&schema, &it))
+                        .to_string()
+                };
+                Ok(HttpReply::text("application/json", self.session.work(facts).await))
+            }
+            Resource::Api | Resource::LibraryVersion | Resource::Operations => {
+                let encoding = reply_encoding(self.head)?;
+                Ok(HttpReply::data(200, encoding, api(&server.schema, encoding, &resource, query)?))
+            }
+        }
+    }
+
+    async fn module(&self, name: &str, query: Query) -> Result<HttpReply, HttpFault> {
+        query.finish()?;
+        let (identifier, version) = name
+            .split_once('@')
+            .map_or((name, None), |(name, revision)| (name, Some(revision.to_owned())));
+        let read = Read::GetSchema {
+            identifier: identifier.to_owned(),
+            version,
+            format: SchemaFormat::Yang,
+        };
+        match self.session.read(read, ReadOptions::default()).await.map(|it| it.output) {
+            Ok(ReadOutput::Schema(text)) => Ok(HttpReply::text("application/yang", &*text)),
+            Ok(_) => unreachable!("this read returns a text"),
+            Err(error) if error.tag == ErrorTag::InvalidValue => {
+                Err(HttpFault::not_found(error.message))
+            }
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    async fn invoke(
+        &self,
+        instance: InstancePath,
+        operation: NodeId,
+        mut query: Query,
+    ) -> Result<HttpReply, HttpFault> {
+        let (session, encoding) = (self.session, reply_encoding(self.head)?);
+        let (server, member) = (
+            Arc::clone(session.service().server()),
+            query.text("member").filter(|it| !session.is_on_member(it)),
+        );
+        query.finish()?;
+        let (content, accepted) = match (
+            self.parse(move |body| invocation(&server, instance, operation, body)).await?,
+            member,
+        ) {
+            (Invocation::Call(_), Some(member)) => return self.relay(&member).await,
+            (_, Some(_)) => {
+                return Err(HttpFault::invalid(
+                    "members pass on only the operations of the device",
+                ));
+            }
+            (Invocation::Call(call), None) => (session.call(call).await?, Accepted::default()),
+            (Invocation::Request(request), None) => {
+                (Container::default(), Box::pin(self.control(request)).await?)
+            }
+            (Invocation::Cluster(request), None) => {
+                let is_commit = matches!(request, ClusterRequest::Rollback { .. });
+                let accepted = session
+                    .cluster(request, self.options().await?)
+                    .await
+                    .map_err(NotAccepted::into_errors)?;
+                if is_commit {
+                    session.save_commit().await?;
+                }
+                (
+                    own_output(
+                        session.schema(),
+                        operation,
+                        accepted.output.as_deref().unwrap_or_default(),
+                    )?,
+                    accepted,
+                )
+            }
+        };
+        if content.is_empty() {
+            return Ok(HttpReply::empty(204).after(accepted));
+        }
+        let output = BodyPieces::wrapped(
+            session.schema(),
+            encoding,
+            Some(operation),
+            ShownData { content, ..ShownData::default() },
+        );
+        Ok(HttpReply::data(200, encoding, output).after(accepted))
+    }
+
+    /// Carries out an operation of the module `ietf-netconf`.
+    async fn control(&self, mut request: Request) -> Result<Accepted, HttpFault> {
+        let mut is_confirmation = false;
+        if let Request::Transact(transaction) = request {
+            is_confirmation = transaction.commit.as_ref().is_some_and(|it| it.confirmed.is_none());
+            request = self.session.candidate(0).request_for(*transaction).await?;
+        }
+        let accepted = self
+            .session
+            .request(request, self.options().await?)
+            .await
+            .map_err(NotAccepted::into_errors)?;
+        if is_confirmation {
+            self.session.save_commit().await?;
+        }
+        Ok(accepted)
+    }
+}

@@ -1,0 +1,95 @@
+//! Gives a request to the part that answers it.
+
+use super::body::{ReplyBody, receive};
+use super::exchange::{Exchange, HttpReply, header};
+use super::sessions::SessionLease;
+use super::{WebClient, login, page, streams};
+use crate::restconf::ROOT;
+use crate::restconf::fault::HttpFault;
+use bytes::Bytes;
+use hyper::body::{Body, Incoming};
+use hyper::header::{CACHE_CONTROL, CONTENT_LENGTH, HeaderValue, X_CONTENT_TYPE_OPTIONS};
+use hyper::http::request::Parts;
+use hyper::{Method, Request, Response};
+
+const PAGE_POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src 'self' data:; \
+                           frame-ancestors 'none'; base-uri 'none'; form-action 'none'";
+
+/// Answers a request.
+pub(super) async fn respond(client: &WebClient, request: Request<Incoming>) -> Response<ReplyBody> {
+    let ((head, body), mut session) = (request.into_parts(), None);
+    let refusal = |fault: HttpFault| {
+        let challenge = (fault.status == 401).then(|| login::challenge(&head));
+        HttpReply::fault(&client.service.server().schema, &head, &fault)
+            .with_some("www-authenticate", challenge)
+    };
+    let mut reply = route(client, &head, body, &mut session).await.unwrap_or_else(refusal);
+    let mut events = None;
+    if let Some(((request, encoding), session)) =
+        reply.events.take().and_then(|it| Some((it, session.take()?)))
+    {
+        match streams::open(session, request, encoding).await {
+            Ok(body) => events = Some(body),
+            Err(error) => reply = refusal(error.into()),
+        }
+    }
+    let HttpReply { status, mut headers, content, .. } = reply;
+    let mut body = events.unwrap_or_else(|| ReplyBody::of(content, session));
+    if head.method == Method::HEAD {
+        headers.extend(
+            body.size_hint()
+                .exact()
+                .filter(|it| *it > 0)
+                .map(|length| (CONTENT_LENGTH, HeaderValue::from(length))),
+        );
+        body = ReplyBody::Whole(Bytes::new());
+    }
+    headers.insert(CACHE_CONTROL, HeaderValue::from_static("private, no-cache"));
+    headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
+    let mut response = Response::new(body);
+    (*response.status_mut(), *response.headers_mut()) = (status, headers);
+    response
+}
+
+async fn route(
+    client: &WebClient,
+    head: &Parts,
+    body: Incoming,
+    session: &mut Option<SessionLease>,
+) -> Result<HttpReply, HttpFault> {
+    let path = head.uri.path();
+    if path.strip_prefix(ROOT).is_some_and(|rest| rest.is_empty() || rest.starts_with('/')) {
+        let session = session.insert(client.sessions.lease(client.authenticate(head).await?.0)?);
+        let mut memory = session.memory();
+        let body = receive(body, &mut memory).await?.into();
+        return Exchange { session, head, body, memory: memory.reservation() }.answer().await;
+    }
+    match (&head.method, path) {
+        (&Method::POST, "/session") => client.log_in(head).await,
+        (&Method::DELETE, "/session") => Ok(login::log_out()),
+        (_, "/session") => Ok(HttpReply::empty(405).with("allow", "POST, DELETE")),
+        (&Method::GET | &Method::HEAD, _) => public_file(head),
+        (method, _) => public_file(head).map(|_| {
+            HttpReply::empty(if method == Method::OPTIONS { 200 } else { 405 })
+                .with("allow", "OPTIONS, HEAD, GET")
+        }),
+    }
+}
+
+/// Returns a file of the page, or the way to the API (RFC 8040, 3.1).
+fn public_file(head: &Parts) -> Result<HttpReply, HttpFault> {
+    if head.uri.path() == "/.well-known/host-meta" {
+        let links = format!(
+            "<XRD xmlns='http://docs.oasis-open.org/ns/xri/xrd-1.0'><Link rel='restconf' href='{ROOT}'/></XRD>\n"
+        );
+        return Ok(HttpReply::text("application/xrd+xml", links));
+    }
+    let file = page::FILES.iter().find(|it| it.0 == head.uri.path());
+    let (_, media_type, text) = file.ok_or_else(|| {
+        HttpFault::not_found(format!("there is no such resource: RESTCONF is at {ROOT}"))
+    })?;
+    let tag = format!("\"{:08x}\"", crc32fast::hash(text.as_bytes()));
+    let is_known = header(head, "if-none-match").is_some_and(|it| it.contains(&tag));
+    let reply = if is_known { HttpReply::empty(304) } else { HttpReply::text(media_type, *text) };
+    Ok(reply.with("etag", tag).with("content-security-policy", PAGE_POLICY))
+}

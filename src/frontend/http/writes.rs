@@ -1,0 +1,184 @@
+//! POST, PUT, PATCH and DELETE of data (RFC 8040, 4.4 to 4.7), and YANG Patch (RFC 8072).
+
+use super::exchange::{Exchange, HttpReply, reply_encoding};
+use super::preconditions::Preconditions;
+use crate::datastore::edit::EditOperation;
+use crate::document::patch::resource_path;
+use crate::management::error::{ErrorTag, ErrorType, RequestError};
+use crate::management::path_edit::key_path;
+use crate::management::request::{Datastore, ViewScope};
+use crate::restconf::edit::{CommitWishes, EntryPlace, TargetEdit, is_plain_value};
+use crate::restconf::fault::HttpFault;
+use crate::restconf::patch::YangPatch;
+use crate::restconf::query::Query;
+use crate::restconf::uri::{DataResource, ResourceStore};
+use crate::runtime::random;
+use crate::service::requests::RequestOptions;
+use crate::service::resources::{
+    EditRefusal, EditedResource, Precondition, ResourceEdit, ResourceVersion, plain_commit,
+};
+use crate::yang::path::InstancePath;
+use hyper::Method;
+
+/// The parts of an edit that are not in its body.
+struct EditHead {
+    resource: DataResource,
+    wishes: CommitWishes,
+    options: RequestOptions,
+}
+
+impl Exchange<'_> {
+    pub(super) async fn write(
+        &self,
+        resource: DataResource,
+        mut query: Query,
+    ) -> Result<HttpReply, HttpFault> {
+        let has_place = matches!(self.head.method, Method::POST | Method::PUT);
+        let place = if has_place {
+            EntryPlace::parse(self.session.schema(), &mut query)?
+        } else {
+            EntryPlace::default()
+        };
+        let options = RequestOptions { scope: query.scope()?, ..self.options().await? };
+        let wishes = CommitWishes::parse(&mut query, || self.persist_id(&options))?;
+        query.finish()?;
+        let (persist, head) = (wishes.persist.clone(), EditHead { resource, wishes, options });
+        let reply = if self.body_type()?.is_patch {
+            Box::pin(self.patch(head)).await
+        } else {
+            Box::pin(self.plain(head, place)).await
+        }?;
+        let is_success = reply.status.is_success();
+        Ok(reply.with_some("quorate-persist-id", persist.filter(|_| is_success)))
+    }
+
+    /// Returns an id that others cannot guess. A repeated request gets the same.
+    fn persist_id(&self, options: &RequestOptions) -> String {
+        let name = options
+            .transaction
+            .as_ref()
+            .map_or_else(|| random::number().unwrap_or_default().to_string(), |it| it.name.clone());
+        let facts = format!("{}\n{name}", self.session.client().identity.user);
+        let digest =
+            ring::hmac::sign(&self.session.service().secret("persist-id"), facts.as_bytes());
+        digest
+            .as_ref()
+            .iter()
+            .take(16)
+            .fold("restconf-".to_owned(), |id, byte| format!("{id}{byte:02x}"))
+    }
+
+    async fn plain(&self, head: EditHead, place: EntryPlace) -> Result<HttpReply, HttpFault> {
+        let operation = match self.head.method {
+            Method::POST => EditOperation::Create,
+            Method::PUT => EditOperation::Replace,
+            Method::PATCH => EditOperation::Merge,
+            _ => EditOperation::Delete,
+        };
+        let (path, encoding) =
+            (head.resource.path.clone(), reply_encoding(self.head).unwrap_or_default());
+        let edit =
+            self.parse(move |body| TargetEdit::of_method(operation, &path, body, place)).await?;
+        let location =
+            edit.target.0.last().filter(|_| operation == EditOperation::Create).map(|step| {
+                let child = resource_path(self.session.schema(), &InstancePath(vec![step.clone()]));
+                format!("{}{}{child}", self.origin(), self.head.uri.path().trim_end_matches('/'))
+            });
+        let EditedResource { accepted, is_new, version } =
+            self.commit(head, vec![edit]).await.map_err(|it| of_method(it.1))?;
+        let is_created = location.is_some() || is_new && operation == EditOperation::Replace;
+        // After a POST, the version would be taken for that of the new child.
+        let version = version.filter(|it| it.exists && location.is_none());
+        Ok(HttpReply::empty(if is_created { 201 } else { 204 })
+            .with_some("location", location)
+            .with_version(version, encoding)
+            .after(accepted))
+    }
+
+    async fn patch(&self, mut head: EditHead) -> Result<HttpReply, HttpFault> {
+        let (schema, encoding, path) =
+            (self.session.schema(), reply_encoding(self.head)?, head.resource.path.clone());
+        let (edits, patch) = self
+            .parse(move |body| {
+                YangPatch::parse(body).map(|mut patch| (patch.edits(&path, body), patch))
+            })
+            .await?;
+        if head.resource.store.edited() == Some(Datastore::Running)
+            && head.options.scope == ViewScope::default()
+        {
+            let comment = &mut head.wishes.transaction.get_or_insert_with(plain_commit).comment;
+            *comment = comment.take().or_else(|| patch.comment());
+        }
+        let result = async {
+            let (sources, edits): (Vec<_>, _) = edits?.into_iter().unzip();
+            self.commit(head, edits).await.map_err(|EditRefusal(at, errors)| {
+                let (is_missing, fault) = (errors.iter().all(is_missing), HttpFault::from(errors));
+                (
+                    at.and_then(|at| sources.get(at).copied()),
+                    if is_missing { fault.with_status(404) } else { fault },
+                )
+            })
+        };
+        Ok(match result.await {
+            Ok(done) => HttpReply::data(200, encoding, patch.status(schema, encoding, None))
+                .with_version(done.version, encoding)
+                .after(done.accepted),
+            Err(fault) => HttpReply::data(
+                fault.1.status,
+                encoding,
+                patch.status(schema, encoding, Some(&fault)),
+            ),
+        })
+    }
+
+    async fn commit(
+        &self,
+        EditHead { resource, wishes, options }: EditHead,
+        edits: Vec<TargetEdit>,
+    ) -> Result<EditedResource, EditRefusal> {
+        let (schema, conditions) = (self.session.schema(), Preconditions::of(self.head));
+        let is_patch = self.body_type().is_ok_and(|it| it.is_patch)
+            && edits.iter().any(|it| it.target == resource.path);
+        let must_exist =
+            is_patch || self.head.method == Method::PATCH && is_plain_value(schema, &resource.path);
+        let is_conditional = must_exist || conditions != Preconditions::default();
+        let check = move |version: &ResourceVersion| match must_exist && !version.exists {
+            true => Err(RequestError::new(
+                ErrorType::Application,
+                ErrorTag::DataMissing,
+                "the resource does not exist: create it with PUT",
+            )),
+            false => conditions.check_edit(version),
+        };
+        let edit = ResourceEdit {
+            datastore: resource.store.edited().unwrap_or(Datastore::Running),
+            resource: key_path(schema, &resource.path),
+            precondition: is_conditional.then(|| -> Precondition { Box::new(check) }),
+            base: wishes.base.map(|revision| {
+                (revision, edits.iter().map(|it| key_path(schema, &it.target)).collect())
+            }),
+            edits: edits.into_iter().map(|it| it.edit).collect(),
+            transaction: wishes.transaction,
+            saves: resource.store == ResourceStore::Unified,
+        };
+        self.session.edit_resource(edit, options).await
+    }
+}
+
+/// Returns whether the target of an edit is missing, and not something that a constraint needs.
+fn is_missing(error: &RequestError) -> bool {
+    error.tag == ErrorTag::DataMissing && error.app_tag.is_none()
+}
+
+/// Gives the errors of an edit the tags that its method has for them (RFC 8040, 4.4.1 and 7).
+fn of_method(mut errors: Vec<RequestError>) -> HttpFault {
+    match errors.as_mut_slice() {
+        [only] if only.tag == ErrorTag::DataExists => only.tag = ErrorTag::ResourceDenied,
+        [only] if is_missing(only) => {
+            only.tag = ErrorTag::InvalidValue;
+            return HttpFault { status: 404, errors };
+        }
+        _ => {}
+    }
+    errors.into()
+}

@@ -1,0 +1,201 @@
+//! Parses the data in the body of a request, in either encoding.
+
+use super::NAMESPACE;
+use super::fault::HttpFault;
+use super::media::Encoding;
+use super::uri::child_named;
+use crate::document::nodes::NodeReader;
+use crate::management::error::ErrorTag;
+use crate::management::instances::instance_steps;
+use crate::xml::{Event, Reader};
+use crate::yang::build::{ParsedContent, add_entry, check_content};
+use crate::yang::json::parse::JsonParser;
+use crate::yang::path::{InstancePath, InstanceStep, Selector};
+use crate::yang::schema::{NodeId, NodeKind, Schema};
+use crate::yang::tree::{Child, Container, Seed, Text};
+use serde_json::value::RawValue;
+use std::collections::BTreeMap;
+
+/// A text with data.
+#[derive(Clone, Copy)]
+pub(crate) struct DataBody<'a> {
+    pub(crate) schema: &'a Schema,
+    pub(crate) encoding: Encoding,
+    pub(crate) text: &'a str,
+}
+
+impl<'a> DataBody<'a> {
+    /// Returns the top-level nodes in a body for a whole datastore. The element `data` around them may be missing.
+    pub(super) fn datastore(self) -> Result<Container, HttpFault> {
+        if self.encoding == Encoding::Json {
+            let wrapped = self
+                .only_member()
+                .ok()
+                .filter(|(name, _)| ["ietf-restconf:data", "data"].contains(&name.as_str()));
+            let text =
+                wrapped.map_or_else(|| self.members().map(|_| self.text), |(_, text)| Ok(text))?;
+            return Ok(JsonParser::lenient(self.schema, ParsedContent::Configuration)
+                .object(None, text)?);
+        }
+        self.xml(ParsedContent::Configuration, |nodes| {
+            let top = InstancePath::default();
+            if nodes.reader.name() == "data"
+                && nodes.reader.namespace().is_none_or(|it| it == NAMESPACE)
+            {
+                return Ok(nodes.children(&top)?);
+            }
+            let (node, mut root) = (nodes.node(&top)?, Container::default());
+            nodes.instance(&top, node, &[])?.into_iter().for_each(|data| root.set(node, data));
+            Ok(root)
+        })
+    }
+
+    /// Returns the input of the operation at `path` (RFC 8040, 3.6.1).
+    pub(super) fn input(
+        self,
+        path: &InstancePath,
+        operation: NodeId,
+    ) -> Result<Container, HttpFault> {
+        let module = self.schema.module_of(operation);
+        let wrong = || {
+            HttpFault::malformed(format_args!(
+                "it must be the node input of the module {}",
+                module.name
+            ))
+        };
+        if matches!(self.text.trim(), "" | "{}") {
+            return Ok(Container::default());
+        }
+        if self.encoding == Encoding::Xml {
+            return self.xml(ParsedContent::Input, |nodes| {
+                match (nodes.reader.name(), nodes.reader.namespace()) {
+                    ("input", Some(namespace)) if *namespace == *module.namespace => {
+                        Ok(nodes.children(path)?)
+                    }
+                    _ => Err(wrong()),
+                }
+            });
+        }
+        let (name, text) = self.only_member()?;
+        if name != "input" && name.split_once(':') != Some((&module.name, "input")) {
+            return Err(wrong());
+        }
+        Ok(JsonParser::lenient(self.schema, ParsedContent::Input).object(Some(operation), text)?)
+    }
+
+    /// Returns the only instance in the body, which is a child of `parent`, and its data. If there is a `target`, it must be
+    /// that one, and may lack its keys.
+    pub(super) fn instance(
+        self,
+        parent: &InstancePath,
+        target: Option<&InstanceStep>,
+    ) -> Result<(InstanceStep, Option<Child>), HttpFault> {
+        let keys = if let Some(Selector::Keys(keys)) = target.map(|it| &it.selector) {
+            keys.as_slice()
+        } else {
+            &[]
+        };
+        let checked = |found: Result<NodeId, HttpFault>| match target.map(|it| it.node) {
+            Some(wanted) if found.as_ref().ok() != Some(&wanted) => {
+                let (module, name) =
+                    (&self.schema.module_of(wanted).name, &self.schema.node(wanted).name);
+                Err(HttpFault::new(
+                    ErrorTag::UnknownElement,
+                    format!("the data must begin with their target, {name} of the module {module}"),
+                ))
+            }
+            _ => found,
+        };
+        let (node, data) = match self.encoding {
+            Encoding::Xml => self.xml(ParsedContent::Configuration, |nodes| {
+                let node = checked(nodes.node(parent).map_err(HttpFault::from))?;
+                Ok((node, nodes.instance(parent, node, keys)?))
+            })?,
+            Encoding::Json => {
+                let (name, text) = self.only_member()?;
+                let found = child_named(self.schema, parent.0.last().map(|it| it.node), &name);
+                let node =
+                    checked(found.map_err(|why| HttpFault::new(ErrorTag::UnknownElement, why)))?;
+                (node, Self { text, ..self }.json_value(parent, node, keys)?)
+            }
+        };
+        let mut steps = instance_steps(self.schema, node, data.clone());
+        let step = match (steps.next(), steps.next()) {
+            (Some(only), None) => only,
+            (None, _) if self.schema.node(node).elements().is_none() => {
+                InstanceStep { node, selector: Selector::None }
+            }
+            _ => return Err(several()),
+        };
+        match target {
+            Some(target) if *target != step => Err(HttpFault::invalid(
+                "the keys or the value in the data differ from those of the target",
+            )),
+            _ => Ok((step, data)),
+        }
+    }
+
+    /// Parses the value of a member. People often leave out the array around one entry.
+    fn json_value(
+        self,
+        parent: &InstancePath,
+        node: NodeId,
+        keys: &[Text],
+    ) -> Result<Option<Child>, HttpFault> {
+        let Self { schema, text, .. } = self;
+        let parser = JsonParser::lenient(schema, ParsedContent::Configuration);
+        check_content(schema, ParsedContent::Configuration, node)?;
+        let parsed = match (&schema.node(node).kind, text.starts_with('[')) {
+            (NodeKind::List(_), is_array) => {
+                let only = || {
+                    serde_json::from_str(text)
+                        .ok()
+                        .map(|[entry]: [&RawValue; 1]| entry.get())
+                        .ok_or_else(several)
+                };
+                let (entry, mut list) =
+                    (parser.entry(node, keys, if is_array { only()? } else { text }), None);
+                entry
+                    .and_then(|entry| add_entry(schema, Seed::default(), node, &mut list, entry))
+                    .map(|()| list)
+            }
+            (NodeKind::LeafList(_), false) => parser.value(node, &format!("[{text}]")),
+            _ => parser.value(node, text),
+        };
+        Ok(parsed.map_err(|error| error.below(parent))?)
+    }
+
+    fn members(self) -> Result<BTreeMap<String, &'a RawValue>, HttpFault> {
+        serde_json::from_str(self.text).map_err(HttpFault::malformed)
+    }
+
+    fn only_member(self) -> Result<(String, &'a str), HttpFault> {
+        let mut members = self.members()?.into_iter().filter(|(name, _)| !name.starts_with('@'));
+        members
+            .next()
+            .filter(|_| members.next().is_none())
+            .map(|(name, value)| (name, value.get()))
+            .ok_or_else(several)
+    }
+
+    /// Calls `read` at the start of the root element. It must read up to the end of that.
+    pub(super) fn xml<T>(
+        self,
+        content: ParsedContent,
+        read: impl FnOnce(&mut NodeReader<'_, 'a>) -> Result<T, HttpFault>,
+    ) -> Result<T, HttpFault> {
+        let mut reader = Reader::new(self.text.trim_ascii().as_bytes())?;
+        if reader.next()? != Event::Start {
+            return Err(HttpFault::malformed("it has no element"));
+        }
+        let result = read(&mut NodeReader { reader: &mut reader, schema: self.schema, content })?;
+        while reader.next()? != Event::Eof {}
+        Ok(result)
+    }
+}
+
+fn several() -> HttpFault {
+    HttpFault::invalid(
+        "the data must be exactly one instance: to edit several, send a PATCH to their parent",
+    )
+}

@@ -1,0 +1,135 @@
+//! Describes schema nodes in JSON, for the forms of the web page. Its file `schema.js` has the same structure as types.
+
+use crate::yang::schema::{
+    CaseOf, IdentityId, NodeId, NodeKind, OrderedBy, Schema, SchemaNode, StringForm, Type, TypeId,
+};
+use crate::yang::types::words::type_text;
+use serde_json::{Value, json};
+
+/// The number of nodes that a search returns.
+const BEST_MATCHES: usize = 50;
+
+/// Returns a data node with its children. `None` is the root.
+pub(crate) fn describe(schema: &Schema, node: Option<NodeId>) -> Value {
+    let children: Value =
+        schema.children(node).iter().map(|child| node_facts(schema, *child)).collect();
+    json!({ "node": node.map(|it| node_facts(schema, it)), "children": children })
+}
+
+/// Returns the data nodes that have a word of `text` in their name, and all its words in their path.
+/// Nodes whose whole name is a word come first, and among equals those near the top.
+pub(crate) fn search(schema: &Schema, text: &str) -> Value {
+    let text = text.to_lowercase();
+    // The time of a search must not grow with the length of the text.
+    let words: Vec<&str> =
+        text.split([' ', '/', ':']).filter(|word| !word.is_empty()).take(8).collect();
+    let mut found = Vec::new();
+    let mut waiting = schema.top.clone();
+    while let Some(id) = waiting.pop() {
+        let node = schema.node(id);
+        waiting.extend(&node.children);
+        let name = node.name.to_lowercase();
+        if !words.iter().any(|word| name.contains(word)) {
+            continue;
+        }
+        let path = schema.path_names(id).to_lowercase();
+        if words.iter().all(|word| path.contains(word)) {
+            found.push((!words.contains(&name.as_str()), schema.ancestors(id).count(), id));
+        }
+    }
+    found.sort_unstable();
+    found.iter().take(BEST_MATCHES).map(|(_, _, id)| schema.path_names(*id)).collect()
+}
+
+fn node_facts(schema: &Schema, id: NodeId) -> Value {
+    let node = schema.node(id);
+    json!({
+        "name": node.name,
+        "module": schema.module_of(id).name,
+        "kind": keyword(node),
+        "description": schema.libyang.description(id),
+        "config": node.config,
+        "mandatory": matches!(&node.kind, NodeKind::Leaf(leaf) if leaf.mandatory),
+        "presence": matches!(node.kind, NodeKind::Container { presence: true }),
+        "keys": schema.keys(id).iter().map(|key| &*schema.node(*key).name).collect::<Value>(),
+        "orderedByUser": node.elements().is_some_and(|it| it.order == OrderedBy::User),
+        "cases": node.cases.iter().map(|case| case_facts(schema, *case)).collect::<Value>(),
+        "defaults": node.defaults(),
+        "type": node.type_id().map(|it| type_facts(schema, it)),
+    })
+}
+
+fn keyword(node: &SchemaNode) -> &'static str {
+    match node.kind {
+        NodeKind::Container { .. } => "container",
+        NodeKind::Leaf(_) => "leaf",
+        NodeKind::LeafList(_) => "leaf-list",
+        NodeKind::List(_) => "list",
+        NodeKind::Anydata { .. } => "anydata",
+        NodeKind::Anyxml { .. } => "anyxml",
+        NodeKind::Rpc { .. } => "rpc",
+        NodeKind::Action { .. } => "action",
+        NodeKind::Notification => "notification",
+    }
+}
+
+fn case_facts(schema: &Schema, place: CaseOf) -> Value {
+    let choice = schema.choice(place.choice);
+    json!({ "choice": choice.name, "case": choice.cases.get(usize::from(place.case)) })
+}
+
+fn type_facts(schema: &Schema, id: TypeId) -> Value {
+    let facts = schema.type_facts(id);
+    let leafref = if let Type::Leafref { path, .. } = facts { Some(path) } else { None };
+    json!({
+        "name": schema.type_names.get(&id),
+        "text": type_text(schema, id),
+        "leafref": leafref,
+        "secret": matches!(facts, Type::String { form: Some(StringForm::Secret), .. }),
+        "members": members(schema, id),
+    })
+}
+
+/// Returns the built-in types of a type, each with its encoding in JSON (RFC 7951, 6).
+fn members(schema: &Schema, id: TypeId) -> Vec<Value> {
+    let member = match schema.type_facts(id) {
+        Type::Union(all) => return all.iter().flat_map(|it| members(schema, *it)).collect(),
+        Type::Leafref { target_type, .. } => return members(schema, *target_type),
+        Type::Boolean => json!({ "encoding": "boolean", "values": ["true", "false"] }),
+        Type::Empty => json!({ "encoding": "empty" }),
+        Type::Int { bits: ..=32, ranges, .. } => json!({ "encoding": "number", "ranges": ranges }),
+        Type::Uint { bits: ..=32, ranges, .. } => json!({ "encoding": "number", "ranges": ranges }),
+        Type::Enumeration(all) => json!({ "encoding": "string", "values": names(all) }),
+        Type::Bits(all) => json!({ "encoding": "string", "bits": names(all) }),
+        Type::Identityref(bases) => {
+            json!({ "encoding": "string", "values": identities(schema, bases) })
+        }
+        Type::Int { .. }
+        | Type::Uint { .. }
+        | Type::Decimal64 { .. }
+        | Type::String { .. }
+        | Type::Binary { .. }
+        | Type::InstanceIdentifier { .. }
+        | Type::Foreign { .. } => json!({ "encoding": "string" }),
+    };
+    vec![member]
+}
+
+fn names<T>(numbered: &[(Box<str>, T)]) -> Value {
+    numbered.iter().map(|(name, _)| &**name).collect()
+}
+
+/// Returns the identities that are derived from all `bases`.
+fn identities(schema: &Schema, bases: &[IdentityId]) -> Value {
+    bases
+        .iter()
+        .take(1)
+        .flat_map(|base| &schema.identity(*base).derived)
+        .filter(|id| {
+            bases.iter().all(|base| schema.identity(*base).derived.binary_search(id).is_ok())
+        })
+        .map(|id| schema.identity(*id))
+        .filter(|identity| schema.module(identity.module).implemented)
+        .map(|identity| format!("{}:{}", schema.module(identity.module).name, identity.name))
+        .collect()
+}

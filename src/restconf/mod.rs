@@ -1,0 +1,19 @@
+//! RESTCONF (RFC 8040, 8072, 8527): turns the parts of a request into reads, edits and calls, and their results into bytes.
+
+pub(crate) mod body;
+pub(crate) mod describe;
+pub(crate) mod edit;
+pub(crate) mod fault;
+#[cfg(test)]
+mod fuzz;
+pub(crate) mod media;
+pub(crate) mod operation;
+pub(crate) mod patch;
+pub(crate) mod print;
+pub(crate) mod query;
+pub(crate) mod selection;
+pub(crate) mod uri;
+
+/// The path of the API resource.
+pub(crate) const ROOT: &str = "/restconf";
+const NAMESPACE: &str = "urn:ietf:params:xml:ns:yang:ietf-restconf";

@@ -1,0 +1,67 @@
+//! Creates a certificate for a server that has none.
+
+use super::names::fingerprint;
+use crate::runtime::host;
+use crate::runtime::plain_files::PlainFiles;
+use anyhow::Context;
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use rcgen::{CertificateParams, DnType, ExtendedKeyUsagePurpose, KeyPair};
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+use std::os::unix::fs::DirBuilderExt;
+use std::path::Path;
+
+/// Writes a key and its certificate to `path`, and the certificate alone beside it. It never expires, because the clock of
+/// a new device is often wrong.
+pub(super) fn create(path: &Path, listen: &[SocketAddr]) -> anyhow::Result<()> {
+    let addresses = listen
+        .iter()
+        .map(SocketAddr::ip)
+        .filter(|it| !it.is_unspecified())
+        .map(|it| it.to_string());
+    let names = BTreeSet::from_iter(
+        addresses.chain([&host::name(), "localhost", "127.0.0.1", "::1"].map(str::to_owned)),
+    );
+    let mut parameters =
+        CertificateParams::new(Vec::from_iter(names.into_iter().filter(|it| it.is_ascii())))?;
+    // Clients that trust several members find each certificate by its name.
+    parameters
+        .distinguished_name
+        .push(DnType::CommonName, format!("Quorate {:016x}", crate::runtime::random::number()?));
+    parameters.extended_key_usages.push(ExtendedKeyUsagePurpose::ServerAuth);
+    let key = KeyPair::generate()?;
+    let certificate = parameters.self_signed(&key)?;
+    let (public, path) = (pem("CERTIFICATE", certificate.der()), std::path::absolute(path)?);
+    let (directory, name) = path
+        .parent()
+        .zip(path.file_name().and_then(|it| it.to_str()))
+        .context("it is no name of a file")?;
+    std::fs::DirBuilder::new().recursive(true).mode(0o700).create(directory)?;
+    let beside = path.with_extension("crt");
+    if beside.exists()
+        && !crate::service::auth::certificates::certificates(&std::fs::read(&beside)?)
+            .is_ok_and(|all| all.iter().all(is_ours))
+    {
+        anyhow::bail!(
+            "{} has another certificate: set certificate and key in [http], or remove it",
+            beside.display()
+        );
+    }
+    std::fs::write(beside, &public)?;
+    let both = public + &pem("PRIVATE KEY", key.serialized_der());
+    PlainFiles(directory.to_owned())
+        .replace([name, &format!("{name}.tmp")], |file| file.write_all(both.as_bytes()))?;
+    tracing::info!(path = %path.display(), fingerprint = fingerprint(certificate.der()), "created a self-signed certificate");
+    Ok(())
+}
+
+fn is_ours(der: &rustls::pki_types::CertificateDer<'_>) -> bool {
+    crate::service::auth::certificates::parse(der)
+        .is_ok_and(|it| it.issuer().to_string().starts_with("CN=Quorate "))
+}
+
+fn pem(label: &str, der: &[u8]) -> String {
+    let lines = String::from_iter(der.chunks(48).map(|line| STANDARD.encode(line) + "\n"));
+    format!("-----BEGIN {label}-----\n{lines}-----END {label}-----\n")
+}

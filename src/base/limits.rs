@@ -469,10 +469,6 @@ pub(crate) const SECOND_LEARNER_WAIT_MS: u64 = 2_000;
 pub(crate) const SHORT_EDIT_NODES: usize = 1_000;
 /// Passwords in clear text in one request. Each of them takes milliseconds to hash.
 pub(crate) const CLEAR_PASSWORDS_MAX: usize = 100;
-/// Open connections to the monitoring port. If there are more, the oldest is closed.
-pub(crate) const MONITOR_CONNECTIONS_MAX: usize = 16;
-/// Bytes of a request to the monitoring port.
-pub(crate) const MONITOR_REQUEST_BYTES_MAX: usize = 8 << 10;
 /// Milliseconds that the agent may be busy with one step without a line in the log.
 pub(crate) const HANG_MS: u64 = 3_000;
 /// Milliseconds between two looks at the causes of alarms.
@@ -487,9 +483,6 @@ pub(crate) const ALARM_CLEAR_MS: u64 = 10_000;
 /// Log entries that a member must lack for an alarm. Under full load, almost this many can be on their
 /// way to it.
 pub(crate) const ALARM_LAG_ENTRIES: u64 = 1_000;
-/// Milliseconds that the agent may be busy with one step. After that, it does not count as
-/// alive.
-pub(crate) const MONITOR_ALIVE_MS: u64 = 10_000;
 /// Milliseconds for which another voter must reach more members than the leader until it takes over.
 pub(crate) const BROKEN_LINK_MS: u64 = 2_000;
 /// Milliseconds for which a link still counts as broken if it has failed twice within this time.

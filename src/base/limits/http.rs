@@ -1,4 +1,4 @@
-//! Limits of RESTCONF and the web page. Connections, sessions and bodies count as for NETCONF.
+//! Limits of RESTCONF, the web page and the monitor. The connections, sessions and bodies of `[http]` count as for NETCONF.
 
 /// Bytes of the request line and the header fields.
 pub(crate) const HTTP_HEAD_BYTES_MAX: u16 = 32 << 10;
@@ -24,3 +24,10 @@ pub(crate) const REMEMBERED_LOGIN_MS: [u64; 2] = [300_000, 10_000];
 pub(crate) const TICKET_MS: [u64; 2] = [15 * 60_000, 12 * 3_600_000];
 /// Bytes of a comment or a persist-id in a URI.
 pub(crate) const HTTP_COMMENT_BYTES_MAX: usize = 1024;
+/// Open connections to the monitoring port. If there are more, the oldest is closed.
+pub(crate) const MONITOR_CONNECTIONS_MAX: usize = 16;
+/// Bytes of a request to the monitoring port.
+pub(crate) const MONITOR_REQUEST_BYTES_MAX: usize = 8 << 10;
+/// Milliseconds that the agent may be busy with one step. After that, it does not count as
+/// alive.
+pub(crate) const MONITOR_ALIVE_MS: u64 = 10_000;

@@ -361,7 +361,8 @@ fn errors_are_reported_in_one_line() {
         "data-dri = 'x'",
         "/etc/q/q.toml:1: data-dri: unknown field `data-dri`, expected one of `data-dir`, \
          `yang-dirs`, `modules`, `features`, `yang-library`, `mounts`, `streams`, `initial-config`, `data-converter`, \
-         `data-converter-timeout-s`, `netconf-server`, `ssh`, `tls`, `http`, `call-home`, `unix`, `applications`, `users`, `datastores`, `sessions`, `cluster`, \
+         `data-converter-timeout-s`, `netconf-server`, `ssh`, `tls`, \
+         `http`, `call-home`, `unix`, `applications`, `users`, `datastores`, `sessions`, `cluster`, \
          `storage`, `monitor`, `log`",
     );
     check_refused(

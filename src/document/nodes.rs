@@ -57,8 +57,29 @@ impl NodeReader<'_, '_> {
 
     /// Parses the children of the node at `path`, up to its end.
     pub(crate) fn children(&mut self, path: &InstancePath) -> Result<Container, NodeFault> {
-        let (schema, mut siblings, mut lists) =
-            (self.schema, ParsedSiblings::default(), BTreeMap::<_, ParsedNode>::new());
+        let mut siblings = ParsedSiblings::default();
+        let mut result = self.fill(path, &mut siblings);
+        let content = siblings.finish();
+        if let Err(NodeFault::Data(RequestError { path: Some(wrong), .. })) = &mut result
+            && let Some(step) = path.0.len().checked_sub(1).and_then(|at| wrong.0.get_mut(at))
+        {
+            // The keys of an entry were not known when its path was made.
+            let keys =
+                self.schema.keys(step.node).iter().map(|key| content.leaf(*key).map(Text::from));
+            if let Some(keys) = keys.collect::<Option<Vec<_>>>().filter(|it| !it.is_empty()) {
+                step.selector = Selector::Keys(keys);
+            }
+        }
+        result.map(|()| content)
+    }
+
+    fn fill(
+        &mut self,
+        path: &InstancePath,
+        siblings: &mut ParsedSiblings,
+    ) -> Result<(), NodeFault> {
+        let schema = self.schema;
+        let mut lists = BTreeMap::<_, ParsedNode>::new();
         let mut put =
             |node, data: Option<Child>| data.map_or(Ok(()), |it| siblings.put(schema, node, it));
         while self.next_child(path.0.last().map_or("data", |it| &schema.node(it.node).name))? {
@@ -86,7 +107,7 @@ impl NodeReader<'_, '_> {
                 .and_then(|it| put(node, it))
                 .map_err(|error| error.below(path))?;
         }
-        Ok(siblings.finish())
+        Ok(())
     }
 
     /// Parses the element at the reader as an instance of `node`. A list entry gets those of `keys` that it lacks.

@@ -13,8 +13,8 @@ use crate::yang::json::parse::JsonParser;
 use crate::yang::path::{InstancePath, InstanceStep, Selector};
 use crate::yang::schema::{NodeId, NodeKind, Schema};
 use crate::yang::tree::{Child, Container, Seed, Text};
+use serde::de::{Deserializer, MapAccess, Visitor};
 use serde_json::value::RawValue;
-use std::collections::BTreeMap;
 
 /// A text with data.
 #[derive(Clone, Copy)]
@@ -165,12 +165,14 @@ impl<'a> DataBody<'a> {
         Ok(parsed.map_err(|error| error.below(parent))?)
     }
 
-    fn members(self) -> Result<BTreeMap<String, &'a RawValue>, HttpFault> {
-        serde_json::from_str(self.text).map_err(HttpFault::malformed)
+    fn members(self) -> Result<Vec<(String, &'a RawValue)>, HttpFault> {
+        let mut json = serde_json::Deserializer::from_str(self.text);
+        let members = json.deserialize_map(FirstMembers).map_err(HttpFault::malformed)?;
+        json.end().map(|()| members).map_err(HttpFault::malformed)
     }
 
     fn only_member(self) -> Result<(String, &'a str), HttpFault> {
-        let mut members = self.members()?.into_iter().filter(|(name, _)| !name.starts_with('@'));
+        let mut members = self.members()?.into_iter();
         members
             .next()
             .filter(|_| members.next().is_none())
@@ -191,6 +193,27 @@ impl<'a> DataBody<'a> {
         let result = read(&mut NodeReader { reader: &mut reader, schema: self.schema, content })?;
         while reader.next()? != Event::Eof {}
         Ok(result)
+    }
+}
+
+/// Finds the first two members of an object that are no metadata. A map would hide a repeated name.
+struct FirstMembers;
+
+impl<'a> Visitor<'a> for FirstMembers {
+    type Value = Vec<(String, &'a RawValue)>;
+
+    fn expecting(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        out.write_str("an object")
+    }
+
+    fn visit_map<A: MapAccess<'a>>(self, mut object: A) -> Result<Self::Value, A::Error> {
+        let mut first = Vec::new();
+        while let Some((name, value)) = object.next_entry::<String, &RawValue>()? {
+            if first.len() < 2 && !name.starts_with('@') {
+                first.push((name, value));
+            }
+        }
+        Ok(first)
     }
 }
 

@@ -70,6 +70,9 @@ impl TargetEdit {
         body: DataBody<'_>,
         place: EntryPlace,
     ) -> Result<Self, HttpFault> {
+        if body.text.is_empty() && !removes(operation) {
+            return Err(HttpFault::invalid("this method needs a body"));
+        }
         let schema = body.schema;
         let mut edit = if operation == EditOperation::Create {
             check_instance(schema, path)?;
@@ -154,12 +157,12 @@ fn require(schema: &Schema, nodes: &mut [EditNode], levels: usize) {
     }
 }
 
-/// Returns whether `path` names a value without a default. An edit cannot say that such a node must exist.
+/// Returns whether `path` names a value, except a leaf with a default. An edit cannot say that such a node must exist.
 pub(crate) fn is_plain_value(schema: &Schema, path: &InstancePath) -> bool {
     let node = path.0.last().map(|it| schema.node(it.node));
     node.is_some_and(|it| {
         !matches!(it.kind, NodeKind::Container { .. } | NodeKind::List(_))
-            && it.defaults().is_empty()
+            && (it.defaults().is_empty() || it.elements().is_some())
     })
 }
 

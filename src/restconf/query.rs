@@ -99,7 +99,7 @@ impl Query {
             })
         };
         let (start, stop) = (time("start-time")?, time("stop-time")?);
-        if stop.is_some_and(|stop| start.is_none_or(|start| stop < start)) {
+        if stop.is_some_and(|stop| start.is_none_or(|start| stop <= start)) {
             return Err(HttpFault::invalid("stop-time needs an earlier start-time"));
         }
         let filter =

@@ -76,8 +76,9 @@ impl DataSelection {
             }
             ResourceStore::Operational => DataSource::Operational(Origins::Hidden),
         };
-        // A leaf that is the target has its default (RFC 8040, 3.5.4).
-        let has_defaults = node.is_some_and(|it| schema.type_of(it).is_some());
+        // A leaf that is the target has its default (RFC 8040, 3.5.4), but not below `/ds` (RFC 8527, 3.2).
+        let has_defaults =
+            store == ResourceStore::Unified && node.is_some_and(|it| schema.type_of(it).is_some());
         let mode = query
             .one_of("with-defaults", &MODES)?
             .or(has_defaults.then_some(RetrievalMode::ReportAll))

@@ -13,7 +13,7 @@ use crate::restconf::fault::HttpFault;
 use crate::restconf::print::{BodyPieces, ShownData};
 use crate::restconf::query::Query;
 use crate::restconf::selection::{CutPage, DataSelection, ListPage};
-use crate::restconf::uri::DataResource;
+use crate::restconf::uri::{DataResource, is_whole_list};
 use crate::service::reads::{Answered, ReadOptions};
 use crate::service::resources::ResourceVersion;
 use crate::yang::path::{InstancePath, InstanceStep};
@@ -85,7 +85,9 @@ impl Exchange<'_> {
     ) -> Result<FoundData, HttpFault> {
         let (schema, path) = (self.session.schema(), &selection.path);
         let is_configuration = path.0.last().map(|it| schema.node(it.node).config);
+        // The version of a list would have to be that of its first entry (RFC 8040, 4.3), which would mislead caches.
         let has_version = is_configuration != Some(false)
+            && !path.0.last().is_some_and(|it| is_whole_list(schema, it))
             && !matches!(selection.source, DataSource::Operational(_));
         let options = ReadOptions {
             consistency: selection.consistency,

@@ -1,6 +1,7 @@
 //! Answers a request of RESTCONF by the kind of its resource.
 
 use super::exchange::{Exchange, HttpReply, header, reply_encoding};
+use crate::management::call::Call;
 use crate::management::error::ErrorTag;
 use crate::management::input::decoded::Invocation;
 use crate::management::read::{Read, ReadOutput, SchemaFormat};
@@ -40,9 +41,11 @@ impl Exchange<'_> {
                 .with("allow", methods));
         }
         match resource {
-            _ if method == Method::OPTIONS => Ok(HttpReply::empty(200)
-                .with("allow", methods)
-                .with_some("accept-patch", methods.contains("PATCH").then_some(PATCH_TYPES))),
+            _ if method == Method::OPTIONS => query.finish().map(|()| {
+                HttpReply::empty(200)
+                    .with("allow", methods)
+                    .with_some("accept-patch", methods.contains("PATCH").then_some(PATCH_TYPES))
+            }),
             Resource::Data(data) if method.is_safe() => Box::pin(self.read(data, query)).await,
             Resource::Data(data) => Box::pin(self.write(data, query)).await,
             Resource::Operation(instance, operation) => {
@@ -122,7 +125,7 @@ impl Exchange<'_> {
                     "members pass on only the operations of the device",
                 ));
             }
-            (Invocation::Call(call), None) => (session.call(call).await?, Accepted::default()),
+            (Invocation::Call(call), None) => (self.call(call).await?, Accepted::default()),
             (Invocation::Request(request), None) => {
                 (Container::default(), Box::pin(self.control(request)).await?)
             }
@@ -157,11 +160,26 @@ impl Exchange<'_> {
         Ok(HttpReply::data(200, encoding, output).after(accepted))
     }
 
+    /// Asks an application. The action of a missing node is a missing resource.
+    async fn call(&self, call: Call) -> Result<Container, HttpFault> {
+        let instance = Some(call.instance.clone());
+        let fault = match self.session.call(call).await {
+            Ok(output) => return Ok(output),
+            Err(errors) => HttpFault::from(errors),
+        };
+        Err(match fault.errors.as_slice() {
+            [only] if only.tag == ErrorTag::DataMissing && only.path == instance => {
+                HttpFault::not_found(&only.message)
+            }
+            _ => fault,
+        })
+    }
+
     /// Carries out an operation of the module `ietf-netconf`.
     async fn control(&self, mut request: Request) -> Result<Accepted, HttpFault> {
-        let mut is_confirmation = false;
+        let mut is_final = matches!(&request, Request::Commit(it) if it.confirmed.is_none());
         if let Request::Transact(transaction) = request {
-            is_confirmation = transaction.commit.as_ref().is_some_and(|it| it.confirmed.is_none());
+            is_final = transaction.commit.as_ref().is_some_and(|it| it.confirmed.is_none());
             request = self.session.candidate(0).request_for(*transaction).await?;
         }
         let accepted = self
@@ -169,7 +187,7 @@ impl Exchange<'_> {
             .request(request, self.options().await?)
             .await
             .map_err(NotAccepted::into_errors)?;
-        if is_confirmation {
+        if is_final {
             self.session.save_commit().await?;
         }
         Ok(accepted)

@@ -11,7 +11,7 @@ use crate::restconf::edit::{CommitWishes, EntryPlace, TargetEdit, is_plain_value
 use crate::restconf::fault::HttpFault;
 use crate::restconf::patch::YangPatch;
 use crate::restconf::query::Query;
-use crate::restconf::uri::{DataResource, ResourceStore};
+use crate::restconf::uri::DataResource;
 use crate::runtime::random;
 use crate::service::requests::RequestOptions;
 use crate::service::resources::{
@@ -110,8 +110,10 @@ impl Exchange<'_> {
             *comment = comment.take().or_else(|| patch.comment());
         }
         let result = async {
-            let (sources, edits): (Vec<_>, _) = edits?.into_iter().unzip();
+            let (sources, edits): (Vec<_>, Vec<_>) = edits?.into_iter().unzip();
+            let targets = Vec::from_iter(edits.iter().map(|it| it.target.clone()));
             self.commit(head, edits).await.map_err(|EditRefusal(at, errors)| {
+                let at = at.or_else(|| failed_edit(&targets, errors.first()?));
                 let (is_missing, fault) = (errors.iter().all(is_missing), HttpFault::from(errors));
                 (
                     at.and_then(|at| sources.get(at).copied()),
@@ -138,7 +140,7 @@ impl Exchange<'_> {
     ) -> Result<EditedResource, EditRefusal> {
         let (schema, conditions) = (self.session.schema(), Preconditions::of(self.head));
         let is_patch = self.body_type().is_ok_and(|it| it.is_patch)
-            && edits.iter().any(|it| it.target == resource.path);
+            && (edits.is_empty() || edits.iter().any(|it| it.target == resource.path));
         let must_exist =
             is_patch || self.head.method == Method::PATCH && is_plain_value(schema, &resource.path);
         let is_conditional = must_exist || conditions != Preconditions::default();
@@ -159,7 +161,7 @@ impl Exchange<'_> {
             }),
             edits: edits.into_iter().map(|it| it.edit).collect(),
             transaction: wishes.transaction,
-            saves: resource.store == ResourceStore::Unified,
+            saves: resource.store.edited() == Some(Datastore::Running),
         };
         self.session.edit_resource(edit, options).await
     }
@@ -168,6 +170,13 @@ impl Exchange<'_> {
 /// Returns whether the target of an edit is missing, and not something that a constraint needs.
 fn is_missing(error: &RequestError) -> bool {
     error.tag == ErrorTag::DataMissing && error.app_tag.is_none()
+}
+
+/// Returns the position of the edit whose target exists or is missing, for edits that were made as one.
+fn failed_edit(targets: &[InstancePath], error: &RequestError) -> Option<usize> {
+    let path =
+        error.path.as_ref().filter(|_| is_missing(error) || error.tag == ErrorTag::DataExists)?;
+    targets.iter().position(|it| it.0.starts_with(&path.0))
 }
 
 /// Gives the errors of an edit the tags that its method has for them (RFC 8040, 4.4.1 and 7).

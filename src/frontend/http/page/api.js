@@ -116,6 +116,6 @@ export function patch(edits, query) {
     where,
     point,
   }));
-  const body = JSON.stringify({ "ietf-yang-patch:yang-patch": { "patch-id": "web-page", edit } });
+  const body = JSON.stringify({ "ietf-yang-patch:yang-patch": { "patch-id": "Edited on the web page", edit } });
   return request("/restconf/data", query, { method: "PATCH", headers: { "Content-Type": "application/yang-patch+json" }, body });
 }

@@ -20,10 +20,12 @@ import { button, notice } from "./widgets.js";
 
 export const unconfirmed = new Cell(/** @type {Unconfirmed | null} */ (null));
 
-/** Returns the edits of an undone commit to the draft, so that the user can correct them. */
-function undone() {
-  if (!unconfirmed.value) return;
-  draft.set([...unconfirmed.value.edits.filter((edit) => !editAt(edit.target)), ...draft.value]);
+/**
+ * Returns the edits of an undone commit to the draft, so that the user can correct them.
+ * @param {Unconfirmed} commit
+ */
+function undone(commit) {
+  draft.set([...commit.edits.filter((edit) => !editAt(edit.target)), ...draft.value]);
   unconfirmed.set(null);
   toast(notice("warning", "The commit was undone. Your changes are pending again."));
 }
@@ -44,18 +46,18 @@ async function keep(commit) {
 /** @param {Unconfirmed} commit */
 async function undo(commit) {
   await invoke("ietf-netconf", "cancel-commit", { "persist-id": commit.id });
-  undone();
+  undone(commit);
 }
 
 /** @param {Unconfirmed} commit */
 function detectEnd(commit) {
   const state = cluster.value;
   if (!state || state["confirmed-commit"] || BigInt(state.revision) < BigInt(commit.revision)) return;
-  if (commit.mayBeKept) {
+  if (commit.mayBeKept || Date.now() < commit.deadline) {
     unconfirmed.set(null);
     toast(notice("info", "The countdown has ended. The history shows the outcome."));
-  } else if (state.revision !== commit.revision || Date.now() > commit.deadline) {
-    undone();
+  } else {
+    undone(commit);
   }
 }
 

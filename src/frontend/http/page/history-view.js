@@ -42,8 +42,8 @@ async function changesOf(revision) {
 /** @type {(commit: Commit, previous?: Commit) => HTMLElement} */
 function commitRow({ revision, user, time, origin, comment }, previous) {
   const facts = [
-    div("grow", html("strong", {}, comment ?? "Configuration change"), div("muted small", user ?? "system", origin && ` on ${origin}`)),
-    div("muted small", localTime(time)),
+    div("grow", html("strong", {}, comment ?? "Commit"), div("muted small", user ?? "system", origin && ` on ${origin}`)),
+    div("muted small time", localTime(time)),
   ];
   // A change of members or policy repeats the current revision.
   if (revision === (previous?.revision ?? "0")) return div("commit", div("row", icon("cluster"), badge("Cluster"), facts));

@@ -117,9 +117,7 @@ export async function nodePanel(wanted, reload) {
   }
   const isOptional = node && (isEntry || (node.presence && node.config));
   if (isOptional && !editAt(path) && !(await exists(path, node))) {
-    const create =
-      node.presence &&
-action("Create", () => stage({ operation: "create", target: path, value: { [qualified(node)]: {} } }));
+    const create = node.presence && action("Create", () => stage({ operation: "create", target: path, value: { [qualified(node)]: {} } }));
     return [
       ...title(path, node, create),
       div("card", emptyState("container", "Not present", "This node does not exist, or you may not read it.")),

@@ -1,0 +1,85 @@
+// Drives the page as an operator does, and reaches the agent as a second client.
+
+const assert = require("node:assert/strict");
+const { execSync } = require("node:child_process");
+const axe = require("axe-core");
+const { chromium } = require("playwright-core");
+
+const { PAGE_URL, PAGE_PASSWORD, CHROMIUM } = process.env;
+
+class Operator {
+  /** Uncaught errors, violations of the content security policy, and requests to other hosts. */
+  faults = [];
+
+  async start() {
+    const executablePath = CHROMIUM ?? execSync("command -v chromium", { encoding: "utf8" }).trim();
+    this.browser = await chromium.launch({ executablePath, args: ["--disable-gpu", "--disable-quic"] });
+    this.page = await this.browser.newPage({ baseURL: PAGE_URL, ignoreHTTPSErrors: true, locale: "en-US" });
+    this.page.on("pageerror", (error) => this.faults.push(error.stack));
+    this.page.on("console", (message) => message.text().includes("Content Security Policy") && this.faults.push(message.text()));
+    this.page.on("request", (request) => request.url().startsWith(PAGE_URL) || this.faults.push(request.url()));
+  }
+
+  async restconf(method, path, data) {
+    const headers = { Authorization: `Basic ${btoa(`admin:${PAGE_PASSWORD}`)}`, "Content-Type": "application/yang-data+json" };
+    const response = await this.page.request.fetch(`/restconf${path}`, { method, headers, data: JSON.stringify(data) });
+    const text = await response.text();
+    assert(response.ok(), text);
+    return text && Object.values(JSON.parse(text))[0];
+  }
+
+  async signIn(password = PAGE_PASSWORD) {
+    await this.field("User name").fill("admin");
+    await this.enter("Password", password);
+  }
+
+  open(view) {
+    return this.page.goto(`/#${view}`);
+  }
+
+  field(label) {
+    return this.page.getByLabel(label, { exact: true }).and(this.page.locator("input, select"));
+  }
+
+  async enter(label, text) {
+    await this.field(label).fill(text);
+    await this.field(label).press("Enter");
+  }
+
+  press(name) {
+    return this.page.getByRole("button", { name, exact: true }).click();
+  }
+
+  sees(text) {
+    return this.page.getByText(text).filter({ visible: true }).first().waitFor();
+  }
+
+  async commit() {
+    await this.open("changes");
+    await this.press("Commit now");
+    await this.sees("No pending changes");
+  }
+
+  /** Runs axe on a narrow dark screen and on a wide light one. */
+  async checkAccessibility() {
+    if (!(await this.page.evaluate(() => "axe" in window))) await this.page.evaluate(axe.source);
+    for (const [colorScheme, width] of [
+      ["dark", 375],
+      ["light", 1280],
+    ]) {
+      await this.page.setViewportSize({ width, height: 800 });
+      await this.page.emulateMedia({ colorScheme });
+      await this.page.locator(`[data-theme=${colorScheme}]`).waitFor();
+      const violations = await this.page.evaluate(
+        async () => (await window.axe.run({ preload: false, resultTypes: ["violations"] })).violations,
+      );
+      assert.deepEqual(
+        violations.map(({ id, nodes }) => `${colorScheme}: ${id}: ${nodes[0].html}`),
+        [],
+      );
+      assert(await this.page.evaluate(() => document.documentElement.scrollWidth <= innerWidth), "the page is wider than the screen");
+    }
+  }
+}
+
+module.exports = { Operator };

@@ -1,0 +1,174 @@
+// The scenarios of web_page.rs. Each begins on a reloaded page, with the same configuration and no pending changes.
+
+const assert = require("node:assert/strict");
+const { Operator } = require("./operator.cjs");
+
+const DEVICE = "/page-test:device";
+const FORM = `configuration${DEVICE}`;
+const operator = new Operator();
+const stored = (path) => operator.restconf("GET", `/data${DEVICE}/${path}`);
+const store = (data, query = "") => operator.restconf("PATCH", `/data${DEVICE}${query}`, { "page-test:device": data });
+
+async function editLabel(text) {
+  await operator.open(FORM);
+  await operator.enter("label", text);
+  await operator.open("changes");
+}
+
+const scenarios = {
+  async "a wrong password is refused after signing out"(page) {
+    await operator.press("Sign out");
+    await operator.sees("Sign in to Quorate");
+    await page.reload();
+    await operator.signIn("wrong");
+    await operator.sees("the password is wrong");
+    await operator.checkAccessibility();
+    await operator.signIn();
+    await operator.sees("Topology");
+  },
+
+  async "a change of leader appears"(page) {
+    await operator.sees("3 of 3");
+    const leader = await operator.restconf("GET", "/data/quorate-cluster:cluster-state/leader");
+    const to = leader === "node-1" ? "node-2" : "node-1";
+    await operator.restconf("POST", "/operations/quorate-cluster:transfer-leadership", { "quorate-cluster:input": { to } });
+    await page.getByRole("img", { name: `${to} leads the cluster` }).waitFor();
+    await page.getByRole("row", { name: "node-0 Follower 0 entries" }).waitFor();
+    await operator.checkAccessibility();
+  },
+
+  async "a wrong value is explained"() {
+    await operator.open(FORM);
+    await operator.enter("mtu", "10");
+    await operator.sees("Allowed: 68..9000");
+    await operator.enter("site", "A1");
+    await operator.sees("A site has only small letters.");
+    await operator.checkAccessibility();
+    await operator.open("changes");
+    await operator.press("Commit now");
+    await operator.sees("A site has only small letters.");
+    await operator.checkAccessibility();
+  },
+
+  async "an unconfirmed commit is undone, and can be repeated and kept"(page) {
+    await editLabel("risky");
+    await page.getByLabel("Countdown").selectOption("10");
+    await operator.press("Commit for 10 seconds");
+    await operator.sees("It will be undone in");
+    assert.equal(await stored("label"), "risky");
+    await page.reload();
+    await operator.sees("No pending changes");
+    await operator.checkAccessibility();
+    await operator.sees("Pending (1)");
+    assert.equal(await stored("label"), "first");
+    await operator.press("Commit for 60 seconds");
+    await operator.press("Undo changes");
+    await operator.press("Commit for 60 seconds");
+    await operator.press("Keep changes");
+    await operator.sees("The changes were kept.");
+    assert.equal(await stored("label"), "risky");
+  },
+
+  async "the change of another user is not overwritten unseen"() {
+    await editLabel("mine");
+    await store({ label: "theirs" });
+    await operator.press("Commit now");
+    await operator.press("Compare with the current values");
+    await operator.sees("label theirs");
+    await operator.commit();
+    assert.equal(await stored("label"), "mine");
+  },
+
+  async "the history shows a difference and rolls back"(page) {
+    await operator.open("history");
+    await store({ label: "good" }, "?comment=known-good");
+    await store({ label: "bad" });
+    await page.getByText("known-good").click();
+    await operator.sees("label good");
+    await operator.checkAccessibility();
+    await operator.press("Roll back to this revision");
+    await operator.press("Roll back");
+    await operator.sees("was restored");
+    assert.equal(await stored("label"), "good");
+  },
+
+  async "markup in keys and descriptions stays text"(page) {
+    const name = "<em>1/2, 100% ü</em>";
+    const seesAsText = async (text) => {
+      await operator.sees(text);
+      assert.equal(await page.locator("em").count(), 0);
+    };
+    await operator.open(`${FORM}/port`);
+    await operator.press("Add entry");
+    await operator.enter("name", name);
+    await operator.field("enabled").selectOption("true");
+    await seesAsText(name);
+    await operator.open(FORM);
+    await seesAsText("<em>description</em>");
+    await operator.field("uplink").focus();
+    assert.equal(await page.locator("datalist option").getAttribute("value"), name);
+    await operator.open("changes");
+    await seesAsText(name);
+    await operator.commit();
+    assert.deepEqual(await stored("port"), [{ name, config: { name, enabled: true } }]);
+    await operator.open(`${FORM}/port`);
+    await seesAsText(name);
+    await operator.checkAccessibility();
+  },
+
+  async "nodes are found, created, moved and deleted"(page) {
+    await store({ resolver: ["a", "b", "c"] });
+    await operator.open(`${FORM}/resolver`);
+    await operator.press("Delete b");
+    await operator.press("Move up c");
+    await operator.field("Search the models").fill("verb");
+    await page.getByRole("link", { name: "verbose" }).click();
+    await operator.press("Create");
+    await operator.field("verbose").selectOption("present");
+    await operator.commit();
+    assert.deepEqual(await stored("resolver"), ["c", "a"]);
+    assert.deepEqual(await stored("tracing"), { verbose: [null] });
+  },
+
+  async "a long list loads one page only"(page) {
+    await store({ route: Array.from({ length: 5000 }, (_, id) => ({ id })) });
+    await operator.open(FORM);
+    await page.locator(".tile", { hasText: "route" }).click();
+    await operator.sees("1–100 of 5,000");
+    await operator.press("Next");
+    await operator.sees("101–200 of 5,000");
+    assert.equal(await page.locator("tbody tr").count(), 100);
+    await operator.press("Find by key");
+    await operator.enter("id", "4321");
+    await operator.sees("route 4321");
+    const replies = await page.evaluate(() => performance.getEntriesByType("resource").map((entry) => entry.toJSON()));
+    const bytes = replies.filter(({ name }) => name.includes(`/data${DEVICE}`)).reduce((sum, reply) => sum + reply.decodedBodySize, 0);
+    assert(bytes > 0 && bytes < 5000, `${bytes} bytes were read`);
+  },
+};
+
+async function check(name, scenario) {
+  const { page } = operator;
+  await operator.restconf("PUT", `/data${DEVICE}`, { "page-test:device": { label: "first" } });
+  await page.evaluate(() => sessionStorage.clear());
+  await page.goto("/");
+  await operator.sees("Topology");
+  try {
+    await scenario(page);
+    assert.deepEqual(operator.faults.splice(0), []);
+    console.log(`ok: ${name}`);
+  } catch (error) {
+    console.error(`FAILED: ${name}\n${error.stack}\n${await page.locator("body").innerText()}`);
+    process.exitCode = 1;
+  }
+}
+
+async function main() {
+  await operator.start();
+  await operator.open("cluster");
+  await operator.signIn();
+  await operator.sees("Topology");
+  for (const [name, scenario] of Object.entries(scenarios)) await check(name, scenario);
+}
+
+main().finally(() => operator.browser?.close());

@@ -106,9 +106,19 @@ impl Body for ReplyBody {
     }
 }
 
+/// Drops the rest of a refused body. Many clients miss a reply that comes while they are sending.
+pub(super) async fn discard(mut body: Incoming) {
+    if usize::try_from(body.size_hint().lower()).is_ok_and(|it| it <= MESSAGE_BYTES_MAX) {
+        let rest = async {
+            while let Some(Ok(_)) = poll_fn(|it| Pin::new(&mut body).poll_frame(it)).await {}
+        };
+        timeout(Duration::from_secs(HTTP_PATIENCE_S) / 2, rest).await.unwrap_or_default();
+    }
+}
+
 /// Receives the body of a request. Its bytes count in `memory`, as those of a message of NETCONF do.
 pub(super) async fn receive(
-    mut body: Incoming,
+    body: &mut Incoming,
     memory: &mut MemoryAccount,
 ) -> Result<Vec<u8>, HttpFault> {
     let (mut bytes, took, patience) =
@@ -126,7 +136,7 @@ pub(super) async fn receive(
             Duration::from_secs((bytes.len() / HTTP_BODY_RATE_MIN).try_into().unwrap_or_default());
         let next = timeout(
             patience.min((patience + earned).saturating_sub(took())),
-            poll_fn(|it| Pin::new(&mut body).poll_frame(it)),
+            poll_fn(|it| Pin::new(&mut *body).poll_frame(it)),
         );
         let frame = tokio::select! {
             biased;

@@ -4,6 +4,7 @@ use crate::base::ids::RequestDigest;
 use crate::base::limits::{SHORT_MESSAGE_BYTES, TRANSACTION_ID_CHARS_MAX};
 use crate::base::text::decode;
 use crate::management::notification::Subscribe;
+use crate::management::passwords::CLEAR;
 use crate::management::request::ClientName;
 use crate::restconf::body::DataBody;
 use crate::restconf::fault::HttpFault;
@@ -114,17 +115,7 @@ impl Exchange<'_> {
         let target = self.head.uri.path_and_query().map_or("", |it| it.as_str());
         let (line, body, came) =
             (format!("{} {target}\n", self.head.method), self.body.clone(), clock::now());
-        let digest = move || {
-            RequestDigest(
-                Sha256::new()
-                    .chain_update(line)
-                    .chain_update(body)
-                    .finalize()
-                    .first_chunk()
-                    .copied()
-                    .unwrap_or_default(),
-            )
-        };
+        let digest = move || request_digest(&line, &body);
         let request = if self.body.len() <= SHORT_MESSAGE_BYTES {
             digest()
         } else {
@@ -135,6 +126,24 @@ impl Exchange<'_> {
             ..options
         })
     }
+}
+
+/// Returns a digest that omits passwords in clear text, because it would let guesses be tested fast.
+fn request_digest(line: &str, body: &[u8]) -> RequestDigest {
+    let (mut hash, text) = (Sha256::new().chain_update(line), decode(body).unwrap_or_default());
+    let is_xml = text.trim_start().starts_with('<');
+    let mut rest = &*text;
+    while let Some((before, password)) = rest.split_once(CLEAR) {
+        hash.update(before);
+        hash.update(CLEAR);
+        let mut is_escaped = false;
+        rest = password.trim_start_matches(|it| {
+            let is_inside = if is_xml { it != '<' } else { is_escaped || it != '"' };
+            is_escaped = !is_escaped && it == '\\';
+            is_inside
+        });
+    }
+    RequestDigest(hash.chain_update(rest).finalize().first_chunk().copied().unwrap_or_default())
 }
 
 impl HttpReply {

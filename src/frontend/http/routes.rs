@@ -1,9 +1,11 @@
 //! Gives a request to the part that answers it.
 
-use super::body::{ReplyBody, receive};
+use super::body::{ReplyBody, discard, receive};
 use super::exchange::{Exchange, HttpReply, header};
 use super::sessions::SessionLease;
 use super::{WebClient, login, page, streams};
+use crate::base::limits::HTTP_HEAD_BYTES_MAX;
+use crate::management::error::ErrorTag;
 use crate::restconf::ROOT;
 use crate::restconf::fault::HttpFault;
 use bytes::Bytes;
@@ -17,13 +19,17 @@ const PAGE_POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'sel
 
 /// Answers a request.
 pub(super) async fn respond(client: &WebClient, request: Request<Incoming>) -> Response<ReplyBody> {
-    let ((head, body), mut session) = (request.into_parts(), None);
+    let ((head, mut body), mut session) = (request.into_parts(), None);
     let refusal = |fault: HttpFault| {
         let challenge = (fault.status == 401).then(|| login::challenge(&head));
         HttpReply::fault(&client.service.server().schema, &head, &fault)
             .with_some("www-authenticate", challenge)
     };
-    let mut reply = route(client, &head, body, &mut session).await.unwrap_or_else(refusal);
+    let mut reply = route(client, &head, &mut body, &mut session).await.unwrap_or_else(refusal);
+    let awaits_continue = session.is_none() && head.headers.contains_key("expect");
+    if !body.is_end_stream() && !awaits_continue && reply.status != 408 {
+        discard(body).await;
+    }
     let mut events = None;
     if let Some(((request, encoding), session)) =
         reply.events.take().and_then(|it| Some((it, session.take()?)))
@@ -54,9 +60,10 @@ pub(super) async fn respond(client: &WebClient, request: Request<Incoming>) -> R
 async fn route(
     client: &WebClient,
     head: &Parts,
-    body: Incoming,
+    body: &mut Incoming,
     session: &mut Option<SessionLease>,
 ) -> Result<HttpReply, HttpFault> {
+    check_length(head)?;
     let path = head.uri.path();
     if path.strip_prefix(ROOT).is_some_and(|rest| rest.is_empty() || rest.starts_with('/')) {
         let session = session.insert(client.sessions.lease(client.authenticate(head).await?.0)?);
@@ -74,6 +81,19 @@ async fn route(
                 .with("allow", "OPTIONS, HEAD, GET")
         }),
     }
+}
+
+/// Checks the length of a head. For HTTP/1.1, the limit of the library depends on how the bytes arrive.
+fn check_length(head: &Parts) -> Result<(), HttpFault> {
+    let fields: usize =
+        head.headers.iter().map(|(name, value)| name.as_str().len() + value.len()).sum();
+    if fields + head.uri.path_and_query().map_or(0, |it| it.as_str().len())
+        > HTTP_HEAD_BYTES_MAX.into()
+    {
+        let message = format!("the URI and the headers can have {HTTP_HEAD_BYTES_MAX} bytes");
+        return Err(HttpFault::new(ErrorTag::TooBig, message).with_status(431));
+    }
+    Ok(())
 }
 
 /// Returns a file of the page, or the way to the API (RFC 8040, 3.1).

@@ -10,6 +10,7 @@ mod defaults;
 
 use crate::support::access::{self, People};
 use crate::support::agent::{Agent, PASSWORD, PASSWORD_HASH, Settings, Ssh, root};
+use crate::support::http;
 use crate::support::wire::Wire;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
@@ -88,6 +89,15 @@ fn ncclient_and_scrapli_work_as_reader_and_as_operator() {
 #[ignore = "Ansible is large: `tools/check --long` installs it"]
 fn ansible_works_as_reader_and_as_operator() {
     check_roles(root().join(".venv-ansible/bin/python"), "ansible");
+    let agent = Agent::start_with(http::settings());
+    let client = http::Client::at(&agent);
+    let output = without_keys(&root().join(".venv-ansible/bin/python"))
+        .arg(root().join("netconf-tests/interop/with_restconf.py"))
+        .args([&client.origin, PASSWORD])
+        .env("SSL_CERT_FILE", &client.authority)
+        .output()
+        .expect("python");
+    assert!(output.status.success(), "{}", output_text(&output));
 }
 
 fn output_text(output: &Output) -> String {

@@ -2,8 +2,10 @@
 //! keys and defaults contain a marker. The restricted user never sends it, and must never receive it.
 
 use crate::support::RandomNumbers;
-use crate::support::access::{People, settings};
+use crate::support::access::{People, settings, xml};
 use crate::support::agent::Agent;
+use crate::support::http::{self, Client, Response};
+use crate::support::wire::Wire;
 
 const MARKER: &str = "MARKER";
 /// The restricted user is an administrator, so that it can request a rollback.
@@ -223,5 +225,91 @@ fn no_reply_contains_hidden_data() {
             search.provoke(&[&format!("test maze{{{change}}}")], error);
         }
         (0..40).for_each(|_| search.random_request());
+    }
+}
+
+const MAZE: &str = "/restconf/data/quorate-test-access:maze";
+
+impl LeakSearch<'_> {
+    fn fetch(&self, client: &Client, method: &str, path: &str, body: &str) -> Response {
+        let response = client.request(method, path, &[], body);
+        assert!(
+            !format!("{response:?}").contains(MARKER),
+            "{}\n{path} {body}\nleaked: {response:?}",
+            self.trace
+        );
+        response
+    }
+
+    fn provoke_restconf_errors(&mut self, client: &Client) {
+        for (change, error) in FAILING.iter().filter(|it| !it.0.contains('@')) {
+            let path = format!("{MAZE}{}", self.pick(&["", "?dry-run", "?comment=c"]));
+            let response = self.fetch(client, "PATCH", &path, &xml(&format!("maze{{{change}}}")));
+            assert!(response.body.contains(error), "{change}: {response:?}");
+        }
+        for child in ["targets", "slot=1", "vault"] {
+            assert!(self.fetch(client, "DELETE", &format!("{MAZE}/{child}"), "").status >= 400);
+        }
+    }
+
+    /// Returns all that reads tell, except for the revision and its time.
+    fn observe(&self, client: &Client) -> Vec<String> {
+        let paths = "?depth=3 ?with-defaults=report-all-tagged ?fields=secret;entries/entry(target) /secret /preset /word /vault \
+            /targets /targets/target=new /targets/target?limit=1 /entries/entry=1 /entries/entry?limit=2 /entries/entry?offset=2 /slot=1/preset";
+        Vec::from_iter(paths.split(' ').map(|path| {
+            let response = self.fetch(client, "GET", &format!("{MAZE}{path}"), "");
+            let headers = ["ETag", "Quorate-Count", "Link"].map(|name| response.header(name));
+            format!("{path} {} {headers:?} {}", response.status, response.body)
+        }))
+    }
+}
+
+#[test]
+fn restconf_reveals_no_hidden_data_in_replies_headers_or_events() {
+    let mut settings = settings();
+    settings.file += http::TABLE;
+    let agent = Agent::start_with(settings);
+    for (seed, encoding) in [(2, "json"), (4, "xml"), (6, "json")] {
+        let mut search = LeakSearch {
+            people: People::at(&agent),
+            random: RandomNumbers::new(seed),
+            trace: format!("seed {seed}"),
+        };
+        search.reset("read");
+        let stream = format!("/restconf/streams/NETCONF/{encoding}");
+        let mut events = Wire::command(&mut Client::at(&agent).command(&stream)).unwrap();
+        events.until(b"\r\n\r\n").unwrap();
+        let client =
+            Client::at(&agent).with(&["-H", &format!("Accept: application/yang-data+{encoding}")]);
+        search.provoke_restconf_errors(&client);
+        let before = search.observe(&client);
+        for change in FOREIGN[..3]
+            .iter()
+            .chain(&["secret@delete targets{target{x=new}} entries{entry@delete{id=MARKER}}"])
+        {
+            search.people.ask("root", &format!("edit maze{{{change}}}")).ok();
+            let input = format!(
+                r#"{{"quorate-cluster:input":{{"revision":"{}"}}}}"#,
+                search.people.revision()
+            );
+            assert!(
+                search
+                    .fetch(
+                        &client,
+                        "POST",
+                        "/restconf/operations/quorate-cluster:get-changes",
+                        &input
+                    )
+                    .status
+                    < 300
+            );
+        }
+        assert_eq!(search.observe(&client), before, "{}", search.trace);
+        for path in ["/restconf/data", "/restconf/ds/ietf-datastores:operational?with-origin"] {
+            assert_eq!(search.fetch(&client, "GET", path, "").status, 200);
+        }
+        search.ask("root", "edit box{item{id=last-change}}");
+        let received = String::from_utf8(events.until(b"last-change").unwrap()).unwrap();
+        assert!(!received.contains(MARKER), "{received}");
     }
 }

@@ -4,6 +4,7 @@ import os
 import pathlib
 import pwd
 import re
+import shlex
 import signal
 import socket
 import subprocess
@@ -20,6 +21,14 @@ POLL_S = 0.02
 MEMBERS = 3
 # A member can be this many entries or log positions behind and still be regarded as up to date.
 LAG = 100
+
+
+def ssh_command(port, key):
+    """Returns the command for OpenSSH's client. It ignores the configuration of this machine."""
+    options = ["-F", "none", "-T", "-o", "StrictHostKeyChecking=no", "-o", "UserKnownHostsFile=/dev/null", "-o",
+               "LogLevel=ERROR", "-o", "IdentitiesOnly=yes", "-o", "IdentityAgent=none", "-o", "BatchMode=yes",
+               "-o", "KexAlgorithms=curve25519-sha256", "-o", "Ciphers=chacha20-poly1305@openssh.com"]
+    return shlex.join(["ssh", *options, "-i", str(key), "-p", str(port), "-s", "127.0.0.1", "netconf"])
 
 
 class Process:

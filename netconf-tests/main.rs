@@ -46,6 +46,14 @@ mod netconf_server;
 mod participants;
 mod private_candidates;
 mod readme;
+mod restconf;
+mod rfc8040_edits;
+mod rfc8040_operations;
+mod rfc8040_reads;
+mod rfc8072_patch;
+mod rfc8527_nmda;
+mod web_page;
+
 mod rfc5277_subscriptions;
 mod rfc5717_partial_lock;
 mod rfc6022_monitoring;

@@ -36,7 +36,7 @@ fn edits_are_applied_in_their_order() {
         r#"
         patch ~ create /best {"best":"a"}; create /item=a {"item":[{"id":"a"}]}; merge /item=a/price {"price":2} => 200 \
             | {"ietf-yang-patch:yang-patch-status":{"patch-id":"p","ok":[null]}}
-        patch ~ create /name {"name":"bad"}; delete /name; remove /name; remove /item=z; replace /tax {"shop:tax":1} => 200
+        patch ~ create /name {"name":"bad"}; delete /name; remove /name; remove /item=z; remove /item=z/price; replace /tax {"shop:tax":1} => 200
         patch ~/item=a merge / {"item":[{"id":"a","kind":"food"}]} => 200
         patch ~ insert /tag=a {"tag":["a"]}; insert /tag=b first {"tag":["b"]}; insert /tag=c after /tag=b {"tag":["c"]}; move /tag=a before /tag=c => 200
         GET ~ => 200 | {"shop:shop":{"best":"a","tax":1,"tag":["b","a","c"],"item":[{"id":"a","price":2,"kind":"shop:food"}]}}

@@ -8,7 +8,7 @@ use crate::base::ids::Digest;
 use crate::base::limits::{EDIT_ATTEMPTS_MAX, FOOTPRINT_ROOTS_MAX, PRIVATE_CANDIDATE_BYTES_MAX};
 use crate::base::time::EventTime;
 use crate::datastore::conditions::digest_at;
-use crate::datastore::edit::{Edit, EditOperation};
+use crate::datastore::edit::{Edit, EditNode, EditOperation};
 use crate::datastore::partial_locks::exists;
 use crate::management::access::BASE_MODULE;
 use crate::management::error::{ErrorTag, ErrorType, RequestError};
@@ -232,8 +232,17 @@ impl ClientSession {
         }
         if let Some(transaction) = &edit.transaction {
             let mut candidate = self.candidate(PRIVATE_CANDIDATE_BYTES_MAX);
-            for (at, edit) in edits.into_iter().enumerate() {
-                candidate.edit(edit).await.map_err(|error| EditRefusal(Some(at), vec![error]))?;
+            for (at, next) in edits.into_iter().enumerate() {
+                let is_removal = only_removes(&next.nodes);
+                // The resource must exist, but a node without a parent is removed already.
+                let is_done = |error: &RequestError| {
+                    is_removal
+                        && error.tag == ErrorTag::DataMissing
+                        && error.path.as_ref().is_some_and(|it| it.0.len() > edit.resource.0.len())
+                };
+                if let Some(error) = candidate.edit(next).await.err().filter(|it| !is_done(it)) {
+                    return Err(EditRefusal(Some(at), vec![error]));
+                }
                 tokio::task::consume_budget().await;
             }
             return Ok((candidate.request_for(transaction.clone()).await?, options));
@@ -296,6 +305,14 @@ impl ClientSession {
 /// Returns a commit without parameters.
 pub(crate) fn plain_commit() -> Transaction {
     Transaction { commit: Some(Commit::default()), ..Transaction::default() }
+}
+
+/// Returns whether the edit of one path has the operation `remove`. The recursion is as deep as the schema.
+fn only_removes(nodes: &[EditNode]) -> bool {
+    nodes.last().is_some_and(|it| {
+        it.operation == EditOperation::Remove
+            || it.operation == EditOperation::None && only_removes(it.children())
+    })
 }
 
 fn conflict(message: &str) -> RequestError {

@@ -208,3 +208,28 @@ fn an_edit_is_committed_and_saved() {
         );
     }
 }
+
+/// RFC 6243, 4.5.2.
+#[test]
+fn a_value_that_is_tagged_as_a_default_is_not_set() {
+    check(
+        r#"
+        PUT ~ {"shop":{"name":"n","tax":1,"day":[1,2],"@day":[{"ietf-netconf-with-defaults:default":true}]}} => 204
+        PATCH ~ {"shop":{"@tax":{"ietf-netconf-with-defaults:default":true},"tax":8}} => 400
+        PATCH ~ {"shop":{"@tax":{"ietf-netconf-with-defaults:default":true},"tax":7}} => 204
+        POST ~ <item xmlns="urn:shop"><id>a</id><price xmlns:d="urn:ietf:params:xml:ns:netconf:default:1.0" d:default="true">1</price></item> => 201
+        GET ~?content=config => 200 | {"shop:shop":{"name":"n","item":[{"id":"a"}]}}
+        "#,
+    );
+}
+
+#[test]
+fn usual_mistakes_get_their_remedy() {
+    check(
+        r#"
+        PUT ~ {"shop":{"till":{}}} => 400 | has content=config
+        PATCH ~ <shop><name>n</name></shop> => 400 | has urn:shop
+        POST operations/shop:shop/item=a/x => 404 | has /restconf/data
+        "#,
+    );
+}

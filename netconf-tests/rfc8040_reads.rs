@@ -196,3 +196,10 @@ fn a_long_list_arrives_whole_or_in_pages() {
         GET ~/tag?after=gone => 400"#,
     );
 }
+
+#[test]
+fn a_client_without_tls_is_told_so() {
+    let mut shop = Shop::start("");
+    shop.client.origin = shop.client.origin.replace("https", "http");
+    assert_eq!(shop.client.get("/restconf").status, 400);
+}

@@ -100,6 +100,7 @@ const scenarios = {
     };
     await operator.open(`${FORM}/port`);
     await operator.press("Add entry");
+    await page.locator("dialog input:focus").waitFor();
     await operator.enter("name", name);
     await operator.field("enabled").selectOption("true");
     await seesAsText(name);

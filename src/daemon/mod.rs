@@ -172,7 +172,9 @@ fn reload(settings: &Settings, node: &RunningNode, log: &LogControl) {
         log.set_level(settings.log.level)
     });
     match reloaded {
-        Ok(()) => tracing::info!("read the users and the log level again"),
+        Ok(()) => {
+            tracing::info!("read the users and the log level again; other settings need a restart")
+        }
         Err(error) => tracing::error!("could not read the users again, keeping them: {error:#}"),
     }
 }

@@ -5,12 +5,15 @@ use crate::base::limits::OPERATION_INPUT_BYTES_MAX;
 use crate::management::error::{ErrorInfo, ErrorTag, ErrorType, RequestError};
 use crate::management::input::{bad_element, unknown_element};
 use crate::xml::{ElementContent, Event, Reader, XmlError, is_white_space};
-use crate::yang::build::{ParsedContent, ParsedNode, ParsedSiblings, add_value, find_child};
+use crate::yang::build::{
+    ParsedContent, ParsedNode, ParsedSiblings, add_value, find_child, unset_tagged,
+};
 use crate::yang::error::DataError;
 use crate::yang::path::{InstancePath, Selector};
+use crate::yang::print::DEFAULT_ATTRIBUTE_NAMESPACE;
 use crate::yang::schema::{NodeId, NodeKind, Schema};
 use crate::yang::tree::{Child, Container, Seed, Text};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// A reader for one kind of content. Its recursion is as deep as the schema.
 pub(crate) struct NodeReader<'r, 'a> {
@@ -58,7 +61,8 @@ impl NodeReader<'_, '_> {
     /// Parses the children of the node at `path`, up to its end.
     pub(crate) fn children(&mut self, path: &InstancePath) -> Result<Container, NodeFault> {
         let mut siblings = ParsedSiblings::default();
-        let mut result = self.fill(path, &mut siblings);
+        let mut tagged = BTreeSet::new();
+        let mut result = self.fill(path, &mut siblings, &mut tagged);
         let content = siblings.finish();
         if let Err(NodeFault::Data(RequestError { path: Some(wrong), .. })) = &mut result
             && let Some(step) = path.0.len().checked_sub(1).and_then(|at| wrong.0.get_mut(at))
@@ -70,13 +74,15 @@ impl NodeReader<'_, '_> {
                 step.selector = Selector::Keys(keys);
             }
         }
-        result.map(|()| content)
+        result?;
+        Ok(unset_tagged(self.schema, content, tagged).map_err(|error| error.below(path))?)
     }
 
     fn fill(
         &mut self,
         path: &InstancePath,
         siblings: &mut ParsedSiblings,
+        tagged: &mut BTreeSet<NodeId>,
     ) -> Result<(), NodeFault> {
         let schema = self.schema;
         let mut lists = BTreeMap::<_, ParsedNode>::new();
@@ -84,6 +90,15 @@ impl NodeReader<'_, '_> {
             |node, data: Option<Child>| data.map_or(Ok(()), |it| siblings.put(schema, node, it));
         while self.next_child(path.0.last().map_or("data", |it| &schema.node(it.node).name))? {
             let node = self.node(path)?;
+            let is_tagged = self.reader.attributes().any(|it| {
+                matches!(
+                    (it.namespace, it.name, it.value),
+                    (Some(DEFAULT_ATTRIBUTE_NAMESPACE), "default", "true" | "1")
+                )
+            });
+            tagged.extend(
+                (is_tagged && self.content == ParsedContent::Configuration).then_some(node),
+            );
             match schema.node(node).elements() {
                 Some(_) => self.add(path, node, &[], lists.entry(node).or_default())?,
                 None => {

@@ -98,10 +98,14 @@ impl<'a> DataBody<'a> {
         let checked = |found: Result<NodeId, HttpFault>| match target.map(|it| it.node) {
             Some(wanted) if found.as_ref().ok() != Some(&wanted) => {
                 let (module, name) =
-                    (&self.schema.module_of(wanted).name, &self.schema.node(wanted).name);
+                    (self.schema.module_of(wanted), &self.schema.node(wanted).name);
+                let start = match self.encoding {
+                    Encoding::Json => format!("{{\"{}:{name}\":", module.name),
+                    Encoding::Xml => format!("<{name} xmlns=\"{}\">", module.namespace),
+                };
                 Err(HttpFault::new(
                     ErrorTag::UnknownElement,
-                    format!("the data must begin with their target, {name} of the module {module}"),
+                    format!("the data must begin with their target: {start}"),
                 ))
             }
             _ => found,
@@ -215,6 +219,18 @@ impl<'a> Visitor<'a> for FirstMembers {
         }
         Ok(first)
     }
+}
+
+/// Adds to the error of a body the advice that only RESTCONF has.
+pub(crate) fn advised(mut fault: HttpFault, encoding: Encoding) -> HttpFault {
+    for message in fault.errors.iter_mut().map(|it| &mut it.message) {
+        if message.ends_with("which cannot be configured") {
+            message.push_str(": read data that you want to send back with ?content=config");
+        } else if encoding == Encoding::Json && message.ends_with("is not declared") {
+            message.push_str(": JSON has the name of the module there");
+        }
+    }
+    fault
 }
 
 fn several() -> HttpFault {

@@ -8,7 +8,7 @@ use crate::base::limits::HTTP_COMMENT_BYTES_MAX;
 use crate::datastore::edit::{DefaultOperation, Edit, EditNode, EditOperation, EditValue, Insert};
 use crate::management::path_edit::{PathEdit, combined, key_of, removes};
 use crate::management::request::{Commit, Confirmed, Transaction, TransactionKind};
-use crate::yang::build::order;
+use crate::yang::build::{UNSET, order};
 use crate::yang::path::InstancePath;
 use crate::yang::schema::{NodeKind, OrderedBy, Schema};
 use std::num::NonZero;
@@ -110,7 +110,7 @@ impl TargetEdit {
             };
             return Ok(Self {
                 target: path.clone(),
-                edit: Edit::of_data(body.schema, &body.datastore()?, operation),
+                edit: without_unset(Edit::of_data(body.schema, &body.datastore()?, operation)),
             });
         };
         if !removes(operation) {
@@ -134,7 +134,10 @@ impl TargetEdit {
         check_instance(schema, &target)?;
         Ok(Self {
             target,
-            edit: combined(schema, vec![PathEdit { insert: place.of(schema, &edit)?, ..edit }])?,
+            edit: without_unset(combined(
+                schema,
+                vec![PathEdit { insert: place.of(schema, &edit)?, ..edit }],
+            )?),
         })
     }
 
@@ -142,6 +145,22 @@ impl TargetEdit {
     pub(super) fn require(&mut self, schema: &Schema, levels: usize) {
         require(schema, &mut self.edit.nodes, levels);
     }
+}
+
+/// Turns the values that are tagged as defaults into removals. The recursion is as deep as the schema.
+fn without_unset(mut edit: Edit) -> Edit {
+    fn visit(node: &mut EditNode) {
+        match &mut node.value {
+            EditValue::Container(children) => children.iter_mut().for_each(visit),
+            EditValue::Entry(entry) => entry.children.iter_mut().for_each(visit),
+            EditValue::Leaf(value) if value == UNSET => {
+                (node.operation, node.value) = (EditOperation::Remove, EditValue::Absent)
+            }
+            _ => {}
+        }
+    }
+    edit.nodes.iter_mut().for_each(visit);
+    edit
 }
 
 /// The recursion is as deep as the schema.

@@ -191,8 +191,8 @@ fn status_of(error: &RequestError) -> u16 {
         (_, Tag::AccessDenied) => 403,
         (_, Tag::TooBig) => 413,
         (_, Tag::OperationNotSupported) => 501,
-        (_, Tag::OperationFailed) if error.app_tag.is_some() || error.path.is_some() => 412,
-        (_, Tag::OperationFailed | Tag::RollbackFailed) => 500,
+        (_, Tag::OperationFailed) => 412,
+        (_, Tag::RollbackFailed) => 500,
         _ => 400,
     }
 }

@@ -62,11 +62,16 @@ impl Resource {
                     .map(|it| Self::Operation(InstancePath::default(), it))
                     .ok_or_else(unknown);
             }
-            ("streams", (name, "json")) => {
+            ("streams", (name, "json" | "JSON")) => {
                 return Ok(Self::Stream(decoded(name)?.into(), Encoding::Json));
             }
-            ("streams", (name, "xml")) => {
+            ("streams", (name, "xml" | "XML")) => {
                 return Ok(Self::Stream(decoded(name)?.into(), Encoding::Xml));
+            }
+            ("operations", _) => {
+                return Err(HttpFault::not_found(
+                    "an action is invoked at its path below /restconf/data",
+                ));
             }
             ("yang", (name, "")) => return Ok(Self::Module(decoded(name)?.into())),
             ("describe", ("", "")) => return Ok(Self::Description(None)),

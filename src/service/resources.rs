@@ -171,7 +171,8 @@ impl ClientSession {
                 } else {
                     Consistency::Linearizable
                 }))
-                .await?;
+                .await
+                .map_err(for_writer)?;
             let access = self.authorize(&view, BASE_MODULE, "edit-config").await?;
             let is_new = !view
                 .datastore(edit.datastore)
@@ -313,6 +314,14 @@ fn only_removes(nodes: &[EditNode]) -> bool {
         it.operation == EditOperation::Remove
             || it.operation == EditOperation::None && only_removes(it.children())
     })
+}
+
+/// Replaces the advice for a reader whose member is cut off.
+fn for_writer(mut error: RequestError) -> RequestError {
+    if matches!(error.app_tag.as_deref(), Some("quorate:no-quorum" | "quorate:no-leader")) {
+        error.message = "nothing has changed, because this node has no contact to a majority: try again, or use another member".to_owned();
+    }
+    error
 }
 
 fn conflict(message: &str) -> RequestError {

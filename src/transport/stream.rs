@@ -86,6 +86,12 @@ impl Stream {
         self.signals.arrived.notified().await;
     }
 
+    /// Waits for the first byte of the client, and leaves it unread.
+    pub(super) async fn peek(&self) -> io::Result<u8> {
+        let mut first = 0;
+        self.socket.peek(std::slice::from_mut(&mut first)).await.map(|_| first)
+    }
+
     /// Returns whether the client has sent data.
     pub(super) fn has_input(&self) -> bool {
         self.signals.has_arrived.load(Ordering::Relaxed)

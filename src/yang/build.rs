@@ -189,6 +189,30 @@ pub(crate) fn add_value(
     Ok(())
 }
 
+/// Stands in parsed data for a leaf or leaf-list that must get its default again. No value of YANG is like it.
+pub(crate) const UNSET: &str = "\0";
+
+/// Replaces by `UNSET` the children that a client has tagged as defaults (RFC 6243, 4.5.2).
+pub(crate) fn unset_tagged(
+    schema: &Schema,
+    mut data: Container,
+    tagged: std::collections::BTreeSet<NodeId>,
+) -> Result<Container, DataError> {
+    for node in tagged {
+        let is_default = |value: &str| schema.node(node).defaults().iter().any(|it| **it == *value);
+        if !data.leaf(node).is_some_and(is_default)
+            && !data.leaf_list(node).is_some_and(|all| all.iter().all(|it| is_default(it.1)))
+        {
+            let message =
+                format!("{} is tagged as a default, but has another value", schema.node(node).name);
+            return Err(DataError::new(DataErrorKind::InvalidValue, message));
+        }
+        data.remove(node);
+        data.set(node, Child::Leaf(UNSET.into()));
+    }
+    Ok(data)
+}
+
 impl Schema {
     /// Returns the selector of an instance of `node`: its keys, if it has all of them.
     pub(crate) fn selector_of(&self, node: NodeId, content: &Container) -> Selector {

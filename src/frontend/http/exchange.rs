@@ -6,7 +6,7 @@ use crate::base::text::decode;
 use crate::management::notification::Subscribe;
 use crate::management::passwords::CLEAR;
 use crate::management::request::ClientName;
-use crate::restconf::body::DataBody;
+use crate::restconf::body::{DataBody, advised};
 use crate::restconf::fault::HttpFault;
 use crate::restconf::media::{BodyType, Encoding, PATCH_TYPES};
 use crate::restconf::print::BodyPieces;
@@ -93,6 +93,7 @@ impl Exchange<'_> {
                 encoding,
                 text: &decode(&bytes).map_err(HttpFault::malformed)?,
             })
+            .map_err(|fault| advised(fault, encoding))
         };
         if self.body.len() <= SHORT_MESSAGE_BYTES {
             parse()

@@ -199,11 +199,6 @@ impl Exchange<'_> {
         let is_replaced =
             |it: &str| it.starts_with("offset=") || keys.is_some() && it.starts_with("after=");
         let others = uri.query().unwrap_or_default().split('&').filter(|it| !is_replaced(it));
-        format!(
-            "<{}{}?{}&{start}>; rel=\"next\"",
-            self.origin(),
-            uri.path(),
-            Vec::from_iter(others).join("&")
-        )
+        format!("<{}?{}&{start}>; rel=\"next\"", uri.path(), Vec::from_iter(others).join("&"))
     }
 }

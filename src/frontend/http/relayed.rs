@@ -88,9 +88,9 @@ pub(in crate::frontend) async fn reply_to(
     };
     let refusal = |fault| HttpReply::fault(session.schema(), &head, &fault);
     let reply = Box::pin(exchange.answer()).await.unwrap_or_else(refusal);
-    let (tag, result) = match head.method.is_safe() {
-        true => (ErrorTag::TooBig, "read a part, or connect to that member"),
-        false => (ErrorTag::OperationFailed, "the operation was executed"),
+    let (tag, status, result) = match head.method.is_safe() {
+        true => (ErrorTag::TooBig, 400, "read a part, or connect to that member"),
+        false => (ErrorTag::OperationFailed, 500, "the operation was executed"),
     };
     let too_long = || {
         HttpFault::new(
@@ -101,7 +101,10 @@ pub(in crate::frontend) async fn reply_to(
             ),
         )
     };
-    session.work(move || collected(reply)).await.or_else(|| collected(refusal(too_long())))
+    session
+        .work(move || collected(reply))
+        .await
+        .or_else(|| collected(refusal(too_long().with_status(status))))
 }
 
 /// Returns `None` if the reply is too long.

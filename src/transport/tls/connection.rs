@@ -168,6 +168,11 @@ impl<S: Service> TlsEndpoint<S> {
             self.context.web.as_ref().map_or(TlsUse::Netconf, |_| TlsUse::Http),
         );
         let accept = async {
+            // A request begins with its method, and TLS with a control character.
+            if self.context.web.is_some() && stream.peek().await?.is_ascii_uppercase() {
+                stream.clone().write_all(b"HTTP/1.1 400 Bad Request\r\nconnection: close\r\n\r\nThis port needs https://\n").await?;
+                return Err(io::ErrorKind::InvalidData.into());
+            }
             tokio_rustls::TlsAcceptor::from(handshake.config().map_err(io::Error::other)?)
                 .accept(stream.clone())
                 .await

@@ -12,7 +12,7 @@ use super::any::xml_of;
 use super::notes::{StateNotes, mark_of};
 use super::scalar::scalar_of;
 use crate::yang::build::{
-    ParsedContent, ParsedNode, ParsedSiblings, add_value, check_content, find_child,
+    ParsedContent, ParsedNode, ParsedSiblings, add_value, check_content, find_child, unset_tagged,
 };
 use crate::yang::error::{DataError, DataErrorKind};
 use crate::yang::path::{InstancePath, Selector};
@@ -25,6 +25,7 @@ use serde::de::{self, DeserializeSeed, Deserializer, MapAccess, SeqAccess, Visit
 use serde_json::value::RawValue;
 use std::borrow::Cow;
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
 use std::fmt;
 
 /// The errors in the members of a text, each with the address of its place.
@@ -44,6 +45,8 @@ pub(crate) struct JsonParser<'s> {
     fault: Cell<Option<DataError>>,
     /// True if metadata are skipped, and a name needs no module if only one node has it.
     is_file: bool,
+    /// True if a value with the metadata `default` becomes `UNSET`.
+    unsets_tagged: bool,
     /// The address in the text of the last name or value of a leaf-list.
     last_address: Cell<usize>,
     /// If it exists, a member with an error is skipped, and the error is added here with its address.
@@ -75,6 +78,7 @@ impl<'s> JsonParser<'s> {
             skips_later: content == ParsedContent::State,
             fault: Cell::new(None),
             is_file: false,
+            unsets_tagged: false,
             last_address: Cell::new(0),
             skipped: None,
             notes: RefCell::default(),
@@ -82,9 +86,13 @@ impl<'s> JsonParser<'s> {
         }
     }
 
-    /// Creates a parser that skips metadata, and needs a module only for names that several nodes have.
+    /// Creates a parser that skips metadata other than `default`, and needs a module only for names that several nodes have.
     pub(crate) fn lenient(schema: &'s Schema, content: ParsedContent) -> Self {
-        Self { is_file: true, ..Self::new(schema, Seed::default(), content) }
+        Self {
+            is_file: true,
+            unsets_tagged: content == ParsedContent::Configuration,
+            ..Self::new(schema, Seed::default(), content)
+        }
     }
 
     /// Parses the top-level nodes in a user's file. An error comes with its offset in `text`.
@@ -250,6 +258,7 @@ impl Object<'_, '_> {
         &self,
         mut map: A,
         siblings: &mut ParsedSiblings,
+        tagged: &mut BTreeSet<NodeId>,
     ) -> Result<(), A::Error> {
         let parser = self.parser;
         let JsonParser { schema, seed, content, .. } = *parser;
@@ -262,7 +271,7 @@ impl Object<'_, '_> {
                 parser.last_address.set(name.as_ptr().addr());
             }
             if parser.is_file && name.starts_with('@') {
-                map.next_value::<de::IgnoredAny>()?;
+                tagged.extend(self.tagged(&name, map.next_value()?));
                 continue;
             }
             if let Some(target) = name.strip_prefix('@').filter(|_| content == ParsedContent::State)
@@ -306,6 +315,18 @@ impl Object<'_, '_> {
             }
         }
         Ok(())
+    }
+
+    /// Returns the node that a member with metadata tags as a default.
+    fn tagged(&self, member: &str, metadata: &RawValue) -> Option<NodeId> {
+        let node =
+            self.look_up(member.strip_prefix('@').filter(|_| self.parser.unsets_tagged)?).ok()?;
+        let all: serde_json::Value = serde_json::from_str(metadata.get()).ok()?;
+        all.get(0)
+            .unwrap_or(&all)
+            .get("ietf-netconf-with-defaults:default")?
+            .as_bool()?
+            .then_some(node)
     }
 
     /// Notes the metadata of a member, or those of the object itself if `member` is empty.
@@ -389,17 +410,22 @@ impl<'de> Visitor<'de> for Object<'_, '_> {
         let parser = self.parser;
         let mut siblings = ParsedSiblings::default();
         let outer = parser.notes.take();
-        let read = self.members(map, &mut siblings);
+        let mut tagged = BTreeSet::new();
+        let read = self.members(map, &mut siblings, &mut tagged);
         let content = siblings.finish();
         let inner = parser.notes.replace(outer);
         if let Some(node) = self.node.filter(|_| read.is_ok() && !inner.is_empty()) {
             let own = InstancePath::default().child(node, self.selector(node, &content));
             parser.notes.borrow_mut().add_below(&own, inner);
         }
-        if read.is_ok() && self.keys.is_empty() {
+        if read.is_ok() && self.keys.is_empty() && tagged.is_empty() {
             return Ok(content);
         }
-        let whole = read.and_then(|()| self.with_keys(content.clone()).map_err(|f| parser.fail(f)));
+        let whole = read.and_then(|()| {
+            unset_tagged(parser.schema, content.clone(), tagged)
+                .and_then(|it| self.with_keys(it))
+                .map_err(|f| parser.fail(f))
+        });
         whole.map_err(|error| match self.node {
             Some(node) => parser.inside(node, self.selector(node, &content), &error),
             None => error,

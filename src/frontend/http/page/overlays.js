@@ -37,5 +37,6 @@ export function ask(title, content, verb, action) {
   dialog.append(html("form", { class: "stack", onsubmit: exclusive(submit) }, html("h2", {}, title), content, outcome, actions));
   dialog.addEventListener("close", () => dialog.remove());
   document.body.append(dialog);
+  dialog.querySelector("input, select, textarea")?.setAttribute("autofocus", "");
   dialog.showModal();
 }

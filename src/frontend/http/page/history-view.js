@@ -36,7 +36,7 @@ function differences(changes) {
 /** @param {string} revision */
 async function changesOf(revision) {
   const { change } = await invoke("quorate-cluster", "get-changes", { revision });
-  return change ? differences(change) : div("padded muted", "No differences. It confirms a commit, or changes only data that you may not read.");
+  return change ? differences(change) : div("padded muted", "This is a confirmation, or you may not read its changes.");
 }
 
 /** @type {(commit: Commit, previous?: Commit) => HTMLElement} */

@@ -96,11 +96,14 @@ impl ClusterSecret {
 /// (PROTOCOL G1). It never completes.
 pub(crate) async fn remind_seeds(seeds: Vec<String>, secret: ClusterSecret, agent: AgentHandle) {
     loop {
+        // An empty seed waits only for a few of these pauses.
+        let Some(address) = address_for_seeds(&agent.view().cluster, &seeds) else {
+            sleep(REMINDER_PAUSE).await;
+            continue;
+        };
         let mut questions = JoinSet::new();
-        if let Some(address) = address_for_seeds(&agent.view().cluster, &seeds) {
-            for seed in seeds.iter().cloned() {
-                questions.spawn(remind(seed, secret, address.clone()));
-            }
+        for seed in seeds.iter().cloned() {
+            questions.spawn(remind(seed, secret, address.clone()));
         }
         sleep(REMINDERS_FOR).await;
     }

@@ -385,11 +385,7 @@ impl Agent {
         let own = Control::Remove(self.parameters.incarnation);
         let is_it = |content: &RequestContent| matches!(content, RequestContent::Control(body) if **body == own);
         let leaving = self.session.pending_with(is_it);
-        if leaving.is_empty()
-            && self.parameters.seeds.count > 0
-            && self.takes_part()
-            && !self.session.leaves_for_reset()
-        {
+        if self.parameters.seeds.count > 0 && self.takes_part() && !self.session.wants_to_leave() {
             let next = NextStart::JoinAgain(self.parameters.incarnation);
             return self.end_for(
                 next,

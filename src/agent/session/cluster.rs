@@ -1,5 +1,6 @@
 //! The operations of the cluster module, and the requests that the agent makes for the membership.
 
+use super::Leaving;
 use crate::agent::asked::{LeaderRequest, RequestContent, RequestedChange};
 use crate::agent::effects::MemberList;
 use crate::agent::event::Sender;
@@ -23,6 +24,14 @@ use sha2::Digest as _;
 use std::sync::Arc;
 
 impl Agent {
+    fn removal_of(&mut self, name: Option<String>) -> Result<Control, RequestError> {
+        let member = self.known_member(name.as_ref().unwrap_or(&self.parameters.name))?;
+        if member == self.parameters.incarnation {
+            self.session.leaving.get_or_insert(Leaving::ForGood);
+        }
+        Ok(Control::Remove(member))
+    }
+
     /// Handles an operation of the cluster module.
     pub(in crate::agent) fn cluster_request(
         &mut self,
@@ -60,10 +69,7 @@ impl Agent {
             ClusterRequest::Token { valid_for_s, is_learner } => {
                 Control::token(self.session.new_token(now, fresh.random, valid_for_s), is_learner)
             }
-            ClusterRequest::Remove { member } => {
-                let name = member.unwrap_or_else(|| self.parameters.name.clone());
-                Control::Remove(self.known_member(&name)?)
-            }
+            ClusterRequest::Remove { member } => self.removal_of(member)?,
             ClusterRequest::TransferLeadership { to } => {
                 let named = to.map(|name| self.known_member(&name)).transpose()?;
                 Control::Transfer(named.or_else(|| self.next_leader()).ok_or_else(|| {
@@ -91,7 +97,7 @@ impl Agent {
                 return Ok(Some(Answer::Ok));
             }
             ClusterRequest::FactoryReset => {
-                self.session.leaves_for_reset = true;
+                self.session.leaving = Some(Leaving::ForReset);
                 Control::Remove(self.parameters.incarnation)
             }
             ClusterRequest::Outcome { transaction } => {

@@ -43,11 +43,19 @@ pub(super) struct SessionRole {
     next_seq: u64,
     /// The secrets of join tokens that this node is creating.
     token_secrets: BTreeMap<Digest, [u8; 16]>,
-    /// True if this member has requested its removal in order to return to factory settings.
-    leaves_for_reset: bool,
+    /// Set if this member has requested its removal. The answer can come before the removal is applied here.
+    leaving: Option<Leaving>,
     /// The sessions in the published view, which are computed again if `is_changed`.
     shown: Arc<Vec<SessionState>>,
     is_changed: bool,
+}
+
+/// The purpose of a member's own removal.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Leaving {
+    ForGood,
+    /// It returns to factory settings.
+    ForReset,
 }
 
 impl SessionRole {
@@ -66,7 +74,7 @@ impl SessionRole {
             unchanged: Vec::new(),
             next_seq: 1,
             token_secrets: BTreeMap::new(),
-            leaves_for_reset: false,
+            leaving: None,
             shown: Arc::default(),
             is_changed: true,
         }
@@ -99,7 +107,11 @@ impl SessionRole {
     }
 
     pub(super) fn leaves_for_reset(&self) -> bool {
-        self.leaves_for_reset
+        self.leaving == Some(Leaving::ForReset)
+    }
+
+    pub(super) fn wants_to_leave(&self) -> bool {
+        self.leaving.is_some()
     }
 
     pub(super) fn candidate(&self) -> Option<&NodeCandidate> {

@@ -450,7 +450,7 @@ impl Agent {
             {
                 self.session.token_secrets.remove(&token.digest);
             }
-            self.session.leaves_for_reset &= **body != Control::Remove(txid.incarnation);
+            self.session.leaving.take_if(|_| **body == Control::Remove(txid.incarnation));
         }
         if pending.asked.head.author.is_provisional() {
             return self.provisional_was_decided(Err(errors));

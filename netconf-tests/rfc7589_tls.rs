@@ -115,7 +115,7 @@ fn each_refused_handshake_logs_its_reason() {
          -tls1_2 -cipher AES128-SHA => with ECDHE",
     );
     TcpStream::connect(&server.address).unwrap().write_all(b"SSH-2.0-client\r\n").unwrap();
-    server.await_line("it may expect SSH on this port");
+    server.await_line("it may expect SSH or plain HTTP on this port");
 }
 
 #[test]

@@ -3,4 +3,3 @@
 mod cluster;
 mod device;
 mod single;
-mod telemetry;

@@ -126,7 +126,6 @@ struct Engine {
     lease: Arc<ReadLease>,
     /// The times that durable writes took, for the metrics.
     flushes: Arc<Durations>,
-    changes: broadcast::Sender<Arc<View>>,
     pulse: Arc<Pulse>,
     ends: broadcast::Sender<End>,
     unfounded: Option<oneshot::Sender<()>>,
@@ -205,7 +204,6 @@ pub(crate) fn start(parts: Parts) -> std::io::Result<RunningEngine> {
         views,
         lease,
         flushes,
-        changes: handle.changes(),
         pulse,
         ends,
         unfounded: Some(unfounded_sender),

@@ -193,16 +193,7 @@ impl Reading {
     /// # Errors
     /// The filter takes more steps than `steps` grants.
     pub(crate) fn answer(&self, steps: &Steps<'_>) -> Result<ReadResult, Stopped> {
-        self.answer_with(|| operational(&self.server, &self.view, self.read.filter()), steps)
-    }
-
-    /// Does the same with other data in the place of the agent's own state.
-    pub(crate) fn answer_with(
-        &self,
-        own_state: impl Fn() -> Tree,
-        steps: &Steps<'_>,
-    ) -> Result<ReadResult, Stopped> {
-        match answer(self, &own_state, steps) {
+        match answer(self, steps) {
             Ok(body) => Ok(Ok(body)),
             Err(Failure::Refused(error)) => Ok(Err(error)),
             Err(Failure::Stopped(stopped)) => Err(stopped),
@@ -222,11 +213,7 @@ impl From<RequestError> for Failure {
     }
 }
 
-fn answer(
-    reading: &Reading,
-    own_state: &dyn Fn() -> Tree,
-    steps: &Steps<'_>,
-) -> Result<ReadOutput, Failure> {
+fn answer(reading: &Reading, steps: &Steps<'_>) -> Result<ReadOutput, Failure> {
     let Reading { read, server, view, rights, device } = reading;
     let mode = match read {
         Read::Get { mode, .. } | Read::GetConfig { mode, .. } | Read::GetData { mode, .. } => *mode,
@@ -249,7 +236,7 @@ fn answer(
     if !read.has_state() {
         return tree(reading, mode, datastore, Provenance::default(), steps);
     }
-    let mut state = own_state();
+    let mut state = operational(server, view, read.filter());
     if let Some(rights) = rights {
         state = Readable::new(rights, &state, None, steps).map_err(Failure::Stopped)?.tree;
     }
@@ -370,9 +357,6 @@ pub(crate) fn operational(server: &Server, view: &View, filter: Option<&Filter>)
         &mut tree.root,
     );
     streams::add_current(server, wanted, &mut tree.root);
-    if let Some(add_current) = server.subscriptions.get() {
-        add_current(server, &wanted, &mut tree.root);
-    }
     cluster::add_current(server, &view.cluster, wanted, &mut tree.root);
     tree
 }

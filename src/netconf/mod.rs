@@ -4,6 +4,7 @@ mod arrival;
 mod call;
 pub(crate) mod compare;
 pub(crate) mod error;
+mod filter;
 pub(crate) mod framing;
 pub(crate) mod hello;
 mod nmda;

@@ -16,7 +16,6 @@ use std::sync::Arc;
 /// The texts and files of modules.
 pub(super) struct Catalog {
     texts: Vec<(String, Arc<str>)>,
-    fallbacks: Vec<(String, String)>,
     pub(super) dirs: Vec<PathBuf>,
     revisions: BTreeMap<String, String>,
     direct: OnceCell<ModuleFiles>,
@@ -52,7 +51,6 @@ impl Catalog {
         let (direct, all, unreadable) = Default::default();
         Self {
             texts,
-            fallbacks: options.fallbacks.clone(),
             dirs: options.dirs.clone(),
             revisions: options.revisions.clone(),
             direct,
@@ -77,11 +75,7 @@ impl Catalog {
         let stand_in = || {
             confd::stand_in(name, revision).map(|it| CandidateText::new(name.to_owned(), it.into()))
         };
-        let fallback = || {
-            let (_, text) = self.fallbacks.iter().find(|it| it.0 == name && revision.is_none())?;
-            Some(CandidateText::new(name.to_owned(), text.as_str().into()))
-        };
-        preferred.or_else(|| of(revision)).or_else(stand_in).or_else(fallback)
+        preferred.or_else(|| of(revision)).or_else(stand_in)
     }
 
     pub(super) fn candidates(

@@ -12,7 +12,6 @@ mod instance;
 mod lexical;
 mod new_values;
 mod number;
-pub(crate) mod short_values;
 mod text;
 pub(crate) mod words;
 mod xpath_names;

@@ -3,3 +3,4 @@
 mod cluster;
 mod device;
 mod single;
+mod telemetry;

@@ -17,6 +17,8 @@ pub(crate) mod document;
 pub(crate) mod frontend;
 #[cfg(test)]
 mod fuzz;
+#[cfg(feature = "gnmi")]
+pub(crate) mod gnmi;
 pub(crate) mod management;
 #[cfg(feature = "measure")]
 pub mod measure;
@@ -24,6 +26,7 @@ pub(crate) mod nacm;
 mod netconf;
 pub(crate) mod notification;
 pub(crate) mod peer;
+pub(crate) mod push;
 #[cfg_attr(
     not(test),
     expect(

@@ -9,8 +9,8 @@ use crate::support::eventually;
 use crate::support::routes::{read_ids, routes};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use prost::Message as _;
 use raft::eraftpb::{Entry, Message, MessageType};
+use raft_prost::Message as _;
 use rcgen::{
     CertificateParams, DistinguishedName, DnType, Issuer, KeyPair, PKCS_ECDSA_P256_SHA256, SanType,
 };

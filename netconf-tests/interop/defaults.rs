@@ -1,4 +1,4 @@
-//! Clients with their default settings edit the candidate and make a confirmed commit.
+//! Clients with their default settings edit the candidate and make a confirmed commit, or subscribe.
 
 use super::{USER, agent, output_text, program};
 use crate::ssh::Keys;
@@ -55,9 +55,21 @@ fn jsch_commits() {
 #[ignore = "needs libnetconf2, and is idle for minutes: `tools/check --long` runs it"]
 fn libnetconf2_confirms_after_idle_minutes_and_a_rekey() {
     let agent = agent();
+    let mut client = compile(&agent, "with_libnetconf2.c");
+    check(&agent, client.arg("260").args(login(&agent)), &["libnetconf2"]);
+}
+
+#[test]
+#[ignore = "needs libnetconf2: `tools/check --long` installs it"]
+fn libnetconf2_parses_periodic_and_on_change_updates() {
+    let agent = agent();
+    check(&agent, compile(&agent, "push_with_libnetconf2.c").args(login(&agent)), &["pushed"]);
+}
+
+fn compile(agent: &Agent, name: &str) -> Command {
     let client = agent.path("client");
     let mut compiler = Command::new("cc");
-    compiler.arg(source("with_libnetconf2.c")).args(["-lnetconf2", "-lyang", "-lssh", "-o"]);
+    compiler.arg(source(name)).args(["-lnetconf2", "-lyang", "-lssh", "-o"]);
     assert!(compiler.arg(&client).status().expect("cc").success());
-    check(&agent, Command::new(client).arg("260").args(login(&agent)), &["libnetconf2"]);
+    Command::new(client)
 }

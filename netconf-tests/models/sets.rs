@@ -3,6 +3,7 @@
 use super::{c, edit, module, read, refused, schema_text, serve, with_content};
 use crate::shell::script;
 use crate::support::agent::{Agent, Settings};
+use crate::support::push::{Subscriber, terms};
 
 /// Returns a stopped agent whose directory `yang` has these files.
 pub(super) fn with_files(files: &[(&str, &str)], flags: &str) -> Agent {
@@ -104,16 +105,48 @@ fn the_library_of_another_server_selects_its_modules() {
 #[test]
 fn a_missing_part_of_the_protocol_is_not_announced() {
     let agent = acme(
-        "--module ietf-yang-push --feature ietf-netconf:url,ietf-netconf:*,ietf-yang-push:on-change",
+        "--module ietf-yang-push --feature ietf-netconf:url,ietf-netconf:*,ietf-subscribed-notifications:*",
         "",
     );
     let announced = implemented(&agent, "ietf").join("\n");
     assert!(
-        ["url", "startup", "push", "subscribed"].iter().all(|it| !announced.contains(it))
+        ["url", "startup", "configured", "dscp", "qos"].iter().all(|it| !announced.contains(it))
             && announced.contains("xpath"),
         "{announced}"
     );
-    assert!(agent.log().contains("does not announce them: ietf-netconf:url, ietf-subscribed-notifications, ietf-yang-push"), "{}", agent.log());
+    assert!(agent.log().contains("does not announce them: ietf-netconf:url"), "{}", agent.log());
+}
+
+#[test]
+fn yang_push_is_announced_and_works_whether_or_not_it_is_named() {
+    for flags in ["--module acme-a", "--module acme-a,ietf-yang-push"] {
+        let agent = acme(flags, "");
+        assert_eq!(implemented(&agent, "ietf-yang-push"), ["ietf-yang-push 2019-09-09 on-change"]);
+        assert_eq!(
+            implemented(&agent, "ietf-subscribed"),
+            ["ietf-subscribed-notifications 2019-09-09 encode-xml replay subtree xpath"]
+        );
+        let mut own = Subscriber::at(&agent);
+        own.establish(&terms("running", "", "on-change"));
+        assert_eq!(own.next().content.name, "push-update");
+        own.await_listed(1);
+    }
+}
+
+#[test]
+fn yang_push_takes_no_names_from_the_device_and_adds_no_configuration() {
+    let agent = serve(&[("m", &module("m", "container streams { leaf name { type string; } }"))]);
+    for name in ["ietf-interfaces", "ietf-ip", "ietf-network-instance"] {
+        assert_eq!(implemented(&agent, name), [""; 0]);
+    }
+    script(&agent, "configure\nset streams name a\ncommit").ok();
+    assert!(agent.session().read("running").contains("name = a"));
+    // Versions without YANG push compute this id.
+    let state = Subscriber::at(&agent).read("operational", "c:cluster-state{schema-id}");
+    assert_eq!(
+        state.child("cluster-state").child("schema-id").text,
+        "7bb734987c620cf2aec8eae84522d08fa78ad2ebb7e9d995421e1f43edf849c9"
+    );
 }
 
 #[test]

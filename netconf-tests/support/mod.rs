@@ -10,6 +10,7 @@ pub(crate) mod cluster;
 pub(crate) mod events;
 pub(crate) mod http;
 pub(crate) mod network;
+pub(crate) mod push;
 pub(crate) mod reply;
 pub(crate) mod restconf;
 pub(crate) mod routes;

@@ -237,6 +237,7 @@ pub(crate) fn refusal(id: &str, error: &RequestError, schema: &Schema) -> Vec<u8
             ErrorInfo::NonUnique(path) => ("non-unique", json!(path_text::print(schema, path))),
             ErrorInfo::MissingChoice(name) => ("missing-choice", json!(name)),
             ErrorInfo::EtagMismatch(_, etag) => ("mismatch-etag-value", json!(etag)),
+            ErrorInfo::Hint(hint) => (&*hint.leaf, json!(hint.text)),
             ErrorInfo::Quorate { element, text } => (&**element, json!(text)),
         };
         (name.to_owned(), value)

@@ -8,11 +8,12 @@ mod netconf;
 mod operators;
 mod recovery;
 mod sharing;
+mod telemetry;
 mod upgrades;
 
 pub(crate) use {
     applications::*, events::*, http::*, netconf::*, operators::*, recovery::*, sharing::*,
-    upgrades::*,
+    telemetry::*, upgrades::*,
 };
 
 /// Bytes of the key values of a new list entry in the configuration. Applications get them again in

@@ -126,6 +126,7 @@ struct Engine {
     lease: Arc<ReadLease>,
     /// The times that durable writes took, for the metrics.
     flushes: Arc<Durations>,
+    changes: broadcast::Sender<Arc<View>>,
     pulse: Arc<Pulse>,
     ends: broadcast::Sender<End>,
     unfounded: Option<oneshot::Sender<()>>,
@@ -204,6 +205,7 @@ pub(crate) fn start(parts: Parts) -> std::io::Result<RunningEngine> {
         views,
         lease,
         flushes,
+        changes: handle.changes(),
         pulse,
         ends,
         unfounded: Some(unfounded_sender),

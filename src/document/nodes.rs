@@ -12,6 +12,7 @@ use crate::yang::error::DataError;
 use crate::yang::path::{InstancePath, Selector};
 use crate::yang::print::DEFAULT_ATTRIBUTE_NAMESPACE;
 use crate::yang::schema::{NodeId, NodeKind, Schema};
+use crate::yang::schema::{SUBSCRIPTIONS, YANG_PUSH};
 use crate::yang::tree::{Child, Container, Seed, Text};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -217,6 +218,15 @@ impl NodeReader<'_, '_> {
             return Err(NodeFault::Data(unknown_element(self.reader.name())));
         }
         let value = self.schema.canonical_in_xml(node, self.reader.text(), self.reader.scope());
+        // The filter of a subscription may have undeclared prefixes, as that of a read. Its parser reports mistakes.
+        let is_filter = |module| {
+            self.content == ParsedContent::Input
+                && [SUBSCRIPTIONS, YANG_PUSH].contains(&module)
+                && self.schema.node(node).name.ends_with("-xpath-filter")
+        };
+        if value.is_err() && is_filter(&*self.schema.module_of(node).name) {
+            return Ok(self.reader.text().into());
+        }
         value.map_err(|error| DataError::from(error).at(path.child(node, Selector::None)).into())
     }
 }

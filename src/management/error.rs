@@ -70,6 +70,24 @@ pub(crate) enum ErrorInfo {
     },
     /// A node whose transaction id does not match, and that id. Only from the feature level `PARTIAL_LOCKS` on.
     EtagMismatch(InstancePath, String),
+    /// Advice for a refused subscription. It never goes to another member.
+    Hint(Box<ErrorHint>),
+}
+
+/// A container of a module with one leaf (RFC 8639, 2.4.6).
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+pub(crate) struct ErrorHint {
+    pub(crate) module: String,
+    pub(crate) container: String,
+    pub(crate) leaf: String,
+    pub(crate) text: String,
+}
+
+impl ErrorHint {
+    /// Returns the namespace of the module, which is one of the IETF.
+    pub(crate) fn namespace(&self) -> String {
+        format!("urn:ietf:params:xml:ns:yang:{}", self.module)
+    }
 }
 
 /// Returns the error for a partial lock that selects nothing (RFC 5717, 2.4.1.1).

@@ -18,7 +18,7 @@ pub(crate) const STREAM: &str = "NETCONF";
 
 /// A `<create-subscription>` (RFC 5277, 2.1.1).
 ///
-/// Invariant: there is a `stop` only with a `start` that is not later.
+/// Invariant: `start` is not later than `stop`.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct Subscribe {
     pub(crate) stream: Option<String>,

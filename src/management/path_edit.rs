@@ -16,7 +16,7 @@ use crate::yang::tree::{Child, ChildRef, Container, Key, Seed};
 use std::collections::BTreeMap;
 
 /// The edit of the node at a path.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) struct PathEdit {
     /// The path of the parent of the target.
     pub(crate) parent: InstancePath,

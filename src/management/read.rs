@@ -193,7 +193,16 @@ impl Reading {
     /// # Errors
     /// The filter takes more steps than `steps` grants.
     pub(crate) fn answer(&self, steps: &Steps<'_>) -> Result<ReadResult, Stopped> {
-        match answer(self, steps) {
+        self.answer_with(|| operational(&self.server, &self.view, self.read.filter()), steps)
+    }
+
+    /// Does the same with other data in the place of the agent's own state.
+    pub(crate) fn answer_with(
+        &self,
+        own_state: impl Fn() -> Tree,
+        steps: &Steps<'_>,
+    ) -> Result<ReadResult, Stopped> {
+        match answer(self, &own_state, steps) {
             Ok(body) => Ok(Ok(body)),
             Err(Failure::Refused(error)) => Ok(Err(error)),
             Err(Failure::Stopped(stopped)) => Err(stopped),
@@ -213,7 +222,11 @@ impl From<RequestError> for Failure {
     }
 }
 
-fn answer(reading: &Reading, steps: &Steps<'_>) -> Result<ReadOutput, Failure> {
+fn answer(
+    reading: &Reading,
+    own_state: &dyn Fn() -> Tree,
+    steps: &Steps<'_>,
+) -> Result<ReadOutput, Failure> {
     let Reading { read, server, view, rights, device } = reading;
     let mode = match read {
         Read::Get { mode, .. } | Read::GetConfig { mode, .. } | Read::GetData { mode, .. } => *mode,
@@ -236,7 +249,7 @@ fn answer(reading: &Reading, steps: &Steps<'_>) -> Result<ReadOutput, Failure> {
     if !read.has_state() {
         return tree(reading, mode, datastore, Provenance::default(), steps);
     }
-    let mut state = operational(server, view, read.filter());
+    let mut state = own_state();
     if let Some(rights) = rights {
         state = Readable::new(rights, &state, None, steps).map_err(Failure::Stopped)?.tree;
     }
@@ -357,6 +370,9 @@ pub(crate) fn operational(server: &Server, view: &View, filter: Option<&Filter>)
         &mut tree.root,
     );
     streams::add_current(server, wanted, &mut tree.root);
+    if let Some(add_current) = server.subscriptions.get() {
+        add_current(server, &wanted, &mut tree.root);
+    }
     cluster::add_current(server, &view.cluster, wanted, &mut tree.root);
     tree
 }

@@ -8,6 +8,7 @@ use super::request::Datastore;
 use super::view::{ApplicationState, ClusterState, Statistics};
 use crate::base::time::WallTime;
 use crate::management::streams::Streams;
+use crate::yang::schema::NodeId;
 use crate::yang::schema::Schema;
 use crate::yang::tree::Container;
 use std::sync::{Arc, OnceLock};
@@ -28,11 +29,16 @@ pub(crate) struct Server {
     pub(crate) replay_log: OnceLock<Box<dyn Fn() -> ReplayLog + Send + Sync>>,
     /// Set before the first session, if the settings have streams.
     pub(crate) streams: OnceLock<Streams>,
+    /// Adds the state of RFC 8639 and RFC 9196.
+    pub(crate) subscriptions: OnceLock<StateSource>,
     /// Returns the alarms about certificates and endpoints.
     pub(crate) transport_alarms: OnceLock<Box<dyn Fn() -> Vec<NodeAlarm> + Send + Sync>>,
     /// Adds to an alarm the time at which its cause began. It is set when the agent has started.
     pub(crate) date_alarm: OnceLock<Box<dyn Fn(NodeAlarm) -> DatedAlarm + Send + Sync>>,
 }
+
+/// Adds the wanted top-level nodes of some state to a root.
+type StateSource = Box<dyn Fn(&Server, &dyn Fn(NodeId) -> bool, &mut Container) + Send + Sync>;
 
 impl Server {
     /// Returns a server for `schema` that starts at `start_time`. Everything that follows from the
@@ -58,6 +64,7 @@ impl Server {
             applications,
             replay_log,
             streams: OnceLock::new(),
+            subscriptions: OnceLock::new(),
             transport_alarms: OnceLock::new(),
             date_alarm,
         })

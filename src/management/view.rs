@@ -57,6 +57,13 @@ pub(crate) struct View {
 }
 
 impl View {
+    /// Returns whether running, the access rules and the replicated state are certainly those of `other`.
+    pub(crate) fn has_data_of(&self, other: &Self) -> bool {
+        self.running.root.same(&other.running.root)
+            && self.has_access_control == other.has_access_control
+            && Arc::ptr_eq(&self.copies, &other.copies)
+    }
+
     /// Returns the part of running that a request is for.
     ///
     /// # Errors
@@ -395,6 +402,7 @@ pub(crate) enum Transport {
     UnixShell,
     Tls,
     Restconf,
+    Gnmi,
 }
 
 impl Transport {
@@ -407,6 +415,7 @@ impl Transport {
             Self::UnixShell => "unix-cli",
             Self::Tls => "tls",
             Self::Restconf => "restconf",
+            Self::Gnmi => "gnmi",
         }
     }
 

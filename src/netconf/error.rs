@@ -60,6 +60,10 @@ fn write_info(writer: &mut Writer<'_>, info: &ErrorInfo, schema: &Schema) {
             write_path(writer, "mismatch-path", Some(namespace), path, schema);
             writer.leaf("mismatch-etag-value", etag).end(name);
         }
+        ErrorInfo::Hint(hint) => {
+            writer.start(&hint.container).default_namespace(&hint.namespace());
+            writer.leaf(&hint.leaf, &hint.text).end(&hint.container);
+        }
         ErrorInfo::NonUnique(path) => {
             write_path(writer, "non-unique", Some(YANG_NAMESPACE), path, schema);
         }

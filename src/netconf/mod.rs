@@ -4,7 +4,6 @@ mod arrival;
 mod call;
 pub(crate) mod compare;
 pub(crate) mod error;
-mod filter;
 pub(crate) mod framing;
 pub(crate) mod hello;
 mod nmda;

@@ -3,10 +3,10 @@
 //! Intended can be read and validated, and operational can be read. A filter for origins with another
 //! datastore than operational is an `unknown-element`, because its `when` is false (RFC 7950, 8.3.1).
 
-use super::filter::FilterTarget;
 use super::parameters::DEFAULT_OPERATIONS;
 use super::rpc::{RpcFault, RpcInput};
-use super::{filter, with_defaults};
+use super::with_defaults;
+use crate::document::filter::{self, FilterTarget};
 use crate::document::payload::Operations;
 use crate::management::access::{BASE_MODULE, NMDA_MODULE, operation_node};
 use crate::management::error::RequestError;

@@ -3,12 +3,12 @@
 //! `error-option` is checked, but has no effect. An edit is applied completely or not at all, and
 //! each of its values allows that.
 
-use super::filter::FilterTarget;
 use super::rpc::{RpcFault, RpcInput};
-use super::{filter, nmda, stated_namespace, txid, with_defaults};
+use super::{nmda, stated_namespace, txid, with_defaults};
 use crate::base::BASE_NAMESPACE;
 use crate::datastore::edit::{DefaultOperation, Edit};
 use crate::document;
+use crate::document::filter::{self, FilterTarget};
 use crate::document::payload;
 use crate::document::payload::Operations;
 use crate::management::error::{ErrorInfo, ErrorTag, ErrorType, RequestError};

@@ -1,10 +1,10 @@
 //! The operations of RFC 5717.
 
 use super::error::write_path;
-use super::filter;
 use super::rpc::{RpcFault, RpcInput};
 use crate::base::limits::PARTIAL_LOCK_NODES_MAX;
 use crate::datastore::partial_locks::PartialStep;
+use crate::document::filter;
 use crate::management::error::{ErrorTag, ErrorType, RequestError};
 use crate::management::input::{
     OperationInput, invalid_value, missing_element, required, unknown_element,

@@ -363,6 +363,11 @@ impl Session {
         self.encoder.end(out);
     }
 
+    /// Appends a piece of a notification. `notification` appends its last one.
+    pub(crate) fn notification_piece(&mut self, piece: &[u8], out: &mut Vec<u8>) {
+        self.encoder.piece(piece, out);
+    }
+
     /// Lets the reply to the open read say that the state at these paths is missing.
     pub(crate) fn lacks(&mut self, paths: &[String]) {
         if let Some(asked) = self.asked.as_mut().filter(|_| !paths.is_empty()) {

@@ -1,9 +1,9 @@
 //! Parses `<create-subscription>` (RFC 5277, 2.1.1).
 
-use super::filter::{self, FilterTarget};
 use super::rpc::{RpcFault, RpcInput};
 use crate::base::limits::SUBSCRIPTION_BYTES_MAX;
 use crate::base::time::EventTime;
+use crate::document::filter::{self, FilterTarget};
 use crate::management::error::{ErrorTag, ErrorType, RequestError};
 use crate::management::filter::event::EventFilter;
 use crate::management::input::OperationInput;

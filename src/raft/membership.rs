@@ -1,11 +1,11 @@
 //! The members of the cluster as Raft knows them, and changes of the membership.
 
 use crate::base::ids::Incarnation;
-use prost::Message as _;
 use raft::eraftpb::{
     ConfChangeSingle, ConfChangeTransition, ConfChangeType, ConfChangeV2,
     ConfState as CrateConfState,
 };
+use raft_prost::Message as _;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
@@ -250,7 +250,7 @@ pub(crate) enum MembershipError {
 mod tests {
     use super::{ConfState, MembershipChange, RoleChange};
     use crate::base::ids::Incarnation;
-    use prost::Message as _;
+    use raft_prost::Message as _;
 
     fn members(ids: &[u64]) -> Vec<Incarnation> {
         ids.iter().copied().map(Incarnation).collect()

@@ -8,8 +8,8 @@ use crate::base::ids::{Incarnation, LogIndex, Term};
 use crate::raft::matching::{OwnMark, check_matching, matches_at_index};
 use crate::raft::node::EntryCheck;
 use crate::raft::{ConfState, EntryPayload, LogPosition, MembershipChange, large};
-use prost::Message as _;
 use raft::eraftpb::{Entry, EntryType, Message, MessageType};
+use raft_prost::Message as _;
 
 /// An upper limit for indexes and terms in a frame, so that calculations with them never overflow.
 const NUMBER_MAX: u64 = 1 << 60;

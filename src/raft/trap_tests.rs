@@ -7,8 +7,8 @@ use super::{
     RecoveredLog, Role, RoleChange, SplitMix64, StepError,
 };
 use crate::base::ids::{Incarnation, LogIndex, Term};
-use prost::Message as _;
 use raft::eraftpb::{ConfState, Entry, EntryType, Message, MessageType, Snapshot};
+use raft_prost::Message as _;
 
 /// Creates a cluster in which member 2 is the leader. Its log contains an uncommitted change after
 /// which member 2 is not a voter any more.

@@ -79,13 +79,7 @@ impl HttpFault {
                 );
                 entry.insert("error-path".to_owned(), text.into());
             }
-            let info = Map::from_iter(
-                error
-                    .info
-                    .iter()
-                    .map(|it| detail(schema, it))
-                    .map(|(name, _, text)| (name.to_owned(), text.into())),
-            );
+            let info = Map::from_iter(error.info.iter().map(|it| detail_in_json(schema, it)));
             entry.extend((!info.is_empty()).then(|| ("error-info".to_owned(), info.into())));
             entry
         };
@@ -115,8 +109,16 @@ impl HttpFault {
             }
             if !error.info.is_empty() {
                 writer.start("error-info");
-                for (name, namespace, text) in error.info.iter().map(|it| detail(schema, it)) {
-                    writer.start(name).default_namespace(namespace).text(&text).end(name);
+                for info in &error.info {
+                    let (name, namespace, text) = detail(schema, info);
+                    match info {
+                        ErrorInfo::Hint(hint) => writer
+                            .start(&hint.container)
+                            .default_namespace(&hint.namespace())
+                            .leaf(name, &text)
+                            .end(&hint.container),
+                        _ => writer.start(name).default_namespace(namespace).text(&text).end(name),
+                    };
                 }
                 writer.end("error-info");
             }
@@ -133,6 +135,13 @@ fn leafs(error: &RequestError) -> impl Iterator<Item = (&str, &str)> {
         .chain([("error-message", error.message.as_str())])
 }
 
+fn detail_in_json(schema: &Schema, info: &ErrorInfo) -> (String, Value) {
+    let (name, _, text) = detail(schema, info);
+    let ErrorInfo::Hint(hint) = info else { return (name.to_owned(), text.into()) };
+    let value = text.parse::<u32>().map_or(json!(text), Value::from);
+    (format!("{}:{}", hint.module, hint.container), json!({ name: value }))
+}
+
 /// Returns the name, the namespace and the text of an element of `error-info`.
 fn detail<'a>(schema: &Schema, info: &'a ErrorInfo) -> (&'a str, &'static str, String) {
     const YANG: &str = "urn:ietf:params:xml:ns:yang:1";
@@ -145,6 +154,7 @@ fn detail<'a>(schema: &Schema, info: &'a ErrorInfo) -> (&'a str, &'static str, S
         ErrorInfo::MissingChoice(name) => ("missing-choice", YANG, name.clone()),
         ErrorInfo::NonUnique(path) => ("non-unique", OWN, path_text::print(schema, path)),
         ErrorInfo::EtagMismatch(_, etag) => ("mismatch-etag-value", OWN, etag.clone()),
+        ErrorInfo::Hint(hint) => (&hint.leaf, OWN, hint.text.clone()),
         ErrorInfo::Quorate { element, text } => (element, OWN, text.clone()),
     }
 }
@@ -169,6 +179,12 @@ fn in_input<P>(
 
 fn status_of(error: &RequestError) -> u16 {
     use ErrorTag as Tag;
+    // RFC 8650, 3.3.
+    match error.app_tag.as_deref().and_then(|it| it.split_once(':')) {
+        Some((_, "no-such-subscription" | "no-such-subscription-resync")) => return 404,
+        Some((_, "update-too-big" | "sync-too-big")) => return 400,
+        _ => {}
+    }
     match (error.app_tag.as_deref().and_then(|it| it.strip_prefix("quorate:")), error.tag) {
         (
             Some(

@@ -11,7 +11,7 @@ use crate::management::request::{Commit, Confirmed, Request, Transaction};
 use crate::management::server::Server;
 use crate::yang::build::add_value;
 use crate::yang::path::{InstancePath, Selector};
-use crate::yang::schema::{NodeId, Schema, is_lacking};
+use crate::yang::schema::{NodeId, SUBSCRIPTIONS, Schema, YANG_PUSH, is_lacking};
 use crate::yang::tree::{Child, Container, Seed};
 
 /// Returns whether an rpc is a resource. The others belong to a session of NETCONF, or a method does their work.
@@ -76,4 +76,9 @@ pub(crate) fn own_output(
         data.into_iter().for_each(|data| output.set(*node, data));
     }
     Ok(output)
+}
+
+/// Returns the status of an operation that has succeeded without output (RFC 8040, 4.4.2; RFC 8650, 3.3).
+pub(crate) fn status_without_output(schema: &Schema, operation: NodeId) -> u16 {
+    if [SUBSCRIPTIONS, YANG_PUSH].contains(&&*schema.module_of(operation).name) { 200 } else { 204 }
 }

@@ -22,6 +22,8 @@ pub(crate) enum Resource {
     /// An rpc, or an action of this instance.
     Operation(InstancePath, NodeId),
     Stream(String, Encoding),
+    /// The notifications of a dynamic subscription.
+    Subscription(String),
     /// The name of a module, perhaps with `@` and its revision.
     Module(String),
     /// The facts about a schema node that forms need.
@@ -73,6 +75,7 @@ impl Resource {
                     "an action is invoked at its path below /restconf/data",
                 ));
             }
+            ("subscriptions", (name, "")) => return Ok(Self::Subscription(name.into())),
             ("yang", (name, "")) => return Ok(Self::Module(decoded(name)?.into())),
             ("describe", ("", "")) => return Ok(Self::Description(None)),
             ("describe", _) => {

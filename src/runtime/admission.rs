@@ -196,9 +196,14 @@ impl AdmissionControl {
     ) -> Result<SessionPlace, SessionRefusal> {
         let priority = match (peer.admin, peer.transport) {
             (true, Transport::Unix | Transport::UnixShell) => Priority::LocalAdministrator,
-            (true, Transport::Ssh | Transport::SshShell | Transport::Tls | Transport::Restconf) => {
-                Priority::Administrator
-            }
+            (
+                true,
+                Transport::Ssh
+                | Transport::SshShell
+                | Transport::Tls
+                | Transport::Restconf
+                | Transport::Gnmi,
+            ) => Priority::Administrator,
             (false, _) => Priority::User,
         };
         let mut state = self.lock();

@@ -8,6 +8,7 @@ use crate::agent::effects::Lease;
 use crate::agent::event::{Answer, End, EndCause, SessionEvent};
 use crate::base::ids::SessionId;
 use crate::base::limits::HANG_MS;
+use crate::base::limits::PUSH_QUEUE_MAX;
 use crate::base::time::Timestamp;
 use crate::management::metrics::Durations;
 use crate::management::view::View;
@@ -38,6 +39,8 @@ pub(crate) struct ReplySender {
 pub(crate) struct AgentHandle {
     requests: mpsc::Sender<AgentRequest>,
     views: watch::Receiver<Arc<View>>,
+    /// Each view with other data than the one before, after it was published.
+    changes: broadcast::Sender<Arc<View>>,
     ends: broadcast::Sender<End>,
     lease: Arc<ReadLease>,
     /// The times that durable writes to the log took.
@@ -80,7 +83,15 @@ impl AgentHandle {
     ) -> Self {
         let lease = ReadLease { until_ms: AtomicU64::new(0), renewed: Notify::new() };
         let (lease, flushes, pulse) = (Arc::new(lease), Arc::default(), Arc::default());
-        Self { requests, views, ends, lease, flushes, pulse }
+        Self {
+            requests,
+            views,
+            changes: broadcast::Sender::new(PUSH_QUEUE_MAX),
+            ends,
+            lease,
+            flushes,
+            pulse,
+        }
     }
 
     /// Returns the read lease, so that the agent can publish new ones.
@@ -91,6 +102,11 @@ impl AgentHandle {
     /// Returns the times that durable writes took, so that the engine can add to them.
     pub(crate) fn flushes(&self) -> Arc<Durations> {
         Arc::clone(&self.flushes)
+    }
+
+    /// Returns the channel for the views that have new data.
+    pub(crate) fn changes(&self) -> broadcast::Sender<Arc<View>> {
+        self.changes.clone()
     }
 
     /// Returns the pulse, so that the engine can record it.

@@ -178,6 +178,11 @@ impl ClientSession {
         self.rights(&self.service.agent.view()).await
     }
 
+    /// Returns the rights for an update of a subscription. Its operation was checked when it began.
+    pub(super) async fn authorize_update(&self, view: &View) -> Authorized {
+        Authorized { rights: self.rights(view).await, module: BASE_MODULE, operation: "get" }
+    }
+
     pub(super) fn is_recovery(&self) -> bool {
         self.client.identity.recovery
     }

@@ -18,6 +18,7 @@ mod get_changes;
 mod history;
 mod operations;
 mod partial_lock;
+pub(crate) mod publisher;
 pub(crate) mod reads;
 pub(crate) mod relay;
 pub(crate) mod requests;
@@ -37,6 +38,7 @@ use self::auth::private_keys::KeyLeafs;
 use self::computations::Computations;
 use self::device::Device;
 use self::events::EventStream;
+use self::publisher::Publisher;
 use self::startup::Startup;
 use crate::base::limits::WRITE_STALL_TIMEOUT_S;
 use crate::management::alarms::transports::{TransportSource, TransportState};
@@ -119,6 +121,7 @@ pub(crate) struct SessionService {
     access: Arc<SharedAccess>,
     applications: Registry,
     device: Device,
+    publisher: Arc<Publisher>,
     events: EventStream,
     /// The connections of clients, by the address at which they have arrived.
     pub(crate) addresses: MovingAddresses,
@@ -140,6 +143,7 @@ impl SessionService {
             lock(&shown).iter().flat_map(|(source, it)| it.alarms(*source, clock::wall())).collect()
         };
         server.transport_alarms.get_or_init(|| Box::new(alarms));
+        let device = Device::new(Arc::clone(&server.schema), computations.clone(), agent.clone());
         Self {
             key_leafs: Arc::default(),
             startup: Startup::Absent,
@@ -149,7 +153,8 @@ impl SessionService {
             access: Arc::default(),
             events: EventStream::default(),
             addresses: MovingAddresses::default(),
-            device: Device::new(Arc::clone(&server.schema), computations.clone(), agent.clone()),
+            publisher: Publisher::new(&server, device.clone()),
+            device,
             applications: Registry::new(mpsc::channel(1).0, []),
             agent,
             server,
@@ -219,8 +224,9 @@ impl SessionService {
     }
 
     /// Starts the tasks that run beside the sessions until the shutdown signal.
-    pub(crate) fn spawn_chores(&self, runtime: &Runtime) -> [JoinHandle<()>; 4] {
+    pub(crate) fn spawn_chores(&self, runtime: &Runtime) -> [JoinHandle<()>; 5] {
         [
+            runtime.spawn(publisher::run(self.clone())),
             runtime.spawn(report_hangs(self.agent.clone(), self.shutdown())),
             runtime.spawn(alarms::report_alarms(self.clone(), self.shutdown())),
             runtime.spawn(self.events.clone().keep_durable(self.shutdown())),

@@ -13,6 +13,7 @@ use crate::management::operational::device::{DeviceReport, WantedConfiguration, 
 use crate::management::read::{Consistency, operational};
 use crate::management::view::View;
 use crate::nacm::rights::Rights;
+use crate::push::terms::{Parameters, operation_of};
 use crate::service::device::handler::no_handler;
 use crate::service::get_changes;
 use crate::yang::schema::Schema;
@@ -33,6 +34,10 @@ impl ClientSession {
         let (rights, session) = (access.rights(), self.id().map(|id| id.0));
         if get_changes::is_called(&self.service.server.schema, &call) {
             return Box::pin(self.get_changes(call)).await;
+        }
+        if let Some((_, "kill-subscription")) = operation_of(self.schema(), &call) {
+            let id = Parameters::of(self.schema(), &call)?.id()?;
+            return self.service.publisher.kill(id).map(|()| Container::default());
         }
         let handler = self.service.device.handler(&call).ok_or_else(no_handler)?;
         call.input.as_ref().map_err(|error| RequestError::clone(error))?;

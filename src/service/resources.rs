@@ -83,6 +83,18 @@ impl ClientSession {
         self.current_rights().await.is_none_or(|it| it.readable_steps(path) == path.0.len())
     }
 
+    /// Waits until this member has all commits so far, for another attempt after a conflict.
+    #[cfg(feature = "gnmi")]
+    pub(crate) async fn catch_up(&self) -> Result<(), RequestError> {
+        self.service.newest(Some(Consistency::Linearizable)).await.map(drop).map_err(for_writer)
+    }
+
+    /// Checks that nobody has locked startup, to which a commit will be saved.
+    #[cfg(feature = "gnmi")]
+    pub(crate) fn may_save(&self) -> Result<(), RequestError> {
+        self.startup_is_free(&self.service.agent.view())
+    }
+
     pub(super) async fn version_of(
         &self,
         access: &Authorized,
@@ -317,7 +329,7 @@ fn only_removes(nodes: &[EditNode]) -> bool {
 }
 
 /// Replaces the advice for a reader whose member is cut off.
-fn for_writer(mut error: RequestError) -> RequestError {
+pub(crate) fn for_writer(mut error: RequestError) -> RequestError {
     if matches!(error.app_tag.as_deref(), Some("quorate:no-quorum" | "quorate:no-leader")) {
         error.message = "nothing has changed, because this node has no contact to a majority: try again, or use another member".to_owned();
     }

@@ -3,7 +3,9 @@
 use super::{SessionService, not_ready};
 use crate::agent::event::{Answer, Client, EndCause, SessionEvent};
 use crate::base::ids::{SessionId, SessionKey};
+use crate::base::limits::SHORT_UPDATE_STEPS;
 use crate::base::limits::{DRAIN_TIMEOUT_S, SESSION_END_TIMEOUT_S};
+use crate::base::steps::{Steps, Stopped};
 use crate::management::error::RequestError;
 use crate::management::view::Counters;
 use crate::nacm::rights::Rights;
@@ -100,6 +102,18 @@ impl ClientSession {
         task: impl FnOnce() -> T + Send + 'static,
     ) -> T {
         self.service.computations.work(&self.user, task).await
+    }
+
+    /// Runs a task with at most so many steps. It begins again on another thread if it takes more than a few.
+    pub(crate) async fn within<T: Send + 'static>(
+        &self,
+        steps_max: u64,
+        task: impl Fn(&Steps<'_>) -> Result<T, Stopped> + Send + 'static,
+    ) -> Result<T, Stopped> {
+        if let Ok(result) = task(&Steps::only(SHORT_UPDATE_STEPS)) {
+            return Ok(result);
+        }
+        self.work(move || task(&Steps::only(steps_max))).await
     }
 
     /// Parses a long message on another thread. Its memory stays reserved until that is done.

@@ -65,6 +65,8 @@ pub(crate) struct Subscription<'a> {
     replay_end: Option<u64>,
     /// The same for `notificationComplete`, when `stop` has come.
     end: Option<u64>,
+    /// The number of events that the filter or the access rules have held back.
+    pub(super) excluded: u64,
 }
 
 impl From<StreamBusy> for RequestError {
@@ -82,6 +84,15 @@ impl ClientSession {
         &self,
         request: Subscribe,
     ) -> Result<Subscription<'_>, RequestError> {
+        self.subscribe_by((MODULE, OPERATION), request).await
+    }
+
+    /// Does the same for the operation with this module and name.
+    pub(super) async fn subscribe_by(
+        &self,
+        (module, operation): (&'static str, &'static str),
+        request: Subscribe,
+    ) -> Result<Subscription<'_>, RequestError> {
         let (Subscribe { stream, filter, start, stop }, sessions) = (request, &self.service);
         let events =
             sessions.server.streams().events(self.schema(), stream.as_deref().unwrap_or(STREAM))?;
@@ -90,7 +101,8 @@ impl ClientSession {
         let is_current = start.is_some()
             && sessions.agent.view().cluster.leader.is_some()
             && sessions.agent.linearizable_view(sessions.limits.reads.wait).await.is_ok();
-        let SubscriptionStart(next) = self.subscription_start().await?;
+        self.authorize(&sessions.agent.view(), module, operation).await?;
+        let next = sessions.events.caught_up().await?;
         let kinds = filter
             .as_ref()
             .and_then(|filter| filter.tops(&sessions.server.schema))
@@ -101,7 +113,8 @@ impl ClientSession {
             let now = clock::event_time();
             if start > now.max(reader.latest()) {
                 let now = now.date_and_time();
-                return Err(bad_time("startTime", format!("startTime is later than {now}")));
+                let name = if module == MODULE { "startTime" } else { "replay-start-time" };
+                return Err(bad_time(name, format!("{name} is later than {now}")));
             }
             let found = reader.go_back(start).await;
             has_gap = found == ReplayStart::Aged;
@@ -161,10 +174,26 @@ impl<'a> Subscription<'a> {
             compared: 0,
             reached: start,
             has_gap: false,
+            excluded: 0,
             stop,
             replay_end,
             end,
         }
+    }
+
+    /// Sets the filter and the end. The subscription must have begun without a filter.
+    pub(super) fn modify(&mut self, request: &Subscribe) {
+        (self.filter, self.stop, self.end) =
+            (request.filter.clone().map(Arc::new), request.stop, None);
+    }
+
+    /// Returns the time at which the event log begins, if a replay asks for more. It then reports no gap there.
+    pub(super) fn revised_start(&mut self) -> Option<EventTime> {
+        let log = self.session.service.events.replay_log();
+        let earliest = Some(log.aged.unwrap_or(log.created))
+            .filter(|it| self.replay_end.is_some() && self.start < *it);
+        self.has_gap &= earliest.is_none();
+        earliest
     }
 
     /// Waits until there is something to send. Nothing is lost if this is cancelled.
@@ -240,9 +269,10 @@ impl<'a> Subscription<'a> {
                 match self.delivery(rights.clone(), filter, Arc::clone(&record), at).await? {
                     EventDelivery::Send(event) => out.push(Notice::Event(event)),
                     EventDelivery::Denied => {
+                        self.excluded += 1;
                         count(&self.session.service.server.statistics.denied_notifications)
                     }
-                    EventDelivery::Skip => {}
+                    EventDelivery::Skip => self.excluded += 1,
                 }
             }
             if took() >= Duration::from_millis(EVENT_TURN_MS) {

@@ -3,7 +3,7 @@
 use super::ShellFault;
 use super::command;
 use super::line::{fitting_bytes, width};
-use super::names::{children, full_name, name, short_value};
+use super::names::{children, full_name, name};
 use super::parser::{NextWord, WordParser, last_node};
 use super::reports::summary;
 use super::words::{printable, quoted, split_unfinished};
@@ -12,6 +12,7 @@ use crate::management::instances::content_at;
 use crate::yang::path::{InstancePath, InstanceStep, Selector};
 use crate::yang::schema::{NodeId, OrderedBy, Schema, Type, TypeId};
 use crate::yang::tree::{Container, Key, Text};
+use crate::yang::types::short_values::short_value;
 use crate::yang::types::words::type_text;
 
 /// The place in a line at which the user asks.
@@ -317,7 +318,7 @@ fn referred_list(schema: &Schema, own: &InstancePath, target: &str) -> Option<In
             continue;
         }
         let (parent, wanted) = (last_node(&path), segment.rsplit(':').next()?);
-        let [node] = *schema.children_named(parent, wanted) else { return None };
+        let [node] = *schema.meant_by(parent, wanted) else { return None };
         if let Some(list) = parent.filter(|list| schema.keys(*list).first() == Some(&node)) {
             path.0.pop();
             return Some(path.child(list, Selector::Keys(Vec::new())));

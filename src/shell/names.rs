@@ -3,12 +3,10 @@
 use super::ShellFault;
 use super::words::quoted;
 use crate::management::error::RequestError;
-use crate::yang::error::DataError;
-use crate::yang::json::parse::canonical;
 use crate::yang::path::{InstancePath, InstanceStep, Selector};
-use crate::yang::schema::{NodeId, NodeKind, Schema, Type};
-use crate::yang::tree::Text;
-use crate::yang::types::{ModuleNames, PrefixResolver};
+use crate::yang::schema::{NodeId, NodeKind, Schema};
+use crate::yang::schema::{SUBSCRIPTIONS, YANG_PUSH};
+use crate::yang::types::short_values::short_value;
 use std::borrow::Cow;
 
 /// The modules whose operations have commands of their own, except for `kill-session`.
@@ -55,6 +53,7 @@ fn has_actions(schema: &Schema, id: NodeId) -> bool {
 fn is_offered(schema: &Schema, operation: NodeId) -> bool {
     match (&*schema.module_of(operation).name, &*schema.node(operation).name) {
         ("ietf-netconf", "kill-session") => true,
+        (SUBSCRIPTIONS | YANG_PUSH, name) => name == "kill-subscription",
         ("quorate-cluster", name) => !CONSOLE_OPERATIONS.contains(&name),
         (module, _) => !PROTOCOL_MODULES.contains(&module),
     }
@@ -68,7 +67,7 @@ pub(super) fn is_operation(schema: &Schema, id: NodeId) -> bool {
 pub(super) fn name(schema: &Schema, id: NodeId) -> Cow<'_, str> {
     let node = schema.node(id);
     let siblings = match node.parent {
-        _ if !is_operation(schema, id) => schema.children_named(node.parent, &node.name),
+        _ if !is_operation(schema, id) => schema.meant_by(node.parent, &node.name),
         Some(parent) => &schema.node(parent).actions,
         None => &schema.names.rpcs,
     };
@@ -84,51 +83,6 @@ pub(super) fn name(schema: &Schema, id: NodeId) -> Cow<'_, str> {
 
 pub(super) fn full_name(schema: &Schema, id: NodeId) -> String {
     format!("{}:{}", schema.module_of(id).name, schema.node(id).name)
-}
-
-/// Resolves the name of a module, or its own prefix.
-struct NamesOrPrefixes<'a>(ModuleNames<'a>);
-
-impl PrefixResolver for NamesOrPrefixes<'_> {
-    fn namespace(&self, prefix: &str) -> Option<&str> {
-        let schema = self.0.schema;
-        self.0
-            .namespace(prefix)
-            .or_else(|| Some(&schema.module(schema.module_of_undeclared(prefix)?).namespace))
-    }
-
-    fn names_inherit(&self) -> bool {
-        true
-    }
-}
-
-/// Returns the canonical form of a typed value. An identity needs its module only if several fit.
-pub(super) fn parse_value(schema: &Schema, node: NodeId, text: &str) -> Result<Text, DataError> {
-    canonical(schema, node, text).or_else(|error| {
-        if text.contains(':') {
-            let names = NamesOrPrefixes(ModuleNames { schema, default: schema.node(node).module });
-            return schema.canonical(node, text, &names).or(Err(error));
-        }
-        let namesakes = schema.identities.iter().filter(|identity| *identity.name == *text);
-        let mut values = namesakes.filter_map(|identity| {
-            canonical(schema, node, &format!("{}:{text}", schema.module(identity.module).name)).ok()
-        });
-        values.next().filter(|_| values.next().is_none()).ok_or(error)
-    })
-}
-
-/// Returns the shortest text that `parse_value` turns into this canonical value.
-pub(super) fn short_value<'a>(schema: &Schema, node: NodeId, value: &'a str) -> &'a str {
-    let is_identity = || {
-        matches!(
-            schema.value_type(node, value).map(|id| schema.type_facts(id)),
-            Some(Type::Identityref(_))
-        )
-    };
-    let short = value.split_once(':').map(|(_, short)| short).filter(|_| is_identity());
-    short
-        .filter(|short| parse_value(schema, node, short).is_ok_and(|it| it == value))
-        .unwrap_or(value)
 }
 
 /// Returns the words of one step: the name, and the keys or the value.

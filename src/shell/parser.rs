@@ -2,15 +2,17 @@
 //! have read. So one grammar serves for commands, completion and help.
 
 use super::ShellFault;
-use super::names::{Reach, children, full_name, is_operation, name, parse_value};
+use super::names::{Reach, children, full_name, is_operation, name};
 use super::words::Word;
 use crate::datastore::edit::EditOperation;
 use crate::management::path_edit::{PathEdit, creation};
 use crate::xml::{Event, Reader};
 use crate::yang::build::add_value;
 use crate::yang::path::{InstancePath, InstanceStep, Selector};
+use crate::yang::schema::SUBSCRIPTIONS;
 use crate::yang::schema::{NodeId, NodeKind, Schema, Type};
 use crate::yang::tree::{Child, Seed, Text};
+use crate::yang::types::short_values::parse_value;
 use crate::yang::types::words::type_text;
 
 /// A keyword, its help, and its meaning.
@@ -154,7 +156,14 @@ impl<'a> WordParser<'a> {
         // The name of a key or of state must not count as the abbreviation of something else.
         let excluded = schema.children_named(parent, wanted).first().filter(|_| module.is_empty());
         nodes.retain(|id| excluded.is_none() || *schema.node(*id).name == *wanted);
-        let found = matching(&nodes, wanted, |id| &schema.node(*id).name);
+        let mut found = matching(&nodes, wanted, |id| &schema.node(*id).name);
+        // The nodes about subscriptions take no name and no abbreviation from others.
+        let is_other = |id: &NodeId| {
+            ![SUBSCRIPTIONS, "ietf-system-capabilities"].contains(&&*schema.module_of(*id).name)
+        };
+        if found.iter().any(|id| is_other(id)) {
+            found.retain(|id| is_other(id));
+        }
         let reason = match (&*found, excluded.map(|id| schema.node(*id))) {
             ([id], _) => {
                 self.advance();

@@ -1,6 +1,6 @@
 //! Turns data into lines, one at a time and in any of the formats.
 
-use super::names::{full_name, name, path_text, short_value, step_text};
+use super::names::{full_name, name, path_text, step_text};
 use super::pipes::DataFormat;
 use super::words::{escaped, printable_xml, quoted};
 use crate::management::instances::{DataInstance, Instances, begins_module, content_at, part_of};
@@ -13,6 +13,7 @@ use crate::yang::path::{InstancePath, InstanceStep};
 use crate::yang::print::print_all;
 use crate::yang::schema::{Schema, Type};
 use crate::yang::tree::{Child, Container, Seed, Tree};
+use crate::yang::types::short_values::short_value;
 use std::collections::VecDeque;
 use std::sync::Arc;
 

@@ -1,5 +1,6 @@
 //! Finds parts of a schema: nodes by name, modules by namespace, and the keys of entries.
 
+use super::schema::SUBSCRIPTIONS;
 use super::schema::{
     Choice, ChoiceId, IdentityId, Lookup, Module, ModuleId, NodeId, NodeKind, Schema,
     SchemaIdentity, SchemaNode, Type, TypeId,
@@ -391,6 +392,19 @@ impl Schema {
             path.push_str(&node.name);
         }
         path
+    }
+}
+
+impl Schema {
+    /// Returns the children that a name without a module can mean. The `streams` and `subscriptions` of a device come
+    /// before those of RFC 8639.
+    pub(crate) fn meant_by(&self, parent: Option<NodeId>, name: &str) -> &[NodeId] {
+        match self.children_named(parent, name) {
+            [own, other] | [other, own] if *self.module_of(*own).name == *SUBSCRIPTIONS => {
+                std::slice::from_ref(other)
+            }
+            all => all,
+        }
     }
 }
 

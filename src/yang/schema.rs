@@ -12,6 +12,10 @@ use std::sync::Arc;
 
 /// The name of the module for access control (RFC 8341).
 pub(crate) const ACCESS_CONTROL: &str = "ietf-netconf-acm";
+/// The module of RFC 8639.
+pub(crate) const SUBSCRIPTIONS: &str = "ietf-subscribed-notifications";
+/// The module of RFC 8641.
+pub(crate) const YANG_PUSH: &str = "ietf-yang-push";
 
 /// The number of a schema node. It is valid only with the `Schema` that assigned it.
 #[derive(
@@ -103,11 +107,10 @@ pub(crate) struct Module {
 /// Returns whether a module describes a part of the protocol that the agent does not have. It can be
 /// compiled, so that other modules and stored data keep working, but it is listed as imported.
 pub(crate) fn is_lacking(module: &str) -> bool {
-    const BEGINNINGS: [&str; 7] = [
-        "ietf-subscribed-notif",
-        "ietf-yang-push",
+    const BEGINNINGS: [&str; 6] = [
+        "ietf-subscribed-notif-",
+        "ietf-yang-push-",
         "ietf-udp-notif",
-        "ietf-restconf-subscribed",
         "ietf-netconf-time",
         "ietf-netconf-txid-",
         "ietf-list-pagination",

@@ -100,6 +100,10 @@ impl Environment for Engine {
         if before.leader_term != view.leader_term {
             self.events.tell(StreamEvent::leader_change(&view.cluster));
         }
+        if !view.has_data_of(&before) {
+            // There is a receiver only while there are subscriptions.
+            drop(self.changes.send(view));
+        }
         Ok(())
     }
 

@@ -6,6 +6,7 @@ pub(super) mod introduction;
 pub(super) mod listeners;
 pub(super) mod member;
 pub(super) mod models;
+mod push_models;
 pub(super) mod replay;
 pub(crate) mod review;
 pub(super) mod seeds;

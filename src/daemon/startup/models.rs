@@ -1,6 +1,7 @@
 //! Compiles the models that are served: those of the settings, and those that the agent itself
 //! needs.
 
+use super::push_models;
 use crate::base::limits::VALIDATION_STEPS_MAX;
 use crate::base::steps::Steps;
 use crate::daemon::configuration::Settings;
@@ -8,9 +9,9 @@ use crate::daemon::configuration::value::ModuleChoice;
 use crate::datastore::layout::Layout;
 use crate::datastore::store::{Datastore, Datastores};
 use crate::yang::error::DataError;
+use crate::yang::libyang::CompileOptions;
 use crate::yang::libyang::library::{ListedModule, read_library};
 use crate::yang::libyang::selection::{is_excluded, name_matches};
-use crate::yang::libyang::{CompileOptions, compile};
 use crate::yang::mounts::{self, MountChoice};
 use crate::yang::path_text;
 use crate::yang::schema::Schema;
@@ -114,7 +115,7 @@ pub(crate) fn load(settings: &Settings, datastores: Datastores) -> anyhow::Resul
     let options = options(settings, datastores)?;
     let names: Vec<&str> = settings.modules.iter().map(|module| &*module.name).collect();
     tracing::info!(modules = names.join(" "), "compiling the models");
-    let schema = compile(&options)?;
+    let schema = push_models::compile_with_push(&options, settings.http.is_some())?;
     check_layout(&schema)?;
     schema
         .warnings
@@ -249,6 +250,7 @@ fn add_library(options: &mut CompileOptions, listed: Vec<ListedModule>) {
         let is_of_server = SOURCES.iter().any(|it| it.0 == name)
             || OTHER_SERVERS.iter().any(|it| name_matches(it, &name))
             || name == "ietf-restconf-monitoring"
+            || push_models::has(&name)
             || is_lacking(&name);
         if is_of_server || is_excluded(&options.modules, &name) {
             continue;

@@ -143,6 +143,7 @@ fn compile_stored(disk: &dyn Disk, schema_id: Digest, own: &Schema) -> anyhow::R
     let mut texts = former::read(disk, &former::file_of(schema_id))?;
     anyhow::ensure!(texts.schema_id == schema_id, "the stored texts are those of other modules");
     texts.refresh(&OF_PROGRAM, own);
+    super::push_models::refresh(&mut texts, own);
     let schema = texts.compile()?;
     // The first change must not wait for this analysis.
     ValidationRules::of(&schema);

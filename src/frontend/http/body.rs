@@ -23,6 +23,8 @@ pub(super) enum ReplyBody {
     Whole(Bytes),
     /// An empty piece is the end. Without it, the client learns that the body is incomplete.
     Streamed(mpsc::Receiver<Bytes>),
+    #[cfg(feature = "gnmi")]
+    Grpc(tonic::body::Body),
 }
 
 /// The other end of a streamed body.
@@ -84,6 +86,10 @@ impl Body for ReplyBody {
         context: &mut Context<'_>,
     ) -> Poll<Option<io::Result<Frame<Bytes>>>> {
         let piece = match self.get_mut() {
+            #[cfg(feature = "gnmi")]
+            Self::Grpc(body) => {
+                return Pin::new(body).poll_frame(context).map_err(io::Error::other);
+            }
             Self::Whole(bytes) => std::mem::take(bytes),
             Self::Streamed(pieces) => {
                 ready!(pieces.poll_recv(context)).ok_or(io::ErrorKind::ConnectionAborted)?
@@ -93,7 +99,12 @@ impl Body for ReplyBody {
     }
 
     fn is_end_stream(&self) -> bool {
-        matches!(self, Self::Whole(bytes) if bytes.is_empty())
+        match self {
+            Self::Whole(bytes) => bytes.is_empty(),
+            Self::Streamed(_) => false,
+            #[cfg(feature = "gnmi")]
+            Self::Grpc(body) => body.is_end_stream(),
+        }
     }
 
     fn size_hint(&self) -> SizeHint {
@@ -101,7 +112,7 @@ impl Body for ReplyBody {
             Self::Whole(bytes) => {
                 bytes.len().try_into().map(SizeHint::with_exact).unwrap_or_default()
             }
-            Self::Streamed(_) => SizeHint::default(),
+            _ => SizeHint::default(),
         }
     }
 }
@@ -120,6 +131,7 @@ pub(super) async fn discard(mut body: Incoming) {
 pub(super) async fn receive(
     body: &mut Incoming,
     memory: &mut MemoryAccount,
+    bytes_max: usize,
 ) -> Result<Vec<u8>, HttpFault> {
     let (mut bytes, took, patience) =
         (Vec::new(), clock::stopwatch(), Duration::from_secs(HTTP_PATIENCE_S));
@@ -128,9 +140,9 @@ pub(super) async fn receive(
     };
     while !body.is_end_stream() {
         if bytes.len().saturating_add(body.size_hint().lower().try_into().unwrap_or(usize::MAX))
-            > MESSAGE_BYTES_MAX
+            > bytes_max
         {
-            return Err(too_big(MESSAGE_BYTES_MAX));
+            return Err(too_big(bytes_max));
         }
         let earned =
             Duration::from_secs((bytes.len() / HTTP_BODY_RATE_MIN).try_into().unwrap_or_default());

@@ -1,5 +1,6 @@
 //! A request that has arrived whole, and its reply.
 
+use super::subscriptions::{WebSubscription, WebSubscriptions};
 use crate::base::ids::RequestDigest;
 use crate::base::limits::{SHORT_MESSAGE_BYTES, TRANSACTION_ID_CHARS_MAX};
 use crate::base::text::decode;
@@ -31,6 +32,7 @@ pub(super) struct Exchange<'a> {
     pub(super) head: &'a Parts,
     pub(super) body: Bytes,
     pub(super) memory: Arc<MemoryReservation>,
+    pub(super) subscriptions: WebSubscriptions,
 }
 
 /// A reply that is not sent yet.
@@ -39,7 +41,13 @@ pub(super) struct HttpReply {
     pub(super) headers: HeaderMap,
     pub(super) content: BodyPieces,
     /// The events that replace the content.
-    pub(super) events: Option<(Subscribe, Encoding)>,
+    pub(super) events: Option<ReplyEvents>,
+}
+
+/// The source of server-sent events.
+pub(super) enum ReplyEvents {
+    Stream(Box<Subscribe>, Encoding),
+    Dynamic(WebSubscription),
 }
 
 /// Returns a header field. Several lines are one list (RFC 9110, 5.3).

@@ -59,7 +59,38 @@ impl WebClient {
             Some(credentials) => Some(self.by_password(&credentials).await?),
             None => self.by_cookie(head),
         };
-        let client = match &ticket {
+        Ok((self.admit(ticket.as_ref(), Transport::Restconf)?, ticket))
+    }
+
+    /// Returns the user of a call of gRPC. With a certificate, clients send an empty password or none.
+    #[cfg(feature = "gnmi")]
+    pub(super) async fn authenticate_call(
+        &self,
+        head: &Parts,
+    ) -> Result<AuthenticatedClient, HttpFault> {
+        let ticket = match (
+            header(head, "username"),
+            header(head, "password").filter(|it| !it.is_empty()),
+            header(head, "authorization"),
+        ) {
+            (Some(user), Some(password), _) => Some(self.check_password(&user, &password).await?),
+            (_, _, Some(credentials)) => Some(self.by_password(&credentials).await?),
+            _ if self.certified.is_some() => None,
+            _ => {
+                return Err(unauthorized(
+                    "log in with the metadata username and password, or with a certificate",
+                ));
+            }
+        };
+        self.admit(ticket.as_ref(), Transport::Gnmi)
+    }
+
+    fn admit(
+        &self,
+        ticket: Option<&LoginTicket>,
+        transport: Transport,
+    ) -> Result<AuthenticatedClient, HttpFault> {
+        let client = match ticket {
             Some(ticket) => self.logins.accounts.client(&ticket.user, ticket.defined_in.clone()),
             None => self.certified.as_ref().map(|user| self.logins.accounts.certified(user)),
         };
@@ -70,7 +101,7 @@ impl WebClient {
             InSession::new(&self.place)
         });
         let source_host = Some(self.source.ip().to_canonical().to_string());
-        Ok((AuthenticatedClient { transport: Transport::Restconf, source_host, ..client }, ticket))
+        Ok(AuthenticatedClient { transport, source_host, ..client })
     }
 
     async fn by_password(&self, credentials: &str) -> Result<LoginTicket, HttpFault> {
@@ -83,6 +114,10 @@ impl WebClient {
         let (user, password) = text
             .split_once(':')
             .ok_or_else(|| unauthorized("the scheme of Authorization must be Basic"))?;
+        self.check_password(user, password).await
+    }
+
+    async fn check_password(&self, user: &str, password: &str) -> Result<LoginTicket, HttpFault> {
         let attempt = PasswordAttempt::new(&self.logins.accounts, user, self.source.ip());
         if timeout(Duration::from_secs(HTTP_PATIENCE_S) / 2, attempt.turn()).await.is_err() {
             return Err(

@@ -1,7 +1,9 @@
-//! HTTP/1.1 and HTTP/2 for RESTCONF and the web page: the life of a connection.
+//! HTTP/1.1 and HTTP/2 for RESTCONF, gNMI and the web page: the life of a connection.
 
 mod body;
 mod exchange;
+#[cfg(feature = "gnmi")]
+mod grpc;
 mod login;
 mod page;
 mod preconditions;
@@ -11,10 +13,12 @@ mod restconf;
 mod routes;
 mod sessions;
 mod streams;
+mod subscriptions;
 mod writes;
 
 use self::login::Logins;
 use self::sessions::SessionPool;
+use self::subscriptions::WebSubscriptions;
 use crate::base::limits::{
     DRAIN_TIMEOUT_S, HTTP_HEAD_BYTES_MAX, HTTP_IDLE_S, HTTP_PATIENCE_S, HTTP_REQUESTS_MAX,
 };
@@ -42,6 +46,7 @@ const FAREWELL: Duration = Duration::from_secs(1);
 struct WebClient {
     service: SessionService,
     logins: Arc<Logins>,
+    subscriptions: WebSubscriptions,
     source: SocketAddr,
     /// The user that the certificate of the client names.
     certified: Option<String>,
@@ -61,14 +66,22 @@ pub(crate) fn web_service(
 ) -> std::io::Result<Option<WebService>> {
     let (service, logins, admission) =
         (service.clone(), Arc::new(Logins::new(Arc::clone(accounts))?), admission.clone());
+    let subscriptions = WebSubscriptions::default();
     Ok(Some(Arc::new(move |connection| {
-        Box::pin(serve(service.clone(), Arc::clone(&logins), admission.clone(), connection))
+        Box::pin(serve(
+            service.clone(),
+            Arc::clone(&logins),
+            Arc::clone(&subscriptions),
+            admission.clone(),
+            connection,
+        ))
     })))
 }
 
 async fn serve(
     service: SessionService,
     logins: Arc<Logins>,
+    subscriptions: WebSubscriptions,
     admission: AdmissionControl,
     connection: WebConnection,
 ) {
@@ -77,6 +90,7 @@ async fn serve(
     let client = Arc::new(WebClient {
         service,
         logins,
+        subscriptions,
         source,
         certified,
         place,

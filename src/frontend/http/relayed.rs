@@ -81,6 +81,7 @@ pub(in crate::frontend) async fn reply_to(
         Request::builder().method(method.as_str()).uri(uri).body(()).ok()?.into_parts();
     head.headers = headers;
     let exchange = Exchange {
+        subscriptions: Default::default(),
         session,
         head: &head,
         body: body.into(),

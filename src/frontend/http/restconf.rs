@@ -1,6 +1,6 @@
 //! Answers a request of RESTCONF by the kind of its resource.
 
-use super::exchange::{Exchange, HttpReply, header, reply_encoding};
+use super::exchange::{Exchange, HttpReply, ReplyEvents, header, reply_encoding};
 use crate::management::call::Call;
 use crate::management::error::ErrorTag;
 use crate::management::input::decoded::Invocation;
@@ -10,10 +10,11 @@ use crate::restconf::ROOT;
 use crate::restconf::describe::{describe, search};
 use crate::restconf::fault::HttpFault;
 use crate::restconf::media::PATCH_TYPES;
-use crate::restconf::operation::{invocation, own_output};
+use crate::restconf::operation::{invocation, own_output, status_without_output};
 use crate::restconf::print::{BodyPieces, ShownData, api};
 use crate::restconf::query::Query;
 use crate::restconf::uri::Resource;
+use crate::service::publisher::dynamic::own_operation;
 use crate::service::reads::ReadOptions;
 use crate::service::requests::{Accepted, NotAccepted};
 use crate::yang::path::InstancePath;
@@ -62,10 +63,14 @@ impl Exchange<'_> {
                 }) {
                     return Err(HttpFault::invalid("accept text/event-stream").with_status(406));
                 }
-                let events = Some((query.subscription(&server.schema, name)?, encoding));
+                let events = Some(ReplyEvents::Stream(
+                    query.subscription(&server.schema, name)?.into(),
+                    encoding,
+                ));
                 Ok(HttpReply { events, ..HttpReply::text("text/event-stream", "") }
                     .with("x-accel-buffering", "no"))
             }
+            Resource::Subscription(name) => query.finish().and_then(|()| self.subscription(&name)),
             Resource::Description(node) => {
                 let (schema, words) = (Arc::clone(&server.schema), query.text("search"));
                 query.finish()?;
@@ -119,7 +124,11 @@ impl Exchange<'_> {
             self.parse(move |body| invocation(&server, instance, operation, body)).await?,
             member,
         ) {
-            (Invocation::Call(_), Some(member)) => return self.relay(&member).await,
+            (Invocation::Call(call), Some(member))
+                if own_operation(session.schema(), &call).is_none() =>
+            {
+                return self.relay(&member).await;
+            }
             (_, Some(_)) => {
                 return Err(HttpFault::invalid(
                     "members pass on only the operations of the device",
@@ -149,7 +158,8 @@ impl Exchange<'_> {
             }
         };
         if content.is_empty() {
-            return Ok(HttpReply::empty(204).after(accepted));
+            return Ok(HttpReply::empty(status_without_output(session.schema(), operation))
+                .after(accepted));
         }
         let output = BodyPieces::wrapped(
             session.schema(),
@@ -162,6 +172,9 @@ impl Exchange<'_> {
 
     /// Asks an application. The action of a missing node is a missing resource.
     async fn call(&self, call: Call) -> Result<Container, HttpFault> {
+        if let Some(operation) = own_operation(self.session.schema(), &call) {
+            return self.operate(operation, call).await;
+        }
         let instance = Some(call.instance.clone());
         let fault = match self.session.call(call).await {
             Ok(output) => return Ok(output),

@@ -1,10 +1,10 @@
 //! Gives a request to the part that answers it.
 
 use super::body::{ReplyBody, discard, receive};
-use super::exchange::{Exchange, HttpReply, header};
+use super::exchange::{Exchange, HttpReply, ReplyEvents, header};
 use super::sessions::SessionLease;
 use super::{WebClient, login, page, streams};
-use crate::base::limits::HTTP_HEAD_BYTES_MAX;
+use crate::base::limits::{HTTP_HEAD_BYTES_MAX, MESSAGE_BYTES_MAX};
 use crate::management::error::ErrorTag;
 use crate::restconf::ROOT;
 use crate::restconf::fault::HttpFault;
@@ -19,6 +19,10 @@ const PAGE_POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'sel
 
 /// Answers a request.
 pub(super) async fn respond(client: &WebClient, request: Request<Incoming>) -> Response<ReplyBody> {
+    #[cfg(feature = "gnmi")]
+    if super::grpc::is_call(&request) {
+        return Box::pin(super::grpc::respond(client, request)).await.map(ReplyBody::Grpc);
+    }
     let ((head, mut body), mut session) = (request.into_parts(), None);
     let refusal = |fault: HttpFault| {
         let challenge = (fault.status == 401).then(|| login::challenge(&head));
@@ -31,12 +35,17 @@ pub(super) async fn respond(client: &WebClient, request: Request<Incoming>) -> R
         discard(body).await;
     }
     let mut events = None;
-    if let Some(((request, encoding), session)) =
-        reply.events.take().and_then(|it| Some((it, session.take()?)))
+    if let Some((source, session)) = reply.events.take().and_then(|it| Some((it, session.take()?)))
     {
-        match streams::open(session, request, encoding).await {
+        let opened = match source {
+            ReplyEvents::Stream(request, encoding) => {
+                streams::open(session, *request, encoding).await.map_err(HttpFault::from)
+            }
+            ReplyEvents::Dynamic(subscription) => subscription.open(session).await,
+        };
+        match opened {
             Ok(body) => events = Some(body),
-            Err(error) => reply = refusal(error.into()),
+            Err(error) => reply = refusal(error),
         }
     }
     let HttpReply { status, mut headers, content, .. } = reply;
@@ -68,8 +77,16 @@ async fn route(
     if path.strip_prefix(ROOT).is_some_and(|rest| rest.is_empty() || rest.starts_with('/')) {
         let session = session.insert(client.sessions.lease(client.authenticate(head).await?.0)?);
         let mut memory = session.memory();
-        let body = receive(body, &mut memory).await?.into();
-        return Exchange { session, head, body, memory: memory.reservation() }.answer().await;
+        let body = receive(body, &mut memory, MESSAGE_BYTES_MAX).await?.into();
+        return Exchange {
+            session,
+            head,
+            body,
+            memory: memory.reservation(),
+            subscriptions: client.subscriptions.clone(),
+        }
+        .answer()
+        .await;
     }
     match (&head.method, path) {
         (&Method::POST, "/session") => client.log_in(head).await,

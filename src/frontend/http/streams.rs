@@ -16,7 +16,7 @@ use tokio::sync::oneshot;
 use tokio::time::timeout;
 
 /// A comment, so that clients and proxies see that the stream lives.
-const SIGN_OF_LIFE: &str = ":\n\n";
+pub(super) const SIGN_OF_LIFE: &str = ":\n\n";
 
 /// Begins a subscription, and returns the body with its events.
 pub(super) async fn open(

@@ -3,6 +3,7 @@
 
 mod changes;
 mod notifications;
+mod push;
 pub(super) mod relayed;
 #[cfg(test)]
 mod tests;
@@ -19,10 +20,12 @@ use crate::management::read::Read;
 use crate::management::request::{ClientName, Datastore};
 use crate::netconf::reply::{DataReply, Fill};
 use crate::netconf::session::{Closing, Session, SessionStep};
+use crate::push::messages::PushEncoding;
 use crate::runtime::admission::MemoryAccount;
 use crate::runtime::clock;
 use crate::runtime::connection::{Connection, SessionRefusal};
 use crate::service::candidate::PrivateCandidate;
+use crate::service::publisher::dynamic::{DynamicSubscriptions, own_operation};
 use crate::service::reads::ReadOptions;
 use crate::service::requests::{Accepted, NotAccepted, RequestOptions};
 use crate::service::subscription::Subscription;
@@ -63,6 +66,7 @@ pub(super) async fn serve(
             read_at,
             idle_timeout,
             subscription: None,
+            dynamic: DynamicSubscriptions::new(session, vec![PushEncoding::Xml], None),
             private: None,
             staged: ClientEtags::new(),
         }
@@ -84,6 +88,7 @@ struct Conversation<'a> {
     read_at: Timestamp,
     idle_timeout: Option<Duration>,
     subscription: Option<Box<Subscription<'a>>>,
+    dynamic: DynamicSubscriptions<'a>,
     /// `None` until it is first used.
     private: Option<Box<PrivateCandidate<'a>>>,
     /// The transaction ids in this session's edits of the candidate.
@@ -98,6 +103,8 @@ enum InputOutcome {
     Refused,
     /// The subscription has something to send.
     Events,
+    /// The dynamic subscriptions with these ids have.
+    Updates(Vec<u32>),
 }
 
 impl Conversation<'_> {
@@ -169,6 +176,10 @@ impl Conversation<'_> {
                     input = self.wait_for_input(&mut buffer, hello_deadline).await?;
                     if let InputOutcome::Events = input {
                         Box::pin(self.notify()).await?;
+                        continue;
+                    }
+                    if let InputOutcome::Updates(ids) = &input {
+                        Box::pin(self.push(ids)).await?;
                         continue;
                     }
                     let now = clock::now();
@@ -278,6 +289,9 @@ impl Conversation<'_> {
 
     /// Executes an operation of the device. It is cancelled if the client goes.
     async fn call(&mut self, call: Call) -> Result<(), Ending> {
+        if let Some(operation) = own_operation(self.session.schema(), &call) {
+            return Box::pin(self.operate(operation, call)).await;
+        }
         let output = tokio::select! {
             biased;
             output = Box::pin(self.session.call(call)) => output,
@@ -322,11 +336,16 @@ impl Conversation<'_> {
     ) -> Result<InputOutcome, Ending> {
         self.flush().await?;
         let hello_done = self.machine.hello_done();
-        let idle_timeout = self.idle_timeout.filter(|_| self.subscription.is_none());
+        let idle_timeout = self
+            .idle_timeout
+            .filter(|_| self.subscription.is_none() && self.dynamic.first().is_none());
         let events = async {
             match &mut self.subscription {
-                Some(subscription) => subscription.ready().await,
-                None => std::future::pending().await,
+                Some(subscription) => {
+                    subscription.ready().await;
+                    InputOutcome::Events
+                }
+                None => InputOutcome::Updates(self.dynamic.ready().await),
             }
         };
         let mut shutdown = self.session.service().shutdown();
@@ -343,7 +362,7 @@ impl Conversation<'_> {
         let read = tokio::select! {
             () = self.memory.refused() => return Ok(InputOutcome::Refused),
             read = reading => read??,
-            () = events => return Ok(InputOutcome::Events),
+            outcome = events => return Ok(outcome),
             () = shutdown.requested() => return Err(Ending::Shutdown),
         };
         Ok(if read == 0 { InputOutcome::End } else { InputOutcome::Bytes })

@@ -16,6 +16,9 @@ use std::sync::Arc;
 impl Conversation<'_> {
     /// Answers a `<create-subscription>`.
     pub(super) async fn subscribe(&mut self, request: Subscribe) -> Result<(), Ending> {
+        if self.dynamic.first().is_some() {
+            return self.refuse(super::push::of_both_kinds()).await;
+        }
         if self.subscription.is_some() {
             let message = "this session has a subscription already";
             return self
@@ -45,11 +48,16 @@ impl Conversation<'_> {
             self.machine.notification(&message, &mut out);
         }
         self.subscription = goes_on.then_some(subscription);
+        self.deliver(&out).await
+    }
+
+    /// Writes notifications.
+    pub(super) async fn deliver(&mut self, out: &[u8]) -> Result<(), Ending> {
         let mut shutdown = self.session.service().shutdown();
         // The session ends if the write is cancelled. The client gets the rest from a replay.
         tokio::select! {
             biased;
-            sent = async { self.write(&out).await?; self.flush().await } => sent?,
+            sent = async { self.write(out).await?; self.flush().await } => sent?,
             () = shutdown.requested() => return Err(Ending::Shutdown),
         }
         // Let other sessions use this thread, even if the client reads everything immediately.

@@ -34,6 +34,18 @@ impl Filter {
         }
     }
 
+    /// Returns whether it compares nothing but keys. Then a change alters the selection only where it happens.
+    pub(crate) fn is_plain(&self, schema: &Schema) -> bool {
+        match self {
+            Self::Subtree(filter) => filter
+                .demand(schema)
+                .read
+                .iter()
+                .all(|it| it.is_some_and(|it| schema.node(it).is_key())),
+            Self::Xpath(filter) => filter.is_plain(schema),
+        }
+    }
+
     /// Returns the selected part of `tree`.
     ///
     /// # Errors

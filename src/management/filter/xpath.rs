@@ -62,6 +62,10 @@ impl Xpath {
         demand
     }
 
+    pub(super) fn is_plain(&self, schema: &Schema) -> bool {
+        self.expression.named_keys(schema).is_some()
+    }
+
     /// Returns the selected nodes of `tree`, with their ancestors and the keys of list entries
     /// above them.
     ///

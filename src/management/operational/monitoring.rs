@@ -147,6 +147,7 @@ fn transport(schema: &Schema, transport: Transport) -> Option<String> {
     let (module, name) = match transport {
         Transport::Ssh => (MODULE, "netconf-ssh"),
         Transport::Restconf => (LOCAL_MODULE, "restconf"),
+        Transport::Gnmi => (LOCAL_MODULE, "gnmi"),
         Transport::Tls => (MODULE, "netconf-tls"),
         Transport::Unix => (LOCAL_MODULE, LOCAL_IDENTITY),
         Transport::SshShell | Transport::UnixShell => (LOCAL_MODULE, "command-line"),

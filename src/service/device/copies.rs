@@ -4,6 +4,7 @@ use super::{GatheredState, StateWorker, lock};
 use crate::agent::event::{Answer, SessionEvent};
 use crate::agent::sharing::{ShareAnswer, ShareRequest};
 use crate::application::copy::{decode_copy, nodes_of_copy};
+use crate::management::copies::StateCopies;
 use crate::management::error::{ErrorTag, ErrorType, RequestError};
 use crate::management::keyed_path::KeyedPath;
 use crate::management::operational::device::DeviceReport;
@@ -68,7 +69,27 @@ impl ReplicatedState {
 
     /// Adds the copies that have a node which a read `needs`. The newest comes first, so that its values count.
     pub(super) async fn gather(&self, state: &mut GatheredState, needs: impl Fn(&NodeId) -> bool) {
-        let (copies, now) = (Arc::clone(&self.agent.view().copies), clock::now());
+        let copies = Arc::clone(&self.agent.view().copies);
+        self.gather_of(&copies, state, needs).await;
+    }
+
+    /// Returns the nodes that the copies have.
+    pub(super) fn nodes(&self) -> Vec<NodeId> {
+        self.agent
+            .view()
+            .copies
+            .values()
+            .flat_map(|it| nodes_of_copy(&self.worker.schema, &it.bytes))
+            .collect()
+    }
+
+    pub(super) async fn gather_of(
+        &self,
+        copies: &StateCopies,
+        state: &mut GatheredState,
+        needs: impl Fn(&NodeId) -> bool,
+    ) {
+        let now = clock::now();
         let mut all: Vec<_> = copies.iter().collect();
         all.sort_by_key(|(_, copy)| copy.age_ms(now));
         let known = self.known(all.iter().map(|(_, copy)| &copy.bytes));

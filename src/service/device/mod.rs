@@ -4,6 +4,7 @@ mod copies;
 pub(crate) mod handler;
 pub(crate) mod logins;
 mod provider;
+mod watching;
 
 pub(crate) use self::copies::UnconfirmedPush;
 
@@ -16,6 +17,7 @@ use crate::application::copy::encode_copy;
 use crate::application::offers::Offers;
 use crate::application::state::{FailedProvider, PushedTrees, pushed};
 use crate::application::state_tree::StateTree;
+use crate::base::limits::PUSH_QUEUE_MAX;
 use crate::base::limits::{OPERATION_CALLS_MAX, PUSHED_STATE_BYTES_MAX, SHORT_MESSAGE_BYTES};
 use crate::management::call::Call;
 use crate::management::error::{ErrorTag, ErrorType, RequestError};
@@ -33,6 +35,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::Poll;
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::sync::{broadcast, watch};
 use tokio::time::Instant;
 
 /// The state and the operations of the device. Clones share them.
@@ -41,6 +44,10 @@ pub(crate) struct Device {
     worker: StateWorker,
     table: Arc<Mutex<DeviceTable>>,
     copies: ReplicatedState,
+    /// All pushed state after each change of it.
+    pushes: broadcast::Sender<Vec<DeviceReport>>,
+    /// Tells that an application has attached.
+    attachments: watch::Sender<()>,
 }
 
 /// Parses the data of applications.
@@ -60,6 +67,8 @@ struct DeviceTable {
     logins: Option<LoginChecker>,
     /// The pushed state by the name of its application.
     pushed: BTreeMap<String, PushedState>,
+    /// The nodes at which each connected application may push state.
+    announced: BTreeMap<String, Vec<NodeId>>,
     /// The places for the open calls of each user.
     calls: BTreeMap<String, Arc<Semaphore>>,
 }
@@ -116,7 +125,13 @@ impl Device {
         // The seed only keeps others from choosing keys that make a list slow.
         let seed = Seed(random::bytes().map(u128::from_le_bytes).unwrap_or_default());
         let worker = StateWorker { schema, seed, computations };
-        Self { copies: ReplicatedState::new(agent, worker.clone()), worker, table: Arc::default() }
+        Self {
+            copies: ReplicatedState::new(agent, worker.clone()),
+            worker,
+            table: Arc::default(),
+            pushes: broadcast::Sender::new(PUSH_QUEUE_MAX),
+            attachments: watch::Sender::default(),
+        }
     }
 
     /// Adds the offers of an application. No other connected application may have its name.
@@ -168,6 +183,11 @@ impl Device {
         if let Some(deadline_ms) = offers.logins {
             table.logins = Some(LoginChecker::new(link.clone(), deadline_ms));
         }
+        table.announced.insert(
+            name.to_owned(),
+            offers.states.iter().chain(&offers.replicated_states).map(|it| it.node).collect(),
+        );
+        self.attachments.send_replace(());
         Ok(Offered {
             device: self.clone(),
             name: name.into(),
@@ -229,6 +249,7 @@ impl Device {
     /// Frees the pushed state whose `linger-ms` are over.
     pub(crate) fn remove_expired(&self) {
         let (now, mut table) = (Instant::now(), lock(&self.table));
+        let before = table.pushed.len();
         table.pushed.retain(|_, state| {
             let is_over = state.expires.is_some_and(|end| end <= now);
             if is_over {
@@ -236,6 +257,9 @@ impl Device {
             }
             !is_over
         });
+        if table.pushed.len() < before {
+            self.tell_push(&table);
+        }
     }
 
     /// Returns the state that `demand` needs, without that of the other applications with keys. Returns `None`
@@ -282,28 +306,40 @@ impl Device {
     ) -> GatheredState {
         let StateWorker { schema, seed, .. } = &self.worker;
         let needs = |node: &NodeId| demand.needs(schema, *node) && is_wanted(*node);
-        let (mut state, mut reads) = (GatheredState::default(), Vec::new());
+        let mut state = GatheredState::default();
         self.remove_expired();
-        {
-            let table = lock(&self.table);
-            for provider in
-                table.providers.iter().filter(|it| needs(&it.offer.path.node) && is_asked(it))
-            {
-                let path = provider.offer.path.clone();
-                let mut keys = demand.keys_at(schema, path.node);
-                if path.keys.agree_with(&keys) {
-                    keys.extend(path.keys.0.clone());
-                    state.sources.push(path.node);
-                    let (user, provider) = (Arc::from(user), Arc::clone(provider));
-                    reads.push(async move { (path, provider.read(user, keys).await) });
-                }
-            }
-            for pushed in table.pushed.values().filter(|it| it.nodes.iter().any(needs)) {
-                state.reports.push(DeviceReport {
-                    root: pushed.tree.root.clone(),
-                    marks: pushed.tree.marks.clone(),
-                });
-                state.sources.extend(&pushed.nodes);
+        for pushed in lock(&self.table).pushed.values().filter(|it| it.nodes.iter().any(needs)) {
+            state.reports.push(pushed.report());
+            state.sources.extend(&pushed.nodes);
+        }
+        self.ask_providers(
+            user,
+            demand,
+            |it| needs(&it.offer.path.node) && is_asked(it),
+            &mut state,
+        )
+        .await;
+        self.copies.gather(&mut state, needs).await;
+        state.reports.iter_mut().for_each(|it| it.root = demand.narrow(schema, *seed, &it.root));
+        state
+    }
+
+    async fn ask_providers(
+        &self,
+        user: &str,
+        demand: &Demand,
+        is_asked: impl Fn(&Provider) -> bool,
+        state: &mut GatheredState,
+    ) {
+        let mut reads = Vec::new();
+        for provider in lock(&self.table).providers.iter().filter(|it| is_asked(it)) {
+            let path = provider.offer.path.clone();
+            let mut keys = demand.keys_at(&self.worker.schema, path.node);
+            if path.keys.agree_with(&keys) {
+                keys.extend(path.keys.0.clone());
+                state.sources.push(path.node);
+                let (user, provider) = (Arc::from(user), Arc::clone(provider));
+                reads.push(async move { (path, provider.read(user, keys).await) });
             }
         }
         for (path, answer) in all_of(reads).await {
@@ -316,9 +352,12 @@ impl Device {
                 Err(failed) => state.failed.push(failed),
             }
         }
-        self.copies.gather(&mut state, needs).await;
-        state.reports.iter_mut().for_each(|it| it.root = demand.narrow(schema, *seed, &it.root));
-        state
+    }
+}
+
+impl PushedState {
+    fn report(&self) -> DeviceReport {
+        DeviceReport { root: self.tree.root.clone(), marks: self.tree.marks.clone() }
     }
 }
 
@@ -332,7 +371,7 @@ impl Offered {
         &self,
         params: String,
     ) -> Result<Option<UnconfirmedPush>, RequestError> {
-        let Device { worker, table, copies } = &self.device;
+        let Device { worker, table, copies, .. } = &self.device;
         self.device.remove_expired();
         let own = |table: &DeviceTable| {
             let current = table.pushed.get(&*self.name).filter(|it| it.expires.is_none());
@@ -369,6 +408,7 @@ impl Offered {
             expires: None,
         };
         let old = table.pushed.insert(self.name.to_string(), state);
+        self.device.tell_push(&table);
         drop(table);
         if old.as_ref().is_some_and(|old| old.expires.is_some() || bytes > SHORT_MESSAGE_BYTES) {
             drop(worker.computations.with_deferred_drop(old));
@@ -395,6 +435,7 @@ const BYTES_FREED_PER_BYTE_PARSED: usize = 32;
 impl Drop for Offered {
     fn drop(&mut self) {
         let mut table = lock(&self.device.table);
+        table.announced.remove(&*self.name);
         table.logins.take_if(|_| self.offers.logins.is_some());
         table.handlers.retain(|handler| *handler.link.name() != *self.name);
         let own = table.providers.iter().filter(|it| *it.link.name() == *self.name);

@@ -20,6 +20,7 @@ use crate::yang::path_text;
 use crate::yang::schema::{NodeId, NodeKind, Schema};
 use crate::yang::tree::{Child, Container, Seed, Text};
 use crate::yang::types::ModuleNames;
+use crate::yang::types::short_values::parse_value;
 use serde::Deserialize;
 use serde::de::{self, DeserializeSeed, Deserializer, MapAccess, SeqAccess, Visitor};
 use serde_json::value::RawValue;
@@ -41,6 +42,8 @@ pub(crate) struct JsonParser<'s> {
     pub(crate) allows_null: bool,
     /// True if a member is skipped that only the offered models have.
     pub(crate) skips_later: bool,
+    /// True if an identity needs no module.
+    allows_short_values: bool,
     /// The error in the data, while serde returns from the nested calls.
     fault: Cell<Option<DataError>>,
     /// True if metadata are skipped, and a name needs no module if only one node has it.
@@ -78,6 +81,7 @@ impl<'s> JsonParser<'s> {
             skips_later: content == ParsedContent::State,
             fault: Cell::new(None),
             is_file: false,
+            allows_short_values: false,
             unsets_tagged: false,
             last_address: Cell::new(0),
             skipped: None,
@@ -91,6 +95,16 @@ impl<'s> JsonParser<'s> {
         Self {
             is_file: true,
             unsets_tagged: content == ParsedContent::Configuration,
+            ..Self::new(schema, Seed::default(), content)
+        }
+    }
+
+    /// Creates a parser that skips metadata, and needs a module only for ambiguous names and identities.
+    #[cfg(feature = "gnmi")]
+    pub(crate) fn with_short_values(schema: &'s Schema, content: ParsedContent) -> Self {
+        Self {
+            is_file: true,
+            allows_short_values: true,
             ..Self::new(schema, Seed::default(), content)
         }
     }
@@ -180,7 +194,11 @@ impl<'s> JsonParser<'s> {
 
     /// Returns the canonical form of a single value of the leaf or leaf-list `node`.
     pub(crate) fn scalar(&self, node: NodeId, json: &RawValue) -> Result<Text, DataError> {
-        scalar_of(self.schema, node, json.get())
+        scalar_of(self.schema, node, json.get()).or_else(|error| {
+            let text =
+                serde_json::from_str::<&str>(json.get()).ok().filter(|_| self.allows_short_values);
+            text.and_then(|it| parse_value(self.schema, node, it).ok()).ok_or(error)
+        })
     }
 
     fn run<'de, S: DeserializeSeed<'de>>(
@@ -357,7 +375,7 @@ impl Object<'_, '_> {
     fn look_up(&self, member: &str) -> Result<NodeId, DataError> {
         let JsonParser { schema, content, .. } = *self.parser;
         if self.parser.is_file
-            && let [only] = *schema.children_named(self.node, member)
+            && let [only] = *schema.meant_by(self.node, member)
         {
             return check_content(schema, content, only).map(|()| only);
         }

@@ -16,6 +16,7 @@ use std::sync::Arc;
 /// The texts and files of modules.
 pub(super) struct Catalog {
     texts: Vec<(String, Arc<str>)>,
+    fallbacks: Vec<(String, String)>,
     pub(super) dirs: Vec<PathBuf>,
     revisions: BTreeMap<String, String>,
     direct: OnceCell<ModuleFiles>,
@@ -51,6 +52,7 @@ impl Catalog {
         let (direct, all, unreadable) = Default::default();
         Self {
             texts,
+            fallbacks: options.fallbacks.clone(),
             dirs: options.dirs.clone(),
             revisions: options.revisions.clone(),
             direct,
@@ -75,7 +77,11 @@ impl Catalog {
         let stand_in = || {
             confd::stand_in(name, revision).map(|it| CandidateText::new(name.to_owned(), it.into()))
         };
-        preferred.or_else(|| of(revision)).or_else(stand_in)
+        let fallback = || {
+            let (_, text) = self.fallbacks.iter().find(|it| it.0 == name && revision.is_none())?;
+            Some(CandidateText::new(name.to_owned(), text.as_str().into()))
+        };
+        preferred.or_else(|| of(revision)).or_else(stand_in).or_else(fallback)
     }
 
     pub(super) fn candidates(

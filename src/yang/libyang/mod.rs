@@ -51,11 +51,31 @@ pub(crate) use compiled_context::CompiledContext;
 pub(crate) use reader::rewritten;
 pub(crate) use texts::ModelTexts;
 
+/// Returns the arguments of the statements of a module that have these keywords, with any prefix.
+#[cfg(feature = "gnmi")]
+pub(crate) fn header_arguments<const N: usize>(
+    text: &str,
+    keywords: [&str; N],
+) -> [Option<String>; N] {
+    let statements = outline::OutlineStatement::read(text, &|_, depth| depth < 2)
+        .map(|it| it.children)
+        .unwrap_or_default();
+    keywords.map(|wanted| {
+        statements
+            .iter()
+            .find(|it| it.keyword.rsplit(':').next() == Some(wanted))
+            .map(|it| it.argument.to_string())
+    })
+}
+
 /// The modules and features to compile.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct CompileOptions {
     /// The directories with the files of modules (see `catalog.rs`).
     pub(crate) dirs: Vec<PathBuf>,
+    /// The names and texts of modules that are used only if there is no other text.
+    #[serde(skip)]
+    pub(crate) fallbacks: Vec<(String, String)>,
     /// The modules to implement: name, and revision if a certain one is required. Imported modules
     /// are found automatically.
     pub(crate) modules: Vec<(String, Option<String>)>,

@@ -46,6 +46,11 @@ impl ModelTexts {
         Self { schema_id: schema.schema_id, options }
     }
 
+    /// Returns whether a module is implemented.
+    pub(crate) fn implements(&self, module: &str) -> bool {
+        self.options.modules.iter().any(|it| it.0 == module)
+    }
+
     /// Replaces the texts of the modules with these names by those in `current`, together with any
     /// imports that are missing. The modules must have no influence on the configuration.
     pub(crate) fn refresh(&mut self, names: &[&str], current: &Schema) {

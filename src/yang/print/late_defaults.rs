@@ -1,8 +1,9 @@
 //! Default values that are added while a tree is printed (RFC 6243), so that long lists need not be
 //! copied.
 
+use crate::base::steps::{Steps, Stopped};
 use crate::yang::schema::NodeId;
-use crate::yang::tree::{ChildRef, Container, ListEntries};
+use crate::yang::tree::{Child, ChildRef, Container, EntriesBuilder, ListEntries, Seed, Tree};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The lists of one tree that lack their defaults, and these defaults.
@@ -23,6 +24,45 @@ impl LateDefaults {
         if !part.is_empty() && self.are_for(whole) {
             self.add_to(part);
         }
+    }
+
+    /// Returns the tree with these defaults in it.
+    pub(crate) fn filled(&self, tree: Tree, steps: &Steps<'_>) -> Result<Tree, Stopped> {
+        if self.lists.is_empty() {
+            return Ok(tree);
+        }
+        Ok(Tree { root: self.fill(&tree.root, None, tree.seed, steps)?, ..tree })
+    }
+
+    /// The recursion is as deep as the schema.
+    fn fill(
+        &self,
+        data: &Container,
+        defaults: Option<&Container>,
+        seed: Seed,
+        steps: &Steps<'_>,
+    ) -> Result<Container, Stopped> {
+        steps.take(1)?;
+        let mut filled = data.clone();
+        for (node, child) in data.iter() {
+            let inner = defaults.and_then(|_| self.of(node));
+            match child {
+                _ if defaults.is_some() && inner.is_none() => {}
+                ChildRef::Container(data) => {
+                    filled.set(node, Child::Container(self.fill(data, inner, seed, steps)?))
+                }
+                ChildRef::List(list) => {
+                    let inner = if self.are_for(list) { self.of(node) } else { inner };
+                    let mut entries = EntriesBuilder::new(list.order(), seed);
+                    for (key, entry) in list.iter() {
+                        entries.push(key.clone(), self.fill(entry, inner, seed, steps)?);
+                    }
+                    filled.set(node, Child::List(entries.finish()));
+                }
+                ChildRef::Leaf(_) | ChildRef::LeafList(_) | ChildRef::Any(_) => {}
+            }
+        }
+        Ok(defaults.into_iter().fold(filled, completed))
     }
 
     /// Sets the defaults for all instances of a list or container.

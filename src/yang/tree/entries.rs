@@ -197,6 +197,23 @@ fn one_further(mut steps: pages::RowPath) -> pages::RowPath {
     steps
 }
 
+#[cfg(feature = "gnmi")]
+impl<V> Entries<V> {
+    /// Returns the old and the new side of each entry that the two lists do not share.
+    pub(crate) fn unshared<'a>(
+        &'a self,
+        new: &'a Self,
+        steps: &Steps<'_>,
+    ) -> Result<Vec<[Option<&'a V>; 2]>, Stopped> {
+        Ok(self
+            .difference(new, steps)?
+            .entries
+            .into_iter()
+            .map(|it| [it.before, it.after])
+            .collect())
+    }
+}
+
 impl<V: Clone> Entries<V> {
     /// Inserts an entry, or replaces the one with the same key. A new entry is put where its key
     /// belongs, or at the end if the user orders the entries.

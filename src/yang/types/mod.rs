@@ -12,6 +12,7 @@ mod instance;
 mod lexical;
 mod new_values;
 mod number;
+pub(crate) mod short_values;
 mod text;
 pub(crate) mod words;
 mod xpath_names;

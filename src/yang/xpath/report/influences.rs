@@ -71,6 +71,16 @@ impl Influences {
         &self.outside
     }
 
+    /// Returns each node on the way to these data, with an ancestor in which it has an influence. Returns `None` if
+    /// all data may have one.
+    pub(crate) fn anchors(&self) -> Option<impl Iterator<Item = (NodeId, Option<NodeId>)>> {
+        let all = self
+            .reads
+            .iter()
+            .flat_map(|(anchor, paths)| paths.iter().flatten().map(|it| (*it, *anchor)));
+        (!self.reads_anything).then_some(all)
+    }
+
     /// Returns whether one entry of `list` can influence the defaults of another.
     pub(crate) fn cross_entries_of(&self, list: NodeId) -> bool {
         self.reads.values().flatten().any(|path| path.contains(&list))

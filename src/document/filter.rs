@@ -12,9 +12,12 @@ use crate::yang::xpath::{
     CompiledExpression, ExpressionPrefixes, NameResolution, SyntaxError, Unprefixed,
 };
 
+/// The namespace of YANG push. It has no top-level data.
+pub(crate) const PUSH_NAMESPACE: &str = "urn:ietf:params:xml:ns:yang:ietf-yang-push";
+
 /// The trees to which a filter is applied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum FilterTarget {
+pub(crate) enum FilterTarget {
     Data,
     Events,
 }
@@ -27,7 +30,7 @@ pub(super) enum FilterTarget {
 ///
 /// # Errors
 /// The document is not well-formed. Unknown names and values are not errors: they match nothing.
-pub(super) fn subtree(
+pub(crate) fn subtree(
     reader: &mut Reader<'_>,
     schema: &Schema,
     target: FilterTarget,
@@ -79,8 +82,9 @@ fn candidates(
     if reader.attributes().any(|it| it.namespace != Some(ETAG_NAMESPACE)) {
         return Vec::new();
     }
-    let is_of_protocol =
-        |namespace: &&str| [BASE_NAMESPACE, notification::NAMESPACE].contains(namespace);
+    let is_of_protocol = |namespace: &&str| {
+        [BASE_NAMESPACE, notification::NAMESPACE, PUSH_NAMESPACE].contains(namespace)
+    };
     let (namespace, name) = (reader.namespace().filter(|it| !is_of_protocol(it)), reader.name());
     let below = |parent: Option<NodeId>| {
         let mut nodes = match namespace {
@@ -136,7 +140,7 @@ fn canonical(
 ///
 /// # Errors
 /// The text is not an XPath expression.
-pub(super) fn xpath(
+pub(crate) fn xpath(
     text: &str,
     scope: &Scope<'_>,
     schema: &Schema,

@@ -1,0 +1,69 @@
+//! Logins and access rules.
+
+use super::{Client, connect, set_rules, settings, start};
+use crate::support::agent::Agent;
+use crate::support::tls::Certificates;
+
+#[test]
+fn a_user_logs_in_with_a_password_or_a_certificate() {
+    let (files, mut settings) = (Certificates::new(), settings());
+    settings.file += &format!("client-authorities = {:?}\n", files.path("ca.crt"));
+    let agent = Agent::start_with(settings);
+    let Some(mut client) = Client::at(&agent) else { return };
+    client.check(&format!(
+        "set update /box/text password
+        user
+        raw Capabilities {{}} => UNAUTHENTICATED ~
+        get /box => UNAUTHENTICATED ~
+        set delete /box => UNAUTHENTICATED ~
+        subscribe once /box => UNAUTHENTICATED ~
+        user boss password=
+        get /box => UNAUTHENTICATED ~
+        user boss wrong
+        get /box => UNAUTHENTICATED ~
+        {} {}
+        user
+        set update /box/text certificate
+        user guest
+        get /box => /box/text=certificate
+        set commit=x => PERMISSION_DENIED ~
+        set delete /box => PERMISSION_DENIED ~",
+        connect(&agent),
+        files.path("boss.pem").display()
+    ));
+}
+
+#[test]
+fn access_rules_apply_to_each_request_and_each_update() {
+    let Some((agent, mut client)) = start() else { return };
+    assert!(set_rules(&agent, "deny * /a:ports/a:port[a:name='b']; permit * /a:ports"));
+    client.check(
+        "user ann
+        get @*/name => @a/name=a
+        get @b/config/mtu => NOT_FOUND ~
+        get /nacm => NOT_FOUND ~
+        subscribe on_change @*/config/mtu => @a/config/mtu=9000 sync
+        set update @a/config/mtu 100 update /box/text x => PERMISSION_DENIED ~
+        set delete @b/config/note => PERMISSION_DENIED ~
+        set replace /ports json:{} => PERMISSION_DENIED ~
+        set update @b/config/mtu 100 => PERMISSION_DENIED ~
+        user boss
+        set update @b/config/mtu 200
+        user ann
+        set delete @*/config/mtu
+        next => @a/config/mtu=1500
+        user boss
+        set update /nacm/rule-list[name=first]/rule[name=99]/action permit
+        next => @b/config/mtu=200
+        set update /nacm/rule-list[name=first]/rule[name=99]/action deny
+        next => -@b/config/mtu",
+    );
+    assert!(set_rules(&agent, "exec-default=deny; write-default=permit"));
+    client.check(
+        "user ann
+        get /ports => PERMISSION_DENIED ~
+        get /ports kind=config => PERMISSION_DENIED ~
+        subscribe on_change /ports => PERMISSION_DENIED ~
+        set delete @a => PERMISSION_DENIED ~",
+    );
+}

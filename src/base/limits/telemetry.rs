@@ -1,0 +1,40 @@
+//! Limits of dynamic subscriptions and of gNMI.
+
+/// Subscriptions of one session, and paths in one Get or Subscribe of gNMI.
+pub(crate) const SESSION_SUBSCRIPTIONS_MAX: usize = 1_000;
+/// Subscriptions of one user on a node.
+pub(crate) const USER_SUBSCRIPTIONS_MAX: usize = 12_000;
+/// Subscriptions on a node.
+pub(crate) const NODE_SUBSCRIPTIONS_MAX: usize = 16_000;
+/// Bytes that the selected data of all subscriptions may take beside running, counted when each begins.
+pub(crate) const SELECTED_BYTES_MAX: usize = 1 << 30;
+/// Bytes of one update, and of the reply to a Get.
+pub(crate) const PUSH_UPDATE_BYTES_MAX: u64 = 64 << 20;
+/// Steps, which are mostly bytes, of an update that the task of a session encodes itself.
+pub(crate) const SHORT_UPDATE_STEPS: u64 = 16 << 10;
+/// Milliseconds of the shortest period, and the same for data of providers.
+pub(crate) const PUSH_PERIOD_MS_MIN: [u64; 2] = [100, 1_000];
+/// Milliseconds of a dampening period.
+pub(crate) const DAMPENING_MS_MAX: u64 = 3_600_000;
+/// Changed nodes that a dampening period remembers.
+pub(crate) const CHURN_NODES_MAX: usize = 10_000;
+/// Changes in each queue on the way to subscribers. Further ones are combined.
+pub(crate) const PUSH_QUEUE_MAX: usize = 256;
+/// Milliseconds for which a change waits in such a queue before it is combined with later ones.
+pub(crate) const PUSH_QUEUE_MS: u64 = 2_000;
+/// Subtrees of one change that are selected again. If there are more, their parents are.
+pub(crate) const PUSH_ROOTS_MAX: usize = 1_024;
+/// Milliseconds without a read lease after which subscriptions end, and the same if the node has a leader.
+pub(crate) const CUT_OFF_MS: [u64; 2] = [3_000, 30_000];
+/// Seconds for which a subscription of RESTCONF waits for its GET.
+#[cfg(feature = "http")]
+pub(crate) const UNCLAIMED_SUBSCRIPTION_S: u64 = 60;
+/// Bytes of a Set, and of any other request of gNMI.
+#[cfg(feature = "gnmi")]
+pub(crate) const GNMI_REQUEST_BYTES_MAX: [usize; 2] = [64 << 20, 1 << 20];
+/// Bytes after which an update continues in another notification. Clients accept 4 MiB.
+#[cfg(feature = "gnmi")]
+pub(crate) const GNMI_NOTIFICATION_BYTES: usize = 256 << 10;
+/// Steps through the schema for the paths of one request.
+#[cfg(feature = "gnmi")]
+pub(crate) const GNMI_PATH_STEPS_MAX: u64 = 4 << 20;

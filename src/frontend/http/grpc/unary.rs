@@ -1,0 +1,127 @@
+//! Capabilities, Get and Set of gNMI.
+
+use super::GnmiCall;
+use crate::base::limits::{
+    EDIT_ATTEMPTS_MAX, PRIVATE_CANDIDATE_BYTES_MAX, PUSH_UPDATE_BYTES_MAX, SHORT_MESSAGE_BYTES,
+};
+use crate::base::steps::Stopped;
+use crate::gnmi::capabilities::capabilities;
+use crate::gnmi::notifications::Extent;
+use crate::gnmi::query::Query;
+use crate::gnmi::set::{SetPlan, SetStep};
+use crate::gnmi::status::{status_of, too_big};
+use crate::management::error::{ErrorTag, RequestError};
+use crate::management::request::{Request, Transaction};
+use crate::runtime::clock;
+use crate::service::publisher::watch::SharedUpdate;
+use crate::service::requests::RequestOptions;
+use crate::service::resources::for_writer;
+use bytes::Bytes;
+use prost::Message;
+use std::sync::Arc;
+use tonic::{Code, Status};
+
+impl GnmiCall {
+    pub(super) async fn capabilities(&self) -> Vec<u8> {
+        let schema = Arc::clone(self.session.schema());
+        self.session.work(move || capabilities(&schema).encode_to_vec()).await
+    }
+
+    pub(super) async fn get(&self, request: Bytes) -> Result<Vec<u8>, Status> {
+        let mut response = Vec::new();
+        for query in self.parse(request, Query::of_get).await? {
+            let sample = SharedUpdate::new(self.sample(&query).await?);
+            let notification = self.encoded(&query, &sample, Extent::Get).await?.pop();
+            response.extend_from_slice(
+                &notification.ok_or_else(|| query.not_found(sample.data.is_incomplete))?,
+            );
+            if u64::try_from(response.len()).is_ok_and(|it| it > PUSH_UPDATE_BYTES_MAX) {
+                return Err(too_big(Stopped));
+            }
+            tokio::task::consume_budget().await;
+        }
+        Ok(response)
+    }
+
+    pub(super) async fn set(&self, request: Bytes) -> Result<Vec<u8>, Status> {
+        let (session, schema) = (&self.session, Arc::clone(self.session.schema()));
+        let is_short = request.len() <= SHORT_MESSAGE_BYTES
+            && memchr::memmem::find(&request, b"...").is_none();
+        let parse = move || SetPlan::parse(&schema, &request);
+        let plan =
+            if is_short { parse() } else { session.parse(parse, self.memory.reservation()).await }?;
+        for attempt in 1.. {
+            match self.commit(&plan).await {
+                Err(status) if status.code() == Code::Aborted && attempt < EDIT_ATTEMPTS_MAX => {
+                    session.catch_up().await.map_err(|it| self.status(it))?
+                }
+                Err(status) => return Err(status),
+                Ok(()) => break,
+            }
+        }
+        Ok(plan.response(clock::event_time()))
+    }
+
+    async fn commit(&self, plan: &SetPlan) -> Result<(), Status> {
+        let (session, is_final) = (&self.session, plan.commit.confirmed.is_none() && !plan.cancels);
+        let cluster = session.check("commit").await.map_err(|it| self.status(for_writer(it)))?;
+        match (&cluster.confirmed, &plan.commit.persist_id) {
+            (Some(_), None) => {
+                return Err(Status::failed_precondition(
+                    "a confirmed commit is pending: confirm it, cancel it, or wait for its rollback",
+                ));
+            }
+            (None, Some(_)) => {
+                return Err(Status::failed_precondition(
+                    "no confirmed commit is pending: it may have been rolled back",
+                ));
+            }
+            _ if is_final => session.may_save().map_err(|it| self.status(it))?,
+            _ => {}
+        }
+        let request =
+            Box::pin(self.request_for(plan)).await.map_err(|it| self.status(for_writer(it)))?;
+        let options =
+            RequestOptions { memory: Some(self.memory.reservation()), ..RequestOptions::default() };
+        session
+            .request(request, options)
+            .await
+            .map_err(|it| status_of(session.schema(), &it.into_errors()))?;
+        if is_final {
+            // Running has the change, so this is no refusal.
+            session.save_commit().await.map_err(|it| Status::unknown(it.message))?;
+        }
+        Ok(())
+    }
+
+    async fn request_for(&self, plan: &SetPlan) -> Result<Request, RequestError> {
+        if plan.cancels {
+            return Ok(Request::CancelCommit { persist_id: plan.commit.persist_id.clone() });
+        }
+        let mut candidate = self.session.candidate(PRIVATE_CANDIDATE_BYTES_MAX);
+        for step in &plan.steps {
+            match step.clone() {
+                SetStep::Edit(edit) => candidate.change(vec![edit]).await?,
+                SetStep::Removal(edit) => candidate
+                    .change(vec![edit])
+                    .await
+                    .or_else(|it| if it.tag == ErrorTag::DataMissing { Ok(()) } else { Err(it) })?,
+                SetStep::RemovalOfMatches(path) => {
+                    let (schema, tree) =
+                        (Arc::clone(self.session.schema()), candidate.read().await?);
+                    candidate
+                        .change(self.session.work(move || path.removals(&schema, &tree)).await)
+                        .await?;
+                }
+                SetStep::Everything(edit) => candidate.replace(edit).await?,
+            }
+            tokio::task::consume_budget().await;
+        }
+        candidate
+            .request_for(Transaction {
+                commit: Some(plan.commit.clone()),
+                ..Transaction::default()
+            })
+            .await
+    }
+}

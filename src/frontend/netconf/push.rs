@@ -1,0 +1,75 @@
+//! Dynamic subscriptions over NETCONF (RFC 8640).
+
+use super::Conversation;
+use crate::base::limits::REPLY_CHUNK_BYTES;
+use crate::frontend::ending::Ending;
+use crate::management::call::Call;
+use crate::management::error::RequestError;
+use crate::push::messages::PushMessage;
+use crate::service::publisher::dynamic::{ESTABLISH, Operated};
+use crate::yang::print::print_all;
+use crate::yang::tree::Tree;
+
+/// Returns the error of RFC 8640, 3.
+pub(super) fn of_both_kinds() -> RequestError {
+    RequestError::not_supported(
+        "create-subscription and establish-subscription need separate sessions",
+    )
+}
+
+impl Conversation<'_> {
+    /// Answers the operation with this module and name.
+    pub(super) async fn operate(
+        &mut self,
+        operation: (&'static str, &'static str),
+        call: Call,
+    ) -> Result<(), Ending> {
+        if operation == ESTABLISH && self.subscription.is_some() {
+            return self.refuse(of_both_kinds()).await;
+        }
+        let Operated { output, messages } = match self.dynamic.operate(operation, &call).await {
+            Ok(done) => done,
+            Err(error) => return self.refuse(error).await,
+        };
+        let mut out = match output.content.is_empty() {
+            true => self.machine.answered(Ok(())),
+            false => self.machine.called(&print_all(
+                self.session.schema(),
+                &Tree { root: output.content, ..Tree::default() },
+            )),
+        };
+        self.append(messages, &mut out).await?;
+        self.deliver(&out).await
+    }
+
+    /// Sends the next notifications of these subscriptions.
+    pub(super) async fn push(&mut self, ids: &[u32]) -> Result<(), Ending> {
+        let mut out = Vec::new();
+        for id in ids {
+            let messages = self.dynamic.take(*id).await;
+            self.append(messages, &mut out).await?;
+        }
+        self.deliver(&out).await
+    }
+
+    /// Appends messages to `out`, and sends that whenever it is long.
+    async fn append(
+        &mut self,
+        messages: Vec<PushMessage>,
+        out: &mut Vec<u8>,
+    ) -> Result<(), Ending> {
+        for PushMessage(pieces) in messages {
+            for (left, piece) in (0..pieces.len()).rev().zip(&pieces) {
+                match left {
+                    0 => self.machine.notification(piece, out),
+                    _ => self.machine.notification_piece(piece, out),
+                }
+                if out.len() >= REPLY_CHUNK_BYTES {
+                    self.deliver(out).await?;
+                    out.clear();
+                }
+            }
+        }
+        Ok(())
+    }
+}

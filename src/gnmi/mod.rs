@@ -1,0 +1,32 @@
+//! The requests and responses of gNMI 0.10. Numbers of sections refer to its specification.
+
+pub(crate) mod capabilities;
+#[cfg(test)]
+mod fuzz;
+pub(crate) mod notifications;
+mod path;
+pub(crate) mod query;
+pub(crate) mod set;
+mod set_values;
+pub(crate) mod status;
+mod values;
+
+/// The descriptors of the messages, for reflection.
+pub(crate) static DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/gnmi.bin"));
+
+#[allow(
+    unreachable_pub,
+    dead_code,
+    deprecated,
+    clippy::all,
+    clippy::restriction,
+    reason = "generated code"
+)]
+pub(crate) mod proto {
+    include!(concat!(env!("OUT_DIR"), "/gnmi.rs"));
+}
+
+#[allow(unreachable_pub, dead_code, clippy::all, clippy::restriction, reason = "generated code")]
+mod gnmi_ext {
+    include!(concat!(env!("OUT_DIR"), "/gnmi_ext.rs"));
+}

@@ -1,0 +1,10 @@
+//! Subscriptions to data: which data they select, which changes concern them, and the messages of YANG push.
+
+pub(crate) mod index;
+pub(crate) mod messages;
+pub(crate) mod patch;
+pub(crate) mod refusal;
+pub(crate) mod selection;
+pub(crate) mod state;
+pub(crate) mod terms;
+pub(crate) mod touched;

@@ -1,0 +1,61 @@
+//! The sources of state one by one, for the publisher.
+
+use super::{Device, DeviceTable, GatheredState, PushedState, lock};
+use crate::management::filter::demand::Demand;
+use crate::management::operational::device::DeviceReport;
+use crate::management::view::View;
+use crate::push::selection::StateSources;
+use crate::yang::schema::NodeId;
+use tokio::sync::{broadcast, watch};
+
+impl Device {
+    /// Returns the nodes at which there is state.
+    pub(crate) fn sources(&self) -> StateSources {
+        let (mut pushed, table) = (self.copies.nodes(), lock(&self.table));
+        pushed.extend(
+            table.pushed.values().map(|it| &it.nodes).chain(table.announced.values()).flatten(),
+        );
+        StateSources {
+            provided: table.providers.iter().map(|it| it.offer.path.node).collect(),
+            pushed,
+        }
+    }
+
+    /// Returns a signal for new sources.
+    pub(in crate::service) fn attachments(&self) -> watch::Receiver<()> {
+        self.attachments.subscribe()
+    }
+
+    /// Returns the pushed state, and a receiver for its later versions.
+    pub(in crate::service) fn pushes(
+        &self,
+    ) -> (Vec<DeviceReport>, broadcast::Receiver<Vec<DeviceReport>>) {
+        let table = lock(&self.table);
+        (table.pushed.values().map(PushedState::report).collect(), self.pushes.subscribe())
+    }
+
+    pub(super) fn tell_push(&self, table: &DeviceTable) {
+        // There is a receiver only while there are subscriptions.
+        drop(self.pushes.send(table.pushed.values().map(PushedState::report).collect()));
+    }
+
+    /// Returns the replicated state of a view.
+    pub(in crate::service) async fn replicated(&self, view: &View) -> Vec<DeviceReport> {
+        let mut state = GatheredState::default();
+        self.copies.gather_of(&view.copies, &mut state, |_| true).await;
+        state.reports
+    }
+
+    /// As `gather`, but only from providers.
+    pub(in crate::service) async fn provided(
+        &self,
+        user: &str,
+        demand: &Demand,
+        is_wanted: impl Fn(NodeId) -> bool,
+    ) -> GatheredState {
+        let mut state = GatheredState::default();
+        let needs = |node| demand.needs(&self.worker.schema, node) && is_wanted(node);
+        self.ask_providers(user, demand, |it| needs(it.offer.path.node), &mut state).await;
+        state
+    }
+}

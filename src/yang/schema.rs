@@ -118,6 +118,17 @@ pub(crate) fn is_lacking(module: &str) -> bool {
     BEGINNINGS.iter().any(|it| module.starts_with(it))
 }
 
+impl Module {
+    /// Returns the enabled features that the agent has. Others are compiled, so that stored data keep working.
+    pub(crate) fn announced_features(&self) -> impl Iterator<Item = &str> {
+        const OF_SUBSCRIPTIONS: [&str; 5] =
+            ["encode-json", "encode-xml", "replay", "subtree", "xpath"];
+        let has =
+            |feature: &&str| *self.name != *SUBSCRIPTIONS || OF_SUBSCRIPTIONS.contains(feature);
+        self.features.iter().map(|it| &**it).filter(has)
+    }
+}
+
 /// A submodule of a module.
 pub(crate) struct Submodule {
     pub(crate) name: Box<str>,

@@ -140,10 +140,10 @@ pub(super) fn lacking(settings: &Settings, schema: &Schema) -> Option<String> {
     let is_on = |module: &str, feature: &str| {
         schema
             .module_by_name(module)
-            .is_some_and(|id| schema.module(id).features.iter().any(|it| **it == *feature))
+            .is_some_and(|id| schema.module(id).announced_features().any(|it| it == feature))
     };
     let features = settings.features.iter().filter(|it| {
-        OWN_MODULES.contains(&&*it.module)
+        (OWN_MODULES.contains(&&*it.module) || push_models::has(&it.module))
             && it.feature.as_ref().is_some_and(|name| !is_on(&it.module, name))
     });
     let modules = schema.modules.iter().filter(|it| it.implemented && is_lacking(&it.name));
@@ -283,7 +283,8 @@ fn netconf_features(datastores: Datastores) -> Vec<&'static str> {
 
 #[cfg(test)]
 mod tests {
-    use super::{CompileOptions, OWN_MODULES, SOURCES, compile};
+    use super::{CompileOptions, OWN_MODULES, SOURCES};
+    use crate::yang::libyang::compile;
 
     /// The `schema-id` also covers the numbers of the configuration nodes.
     #[test]

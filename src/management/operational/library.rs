@@ -60,7 +60,7 @@ fn yang_library(schema: &Schema, features: Features, mount: Option<usize>, libra
             entry.list("submodule", &module.submodules, |entry, submodule| {
                 submodule_leafs(entry, submodule);
             });
-            entry.leaf_list("feature", texts(&module.features));
+            entry.leaf_list("feature", module.announced_features());
             entry.leaf_list("deviation", texts(&module.deviated_by));
         });
 
@@ -109,7 +109,7 @@ fn modules_state(schema: &Schema, mount: Option<usize>, state: &mut Grow<'_>) {
         entry.leaf("name", &module.name);
         entry.leaf("revision", &module.revision);
         entry.leaf("namespace", &module.namespace);
-        entry.leaf_list("feature", texts(&module.features).filter(|_| is_implemented));
+        entry.leaf_list("feature", module.announced_features().filter(|_| is_implemented));
         entry.list("deviation", &module.deviated_by, |entry, name| {
             entry.leaf("name", name);
             entry.leaf("revision", implemented_revision(schema, name));

@@ -67,3 +67,19 @@ fn access_rules_apply_to_each_request_and_each_update() {
         set delete @a => PERMISSION_DENIED ~",
     );
 }
+
+#[test]
+fn a_reader_cannot_end_the_confirmed_commit_of_somebody_else() {
+    let Some((agent, mut client)) = start() else { return };
+    assert!(set_rules(&agent, "permit read,exec"));
+    client.check(
+        "set commit=x update /box/small 1
+        user ann
+        set cancel=x => PERMISSION_DENIED ~
+        set confirm=x => PERMISSION_DENIED ~
+        set set_rollback_duration=x seconds=1 => PERMISSION_DENIED ~
+        get /box => /box/small=1
+        user boss
+        set cancel=x",
+    );
+}

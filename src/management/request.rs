@@ -178,6 +178,17 @@ impl Request {
         )
     }
 
+    /// Returns the persist-id of the confirmed commit that the request confirms, extends or cancels.
+    pub(crate) fn persist_id(&self) -> Option<&str> {
+        match self {
+            Self::CancelCommit { persist_id } | Self::Commit(Commit { persist_id, .. }) => {
+                persist_id.as_deref()
+            }
+            Self::Transact(transaction) => transaction.commit.as_ref()?.persist_id.as_deref(),
+            _ => None,
+        }
+    }
+
     /// Returns the content that the request brings with it.
     pub(crate) fn edit_mut(&mut self) -> Option<&mut Edit> {
         match self {

@@ -21,10 +21,12 @@ use crate::nacm::classes::UserClasses;
 use crate::nacm::configuration::Nacm;
 use crate::nacm::readable::Readable;
 use crate::nacm::rights::{Rights, UserClass};
+use crate::nacm::write::WriteDenied;
 use crate::runtime::clock;
 use crate::runtime::lock;
 use crate::runtime::rare_line::RareLine;
 use crate::service::applications::link::ApplicationLink;
+use crate::yang::path::InstancePath;
 use crate::yang::tree::Tree;
 use smol_str::SmolStr;
 use std::collections::BTreeMap;
@@ -127,7 +129,8 @@ impl ClientSession {
         // No leader checks an edit of the candidate, and somebody else may commit it. Nor does the leader
         // learn that an edit was `<edit-data>`, or of files, startup and the right to lock. So the rules must be current.
         let is_only_here = self.needs_transfer(request, None)
-            || matches!(request, Request::Partial(PartialStep::Lock(_)));
+            || matches!(request, Request::Partial(PartialStep::Lock(_)))
+            || request.persist_id().is_some();
         let view = if (is_for_candidate || is_edit_data || is_only_here) && !self.is_recovery() {
             self.service.leased().await?
         } else {
@@ -139,6 +142,14 @@ impl ClientSession {
             _ => BASE_MODULE,
         };
         let access = self.authorize(&view, module, request.name()).await?;
+        // A reader must not decide about the change of somebody else, even if it knows the id.
+        let owner = view.cluster.confirmed.as_ref().map(|it| &*it.owner.user);
+        if request.persist_id().is_some()
+            && owner != Some(&*self.user)
+            && access.rights().is_some_and(|it| it.are_read_only())
+        {
+            return Err(self.noted(&access, WriteDenied { path: InstancePath::default() }.into()));
+        }
         let discards = is_for_candidate
             && matches!(request, Request::CopyConfig { source: ConfigSource::Datastore(_), .. });
         let implied =

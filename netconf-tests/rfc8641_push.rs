@@ -223,6 +223,20 @@ fn a_modification_without_a_dampening_period_keeps_it() {
 }
 
 #[test]
+fn another_filter_without_a_push_update_loses_no_dampened_change() {
+    let agent = agent();
+    let mut own = Subscriber::at(&agent);
+    let id = own.establish(&terms("running", "a:rack", DAMPENED));
+    check(&agent, &mut own, "rack{label=a} => #0 [create /rack:rack/label label=a]");
+    let witness = own.establish(&terms("running", "a:rack", ONLY_CHANGES));
+    edit(&agent, "rack{mode=b}");
+    assert_eq!(own.next().number("id"), witness);
+    own.order("modify", id, &terms("running", "a:site", "on-change")).ok();
+    own.gets("#1 [create /rack:rack/mode mode=b]");
+    check(&agent, &mut own, "site{zone=a} => #2 [create /rack:site/zone zone=a]");
+}
+
+#[test]
 fn hidden_data_cause_empty_periodic_updates_no_patch_and_no_dampening() {
     let agent = agent();
     agent.session().edit("running", &nacm("deny read /a:site; permit read,exec")).ok();

@@ -116,6 +116,32 @@ impl DatastoreSubscription {
         Ok(Self { watch, trigger, is_suspended: false, patch_id: 0, sent_at: None, held: None })
     }
 
+    /// Goes on with other terms, or from a new `push-update`. After an error, it is as it was.
+    pub(super) async fn restart(
+        &mut self,
+        operation: (&'static str, &'static str),
+        selection: &Arc<Selection>,
+        trigger: Trigger,
+        out: &mut Outbox<'_>,
+    ) -> Result<(), RequestError> {
+        let mut first = Outbox { messages: Vec::new(), records: 0, ..*out };
+        let mut new = Self::start(operation, selection, trigger, &mut first).await?;
+        // Without a `push-update`, the receiver still needs the changes under the old terms.
+        if let (Trigger::OnChange { .. }, 0) = (&self.trigger, first.records) {
+            self.sent_at = None;
+            if let Ok(update) = self.watch.renew() {
+                self.process(update, out).await;
+            }
+            self.send_held(out).await;
+            new.patch_id = self.patch_id;
+        }
+        self.resume(out);
+        out.messages.append(&mut first.messages);
+        out.records += first.records;
+        *self = new;
+        Ok(())
+    }
+
     /// Returns the end of the dampening period, unless it is over.
     fn dampened_until(&self) -> Option<Instant> {
         let Trigger::OnChange { dampening_ms, .. } = self.trigger else { return None };
@@ -146,9 +172,13 @@ impl DatastoreSubscription {
                 Err(_) => return self.suspend("insufficient-resources", out),
             }
         }
-        if self.dampened_until().is_none()
-            && let Some(Held { before, last, churn }) = self.held.take()
-        {
+        if self.dampened_until().is_none() {
+            self.send_held(out).await;
+        }
+    }
+
+    async fn send_held(&mut self, out: &mut Outbox<'_>) {
+        if let Some(Held { before, last, churn }) = self.held.take() {
             self.send_changes(&last.since(&before, &churn), out).await;
         }
     }

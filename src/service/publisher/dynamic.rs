@@ -196,11 +196,9 @@ impl<'a> DynamicSubscriptions<'a> {
             }
             (_, Target::Data(selection, Trigger::OnChange { dampening_ms, excluded, .. })) => {
                 let trigger = Trigger::OnChange { dampening_ms, excluded, syncs: true };
-                own.source = Source::Data(
-                    DatastoreSubscription::start(operation, &selection, trigger, &mut out)
-                        .await?
-                        .into(),
-                );
+                if let Source::Data(data) = &mut own.source {
+                    data.restart(operation, &selection, trigger, &mut out).await?;
+                }
             }
             _ => return Err(no_such_subscription(name)),
         }
@@ -295,8 +293,7 @@ impl<'a> Dynamic<'a> {
                 own.trigger = trigger.clone();
             }
             (Source::Data(own), _, Target::Data(selection, trigger)) => {
-                **own =
-                    DatastoreSubscription::start(operation, selection, trigger.clone(), out).await?
+                own.restart(operation, selection, trigger.clone(), out).await?
             }
             _ => {
                 return Err(invalid_value(

@@ -1,6 +1,7 @@
 //! Subscribe (3.5).
 
 use super::{application, check, push, start};
+use crate::support::push::Subscriber;
 use crate::support::socket::Socket;
 use serde_json::json;
 use std::time::{Duration, Instant};
@@ -123,6 +124,50 @@ fn a_provider_is_sampled_in_each_mode() {
     }
     drop(agent);
     answers.join().unwrap();
+}
+
+#[test]
+fn the_data_of_a_failed_provider_are_neither_deleted_nor_repeated() {
+    for mode in ["sample", "on_change"] {
+        let Some((agent, mut client)) = start() else { return };
+        let path = json!({ "path": "/openconfig-lab:health/load", "deadline-ms": 60_000 });
+        let mut provider = Socket::attach(&agent, "load", json!({ "providers": [path] }));
+        let answers = std::thread::spawn(move || {
+            for answer in [Some(json!(1)), None, Some(json!(2)), None, Some(json!(null))] {
+                let read = provider.expect("read");
+                let Some(data) = answer else {
+                    provider.fail(&read, json!({ "code": 2, "message": "bus error" }));
+                    continue;
+                };
+                let answer =
+                    json!({ "jsonrpc": "2.0", "id": read["id"], "result": { "data": data } });
+                provider.send_bytes(format!("{answer}\n").as_bytes());
+            }
+            provider
+        });
+        client.check(&format!(
+            "subscribe {mode} /health => /health/load=1 sync
+            next => /health/load=2
+            next => -/health"
+        ));
+        answers.join().unwrap();
+    }
+}
+
+#[test]
+fn an_operator_sees_and_kills_a_stream() {
+    let Some((agent, mut client)) = start() else { return };
+    client.check("subscribe on_change /box => sync");
+    let mut operator = Subscriber::at(&agent);
+    let data = operator.read("operational", "sn:subscriptions");
+    let listed = data.child("subscriptions").child("subscription");
+    assert_eq!(
+        listed.child("receivers").child("receiver").child("name").text,
+        "boss over gNMI: /box"
+    );
+    assert!(operator.order("kill", listed.child("id").text.parse().unwrap(), "").is_ok());
+    client.check("next => CANCELLED ~killed~");
+    operator.await_listed(0);
 }
 
 #[test]

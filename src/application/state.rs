@@ -218,7 +218,10 @@ impl ProviderAnswer {
             self.notes.marks.iter().map(|(path, mark)| (key_path(schema, path), *mark)).collect();
         match loss {
             Some(reason) if tree.root.is_empty() => Err(reason),
-            loss => Ok(ProvidedState { report: DeviceReport { root: tree.root, marks }, loss }),
+            loss => {
+                let report = DeviceReport { root: tree.root, marks, nodes: vec![self.node] };
+                Ok(ProvidedState { report, loss })
+            }
         }
     }
 }

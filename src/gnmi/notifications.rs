@@ -69,21 +69,30 @@ impl Query {
         let mut walk = UpdateWalk {
             values: ValueWriter { schema, style: &self.style, steps },
             extent,
+            omits_updates: false,
             head,
             path,
             open,
             done,
         };
-        for pattern in &self.path.patterns {
-            walk.instance(
-                None,
-                [Some(&update.before.root), Some(&update.after.root)],
-                pattern,
-                self.style.levels,
-            )?;
+        let mut sides = [Some(&update.before.root), Some(&update.after.root)];
+        // The data of a failed provider are neither deleted nor repeated.
+        if let (Some(current), Extent::Everything { .. }) = (&update.current, extent) {
+            (walk.extent, walk.omits_updates) = (Extent::Changes, true);
+            self.walk(&mut walk, sides)?;
+            (walk.extent, walk.omits_updates) = (extent, false);
+            sides = [None, Some(&current.root)];
         }
+        self.walk(&mut walk, sides)?;
         walk.close();
         Ok(walk.done)
+    }
+
+    fn walk(&self, walk: &mut UpdateWalk<'_>, sides: Sides<&Container>) -> Result<(), Stopped> {
+        self.path
+            .patterns
+            .iter()
+            .try_for_each(|it| walk.instance(None, sides, it, self.style.levels))
     }
 }
 
@@ -91,6 +100,7 @@ impl Query {
 struct UpdateWalk<'a> {
     values: ValueWriter<'a>,
     extent: Extent,
+    omits_updates: bool,
     /// The fields that all notifications have.
     head: Vec<u8>,
     /// The fields of the current path.
@@ -237,6 +247,9 @@ impl UpdateWalk<'_> {
         data: ChildRef<'_>,
         levels: u32,
     ) -> Result<(), Stopped> {
+        if self.omits_updates {
+            return self.values.steps.take(1);
+        }
         let value = self.values.value(node, data, levels)?;
         let duplicates = if let Extent::Everything { duplicates: count @ 1.. } = self.extent {
             Some(count)

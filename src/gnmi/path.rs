@@ -1,7 +1,7 @@
 //! Finds the schema nodes that a path means (2.2.2). A path with wildcards can mean many.
 
 use super::proto::{Path, PathElem};
-use super::status::too_wide;
+use super::status::{at_path, too_wide};
 use crate::base::limits::DEPTH_MAX;
 use crate::base::steps::Steps;
 use crate::management::filter::Filter;
@@ -81,7 +81,7 @@ impl ResolvedPath {
         let mut search = NodeSearch { schema, steps, origin, way: Vec::new(), found: Vec::new() };
         search
             .below(&elements)
-            .map_err(|it| Status::new(it.code(), format!("{text}: {}", it.message())))?;
+            .map_err(|it| Status::new(it.code(), at_path(&text, it.message())))?;
         let tops = Vec::from_iter(
             schema.top.iter().copied().filter(|it| !origin.is_empty() && search.is_of_origin(*it)),
         );
@@ -95,7 +95,7 @@ impl ResolvedPath {
                 && outer.iter().zip(&*inner).all(|(a, b)| (a.node, &a.keys) == (b.node, &b.keys))
         });
         if patterns.is_empty() {
-            return Err(Status::unimplemented(format!("{text}: the models have no such node")));
+            return Err(Status::unimplemented(at_path(&text, "the models have no such node")));
         }
         let target = prefix.map(|it| it.target.clone()).unwrap_or_default();
         let tops = tops.filter(|_| patterns.iter().any(Vec::is_empty));

@@ -9,7 +9,7 @@ use super::proto::subscription_list::Mode;
 use super::proto::{
     Encoding, GetRequest, ModelData, Path, SubscribeRequest, Subscription, SubscriptionMode,
 };
-use super::status::decoded;
+use super::status::{at_path, decoded};
 use super::values::Style;
 use crate::base::limits::{PUSH_PERIOD_MS_MIN, SESSION_SUBSCRIPTIONS_MAX};
 use crate::base::steps::Steps;
@@ -19,7 +19,7 @@ use crate::push::selection::Selection;
 use crate::yang::schema::Schema;
 use crate::yang::xpath::{Origins, RetrievalMode};
 use std::sync::Arc;
-use tonic::Status;
+use tonic::{Code, Status};
 
 /// The period at which TARGET_DEFINED asks providers, unless the client has an interval.
 const TARGET_DEFINED_MS: u64 = 10_000;
@@ -79,6 +79,11 @@ impl Query {
         })
     }
 
+    /// Returns its path as the client has written it.
+    pub(crate) fn path(&self) -> &str {
+        &self.path.text
+    }
+
     /// Parses a Get.
     pub(crate) fn of_get(
         schema: &Schema,
@@ -105,13 +110,11 @@ impl Query {
 
     /// Returns the status for a Get that finds no data.
     pub(crate) fn not_found(&self, is_incomplete: bool) -> Status {
-        match is_incomplete {
-            true => Status::unavailable(format!(
-                "{}: its provider has failed, see `quorate applications`",
-                self.path.text
-            )),
-            false => Status::not_found(format!("{}: there are no such data", self.path.text)),
-        }
+        let (code, reason) = match is_incomplete {
+            true => (Code::Unavailable, "its provider has failed, see `quorate applications`"),
+            false => (Code::NotFound, "there are no such data"),
+        };
+        Status::new(code, at_path(&self.path.text, reason))
     }
 }
 

@@ -7,7 +7,7 @@ use super::path::{PatternStep, ResolvedPath};
 use super::proto::update_result::Operation;
 use super::proto::{SetRequest, SetResponse, TypedValue, UpdateResult};
 use super::set_values::SetValue;
-use super::status::{decoded, status_of};
+use super::status::{at_path, decoded, status_of};
 use crate::base::limits::{GNMI_PATH_STEPS_MAX, PATCH_EDITS_MAX, PERSIST_ID_BYTES_MAX};
 use crate::base::steps::Steps;
 use crate::base::time::EventTime;
@@ -76,7 +76,7 @@ impl SetPlan {
                 if it.message().starts_with('/') {
                     it
                 } else {
-                    Status::new(it.code(), format!("{text}: {}", it.message()))
+                    Status::new(it.code(), at_path(&text, it.message()))
                 }
             };
             plan.add(schema, operation, resolved, value.unwrap_or_default()).map_err(named)?;

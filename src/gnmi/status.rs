@@ -9,11 +9,13 @@ use tonic::{Code, Status};
 
 /// Clients refuse long trailers, and a character can take 12 bytes there.
 const MESSAGE_CHARS_MAX: usize = 600;
+/// A path must leave room for the reason.
+const PATH_CHARS_MAX: usize = 250;
 
 /// Returns the status with the messages of these errors.
 pub(crate) fn status_of(schema: &Schema, errors: &[RequestError]) -> Status {
     let text = |error: &RequestError| match error.path.as_ref().filter(|it| !it.0.is_empty()) {
-        Some(path) => format!("{}: {}", path_text::print(schema, path), error.message),
+        Some(path) => at_path(&path_text::print(schema, path), &error.message),
         None => error.message.clone(),
     };
     Status::new(
@@ -43,9 +45,24 @@ fn code_of(error: &RequestError) -> Code {
     }
 }
 
+/// Returns the message for a fault at a path.
+pub(super) fn at_path(path: &str, reason: &str) -> String {
+    format!("{}: {reason}", abridged(path, PATH_CHARS_MAX))
+}
+
 /// Returns the status with a message that fits into a trailer.
 pub(crate) fn shortened(status: &Status) -> Status {
-    Status::new(status.code(), String::from_iter(status.message().chars().take(MESSAGE_CHARS_MAX)))
+    Status::new(status.code(), abridged(status.message(), MESSAGE_CHARS_MAX))
+}
+
+/// Leaves out the middle of a long text. A reason often ends with the remedy.
+fn abridged(text: &str, chars_max: usize) -> String {
+    let (count, end) = (text.chars().count(), chars_max / 4);
+    if count <= chars_max {
+        return text.to_owned();
+    }
+    let start = text.chars().take(chars_max - end);
+    start.chain(" [...] ".chars()).chain(text.chars().skip(count - end)).collect()
 }
 
 /// Returns the status for data with too many bytes.

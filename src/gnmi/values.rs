@@ -43,8 +43,9 @@ impl<'a> ValueWriter<'a> {
     pub(super) fn name(&self, id: NodeId) -> Cow<'a, str> {
         let (schema, node) = (self.schema, self.schema.node(id));
         let module = &schema.module(node.module).name;
+        let is_openconfig = |it: &&NodeId| schema.module_of(**it).name.starts_with("openconfig-");
         let is_preferred = node.parent.map_or_else(
-            || module.starts_with("openconfig-"),
+            || schema.children_named(None, &node.name).iter().filter(is_openconfig).eq([&id]),
             |it| schema.node(it).module == node.module,
         );
         if is_preferred || schema.meant_by(node.parent, &node.name) == [id] {

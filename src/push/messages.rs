@@ -74,7 +74,8 @@ impl PushEncoding {
         steps: &Steps<'_>,
     ) -> Result<Vec<Bytes>, Stopped> {
         let mut out = Vec::new();
-        self.print(schema, update.after.root.clone(), &mut out, steps)?;
+        let current = update.current.as_ref().unwrap_or(&update.after);
+        self.print(schema, current.root.clone(), &mut out, steps)?;
         Ok(pieces(out.into()))
     }
 

@@ -10,6 +10,7 @@ use crate::management::filter::demand::{Demand, is_inside};
 use crate::management::operational::device::DeviceReport;
 use crate::management::read::{DataSource, Read, ReadOutput, Reading};
 use crate::management::view::View;
+use crate::nacm::rights::Rights;
 use crate::yang::schema::{NodeId, SUBSCRIPTIONS, Schema};
 use crate::yang::tree::{Container, Tree};
 use std::sync::Arc;
@@ -44,6 +45,8 @@ pub(crate) struct DataUpdate {
     pub(crate) after: Tree,
     /// True if the data of a provider are missing.
     pub(crate) is_incomplete: bool,
+    /// The part of `after` that is current, if that has the last answer of a provider that has failed since.
+    pub(crate) current: Option<Tree>,
     pub(crate) churn: Churn,
 }
 
@@ -93,6 +96,12 @@ impl Selection {
     /// Returns whether it can have state from a source at one of these nodes.
     pub(crate) fn needs_any(&self, schema: &Schema, nodes: &[NodeId]) -> bool {
         self.read.has_state() && nodes.iter().any(|it| self.demand.needs(schema, *it))
+    }
+
+    /// Returns whether a read with these rights consults a source at `node`.
+    pub(crate) fn consults(&self, schema: &Schema, rights: Option<&Rights>, node: NodeId) -> bool {
+        self.needs_any(schema, &[node])
+            && rights.is_none_or(|it| it.may_read_all_of(node) != Some(false))
     }
 
     /// Returns whether it selects only state whose changes nobody announces.
@@ -148,7 +157,12 @@ impl Selection {
         let seed = view.running.seed;
         let narrowed = |it: &DeviceReport| DeviceReport {
             root: part(&self.demand.narrow(&server.schema, seed, &it.root)),
-            marks: it.marks.clone(),
+            ..it.clone()
+        };
+        // A hidden source must not add the entries above its state.
+        let is_consulted = |report: &&DeviceReport| {
+            let consults = |node: &NodeId| self.consults(&server.schema, rights.as_deref(), *node);
+            report.nodes.is_empty() || report.nodes.iter().any(consults)
         };
         let reading = Reading {
             read: read.clone(),
@@ -158,7 +172,7 @@ impl Selection {
                 ..View::clone(view)
             }),
             rights: rights.clone(),
-            device: device.iter().map(narrowed).collect(),
+            device: device.iter().filter(is_consulted).map(narrowed).collect(),
         };
         match reading.answer_with(|| Tree::empty(seed), steps)? {
             Ok(ReadOutput::Tree(tree, late) | ReadOutput::Data(tree, late, ..)) => {

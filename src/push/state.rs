@@ -28,6 +28,18 @@ pub(crate) struct ListedSubscription {
     pub(crate) is_suspended: bool,
 }
 
+impl ListedSubscription {
+    /// Returns a subscription to the operational datastore without further terms, if the models have RFC 8639.
+    #[cfg(feature = "gnmi")]
+    pub(crate) fn of_operational(schema: &Arc<Schema>, receiver: String) -> Option<Self> {
+        let all = schema.child_in_module(None, SUBSCRIPTIONS, "subscriptions").found()?;
+        let list = schema.child(Some(all), None, "subscription").found()?;
+        let terms =
+            Parameters::empty(schema, list).with("datastore", "ietf-datastores:operational");
+        Some(Self { terms, receiver, sent: 0, excluded: 0, is_suspended: false })
+    }
+}
+
 /// Adds the top-level nodes that `wanted` accepts.
 pub(crate) fn add_current(
     server: &Server,

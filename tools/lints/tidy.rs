@@ -60,7 +60,7 @@ const ROOMS: &[Room] = &[
     pure("document", &["base", "xml", "yang", "datastore", "management"]),
     pure("netconf", &["base", "xml", "yang", "datastore", "nacm", "management", "document"]),
     pure("restconf", &["base", "xml", "yang", "datastore", "management", "document"]),
-    pure("push", &["base", "xml", "yang", "datastore", "management", "document"]),
+    pure("push", &["base", "xml", "yang", "datastore", "nacm", "management", "document"]),
     pure("gnmi", &["base", "yang", "datastore", "management", "push"]),
     pure("raft", &["base"]),
     pure("replication", &["base", "yang", "datastore", "nacm", "raft"]),

@@ -14,6 +14,8 @@ pub(crate) const PUSH_UPDATE_BYTES_MAX: u64 = 64 << 20;
 pub(crate) const SHORT_UPDATE_STEPS: u64 = 16 << 10;
 /// Milliseconds of the shortest period, and the same for data of providers.
 pub(crate) const PUSH_PERIOD_MS_MIN: [u64; 2] = [100, 1_000];
+/// Milliseconds for which the data of a failed provider do not count as deleted.
+pub(crate) const LAST_ANSWER_MS: u64 = 60_000;
 /// Milliseconds of a dampening period.
 pub(crate) const DAMPENING_MS_MAX: u64 = 3_600_000;
 /// Changed nodes that a dampening period remembers.

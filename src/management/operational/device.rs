@@ -18,6 +18,8 @@ pub(crate) type DeviceMarks = imbl::OrdMap<KeyPath, DeviceMark>;
 pub(crate) struct DeviceReport {
     pub(crate) root: Container,
     pub(crate) marks: DeviceMarks,
+    /// The nodes at which its application has offered state. The agent's own state has none.
+    pub(crate) nodes: Vec<NodeId>,
 }
 
 /// The configuration that a reader asks for.

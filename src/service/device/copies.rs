@@ -100,9 +100,11 @@ impl ReplicatedState {
             state.sources.extend(&known.nodes);
             match known.root.get_or_init(|| self.decode(application, Arc::clone(&copy.bytes))).await
             {
-                Some(root) => state
-                    .reports
-                    .push(DeviceReport { root: root.clone(), ..DeviceReport::default() }),
+                Some(root) => state.reports.push(DeviceReport {
+                    root: root.clone(),
+                    nodes: known.nodes.clone(),
+                    ..DeviceReport::default()
+                }),
                 None => {
                     let lacking = known.nodes.iter().filter(|it| needs(it));
                     state.partial.extend(lacking.map(|it| KeyedPath::of(&self.worker.schema, *it)));

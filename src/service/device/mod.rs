@@ -15,7 +15,7 @@ use super::applications::link::ApplicationLink;
 use super::computations::Computations;
 use crate::application::copy::encode_copy;
 use crate::application::offers::Offers;
-use crate::application::state::{FailedProvider, PushedTrees, pushed};
+use crate::application::state::{FailedProvider, ProvidedState, PushedTrees, pushed};
 use crate::application::state_tree::StateTree;
 use crate::base::limits::PUSH_QUEUE_MAX;
 use crate::base::limits::{OPERATION_CALLS_MAX, PUSHED_STATE_BYTES_MAX, SHORT_MESSAGE_BYTES};
@@ -312,13 +312,18 @@ impl Device {
             state.reports.push(pushed.report());
             state.sources.extend(&pushed.nodes);
         }
-        self.ask_providers(
-            user,
-            demand,
-            |it| needs(&it.offer.path.node) && is_asked(it),
-            &mut state,
-        )
-        .await;
+        let is_asked = |it: &Provider| needs(&it.offer.path.node) && is_asked(it);
+        for (path, answer) in self.ask_providers(user, demand, is_asked).await {
+            state.sources.push(path.node);
+            match answer {
+                Ok(provided) => {
+                    state.answered.push(path.node);
+                    state.partial.extend(provided.loss.map(|_| path));
+                    state.reports.push(provided.report);
+                }
+                Err(failed) => state.failed.push(failed),
+            }
+        }
         self.copies.gather(&mut state, needs).await;
         state.reports.iter_mut().for_each(|it| it.root = demand.narrow(schema, *seed, &it.root));
         state
@@ -329,35 +334,25 @@ impl Device {
         user: &str,
         demand: &Demand,
         is_asked: impl Fn(&Provider) -> bool,
-        state: &mut GatheredState,
-    ) {
+    ) -> Vec<(KeyedPath, Result<ProvidedState, FailedProvider>)> {
         let mut reads = Vec::new();
         for provider in lock(&self.table).providers.iter().filter(|it| is_asked(it)) {
             let path = provider.offer.path.clone();
             let mut keys = demand.keys_at(&self.worker.schema, path.node);
             if path.keys.agree_with(&keys) {
                 keys.extend(path.keys.0.clone());
-                state.sources.push(path.node);
                 let (user, provider) = (Arc::from(user), Arc::clone(provider));
                 reads.push(async move { (path, provider.read(user, keys).await) });
             }
         }
-        for (path, answer) in all_of(reads).await {
-            match answer {
-                Ok(provided) => {
-                    state.answered.push(path.node);
-                    state.partial.extend(provided.loss.map(|_| path));
-                    state.reports.push(provided.report);
-                }
-                Err(failed) => state.failed.push(failed),
-            }
-        }
+        all_of(reads).await
     }
 }
 
 impl PushedState {
     fn report(&self) -> DeviceReport {
-        DeviceReport { root: self.tree.root.clone(), marks: self.tree.marks.clone() }
+        let StateTree { root, marks, .. } = &self.tree;
+        DeviceReport { root: root.clone(), marks: marks.clone(), nodes: self.nodes.clone() }
     }
 }
 

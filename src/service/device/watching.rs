@@ -1,7 +1,9 @@
 //! The sources of state one by one, for the publisher.
 
 use super::{Device, DeviceTable, GatheredState, PushedState, lock};
+use crate::application::state::{FailedProvider, ProvidedState};
 use crate::management::filter::demand::Demand;
+use crate::management::keyed_path::KeyedPath;
 use crate::management::operational::device::DeviceReport;
 use crate::management::view::View;
 use crate::push::selection::StateSources;
@@ -39,23 +41,30 @@ impl Device {
         drop(self.pushes.send(table.pushed.values().map(PushedState::report).collect()));
     }
 
-    /// Returns the replicated state of a view.
-    pub(in crate::service) async fn replicated(&self, view: &View) -> Vec<DeviceReport> {
-        let mut state = GatheredState::default();
-        self.copies.gather_of(&view.copies, &mut state, |_| true).await;
-        state.reports
+    /// Returns the pushed state of this moment.
+    pub(in crate::service) fn pushed(&self) -> Vec<DeviceReport> {
+        self.remove_expired();
+        lock(&self.table).pushed.values().map(PushedState::report).collect()
     }
 
-    /// As `gather`, but only from providers.
+    /// Returns the replicated state of a view, from the copies with a node that `is_wanted`.
+    pub(in crate::service) async fn replicated(
+        &self,
+        view: &View,
+        is_wanted: impl Fn(&NodeId) -> bool,
+    ) -> GatheredState {
+        let mut state = GatheredState::default();
+        self.copies.gather_of(&view.copies, &mut state, is_wanted).await;
+        state
+    }
+
+    /// Asks the providers whose node `is_wanted` for the state that `demand` needs.
     pub(in crate::service) async fn provided(
         &self,
         user: &str,
         demand: &Demand,
-        is_wanted: impl Fn(NodeId) -> bool,
-    ) -> GatheredState {
-        let mut state = GatheredState::default();
-        let needs = |node| demand.needs(&self.worker.schema, node) && is_wanted(node);
-        self.ask_providers(user, demand, |it| needs(it.offer.path.node), &mut state).await;
-        state
+        is_wanted: impl Fn(&NodeId) -> bool,
+    ) -> Vec<(KeyedPath, Result<ProvidedState, FailedProvider>)> {
+        self.ask_providers(user, demand, |it| is_wanted(&it.offer.path.node)).await
     }
 }

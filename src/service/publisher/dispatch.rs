@@ -137,7 +137,7 @@ pub(super) async fn run(service: &SessionService) {
             (service.agent.changes().subscribe(), service.device.pushes());
         let view = service.agent.view();
         let view = queued(&mut views).pop().unwrap_or(view);
-        let replicated = service.device.replicated(&view).await;
+        let replicated = service.device.replicated(&view, |_| true).await.reports;
         let mut last = Dispatcher {
             service,
             sources: Arc::new(Sources {
@@ -185,7 +185,7 @@ impl Dispatcher<'_> {
     async fn on_view(&mut self, view: Arc<View>) {
         let mut new = Sources { view, ..Sources::clone(&self.sources) };
         if !Arc::ptr_eq(&new.view.copies, &self.sources.view.copies) {
-            new.replicated = self.service.device.replicated(&new.view).await;
+            new.replicated = self.service.device.replicated(&new.view, |_| true).await.reports;
         }
         self.advance(new).await;
     }
@@ -272,6 +272,7 @@ pub(super) fn between_reports(
     for at in 0..old.len().max(new.len()) {
         let [old, new] = sides.map(|it| it.get(at).unwrap_or(&nothing));
         roots.extend(between([&old.root, &new.root], steps)?);
+        roots.extend((old.nodes != new.nodes).then(KeyPath::default));
         if !old.marks.ptr_eq(&new.marks) {
             steps.take_count(new.marks.len())?;
             roots.extend((old.marks != new.marks).then(KeyPath::default));

@@ -1,7 +1,7 @@
 //! The task that makes the updates for equal subscriptions.
 
 use super::dispatch::{Inbox, Sources, between_reports};
-use super::sample::{Asked, AskedState, PermittedSelection};
+use super::sample::{AskedState, PermittedSelection};
 use super::watch::{Pace, SharedUpdate};
 use crate::base::limits::{PUSH_QUEUE_MAX, PUSH_QUEUE_MS};
 use crate::base::steps::Steps;
@@ -55,12 +55,13 @@ pub(super) struct Published {
 }
 
 impl Group {
-    /// Returns the group for a subscription that began at `start`.
+    /// Returns the group for a subscription that began at `start`, and got `asked` with its first sample.
     pub(super) fn join(
         session: &ClientSession,
         selection: &PermittedSelection,
         pace: Pace,
         start: EventTime,
+        asked: AskedState,
     ) -> Arc<Self> {
         let (service, PermittedSelection(selected)) = (&session.service, selection);
         let key = (selected.name.clone(), pace, format!("{:?}", session.client.identity));
@@ -87,7 +88,7 @@ impl Group {
         };
         let task = match pace {
             Pace::Periodic { period_ms, anchor: own } => tokio::spawn(
-                GroupTask { anchor: own.unwrap_or(anchor), ..worker }.sample(period_ms),
+                GroupTask { anchor: own.unwrap_or(anchor), ..worker }.sample(period_ms, asked),
             ),
             Pace::OnChange { asks_every_ms } => {
                 lock(service.publisher.dispatch.index(selected))
@@ -138,17 +139,17 @@ impl GroupTask {
         sleep(Duration::from_micros(period - u64::try_from(passed).unwrap_or_default())).await;
     }
 
-    async fn sample(self, period_ms: u64) {
+    async fn sample(self, period_ms: u64, mut asked: AskedState) {
         loop {
             self.next_period(period_ms).await;
-            let result = Box::pin(self.session.sample(&self.selection)).await;
+            let result = Box::pin(self.session.sample_after(&self.selection, &mut asked)).await;
             self.forget();
             self.published.send_modify(|it| it.add(result));
         }
     }
 
     /// Returns the state that nobody announces, at the next period in which the selection has some.
-    async fn asked_later(&self, period_ms: Option<u64>) -> AskedState {
+    async fn asked_later(&self, period_ms: Option<u64>, last: AskedState) -> AskedState {
         let Some(period_ms) = period_ms else { return std::future::pending().await };
         let (device, schema) = (&self.session.service.device, self.session.schema());
         let mut attachments = device.attachments();
@@ -156,15 +157,16 @@ impl GroupTask {
             && attachments.changed().await.is_ok()
         {}
         self.next_period(period_ms).await;
-        Box::pin(self.session.ask_state(&self.selection.0, Asked::Providers)).await
+        Box::pin(self.session.ask_state(&self.selection.0, &last)).await
     }
 
     async fn follow(self, inbox: Arc<Inbox>, asks_every_ms: Option<u64>) {
         let mut asked = AskedState::default();
         if asks_every_ms.is_some() {
-            asked = Box::pin(self.session.ask_state(&self.selection.0, Asked::Providers)).await;
+            asked = Box::pin(self.session.ask_state(&self.selection.0, &asked)).await;
         }
-        let (mut is_stale, mut asking) = (true, Box::pin(self.asked_later(asks_every_ms)));
+        let (mut is_stale, mut asking) =
+            (true, Box::pin(self.asked_later(asks_every_ms, asked.clone())));
         // The subtrees in which the last answers differ from those in the selection.
         let mut answered: Vec<KeyPath> = Vec::new();
         // The group keeps no sources, because they would become old while no change concerns it.
@@ -180,9 +182,9 @@ impl GroupTask {
                     change.waiting.into_iter().for_each(|it| it.send(()).unwrap_or_default());
                 }
                 state = &mut asking => {
-                    let (old, new) = (asked.reports, state.reports.clone());
+                    let (old, new) = (asked.reports(), state.reports());
                     answered.extend(self.session.compute(move |_, steps| between_reports([&old, &new], steps)).await);
-                    (asked, asking) = (state, Box::pin(self.asked_later(asks_every_ms)));
+                    (asked, asking) = (state.clone(), Box::pin(self.asked_later(asks_every_ms, state)));
                     if !answered.is_empty() {
                         repeat();
                     }
@@ -204,7 +206,7 @@ impl GroupTask {
         let (selection, last) = (&self.selection.0, self.published.borrow().newest.after.clone());
         let (reports, conditions) = match selection.read.has_state() {
             true => (
-                [&*sources.pushed, &asked.reports, &sources.replicated].concat(),
+                [&*sources.pushed, &asked.reports(), &sources.replicated].concat(),
                 Arc::clone(&sources.conditions),
             ),
             false => Default::default(),

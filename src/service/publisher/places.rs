@@ -85,6 +85,19 @@ impl ClientSession {
 }
 
 impl Place {
+    /// Adds the subscription of another protocol to `/subscriptions`, so that it can be seen and killed.
+    #[cfg(feature = "gnmi")]
+    pub(crate) fn list_as(&self, schema: &Arc<crate::yang::schema::Schema>, receiver: String) {
+        let listed = ListedSubscription::of_operational(schema, receiver);
+        self.list(|it| *it = listed);
+    }
+
+    /// Counts an update of such a subscription.
+    #[cfg(feature = "gnmi")]
+    pub(crate) fn count_update(&self) {
+        self.list(|listed| listed.iter_mut().for_each(|it| it.sent += 1));
+    }
+
     /// Changes its entry in `/subscriptions`.
     pub(super) fn list(&self, change: impl FnOnce(&mut Option<ListedSubscription>)) {
         if let Some(own) = lock(&self.publisher.places).all.get_mut(&self.id) {

@@ -1,8 +1,10 @@
 //! Makes a selection with the rights of a user.
 
-use crate::base::limits::PUSH_PERIOD_MS_MIN;
+use crate::base::limits::{LAST_ANSWER_MS, PUSH_PERIOD_MS_MIN};
 use crate::base::steps::Steps;
+use crate::base::time::Timestamp;
 use crate::management::error::RequestError;
+use crate::management::keyed_path::KeyedPath;
 use crate::management::operational::device::DeviceReport;
 use crate::management::read::{Reading, operational};
 use crate::management::request::Datastore;
@@ -12,6 +14,7 @@ use crate::push::selection::{DataUpdate, EarlierResult, Selection};
 use crate::runtime::clock;
 use crate::service::ClientSession;
 use crate::service::computations::filter_failed;
+use crate::yang::schema::NodeId;
 use crate::yang::tree::Tree;
 use std::sync::Arc;
 
@@ -19,18 +22,42 @@ use std::sync::Arc;
 #[derive(Clone)]
 pub(crate) struct PermittedSelection(pub(super) Arc<Selection>);
 
-/// State that has been asked for.
-#[derive(Default)]
+/// The state that nobody announces, as it was at the last question.
+#[derive(Clone, Default)]
 pub(super) struct AskedState {
-    pub(super) reports: Vec<DeviceReport>,
+    answers: Vec<LastAnswer>,
+    own: DeviceReport,
     pub(super) is_incomplete: bool,
 }
 
-/// The applications whose state is wanted.
-#[derive(Clone, Copy)]
-pub(super) enum Asked {
-    All,
-    Providers,
+/// The last answer of a provider. It outlasts a short failure, which says nothing about the data.
+#[derive(Clone)]
+struct LastAnswer {
+    path: KeyedPath,
+    report: DeviceReport,
+    fails_since: Option<Timestamp>,
+}
+
+impl AskedState {
+    /// Returns all that is known.
+    pub(super) fn reports(&self) -> Vec<DeviceReport> {
+        self.answers.iter().map(|it| &it.report).chain([&self.own]).cloned().collect()
+    }
+
+    /// Returns the same without the answers of failed providers, if it has any.
+    fn current_reports(&self) -> Option<Vec<DeviceReport>> {
+        let mut current = self.clone();
+        current.answers.retain(|it| it.fails_since.is_none());
+        (current.answers.len() < self.answers.len()).then(|| current.reports())
+    }
+
+    /// Returns the answer that stands in for a provider that has failed at `now`.
+    fn stand_in(&self, path: &KeyedPath, now: Timestamp) -> Option<LastAnswer> {
+        let last = self.answers.iter().find(|it| it.path == *path)?;
+        let since = last.fails_since.unwrap_or(now);
+        (now.ms_since(since) < LAST_ANSWER_MS)
+            .then(|| LastAnswer { fails_since: Some(since), ..last.clone() })
+    }
 }
 
 impl ClientSession {
@@ -68,33 +95,55 @@ impl ClientSession {
     /// Returns the selected data of this moment, as an update from nothing.
     pub(crate) async fn sample(
         &self,
-        PermittedSelection(selection): &PermittedSelection,
+        selection: &PermittedSelection,
     ) -> Result<DataUpdate, RequestError> {
-        let time = clock::event_time();
-        let AskedState { reports, is_incomplete } = self.ask_state(selection, Asked::All).await;
-        let after = self.select(selection, &self.service.agent.view(), reports, None).await?;
-        Ok(DataUpdate { time, after, is_incomplete, ..DataUpdate::default() })
+        self.sample_after(selection, &mut AskedState::default()).await
     }
 
-    /// Returns the state of applications, and that of the agent.
-    pub(super) async fn ask_state(&self, selection: &Selection, asked: Asked) -> AskedState {
-        if !selection.read.has_state() {
-            return AskedState::default();
-        }
-        let (rights, device) = (self.current_rights().await, &self.service.device);
-        let is_wanted =
-            |node| rights.as_ref().is_none_or(|it| it.may_read_all_of(node) != Some(false));
-        let mut state = match asked {
-            Asked::All => device.gather(&self.user, &selection.demand, is_wanted).await,
-            Asked::Providers => device.provided(&self.user, &selection.demand, is_wanted).await,
+    /// Makes the next sample of a series, and leaves its answers in `asked`.
+    pub(super) async fn sample_after(
+        &self,
+        PermittedSelection(selection): &PermittedSelection,
+        asked: &mut AskedState,
+    ) -> Result<DataUpdate, RequestError> {
+        let (time, device) = (clock::event_time(), &self.service.device);
+        *asked = self.ask_state(selection, asked).await;
+        let view = self.service.agent.view();
+        let needs = |node: &NodeId| selection.needs_any(self.schema(), &[*node]);
+        let (pushed, replicated) = (device.pushed(), device.replicated(&view, needs).await);
+        let select = |answers: Vec<DeviceReport>| {
+            let reports = [&*pushed, &answers, &replicated.reports].concat();
+            Box::pin(self.select(selection, &view, reports, None))
         };
-        let own =
-            operational(&self.service.server, &self.service.agent.view(), selection.read.filter());
-        state.reports.push(DeviceReport { root: own.root, ..DeviceReport::default() });
-        AskedState {
-            reports: state.reports,
-            is_incomplete: !state.failed.is_empty() || !state.partial.is_empty(),
+        let current = match asked.current_reports() {
+            Some(answers) => Some(select(answers).await?),
+            None => None,
+        };
+        let after = select(asked.reports()).await?;
+        let is_incomplete = asked.is_incomplete || !replicated.partial.is_empty();
+        Ok(DataUpdate { time, after, is_incomplete, current, ..DataUpdate::default() })
+    }
+
+    /// Returns the state of providers, and that of the agent.
+    pub(super) async fn ask_state(&self, selection: &Selection, last: &AskedState) -> AskedState {
+        let mut state = AskedState::default();
+        if !selection.read.has_state() {
+            return state;
         }
+        let (rights, service) = (self.current_rights().await, &self.service);
+        let is_wanted = |node: &NodeId| selection.consults(self.schema(), rights.as_deref(), *node);
+        for (path, answer) in
+            service.device.provided(&self.user, &selection.demand, is_wanted).await
+        {
+            state.is_incomplete |= !answer.as_ref().is_ok_and(|it| it.loss.is_none());
+            state.answers.extend(match answer {
+                Ok(it) => Some(LastAnswer { path, report: it.report, fails_since: None }),
+                Err(_) => last.stand_in(&path, clock::now()),
+            });
+        }
+        let filter = selection.read.filter();
+        state.own.root = operational(&service.server, &service.agent.view(), filter).root;
+        state
     }
 
     pub(super) async fn select(

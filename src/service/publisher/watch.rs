@@ -1,7 +1,7 @@
 //! The position of one subscriber in the updates of its group.
 
 use super::group::{Group, Published};
-use super::sample::PermittedSelection;
+use super::sample::{AskedState, PermittedSelection};
 use crate::base::limits::{PUSH_UPDATE_BYTES_MAX, SELECTED_BYTES_MAX};
 use crate::base::steps::{Steps, Stopped};
 use crate::base::time::EventTime;
@@ -61,13 +61,13 @@ impl ClientSession {
         {
             self.check_period(&selection.0, period_ms)?;
         }
-        let start = clock::event_time();
+        let (start, mut asked) = (clock::event_time(), AskedState::default());
         let sample = if let Pace::Periodic { .. } = pace {
-            Some(Box::pin(self.sample(selection)).await?)
+            Some(Box::pin(self.sample_after(selection, &mut asked)).await?)
         } else {
             None
         };
-        let group = Group::join(self, selection, pace, start);
+        let group = Group::join(self, selection, pace, start, asked);
         let number = group.published.borrow().number;
         let mut watch = DataWatch {
             _group: Arc::clone(&group),

@@ -7,7 +7,7 @@ use crate::gnmi::query::{Query, Streaming, Subscriptions};
 use crate::gnmi::status::too_big;
 use crate::management::access::BASE_MODULE;
 use crate::push::selection::DataUpdate;
-use crate::service::publisher::places::Place;
+use crate::service::publisher::places::{Place, PlaceEnd};
 use crate::service::publisher::ready_ones;
 use crate::service::publisher::sample::PermittedSelection;
 use crate::service::publisher::watch::{DataWatch, Pace, SharedUpdate};
@@ -117,6 +117,9 @@ impl GnmiCall {
             };
             let (watch, first) =
                 self.session.watch(&selection, pace).await.map_err(|it| self.status(it))?;
+            let user = &self.session.client().identity.user;
+            let receiver = format!("{user} over gNMI: {:.200}", query.path());
+            place.list_as(self.session.schema(), receiver);
             paths.push(StreamedPath {
                 query,
                 streaming,
@@ -140,10 +143,16 @@ impl GnmiCall {
     }
 
     async fn advance(&self, path: &mut StreamedPath<'_>) -> Result<(), Status> {
-        if path.place.end.initialized() {
-            return Err(Status::unavailable(
-                "this node has no contact to a majority, so its data may be old: subscribe at another member",
-            ));
+        match path.place.end.get() {
+            None => path.place.count_update(),
+            Some(PlaceEnd::Killed) => {
+                return Err(Status::cancelled("an operator has killed the subscription"));
+            }
+            Some(PlaceEnd::CutOff) => {
+                return Err(Status::unavailable(
+                    "this node has no contact to a majority, so its data may be old: subscribe at another member",
+                ));
+            }
         }
         let next = if path.watch.is_ready() {
             path.watch.take()

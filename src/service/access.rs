@@ -143,10 +143,9 @@ impl ClientSession {
         };
         let access = self.authorize(&view, module, request.name()).await?;
         // A reader must not decide about the change of somebody else, even if it knows the id.
-        let owner = view.cluster.confirmed.as_ref().map(|it| &*it.owner.user);
         if request.persist_id().is_some()
-            && owner != Some(&*self.user)
             && access.rights().is_some_and(|it| it.are_read_only())
+            && view.cluster.confirmed.as_ref().is_none_or(|it| it.owner.user != *self.user)
         {
             return Err(self.noted(&access, WriteDenied { path: InstancePath::default() }.into()));
         }

@@ -151,3 +151,25 @@ fn a_confirmed_commit_is_confirmed_cancelled_or_rolled_back() {
         set confirm=x => FAILED_PRECONDITION ~",
     );
 }
+
+#[test]
+fn an_update_replaces_the_leaf_lists_in_its_value() {
+    check(
+        r#"set update @a/config/tag list:x,y update /box/numbers list:1
+        set update /ports json:{"port":[{"name":"a","config":{"tag":["z"]}},{"name":"c","config":{"name":"c","tag":["n"]}}]}
+        get @*/config/tag @a/config/mtu => @a/config/tag=list:z @c/config/tag=list:n @a/config/mtu=9000
+        set update / json:{"box":{"numbers":[2]}}
+        set update /box json:{"text":"t"}
+        get /box/numbers => /box/numbers=list:2"#,
+    );
+}
+
+#[test]
+fn a_union_prefers_the_identity_with_a_name_to_a_string() {
+    check(
+        r#"set update /box/method BGP
+        get /box/method encoding=json_ietf => /box/method=json_ietf:"openconfig-lab:BGP"
+        set update /box/method RIP
+        get /box/method encoding=json_ietf => /box/method=json_ietf:"RIP""#,
+    );
+}

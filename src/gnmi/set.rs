@@ -194,8 +194,18 @@ impl SetPlan {
                 .filter(|_| is_same)
                 .ok_or_else(|| Status::invalid_argument("a key cannot be changed"))?;
         }
-        self.steps.push(SetStep::Edit(edit));
+        self.push_edit(schema, edit);
         Ok(())
+    }
+
+    /// Adds an edit. Each leaf-list in its value is one value, which a merge replaces too.
+    fn push_edit(&mut self, schema: &Schema, edit: PathEdit) {
+        if let (EditOperation::Merge, Some(value)) = (edit.operation, &edit.value) {
+            let mut found = Vec::new();
+            find_leaf_lists(schema, &edit.parent, (edit.target.node, value.as_ref()), &mut found);
+            self.steps.extend(found.into_iter().map(SetStep::Removal));
+        }
+        self.steps.push(SetStep::Edit(edit));
     }
 
     fn add_root(
@@ -222,7 +232,7 @@ impl SetPlan {
         let edits = root.iter().filter_map(|(node, data)| {
             PathEdit::at(top(node), EditOperation::Merge, Some(data.to_owned()))
         });
-        self.steps.extend(edits.map(SetStep::Edit));
+        edits.for_each(|it| self.push_edit(schema, it));
     }
 }
 
@@ -254,6 +264,28 @@ fn removal(schema: &Schema, path: InstancePath) -> Option<PathEdit> {
         if is_whole_list { EditOperation::Delete } else { EditOperation::Remove },
         None,
     )
+}
+
+/// Adds the removals of the leaf-lists in a value. The recursion is as deep as the schema.
+fn find_leaf_lists(
+    schema: &Schema,
+    parent: &InstancePath,
+    (node, value): (NodeId, ChildRef<'_>),
+    found: &mut Vec<PathEdit>,
+) {
+    let mut enter = |selector, content: &Container| {
+        let path = parent.child(node, selector);
+        content.iter().for_each(|child| find_leaf_lists(schema, &path, child, found));
+    };
+    match value {
+        ChildRef::Container(inner) => enter(Selector::None, inner),
+        ChildRef::List(list) => list
+            .iter()
+            .filter(|(_, entry)| entry.leafs_alone().is_none())
+            .for_each(|(_, entry)| enter(schema.selector_of(node, entry), entry)),
+        ChildRef::LeafList(_) => found.extend(removal(schema, parent.child(node, Selector::None))),
+        ChildRef::Leaf(_) | ChildRef::Any(_) => {}
+    }
 }
 
 impl ResolvedPath {

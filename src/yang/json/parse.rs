@@ -20,7 +20,7 @@ use crate::yang::path_text;
 use crate::yang::schema::{NodeId, NodeKind, Schema};
 use crate::yang::tree::{Child, Container, Seed, Text};
 use crate::yang::types::ModuleNames;
-use crate::yang::types::short_values::parse_value;
+use crate::yang::types::short_values::{identity_in_union, parse_value};
 use serde::Deserialize;
 use serde::de::{self, DeserializeSeed, Deserializer, MapAccess, SeqAccess, Visitor};
 use serde_json::value::RawValue;
@@ -194,11 +194,14 @@ impl<'s> JsonParser<'s> {
 
     /// Returns the canonical form of a single value of the leaf or leaf-list `node`.
     pub(crate) fn scalar(&self, node: NodeId, json: &RawValue) -> Result<Text, DataError> {
-        scalar_of(self.schema, node, json.get()).or_else(|error| {
-            let text =
-                serde_json::from_str::<&str>(json.get()).ok().filter(|_| self.allows_short_values);
-            text.and_then(|it| parse_value(self.schema, node, it).ok()).ok_or(error)
-        })
+        let (schema, json) = (self.schema, json.get());
+        let short = self.allows_short_values.then(|| serde_json::from_str::<&str>(json).ok());
+        let Some(text) = short.flatten() else { return scalar_of(schema, node, json) };
+        match identity_in_union(schema, node, text) {
+            Some(identity) => Ok(identity),
+            None => scalar_of(schema, node, json)
+                .or_else(|error| parse_value(schema, node, text).or(Err(error))),
+        }
     }
 
     fn run<'de, S: DeserializeSeed<'de>>(

@@ -16,8 +16,7 @@ impl Schema {
         let (prefix, name) = text.split_once(':').unwrap_or(("", text));
         let module = self.module_of_prefix(prefix, scope)?;
         let Some(identity) = self.find_identity(module, name) else {
-            let module = &self.module(module).name;
-            return Err(ValueError::new(format!("module {module} has no identity \"{name}\"")));
+            return Err(self.no_identity(module, name, bases));
         };
         let is_derived =
             |base: &IdentityId| self.identity(*base).derived.binary_search(&identity).is_ok();
@@ -26,6 +25,18 @@ impl Schema {
             return Err(ValueError::new(error));
         }
         Ok(smol_str::format_smolstr!("{}:{name}", self.module(module).name))
+    }
+
+    /// Returns the error for a name that `module` lacks. It names the module that has it.
+    fn no_identity(&self, module: ModuleId, name: &str, bases: &[IdentityId]) -> ValueError {
+        let derived = bases.iter().take(1).flat_map(|base| &self.identity(*base).derived);
+        let namesake = derived.map(|id| self.identity(*id)).find(|it| *it.name == *name);
+        let lack = format!("module {} has no identity \"{name}\"", self.module(module).name);
+        match namesake.map(|it| self.module(it.module)) {
+            Some(other) if !other.implemented => self.no_module(&other.namespace),
+            Some(other) => ValueError::new(format!("{lack}, but {} has", other.name)),
+            None => ValueError::new(lack),
+        }
     }
 
     /// Returns the implemented module that a prefix means. The prefix may be empty.

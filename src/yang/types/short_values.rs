@@ -30,23 +30,35 @@ pub(crate) fn parse_value(schema: &Schema, node: NodeId, text: &str) -> Result<T
             let names = NamesOrPrefixes(ModuleNames { schema, default: schema.node(node).module });
             return schema.canonical(node, text, &names).or(Err(error));
         }
-        let namesakes = schema.identities.iter().filter(|identity| *identity.name == *text);
-        let mut values = namesakes.filter_map(|identity| {
-            canonical(schema, node, &format!("{}:{text}", schema.module(identity.module).name)).ok()
-        });
-        values.next().filter(|_| values.next().is_none()).ok_or(error)
+        only_namesake(schema, node, text).ok_or(error)
     })
+}
+
+/// Returns the identity that a name without a module means, even if a union also accepts the name as a string.
+pub(crate) fn identity_in_union(schema: &Schema, node: NodeId, name: &str) -> Option<Text> {
+    let is_string = |id| matches!(schema.type_facts(id), Type::String { .. });
+    let may_be_one = !schema.type_of(node).is_some_and(is_string)
+        && schema.value_type(node, name).is_some_and(is_string);
+    may_be_one.then(|| only_namesake(schema, node, name))?
+}
+
+fn only_namesake(schema: &Schema, node: NodeId, name: &str) -> Option<Text> {
+    let namesakes = schema.identities.iter().filter(|identity| *identity.name == *name);
+    let values = namesakes.filter_map(|identity| {
+        canonical(schema, node, &format!("{}:{name}", schema.module(identity.module).name)).ok()
+    });
+    let mut values = values.filter(|it| is_identity(schema, node, it));
+    values.next().filter(|_| values.next().is_none())
+}
+
+fn is_identity(schema: &Schema, node: NodeId, value: &str) -> bool {
+    let facts = schema.value_type(node, value).map(|id| schema.type_facts(id));
+    matches!(facts, Some(Type::Identityref(_)))
 }
 
 /// Returns the shortest text that `parse_value` turns into this canonical value.
 pub(crate) fn short_value<'a>(schema: &Schema, node: NodeId, value: &'a str) -> &'a str {
-    let is_identity = || {
-        matches!(
-            schema.value_type(node, value).map(|id| schema.type_facts(id)),
-            Some(Type::Identityref(_))
-        )
-    };
-    let short = value.split_once(':').map(|(_, short)| short).filter(|_| is_identity());
+    let short = value.split_once(':').map(|it| it.1).filter(|_| is_identity(schema, node, value));
     short
         .filter(|short| parse_value(schema, node, short).is_ok_and(|it| it == value))
         .unwrap_or(value)

@@ -237,6 +237,41 @@ fn another_filter_without_a_push_update_loses_no_dampened_change() {
 }
 
 #[test]
+fn a_provider_that_attaches_ends_a_subscription_to_the_changes_of_its_state() {
+    let agent = agent();
+    let mut own = Subscriber::at(&agent);
+    own.establish(&terms("operational", "/a:health/a:load", ONLY_CHANGES));
+    let _provider =
+        Socket::attach(&agent, "load", json!({ "providers": [{ "path": "/rack:health/load" }] }));
+    own.gets("subscription-terminated{reason=unchanging-selection}");
+}
+
+#[test]
+fn a_provider_that_hangs_does_not_stop_the_samples_of_other_data() {
+    let agent = agent();
+    edit(&agent, "site{zone=a}");
+    let mut own = Subscriber::at(&agent);
+    own.establish(&terms("operational", "a:site a:health", OFTEN));
+    let offer = json!({ "path": "/rack:health/load", "deadline-ms": 600_000 });
+    let _provider = Socket::attach(&agent, "load", json!({ "providers": [offer] }));
+    (0..2).for_each(|_| own.awaits("push-update{site{zone=a} incomplete-update}"));
+}
+
+#[test]
+fn a_request_that_cannot_work_is_refused_with_its_remedy() {
+    let agent = agent();
+    for (parameters, remedy) in [
+        ("stream=NETCONF stream-xpath-filter=/a:absent", "begin with the notification"),
+        ("stream=NETCONF dscp=10", "dscp is not supported: leave it out"),
+        ("stream=NETCONF stream-filter-name=x", "put the filter into the request"),
+        (&terms("running", "/a:rack/a:port=a", OFTEN), "write a key as"),
+    ] {
+        let reply = Subscriber::at(&agent).try_establish(parameters);
+        assert!(reply.raw.contains(remedy), "{}", reply.raw);
+    }
+}
+
+#[test]
 fn hidden_data_cause_empty_periodic_updates_no_patch_and_no_dampening() {
     let agent = agent();
     agent.session().edit("running", &nacm("deny read /a:site; permit read,exec")).ok();

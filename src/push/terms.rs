@@ -68,6 +68,18 @@ pub(crate) fn operation_of(schema: &Schema, call: &Call) -> Option<(&'static str
     all.into_iter().chain([(YANG_PUSH, "resync-subscription")]).find(|it| *it == called)
 }
 
+const NO_NAMED_FILTERS: &str = "there are no named filters: put the filter into the request";
+
+/// Replaces the advice of the parser for parameters that no setting can enable.
+fn advised(mut error: RequestError) -> RequestError {
+    if let Some((name, _)) = error.message.split_once(" is disabled") {
+        error.message = format!("{name} is not supported: leave it out");
+    } else if error.message.contains("is removed by a deviation") {
+        NO_NAMED_FILTERS.clone_into(&mut error.message);
+    }
+    error
+}
+
 impl Parameters {
     /// Returns the input of an operation, or its error as the RFCs name it.
     pub(crate) fn of(schema: &Arc<Schema>, call: &Call) -> Result<Self, RequestError> {
@@ -86,7 +98,7 @@ impl Parameters {
                 }
                 Some("datastore") => refusal("datastore-not-subscribable", error.message),
                 Some("encoding") => refusal("encoding-unsupported", error.message),
-                _ => *error,
+                _ => advised(*error),
             }
         })?;
         Ok(Self { content, ..Self::empty(schema, call.operation) })
@@ -174,10 +186,7 @@ impl Parameters {
         let [xpath, subtree] =
             ["xpath", "subtree"].map(|kind| self.text(&format!("{target}-{kind}-filter")));
         if self.text("stream-filter-name").or(self.text("selection-filter-ref")).is_some() {
-            return Err(bad_filter(
-                target,
-                "there are no named filters: put the filter into the request",
-            ));
+            return Err(bad_filter(target, NO_NAMED_FILTERS));
         }
         let Some(text) = xpath.or(subtree) else { return Ok(None) };
         if text.len() > SUBSCRIPTION_BYTES_MAX {
@@ -187,8 +196,11 @@ impl Parameters {
             ));
         }
         if xpath.is_some() {
-            let expression = filter::xpath(text, &Scope::default(), &self.schema)
-                .map_err(|it| bad_filter(target, it))?;
+            // The value has names of modules in place of all prefixes whose namespace is known.
+            let expression =
+                filter::xpath(text, &Scope::default(), &self.schema).map_err(|it| {
+                    bad_filter(target, it.to_string().replace("is not declared", "names no module"))
+                })?;
             return Ok(Some((EventFilter::Xpath(expression), text.to_owned())));
         }
         let document = format!("<filter>{text}</filter>");
@@ -211,7 +223,9 @@ impl Parameters {
                 Xpath::new(expression, &self.schema).map(Filter::Xpath)
             }
         });
-        let filter = filter.transpose().map_err(|it| bad_filter("datastore", it))?;
+        let filter = filter.transpose().map_err(|it| {
+            bad_filter("datastore", format!("{it}: write a key as [name='value']"))
+        })?;
         let selection = Selection::new(&self.schema, source, filter, &text.unwrap_or_default());
         let selected = &selection.demand.selected;
         if selected.is_empty() {
@@ -258,6 +272,12 @@ impl Parameters {
 }
 
 impl Terms {
+    /// Returns the selection, if the trigger is on-change.
+    pub(crate) fn on_change(&self) -> Option<Arc<Selection>> {
+        let Target::Data(selection, Trigger::OnChange { .. }) = &self.target else { return None };
+        Some(Arc::clone(selection))
+    }
+
     /// Parses the input of `establish-subscription`. The first of the `encodings` of the transport is the default.
     pub(crate) fn parse(
         server: &Server,
@@ -280,6 +300,13 @@ impl Terms {
         let target = match (input.text("stream"), input.text("datastore"), input.trigger()?) {
             (Some(name), _, None) => {
                 let filter = input.filter("stream")?.map(|it| it.0);
+                let tops = filter.as_ref().and_then(|it| it.tops(&server.schema));
+                if tops.is_some_and(|it| it.is_empty()) {
+                    return Err(bad_filter(
+                        "stream",
+                        "it names no top-level node: begin with the notification, or with the data above it",
+                    ));
+                }
                 Target::Stream(Box::new(Subscribe {
                     stream: Some(name.to_owned()),
                     filter,

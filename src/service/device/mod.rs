@@ -313,7 +313,9 @@ impl Device {
             state.sources.extend(&pushed.nodes);
         }
         let is_asked = |it: &Provider| needs(&it.offer.path.node) && is_asked(it);
-        for (path, answer) in self.ask_providers(user, demand, is_asked).await {
+        let (paths, reads): (Vec<_>, _) =
+            self.provider_reads(user, demand, &is_asked).into_iter().unzip();
+        for (path, answer) in paths.into_iter().zip(all_of(reads).await) {
             state.sources.push(path.node);
             match answer {
                 Ok(provided) => {
@@ -329,12 +331,13 @@ impl Device {
         state
     }
 
-    async fn ask_providers(
+    /// Returns the reads of the providers. Each begins when it is polled.
+    fn provider_reads(
         &self,
         user: &str,
         demand: &Demand,
-        is_asked: impl Fn(&Provider) -> bool,
-    ) -> Vec<(KeyedPath, Result<ProvidedState, FailedProvider>)> {
+        is_asked: &dyn Fn(&Provider) -> bool,
+    ) -> Vec<(KeyedPath, impl Future<Output = Result<ProvidedState, FailedProvider>> + use<>)> {
         let mut reads = Vec::new();
         for provider in lock(&self.table).providers.iter().filter(|it| is_asked(it)) {
             let path = provider.offer.path.clone();
@@ -342,10 +345,10 @@ impl Device {
             if path.keys.agree_with(&keys) {
                 keys.extend(path.keys.0.clone());
                 let (user, provider) = (Arc::from(user), Arc::clone(provider));
-                reads.push(async move { (path, provider.read(user, keys).await) });
+                reads.push((path, async move { provider.read(user, keys).await }));
             }
         }
-        all_of(reads).await
+        reads
     }
 }
 

@@ -1,13 +1,14 @@
 //! The sources of state one by one, for the publisher.
 
-use super::{Device, DeviceTable, GatheredState, PushedState, lock};
-use crate::application::state::{FailedProvider, ProvidedState};
+use super::{Device, DeviceTable, GatheredState, PushedState, all_of, lock};
+use crate::application::state::ProvidedState;
 use crate::management::filter::demand::Demand;
 use crate::management::keyed_path::KeyedPath;
 use crate::management::operational::device::DeviceReport;
 use crate::management::view::View;
 use crate::push::selection::StateSources;
 use crate::yang::schema::NodeId;
+use std::time::Duration;
 use tokio::sync::{broadcast, watch};
 
 impl Device {
@@ -58,13 +59,22 @@ impl Device {
         state
     }
 
-    /// Asks the providers whose node `is_wanted` for the state that `demand` needs.
+    /// Asks the providers whose node `is_wanted` for the state that `demand` needs. There is no answer from
+    /// one that has failed, or that takes longer than `patience`.
     pub(in crate::service) async fn provided(
         &self,
         user: &str,
         demand: &Demand,
         is_wanted: impl Fn(&NodeId) -> bool,
-    ) -> Vec<(KeyedPath, Result<ProvidedState, FailedProvider>)> {
-        self.ask_providers(user, demand, |it| is_wanted(&it.offer.path.node)).await
+        patience: Duration,
+    ) -> Vec<(KeyedPath, Option<ProvidedState>)> {
+        let reads = self.provider_reads(user, demand, &|it| is_wanted(&it.offer.path.node));
+        // The tasks need no owner. Each ends at the deadline of its provider, and until then it keeps the
+        // question open for the next sample.
+        let answers = reads.into_iter().map(|(path, read)| async move {
+            let answer = tokio::time::timeout(patience, tokio::spawn(read)).await;
+            (path, answer.ok().and_then(|it| it.ok()?.ok()))
+        });
+        all_of(answers.collect()).await
     }
 }

@@ -152,6 +152,7 @@ impl<'a> DynamicSubscriptions<'a> {
                 is_suspended: false,
             })
         });
+        place.relies_on_announcements(terms.on_change());
         let output =
             self.uri.iter().fold(output.with("id", place.id), |it, uri| it.with("uri", uri));
         let own = self.all.entry(place.id).or_insert(Box::new(Dynamic { place, terms, source }));
@@ -302,6 +303,7 @@ impl<'a> Dynamic<'a> {
             }
         }
         self.place.list(|listed| listed.iter_mut().for_each(|it| it.terms = terms.input.clone()));
+        self.place.relies_on_announcements(terms.on_change());
         self.terms = terms;
         Ok(())
     }
@@ -328,6 +330,7 @@ impl<'a> Dynamic<'a> {
     async fn take(&mut self, out: &mut Outbox<'_>) -> Result<bool, &'static str> {
         match (self.place.end.get(), &mut self.source) {
             (Some(PlaceEnd::Killed), _) => Err("no-such-subscription"),
+            (Some(PlaceEnd::Unchanging), _) => Err("ietf-yang-push:unchanging-selection"),
             (Some(PlaceEnd::CutOff), Source::Stream(_)) => Err("stream-unavailable"),
             (Some(PlaceEnd::CutOff), Source::Data(_)) => Err("ietf-yang-push:datastore-not-subscribable"),
             (None, Source::Data(_)) if self.terms.stop.is_some_and(|it| it <= clock::event_time()) => Ok(false),

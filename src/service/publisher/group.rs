@@ -18,7 +18,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::sync::{OnceCell, watch};
 use tokio::task::AbortHandle;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 /// The name of the selection, the pace, and the identity of the user.
 type GroupKey = (String, Pace, String);
@@ -140,9 +140,18 @@ impl GroupTask {
     }
 
     async fn sample(self, period_ms: u64, mut asked: AskedState) {
+        let mut is_due = false;
         loop {
-            self.next_period(period_ms).await;
+            let least = self.session.shortest_period_ms(&self.selection.0);
+            let period_ms = least.next_multiple_of(period_ms);
+            if !is_due {
+                self.next_period(period_ms).await;
+            }
+            // A provider that hangs must not stop the samples of the other data.
+            let (began, period) = (Instant::now(), Duration::from_millis(period_ms));
+            asked.patience = Some(period);
             let result = Box::pin(self.session.sample_after(&self.selection, &mut asked)).await;
+            is_due = asked.is_incomplete && began.elapsed() >= period;
             self.forget();
             self.published.send_modify(|it| it.add(result));
         }

@@ -64,6 +64,7 @@ pub(super) async fn run(service: SessionService) {
     tokio::select! {
         () = dispatch::run(&service) => {}
         () = places::watch_contact(&service) => {}
+        () = places::watch_providers(&service) => {}
         () = shutdown.requested() => {}
     }
 }

@@ -5,6 +5,7 @@ use crate::base::limits::{CUT_OFF_MS, NODE_SUBSCRIPTIONS_MAX, USER_SUBSCRIPTIONS
 use crate::management::error::RequestError;
 use crate::management::view::NodePhase;
 use crate::push::refusal::{no_such_subscription, refusal};
+use crate::push::selection::Selection;
 use crate::push::state::ListedSubscription;
 use crate::runtime::{clock, lock, random};
 use crate::service::{ClientSession, SessionService};
@@ -28,6 +29,8 @@ struct Occupant {
     /// False if it began while the node was cut off, for example to watch the alarms.
     had_contact: bool,
     listed: Option<ListedSubscription>,
+    /// The selection, if the subscription sends only the changes that are announced.
+    announced: Option<Arc<Selection>>,
 }
 
 /// The place of one subscription. Dropping it makes it free.
@@ -44,6 +47,8 @@ pub(crate) enum PlaceEnd {
     Killed,
     /// The node may be behind its cluster.
     CutOff,
+    /// A provider has attached, and all selected data are its state.
+    Unchanging,
 }
 
 impl Places {
@@ -74,7 +79,10 @@ impl ClientSession {
         let mut ids = (1..).map(|step| last_id.wrapping_add(step) | DYNAMIC);
         *last_id = ids.find(|it| !all.contains_key(it)).unwrap_or_default();
         let end = Arc::default();
-        all.insert(*last_id, Occupant { end: Arc::clone(&end), had_contact, listed: None });
+        all.insert(
+            *last_id,
+            Occupant { end: Arc::clone(&end), had_contact, listed: None, announced: None },
+        );
         Ok(Place {
             id: *last_id,
             end,
@@ -96,6 +104,13 @@ impl Place {
     #[cfg(feature = "gnmi")]
     pub(crate) fn count_update(&self) {
         self.list(|listed| listed.iter_mut().for_each(|it| it.sent += 1));
+    }
+
+    /// Notes the selection of an on-change subscription that asks no provider.
+    pub(super) fn relies_on_announcements(&self, selection: Option<Arc<Selection>>) {
+        if let Some(own) = lock(&self.publisher.places).all.get_mut(&self.id) {
+            own.announced = selection;
+        }
     }
 
     /// Changes its entry in `/subscriptions`.
@@ -133,6 +148,23 @@ impl Publisher {
             .filter(|it| it.listed.is_some())
             .and_then(|it| it.end.set(PlaceEnd::Killed).ok());
         killed.ok_or_else(|| no_such_subscription("kill-subscription"))
+    }
+}
+
+/// Ends the on-change subscriptions that would be refused now. A collector can come before the provider.
+pub(super) async fn watch_providers(service: &SessionService) {
+    let mut attachments = service.device.attachments();
+    while attachments.changed().await.is_ok() {
+        let sources = service.device.sources();
+        let followed = |it: &Occupant| Some((it.announced.clone()?, Arc::clone(&it.end)));
+        let all = Vec::from_iter(lock(&service.publisher.places).all.values().filter_map(followed));
+        for (selection, end) in all {
+            if selection.is_only_sampled(&service.server.schema, &sources) {
+                // It may have ended already.
+                end.set(PlaceEnd::Unchanging).ok();
+            }
+            tokio::task::consume_budget().await;
+        }
     }
 }
 

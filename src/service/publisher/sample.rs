@@ -17,6 +17,7 @@ use crate::service::computations::filter_failed;
 use crate::yang::schema::NodeId;
 use crate::yang::tree::Tree;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// The right to make a selection.
 #[derive(Clone)]
@@ -28,6 +29,8 @@ pub(super) struct AskedState {
     answers: Vec<LastAnswer>,
     own: DeviceReport,
     pub(super) is_incomplete: bool,
+    /// The time for which the next question waits for a provider, if that is less than its deadline.
+    pub(super) patience: Option<Duration>,
 }
 
 /// The last answer of a provider. It outlasts a short failure, which says nothing about the data.
@@ -75,14 +78,19 @@ impl ClientSession {
         Ok(PermittedSelection(selection))
     }
 
+    /// Returns the shortest period for a selection. It grows when a provider attaches.
+    pub(super) fn shortest_period_ms(&self, selection: &Selection) -> u64 {
+        let has_providers =
+            selection.needs_any(self.schema(), &self.service.device.sources().provided);
+        if has_providers { PUSH_PERIOD_MS_MIN[1] } else { PUSH_PERIOD_MS_MIN[0] }
+    }
+
     pub(super) fn check_period(
         &self,
         selection: &Selection,
         period_ms: u64,
     ) -> Result<(), RequestError> {
-        let has_providers =
-            selection.needs_any(self.schema(), &self.service.device.sources().provided);
-        let least = if has_providers { PUSH_PERIOD_MS_MIN[1] } else { PUSH_PERIOD_MS_MIN[0] };
+        let least = self.shortest_period_ms(selection);
         if period_ms < least {
             return Err(bad_period(
                 format!("the shortest period for these data is {least} ms"),
@@ -126,19 +134,19 @@ impl ClientSession {
 
     /// Returns the state of providers, and that of the agent.
     pub(super) async fn ask_state(&self, selection: &Selection, last: &AskedState) -> AskedState {
-        let mut state = AskedState::default();
+        let mut state = AskedState { patience: last.patience, ..AskedState::default() };
         if !selection.read.has_state() {
             return state;
         }
         let (rights, service) = (self.current_rights().await, &self.service);
         let is_wanted = |node: &NodeId| selection.consults(self.schema(), rights.as_deref(), *node);
-        for (path, answer) in
-            service.device.provided(&self.user, &selection.demand, is_wanted).await
-        {
-            state.is_incomplete |= !answer.as_ref().is_ok_and(|it| it.loss.is_none());
+        let patience = last.patience.unwrap_or(Duration::MAX);
+        let answers = service.device.provided(&self.user, &selection.demand, is_wanted, patience);
+        for (path, answer) in answers.await {
+            state.is_incomplete |= answer.as_ref().is_none_or(|it| it.loss.is_some());
             state.answers.extend(match answer {
-                Ok(it) => Some(LastAnswer { path, report: it.report, fails_since: None }),
-                Err(_) => last.stand_in(&path, clock::now()),
+                Some(it) => Some(LastAnswer { path, report: it.report, fails_since: None }),
+                None => last.stand_in(&path, clock::now()),
             });
         }
         let filter = selection.read.filter();

@@ -144,7 +144,7 @@ impl GnmiCall {
 
     async fn advance(&self, path: &mut StreamedPath<'_>) -> Result<(), Status> {
         match path.place.end.get() {
-            None => path.place.count_update(),
+            None | Some(PlaceEnd::Unchanging) => path.place.count_update(),
             Some(PlaceEnd::Killed) => {
                 return Err(Status::cancelled("an operator has killed the subscription"));
             }

@@ -101,7 +101,7 @@ impl Embedded {
         embedded
     }
 
-    fn run(&mut self) {
+    fn configured(&self) -> Agent {
         crate::support::agent::standard_modules();
         let standard = root().join("yang/standard");
         let path = |name: &str| self.directory.path().join(name);
@@ -112,6 +112,10 @@ impl Embedded {
             path("socket"),
         );
         std::fs::write(path("quorate.toml"), file).unwrap();
+        Agent::from_file(path("quorate.toml")).unwrap()
+    }
+
+    fn run(&mut self) {
         let recorder = |name| Recorder { name, calls: Arc::clone(&self.calls) };
         let registration = |name: &str| {
             Registration::new(name)
@@ -119,8 +123,8 @@ impl Embedded {
                 .deadline(Duration::from_millis(2_000))
                 .awaited()
         };
-        let agent = Agent::from_file(path("quorate.toml"))
-            .unwrap()
+        let agent = self
+            .configured()
             .participant(registration("second").priority(2), recorder("second"))
             .participant(registration("first").priority(1).rewriting(), recorder("first"))
             .start()
@@ -286,4 +290,86 @@ mod long {
         }
         embedded.stop();
     }
+}
+
+/// Keeps a queue of prepared changes, as the manual says. It notes a broken promise as a call, because a panic
+/// would only be a refusal.
+struct Pipeline {
+    calls: Calls,
+    applied: String,
+    prepared: std::collections::VecDeque<String>,
+}
+
+impl Pipeline {
+    fn note_unless(&self, holds: bool, what: &str) {
+        self.calls.lock().unwrap().extend((!holds).then(|| what.to_owned()));
+    }
+}
+
+impl Participant for Pipeline {
+    fn start(&mut self, configuration: &Configuration) {
+        self.applied = configuration.xml();
+    }
+
+    fn prepare(&mut self, change: &Change) -> Result<(), Refusal> {
+        self.note_unless(
+            change.before().xml() == *self.prepared.back().unwrap_or(&self.applied),
+            "a gap",
+        );
+        self.note_unless(self.prepared.is_empty(), "stacked");
+        self.prepared.push_back(change.after().xml());
+        if Recorder::value(change).ends_with('3') {
+            Err(Refusal("no room".to_owned()))
+        } else {
+            Ok(())
+        }
+    }
+
+    fn commit(&mut self, change: &Change) -> Result<(), Alarm> {
+        self.applied = change.after().xml();
+        let is_oldest = self.prepared.pop_front().as_ref() == Some(&self.applied);
+        self.note_unless(is_oldest, "a commit out of turn");
+        Ok(())
+    }
+
+    fn abort(&mut self) {
+        let was_prepared = self.prepared.pop_back().is_some();
+        self.note_unless(was_prepared, "an abort of nothing");
+    }
+
+    fn has_pipeline(&self) -> bool {
+        true
+    }
+}
+
+impl Drop for Pipeline {
+    fn drop(&mut self) {
+        self.note_unless(self.prepared.is_empty(), "a change without an end");
+    }
+}
+
+#[test]
+fn a_pipeline_commits_its_oldest_change_and_aborts_its_newest() {
+    let calls = Calls::default();
+    let mut embedded = Embedded {
+        directory: tempfile::tempdir().unwrap(),
+        agent: None,
+        calls: Arc::clone(&calls),
+    };
+    let pipeline = Pipeline { calls, applied: String::new(), prepared: [].into() };
+    embedded.agent =
+        Some(embedded.configured().participant(Registration::new("p"), pipeline).start().unwrap());
+    let mut sessions: Vec<Session> = (0..8).map(|_| embedded.session()).collect();
+    for round in 0..20 {
+        for (number, session) in sessions.iter_mut().enumerate() {
+            session.send(&edit_config("running", "", &interface(&format!("{round}-{number}"))));
+        }
+        for (number, session) in sessions.iter_mut().enumerate() {
+            let reply = session.reply();
+            if number == 3 { assert_eq!(reply.error().tag, "operation-failed") } else { reply.ok() }
+        }
+    }
+    let mut noted = embedded.stop_and_take_calls();
+    noted.dedup();
+    assert_eq!(noted, ["stacked"]);
 }

@@ -471,9 +471,7 @@ impl Agent {
         if let Some(meta) = ready.snapshot {
             self.install(now, &meta);
         }
-        for committed in &ready.committed {
-            self.apply_committed(now, committed);
-        }
+        self.apply_all(now, &ready.committed);
         for read in &ready.read_states {
             self.read_index_came(&read.context, read.index);
         }

@@ -47,9 +47,9 @@ pub(crate) enum Hook {
     /// log.
     Commit { revision: Revision, change: Proposed, bytes: u64 },
     /// The change of the `Prepare` call `of` will not be committed. That call may be unanswered.
-    /// An application also gets this for an unanswered `Validate` that is needless now.
+    /// An application or a pipeline also gets this for an unanswered `Validate` that is needless now.
     Abort { of: CallId },
-    /// To an application: the next `Commit` is the change that it has prepared in the call `of`.
+    /// To an application or a pipeline: the next `Commit` is the change that it has prepared in the call `of`.
     Decided { of: CallId },
     /// To an application: it takes part in votes from now on.
     Voting,

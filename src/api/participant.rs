@@ -87,6 +87,17 @@ pub trait Participant: Send + 'static {
 
     /// Releases everything that `prepare` has reserved, because the change will not be committed.
     fn abort(&mut self) {}
+
+    /// Returns true if the participant can have prepared several changes at once. Concurrent clients then get
+    /// several times as many commits. It is asked once, and has no effect together with `rewrite`.
+    ///
+    /// A change is validated and prepared on top of those that are prepared, even if the participant has just
+    /// refused one of them. Each call of `prepare`, also one that refuses, ends with one other call:
+    /// `commit` ends the oldest one, and `abort` the newest. A `commit` without a `prepare`, and `start`,
+    /// come only when nothing is prepared.
+    fn has_pipeline(&self) -> bool {
+        false
+    }
 }
 
 /// The registration of a participant: which changes it takes part in, and how.

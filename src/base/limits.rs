@@ -220,7 +220,7 @@ pub(crate) const FOOTPRINT_ROOTS_MAX: usize = 10_000;
 /// Changes that wait for an open vote or an evaluation.
 pub(crate) const TX_QUEUE_MAX: usize = 4096;
 /// Changes with the same voters that are voted on at the same time. More have to wait.
-pub(crate) const VOTES_STACKED_MAX: usize = 64;
+pub(crate) const VOTES_STACKED_MAX: usize = 256;
 /// The number of times that other changes can make the vote on a change void. During its next vote,
 /// all other changes wait.
 pub(crate) const VOTES_OVERTAKEN_MAX: u32 = 2;

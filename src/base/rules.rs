@@ -205,6 +205,8 @@ pub(crate) enum Rule {
     RelayedOnce,
     /// A push of replicated state is confirmed only when a majority holds it (E3).
     CopyOnMajority,
+    /// The changes of a stack are aborted from the top (M1).
+    NewestAbortsFirst,
 }
 
 /// The rules of the protocol that are in force. A released program always obeys all of them.
@@ -336,5 +338,6 @@ impl Rule {
         (Rule::ReportsAgain, "reports-again"),
         (Rule::RelayedOnce, "relayed-once"),
         (Rule::CopyOnMajority, "copy-on-majority"),
+        (Rule::NewestAbortsFirst, "newest-aborts-first"),
     ];
 }

@@ -4,6 +4,7 @@ use super::configuration::{Overrides, Settings};
 use super::linked::Application;
 use super::node::RunningNode;
 use super::program::Program;
+use super::startup::start::Registered;
 use crate::api::participant::{Participant, Registration};
 use crate::runtime::lock;
 use crate::runtime::shutdown::{self, ShutdownSender};
@@ -68,7 +69,9 @@ impl Agent {
         registration: Registration,
         participant: impl Participant,
     ) -> Self {
-        self.program.participants.push((registration, Arc::new(Mutex::new(participant))));
+        let has_pipeline = participant.has_pipeline() && !registration.rewrites;
+        let participant = Arc::new(Mutex::new(participant));
+        self.program.participants.push(Registered { registration, participant, has_pipeline });
         self
     }
 

@@ -48,6 +48,7 @@ struct Thread {
 struct Calls {
     queue: Mutex<CallQueue>,
     changed: Condvar,
+    has_pipeline: bool,
 }
 
 #[derive(Default)]
@@ -63,6 +64,10 @@ struct Worker {
     schema: Arc<Schema>,
     answers: mpsc::Sender<Input>,
     record: Arc<ApplicationRecord>,
+    /// The calls of `prepare` in its pipeline that have not ended, oldest first.
+    prepared: VecDeque<CallId>,
+    /// True if the next commit ends such a call.
+    is_decided: bool,
     /// Dropped when the thread ends, which closes `Thread::end`.
     _end: Sender<Infallible>,
 }
@@ -75,16 +80,27 @@ impl ParticipantThreads {
         applications: &Registry,
     ) -> std::io::Result<Self> {
         let mut threads = BTreeMap::new();
-        for ((registration, participant), number) in participants.into_iter().zip(0..) {
+        for (registered, number) in participants.into_iter().zip(0..) {
+            let Registered { registration, participant, has_pipeline } = registered;
             let (id, name) = (ParticipantId(number), registration.name);
-            let calls = Arc::new(Calls::default());
+            let calls = Arc::new(Calls { has_pipeline, ..Calls::default() });
             let queue = Arc::clone(&calls);
             let (sender, end) = channel();
             let thread = std::thread::Builder::new().name(format!("participant-{}", id.0));
             let (schema, answers) = (Arc::clone(schema), applications.inputs.clone());
             let deadline = registration.is_awaited.then_some(registration.deadline);
             let record = applications.link(id, &name, deadline);
-            let mut worker = Worker { name, participant, schema, answers, record, _end: sender };
+            let (prepared, is_decided) = (VecDeque::new(), false);
+            let mut worker = Worker {
+                name,
+                participant,
+                schema,
+                answers,
+                record,
+                prepared,
+                is_decided,
+                _end: sender,
+            };
             let handle = thread.spawn(move || worker.run(&queue))?;
             threads.insert(id, Thread { calls, handle, end });
         }
@@ -137,6 +153,11 @@ impl Calls {
             && is_full
         {
             queue.catch_up(*revision, change.after.clone());
+        } else if self.has_pipeline {
+            // Its questions cannot pile up, because each abort removes one that waits.
+            if !matches!(call, Hook::Abort { of } if queue.withdraw(of)) {
+                queue.calls.push_back(call);
+            }
         } else if !(repeats || needs_answer && is_full) {
             // If the queue is full, an answer would come too late anyway.
             queue.calls.push_back(call);
@@ -158,6 +179,12 @@ impl Calls {
 }
 
 impl CallQueue {
+    /// Removes a question. Returns false if it does not wait.
+    fn withdraw(&mut self, of: CallId) -> bool {
+        let is_it = |it: &Hook| matches!(it, Hook::Validate { id, .. } | Hook::Prepare { id, .. } if *id == of);
+        self.calls.iter().rposition(is_it).and_then(|at| self.calls.remove(at)).is_some()
+    }
+
     /// Replaces all pending calls by a single call with the whole configuration.
     fn catch_up(&mut self, revision: Revision, tree: Tree) {
         // The agent may be waiting for the answer to the newest call of `start`.
@@ -174,6 +201,8 @@ impl Worker {
         while let Some(call) = calls.next() {
             match call {
                 Hook::Start { id, revision, tree, .. } => {
+                    self.is_decided = false;
+                    self.abort_pipeline();
                     let configuration = self.configuration(tree, revision);
                     let done =
                         self.guarded("start", |participant| participant.start(&configuration));
@@ -194,22 +223,44 @@ impl Worker {
                     self.answer(id, yes_or_no(verdict));
                 }
                 Hook::Prepare { id, change } => {
+                    self.prepared.extend(calls.has_pipeline.then_some(id));
                     let change = self.change(change, Revision(0));
                     let verdict =
                         self.guarded("prepare", |participant| participant.prepare(&change));
                     self.answer(id, yes_or_no(verdict));
                 }
+                Hook::Decided { of } => {
+                    self.is_decided =
+                        self.prepared.front() == Some(&of) && self.prepared.pop_front().is_some();
+                }
                 Hook::Commit { revision, change, .. } => {
+                    if !std::mem::take(&mut self.is_decided) {
+                        self.abort_pipeline();
+                    }
                     let change = self.change(change, revision);
                     let done = self.guarded("commit", |participant| participant.commit(&change));
                     self.finished(revision, done);
                 }
-                Hook::Abort { .. } => {
-                    self.guarded("abort", |participant| participant.abort());
+                Hook::Abort { of } => {
+                    if !calls.has_pipeline || self.prepared.back() == Some(&of) {
+                        self.abort();
+                    }
                 }
                 // Only applications get these.
-                Hook::Decided { .. } | Hook::Voting | Hook::Late { .. } | Hook::Refused => {}
+                Hook::Voting | Hook::Late { .. } | Hook::Refused => {}
             }
+        }
+    }
+
+    fn abort(&mut self) {
+        self.prepared.pop_back();
+        self.guarded("abort", |participant| participant.abort());
+    }
+
+    /// Aborts all that is prepared. There is only something if `catch_up` has removed calls.
+    fn abort_pipeline(&mut self) {
+        while !self.prepared.is_empty() {
+            self.abort();
         }
     }
 
@@ -340,7 +391,7 @@ mod tests {
         let id = ParticipantId(0);
         let registration = crate::api::participant::Registration::new("slow");
         let mut participants = ParticipantThreads::start(
-            vec![(registration, slow)],
+            vec![super::Registered { registration, participant: slow, has_pipeline: false }],
             &schema,
             &Registry::new(answer_sender, []),
         )

@@ -246,7 +246,8 @@ pub(crate) fn forget_revisions_beyond(state: &mut State, schema: &Schema, bytes_
         fitting += 1;
         newer = &kept.running;
     }
-    state.set_kept(state.kept.skip(state.kept.len().saturating_sub(fitting)));
+    let surplus = state.kept.len().saturating_sub(fitting);
+    state.set_kept(state.kept.iter().skip(surplus).cloned().collect());
 }
 
 fn write_diff(from: &Tree, to: &Tree, schema: &Schema, write: &mut dyn FnMut(&[u8])) {
@@ -428,7 +429,7 @@ impl<'a> SnapshotDecoder<'a> {
             confirmed,
             outcomes: head.outcomes.into_iter().collect(),
             applied_requests: head.applied_requests.into_iter().collect(),
-            kept,
+            kept: kept.into_iter().collect(),
             kept_bytes,
             kept_memory,
             history: head.history.into_iter().collect(),

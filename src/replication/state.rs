@@ -2,6 +2,7 @@
 
 use super::candidate::SharedCandidate;
 use super::names::Names;
+use super::window::Window;
 use crate::base::host_keys::HostKeys;
 use crate::base::ids::{
     Boot, Digest, Incarnation, LogIndex, Revision, SessionId, SessionKey, TxId,
@@ -122,8 +123,11 @@ pub(crate) struct SeatRole {
     pub(crate) is_witness: bool,
 }
 
-/// The lowest number of an application in the log. Linked participants have lower numbers.
+/// The lowest number of an application in the log. Linked participants without a pipeline have lower numbers.
 pub(crate) const FIRST_APPLICATION: u32 = 1 << 16;
+
+/// The lowest number of a linked participant with a pipeline. Leaders stack its votes like those of an application.
+pub(crate) const FIRST_PIPELINED: u32 = 0xFFFF_0000;
 
 /// A participant as all members know it (PROTOCOL F13).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -146,7 +150,12 @@ pub(crate) struct RegisteredParticipant {
 impl RegisteredParticipant {
     /// Returns whether it stands for the paths of a required application. Such a record has no deadline.
     pub(crate) fn is_requirement(&self) -> bool {
-        self.number >= FIRST_APPLICATION && self.deadline_ms == 0
+        !self.is_linked() && self.deadline_ms == 0
+    }
+
+    /// Returns whether it runs in the process of its member.
+    pub(crate) fn is_linked(&self) -> bool {
+        !(FIRST_APPLICATION..FIRST_PIPELINED).contains(&self.number)
     }
 }
 
@@ -218,6 +227,11 @@ impl PastRevision {
     pub(crate) fn new(revision: Revision, running: Running, cost: u64, newer: &Running) -> Self {
         Self { revision, memory: running.bytes_beside(newer, KEPT_MEMORY_MAX), running, cost }
     }
+
+    /// Returns whether its change is too large to stay in memory longer than necessary.
+    fn is_large(&self) -> bool {
+        self.memory > 64 << 10 || self.cost > 16 << 10
+    }
 }
 
 /// The replicated state.
@@ -249,13 +263,13 @@ pub(crate) struct State {
     pub(crate) applied_requests: imbl::OrdSet<TxId>,
     /// The earlier revisions, oldest first: at most `HISTORY_MAX`, with at most `KEPT_BYTES_MAX`
     /// bytes of changes and `KEPT_MEMORY_MAX` bytes of memory together.
-    pub(crate) kept: imbl::Vector<PastRevision>,
+    pub(crate) kept: Window<PastRevision>,
     /// The sum of the costs of `kept`.
     pub(crate) kept_bytes: u64,
     /// The sum of their memory.
     pub(crate) kept_memory: usize,
     /// The newest `HISTORY_MAX` commits, oldest first.
-    pub(crate) history: imbl::Vector<Arc<Committed>>,
+    pub(crate) history: Window<Arc<Committed>>,
     /// The changes that clients gave a name.
     pub(crate) names: Names,
     /// The time of the last decision.
@@ -371,10 +385,10 @@ impl State {
             confirmed: None,
             outcomes: imbl::OrdMap::new(),
             applied_requests: imbl::OrdSet::new(),
-            kept: imbl::Vector::new(),
+            kept: Window::default(),
             kept_bytes: 0,
             kept_memory: 0,
-            history: imbl::Vector::new(),
+            history: Window::default(),
             names: Names::default(),
             time: LogTime::default(),
             event_time: EventTime::default(),
@@ -430,8 +444,8 @@ impl State {
         if revision == self.revision {
             return Some(&self.running);
         }
-        let place = self.kept.binary_search_by_key(&revision, |kept| kept.revision).ok()?;
-        self.kept.get(place).map(|kept| &kept.running)
+        let kept = self.kept.iter().rev().find(|kept| kept.revision <= revision)?;
+        (kept.revision == revision).then_some(&kept.running)
     }
 
     /// Makes `running` the next revision. `cost` is the number of bytes of the change. Returns the new
@@ -440,6 +454,9 @@ impl State {
         let before = std::mem::replace(&mut self.running, running);
         let past = PastRevision::new(self.revision, before.clone(), cost, &self.running);
         self.kept_memory += past.memory;
+        if past.is_large() {
+            self.kept.detach();
+        }
         self.kept.push_back(past);
         self.kept_bytes = self.kept_bytes.saturating_add(cost);
         self.forget_revisions_beyond(KEPT_BYTES_MAX);
@@ -456,6 +473,9 @@ impl State {
             || self.kept_memory > KEPT_MEMORY_MAX && self.kept.len() > 1)
             && let Some(oldest) = self.kept.pop_front()
         {
+            if oldest.is_large() {
+                self.kept.detach();
+            }
             self.kept_memory -= oldest.memory;
             self.kept_bytes = self.kept_bytes.saturating_sub(oldest.cost);
         }
@@ -465,7 +485,7 @@ impl State {
     pub(crate) fn set_kept(&mut self, kept: imbl::Vector<PastRevision>) {
         self.kept_bytes = kept.iter().map(|kept| kept.cost).fold(0, u64::saturating_add);
         self.kept_memory = kept.iter().map(|kept| kept.memory).sum();
-        self.kept = kept;
+        self.kept = kept.into_iter().collect();
     }
 
     /// Returns whether the rules in `/nacm` apply.

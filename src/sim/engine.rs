@@ -87,7 +87,7 @@ impl World {
             Err(_) => Room::NONE,
         };
         let state = self.recovered_state(n, disk, base.index)?;
-        let participants = Scripted::all(self.participants);
+        let participants = Scripted::all(self.participants, self.seed);
         let parameters = self.parameters(n, boot, &participants);
         let mut agent = self.agent(n, parameters, DiskContent { log: raft, state, room })?;
         agent.start(self.nodes[n].clock.now(self.time));

@@ -8,14 +8,14 @@ use super::oracle::{Violation, ensure};
 use super::world::{MS, World, WorldEvent};
 use crate::agent::effects::Effects;
 use crate::agent::member::participants::LocalParticipant;
-use crate::api::hook::{Hook, HookAnswer, HookCall, ParticipantId, Proposed};
+use crate::api::hook::{CallId, Hook, HookAnswer, HookCall, ParticipantId, Proposed};
 use crate::base::ids::{Digest, Incarnation, Revision, Term};
 use crate::raft::{LogPosition, SplitMix64};
 use crate::replication::apply::Position;
 use crate::replication::entry::Decision;
-use crate::replication::state::{FIRST_APPLICATION, Member, State};
+use crate::replication::state::{Member, State};
 use crate::yang::tree::Tree;
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 
 /// The time that a participant has to answer, in milliseconds.
 const DEADLINE_MS: u64 = 200;
@@ -27,26 +27,40 @@ pub(super) struct Scripted {
     registration: LocalParticipant,
     /// The latest configuration that it has received.
     knows: Option<(Revision, Tree)>,
-    /// The term in which it prepared a change.
-    prepared: Option<Term>,
+    /// The changes that it has prepared, oldest first.
+    prepared: VecDeque<Prepared>,
+    /// True if the next commit is of a change from its pipeline.
+    is_decided: bool,
+}
+
+struct Prepared {
+    call: CallId,
+    term: Term,
+    after: Tree,
+}
+
+/// Returns whether the participants have pipelines in the run with this seed.
+pub(super) fn have_pipelines(seed: u64) -> bool {
+    seed >= 2_000 && (seed % 20 == 7 || seed % 60 == 18)
 }
 
 impl Scripted {
     /// Creates `count` participants for a node.
-    pub(super) fn all(count: u32) -> Vec<Scripted> {
-        (0..count).map(Scripted::new).collect()
+    pub(super) fn all(count: u32, seed: u64) -> Vec<Scripted> {
+        (0..count).map(|number| Scripted::new(number, have_pipelines(seed))).collect()
     }
 
-    fn new(number: u32) -> Self {
+    fn new(number: u32, has_pipeline: bool) -> Self {
         let registration = LocalParticipant {
             id: ParticipantId(number),
             name: format!("p{number}"),
             paths: Vec::new(),
             priority: i32::try_from(number).unwrap_or(0),
             deadline_ms: DEADLINE_MS,
-            rewrites: number == 1,
+            rewrites: number == 1 && !has_pipeline,
+            has_pipeline,
         };
-        Self { registration, knows: None, prepared: None }
+        Self { registration, knows: None, prepared: VecDeque::new(), is_decided: false }
     }
 
     pub(super) fn registration(&self) -> LocalParticipant {
@@ -71,7 +85,34 @@ impl Scripted {
     /// Receives a complete configuration, at the start or again later.
     fn started(&mut self, revision: Revision, tree: Tree) {
         self.knows = Some((revision, tree));
-        self.prepared = None;
+        self.prepared.clear();
+    }
+
+    /// Prepares a change, which must be made on the newest prepared one. Returns whether there is one.
+    fn prepare(&mut self, call: CallId, term: Term, change: Proposed) -> Result<bool, Violation> {
+        let below = self.prepared.back();
+        let fits =
+            below.is_none_or(|it| self.registration.has_pipeline && it.after == change.before);
+        ensure("S5", fits, || "a participant was asked to prepare twice".to_owned())?;
+        self.prepared.push_back(Prepared { call, term, after: change.after });
+        Ok(self.prepared.len() > 1)
+    }
+
+    /// Releases a change. In a pipeline, it must be the newest one.
+    fn abort(&mut self, of: CallId) -> Result<(), Violation> {
+        if !self.registration.has_pipeline || self.prepared.back().is_some_and(|it| it.call == of) {
+            self.prepared.pop_back();
+        }
+        ensure("S5", self.prepared.iter().all(|it| it.call != of), || {
+            format!("call {} is aborted before those on top of it", of.0)
+        })
+    }
+
+    /// Takes a change out of the pipeline for its commit. It must be the oldest one.
+    fn decided(&mut self, of: CallId) -> Result<(), Violation> {
+        let is_oldest = self.prepared.pop_front().is_some_and(|it| it.call == of);
+        let is_only = !std::mem::replace(&mut self.is_decided, true);
+        ensure("S5", is_oldest && is_only, || format!("call {} is decided out of turn", of.0))
     }
 
     /// Receives a committed change. Fails if its revision is not higher than that of the last
@@ -94,8 +135,13 @@ impl Scripted {
                  {revision}"
             )
         })?;
-        self.started(revision, change.after.clone());
-        Ok(())
+        self.knows = Some((revision, change.after.clone()));
+        if !self.registration.has_pipeline {
+            self.prepared.clear();
+        }
+        ensure("S5", std::mem::take(&mut self.is_decided) || self.prepared.is_empty(), || {
+            format!("revision {revision} overtakes a prepared change")
+        })
     }
 }
 
@@ -117,7 +163,7 @@ impl History {
         self.votes.revisions.insert(Revision(before.revision.0 + 1), (term, asked));
         let votes = |member: &&Member| {
             let mut all = member.participants.iter();
-            member.up && all.any(|it| it.has_started && it.number < FIRST_APPLICATION)
+            member.up && all.any(|it| it.has_started && it.is_linked())
         };
         let mut voters = before.members.iter().filter(votes).map(|member| member.incarnation);
         let skipped = voters.find(|it| {
@@ -200,6 +246,7 @@ impl World {
         // A start may take long, because only the clients of this node wait for it.
         let is_start = matches!(call.call, Hook::Start { .. });
         let late_us = if is_start { SLOW_START_US } else { 2 * DEADLINE_MS * MS };
+        let rejection = || HookAnswer::No("rejected by the simulation".to_owned());
         let (id, answer) = match call.call {
             Hook::Start { id, revision, tree, .. } => {
                 life.participants[number].started(revision, tree);
@@ -209,13 +256,9 @@ impl World {
                 life.participants[number].committed(revision, &change)?;
                 return self.links_follow(n, &change);
             }
-            Hook::Abort { .. } => {
-                life.participants[number].prepared = None;
-                return Ok(());
-            }
-            Hook::Decided { .. } | Hook::Voting | Hook::Late { .. } | Hook::Refused => {
-                return Ok(());
-            }
+            Hook::Abort { of } => return life.participants[number].abort(of),
+            Hook::Decided { of } => return life.participants[number].decided(of),
+            Hook::Voting | Hook::Late { .. } | Hook::Refused => return Ok(()),
             Hook::Rewrite { id, .. } if draw >= 85 => {
                 let stamp = self.next_value(n);
                 let edit = self.model.set(super::model::Spot::Stamp, &stamp);
@@ -224,18 +267,15 @@ impl World {
             Hook::Rewrite { id, .. } | Hook::Validate { id, .. } if !refuses => {
                 (id, HookAnswer::Yes)
             }
-            Hook::Prepare { id, .. } if !refuses => {
-                let participant = &mut life.participants[number];
-                let seen = life.agent.inspect();
-                let before = participant.prepared.replace(seen.asked_in.unwrap_or(seen.term));
-                ensure("S5", before.is_none(), || {
-                    format!("{n}: a participant was asked to prepare twice")
-                })?;
-                (id, HookAnswer::Yes)
+            Hook::Prepare { id, change } => {
+                let (participant, seen) = (&mut life.participants[number], life.agent.inspect());
+                if !refuses || participant.registration.has_pipeline {
+                    let term = seen.asked_in.unwrap_or(seen.term);
+                    self.oracle.counts.stacked += u64::from(participant.prepare(id, term, change)?);
+                }
+                (id, if refuses { rejection() } else { HookAnswer::Yes })
             }
-            Hook::Rewrite { id, .. } | Hook::Validate { id, .. } | Hook::Prepare { id, .. } => {
-                (id, HookAnswer::No("rejected by the simulation".to_owned()))
-            }
+            Hook::Rewrite { id, .. } | Hook::Validate { id, .. } => (id, rejection()),
         };
         let late = self.chance.below(100) < 4 && self.habits.refusals > 0;
         let takes = if late { late_us } else { self.chance.below(20 * MS) };
@@ -264,10 +304,8 @@ impl Life {
     /// Checks that no participant still holds a change that a later term has made void.
     pub(super) fn check_prepared(&self) -> Result<(), Violation> {
         let applied = self.agent.inspect().applied;
-        let held = self
-            .participants
-            .iter()
-            .find_map(|participant| participant.prepared.filter(|term| *term < applied.term));
+        let prepared = self.participants.iter().flat_map(|it| &it.prepared);
+        let held = prepared.map(|it| it.term).find(|term| *term < applied.term);
         ensure("S5", held.is_none(), || {
             format!("a change prepared in term {held:?} is still held at {applied:?}")
         })

@@ -61,6 +61,16 @@ fn applications_come_and_go_while_several_votes_are_open() {
 }
 
 #[test]
+fn linked_participants_prepare_several_changes_at_once() {
+    let mut sum = Counts::default();
+    for seed in (2007..2200).step_by(20) {
+        sum += check(3, seed..seed + 1);
+    }
+    assert!(sum.stacked > 0, "{sum}");
+    notices("newest-aborts-first", 3, (2007, 0), &["S5"]);
+}
+
+#[test]
 fn members_keep_their_own_data() {
     let mut sum = Counts::default();
     for seed in (111..200).step_by(11) {

@@ -9,6 +9,7 @@ use super::model::{Model, SPOTS, Spot};
 use super::network::{Network, Packet, Stray, Weather};
 use super::node::{Clock, Node, NodeInput, Shown};
 use super::oracle::{Oracle, Violation};
+use super::participants::have_pipelines;
 use super::roles::has_roles;
 use super::separation::LinkValue;
 use super::trace::{Sink, Trace};
@@ -530,7 +531,7 @@ fn wire(seed: u64, may_be_wired: bool, habits: Habits, faults: Faults) -> (Habit
 /// Returns the habits and the number of linked participants. Most runs with applications have none,
 /// because they vote on every change, one at a time.
 fn with_applications(seed: u64, habits: Habits, participants: u32) -> (Habits, u32) {
-    let least = u32::from(habits.is_wired);
+    let least = u32::from(habits.is_wired || have_pipelines(seed));
     if habits.cast == Cast::Nobody {
         return (habits, participants.max(least));
     }
@@ -578,8 +579,9 @@ fn steps_at_once(seed: u64) -> u64 {
 
 /// Returns the feature level at the beginning. Most clusters can be upgraded during the run.
 fn first_level(seed: u64) -> FeatureLevel {
-    let has_applications = Cast::of(seed) != Cast::Nobody && !seed.is_multiple_of(7);
-    if seed % 17 == 9 || has_applications || has_views(seed) || has_roles(seed) {
+    let may_stack = Cast::of(seed) != Cast::Nobody || have_pipelines(seed);
+    if seed % 17 == 9 || may_stack && !seed.is_multiple_of(7) || has_views(seed) || has_roles(seed)
+    {
         level::NEWEST
     } else {
         level::OLDEST

@@ -34,7 +34,7 @@ impl Voter {
         self.rewrites && (change.faults.is_empty() || self.is_application())
     }
 
-    /// Returns whether it is an application, which can have prepared several changes at once.
+    /// Returns whether it is an application or votes like one: it can have prepared several changes at once.
     pub(super) fn is_application(&self) -> bool {
         self.participant >= FIRST_APPLICATION
     }
@@ -134,7 +134,7 @@ impl Agent {
     /// Lets votes wait a moment for a member with applications whose connection was lost. Otherwise
     /// changes would pass them while the member only reconnects (PROTOCOL M7).
     pub(in crate::agent) fn await_reconnect(&mut self, now: Now, member: Incarnation) {
-        let is_application = |it: &RegisteredParticipant| it.number >= FIRST_APPLICATION;
+        let is_application = |it: &RegisteredParticipant| !it.is_linked();
         if self.state.member(member).is_some_and(|it| it.participants.iter().any(is_application)) {
             self.leader.reconnecting.insert(member, now.monotonic.plus_ms(VOTER_RECONNECT_MS));
         }

@@ -187,7 +187,7 @@ impl Agent {
         let Some((number, top)) = top.filter(|_| self.rules.hold(Rule::VotesInOrder)) else {
             return Place::Free;
         };
-        // A linked participant prepares one change at a time, and an amendment can add voters.
+        // A linked participant without a pipeline prepares one change at a time, and an amendment can add voters.
         let may_stack = voters.iter().all(|voter| voter.is_application() && !voter.rewrites)
             && attempt.may_stack
             && attempt.overtaken < VOTES_OVERTAKEN_MAX

@@ -20,6 +20,18 @@ use crate::replication::message::Control;
 use crate::yang::tree::Tree;
 
 impl Agent {
+    /// Applies committed and durable entries.
+    pub(in crate::agent) fn apply_all(&mut self, now: Now, committed: &[EntryToApply]) {
+        let revision = self.state.revision;
+        committed.iter().for_each(|it| self.apply_committed(now, it));
+        // Followers keep the validation index current, so that a new leader can validate at once.
+        // The index of a leader belongs to its head, which is newer than this revision.
+        let follows = self.phase == Phase::Ready && self.leader.head().is_none();
+        if follows && self.state.revision != revision {
+            self.follow_with_index();
+        }
+    }
+
     /// Applies a committed and durable entry, unless an earlier entry could not be applied.
     pub(in crate::agent) fn apply_committed(&mut self, now: Now, committed: &EntryToApply) {
         if !self.takes_part()
@@ -289,11 +301,6 @@ impl Agent {
     ) {
         self.candidate_follows(committed_candidate);
         self.facts.committed = self.facts.committed.saturating_add(1);
-        // Followers keep the validation index current, so that a new leader can validate at once.
-        // The index of a leader belongs to its head, which is newer than this revision.
-        if self.phase == Phase::Ready && self.leader.head().is_none() {
-            self.follow_with_index();
-        }
         let (user, session) = author(body);
         let change = Proposed {
             before: before.view(self.own_name()),

@@ -8,11 +8,11 @@ use crate::agent::Agent;
 use crate::agent::fault::AWAY;
 use crate::agent::member::applications::Attendance;
 use crate::agent::member::participants::{
-    Answering, AskingStage, CallKind, OpenCall, Participants, SlotId,
+    Answering, AskingStage, CallKind, OpenCall, Pace, Participants, SlotId,
 };
 use crate::api::hook::{CallId, Hook, HookAnswer, HookCall, Proposed};
 use crate::base::ids::Revision;
-use crate::base::limits::PREPARE_LEASE_MS;
+use crate::base::limits::{PREPARE_LEASE_MS, VOTER_QUICK_MS};
 use crate::base::rules::Rule;
 use crate::base::time::Now;
 use crate::replication::message::{DetailedRefusal, PrepareAsk, Verdict};
@@ -54,7 +54,17 @@ impl Participants {
             let is_slow = |presence, is_quick: bool| presence == Attendance::Voting && !is_quick;
             below.to_ask.contains(call)
                 || application.is_some_and(|it| is_slow(it.presence, it.is_quick))
+                || self.linked(call.1).is_some()
+                    && !self.paces.get(&call.1).is_some_and(|it| it.is_quick)
         })
+    }
+
+    /// Records the answer to a call, if it was in the pipeline of a linked participant.
+    fn note_pace(&mut self, now: Now, call: OpenCall) {
+        if self.linked(call.voter).is_some_and(|it| it.has_pipeline) {
+            let is_quick = now.monotonic.ms_since(self.turn_of(call)) <= VOTER_QUICK_MS;
+            self.paces.insert(call.voter, Pace { answered_at: now.monotonic, is_quick });
+        }
     }
 }
 
@@ -148,17 +158,15 @@ impl Agent {
     fn call_voter(&mut self, now: Now, slot: SlotId, kind: CallKind, voter: u32) -> bool {
         let participants = &mut self.member.participants;
         let id = participants.next_call();
-        let linked = participants.linked(voter).map(|it| (it.id, it.deadline_ms));
-        let (participant, until) = match participants.applications.attached.get_mut(&voter) {
+        let linked = participants.linked(voter).map(|it| it.id);
+        let participant = match participants.applications.attached.get_mut(&voter) {
             Some(application) if application.presence == Attendance::Voting => {
                 application.called(now, id);
-                (application.connection, None)
+                Some(application.connection)
             }
-            Some(_) | None => match linked {
-                Some((participant, ms)) => (participant, Some(now.monotonic.plus_ms(ms))),
-                None => return false,
-            },
+            Some(_) | None => linked,
         };
+        let Some(participant) = participant else { return false };
         let Some(answering) = participants.answering.get_mut(&slot) else { return false };
         let question = &answering.question;
         let origin = question.scope.as_ref().and_then(|it| self.state.member(it.txid.incarnation));
@@ -178,7 +186,7 @@ impl Agent {
                 Hook::Prepare { id, change }
             }
         };
-        answering.asked = Some(OpenCall { id, voter, until });
+        answering.asked = Some(OpenCall { id, voter, made_at: now.monotonic });
         self.effects.hooks.push(HookCall { participant, call });
         true
     }
@@ -195,10 +203,11 @@ impl Agent {
         let asked = participants.answering.iter_mut().find_map(|(slot, answering)| {
             let open = answering.asked.take_if(|open| open.id == call)?;
             answering.until = now.monotonic.plus_ms(PREPARE_LEASE_MS);
-            Some((*slot, open.voter))
+            Some((*slot, open))
         });
         participants.applications.answered(now, call, asked.map(|_| call));
-        if let Some((slot, voter)) = asked {
+        if let Some((slot, open @ OpenCall { voter, .. })) = asked {
+            participants.note_pace(now, open);
             let name = || participants.name_of(voter).to_owned();
             let verdict = match answer {
                 HookAnswer::Yes => None,
@@ -241,8 +250,11 @@ impl Agent {
                 return self.go_on_asking(now);
             };
             match due.asked {
-                Some(OpenCall { voter, until, .. }) if is_due(until) => {
+                Some(call @ OpenCall { voter, .. })
+                    if is_due(participants.deadline_of_call(call)) =>
+                {
                     let waited = participants.linked(voter).map_or(0, |it| it.deadline_ms);
+                    self.member.participants.paces.remove(&voter);
                     self.refuse_for(voter, &format!("it did not answer within {waited} ms"));
                 }
                 Some(_) | None => self.withdraw(slot),

@@ -19,7 +19,7 @@ use crate::base::ids::LogIndex;
 use crate::base::limits::{PARTICIPANT_START_TIMEOUT_S, START_WAIT_MS};
 use crate::base::rules::Rule;
 use crate::base::time::{Now, Timestamp};
-use crate::replication::state::{FIRST_APPLICATION, RegisteredParticipant};
+use crate::replication::state::RegisteredParticipant;
 use crate::yang::tree::Tree;
 use std::collections::BTreeMap;
 
@@ -128,7 +128,7 @@ impl Agent {
         let own = self.registered_participants();
         let logged = self.state.member(self.parameters.incarnation).map(|it| &*it.participants);
         // Requests do not wait for applications, which vote only when the log lists them.
-        let is_linked = |it: &&RegisteredParticipant| it.number < FIRST_APPLICATION;
+        let is_linked = |it: &&RegisteredParticipant| it.is_linked();
         let is_known =
             logged.is_some_and(|it| it.iter().filter(is_linked).eq(own.iter().filter(is_linked)));
         if is_up && !is_announced && logged != Some(&own) {
@@ -181,7 +181,7 @@ impl Agent {
             return;
         }
         for participant in delivered.starting.values() {
-            let name = self.member.participants.name_of(participant.0);
+            let name = self.member.participants.name_of_linked(*participant);
             tracing::error!(
                 participant = name,
                 "participant did not start in time: NETCONF opens nevertheless, and the \

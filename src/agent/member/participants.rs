@@ -13,7 +13,7 @@ use crate::base::rules::Rule;
 use crate::base::time::{Now, Timestamp};
 use crate::datastore::running::Running;
 use crate::replication::message::{PrepareAsk, Verdict};
-use crate::replication::state::RegisteredParticipant;
+use crate::replication::state::{FIRST_PIPELINED, RegisteredParticipant};
 use crate::yang::path::{InstancePath, InstanceStep, Selector};
 use crate::yang::schema::NodeId;
 use crate::yang::tree::{KeyPath, Tree};
@@ -26,6 +26,8 @@ use std::collections::{BTreeMap, VecDeque};
 /// before it.
 pub(in crate::agent) struct Participants {
     pub(super) linked: Vec<LocalParticipant>,
+    /// The latest answers of those with a pipeline, by their numbers.
+    pub(super) paces: BTreeMap<u32, Pace>,
     pub(super) applications: Applications,
     /// `None` until the participants have got the configuration.
     pub(in crate::agent) delivered: Option<Delivered>,
@@ -50,6 +52,24 @@ pub(crate) struct LocalParticipant {
     pub(crate) priority: i32,
     pub(crate) deadline_ms: u64,
     pub(crate) rewrites: bool,
+    /// True if it can have prepared several changes at once. Then it does not rewrite.
+    #[serde(default)]
+    pub(crate) has_pipeline: bool,
+}
+
+impl LocalParticipant {
+    /// Returns its number in the log and in votes.
+    fn number(&self) -> u32 {
+        if self.has_pipeline { FIRST_PIPELINED.saturating_add(self.id.0) } else { self.id.0 }
+    }
+}
+
+/// The latest answer of a linked participant with a pipeline.
+#[derive(Clone, Copy)]
+pub(super) struct Pace {
+    pub(super) answered_at: Timestamp,
+    /// True if it came so soon that calls for several changes may queue up.
+    pub(super) is_quick: bool,
 }
 
 /// A question that the participants are answering, or a change that they have prepared and that
@@ -90,8 +110,7 @@ pub(super) enum CallKind {
 pub(super) struct OpenCall {
     pub(super) id: CallId,
     pub(super) voter: u32,
-    /// `None` for an application, because its time runs only when it has answered earlier calls.
-    pub(super) until: Option<Timestamp>,
+    pub(super) made_at: Timestamp,
 }
 
 impl Participants {
@@ -102,7 +121,8 @@ impl Participants {
         linked.sort_by_key(|participant| (participant.priority, participant.id));
         let applications = Applications::new(required);
         let (answering, early) = (BTreeMap::new(), VecDeque::new());
-        Self { linked, applications, delivered: None, answering, early, next_call: 1 }
+        let paces = BTreeMap::new();
+        Self { linked, paces, applications, delivered: None, answering, early, next_call: 1 }
     }
 
     /// Returns when the next call, prepared change or registration times out.
@@ -115,16 +135,26 @@ impl Participants {
     pub(super) fn deadline_of(&self, answering: &Answering) -> Option<Timestamp> {
         let due = answering.question.due;
         if let Some(due) = due.filter(|_| answering.progress != AskingStage::Agreed) {
-            let of_call = answering.asked.and_then(|call| call.until);
+            let of_call = answering.asked.and_then(|call| self.deadline_of_call(call));
             return Some(of_call.map_or(due, |until| until.min(due)));
         }
         // The lease lasts at least as long as the leader may wait for other members.
         let lease =
             due.map_or(answering.until, |due| answering.until.max(due.plus_ms(PREPARE_TIMEOUT_MS)));
         match answering.asked {
-            Some(call) => call.until,
+            Some(call) => self.deadline_of_call(call),
             None => self.below(answering).is_none().then_some(lease),
         }
+    }
+
+    /// Returns when a call to a linked participant times out. `Applications` watches the other calls.
+    pub(super) fn deadline_of_call(&self, call: OpenCall) -> Option<Timestamp> {
+        Some(self.turn_of(call).plus_ms(self.linked(call.voter)?.deadline_ms))
+    }
+
+    /// Returns when the time for a call has begun. In a pipeline, it waits for the calls before it.
+    pub(super) fn turn_of(&self, call: OpenCall) -> Timestamp {
+        self.paces.get(&call.voter).map_or(call.made_at, |it| it.answered_at.max(call.made_at))
     }
 
     /// Returns the undecided question on whose result this one is made.
@@ -133,7 +163,11 @@ impl Participants {
     }
 
     pub(super) fn linked(&self, number: u32) -> Option<&LocalParticipant> {
-        self.linked.iter().find(|participant| participant.id.0 == number)
+        self.linked.iter().find(|participant| participant.number() == number)
+    }
+
+    fn with_pipeline(&self, id: ParticipantId) -> Option<&LocalParticipant> {
+        self.linked.iter().find(|it| it.id == id && it.has_pipeline)
     }
 
     /// Returns all linked participants, in the order in which they are called.
@@ -147,6 +181,11 @@ impl Participants {
             Some(application) => &application.registration.name,
             None => self.linked(number).map_or("", |known| &known.name),
         }
+    }
+
+    /// Returns the name of a linked participant.
+    pub(super) fn name_of_linked(&self, id: ParticipantId) -> &str {
+        self.linked.iter().find(|it| it.id == id).map_or("", |it| &it.name)
     }
 
     /// Returns the id for the next call.
@@ -176,7 +215,7 @@ impl Participants {
 
     /// Returns the numbers of the participants that changes at these paths concern.
     pub(super) fn concerned(&self, changed: &[KeyPath]) -> Vec<u32> {
-        let linked = self.linked.iter().map(|it| (it.id.0, &*it.paths));
+        let linked = self.linked.iter().map(|it| (it.number(), &*it.paths));
         let all = linked.chain(self.applications.paths());
         all.filter(|(_, paths)| concerns(paths, changed)).map(|(number, _)| number).collect()
     }
@@ -208,13 +247,14 @@ impl Participants {
         self.answering.iter().find(|(_, it)| is_it(it)).map(|(slot, _)| *slot)
     }
 
-    /// Returns the unanswered call of `Validate` to an application. If its change is released, the
-    /// application must be spared this call, which would delay the next vote.
+    /// Returns the unanswered call of `Validate` to an application or into a pipeline. If its change is
+    /// released, the voter must be spared this call, which would delay the next vote.
     fn open_validation(&self, answering: &Answering) -> Option<(ParticipantId, CallId)> {
         let call = answering.asked?;
-        let application = self.applications.attached.get(&call.voter)?;
+        let application = self.applications.attached.get(&call.voter).map(|it| it.connection);
+        let linked = self.linked(call.voter).filter(|it| it.has_pipeline).map(|it| it.id);
         let is_prepare = answering.prepared.iter().any(|(_, id)| *id == call.id);
-        (!is_prepare).then_some((application.connection, call.id))
+        application.or(linked).filter(|_| !is_prepare).map(|voter| (voter, call.id))
     }
 
     /// Returns the question that is stacked on this one.
@@ -248,7 +288,7 @@ impl Agent {
             deadline_ms: it.deadline_ms,
             rewrites: it.rewrites,
             has_started: participants.has_started(it.id),
-            ..record(it.id.0, &it.name, &it.paths)
+            ..record(it.number(), &it.name, &it.paths)
         });
         let Applications { required, attached, .. } = &participants.applications;
         let required =
@@ -277,10 +317,13 @@ impl Agent {
     /// order.
     pub(super) fn release_question(&mut self, slot: SlotId) -> Vec<Answering> {
         let participants = &mut self.member.participants;
-        let stack: Vec<SlotId> =
+        let mut stack: Vec<SlotId> =
             std::iter::successors(Some(slot), |slot| participants.above(*slot)).collect();
+        if self.rules.hold(Rule::NewestAbortsFirst) {
+            stack.reverse();
+        }
         let released: Vec<Answering> =
-            stack.iter().rev().filter_map(|slot| participants.answering.remove(slot)).collect();
+            stack.iter().filter_map(|slot| participants.answering.remove(slot)).collect();
         for it in &released {
             let calls =
                 participants.open_validation(it).into_iter().chain(it.prepared.iter().copied());
@@ -339,7 +382,7 @@ impl Agent {
             concerned = participants.concerned(&changed_paths(&change.before, &change.after));
         }
         match vote {
-            Some(slot) => self.vote_was_decided(now, slot),
+            Some(slot) => self.vote_was_decided(now, slot, &mut concerned),
             None => self.withdraw_all(|it| {
                 it.question.scope.as_ref().is_none_or(|scope| Some(scope.txid) == txid)
                     || it.voters.iter().any(|voter| concerned.contains(voter))
@@ -373,8 +416,9 @@ impl Agent {
         self.effects.hooks.push(HookCall { participant: ParticipantId::APPLICATIONS, call });
     }
 
-    /// Ends a vote whose change is committed. The leader may have decided without this member.
-    fn vote_was_decided(&mut self, now: Now, slot: SlotId) {
+    /// Ends a vote whose change is committed. The leader may have decided without this member. Adds
+    /// those to `concerned` whose pipeline has the change, because only a commit takes it out.
+    fn vote_was_decided(&mut self, now: Now, slot: SlotId, concerned: &mut Vec<u32>) {
         let participants = &mut self.member.participants;
         let above = participants.above(slot);
         let Some(decided) = participants.answering.remove(&slot) else { return };
@@ -389,6 +433,9 @@ impl Agent {
             let call = if is_open { Hook::Abort { of } } else { Hook::Decided { of } };
             if participant >= ParticipantId::FIRST_CONNECTION {
                 self.effects.hooks.push(HookCall { participant, call });
+            } else if let Some(linked) = self.member.participants.with_pipeline(participant) {
+                self.effects.hooks.push(HookCall { participant, call: Hook::Decided { of } });
+                concerned.extend(Some(linked.number()).filter(|it| !concerned.contains(it)));
             }
         }
     }

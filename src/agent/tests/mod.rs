@@ -413,5 +413,6 @@ fn registration(id: u32, priority: i32) -> LocalParticipant {
         priority,
         deadline_ms: 100,
         rewrites: false,
+        has_pipeline: false,
     }
 }

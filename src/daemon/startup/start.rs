@@ -62,7 +62,12 @@ use tokio::sync::mpsc;
 pub(in crate::daemon) const FOUNDER: Incarnation = Incarnation(1);
 
 /// A participant with its registration.
-pub(crate) type Registered = (Registration, SharedParticipant);
+#[derive(Clone)]
+pub(crate) struct Registered {
+    pub(crate) registration: Registration,
+    pub(crate) participant: SharedParticipant,
+    pub(crate) has_pipeline: bool,
+}
 
 /// The parts of a node whose agent has been started.
 pub(crate) struct Started {
@@ -457,11 +462,11 @@ pub(in crate::daemon) fn read_initial(
 }
 
 /// Returns a participant without the paths that only the offered models have, or `None` if it has no others.
-fn for_served((registration, participant): &Registered, served: &Schema) -> Option<Registered> {
-    let mut kept = registration.clone();
-    kept.paths.retain(|it| crate::yang::path_text::parse_schema_path(served, it).is_some());
-    (registration.paths.is_empty() || !kept.paths.is_empty())
-        .then(|| (kept, Arc::clone(participant)))
+fn for_served(all: &Registered, served: &Schema) -> Option<Registered> {
+    let mut kept = all.clone();
+    let paths = &mut kept.registration.paths;
+    paths.retain(|it| crate::yang::path_text::parse_schema_path(served, it).is_some());
+    (all.registration.paths.is_empty() || !paths.is_empty()).then_some(kept)
 }
 
 fn register(schema: &Schema, participants: &[Registered]) -> anyhow::Result<Vec<LocalParticipant>> {
@@ -472,7 +477,7 @@ fn register(schema: &Schema, participants: &[Registered]) -> anyhow::Result<Vec<
     );
     let numbered = participants.iter().zip(0..);
     numbered
-        .map(|((registration, _), number)| {
+        .map(|(Registered { registration, has_pipeline, .. }, number)| {
             let path = |text: &String| {
                 crate::yang::path_text::parse_schema_path(schema, text).with_context(|| {
                     let name = &registration.name;
@@ -489,6 +494,7 @@ fn register(schema: &Schema, participants: &[Registered]) -> anyhow::Result<Vec<
                 priority: registration.priority,
                 deadline_ms: u64::try_from(registration.deadline.as_millis()).unwrap_or(u64::MAX),
                 rewrites: registration.rewrites,
+                has_pipeline: *has_pipeline,
             })
         })
         .collect()

@@ -380,3 +380,26 @@ fn a_container_comes_like_an_entry_and_exists_by_its_defaults() {
         );
     }
 }
+
+#[test]
+fn revisions_that_wait_are_merged_if_the_application_asks_for_it() {
+    let agent = Agent::start();
+    let (mut socket, mut session) = (follower(&agent, json!({ "merge-ms": 1 })), agent.session());
+    session.edit("running", &routes([1])).ok();
+    let single = socket.expect("commit");
+    assert!(single["params"]["user"].is_string() && single["params"]["merged"].is_null());
+    for content in [routes([2]), no_routes(), routes([3]), routes([4])] {
+        session.edit("running", &content).ok();
+    }
+    socket.answer(&single, json!({}));
+    let merged = socket.accept("commit");
+    let (params, revision) =
+        (&merged["params"], single["params"]["revision"].as_u64().unwrap() + 4);
+    assert_eq!(added(&merged), [3, 4]);
+    assert_eq!(params["changes"][0]["entries"].as_array().unwrap().len(), 3, "route 1 is deleted");
+    assert_eq!(
+        [&params["merged"], &params["revision"], &params["user"]],
+        [&json!(true), &json!(revision), &Value::Null]
+    );
+    await_listed(&agent, "routes", "revisions-behind", json!(0));
+}

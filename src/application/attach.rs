@@ -2,8 +2,8 @@
 
 use super::message::{invalid, parameters, printable};
 use crate::base::limits::{
-    APPLICATION_DEADLINE_MS_MAX, APPLICATION_NAME_BYTES_MAX, APPLICATION_PATHS_MAX,
-    PARTICIPANT_DEADLINE_MS,
+    APPLICATION_DEADLINE_MS_MAX, APPLICATION_MERGE_MS_MAX, APPLICATION_NAME_BYTES_MAX,
+    APPLICATION_PATHS_MAX, PARTICIPANT_DEADLINE_MS,
 };
 use crate::management::error::RequestError;
 use crate::management::keyed_path::{KeyedPath, PathKeys, is_data};
@@ -35,6 +35,8 @@ pub(crate) struct Attach {
     pub(crate) is_awaited: bool,
     /// True if it handles requests with changes in their order, also if several come at once.
     pub(crate) has_pipeline: bool,
+    /// The pause after each `commit`, in which revisions are merged. With 0, each revision comes alone.
+    pub(crate) merge_ms: u64,
     /// True if the application offers state or operations.
     pub(crate) has_offers: bool,
     pub(crate) checks_logins: bool,
@@ -95,6 +97,8 @@ struct AttachParameters {
     wait: bool,
     #[serde(default)]
     pipeline: bool,
+    #[serde(default)]
+    merge_ms: u64,
     #[serde(default)]
     providers: Vec<IgnoredAny>,
     #[serde(default)]
@@ -161,6 +165,10 @@ impl Attach {
             "wait needs the phase commit".to_owned()
         } else if !given.after.is_empty() && !phases.contains(&ChangePhase::Commit) {
             "after needs the phase commit".to_owned()
+        } else if given.merge_ms > APPLICATION_MERGE_MS_MAX {
+            format!("merge-ms must be at most {APPLICATION_MERGE_MS_MAX}")
+        } else if given.merge_ms > 0 && (given.wait || phases != [ChangePhase::Commit]) {
+            "merge-ms is for an application with only the phase commit, and without wait".to_owned()
         } else if given.after.len() > APPLICATION_PATHS_MAX {
             format!("after can have at most {APPLICATION_PATHS_MAX} names")
         } else {
@@ -176,6 +184,7 @@ impl Attach {
                 deadline_ms,
                 is_awaited: given.wait,
                 has_pipeline: given.pipeline,
+                merge_ms: given.merge_ms,
                 has_offers: offers > 0,
                 checks_logins: given.logins,
                 notifications: given.notifications,

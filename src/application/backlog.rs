@@ -58,6 +58,15 @@ pub(crate) struct NewRevision {
     pub(crate) prepared: Option<CallId>,
     /// True if the application has requested the change.
     pub(crate) is_own: bool,
+    /// The oldest of the changes that are merged with this one.
+    pub(crate) merged_since: Option<Arc<Proposed>>,
+}
+
+impl NewRevision {
+    /// Returns false if its `commit` has a mark that must not be lost.
+    fn is_plain(&self) -> bool {
+        !self.is_own && !self.change.is_provisional
+    }
 }
 
 impl ChangeTask {
@@ -103,6 +112,21 @@ impl Backlog {
             self.start_again(first);
         }
         keeps_up
+    }
+
+    /// Does the same, but merges a revision with the one that waits before it.
+    pub(crate) fn merge(&mut self, task: ChangeTask) -> bool {
+        match (self.tasks.back_mut(), task) {
+            (Some(ChangeTask::Commit(last)), ChangeTask::Commit(new))
+                if last.is_plain() && new.is_plain() =>
+            {
+                let earlier = std::mem::replace(&mut last.change, new.change);
+                last.merged_since.get_or_insert(earlier);
+                last.revision = new.revision;
+                true
+            }
+            (_, task) => self.push(task),
+        }
     }
 
     /// Replaces all revisions by the whole configuration. Votes that wait are about changes of the
@@ -180,7 +204,8 @@ mod tests {
             is_provisional: false,
         });
         let (prepared, revision) = ((revision == 1).then_some(CallId(7)), Revision(revision));
-        let commit = NewRevision { revision, change, bytes, prepared, is_own: false };
+        let commit =
+            NewRevision { revision, change, bytes, prepared, is_own: false, merged_since: None };
         ChangeTask::Commit(commit)
     }
 

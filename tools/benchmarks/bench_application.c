@@ -1,6 +1,6 @@
 /* The applications in C for tools/bench --applications. Each prints a line when it is in service.
  *
- * usage: bench_application voter NAME | observer NAME PATH | provider NAME ROWS */
+ * usage: bench_application voter NAME | observer NAME PATH [MERGE_MS] | provider NAME ROWS */
 #include <quorate.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -59,6 +59,7 @@ int main(int count, char **arguments)
         quorate_entries(agent, ROUTES, check, apply, NULL);
     } else if (!strcmp(arguments[1], "observer")) {
         quorate_configure(agent, &(quorate_settings){.applied = announce});
+        quorate_merge(agent, count > 4 ? atoi(arguments[4]) : 0);
         if (!strcmp(arguments[3], ROUTES))
             quorate_entries(agent, ROUTES, NULL, apply, NULL);
         else

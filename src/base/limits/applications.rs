@@ -26,6 +26,8 @@ pub(crate) const APPLICATION_TEXT_CHARS_MAX: usize = 1024;
 pub(crate) const APPLICATION_REQUESTS_MAX: usize = 16;
 /// Bytes from which a message to an application is divided.
 pub(crate) const APPLICATION_PART_BYTES: usize = 128 << 10;
+/// Milliseconds for which an application can have revisions merged.
+pub(crate) const APPLICATION_MERGE_MS_MAX: u64 = 10_000;
 /// Requests with changes that an application with `pipeline` gets at once.
 pub(crate) const APPLICATION_PIPELINE_MAX: usize = 16;
 /// Milliseconds in which it must have answered the last ones. Otherwise it gets one at a time, so that

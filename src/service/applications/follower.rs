@@ -98,6 +98,7 @@ impl Follower<'_> {
     pub(crate) async fn run(mut self) -> Result<(), Disconnected> {
         let (mailbox, mut is_quick) = (&self.enrolment.mailbox, false);
         while let Some(task) = mailbox.next().await {
+            let is_commit = matches!(task, ChangeTask::Commit(_));
             let Some(first) = self.begin(task).await? else { continue };
             // One write for several requests saves most of the work of both sides.
             let (began, mut sent) = (Instant::now(), vec![first]);
@@ -110,6 +111,7 @@ impl Follower<'_> {
             {
                 sent.extend(self.begin(task).await?);
             }
+            let has_asked = sent.iter().any(|it| it.asking.is_some());
             for request in sent {
                 self.finish(request).await?;
             }
@@ -117,6 +119,9 @@ impl Follower<'_> {
             is_quick = self.enrolment.attach.has_pipeline
                 && self.enrolment.attach.after.is_empty()
                 && began.elapsed() <= Duration::from_millis(APPLICATION_PIPELINE_MS);
+            if is_commit && has_asked {
+                mailbox.collect().await;
+            }
         }
         Ok(())
     }
@@ -201,7 +206,7 @@ impl Follower<'_> {
     }
 
     async fn commit(&mut self, commit: NewRevision) -> Result<SentChange, Disconnected> {
-        let NewRevision { revision, change, prepared, is_own, .. } = commit;
+        let NewRevision { revision, change, prepared, is_own, merged_since, .. } = commit;
         let prepared = prepared.and_then(|call| self.prepared.remove(&call));
         let (question, printed) = prepared.map(|it| (it.id, it.printed)).unzip();
         let members = [
@@ -210,10 +215,10 @@ impl Follower<'_> {
             question.map(|id| format!("\"question\":{id},")).unwrap_or_default(),
             if is_own { "\"own\":true," } else { "" }.to_owned(),
             if change.is_provisional { "\"provisional\":true," } else { "" }.to_owned(),
-            author(&change),
+            if merged_since.is_some() { "\"merged\":true,".to_owned() } else { author(&change) },
         ];
         let if_empty = if question.is_some() { IfEmpty::Send } else { IfEmpty::Skip };
-        let sides = [change.before.clone(), change.after.clone()];
+        let sides = [merged_since.as_ref().unwrap_or(&change).before.clone(), change.after.clone()];
         let (subject, members) = (ChangeSubject::Revision(revision), members.concat());
         let is_same = |it: &PrintedChange| {
             it.sides.iter().zip(&sides).all(|(one, other)| one.root.known_equal(&other.root))

@@ -6,13 +6,16 @@ use crate::application::backlog::{Backlog, ChangeTask};
 use crate::base::ids::SessionId;
 use crate::runtime::lock;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 use tokio::sync::Notify;
+use tokio::time::timeout;
 
 /// The tasks that wait for one connected application.
 pub(crate) struct Mailbox {
     attach: Arc<Attach>,
     state: Mutex<MailboxState>,
     filled: Notify,
+    closed: Notify,
 }
 
 #[derive(Default)]
@@ -29,12 +32,18 @@ struct MailboxState {
 impl Mailbox {
     /// Creates an empty mailbox.
     pub(super) fn new(attach: &Arc<Attach>) -> Self {
-        Self { attach: Arc::clone(attach), state: Mutex::default(), filled: Notify::new() }
+        Self {
+            attach: Arc::clone(attach),
+            state: Mutex::default(),
+            filled: Notify::new(),
+            closed: Notify::new(),
+        }
     }
 
     /// Adds a task. Returns false if the application is too far behind.
     pub(crate) fn push(&self, task: ChangeTask) -> bool {
-        let keeps_up = lock(&self.state).backlog.push(task);
+        let add = if self.attach.merge_ms > 0 { Backlog::merge } else { Backlog::push };
+        let keeps_up = add(&mut lock(&self.state).backlog, task);
         self.filled.notify_one();
         keeps_up
     }
@@ -94,6 +103,16 @@ impl Mailbox {
     pub(crate) fn close(&self) {
         lock(&self.state).is_closed = true;
         self.filled.notify_one();
+        self.closed.notify_one();
+    }
+
+    /// Lets revisions collect for the time that the application has asked for.
+    pub(super) async fn collect(&self) {
+        if self.attach.merge_ms > 0 && !lock(&self.state).is_closed {
+            drop(
+                timeout(Duration::from_millis(self.attach.merge_ms), self.closed.notified()).await,
+            );
+        }
     }
 
     pub(super) fn next_change(&self) -> Option<ChangeTask> {

@@ -320,7 +320,14 @@ impl RegistryState {
                 let client = receipts.as_deref_mut().filter(|_| attach.is_awaited && !is_own);
                 record.told(revision, client.map(|all| Receipt::add(all, record, deadline)));
                 let change = Arc::clone(&change);
-                Some(ChangeTask::Commit(NewRevision { revision, change, bytes, prepared, is_own }))
+                Some(ChangeTask::Commit(NewRevision {
+                    revision,
+                    change,
+                    bytes,
+                    prepared,
+                    is_own,
+                    merged_since: None,
+                }))
             } else {
                 prepared.map(ChangeTask::Committed)
             };

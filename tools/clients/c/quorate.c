@@ -436,7 +436,7 @@ struct quorate {
     quorate_settings settings;
     registration *registrations;
     int fd, is_broken, was_attached, is_stopped, has_failed;
-    int pause_ms, nesting, is_in_change;
+    int merge_ms, pause_ms, nesting, is_in_change;
     long long retry_at_ms, last_id;
     buffer in;
     size_t consumed, scanned; /* Invariant: there is no line break between these offsets of `in`. */
@@ -1162,6 +1162,7 @@ static void send_attach(quorate *agent)
     add_number_if_set(&line, "priority", agent->settings.priority);
     add_number_if_set(&line, "deadline-ms", agent->settings.deadline_ms);
     add_number_if_set(&line, "linger-ms", agent->settings.linger_ms);
+    add_number_if_set(&line, "merge-ms", agent->merge_ms);
     add_json_if_set(&line, "wait", agent->settings.wait ? "true" : NULL);
     add(&line, ",\"phases\":[");
     add_text_if_set(&line, NULL, amend);
@@ -1570,6 +1571,12 @@ void quorate_replicated_state(quorate *agent, const char *path)
 void quorate_after(quorate *agent, const char *application)
 {
     enrol(agent, application, &(registration){.kind = EARLIER}, NULL);
+}
+
+void quorate_merge(quorate *agent, int merge_ms)
+{
+    if (agent)
+        agent->merge_ms = merge_ms;
 }
 
 void quorate_amendments(quorate *agent, const char *path, quorate_change *amend,

@@ -106,6 +106,8 @@ void quorate_state(quorate *agent, const char *path);
 void quorate_replicated_state(quorate *agent, const char *path);
 /* Lets another application apply each commit before this one gets it. */
 void quorate_after(quorate *agent, const char *application);
+/* Lets an application that only commits get the changes of `merge_ms` as one. */
+void quorate_merge(quorate *agent, int merge_ms);
 
 /* ---- Running ---- */
 

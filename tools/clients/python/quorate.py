@@ -60,18 +60,20 @@ class Application:
     $QUORATE_SOCKET, or else /run/quorate/applications.sock. `after` lists the applications that get
     each commit before this one. All paths can have keys: /chassis:cards/card[slot='1']/port.
     State at `replicated_states` is pushed to all members of the cluster, and outlives this one.
+    With `merge_ms`, an application that only commits gets the changes of this time as one.
 
     Inside a registered function, `current.request` has the parameters of the agent's request.
     `current.entry` has the `path`, `keys`, `moved` and `previous` of the changed entry.
     """
 
     def __init__(self, name, *, socket=None, priority=None, deadline_ms=None, wait=None,
-                 states=None, linger_ms=None, after=None, replicated_states=None):
+                 states=None, linger_ms=None, after=None, replicated_states=None, merge_ms=None):
         self.current = threading.local()
         self._socket = socket or os.environ.get("QUORATE_SOCKET") or _SOCKET
         self._settings = _members(protocol=1, application=name, priority=priority, wait=wait,
                                   deadline_ms=deadline_ms, states=states, linger_ms=linger_ms,
-                                  after=after, replicated_states=replicated_states, pipeline=True)
+                                  after=after, replicated_states=replicated_states, pipeline=True,
+                                  merge_ms=merge_ms)
         self._subscriptions, self._providers, self._operations, self._hooks = [], {}, {}, {}
         self._notifications, self._logins = {}, {}
         self._connection, self._connecting = None, threading.Lock()

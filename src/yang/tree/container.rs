@@ -235,7 +235,9 @@ impl Container {
     /// differs.
     pub(crate) fn known_equal(&self, other: &Container) -> bool {
         match (&self.0, &other.0) {
-            (ContainerRepr::Leafs(leafs), ContainerRepr::Leafs(other)) => leafs == other,
+            (ContainerRepr::Leafs(leafs), ContainerRepr::Leafs(other)) => {
+                Arc::ptr_eq(leafs, other) || leafs == other
+            }
             (ContainerRepr::Mixed(mixed), ContainerRepr::Mixed(other)) => {
                 let digests = (mixed.digest.get(), other.digest.get());
                 Arc::ptr_eq(mixed, other) || matches!(digests, (Some(a), Some(b)) if a == b)

@@ -55,10 +55,15 @@ impl Tree {
     }
 }
 
+#[inline]
 fn write_len(out: &mut Vec<u8>, len: usize) {
-    write_number(out, u64::try_from(len).unwrap_or(u64::MAX));
+    match u8::try_from(len) {
+        Ok(byte @ ..0x80) => out.push(byte),
+        _ => write_number(out, u64::try_from(len).unwrap_or(u64::MAX)),
+    }
 }
 
+#[inline]
 fn write_blob(out: &mut Vec<u8>, bytes: &[u8]) {
     write_len(out, bytes.len());
     out.extend_from_slice(bytes);
@@ -89,8 +94,9 @@ impl Digester<'_> {
     /// first, except for those with only leafs. It keeps a stack of its own, because data may be
     /// deeper than the stack of a thread.
     fn settle(self, top: &Container) {
+        let unknown = top.mixed().filter(|top| top.digest.get().is_none());
         let mut pending: Vec<(&Mixed, bool)> =
-            top.mixed().map(|top| (top, false)).into_iter().collect();
+            unknown.map(|top| (top, false)).into_iter().collect();
         while let Some((mixed, inner_settled)) = pending.pop() {
             if mixed.digest.get().is_some() {
                 continue;

@@ -23,7 +23,7 @@ const INLINE_LEN_MAX: usize = 22;
 /// entries.
 #[derive(Clone)]
 enum KeyRepr {
-    /// The length of the key, and a buffer that begins with its bytes.
+    /// The length of the key, and its bytes followed by zeros.
     Inline(u8, [u8; INLINE_LEN_MAX]),
     Shared(Arc<[u8]>),
 }
@@ -65,7 +65,12 @@ impl From<Key> for Vec<u8> {
 
 impl PartialEq for Key {
     fn eq(&self, other: &Self) -> bool {
-        self.as_bytes() == other.as_bytes()
+        match (&self.0, &other.0) {
+            (KeyRepr::Inline(len, bytes), KeyRepr::Inline(other_len, other)) => {
+                len == other_len && bytes == other
+            }
+            _ => self.as_bytes() == other.as_bytes(),
+        }
     }
 }
 
@@ -78,9 +83,22 @@ impl PartialOrd for Key {
 }
 
 impl Ord for Key {
+    #[inline]
     fn cmp(&self, other: &Self) -> Ordering {
-        self.as_bytes().cmp(other.as_bytes())
+        match (&self.0, &other.0) {
+            (KeyRepr::Inline(len, bytes), KeyRepr::Inline(other_len, other)) => {
+                (as_numbers(bytes), len).cmp(&(as_numbers(other), other_len))
+            }
+            _ => self.as_bytes().cmp(other.as_bytes()),
+        }
     }
+}
+
+/// Returns numbers that have the order of the bytes, and are compared without a call. They overlap.
+#[inline]
+fn as_numbers(bytes: &[u8; INLINE_LEN_MAX]) -> (u128, u64) {
+    let (first, last) = (bytes.first_chunk().copied(), bytes.last_chunk().copied());
+    (first.map_or(0, u128::from_be_bytes), last.map_or(0, u64::from_be_bytes))
 }
 
 impl Hash for Key {

@@ -2,7 +2,7 @@
 
 use super::Limit;
 use super::far::IndexedTree;
-use super::index::Index;
+use super::index::{Index, RepeatedHashes};
 use super::rules::{RuleId, RuleSet};
 use super::touched::Touched;
 use crate::base::steps::Stopped;
@@ -106,8 +106,18 @@ pub(super) fn check(
     evaluator.grant(limit.left.get());
     let (is_over, stopped, uniques, errors_max) = (false, Ok(()), Vec::new(), limit.errors);
     let found_here = &mut found;
-    let mut check =
-        Checker { schema, set, index, found: found_here, errors_max, is_over, stopped, uniques };
+    let mut check = Checker {
+        schema,
+        set,
+        index,
+        found: found_here,
+        errors_max,
+        is_over,
+        stopped,
+        uniques,
+        repeated: None,
+        passing: None,
+    };
     let root = evaluator.root();
     let scope = CheckScope { selected: RulesToCheck::Some(&[]), touched: Some(touched) };
     let result = check.instance(&mut evaluator, None, root, scope);
@@ -145,6 +155,10 @@ pub(super) struct Checker<'c, 'a> {
     pub(super) stopped: Result<(), Stopped>,
     /// One element for each list on the path to the current instance.
     pub(super) uniques: Vec<UniqueValues>,
+    /// If it is known, only entries with such a hash need to be in `uniques`.
+    pub(super) repeated: Option<RepeatedHashes>,
+    /// The length of the list that is being checked as a whole, until `repeated` was asked for.
+    pub(super) passing: Option<usize>,
 }
 
 impl<'a> Checker<'_, 'a> {
@@ -159,6 +173,10 @@ impl<'a> Checker<'_, 'a> {
         let merged: Vec<RuleId>;
         let selected = match (selected, touched) {
             (_, Some(touched)) if touched.all => RulesToCheck::All,
+            (RulesToCheck::Some([]), Some(touched)) if !touched.rules.is_empty() => {
+                merged = touched.rules.iter().copied().collect();
+                RulesToCheck::Some(&merged)
+            }
             (RulesToCheck::Some(rules), Some(touched)) if !touched.rules.is_empty() => {
                 let all: BTreeSet<RuleId> = rules.iter().chain(&touched.rules).copied().collect();
                 merged = all.into_iter().collect();
@@ -214,6 +232,9 @@ impl<'a> Checker<'_, 'a> {
             };
             if matches!(selected, RulesToCheck::All) {
                 noted = CheckedEntries::All;
+            }
+            if is_list && self.repeated.is_none() {
+                self.passing = evaluator.content(parent).list(child).map(|it| it.len());
             }
             evaluator.each_instance(parent, child, &mut |evaluator, node| {
                 let key = evaluator.key(node).filter(|_| has_entries).cloned();

@@ -222,7 +222,13 @@ impl<'a> Checker<'_, 'a> {
         entry: XpathNode,
         statement: UniqueStatement,
     ) -> CheckResult {
-        let values = self.unique_values(evaluator, entry, statement)?;
+        if let Some((entries, index)) = self.passing.take().zip(self.index) {
+            self.repeated = index.repeated(entries);
+        }
+        let may_repeat = |values: &Vec<Text>| {
+            self.repeated.as_ref().is_none_or(|it| it.may_have(statement, values))
+        };
+        let values = self.unique_values(evaluator, entry, statement)?.filter(may_repeat);
         if let (Some(values), Some(key)) = (values, evaluator.key(entry))
             && let Some(unique) = self.uniques.last_mut()
         {

@@ -69,6 +69,12 @@ struct TrailWalk<'w> {
 }
 
 impl<'a> TrailFollower<'a> {
+    /// Returns the tree after the change.
+    pub(super) fn after(&self) -> &'a Tree {
+        let [_, after] = self.trees;
+        after.tree
+    }
+
     pub(super) fn new(
         schema: &'a Schema,
         trees: [IndexedTree<'a>; 2],

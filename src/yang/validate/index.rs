@@ -19,6 +19,9 @@ use std::collections::BTreeMap;
 /// all rows are written anew in one pass.
 const ROWS_MERGED_FROM: usize = 4;
 
+/// The rows that a pass over the index reads in the time of one search.
+const ROWS_PER_SEARCH: usize = 32;
+
 /// The cost of an added or removed entry in computation steps, including the rows of its values.
 const STEPS_PER_ENTRY: u64 = 16;
 
@@ -89,7 +92,7 @@ impl Index {
             plan,
             seed: tree.seed,
             schema,
-            keys: Vec::new(),
+            row: vec![0; size_of::<u64>()],
             added: Vec::new(),
             removed: Vec::new(),
             counts: BTreeMap::new(),
@@ -120,6 +123,19 @@ impl Index {
         self.counts.get(&leaf).is_some_and(|count| *count > 0)
     }
 
+    /// Returns the hashes with several rows, unless that takes longer than a search for each of `entries`.
+    pub(super) fn repeated(&self, entries: usize) -> Option<RepeatedHashes> {
+        let rows = (entries.saturating_mul(ROWS_PER_SEARCH) >= self.rows.len())
+            .then(|| self.rows.iter())?;
+        let (mut hashes, mut last) = (Vec::new(), None);
+        for hash in rows.map(|(row, ())| hash_of_row(row)) {
+            if last.replace(hash) == Some(hash) && hashes.last() != Some(&hash) {
+                hashes.push(hash);
+            }
+        }
+        Some(RepeatedHashes { seed: self.of.seed, hashes })
+    }
+
     /// Returns the keys of the entries in a list below `parent` that may have these `unique` values.
     pub(super) fn entries_with(
         &self,
@@ -136,6 +152,28 @@ impl Index {
             .filter_map(|keys| key_after(keys, &scope))
             .collect()
     }
+}
+
+/// The hashes of an index that have several rows, in ascending order.
+pub(super) struct RepeatedHashes {
+    seed: Seed,
+    hashes: Vec<u64>,
+}
+
+impl RepeatedHashes {
+    /// Returns false if at most one entry has these `unique` values.
+    pub(super) fn may_have(
+        &self,
+        UniqueStatement { rule, list, .. }: UniqueStatement,
+        values: &[Text],
+    ) -> bool {
+        let hash = unique_hash(self.seed, list, rule, values.iter().map(Text::as_str));
+        self.hashes.binary_search(&hash).is_ok()
+    }
+}
+
+fn hash_of_row(row: &Key) -> u64 {
+    row.as_bytes().first_chunk().map_or(0, |hash| u64::from_be_bytes(*hash))
 }
 
 fn unique_hash<'v>(
@@ -171,8 +209,7 @@ fn changed_rows(
     let (mut removed, mut added) = (removed.into_iter().peekable(), added.into_iter().peekable());
     let mut builder = EntriesBuilder::new(OrderedBy::System, seed);
     for (row, ()) in rows.iter() {
-        let first = row.as_bytes().first_chunk();
-        let at = (first.map_or(0, |hash| u64::from_be_bytes(*hash)), row);
+        let at = (hash_of_row(row), row);
         while let Some((_, row)) = added.next_if(|(hash, row)| (*hash, row) < at) {
             builder.push(row, ());
         }
@@ -211,8 +248,8 @@ struct IndexUpdate<'p> {
     plan: &'p IndexPlan,
     seed: Seed,
     schema: &'p Schema,
-    /// The encoded keys of the current node.
-    keys: Vec<u8>,
+    /// The place for a hash, and the encoded keys of the current node.
+    row: Vec<u8>,
     added: Vec<HashedRow>,
     removed: Vec<HashedRow>,
     /// The change in the number of rows of each leaf.
@@ -362,10 +399,10 @@ impl IndexUpdate<'_> {
     }
 
     fn in_entry(&mut self, key: &Key, handle: impl FnOnce(&mut Self)) {
-        let length = self.keys.len();
-        push_key(&mut self.keys, key);
+        let length = self.row.len();
+        push_key(&mut self.row, key);
         handle(self);
-        self.keys.truncate(length);
+        self.row.truncate(length);
     }
 
     /// Handles the `unique` values of an entry before and after the change. An entry that lacks one
@@ -392,10 +429,13 @@ impl IndexUpdate<'_> {
     }
 
     fn row(&mut self, hash: u64, change: ValueChange) {
-        let row = [hash.to_be_bytes().as_slice(), &self.keys].concat();
+        if let Some(first) = self.row.first_chunk_mut() {
+            *first = hash.to_be_bytes();
+        }
+        let row = (hash, Key::from(self.row.as_slice()));
         match change {
-            ValueChange::Added => self.added.push((hash, Key::from(row))),
-            ValueChange::Removed => self.removed.push((hash, Key::from(row))),
+            ValueChange::Added => self.added.push(row),
+            ValueChange::Removed => self.removed.push(row),
         }
     }
 }

@@ -191,6 +191,16 @@ impl Collector<'_> {
             self.turn_to(&placed.key);
             self.outside(node, ChangeEffect::Addition);
         }
+        if let Some(leafs) = self.changed_throughout(node, entries) {
+            self.open.push(BTreeSet::new());
+            let mut each = Touched::default();
+            for (leaf, effect) in leafs {
+                let itself = self.changed(leaf, effect);
+                each.put(leaf, None, itself);
+            }
+            each.rules.append(&mut self.open.pop().unwrap_or_default());
+            return touched.put(node, None, each);
+        }
         for (key, entry) in entries {
             self.turn_to(key);
             match entry {
@@ -202,6 +212,36 @@ impl Collector<'_> {
                 }
             }
         }
+    }
+
+    /// Returns the changed leafs of entries, if nothing else has changed and each of them has changed in at least
+    /// half of the list. One pass over the list is then cheaper than a visit to each entry.
+    fn changed_throughout(
+        &self,
+        list: NodeId,
+        entries: &[(Key, EntryChange<Container, Diff>)],
+    ) -> Option<Vec<(NodeId, ChangeEffect)>> {
+        let above = self.path.split_last().filter(|_| entries.len() > 1)?.1;
+        let half = self.follower.after().content_at(above)?.list(list)?.len().div_ceil(2);
+        if entries.len() < half {
+            return None;
+        }
+        let mut counts: BTreeMap<(NodeId, bool), usize> = BTreeMap::new();
+        for (_, entry) in entries {
+            let EntryChange::Changed(diff) = entry else { return None };
+            for (leaf, change) in &diff.changes {
+                let NodeChange::Leaf { old, .. } = change else { return None };
+                *counts.entry((*leaf, old.is_none())).or_default() += 1;
+            }
+        }
+        // A reader in another part of the tree is found by the key of the changed entry.
+        let is_near = |leaf| self.set.readers_of(leaf).iter().all(|it| it.far.is_none());
+        let is_once = |leaf, is_new: bool| !counts.contains_key(&(leaf, !is_new));
+        let effect = |(&(leaf, is_new), &count): (&(NodeId, bool), &usize)| {
+            (count >= half && is_near(leaf) && is_once(leaf, is_new))
+                .then_some((leaf, ChangeEffect::addition_if(is_new)))
+        };
+        counts.iter().map(effect).collect()
     }
 
     /// Handles a created node: all rules in it must be checked.

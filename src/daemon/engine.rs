@@ -19,6 +19,7 @@ use self::waiting::{finished_snapshot, sleep_until, snapshot_result, take_more};
 use super::commit_index::CommitIndexWriter;
 use super::configuration::StorageSettings;
 use super::evaluations::{Ended, EvaluationThreads};
+use super::logging;
 use super::migration::former;
 use super::migration::set_aside::set_aside_files;
 use super::participants::ParticipantThreads;
@@ -397,7 +398,7 @@ impl Engine {
 
     /// Carries out the agent's effects until there are no more.
     fn carry_out(&mut self) -> Result<(), EngineError> {
-        while self.agent.take_effects(now()).carry_out(self)? {}
+        while logging::together(|| self.agent.take_effects(now())).carry_out(self)? {}
         self.request_spare_segment();
         self.look_after_snapshots()
     }

@@ -9,14 +9,41 @@ use crate::runtime::clock;
 use anyhow::Context;
 use repeated::{LeftOut, RepeatedLines, Repetition};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use std::cell::Cell;
 use std::io::{self, IsTerminal, Write};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use tracing::callsite::Identifier;
 use tracing::{Level, Metadata};
 use tracing_subscriber::fmt::MakeWriter;
 use tracing_subscriber::fmt::format::Writer;
 use tracing_subscriber::fmt::time::{FormatTime, SystemTime};
 use tracing_subscriber::{EnvFilter, reload};
+
+/// The bytes that a pipe with any room takes without waiting.
+const HELD_BYTES_MAX: usize = 4096;
+
+static OUTPUT: OnceLock<Mutex<LogOutput>> = OnceLock::new();
+
+thread_local! {
+    /// Is set during `together`, and then says whether a line was held back.
+    static HAS_HELD: Cell<Option<bool>> = const { Cell::new(None) };
+}
+
+/// Runs `work`, and writes its informational lines with few system calls. All are written when it ends.
+pub(super) fn together<T>(work: impl FnOnce() -> T) -> T {
+    struct Release;
+    impl Drop for Release {
+        fn drop(&mut self) {
+            if let (Some(true), Some(output)) = (HAS_HELD.take(), OUTPUT.get()) {
+                // A failed write must not end the process.
+                output.lock().unwrap_or_else(PoisonError::into_inner).write_held().ok();
+            }
+        }
+    }
+    HAS_HELD.set(Some(false));
+    let _release = Release;
+    work()
+}
 
 /// Changes the log level while the process runs.
 pub(crate) struct LogControl(Box<dyn Fn(LogLevel) -> Result<(), reload::Error> + Send>);
@@ -37,28 +64,49 @@ struct LogOutput {
     format: LogFormat,
     lost: u64,
     repeated: RepeatedLines<Identifier>,
+    /// Lines that `together` has held back.
+    held: Vec<u8>,
 }
 
 impl LogOutput {
     fn write_line(&mut self, line: &[u8]) -> io::Result<()> {
+        self.write_held()?;
+        self.write_now(line)
+    }
+
+    fn write_held(&mut self) -> io::Result<()> {
+        let held = std::mem::take(&mut self.held);
+        if held.is_empty() { Ok(()) } else { self.write_now(&held) }
+    }
+
+    fn hold(&mut self, line: &[u8]) -> io::Result<()> {
+        if self.held.len() + line.len() > HELD_BYTES_MAX {
+            self.write_held()?;
+        }
+        HAS_HELD.set(Some(true));
+        self.held.extend_from_slice(line);
+        Ok(())
+    }
+
+    fn write_now(&mut self, lines: &[u8]) -> io::Result<()> {
         let mut stderr = io::stderr();
         let wait_ms = if self.lost == 0 { LOG_READER_WAIT_MS } else { 0 };
         let wait = Timespec { tv_sec: 0, tv_nsec: (wait_ms * 1_000_000).into() };
         if poll(&mut [PollFd::new(&stderr, PollFlags::OUT)], Some(&wait)) == Ok(0) {
-            self.lost += 1;
+            self.lost += memchr::memchr_iter(b'\n', lines).map(|_| 1).sum::<u64>();
             return Ok(());
         }
         if let count @ 1.. = std::mem::take(&mut self.lost) {
             let message = "log lines were lost, because the reader of the log was too slow";
             stderr.write_all(&self.note(message, count))?;
         }
-        stderr.write_all(line)
+        stderr.write_all(lines)
     }
 
     /// Writes a line, unless it is a warning or an error from a `place` that has written too many.
     fn write_limited(&mut self, place: Option<Identifier>, line: &[u8]) -> io::Result<()> {
         if place.is_none() && self.repeated.is_empty() {
-            return self.write_line(line);
+            return if HAS_HELD.get().is_some() { self.hold(line) } else { self.write_line(line) };
         }
         let now = clock::now();
         for LeftOut { count, last } in self.repeated.end_periods(now) {
@@ -94,7 +142,7 @@ impl LogOutput {
 }
 
 /// Lets all threads write to the output, one line at a time.
-struct SharedOutput(Mutex<LogOutput>);
+struct SharedOutput(&'static Mutex<LogOutput>);
 
 /// Writes one line.
 struct LineWriter<'a> {
@@ -132,12 +180,13 @@ impl Write for LineWriter<'_> {
 /// # Errors
 /// If the process has a `tracing` subscriber already.
 pub(crate) fn start(log: LogSettings) -> anyhow::Result<LogControl> {
-    let output = LogOutput { format: log.format, lost: 0, repeated: RepeatedLines::new() };
+    let output =
+        LogOutput { format: log.format, lost: 0, repeated: RepeatedLines::new(), held: Vec::new() };
     let builder = tracing_subscriber::fmt()
         .with_env_filter(filter(log.level))
         // A failed write must not end the process, for example when the terminal is closed.
         .log_internal_errors(false)
-        .with_writer(SharedOutput(Mutex::new(output)))
+        .with_writer(SharedOutput(OUTPUT.get_or_init(|| Mutex::new(output))))
         .with_ansi(io::stderr().is_terminal())
         .with_target(log.level >= LogLevel::Debug);
     macro_rules! started {

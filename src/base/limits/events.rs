@@ -20,6 +20,8 @@ pub(crate) const EVENT_QUEUE_MAX: usize = 32_768;
 pub(crate) const EVENT_QUEUE_BYTES_MAX: usize = 64 << 20;
 /// Milliseconds for which a request or a snapshot waits until earlier events are stored.
 pub(crate) const EVENT_WAIT_MS: u64 = 10_000;
+/// Milliseconds for which the events of commits collect while there is no subscriber.
+pub(crate) const EVENT_COLLECT_MS: u64 = 5;
 /// The newest records of the event log that are also in memory.
 pub(crate) const EVENT_RING_MAX: usize = 1_024;
 /// Bytes of these records, and of those that wait because they could not be written.

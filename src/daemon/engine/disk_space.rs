@@ -17,6 +17,9 @@ use crate::storage::{
     Disk, DiskError, LogError, Reserve, passing_snapshot_bytes, prune_snapshots, snapshots_before,
 };
 
+/// The time for which plenty of free space is not measured again. One commit takes several batches.
+const MEASUREMENT_HOLDS_MS: u64 = 3;
+
 /// The disk space that the log uses, and the free space. The agent decides from this which changes
 /// it accepts.
 #[derive(Debug)]
@@ -36,6 +39,7 @@ pub(crate) struct Usage {
     free: u64,
     /// The size of the reserve when `free` was measured.
     held: u64,
+    measured_at: Timestamp,
     /// The size of files that will be deleted soon without any further action.
     returning: u64,
     /// The time until which requests of clients wait for a snapshot that frees a part of the log.
@@ -55,7 +59,18 @@ impl Usage {
         let grown = u64::try_from(grown).unwrap_or(u64::MAX);
         let (free, held) = (disk.free_bytes()?, Reserve::held_bytes(disk)?);
         let (revision, covered, returning, clients_wait) = (Revision(0), 0, 0, None);
-        Ok(Self { snapshot, grown, covered, revision, free, held, returning, clients_wait })
+        let measured_at = Timestamp(0);
+        Ok(Self {
+            snapshot,
+            grown,
+            covered,
+            revision,
+            free,
+            held,
+            measured_at,
+            returning,
+            clients_wait,
+        })
     }
 
     pub(super) fn log_grows(&mut self, bytes: u64) {
@@ -120,7 +135,11 @@ impl Engine {
             self.usage.clients_wait.take_if(|until| *until <= now.monotonic);
             return Ok(());
         }
-        if self.snapshot_work.is_none() {
+        let is_recent = now.monotonic.ms_since(self.usage.measured_at) < MEASUREMENT_HOLDS_MS
+            && self.usage.has_free(&self.space, self.space.log_bytes)
+            && !self.agent.room().is_full();
+        if self.snapshot_work.is_none() && !is_recent {
+            self.usage.measured_at = now.monotonic;
             self.measure()?;
         }
         if self.agent.room().is_full() {

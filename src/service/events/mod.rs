@@ -15,6 +15,7 @@ use crate::runtime::shutdown::Shutdown;
 use crate::storage::DiskError;
 use reader::Published;
 use std::collections::VecDeque;
+use std::sync::atomic::AtomicUsize;
 use std::sync::{Arc, Condvar, Mutex};
 use std::thread::JoinHandle;
 use std::time::Duration;
@@ -33,6 +34,8 @@ struct SharedStream {
     inbox: Mutex<EventInbox>,
     filled: Condvar,
     published: Mutex<Published>,
+    /// The number of subscribers.
+    readers: AtomicUsize,
     /// Notified after each write.
     written: Notify,
     /// The lock is held during a sync, so that the requests that wait meanwhile share the next one.
@@ -67,6 +70,8 @@ struct EventInbox {
     bytes: usize,
     /// The number of events of this member that found no room since the writer last took jobs.
     dropped: u64,
+    /// True while the writer lets items of the feed collect, because nobody waits for them.
+    is_collecting: bool,
 }
 
 enum WriterJob {
@@ -138,8 +143,11 @@ impl EventStream {
             }
             inbox.push(WriterJob::Feed(item));
         }
+        let is_wanted = !inbox.is_collecting;
         drop(inbox);
-        self.0.filled.notify_one();
+        if is_wanted {
+            self.0.filled.notify_one();
+        }
     }
 
     /// Adds an event of this member. If the queue is full, the writer logs how many were dropped.

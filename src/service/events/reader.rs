@@ -86,6 +86,7 @@ pub(crate) struct EventsLost;
 impl EventReader {
     /// Returns a reader before the record `next`. Without `kinds`, every event wakes it.
     pub(crate) fn new(stream: &EventStream, kinds: Option<Vec<String>>, next: u64) -> Self {
+        stream.0.readers.fetch_add(1, Ordering::Relaxed);
         Self {
             stream: stream.clone(),
             id: READERS.fetch_add(1, Ordering::Relaxed),
@@ -215,6 +216,7 @@ impl EventReader {
 
 impl Drop for EventReader {
     fn drop(&mut self) {
+        self.stream.0.readers.fetch_sub(1, Ordering::Relaxed);
         let mut published = lock(&self.stream.0.published);
         for kind in &self.kinds {
             published.sleepers.get_mut(kind).map(|sleepers| sleepers.remove(&self.id));

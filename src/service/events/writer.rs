@@ -3,7 +3,7 @@
 use super::reader::{Published, SharedRecord};
 use super::{EventInbox, SharedStream, WriterJob, WriterProgress};
 use crate::base::ids::LogIndex;
-use crate::base::limits::{EVENT_AHEAD_MS_MAX, EVENT_READ_BYTES};
+use crate::base::limits::{EVENT_AHEAD_MS_MAX, EVENT_COLLECT_MS, EVENT_READ_BYTES};
 use crate::base::time::EventTime;
 use crate::notification::event::StreamEvent;
 use crate::notification::feed::{FeedItem, FeedPosition};
@@ -12,7 +12,9 @@ use crate::storage::{Disk, DiskError, EventLog, EventRecord, replace_file};
 use crate::yang::schema::Schema;
 use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, PoisonError};
+use std::time::Duration;
 
 /// The file with the capabilities of the last start, one in each line.
 const CAPABILITIES: &str = "capabilities";
@@ -34,6 +36,20 @@ pub(crate) struct EventWriter {
 pub(super) fn decode(record: &EventRecord) -> (FeedPosition, Vec<StreamEvent>) {
     // A later version of the program may have written it.
     postcard::from_bytes(&record.content).unwrap_or_default()
+}
+
+/// Waits a moment for further commits, unless there is a subscriber or another job. A thread that wakes and writes
+/// for each commit would take the processor from the next one.
+fn collect_feed(stream: &SharedStream) {
+    if stream.readers.load(Ordering::Relaxed) > 0 {
+        return;
+    }
+    let mut inbox = lock(&stream.inbox);
+    if inbox.is_open && inbox.jobs.iter().all(|it| matches!(it, WriterJob::Feed(_))) {
+        inbox.is_collecting = true;
+        let woken = stream.filled.wait_timeout(inbox, Duration::from_millis(EVENT_COLLECT_MS));
+        woken.unwrap_or_else(PoisonError::into_inner).0.is_collecting = false;
+    }
 }
 
 impl EventWriter {
@@ -91,6 +107,7 @@ impl EventWriter {
                 }
             }
             jobs.shrink_to(EVENT_READ_BYTES / size_of::<WriterJob>());
+            collect_feed(stream);
         }
     }
 

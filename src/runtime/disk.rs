@@ -6,10 +6,11 @@ pub(crate) mod read_only;
 use crate::base::advice::shell_operand;
 use crate::runtime::pace;
 use crate::storage::{Disk, DiskError};
-use rustix::fs::{FallocateFlags, FlockOperation, OFlags};
+use rustix::fs::{Advice, FallocateFlags, FlockOperation, OFlags};
 use std::collections::BTreeMap;
 use std::fs::{DirBuilder, File, OpenOptions};
 use std::io::{self, Read, Seek, Write};
+use std::num::NonZeroU64;
 use std::os::unix::fs::{DirBuilderExt, FileExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -21,6 +22,10 @@ const LOCK: &str = "lock";
 const FILE_MODE: u32 = 0o600;
 const DIRECTORY_MODE: u32 = 0o700;
 static ZEROS: [u8; 1 << 16] = [0; 1 << 16];
+/// Files go to the disk in pieces of this size, because a sync of the log waits for all writes before it.
+const PIECE_BYTES: u64 = 256 << 10;
+/// The pieces of a large new file are larger, because each costs a sync.
+const PIECES_MAX: u64 = 32;
 
 /// The reason why a directory cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -149,14 +154,28 @@ impl RealDisk {
         }
         // Write zeros, because the first write to space that was only allocated also changes
         // metadata. That would halve the speed of the log.
-        let mut offset = 0;
+        let (mut offset, mut synced) = (0, 0);
         while offset < size {
+            if offset - synced >= PIECE_BYTES.max(size / PIECES_MAX) {
+                created.sync_data()?;
+                synced = offset;
+            }
             let length = usize::try_from(size - offset).unwrap_or(ZEROS.len()).min(ZEROS.len());
             created.write_all_at(ZEROS.get(..length).unwrap_or_default(), offset)?;
             offset = offset.saturating_add(u64::try_from(length).unwrap_or(u64::MAX));
         }
         self.open_files().insert(file.to_owned(), Arc::new(created));
         Ok(())
+    }
+}
+
+/// Starts the way to the disk of the pieces that a write has completed. It does not wait, and leaves errors to
+/// the next sync. Linux does this for the advice that they are not needed (`mm/fadvise.c`).
+fn begin_writeback(file: &File, offset: u64, length: usize) {
+    let end = offset.saturating_add(u64::try_from(length).unwrap_or(u64::MAX));
+    let [from, to] = [offset, end].map(|at| at - at % PIECE_BYTES);
+    if let Some(length) = NonZeroU64::new(to - from) {
+        rustix::fs::fadvise(file, from, Some(length), Advice::DontNeed).unwrap_or_default();
     }
 }
 
@@ -193,7 +212,11 @@ impl Disk for RealDisk {
 
     fn write(&self, file: &str, offset: u64, bytes: &[u8]) -> Result<(), DiskError> {
         pace::rest();
-        let written = self.file(file).and_then(|open| open.write_all_at(bytes, offset));
+        let written = self.file(file).and_then(|open| {
+            open.write_all_at(bytes, offset)?;
+            begin_writeback(&open, offset, bytes.len());
+            Ok(())
+        });
         written.map_err(|error| DiskError::of("writing", file, error))
     }
 

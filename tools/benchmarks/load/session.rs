@@ -20,6 +20,7 @@ pub(crate) struct Session {
     buffer: Vec<u8>,
     /// The number of bytes of `buffer` that were processed.
     at: usize,
+    last_read: usize,
     chunked: bool,
     next_id: u64,
     /// The last reply.
@@ -65,6 +66,7 @@ impl Session {
             child,
             buffer: Vec::new(),
             at: 0,
+            last_read: 0,
             chunked: false,
             next_id: 0,
             reply: Vec::new(),
@@ -88,10 +90,12 @@ impl Session {
             self.buffer.clear();
             self.at = 0;
         }
-        let length = self.buffer.len();
-        self.buffer.resize(length + (256 << 10), 0);
+        // Clearing more than is read would take the processor from the server.
+        let (length, room) = (self.buffer.len(), (8 * self.last_read).clamp(4 << 10, 256 << 10));
+        self.buffer.resize(length + room, 0);
         let count = self.input.read(&mut self.buffer[length..]);
-        self.buffer.truncate(length + *count.as_ref().unwrap_or(&0));
+        self.last_read = *count.as_ref().unwrap_or(&0);
+        self.buffer.truncate(length + self.last_read);
         count
     }
 

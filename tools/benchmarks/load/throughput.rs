@@ -1,7 +1,6 @@
 //! Measures the operations per second of some connections, and the processor time that the servers
 //! need. Each connection sends its operations one after the other.
 
-use crate::session::spread;
 use crate::times::{Numbers, milliseconds, percentiles};
 use crate::{Client, Options};
 use std::io;
@@ -23,7 +22,7 @@ pub(crate) fn throughput(options: &Options, step: Step) -> Numbers {
     let before = processor_ms(&options.pids);
     let (took, processor, done) = std::thread::scope(|scope| {
         let work = |(worker, client)| {
-            let (stop, number) = (&stop, spread(options.entries, worker * 3));
+            let (stop, number) = (&stop, options.entries * worker / options.sessions);
             scope.spawn(move || work(client, stop, |client, count| step(client, number, count)))
         };
         let workers: Vec<_> = clients.into_iter().enumerate().map(work).collect();

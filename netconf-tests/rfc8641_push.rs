@@ -252,7 +252,7 @@ fn a_provider_that_hangs_does_not_stop_the_samples_of_other_data() {
     edit(&agent, "site{zone=a}");
     let mut own = Subscriber::at(&agent);
     own.establish(&terms("operational", "a:site a:health", OFTEN));
-    let offer = json!({ "path": "/rack:health/load", "deadline-ms": 600_000 });
+    let offer = json!({ "path": "/rack:health/load", "deadline-ms": 60_000 });
     let _provider = Socket::attach(&agent, "load", json!({ "providers": [offer] }));
     (0..2).for_each(|_| own.awaits("push-update{site{zone=a} incomplete-update}"));
 }

@@ -55,3 +55,17 @@ fn a_circle_is_refused() {
         assert_eq!(error["message"], "after leads back to c, so it would wait for itself");
     }
 }
+
+#[test]
+fn an_application_that_merges_does_not_pause_while_another_waits_for_it() {
+    let agent = Agent::start();
+    let (mut earlier, mut session) =
+        (follower(&agent, json!({ "merge-ms": 10_000 })), agent.session());
+    let mut later = Socket::attach(&agent, "later", after("routes", 16_000));
+    later.accept("commit");
+    for id in 1..4 {
+        session.edit("running", &routes([id])).ok();
+        assert_eq!(added(&earlier.accept("commit")), [id]);
+        assert_eq!(later.accept("commit")["params"]["overtaken"], Value::Null);
+    }
+}

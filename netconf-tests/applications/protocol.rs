@@ -42,6 +42,7 @@ fn a_wrong_attach_names_its_fault_and_can_be_repeated() {
         ("a", json!({ "deadline-ms": 60_001 }), "from 1 to 60000"),
         ("a", json!({ "wait": true }), "needs the phase commit"),
         ("a", json!({ "merge-ms": 10_001 }), "at most 10000"),
+        ("a", json!({ "merge-ms": 0.5 }), "merge-ms: invalid type"),
         ("a", json!({ "merge-ms": 1 }), "only the phase commit"),
     ] {
         let error = socket.try_attach(name, params).unwrap_err();

@@ -189,7 +189,13 @@ pub(crate) fn printable(text: &str) -> String {
 /// # Errors
 /// A parameter is missing or has the wrong type.
 pub(crate) fn parameters<'a, T: Deserialize<'a>>(params: &'a str) -> Result<T, RequestError> {
-    serde_json::from_str(params).map_err(|error| invalid(printable(&error.to_string())))
+    serde_json::from_str(params).map_err(|error| {
+        // For a wrong value, serde does not name its parameter.
+        let text = printable(&error.to_string());
+        let before = params.get(..error.column()).filter(|_| text.starts_with("invalid "));
+        let name = before.and_then(|it| it.rsplit_once("\":")?.0.rsplit('"').next());
+        invalid(name.map_or_else(|| text.clone(), |name| format!("{}: {text}", printable(name))))
+    })
 }
 
 /// Returns the error for a wrong parameter.

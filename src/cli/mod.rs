@@ -52,9 +52,9 @@ Examples:
 quorate-lost-disk, quorate-lost-member, quorate-lost-majority, quorate-separated, quorate-move,
 quorate-new-key, quorate-upgrade and quorate-migrate.";
 
-/// A NETCONF/YANG management agent.
+/// A YANG management agent for NETCONF, RESTCONF and gNMI.
 ///
-/// Quorate serves the configuration of a device or a service by NETCONF (RFC 6241), based on YANG
+/// Quorate serves the configuration of a device or a service, based on YANG
 /// models (RFC 7950). When it confirms a change with ok, the change is on disk.
 #[derive(Debug, Parser)]
 #[command(name = "quorate", version, max_term_width = 100, after_help = AFTER_HELP)]

@@ -63,7 +63,8 @@ fn applications_come_and_go_while_several_votes_are_open() {
 #[test]
 fn linked_participants_prepare_several_changes_at_once() {
     let mut sum = Counts::default();
-    for seed in (2007..2200).step_by(20) {
+    let end = if std::env::var_os("QUORATE_TEST_LONG").is_some() { 8_000 } else { 2_100 };
+    for seed in (2_000..end).filter(|seed| super::participants::have_pipelines(*seed)) {
         sum += check(3, seed..seed + 1);
     }
     assert!(sum.stacked > 0, "{sum}");

@@ -117,7 +117,7 @@ enum ClusterCommand {
     /// Remove a member from the cluster.
     ///
     /// The member need not be running, but a majority of the other voters must be. It can join
-    /// again only with a new token.
+    /// again only with a new token, unless it has seeds.
     Remove {
         /// The name of the member, as shown by `status`.
         #[arg(value_name = "NAME")]

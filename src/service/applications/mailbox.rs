@@ -15,7 +15,8 @@ pub(crate) struct Mailbox {
     attach: Arc<Attach>,
     state: Mutex<MailboxState>,
     filled: Notify,
-    closed: Notify,
+    /// Ends the pause in which revisions are merged.
+    hurried: Notify,
 }
 
 #[derive(Default)]
@@ -36,7 +37,7 @@ impl Mailbox {
             attach: Arc::clone(attach),
             state: Mutex::default(),
             filled: Notify::new(),
-            closed: Notify::new(),
+            hurried: Notify::new(),
         }
     }
 
@@ -103,14 +104,19 @@ impl Mailbox {
     pub(crate) fn close(&self) {
         lock(&self.state).is_closed = true;
         self.filled.notify_one();
-        self.closed.notify_one();
+        self.hurry();
+    }
+
+    /// Ends the present or the next pause of `collect`.
+    pub(super) fn hurry(&self) {
+        self.hurried.notify_one();
     }
 
     /// Lets revisions collect for the time that the application has asked for.
     pub(super) async fn collect(&self) {
         if self.attach.merge_ms > 0 && !lock(&self.state).is_closed {
             drop(
-                timeout(Duration::from_millis(self.attach.merge_ms), self.closed.notified()).await,
+                timeout(Duration::from_millis(self.attach.merge_ms), self.hurried.notified()).await,
             );
         }
     }

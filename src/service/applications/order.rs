@@ -30,6 +30,7 @@ impl CommitOrder {
                 if registry.has_passed(name, revision) {
                     break;
                 }
+                registry.hurry(name);
                 if timeout_at(end, progress).await.is_err() {
                     record.note_error(&format!(
                         "got revision {} before {name}, which is absent or late",

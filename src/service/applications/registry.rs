@@ -182,6 +182,14 @@ impl Registry {
         lock(&self.state).known.get(name).is_some_and(|it| it.record.has_passed(revision))
     }
 
+    /// Lets an application get its merged revisions now, because another one waits for it.
+    pub(super) fn hurry(&self, name: &str) {
+        if let Some(mailbox) = lock(&self.state).known.get(name).and_then(|it| it.mailbox.as_ref())
+        {
+            mailbox.hurry();
+        }
+    }
+
     /// Returns the state of each application and linked participant.
     pub(crate) fn shown(&self) -> Vec<ApplicationState> {
         lock(&self.state).records().map(ApplicationRecord::shown).collect()

@@ -203,17 +203,21 @@ mod long {
         let task = r#"{"TakeOver":{"survivor":1,"name":"node-0","user":"root","at":0,"comment":"","random":7}}"#;
         fs::write(data.join("next-start"), task).unwrap();
         fs::rename(&data, &before).unwrap();
-        let mut was_killed = BTreeSet::new();
+        let mut survived = BTreeSet::new();
         for (call, number) in
-            ["fsync", "fdatasync"].into_iter().flat_map(|it| (1..=9).map(move |n| (it, n)))
+            ["fsync", "fdatasync"].into_iter().flat_map(|it| (1..=100).map(move |n| (it, n)))
         {
+            if survived.contains(call) {
+                continue;
+            }
             crate::earlier_versions::copy(&before, &data);
             let inject = format!("inject={call}:signal=KILL:when={number}");
             agent.settings().runner =
                 ["strace", "-D", "-o", "/dev/null", "-e", &inject].map(str::to_owned).to_vec();
             let has_started = agent.try_run().is_ok();
             has_started.then(|| agent.kill());
-            was_killed.insert(!has_started);
+            assert!(number > 1 || !has_started, "the first {call} kills the start");
+            survived.extend(has_started.then_some(call));
             agent.settings().runner.clear();
             agent.run();
             agent.session().edit("running", &routes([2])).ok();
@@ -221,6 +225,6 @@ mod long {
             agent.kill();
             fs::remove_dir_all(&data).unwrap();
         }
-        assert_eq!(was_killed.len(), 2, "some starts are killed, and some have fewer syncs");
+        assert_eq!(survived.len(), 2, "each sync was tried");
     }
 }

@@ -1,7 +1,9 @@
 //! Compares two versions of the rows of a list without opening the pages that they share.
 
 use super::diff::{EntriesDifference, Placed};
-use super::pages::{BtreeBody, BtreeNode, Pages, Row};
+use super::pages::{
+    BtreeBody, BtreeNode, KeyedNode, Pages, Row, unshared_children, without_shared_ends,
+};
 use super::{Key, order};
 use crate::base::steps::{Steps, Stopped};
 use std::cmp::Ordering;
@@ -51,10 +53,13 @@ impl<'a, V> Piece<'a, V> {
 
 /// Returns the pieces below `node`, in order.
 fn open<V>(node: &BtreeNode<V>) -> impl DoubleEndedIterator<Item = Piece<'_, V>> {
-    let (rows, children) = match &node.body {
-        BtreeBody::Page(rows) => (rows.as_slice(), [].as_slice()),
-        BtreeBody::Inner(inner) => ([].as_slice(), inner.children.as_slice()),
-    };
+    pieces_of(node.rows(), node.children())
+}
+
+fn pieces_of<'a, V>(
+    rows: &'a [Row<V>],
+    children: &'a [KeyedNode<V>],
+) -> impl DoubleEndedIterator<Item = Piece<'a, V>> {
     let nodes = children.iter().map(|(key, child)| Piece::Node(key, child));
     rows.iter().map(Piece::Row).chain(nodes)
 }
@@ -68,10 +73,7 @@ struct Ascending<'a, V> {
 
 impl<'a, V> Ascending<'a, V> {
     fn new(pages: &'a Pages<V>) -> Self {
-        // This is usually enough for the nodes on the way to one entry.
-        let mut pieces = Vec::with_capacity(128);
-        pieces.extend(Piece::root(pages));
-        Self { pieces, opened: 0 }
+        Self { pieces: Vec::from_iter(Piece::root(pages)), opened: 0 }
     }
 
     fn peek(&self) -> Option<Piece<'a, V>> {
@@ -91,6 +93,13 @@ impl<'a, V> Ascending<'a, V> {
         }
     }
 
+    /// Replaces the next piece, which is a node, by this part of its content.
+    fn open_only(&mut self, rows: &'a [Row<V>], children: &'a [KeyedNode<V>]) {
+        self.skip();
+        self.opened += 1;
+        self.pieces.extend(pieces_of(rows, children).rev());
+    }
+
     fn skip(&mut self) {
         self.pieces.pop();
     }
@@ -100,6 +109,7 @@ impl<'a, V> Ascending<'a, V> {
 pub(super) fn difference_in_key_order<'a, V>(
     old: &'a Pages<V>,
     new: &'a Pages<V>,
+    is_same: impl Fn(&V, &V) -> bool,
     steps: &Steps<'_>,
 ) -> Result<EntriesDifference<'a, V>, Stopped> {
     let (mut old, mut new) = (Ascending::new(old), Ascending::new(new));
@@ -131,14 +141,20 @@ pub(super) fn difference_in_key_order<'a, V>(
                 if a.known_equal(b) {
                     old.skip();
                     new.skip();
+                } else if a.level() == b.level() {
+                    let rows = without_shared_ends([a.rows(), b.rows()], |a, b| {
+                        is_same(&a.1, &b.1) && a.0 == b.0
+                    });
+                    let children = unshared_children([&**a, &**b]);
+                    steps.take_count(
+                        a.rows().len() - rows[0].len() + a.children().len() - children[0].len(),
+                    )?;
+                    old.open_only(rows[0], children[0]);
+                    new.open_only(rows[1], children[1]);
+                } else if a.level() > b.level() {
+                    old.advance();
                 } else {
-                    let (level, other) = (a.level(), b.level());
-                    if level >= other {
-                        old.advance();
-                    }
-                    if other >= level {
-                        new.advance();
-                    }
+                    new.advance();
                 }
             }
             (Ordering::Equal, Some(Piece::Node(..)), _) => drop(old.advance()),

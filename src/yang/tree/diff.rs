@@ -302,7 +302,7 @@ impl<'a> TreeComparison<'a> {
         old: &'a ListEntries,
         new: &'a ListEntries,
     ) -> Result<Option<PendingChange>, Stopped> {
-        let difference = old.difference(new, self.steps)?;
+        let difference = old.difference(new, Container::same, self.steps)?;
         let mut entries = Vec::with_capacity(difference.entries.len());
         for RowOfBoth { key, before, after } in difference.entries {
             let entry = match (before, after) {
@@ -345,7 +345,7 @@ fn compare_leaf_lists(
     new: &LeafListEntries,
     steps: &Steps<'_>,
 ) -> Result<Option<PendingChange>, Stopped> {
-    let difference = old.difference(new, steps)?;
+    let difference = old.difference(new, Text::eq, steps)?;
     let mut entries = Vec::with_capacity(difference.entries.len());
     for RowOfBoth { key, before, after } in difference.entries {
         let entry = match (before, after) {

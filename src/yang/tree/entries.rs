@@ -149,13 +149,14 @@ impl<V> Entries<V> {
     }
 
     /// Returns the differences between `self` and `new`. Each row that is compared takes about one
-    /// step.
+    /// step. Rows whose values pass the quick check `is_same` may be left out.
     ///
     /// # Errors
     /// `steps` are used up.
     pub(super) fn difference<'a>(
         &'a self,
         new: &'a Entries<V>,
+        is_same: impl Fn(&V, &V) -> bool,
         steps: &Steps<'_>,
     ) -> Result<EntriesDifference<'a, V>, Stopped> {
         let (old, by_user) =
@@ -163,7 +164,7 @@ impl<V> Entries<V> {
         if by_user {
             difference_in_user_order(old, &new.pages, steps)
         } else {
-            difference_in_key_order(old, &new.pages, steps)
+            difference_in_key_order(old, &new.pages, is_same, steps)
         }
     }
 
@@ -198,15 +199,15 @@ fn one_further(mut steps: pages::RowPath) -> pages::RowPath {
 }
 
 #[cfg(feature = "gnmi")]
-impl<V> Entries<V> {
+impl super::ListEntries {
     /// Returns the old and the new side of each entry that the two lists do not share.
     pub(crate) fn unshared<'a>(
         &'a self,
         new: &'a Self,
         steps: &Steps<'_>,
-    ) -> Result<Vec<[Option<&'a V>; 2]>, Stopped> {
+    ) -> Result<Vec<[Option<&'a super::Container>; 2]>, Stopped> {
         Ok(self
-            .difference(new, steps)?
+            .difference(new, super::Container::same, steps)?
             .entries
             .into_iter()
             .map(|it| [it.before, it.after])

@@ -160,7 +160,7 @@ fn edit(entries: &mut Entries<u32>, rows: &mut Vec<(u32, u32)>, edit: EntriesEdi
 
 /// Returns the old entries after the differences have been applied to them.
 fn patched(old: &Entries<u32>, new: &Entries<u32>) -> Entries<u32> {
-    let difference = old.difference(new, &Steps::only(u64::MAX)).unwrap();
+    let difference = old.difference(new, PartialEq::eq, &Steps::only(u64::MAX)).unwrap();
     let mut result = old.clone();
     let mut last = None;
     for RowOfBoth { key, before, after } in difference.entries {

@@ -126,7 +126,7 @@ fn one_edit_of_a_large_list_opens_few_nodes() {
         let list = list_of(&old, node);
         let mut edited = list.clone();
         edited.insert(number_key(70_000), leaf("other"));
-        let difference = list.difference(&edited, &Steps::only(u64::MAX)).unwrap();
+        let difference = list.difference(&edited, PartialEq::eq, &Steps::only(u64::MAX)).unwrap();
         let changed = difference.entries.iter().filter(|row| match (row.before, row.after) {
             (Some(before), Some(after)) => !before.known_equal(after),
             (_, _) => true,
@@ -146,7 +146,10 @@ fn one_edit_of_a_large_list_opens_few_nodes() {
         let rebuilt = large(order, 100_000);
         rebuilt.digest(&TestNames);
         let rebuilt = list_of(&rebuilt, node);
-        assert_eq!(list.difference(&rebuilt, &Steps::only(u64::MAX)).unwrap().opened, 0);
+        assert_eq!(
+            list.difference(&rebuilt, PartialEq::eq, &Steps::only(u64::MAX)).unwrap().opened,
+            0
+        );
     }
 }
 
@@ -163,7 +166,7 @@ fn a_diff_of_a_large_list_contains_only_the_moved_entries() {
         InsertPosition::After(&number_key(777))
     ));
     let before = list_of(&old, USER_LIST);
-    let difference = before.difference(&list, &Steps::only(u64::MAX)).unwrap();
+    let difference = before.difference(&list, PartialEq::eq, &Steps::only(u64::MAX)).unwrap();
     let placed: Vec<(&Key, Option<&Key>)> =
         difference.placed.iter().map(|placed| (&placed.key, placed.after.as_ref())).collect();
     assert_eq!(

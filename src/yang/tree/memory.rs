@@ -1,6 +1,6 @@
 //! Measures the memory that one version of a tree does not share with another one.
 
-use super::pages::{BtreeBody, BtreeNode, KeyedNode, Pages, Row};
+use super::pages::{BtreeNode, Pages, unshared_children};
 use super::{Child, ChildRef, Container, Entries, Tree};
 use std::ptr;
 
@@ -86,8 +86,8 @@ impl<'a> MemoryCount<'a> {
         }
         self.unshared_pages(own.anchor_pages(), other.map(Entries::anchor_pages));
         let [own_pages, other_pages] = self.unshared_pages(own.pages(), other.map(Entries::pages));
-        let mut other_rows = other_pages.into_iter().flat_map(rows).peekable();
-        for (key, entry) in own_pages.into_iter().flat_map(rows) {
+        let mut other_rows = other_pages.into_iter().flat_map(BtreeNode::rows).peekable();
+        for (key, entry) in own_pages.into_iter().flat_map(BtreeNode::rows) {
             if self.bytes > self.limit {
                 return;
             }
@@ -119,9 +119,19 @@ impl<'a> MemoryCount<'a> {
             if sides[0].is_empty() || self.bytes > self.limit {
                 return [Vec::new(), Vec::new()];
             }
+            if let [&[own], &[other]] = sides.each_ref().map(Vec::as_slice)
+                && level > 0
+                && own.level() == other.level()
+            {
+                for (side, children) in sides.iter_mut().zip(unshared_children([own, other])) {
+                    side.clear();
+                    side.extend(children.iter().map(|it| &*it.1));
+                }
+                continue;
+            }
             for side in &mut sides {
                 if level > 0 && side.first().is_some_and(|node| node.level() == level) {
-                    *side = side.iter().flat_map(|node| below(node)).map(|it| &*it.1).collect();
+                    *side = side.iter().flat_map(|node| node.children()).map(|it| &*it.1).collect();
                 }
             }
         }
@@ -150,15 +160,7 @@ fn remove_shared<T>(sides: &mut [Vec<&T>; 2]) {
 }
 
 fn node_bytes<V>(node: &BtreeNode<V>) -> usize {
-    ALLOCATION_BYTES + size_of_val(node) + size_of_val(rows(node)) + size_of_val(below(node))
-}
-
-fn rows<V>(node: &BtreeNode<V>) -> &[Row<V>] {
-    if let BtreeBody::Page(rows) = &node.body { rows } else { &[] }
-}
-
-fn below<V>(node: &BtreeNode<V>) -> &[KeyedNode<V>] {
-    if let BtreeBody::Inner(inner) = &node.body { &inner.children } else { &[] }
+    ALLOCATION_BYTES + size_of_val(node) + size_of_val(node.rows()) + size_of_val(node.children())
 }
 
 #[cfg(test)]

@@ -92,6 +92,16 @@ impl<V> BtreeNode<V> {
         }
     }
 
+    /// Returns the rows of a page. An inner node has none.
+    pub(super) fn rows(&self) -> &[Row<V>] {
+        if let BtreeBody::Page(rows) = &self.body { rows } else { &[] }
+    }
+
+    /// Returns the children of an inner node. A page has none.
+    pub(super) fn children(&self) -> &[KeyedNode<V>] {
+        if let BtreeBody::Inner(inner) = &self.body { &inner.children } else { &[] }
+    }
+
     /// Returns the level of the node, which is 0 for a page.
     pub(super) fn level(&self) -> usize {
         match &self.body {
@@ -371,6 +381,23 @@ impl<V> Pages<V> {
             (Some(_), None) | (None, Some(_)) => false,
         }
     }
+}
+
+/// Returns two versions of some items without those that both have at their beginning and at their end.
+pub(super) fn without_shared_ends<T>(
+    sides: [&[T]; 2],
+    is_same: impl Fn(&T, &T) -> bool,
+) -> [&[T]; 2] {
+    let [old, new] = sides;
+    let start = old.iter().zip(new).take_while(|(a, b)| is_same(a, b)).count();
+    let [old, new] = sides.map(|it| it.split_at(start).1);
+    let end = old.iter().rev().zip(new.iter().rev()).take_while(|(a, b)| is_same(a, b)).count();
+    [old, new].map(|it| it.split_at(it.len() - end).0)
+}
+
+/// Returns the children of two versions of a node, except most of those that they share.
+pub(super) fn unshared_children<V>(sides: [&BtreeNode<V>; 2]) -> [&[KeyedNode<V>]; 2] {
+    without_shared_ends(sides.map(BtreeNode::children), |a, b| Arc::ptr_eq(&a.1, &b.1))
 }
 
 /// Returns the position of the child below which `key` belongs.

@@ -223,8 +223,11 @@ impl UpdateWalk<'_> {
             return old.unshared(new, values.steps)?.into_iter().try_for_each(visit);
         }
         let mut kept = 0;
+        let mut olds = old.into_iter().flat_map(ListEntries::iter);
         for (key, entry) in new.into_iter().flat_map(ListEntries::iter) {
-            let before = old.and_then(|it| it.get(key));
+            // Most samples have the entries of the last one, in the same order.
+            let before =
+                olds.next().filter(|it| it.0 == key).map(|it| it.1).or_else(|| old?.get(key));
             kept += usize::from(before.is_some());
             visit([before, Some(entry)])?;
         }

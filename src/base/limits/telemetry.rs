@@ -36,7 +36,10 @@ pub(crate) const UNCLAIMED_SUBSCRIPTION_S: u64 = 60;
 pub(crate) const GNMI_REQUEST_BYTES_MAX: [usize; 2] = [64 << 20, 1 << 20];
 /// Bytes after which an update continues in another notification. Clients accept 4 MiB.
 #[cfg(feature = "gnmi")]
-pub(crate) const GNMI_NOTIFICATION_BYTES: usize = 256 << 10;
+pub(crate) const GNMI_NOTIFICATION_BYTES: usize = 64 << 10;
+/// Responses of one call that wait for its connection, which sends short ones in one write.
+#[cfg(feature = "gnmi")]
+pub(crate) const GNMI_WAITING_MAX: usize = 16;
 /// Steps through the schema for the paths of one request.
 #[cfg(feature = "gnmi")]
 pub(crate) const GNMI_PATH_STEPS_MAX: u64 = 4 << 20;

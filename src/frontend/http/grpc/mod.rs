@@ -8,7 +8,8 @@ use super::WebClient;
 use super::body::{ReplyBody, receive};
 use super::sessions::SessionLease;
 use crate::base::limits::{
-    GNMI_PATH_STEPS_MAX, GNMI_REQUEST_BYTES_MAX, HTTP_HEAD_BYTES_MAX, HTTP_PATIENCE_S,
+    GNMI_PATH_STEPS_MAX, GNMI_REQUEST_BYTES_MAX, GNMI_WAITING_MAX, HTTP_HEAD_BYTES_MAX,
+    HTTP_PATIENCE_S,
 };
 use crate::base::steps::{Steps, Stopped};
 use crate::gnmi::DESCRIPTORS;
@@ -123,7 +124,7 @@ impl StreamingService<Bytes> for CallStart {
 
     fn call(&mut self, request: tonic::Request<Streaming<Bytes>>) -> Self::Future {
         // One place is for the status, so that a client which has stalled does not see a success.
-        let (responses, stream) = mpsc::channel(3);
+        let (responses, stream) = mpsc::channel(GNMI_WAITING_MAX + 1);
         if let (Some((method, session, memory)), Ok(last)) =
             (self.0.take(), responses.clone().try_reserve_owned())
         {

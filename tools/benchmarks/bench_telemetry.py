@@ -83,15 +83,20 @@ class TelemetryBench(Rows):
         for each in (10, 1):
             self.with_agent(COUNTERS // divisor // each, "counters", functools.partial(self.counters, each=each))
 
+    @contextlib.contextmanager
+    def publisher(self, name: str) -> Iterator[Publisher]:
+        agent = Publisher(self.options.agent, self.options.work / f"{name}-{len(self.rows)}")
+        try:
+            agent.start()
+            agent.wait_until("open", lambda: all(line in agent.log.read_text() for line in ("NETCONF is open", "listening for HTTPS")))
+            yield agent
+        finally:
+            agent.stop(signal.SIGKILL)
+
     def with_agent(self, entries: int, name: str, measure: Callable[[Publisher, int], None]) -> None:
         def attempt() -> None:
-            agent = Publisher(self.options.agent, self.options.work / f"agent-{len(self.rows)}")
-            try:
-                agent.start()
-                agent.wait_until("open", lambda: all(line in agent.log.read_text() for line in ("NETCONF is open", "listening for HTTPS")))
+            with self.publisher("agent") as agent:
                 measure(agent, entries)
-            finally:
-                agent.stop(signal.SIGKILL)
         self.attempt(entries, name, attempt)
 
     def latency(self, agent: Publisher, entries: int, sessions: int, each: int, budget_ms: float) -> None:
@@ -117,25 +122,27 @@ class TelemetryBench(Rows):
         session.fill(entries)
         paths = [f"{LIST}[id='{number:07}']" for number in range(1, entries)]
 
-        def commit_ms() -> float:
+        def relative_time(other: Session) -> float:
+            """Returns the time of a commit against that of an agent without subscriptions, because the speed of a machine drifts."""
             agent.settle()
-            return edit_ms(session, ["0000000"] * 5 * self.options.reps)
+            return statistics.median(edit_ms(session, ["0000000"] * 5) / edit_ms(other, ["0000000"] * 5) for _ in range(self.options.reps))
 
         def has_no_subscriptions() -> bool:
             return "<id>" not in session.request(f'<get><filter><subscriptions xmlns="{SUBSCRIPTIONS}"/></filter></get>', "<data").string
 
-        alone, beside = [], []
-        for _ in range(ROUNDS):
-            agent.wait_until("without subscriptions", has_no_subscriptions)
-            alone.append(commit_ms())
-            with contextlib.ExitStack() as stack:
-                for first in range(SESSIONS):
-                    stack.enter_context(agent.subscribe("YANG push", paths[first::SESSIONS]))
-                beside.append(commit_ms())
-        ratios = [one / other for one, other in zip(beside, alone, strict=True)]
-        name = f"commit beside {len(paths):,} other subscriptions"
-        self.row(entries, f"{name}, p50", statistics.median(beside), "ms", note=f"{statistics.median(alone):.3f} ms beside none")
-        self.row(entries, f"{name} / none", statistics.median(ratios), "times", 1.05, note=f"{min(ratios):.2f} to {max(ratios):.2f} in {ROUNDS} rounds")
+        ratios = []
+        with self.publisher("reference") as reference:
+            other = Session.local(reference)
+            other.fill(entries)
+            for _ in range(ROUNDS):
+                agent.wait_until("without subscriptions", has_no_subscriptions)
+                alone = relative_time(other)
+                with contextlib.ExitStack() as stack:
+                    for first in range(SESSIONS):
+                        stack.enter_context(agent.subscribe("YANG push", paths[first::SESSIONS]))
+                    ratios.append(relative_time(other) / alone)
+        name = f"commit beside {len(paths):,} other subscriptions / none"
+        self.row(entries, name, statistics.median(ratios), "times", 1.05, note=f"{min(ratios):.2f} to {max(ratios):.2f} in {ROUNDS} rounds")
 
     def counters(self, agent: Publisher, entries: int, each: int) -> None:
         """Divides the processor time by the samples that have arrived, so that an agent gains nothing if it skips some."""

@@ -1,6 +1,6 @@
 //! The children of a container or list entry.
 
-use super::leafs::{self, Leafs, Packer};
+use super::leafs::{self, Leafs, Packed, Packer};
 use super::{LeafListEntries, ListEntries, Text};
 use crate::base::ids::Digest;
 use crate::yang::schema::NodeId;
@@ -14,7 +14,7 @@ pub(crate) struct Container(ContainerRepr);
 /// The two forms of a container. Most list entries contain only leafs.
 #[derive(Clone)]
 enum ContainerRepr {
-    Leafs(Arc<str>),
+    Leafs(Packed),
     /// Invariant: `inner` is not empty, so that equal content has one form.
     Mixed(Arc<Mixed>),
 }
@@ -22,7 +22,7 @@ enum ContainerRepr {
 /// Leafs together with other children.
 #[derive(Clone)]
 pub(super) struct Mixed {
-    leafs: Arc<str>,
+    leafs: Packed,
     /// The children that are not leafs, sorted by schema number.
     inner: Vec<(NodeId, Child)>,
     /// Invariant: the digest of the other fields, or not set.
@@ -52,7 +52,7 @@ pub(crate) enum ChildRef<'a> {
 
 impl Default for Container {
     fn default() -> Self {
-        Self(ContainerRepr::Leafs(Arc::default()))
+        Self(ContainerRepr::Leafs(leafs::none()))
     }
 }
 
@@ -64,7 +64,7 @@ impl fmt::Debug for Container {
 
 impl Container {
     /// Returns the packed leafs.
-    pub(super) fn leafs(&self) -> &Arc<str> {
+    pub(super) fn leafs(&self) -> &str {
         match &self.0 {
             ContainerRepr::Leafs(leafs) => leafs,
             ContainerRepr::Mixed(mixed) => &mixed.leafs,
@@ -191,12 +191,12 @@ impl Container {
         let mixed = self.edit();
         let (_, child) = mixed.inner.remove(at);
         if mixed.inner.is_empty() {
-            self.0 = ContainerRepr::Leafs(Arc::clone(&mixed.leafs));
+            self.0 = ContainerRepr::Leafs(Packed::clone(&mixed.leafs));
         }
         Some(child)
     }
 
-    fn set_leafs(&mut self, leafs: Arc<str>) {
+    fn set_leafs(&mut self, leafs: Packed) {
         match &mut self.0 {
             ContainerRepr::Leafs(slot) => *slot = leafs,
             ContainerRepr::Mixed(_) => self.edit().leafs = leafs,
@@ -208,7 +208,7 @@ impl Container {
     /// leaf.
     fn edit(&mut self) -> &mut Mixed {
         if let ContainerRepr::Leafs(leafs) = &mut self.0 {
-            let leafs = std::mem::take(leafs);
+            let leafs = Packed::clone(leafs);
             let mixed = Mixed { leafs, inner: Vec::with_capacity(1), digest: OnceLock::new() };
             self.0 = ContainerRepr::Mixed(Arc::new(mixed));
         }
@@ -225,7 +225,9 @@ impl Container {
     /// Returns whether both containers share the same memory, so that their content is equal.
     pub(crate) fn same(&self, other: &Container) -> bool {
         match (&self.0, &other.0) {
-            (ContainerRepr::Leafs(leafs), ContainerRepr::Leafs(other)) => Arc::ptr_eq(leafs, other),
+            (ContainerRepr::Leafs(leafs), ContainerRepr::Leafs(other)) => {
+                Packed::ptr_eq(leafs, other)
+            }
             (ContainerRepr::Mixed(mixed), ContainerRepr::Mixed(other)) => Arc::ptr_eq(mixed, other),
             (ContainerRepr::Leafs(_) | ContainerRepr::Mixed(_), _) => false,
         }
@@ -236,7 +238,7 @@ impl Container {
     pub(crate) fn known_equal(&self, other: &Container) -> bool {
         match (&self.0, &other.0) {
             (ContainerRepr::Leafs(leafs), ContainerRepr::Leafs(other)) => {
-                Arc::ptr_eq(leafs, other) || leafs == other
+                Packed::ptr_eq(leafs, other) || leafs == other
             }
             (ContainerRepr::Mixed(mixed), ContainerRepr::Mixed(other)) => {
                 let digests = (mixed.digest.get(), other.digest.get());

@@ -6,7 +6,16 @@
 //! valid UTF-8, and the values need not be checked again.
 
 use crate::yang::schema::NodeId;
-use std::sync::Arc;
+use std::sync::LazyLock;
+
+/// A packed text. Each list entry has one, and this pointer saves it the counter of weak references.
+pub(super) type Packed = triomphe::Arc<str>;
+
+/// Returns the text without leafs. All its copies share their memory.
+pub(super) fn none() -> Packed {
+    static NONE: LazyLock<Packed> = LazyLock::new(|| Packed::from(""));
+    Packed::clone(&NONE)
+}
 
 /// The leafs of a packed text, in schema order.
 #[derive(Debug, Clone, Copy)]
@@ -111,8 +120,8 @@ impl Packer {
     }
 
     /// Returns the packed leafs.
-    pub(super) fn finish(self) -> Arc<str> {
-        Arc::from(self.packed)
+    pub(super) fn finish(self) -> Packed {
+        Packed::from(self.packed)
     }
 }
 

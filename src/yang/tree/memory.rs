@@ -38,7 +38,7 @@ impl<'a> MemoryCount<'a> {
 
     fn container(&mut self, own: &'a Container, other: Option<&'a Container>) {
         if other.is_none_or(|other| !own.same(other)) {
-            self.text(own.leafs(), other.map(|other| &**other.leafs()));
+            self.text(own.leafs(), other.map(Container::leafs));
             if let Some(mixed) = own.mixed() {
                 self.bytes += ALLOCATION_BYTES + size_of_val(mixed) + size_of_val(own.inner());
                 self.pending.push((own, other));

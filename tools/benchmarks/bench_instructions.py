@@ -52,10 +52,10 @@ class InstructionsBench(Rows):
         self.attempt(ENTRIES, "instructions", self.measure)
 
     def measure(self):
-        idle = self.count(None)
+        idle, _ = self.count(None)
         for name, task in ("edit of running", "edit"), ("candidate edit and commit", "commit"), ("get-config of one entry", "get"):
-            more = self.count(task) - idle
-            self.row(ENTRIES, f"{name}, instructions", more / REQUESTS / 1000, "thousand")
+            counted, requests = self.count(task)
+            self.row(ENTRIES, f"{name}, instructions", (counted - idle) / requests / 1000, "thousand")
 
     def count(self, task):
         agent = CountedAgent(self.options.agent, self.options.work / (task or "idle"))
@@ -63,8 +63,8 @@ class InstructionsBench(Rows):
             agent.start()
             agent.wait()
             self.load(agent.target, "fill-running", entries=ENTRIES)
-            if task:
-                self.load(agent.target, task, entries=ENTRIES, reps=REQUESTS)
-            return agent.instructions()
+            # On a slow machine, the load generator ends early.
+            requests = self.load(agent.target, task, entries=ENTRIES, reps=REQUESTS)["n"] if task else 0
+            return agent.instructions(), requests
         finally:
             agent.stop()

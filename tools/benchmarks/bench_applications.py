@@ -68,10 +68,13 @@ class ApplicationsBench(Rows):
         # The processes of the current measurement.
         self.running = None
 
-    def run(self):
+    def compile_application(self):
         library = ROOT / "tools/clients/c"
         subprocess.run(["cc", "-O2", "-I", library, library / "quorate.c", ROOT / "tools/benchmarks/bench_application.c",
                         "-o", *self.languages["C"]], check=True, timeout=PATIENCE_S)
+
+    def run(self):
+        self.compile_application()
         for measure in (self.round_trips, self.idle, self.one_voter, self.other_observers, self.providers,
                         self.sleeping_provider, self.thinking_voter, self.initial_content,
                         self.writes_on_one_node, self.writes_on_three_nodes, self.voters_in_turns):

@@ -43,7 +43,7 @@ def service_rows(bench, target, entries):
     bench.attempt(entries, "constraints: validate", validate)
 
 
-def libyang_ms(bench, entries):
+def libyang_ms(bench, entries, rounds=ROUNDS):
     """Returns the time that libyang needs to validate the same services, without parsing.
 
     Returns None if there is no yanglint.
@@ -67,6 +67,6 @@ def libyang_ms(bench, entries):
             raise Failed(f"yanglint: {done.stderr.strip()[-500:]}")
         return time.monotonic() - began
 
-    rounds = [took_s("config") - took_s("edit") for _ in range(ROUNDS)]
+    times = [took_s("config") - took_s("edit") for _ in range(rounds)]
     document.unlink()
-    return 1e3 * statistics.median(rounds)
+    return 1e3 * statistics.median(times)

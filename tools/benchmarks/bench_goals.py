@@ -1,0 +1,164 @@
+"""tools/bench --goals: the ratios of src/docs/performance.md. Both sides of each take turns in this one run."""
+
+import contextlib
+import os
+import pathlib
+import signal
+import statistics
+import time
+from collections.abc import Iterable
+from typing import Any
+from unittest import mock
+
+from bench_applications import OBSERVERS, ROUTES, ApplicationsBench
+from bench_bars import bars
+from bench_members import ROOT, Agent, EtcdMembers, Nodes
+from bench_peers import program
+from bench_rows import Failed
+from bench_services import libyang_ms
+
+ENTRIES, MANY, ROUNDS, MERGE_MS = 10_000, 1_000_000, 5, 250
+# Long enough for several snapshots.
+STEADY_S = 20
+# After this time, the memory that only a load needed is free again.
+REST_S = 20
+# The lowest ratio to the plain cluster, or to etcd, by the number of clients.
+VOTERS: dict[str, dict[int, float]] = {
+    "a linked participant with a pipeline": {32: 0.7, 128: 0.7},
+    "a linked participant without one": {},
+    "an application": {128: 0.6},
+}
+ETCD = {8: 1.2, 128: 1.5}
+
+Rounds = list[dict[str, float]]
+
+
+def median(rounds: Rounds, number: str = "per_s") -> float:
+    return statistics.median(it[number] for it in rounds)
+
+
+def await_idle_machine() -> None:
+    """Waits up to 10 s until the servers of the last turn have done their remaining work."""
+
+    def busy_s() -> float:
+        user, nice, system = map(int, pathlib.Path("/proc/stat").read_text().split()[1:4])
+        return (user + nice + system) / os.sysconf("SC_CLK_TCK")
+
+    for _ in range(100):
+        before = busy_s()
+        time.sleep(0.1)
+        if busy_s() - before <= 0.05:
+            return
+
+
+class GoalsBench(ApplicationsBench):
+    """The rows of --goals."""
+
+    running: Any
+
+    def run(self) -> None:
+        self.compile_application()
+        self.many = ENTRIES if self.options.quick else MANY
+        for measure in (self.three_nodes, self.one_node, self.large_list):
+            with contextlib.ExitStack() as self.running:
+                self.attempt(None, measure.__name__.replace("_", " "), measure)
+
+    def write(self, server: Any, clients: int, seconds: float) -> dict[str, float]:
+        await_idle_machine()
+        numbers = self.load(server.target, "write", entries=ENTRIES, sessions=clients, seconds=seconds)
+        if numbers["errors"]:
+            raise Failed(f"{numbers['errors']:.0f} writes failed")
+        return numbers
+
+    def turns(self, servers: dict[str, Any], clients: int) -> dict[str, Rounds]:
+        measured: dict[str, Rounds] = {name: [] for name in servers}
+        for _ in range(1 if self.options.quick else ROUNDS):
+            for name, server in servers.items():
+                measured[name].append(self.write(server, clients, self.options.seconds))
+        return measured
+
+    def ratio(self, name: str, one: Rounds, other: Rounds, goal: float | None, number: str = "per_s") -> None:
+        ratios = [a[number] / b[number] for a, b in zip(one, other, strict=True)]
+        note = f"{median(one, number):.5g} against {median(other, number):.5g}; {min(ratios):.2f} to {max(ratios):.2f}"
+        self.row(ENTRIES, name, statistics.median(ratios), "times", goal, rate=number == "per_s", note=note)
+
+    def started(self, system: Any) -> Any:
+        """Starts a cluster, and returns its leader."""
+        self.running.callback(lambda: [member.stop(signal.SIGKILL) for member in system.members])
+        system.start()
+        if isinstance(system, Nodes):
+            self.load(system.leader().target, "fill-running", entries=ENTRIES)
+        return system.leader()
+
+    def nodes(self, agent: Any, participant: Any = None) -> Nodes:
+        directory = self.options.work / f"cluster-{next(self.numbers)}"
+        directory.mkdir()
+        return Nodes(agent, directory, participant)
+
+    def three_nodes(self) -> None:
+        etcd, agent = program("etcd", self.options.work), self.options.agent
+        if not etcd:
+            raise Failed("etcd is neither installed nor available as Debian's etcd-server")
+        self.say(etcd.version())
+        both = {"Quorate": self.started(self.nodes(agent)), "etcd": self.started(EtcdMembers(etcd.path, self.options.work))}
+        leaders = [self.started(self.nodes(agent, self.options.participant))]
+        with mock.patch.dict(os.environ, ONE_AT_A_TIME="1"):
+            leaders.append(self.started(self.nodes(agent, self.options.participant)))
+        leaders.append(self.started(nodes := self.nodes(agent)))
+        self.in_service(leaders[-1], [self.application(it.applications, "C", "voter") for it in nodes.members])
+        voters, rates = dict(zip(VOTERS, leaders, strict=True)), {}
+        for clients in (1, 8, 32, 128):
+            measured = self.turns(both | voters if clients >= 32 else both, clients)
+            ours, theirs = measured["Quorate"], measured["etcd"]
+            rates[clients] = {name: median(measured[name]) for name in both}
+            self.ratio(f"three nodes, {clients} clients, against etcd", ours, theirs, ETCD.get(clients))
+            if clients == 1:
+                self.ratio("three nodes, time of one write, against etcd", ours, theirs, 0.9, "p50")
+            for name in (it for it in voters if it in measured):
+                self.ratio(f"{name}, {clients} clients", measured[name], ours, VOTERS[name].get(clients))
+        if not self.options.quick:
+            (ROOT / "tools/etcd.svg").write_text(bars("Durable writes a second, three nodes", rates))
+        if self.options.earlier:
+            both["earlier"] = self.started(self.nodes(self.options.earlier))
+        for name, leader in both.items():
+            numbers = self.write(leader, 8, self.options.seconds if self.options.quick else STEADY_S)
+            self.row(ENTRIES, f"longest write with 8 clients, {name}", numbers["max"], "ms", note=f"p99 {numbers['p99']:.1f} ms")
+
+    def observed(self, arguments: Iterable[int]) -> Agent:
+        agent = self.agent(ENTRIES)
+        self.in_service(agent, [self.application(agent.applications, "C", "observer", ROUTES, *arguments) for _ in range(OBSERVERS)])
+        return agent
+
+    def one_node(self) -> None:
+        agents = {"plain": self.agent(ENTRIES)}
+        edits, syncs = [], []
+        for _ in range(ROUNDS):
+            await_idle_machine()
+            edits.append(self.load(agents["plain"].target, "edit", entries=ENTRIES, reps=self.options.reps))
+            syncs.append({"p50": self.load([], "floor", reps=self.options.reps)["fdatasync_p50"]})
+        self.ratio("one node, time of one edit, against fdatasync", edits, syncs, 2, "p50")
+        if self.options.earlier:
+            with mock.patch.object(self.options, "agent", self.options.earlier):
+                agents["earlier"] = self.agent(ENTRIES)
+        observers = {f"{OBSERVERS} observers with merge-ms {MERGE_MS}": self.observed([MERGE_MS]), f"{OBSERVERS} observers": self.observed([])}
+        measured = self.turns(agents | observers, 32)
+        if self.options.earlier:
+            self.ratio("one node, 32 clients, against --earlier", measured["plain"], measured["earlier"], 2)
+        for name in observers:
+            self.ratio(f"one node, 32 clients, {name}", measured[name], measured["plain"], 0.5)
+
+    def large_list(self) -> None:
+        agent = self.agent(0)
+        before = agent.memory("VmRSS")
+        self.load(agent.target, "fill-running", entries=self.many)
+        peak = agent.memory("VmHWM") - before
+        time.sleep(0 if self.options.quick else REST_S)
+        self.row(self.many, "memory of an entry after the load", (agent.memory("VmRSS") - before) / self.many, "bytes", 120)
+        self.row(self.many, "memory of an entry at the peak of the load", peak / self.many, "bytes", 350)
+        agent.stop(signal.SIGKILL)
+        theirs, agent = libyang_ms(self, self.many, rounds=1), self.agent(0)
+        if not theirs:
+            raise Failed("yanglint is missing")
+        self.load(agent.target, "fill-services", entries=self.many, reps=1)
+        ours = self.load(agent.target, "validate", entries=self.many, reps=3, **{"from": 1})["p50"]
+        self.row(self.many, "validation of changed services, against libyang", ours / theirs, "times", 0.25, note=f"{ours:.0f} against {theirs:.0f} ms")

@@ -27,6 +27,21 @@ impl<'a> Applier<'a> {
         }
     }
 
+    /// Records that the edit touches these leafs of the current node, or the node itself if there are none.
+    pub(super) fn touch_leafs(&mut self, leafs: impl Iterator<Item = NodeId>) {
+        let before = self.touches;
+        for leaf in leafs {
+            self.touches += 1;
+            if !self.covered {
+                let above = self.path.iter().map(|edit| (edit.node, edit.key().cloned()));
+                self.footprint.add(above.chain([(leaf, None)]).collect());
+            }
+        }
+        if self.touches == before {
+            self.touch();
+        }
+    }
+
     /// Records that the current node must exist, although the edit does not touch it.
     pub(super) fn add_precondition(&mut self) {
         self.has_preconditions |= !self.covered;

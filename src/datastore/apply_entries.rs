@@ -1,7 +1,7 @@
 //! Applies edits to the entries of lists and leaf-lists (RFC 7950, 7.7.9 and 7.8.6).
 
 use super::apply::{Applier, Level};
-use super::edit::{EditNode, EditOperation, EditValue, Insert};
+use super::edit::{EditEntry, EditNode, EditOperation, EditValue, Insert};
 use super::operation::{Existence, NodeAction, states_data};
 use crate::yang::error::{DataError, DataErrorKind};
 use crate::yang::schema::{self, NodeId, NodeKind, OrderedBy};
@@ -176,6 +176,21 @@ impl<'a, V: Clone> EditRun<'a, V> {
     }
 }
 
+impl<'a> EditRun<'a, Container> {
+    /// Sets an entry that has had the content `old`.
+    fn update(&mut self, key: &'a Key, new: Container, old: &Container, insert: Option<&Insert>) {
+        if old.same(&new) { self.keep(key, insert) } else { self.put(key, new, insert) }
+    }
+}
+
+/// Returns the length of all key values of an entry.
+fn keys_bytes(list: &schema::List, entry: &EditEntry) -> usize {
+    match entry.packed() {
+        Some(leafs) => leafs.own_leafs().take(list.keys.len()).map(|(_, text)| text.len()).sum(),
+        None => entry.values().iter().map(|value| value.len()).sum(),
+    }
+}
+
 impl<'a> Applier<'a> {
     /// Applies an edit to a list entry. Returns the level of its children if they must be edited
     /// first.
@@ -186,7 +201,7 @@ impl<'a> Applier<'a> {
         edit: &'a EditNode,
     ) -> Result<Option<Level<'a>>, DataError> {
         let EditValue::Entry(entry) = &edit.value else { return Err(self.schema_mismatch()) };
-        let (key, values) = (&entry.key, &*entry.values);
+        let key = entry.key();
         let mut run = level.list(edit.node, ListEntries::new(list.order, self.seed));
         self.check_insert(list.order, edit)?;
         let step = self.decide(edit, run.existence(key))?;
@@ -201,29 +216,32 @@ impl<'a> Applier<'a> {
             }
             NodeAction::Build => {
                 self.check_anchor(&run, key, edit)?;
-                if created
-                    && values.iter().map(|value| value.len()).sum::<usize>() > self.keys_bytes_max
-                {
+                if created && keys_bytes(list, entry) > self.keys_bytes_max {
                     let message = format!(
                         "the keys of a list entry can have at most {} bytes",
                         self.keys_bytes_max
                     );
                     return Err(self.error(DataErrorKind::InvalidValue, message));
                 }
-                if let Some(content) =
-                    created.then(|| self.plain_entry(list, values, edit)).flatten()
-                {
+                let plain = || created.then(|| self.plain_entry(list, entry.values(), edit))?;
+                if let Some(content) = entry.packed().cloned().or_else(plain) {
                     self.touch();
                     run.put(key, content, edit.insert());
                     None
                 } else {
-                    let start = self.keys(list, values)?;
+                    let start = self.keys(list, entry.values())?;
                     Some(self.entry_level(old, Some(start), edit))
                 }
             }
             NodeAction::Keep => {
                 self.check_anchor(&run, key, edit)?;
-                Some(self.entry_level(old, None, edit))
+                if let Some(leafs) = entry.packed() {
+                    self.touch_leafs(leafs.own_leafs().skip(list.keys.len()).map(|(node, _)| node));
+                    run.update(key, old.with_leafs_of(leafs), &old, edit.insert());
+                    None
+                } else {
+                    Some(self.entry_level(old, None, edit))
+                }
             }
         };
         level.open = Some(OpenList::List(run));

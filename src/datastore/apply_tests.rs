@@ -347,7 +347,7 @@ fn insert_is_an_unknown_attribute_in_a_system_ordered_list() {
     let EditValue::Entry(entry) = &mut edit.nodes[0].children_mut().unwrap()[0].value else {
         panic!()
     };
-    entry.insert = Some(Box::new(super::edit::Insert::First));
+    *entry.insert_mut() = Some(Box::new(super::edit::Insert::First));
     let error = apply_edit(&schema, &tree(""), &edit).unwrap_err();
     assert_eq!(fault(&schema, &error), "unknown-attribute insert l /c/l[a]");
 }
@@ -502,8 +502,8 @@ fn a_large_load_creates_every_entry() {
             let values: Box<[crate::yang::tree::Text]> = [number.to_string().into()].into();
             let key = schema.list_key(list, &values);
             let children = [node(leaf, EditValue::Leaf(value.into()))].into();
-            let entry = EditEntry { key, values, children, insert: None };
-            node(list, EditValue::Entry(Box::new(entry)))
+            let entry = EditEntry::new(key, values, children, None);
+            node(list, EditValue::Entry(entry))
         };
         let entries = numbers.map(entry).collect();
         super::edit::Edit {

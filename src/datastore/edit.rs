@@ -1,5 +1,6 @@
 //! The content of an `<edit-config>` with resolved names and canonical values.
 
+pub(crate) use super::edit_entry::{EditEntry, pack_entries};
 use crate::base::steps::{Steps, Stopped};
 use crate::yang::path::Selector;
 use crate::yang::schema::{NodeId, Schema};
@@ -42,22 +43,10 @@ pub(crate) enum EditValue {
     /// An empty element, which deletes a leaf, or all entries of a leaf-list. With `create`, the node
     /// must not exist, and keeps its default value.
     Absent,
-    Entry(Box<EditEntry>),
+    Entry(EditEntry),
     Item(Box<EditItem>),
     /// The content of an anydata or anyxml node, as XML that declares every prefix that it uses.
     Any(Box<str>),
-}
-
-/// A list entry.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct EditEntry {
-    pub(crate) key: Key,
-    /// The canonical values from which `key` was made.
-    pub(crate) values: Box<[Text]>,
-    /// The child nodes in the order of the request, including the key leafs.
-    pub(crate) children: Box<[EditNode]>,
-    /// The `insert` and `key` attributes (RFC 7950, 7.8.6). Only for user-ordered lists.
-    pub(crate) insert: Option<Box<Insert>>,
 }
 
 /// A leaf-list entry.
@@ -84,7 +73,13 @@ impl Edit {
         let (mut bytes, mut pending) = (0, self.nodes.iter().collect::<Vec<_>>());
         while let Some(node) = pending.pop() {
             bytes += size_of::<EditNode>() + node.value_bytes();
-            pending.extend(node.children());
+            match node.packed() {
+                Some(leafs) => {
+                    let sizes = leafs.own_leafs().map(|(_, it)| size_of::<EditNode>() + it.len());
+                    bytes += sizes.sum::<usize>();
+                }
+                None => pending.extend(node.children()),
+            }
         }
         bytes
     }
@@ -94,15 +89,21 @@ impl Edit {
     /// # Errors
     /// If not enough steps are left.
     pub(crate) fn count(&self, steps: &Steps<'_>) -> Result<(), Stopped> {
+        let take = |value_bytes: usize| {
+            steps.take(STEPS_PER_NODE)?;
+            steps.take_count(value_bytes / BYTES_PER_STEP)
+        };
         let mut levels = vec![self.nodes.iter()];
         while let Some(level) = levels.last_mut() {
             let Some(node) = level.next() else {
                 levels.pop();
                 continue;
             };
-            steps.take(STEPS_PER_NODE)?;
-            steps.take_count(node.value_bytes() / BYTES_PER_STEP)?;
-            levels.push(node.children().iter());
+            take(node.value_bytes())?;
+            match node.packed() {
+                Some(leafs) => leafs.own_leafs().try_for_each(|(_, text)| take(text.len()))?,
+                None => levels.push(node.children().iter()),
+            }
         }
         Ok(())
     }
@@ -122,13 +123,8 @@ fn nodes_of(schema: &Schema, content: &Container, operation: EditOperation) -> V
                 for (key, entry) in list.iter() {
                     let values = schema.keys(node).iter().filter_map(|key| entry.leaf(*key));
                     let values = values.map(Text::new).collect();
-                    let entry = EditEntry {
-                        key: key.clone(),
-                        values,
-                        children: children(entry),
-                        insert: None,
-                    };
-                    add(EditValue::Entry(Box::new(entry)));
+                    let entry = EditEntry::new(key.clone(), values, children(entry), None);
+                    add(EditValue::Entry(entry));
                 }
             }
             ChildRef::LeafList(list) => {
@@ -156,9 +152,14 @@ impl EditNode {
     pub(crate) fn children(&self) -> &[EditNode] {
         match &self.value {
             EditValue::Container(children) => children,
-            EditValue::Entry(entry) => &entry.children,
+            EditValue::Entry(entry) => entry.children(),
             EditValue::Leaf(_) | EditValue::Absent | EditValue::Item(_) | EditValue::Any(_) => &[],
         }
+    }
+
+    /// Returns the content of a packed list entry (see `EditEntry::packed`).
+    pub(crate) fn packed(&self) -> Option<&Container> {
+        if let EditValue::Entry(entry) = &self.value { entry.packed() } else { None }
     }
 
     /// Returns the child nodes, or `None` if the node cannot have any.
@@ -166,7 +167,7 @@ impl EditNode {
     pub(crate) fn children_mut(&mut self) -> Option<&mut Box<[EditNode]>> {
         match &mut self.value {
             EditValue::Container(children) => Some(children),
-            EditValue::Entry(entry) => Some(&mut entry.children),
+            EditValue::Entry(entry) => Some(entry.children_mut()),
             EditValue::Leaf(_) | EditValue::Absent | EditValue::Item(_) | EditValue::Any(_) => None,
         }
     }
@@ -174,7 +175,7 @@ impl EditNode {
     /// Returns the key of a list or leaf-list entry.
     pub(crate) fn key(&self) -> Option<&Key> {
         match &self.value {
-            EditValue::Entry(entry) => Some(&entry.key),
+            EditValue::Entry(entry) => Some(entry.key()),
             EditValue::Item(item) => Some(&item.key),
             EditValue::Container(_)
             | EditValue::Leaf(_)
@@ -186,7 +187,7 @@ impl EditNode {
     /// Returns the position that the request names for an entry.
     pub(crate) fn insert(&self) -> Option<&Insert> {
         match &self.value {
-            EditValue::Entry(entry) => entry.insert.as_deref(),
+            EditValue::Entry(entry) => entry.insert(),
             EditValue::Item(item) => item.insert.as_deref(),
             EditValue::Container(_)
             | EditValue::Leaf(_)
@@ -199,7 +200,7 @@ impl EditNode {
     /// leaf-list entry.
     pub(crate) fn selector(&self) -> Selector {
         match &self.value {
-            EditValue::Entry(entry) => Selector::Keys(entry.values.to_vec()),
+            EditValue::Entry(entry) => Selector::Keys(entry.values().to_vec()),
             EditValue::Item(item) => Selector::Value(item.value.clone()),
             EditValue::Container(_)
             | EditValue::Leaf(_)

@@ -87,8 +87,8 @@ impl RandomEdits<'_> {
                 values.extend((1..list.keys.len()).map(|_| number(&mut self.dice)));
                 let key = self.schema.list_key(id, &values);
                 let (values, children) = (values.into(), Box::default());
-                let entry = EditEntry { key, values, children, insert: None };
-                (EditValue::Entry(Box::new(entry)), list.order)
+                let entry = EditEntry::new(key, values, children, None);
+                (EditValue::Entry(entry), list.order)
             }
             NodeKind::LeafList(items) => {
                 let numbers = *self.schema.node(id).name == *"ll";
@@ -107,7 +107,7 @@ impl RandomEdits<'_> {
         let insert = (order == OrderedBy::User && self.operations > 0 && self.dice.below(3) == 0)
             .then(|| Box::new(self.insert(id)));
         match &mut value {
-            EditValue::Entry(entry) => entry.insert = insert,
+            EditValue::Entry(entry) => *entry.insert_mut() = insert,
             EditValue::Item(item) => item.insert = insert,
             _ => assert!(insert.is_none(), "only entries have a position"),
         }
@@ -135,7 +135,7 @@ impl RandomEdits<'_> {
         );
         let mut children = Vec::new();
         if let EditValue::Entry(entry) = &node.value {
-            for (key, value) in keys.iter().zip(&entry.values) {
+            for (key, value) in keys.iter().zip(entry.values()) {
                 let mut leaf = self.node(*key, node.operation);
                 leaf.value = EditValue::Leaf(value.clone());
                 children.push(leaf);
@@ -286,7 +286,7 @@ impl NaiveModel<'_> {
         let mut start = if fresh { vec![] } else { old_children.clone() };
         if let (EditValue::Entry(entry), NodeKind::List(list)) = (&edit.value, kind) {
             start.retain(|child| !list.keys.contains(&child.node));
-            let keys = list.keys.iter().zip(&entry.values);
+            let keys = list.keys.iter().zip(entry.values());
             start.extend(keys.map(|(node, value)| ModelElement {
                 node: *node,
                 key: None,
@@ -410,6 +410,33 @@ fn the_order_of_siblings_does_not_matter() {
             assert_eq!(roots(&one.footprint), roots(&two.footprint), "{edit:#?} {other:#?}");
         }
     });
+}
+
+/// Packs all entries that can be packed, and returns their number.
+fn pack(schema: &Schema, nodes: &mut [EditNode]) -> usize {
+    let inner = nodes.iter_mut().filter_map(EditNode::children_mut);
+    let below: usize = inner.map(|children| pack(schema, children)).sum();
+    super::edit::pack_entries(schema, nodes);
+    below + nodes.iter().filter_map(EditNode::packed).count()
+}
+
+#[test]
+fn packed_entries_have_the_same_effect_and_cost_and_can_be_sent() {
+    let mut packed_entries = 0;
+    for_random(|random| {
+        let (before, edit) = (random.tree(), random.edit());
+        let mut packed = edit.clone();
+        packed_entries += pack(random.schema, &mut packed.nodes);
+        let sent: Edit = postcard::from_bytes(&postcard::to_stdvec(&packed).unwrap()).unwrap();
+        assert_eq!((&sent, packed.bytes()), (&packed, sent.bytes()));
+        let result = |edit| {
+            let edited = apply_edit(random.schema, &before, edit).ok()?;
+            Some((edited.tree, roots(&edited.footprint), edited.has_preconditions))
+        };
+        assert_eq!(result(&packed), result(&edit), "{edit:#?}");
+        assert_eq!(result(&sent), result(&edit), "{edit:#?}");
+    });
+    assert!(packed_entries > 100, "{packed_entries}");
 }
 
 /// Removes values and order, so that only the existing nodes are compared.

@@ -9,6 +9,7 @@ pub(crate) mod candidate;
 pub(crate) mod choices;
 pub(crate) mod conditions;
 pub(crate) mod edit;
+mod edit_entry;
 pub(crate) mod footprint;
 mod footprint_of_diff;
 mod graft;

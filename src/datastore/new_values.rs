@@ -53,17 +53,24 @@ fn is_final(schema: &Schema, node: NodeId, value: &str) -> bool {
 
 fn are_final(schema: &Schema, edits: &[EditNode]) -> bool {
     edits.iter().filter(|edit| schema.has_rules_for_new(edit.node)).all(|edit| {
+        if matches!(edit.insert(), Some(Insert::Before(_) | Insert::After(_))) {
+            return false;
+        }
+        if let Some(leafs) = edit.packed() {
+            let mut concerned =
+                leafs.own_leafs().filter(|(leaf, _)| schema.has_rules_for_new(*leaf));
+            return concerned.all(|(leaf, value)| is_final(schema, leaf, value));
+        }
         let own = match &edit.value {
             EditValue::Leaf(value) => is_final(schema, edit.node, value),
             EditValue::Item(item) => is_final(schema, edit.node, &item.value),
             EditValue::Entry(entry) => {
-                let mut keys = schema.keys(edit.node).iter().zip(&entry.values);
+                let mut keys = schema.keys(edit.node).iter().zip(entry.values());
                 keys.all(|(key, value)| is_final(schema, *key, value))
             }
             EditValue::Container(_) | EditValue::Absent | EditValue::Any(_) => true,
         };
-        own && !matches!(edit.insert(), Some(Insert::Before(_) | Insert::After(_)))
-            && are_final(schema, edit.children())
+        own && are_final(schema, edit.children())
     })
 }
 
@@ -83,7 +90,7 @@ impl NewValues<'_> {
             self.node(edit, stored, &above.child(node, written.as_ref()))
                 .map_err(|it| it.below(&step))?;
             if let EditValue::Entry(entry) = &edit.value
-                && *written_keys.entry((node, entry.key.clone())).or_insert(written.clone())
+                && *written_keys.entry((node, entry.key().clone())).or_insert(written.clone())
                     != written
             {
                 let message = "the same entry is given in two spellings";
@@ -107,11 +114,12 @@ impl NewValues<'_> {
             }
             EditValue::Entry(entry) => {
                 let find = |key: &Key| stored.list(node)?.get(key);
-                if find(&entry.key).is_none() {
+                if find(entry.key()).is_none() {
                     self.keys(node, entry, path)?;
                 }
-                self.anchor(schema.keys(node), &mut entry.insert, |key| find(key).is_some());
-                self.siblings(&mut entry.children, find(&entry.key).unwrap_or(&empty), path)?;
+                self.anchor(schema.keys(node), entry.insert_mut(), |key| find(key).is_some());
+                let stored = find(entry.key()).unwrap_or(&empty);
+                self.siblings(entry.children_mut(), stored, path)?;
             }
             EditValue::Item(item) => {
                 let exists =
@@ -139,13 +147,14 @@ impl NewValues<'_> {
         entry: &mut EditEntry,
         path: &KeyPath,
     ) -> Result<(), DataError> {
-        for (key, value) in self.schema.keys(list).iter().zip(&mut entry.values) {
+        let mut values: Box<[Text]> = entry.values().into();
+        for (key, value) in self.schema.keys(list).iter().zip(&mut values) {
             *value = self.value(*key, value, &path.child(*key, None))?;
-            for child in entry.children.iter_mut().filter(|child| child.node == *key) {
+            for child in entry.children_mut().iter_mut().filter(|child| child.node == *key) {
                 child.value = EditValue::Leaf(value.clone());
             }
         }
-        entry.key = self.schema.list_key(list, &entry.values);
+        entry.set_key(self.schema.list_key(list, &values), values);
         Ok(())
     }
 

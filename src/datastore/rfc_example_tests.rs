@@ -66,7 +66,7 @@ fn the_insert_examples_of_rfc_7950_give_the_stated_results() {
     );
     let rubble = edit.nodes[1].key().unwrap().clone();
     let EditValue::Entry(betty) = &mut edit.nodes[2].value else { panic!() };
-    betty.insert = Some(Box::new(super::edit::Insert::Before(rubble)));
+    *betty.insert_mut() = Some(Box::new(super::edit::Insert::Before(rubble)));
     let edited = apply_edit(&schema, &before, &edit).unwrap();
     assert_eq!(
         show(&schema, &edited.tree),

@@ -153,11 +153,11 @@ impl StatedCollector<'_> {
         entry: &EditEntry,
         has_when: bool,
     ) -> Option<Child> {
-        let old = list.remove(&entry.key).filter(|_| keeps(operation));
+        let old = list.remove(entry.key()).filter(|_| keeps(operation));
         let mut content = old.unwrap_or_default();
-        self.children(&mut content, &entry.children, has_when);
+        self.children(&mut content, entry.children(), has_when);
         if !content.is_empty() {
-            list.insert(entry.key.clone(), content);
+            list.insert(entry.key().clone(), content);
         }
         (!list.is_empty()).then_some(Child::List(list))
     }

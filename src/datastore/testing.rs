@@ -166,7 +166,8 @@ impl NotationParser<'_> {
         match &mut value {
             EditValue::Container(inside) => *inside = children.into(),
             EditValue::Entry(entry) => {
-                (entry.children, entry.insert) = (children.into(), place);
+                *entry.children_mut() = children.into();
+                *entry.insert_mut() = place;
             }
             EditValue::Item(item) => item.insert = place,
             EditValue::Leaf(_) | EditValue::Absent | EditValue::Any(_) => {
@@ -196,7 +197,7 @@ impl NotationParser<'_> {
                 let values = self.words();
                 let key = self.schema.list_key(node, &values);
                 let (values, children) = (values.into(), Box::default());
-                EditValue::Entry(Box::new(EditEntry { key, values, children, insert: None }))
+                EditValue::Entry(EditEntry::new(key, values, children, None))
             }
             (_, None) => EditValue::Absent,
             (_, Some(text)) => panic!("the node cannot have the value {text}"),
@@ -231,7 +232,7 @@ impl NotationParser<'_> {
             operation,
             value: EditValue::Leaf(value.clone()),
         };
-        list.keys.iter().zip(&entry.values).map(key).collect()
+        list.keys.iter().zip(entry.values()).map(key).collect()
     }
 }
 

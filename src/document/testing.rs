@@ -130,7 +130,7 @@ fn fill(schema: &Schema, data: &mut Container, nodes: &[EditNode]) {
                     Some(ChildRef::List(list)) => list.clone(),
                     _ => Entries::new(order, Seed(7)),
                 };
-                list.insert(entry.key.clone(), inside);
+                list.insert(entry.key().clone(), inside);
                 Child::List(list)
             }
             EditValue::Item(item) => {

@@ -127,7 +127,7 @@ impl PasswordLeafs {
     }
 }
 
-/// All nodes of an edit, each before its children.
+/// All nodes of an edit, each before its children, except the leafs of packed entries without a password.
 struct EditedNodes<'a>(Vec<std::slice::IterMut<'a, EditNode>>);
 
 impl<'a> Iterator for EditedNodes<'a> {
@@ -147,7 +147,10 @@ impl<'a> Iterator for EditedNodes<'a> {
                 None
             }
             EditValue::Entry(entry) => {
-                self.0.push(entry.children.iter_mut());
+                if entry.packed().is_none_or(|it| it.own_leafs().any(|it| it.1.starts_with(CLEAR)))
+                {
+                    self.0.push(entry.children_mut().iter_mut());
+                }
                 None
             }
             EditValue::Leaf(text) => Some(text),
@@ -161,6 +164,7 @@ impl<'a> Iterator for EditedNodes<'a> {
 #[cfg(test)]
 mod tests {
     use super::{CLEAR_PASSWORDS_MAX, PasswordLeafs, PasswordPlace, SHORT_EDIT_NODES};
+    use crate::datastore::edit::pack_entries;
     use crate::datastore::testing::{edit, schema};
     use crate::management::request::{ConfigSource, Request};
 
@@ -193,6 +197,19 @@ mod tests {
             let refused = leafs().hash_edit(&mut edit(text), &hash).unwrap_err();
             assert!(refused.contains(expected), "{refused}");
         }
+    }
+
+    #[test]
+    fn clear_text_is_found_in_packed_entries() {
+        let schema = schema();
+        let mut request = edit("c{ l[a]{ v='$0$secret' } l[b]{ v=other } }");
+        let entries = request.nodes[0].children_mut().unwrap();
+        let leafs = PasswordLeafs([(entries[0].children()[1].node, PasswordPlace::Leaf)].into());
+        pack_entries(&schema, entries);
+        assert!(entries.iter().all(|it| it.packed().is_some()));
+        leafs.hash_edit(&mut request, &|password: &str| Ok(format!("hash-of-{password}"))).unwrap();
+        assert_eq!(request, edit("c{ l[a]{ v=hash-of-secret } l[b]{ v=other } }"));
+        assert!(request.nodes[0].children()[1].packed().is_some());
     }
 
     #[test]

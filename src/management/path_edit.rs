@@ -209,7 +209,7 @@ impl EditDraft {
                 };
                 children.splice(..0, schema.keys(node).iter().zip(&values).map(leaf));
                 let (values, children) = (values.into(), children.into());
-                EditValue::Entry(Box::new(EditEntry { key, values, children, insert }))
+                EditValue::Entry(EditEntry::new(key, values, children, insert))
             }
             (Selector::Value(value), Some(key)) => {
                 EditValue::Item(Box::new(EditItem { key, value, insert }))

@@ -152,7 +152,7 @@ fn without_unset(mut edit: Edit) -> Edit {
     fn visit(node: &mut EditNode) {
         match &mut node.value {
             EditValue::Container(children) => children.iter_mut().for_each(visit),
-            EditValue::Entry(entry) => entry.children.iter_mut().for_each(visit),
+            EditValue::Entry(entry) => entry.children_mut().iter_mut().for_each(visit),
             EditValue::Leaf(value) if value == UNSET => {
                 (node.operation, node.value) = (EditOperation::Remove, EditValue::Absent)
             }
@@ -168,7 +168,7 @@ fn require(schema: &Schema, nodes: &mut [EditNode], levels: usize) {
     for node in nodes.iter_mut().filter(|it| levels > 0 || schema.node(it.node).is_key()) {
         match &mut node.value {
             EditValue::Container(children) => require(schema, children, levels - 1),
-            EditValue::Entry(entry) => require(schema, &mut entry.children, levels - 1),
+            EditValue::Entry(entry) => require(schema, entry.children_mut(), levels - 1),
             _ if schema.node(node.node).is_key() => {}
             _ => continue,
         }
@@ -216,7 +216,8 @@ impl CommitWishes {
                 (1..=HTTP_COMMENT_BYTES_MAX).contains(&text.len())
                     && !text.contains(char::is_control)
             };
-            query.parsed(name, "one short line", |text| is_line(text).then(|| text.to_owned()))
+            let expected = format!("one line of at most {HTTP_COMMENT_BYTES_MAX} bytes");
+            query.parsed(name, &expected, |text| is_line(text).then(|| text.to_owned()))
         };
         let (comment, persist_id) = (line("comment")?, line("persist-id")?);
         let persist = timeout_s

@@ -171,8 +171,8 @@ impl Model {
         let name = Text::new(ENTRIES[number]);
         let key = self.schema.list_key(self.list, std::slice::from_ref(&name));
         let children = Some(leaf(self.key, operation, &name)).into_iter().chain(value).collect();
-        let entry = EditEntry { key, values: [name].into(), children, insert: None };
-        EditNode { node: self.list, operation, value: EditValue::Entry(Box::new(entry)) }
+        let entry = EditEntry::new(key, [name].into(), children, None);
+        EditNode { node: self.list, operation, value: EditValue::Entry(entry) }
     }
 }
 

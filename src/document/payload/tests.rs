@@ -35,7 +35,7 @@ fn show(schema: &Schema, nodes: &[EditNode]) -> String {
                 EditValue::Container(_) => {}
                 EditValue::Leaf(value) => text += &format!("={value}"),
                 EditValue::Absent => text += "=?",
-                EditValue::Entry(entry) => text += &format!("[{}]", entry.values.join(",")),
+                EditValue::Entry(entry) => text += &format!("[{}]", entry.values().join(",")),
                 EditValue::Item(item) => text += &format!("=[{}]", item.value),
                 EditValue::Any(xml) => text += &format!("=({xml})"),
             }
@@ -586,4 +586,14 @@ mod round_trip {
             prop_assert_eq!(sorted(&content), sorted(&once));
         }
     }
+}
+
+#[test]
+fn the_entries_of_a_long_list_are_packed() {
+    let lines: String = (0..600).map(|it| format!("<line><name>{it}</name></line>")).collect();
+    let document = config(&format!("<box xmlns='urn:m'>{lines}</box>"));
+    let edit = read(&schema(), document.as_bytes(), ALLOWED).unwrap();
+    assert_eq!(edit.nodes[0].children().iter().filter_map(EditNode::packed).count(), 512);
+    let shown: Vec<_> = (0..600).map(|it| format!("line[{it}]{{name={it}}}")).collect();
+    accepts(&lines, &shown.join(" "));
 }

@@ -78,7 +78,7 @@ fn seal_below(
     };
     let children = match &mut node.value {
         EditValue::Container(children) => children,
-        EditValue::Entry(entry) => &mut entry.children,
+        EditValue::Entry(entry) => entry.children_mut(),
         EditValue::Leaf(_) if removes(node.operation) => return Ok(()),
         EditValue::Leaf(text) if name == "cert-data" => {
             return check_public(&binary(text)).map_err(invalid);
@@ -106,7 +106,7 @@ fn seal_below(
 fn check_pairs(schema: &Schema, key: &[u8], nodes: &[EditNode]) -> Result<(), String> {
     nodes.iter().filter(|it| !removes(it.operation)).try_for_each(|node| match &node.value {
         EditValue::Container(children) => check_pairs(schema, key, children),
-        EditValue::Entry(entry) => check_pairs(schema, key, &entry.children),
+        EditValue::Entry(entry) => check_pairs(schema, key, entry.children()),
         EditValue::Leaf(text) if &*schema.node(node.node).name == "cert-data" => {
             check_pair(key, &binary(text))
         }

@@ -92,6 +92,27 @@ impl Container {
         Leafs::new(self.leafs())
     }
 
+    /// Returns the children that are leafs, in schema order.
+    pub(crate) fn own_leafs(&self) -> impl Iterator<Item = (NodeId, &str)> {
+        self.packed()
+    }
+
+    /// Returns the children that are containers, in schema order.
+    pub(crate) fn containers(&self) -> impl Iterator<Item = (NodeId, &Container)> {
+        self.inner().iter().filter_map(|(node, child)| {
+            if let Child::Container(inner) = child { Some((*node, inner)) } else { None }
+        })
+    }
+
+    /// Returns this container with the leafs of `other` set. It shares its memory if nothing changes.
+    pub(crate) fn with_leafs_of(&self, other: &Container) -> Container {
+        let (mut result, merged) = (self.clone(), leafs::merged(self.leafs(), other.leafs()));
+        if merged.as_str() != self.leafs() {
+            result.set_leafs(merged.finish());
+        }
+        result
+    }
+
     /// Returns the leafs in schema order if there are no other children, as in the entries of most
     /// lists.
     pub(crate) fn leafs_alone(&self) -> Option<impl Iterator<Item = (NodeId, &str)>> {
@@ -246,6 +267,12 @@ impl Container {
             }
             (ContainerRepr::Leafs(_) | ContainerRepr::Mixed(_), _) => false,
         }
+    }
+
+    /// Returns whether the digests are known already, and differ.
+    pub(crate) fn known_different(&self, other: &Container) -> bool {
+        let digests = [self, other].map(|it| it.mixed().and_then(|it| it.digest.get()));
+        matches!(digests, [Some(one), Some(other)] if one != other)
     }
 
     /// Moves the inner children to `pending`, if they are not shared with another tree.

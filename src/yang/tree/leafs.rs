@@ -141,6 +141,21 @@ pub(super) fn with(packed: &str, node: NodeId, text: Option<&str>) -> Packer {
     packer
 }
 
+/// Returns the leafs of both texts. If both have a leaf, its value in `newer` counts.
+pub(super) fn merged(older: &str, newer: &str) -> Packer {
+    let mut packer = Packer::with_capacity(older.len() + newer.len());
+    let mut older = Leafs::new(older).peekable();
+    for (node, text) in Leafs::new(newer) {
+        while let Some((other, value)) = older.next_if(|(other, _)| *other < node) {
+            packer.push(other, value);
+        }
+        older.next_if(|(other, _)| *other == node);
+        packer.push(node, text);
+    }
+    older.for_each(|(other, value)| packer.push(other, value));
+    packer
+}
+
 #[cfg(test)]
 mod tests {
     use super::{Leafs, Packer, with};

@@ -160,6 +160,7 @@ impl Drop for Diff {
                 NodeChange::List(EntriesChange::Changed { entries, .. }) => {
                     for (_, entry) in entries {
                         if let EntryChange::Changed(mut inner) = entry {
+                            inner.changes.retain(|it| !matches!(it.1, NodeChange::Leaf { .. }));
                             pending.append(&mut inner.changes);
                         }
                     }
@@ -307,6 +308,10 @@ impl<'a> TreeComparison<'a> {
         for RowOfBoth { key, before, after } in difference.entries {
             let entry = match (before, after) {
                 (Some(before), Some(after)) if before.known_equal(after) => continue,
+                (Some(before), Some(after)) if before.mixed().or(after.mixed()).is_none() => {
+                    let changes = leaf_changes(before, after, self.steps)?;
+                    PendingEntryChange::Plain(EntryChange::Changed(Diff { changes }))
+                }
                 (Some(before), Some(after)) => {
                     PendingEntryChange::Changed(self.add(Some(before), Some(after)))
                 }
@@ -323,6 +328,25 @@ impl<'a> TreeComparison<'a> {
         let differs = !entries.is_empty() || !difference.placed.is_empty();
         Ok(differs.then_some(PendingChange::Entries(entries, difference.placed)))
     }
+}
+
+/// Returns the changes of an entry that has only leafs, as most entries do.
+fn leaf_changes(
+    old: &Container,
+    new: &Container,
+    steps: &Steps<'_>,
+) -> Result<Vec<(NodeId, NodeChange)>, Stopped> {
+    let (mut old, mut new) = (old.packed().peekable(), new.packed().peekable());
+    let mut changes = Vec::new();
+    while let Some(node) = old.peek().into_iter().chain(new.peek()).map(|it| it.0).min() {
+        steps.take(1)?;
+        let [old, new] = [&mut old, &mut new].map(|side| Some(side.next_if(|it| it.0 == node)?.1));
+        if old != new {
+            let (old, new) = (old.map(Text::new), new.map(Text::new));
+            changes.push((node, NodeChange::Leaf { old, new }));
+        }
+    }
+    Ok(changes)
 }
 
 fn leaf_change(old: Option<ChildRef<'_>>, new: Option<ChildRef<'_>>) -> Option<PendingChange> {

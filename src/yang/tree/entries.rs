@@ -9,6 +9,9 @@ use crate::base::steps::{Steps, Stopped};
 use crate::yang::schema::OrderedBy;
 use std::collections::BTreeSet;
 
+/// The rows that a pass reads in the time of one search.
+const ROWS_PER_SEARCH: usize = 16;
+
 /// The entries of a list or leaf-list by key. If the system orders them, their keys ascend. If the
 /// user orders them, they stay in the order in which they were inserted and moved.
 #[derive(Debug, Clone)]
@@ -106,6 +109,18 @@ impl<V> Entries<V> {
                 let steps = self.anchors.find(&self.pages, key)?;
                 self.pages.row(&steps).map(|(_, value)| value)
             }
+        }
+    }
+
+    /// Returns a function like `get` for about `count` keys in ascending order. If they are many, one pass
+    /// over the entries replaces the searches.
+    pub(crate) fn finder<'a>(&'a self, count: usize) -> impl FnMut(&Key) -> Option<&'a V> {
+        let passes = self.order == OrderedBy::System && count * ROWS_PER_SEARCH > self.len();
+        let mut rest = passes.then(|| self.iter().peekable());
+        move |key| {
+            let Some(rest) = &mut rest else { return self.get(key) };
+            while rest.next_if(|(other, _)| *other < key).is_some() {}
+            rest.peek().filter(|(other, _)| *other == key).map(|(_, value)| *value)
         }
     }
 

@@ -266,6 +266,9 @@ impl<'a> Checker<'_, 'a> {
         if from == leaf {
             return Ok(evaluator.value(node).map(Text::new));
         }
+        if let Some(stored) = evaluator.content(node).leaf(leaf) {
+            return Ok(Some(Text::new(stored)));
+        }
         let path = std::iter::once(leaf).chain(self.schema.ancestors(leaf));
         let Some(next) = path.take_while(|above| *above != from).last() else { return Ok(None) };
         let mut value = None;

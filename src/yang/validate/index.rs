@@ -69,7 +69,8 @@ impl Index {
         if tree.seed != self.of.seed {
             return Self::empty(tree.seed).at_within(schema, tree, steps);
         }
-        if ValidationRules::of(schema).plan.is_empty() || self.of.root.same(&tree.root) {
+        let plan = &ValidationRules::of(schema).plan;
+        if plan.is_empty() || !plan.may_differ([&self.of.root, &tree.root]) {
             return Ok(self.clone().for_equal(tree));
         }
         let diff = diff_within(&self.of, tree, steps)?;
@@ -133,7 +134,12 @@ impl Index {
                 hashes.push(hash);
             }
         }
-        Some(RepeatedHashes { seed: self.of.seed, hashes })
+        let mut repeated = RepeatedHashes { seed: self.of.seed, bits: vec![0; hashes.len() + 1] };
+        for hash in hashes {
+            let (word, bits) = repeated.place(hash);
+            repeated.bits.get_mut(word).into_iter().for_each(|word| *word |= bits);
+        }
+        Some(repeated)
     }
 
     /// Returns the keys of the entries in a list below `parent` that may have these `unique` values.
@@ -154,10 +160,11 @@ impl Index {
     }
 }
 
-/// The hashes of an index that have several rows, in ascending order.
+/// The hashes of an index that have several rows, as a Bloom filter.
 pub(super) struct RepeatedHashes {
     seed: Seed,
-    hashes: Vec<u64>,
+    /// Each hash sets two bits in one of these words.
+    bits: Vec<u64>,
 }
 
 impl RepeatedHashes {
@@ -168,7 +175,13 @@ impl RepeatedHashes {
         values: &[Text],
     ) -> bool {
         let hash = unique_hash(self.seed, list, rule, values.iter().map(Text::as_str));
-        self.hashes.binary_search(&hash).is_ok()
+        let (word, bits) = self.place(hash);
+        self.bits.get(word).is_some_and(|word| word & bits == bits)
+    }
+
+    fn place(&self, hash: u64) -> (usize, u64) {
+        let word = usize::try_from(hash >> 32).unwrap_or_default() % self.bits.len();
+        (word, 1 << (hash & 63) | 1 << (hash >> 6 & 63))
     }
 }
 
@@ -330,8 +343,11 @@ impl IndexUpdate<'_> {
         old: &ListEntries,
         new: &ListEntries,
     ) {
+        self.added.reserve(changes.len());
+        self.removed.reserve(changes.len());
+        let (mut old, mut new) = (old.finder(changes.len()), new.finder(changes.len()));
         for (key, change) in changes {
-            match (change, old.get(key), new.get(key)) {
+            match (change, old(key), new(key)) {
                 (EntryChange::Changed(inner), Some(old), Some(new)) => {
                     self.uniques(node, key, Some(old), Some(new));
                     self.in_entry(key, |this| this.container(inner, old, new));

@@ -185,11 +185,12 @@ impl<'a> TreeBefore<'a> {
         steps: &Steps<'_>,
     ) -> Result<[Index; 2], Stopped> {
         let earlier = self.index.at_within(schema, self.tree, steps)?;
-        let index = match ValidationRules::of(schema).plan.is_empty() {
-            true => earlier.at_within(schema, after, steps)?,
-            false => {
-                earlier.updated_to(schema, after, &*self.tree.diff_to(after, steps)?, steps)?
-            }
+        let index = match ValidationRules::of(schema)
+            .plan
+            .may_differ([&self.tree.root, &after.root])
+        {
+            false => earlier.at_within(schema, after, steps)?,
+            true => earlier.updated_to(schema, after, &*self.tree.diff_to(after, steps)?, steps)?,
         };
         Ok([earlier, index])
     }

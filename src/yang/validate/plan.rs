@@ -2,6 +2,7 @@
 
 use super::rules::{RuleId, RuleKind, RuleSet};
 use crate::yang::schema::{NodeId, Schema, Type, TypeId};
+use crate::yang::tree::{ChildRef, Container};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The indexes that the constraints of a schema need.
@@ -53,6 +54,20 @@ impl IndexPlan {
     /// Returns whether the node or a node below it is indexed.
     pub(super) fn has_index_below(&self, node: NodeId) -> bool {
         self.has_index_below.contains(&node)
+    }
+
+    /// Returns false if a look at the top-level nodes shows that two trees have the same rows.
+    pub(super) fn may_differ(&self, roots: [&Container; 2]) -> bool {
+        let [mut old, mut new] =
+            roots.map(|root| root.iter().filter(|(node, _)| self.has_index_below(*node)));
+        loop {
+            match (old.next(), new.next()) {
+                (None, None) => return false,
+                (Some((a, ChildRef::Container(old))), Some((b, ChildRef::Container(new))))
+                    if a == b && old.same(new) => {}
+                _ => return !roots[0].same(roots[1]),
+            }
+        }
     }
 
     pub(super) fn unique_indexes(&self, list: NodeId) -> &[UniqueIndex] {

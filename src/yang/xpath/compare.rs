@@ -4,8 +4,12 @@ use super::ast::{ComparisonOperator, Expr, Literal, Operands};
 use super::evaluate::{EvaluationContext, EvaluationError, EvaluationFrame, Evaluator, XpathValue};
 use super::nodes::XpathNode;
 use super::numbers;
+use super::strings::BYTES_PER_STEP;
 use crate::yang::schema::NodeId;
 use std::collections::BTreeSet;
+
+/// The steps for a comparison of stored leafs.
+const STEPS_PER_STORED: usize = 4;
 
 impl ComparisonOperator {
     fn is_equality(self) -> bool {
@@ -54,6 +58,9 @@ impl<'a> Evaluator<'a> {
         sides: &'a Operands,
         context: EvaluationContext,
     ) -> Result<bool, EvaluationError> {
+        if let Some(holds) = self.compare_stored(frame, how, sides, context.node) {
+            return self.charge(STEPS_PER_STORED).map(|()| holds);
+        }
         let left = self.eval(frame, &sides.left, context)?;
         let right = self.eval(frame, &sides.right, context)?;
         match (left, right) {
@@ -73,6 +80,31 @@ impl<'a> Evaluator<'a> {
         }
     }
 
+    /// Compares a stored leaf with another one or with a constant. Returns `None` for other operands.
+    fn compare_stored(
+        &self,
+        frame: &EvaluationFrame,
+        how: ComparisonOperator,
+        sides: &Operands,
+        context: XpathNode,
+    ) -> Option<bool> {
+        let short = |expr| {
+            self.stored_leaf(expr, context)
+                .filter(|it| it.1.len() <= STEPS_PER_STORED * BYTES_PER_STEP)
+        };
+        let (leaf, text) = short(&sides.left)?;
+        Some(match (&sides.right, how.is_equality()) {
+            (Expr::Literal(literal), true) => {
+                how.of_equality(self.is_literal(frame, Some(leaf), text, literal))
+            }
+            (Expr::Number(number), _) => how.of_numbers(numbers::from_text(text), *number),
+            (right, true) => how.of_equality(text == short(right)?.1),
+            (right, false) => {
+                how.of_numbers(numbers::from_text(text), numbers::from_text(short(right)?.1))
+            }
+        })
+    }
+
     /// Returns whether the comparison is true for one of the nodes. `value` is not a node-set.
     fn compare_any(
         &mut self,
@@ -87,9 +119,13 @@ impl<'a> Evaluator<'a> {
         for node in nodes {
             let text = self.node_text(frame, *node)?;
             let holds = match (&value, expr) {
-                (XpathValue::Text(_), Expr::Literal(literal)) if how.is_equality() => {
-                    how.of_equality(self.is_literal(frame, *node, &text, literal))
-                }
+                (XpathValue::Text(_), Expr::Literal(literal)) if how.is_equality() => how
+                    .of_equality(self.is_literal(
+                        frame,
+                        self.arena.get(*node).schema,
+                        &text,
+                        literal,
+                    )),
                 (XpathValue::Text(other), _) if how.is_equality() => {
                     let identity = self.identity_text(frame, *node, &text);
                     how.of_equality(identity.as_deref().unwrap_or(&text) == other)
@@ -108,14 +144,12 @@ impl<'a> Evaluator<'a> {
     fn is_literal(
         &self,
         frame: &EvaluationFrame,
-        node: XpathNode,
+        node: Option<NodeId>,
         text: &str,
         literal: &Literal,
     ) -> bool {
         let has_names = || {
-            let schema = self.arena.get(node).schema;
-            schema
-                .and_then(|id: NodeId| self.schema.type_of(id))
+            node.and_then(|id| self.schema.type_of(id))
                 .is_some_and(|type_id| self.schema.needs_prefixes(type_id))
         };
         if let Some(with_modules) = &literal.with_modules

@@ -13,6 +13,9 @@ use crate::yang::path::{InstancePath, InstanceStep, Selector};
 use crate::yang::schema::{ChoiceId, NodeId, NodeKind, Type, TypeId};
 use crate::yang::tree::{Container, Key, KeyPath, Text};
 
+/// The steps for finding a list entry by its key.
+const STEPS_PER_LOOK_UP: usize = 4;
+
 /// Is called for each instance. It returns whether to continue.
 pub(crate) type InstanceVisitor<'v, 'a> =
     &'v mut dyn FnMut(&mut Evaluator<'a>, XpathNode) -> Result<bool, EvaluationError>;
@@ -165,6 +168,10 @@ impl<'a> Evaluator<'a> {
         match schema.type_facts(type_id) {
             Type::Leafref { require_instance: true, .. } => {
                 let Some(path) = schema.expressions().leafref(type_id) else { return Ok(false) };
+                if schema.expressions().is_plain_leafref(type_id) && self.has_entry_for(path, node)
+                {
+                    return self.charge(path.steps + STEPS_PER_LOOK_UP).map(|()| true);
+                }
                 self.holds_at(path, node)
             }
             Type::InstanceIdentifier { require_instance: true } => self.limited(|this| {

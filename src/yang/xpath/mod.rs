@@ -21,6 +21,7 @@ mod axes;
 mod compare;
 mod conditions;
 mod defaults;
+mod direct;
 mod evaluate;
 mod functions;
 pub(crate) mod instances;

@@ -5,6 +5,11 @@ use super::lexer::is_space;
 /// Converts a string to a number. The string may consist of a minus sign, digits with at most one
 /// point, and white space at both ends. The result for any other string is NaN.
 pub(super) fn from_text(text: &str) -> f64 {
+    if let Ok(number) = text.parse::<u32>()
+        && !text.starts_with('+')
+    {
+        return f64::from(number);
+    }
     let text = text.trim_matches(is_space);
     let digits = text.strip_prefix('-').unwrap_or(text);
     let has_digit = digits.bytes().any(|byte| byte.is_ascii_digit());

@@ -13,7 +13,7 @@ use crate::yang::schema::Type;
 use std::borrow::Cow;
 
 /// Bytes of text that count as one step.
-const BYTES_PER_STEP: usize = 16;
+pub(super) const BYTES_PER_STEP: usize = 16;
 
 impl<'a> Evaluator<'a> {
     pub(super) fn boolean(

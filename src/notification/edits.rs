@@ -8,7 +8,7 @@ use crate::yang::changes::{ChangedContent, Effect, Unchanged};
 use crate::yang::path::{InstancePath, Selector};
 use crate::yang::path_text;
 use crate::yang::schema::{NodeId, Schema};
-use crate::yang::tree::{Text, Tree, diff};
+use crate::yang::tree::{Text, Tree, decode_diff, diff};
 use serde::Serialize;
 
 /// An entry of the list `edit`.
@@ -19,9 +19,16 @@ pub(super) struct EditRecord {
 }
 
 /// Returns the edits that turn `before` into `after`, or `None` if they are too many or too long.
-pub(super) fn edits(schema: &Schema, before: &Tree, after: &Tree) -> Option<Vec<EditRecord>> {
+/// `encoded` is their diff, if it is known.
+pub(super) fn edits(
+    schema: &Schema,
+    [before, after]: [&Tree; 2],
+    encoded: Option<&[u8]>,
+) -> Option<Vec<EditRecord>> {
+    let known = encoded.and_then(|bytes| decode_diff(bytes, schema, before.seed).ok());
+    let diff = known.unwrap_or_else(|| diff(before, after));
     let mut walk = EditWalk { schema, path: InstancePath::default(), edits: Vec::new(), bytes: 0 };
-    walk.children(ChangedContent::of([before, after], &diff(before, after)))?;
+    walk.children(ChangedContent::of([before, after], &diff))?;
     Some(walk.edits)
 }
 
@@ -74,5 +81,31 @@ impl EditWalk<'_> {
         self.edits.push(EditRecord { target, operation: odd.map_or(operation, |_| "merge") });
         // JSON can take two bytes for a character.
         (self.edits.len() <= EVENT_EDITS_MAX && self.bytes <= EVENT_BYTES_MAX / 2).then_some(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{diff, edits};
+    use crate::datastore::testing::{schema, tree};
+    use crate::yang::tree::encode_diff;
+
+    #[test]
+    fn the_diff_of_the_log_gives_the_same_edits_as_a_comparison() {
+        let trees = [
+            "",
+            "top=1 c{ x=1 deep{ z=1 } }",
+            "c{ x=2 ll=1 ll=2 l[a]{ v=1 in{ a=1 } } l[b] p{} }",
+            "c{ ll=2 l[a]{ v=2 l2[k,1] } l[c] u[a] u[b] ul=a ul=b p{ y=1 } any='<a/>' }",
+            "c{ u[b] u[c] u[a]{ v=1 } ul=b ul=a bc{ b1=1 } } q{ l[a] }",
+        ];
+        let (schema, trees) = (schema(), trees.map(tree));
+        for sides in trees.iter().flat_map(|before| trees.iter().map(move |after| [before, after]))
+        {
+            let encoded = encode_diff(&diff(sides[0], sides[1]), &*schema);
+            let compared = edits(&schema, sides, None).unwrap();
+            assert_eq!(compared.is_empty(), sides[0] == sides[1]);
+            assert_eq!(edits(&schema, sides, Some(&encoded)), Some(compared));
+        }
     }
 }

@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 use std::sync::Arc;
 
-/// The effect of a log entry or a snapshot on the commit history. The agent only copies pointers for it.
+/// The effect of a log entry or a snapshot on the commit history.
 #[derive(Debug, Clone)]
 pub(crate) struct FeedItem {
     /// The last line of the history afterwards.
@@ -51,6 +51,8 @@ pub(crate) enum DataChange {
     Edited {
         before: Running,
         after: Running,
+        /// The encoded diff of the shared data, if it is short. Reading it is quicker than a comparison.
+        diff: Option<Box<[u8]>>,
         /// The name of this member.
         member: SmolStr,
         /// The YANG modules of the data, if they are not those of this node.
@@ -186,10 +188,10 @@ impl FeedItem {
                     &ConfigChange::new(BY_SERVER, place),
                 ));
             }
-            DataChange::Edited { before, after, member, former } => {
+            DataChange::Edited { before, after, diff, member, former } => {
                 let schema = former.as_deref().unwrap_or(schema);
-                let mut compare = |slot, before: &Tree, after: &Tree| {
-                    let edit = edits(schema, before, after);
+                let mut compare = |slot, before: &Tree, after: &Tree, diff| {
+                    let edit = edits(schema, [before, after], diff);
                     if !edit.as_ref().is_some_and(Vec::is_empty) {
                         let change = ConfigChange {
                             edit: edit.unwrap_or_default(),
@@ -199,9 +201,9 @@ impl FeedItem {
                         events.push(self.event(slot, CONFIG_CHANGE, &change));
                     }
                 };
-                compare(SHARED_SLOT, &before.shared, &after.shared);
+                compare(SHARED_SLOT, &before.shared, &after.shared, diff.as_deref());
                 if after.layout().is_some() {
-                    compare(LOCAL_SLOT, &before.local(member), &after.local(member));
+                    compare(LOCAL_SLOT, &before.local(member), &after.local(member), None);
                 }
             }
         }

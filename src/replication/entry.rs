@@ -350,6 +350,8 @@ impl Decision {
 const LENGTH_BYTES: usize = 4;
 /// Bytes that are allocated for a head. Most heads are not longer.
 const HEAD_BYTES_USUAL: usize = 256;
+/// The longest diff that `take_encoded` leaves in its entry.
+const COPIED_BYTES_MAX: usize = 64 << 10;
 
 /// The reason why bytes are not a valid log entry.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -361,8 +363,26 @@ impl Entry {
     pub(crate) fn encode(&self) -> Result<Vec<u8>, EntryError> {
         let diff =
             if let Body::Decision(decision) = &self.body { decision.diff.as_slice() } else { &[] };
+        let mut bytes = self.encode_head(diff.len())?;
+        bytes.extend_from_slice(diff);
+        Ok(bytes)
+    }
+
+    /// Returns what `encode` returns. A long diff is not copied, but taken out of the entry.
+    pub(crate) fn take_encoded(&mut self) -> Result<Vec<u8>, EntryError> {
+        let Body::Decision(decision) = &mut self.body else { return self.encode() };
+        if decision.diff.len() <= COPIED_BYTES_MAX {
+            return self.encode();
+        }
+        let mut bytes = std::mem::take(&mut decision.diff);
+        bytes.splice(..0, self.encode_head(0)?);
+        Ok(bytes)
+    }
+
+    /// Returns the bytes before the diff, with room for `more`.
+    fn encode_head(&self, more: usize) -> Result<Vec<u8>, EntryError> {
         let failed = |error: &dyn std::fmt::Display| EntryError(error.to_string());
-        let mut start = Vec::with_capacity(LENGTH_BYTES + HEAD_BYTES_USUAL + diff.len());
+        let mut start = Vec::with_capacity(LENGTH_BYTES + HEAD_BYTES_USUAL + more);
         start.extend_from_slice(&[0; LENGTH_BYTES]);
         let mut bytes = postcard::to_extend(self, start).map_err(|error| failed(&error))?;
         if let Body::Decision(decision) = &self.body
@@ -384,7 +404,6 @@ impl Entry {
         if let Some(start) = bytes.first_chunk_mut::<LENGTH_BYTES>() {
             *start = length.to_le_bytes();
         }
-        bytes.extend_from_slice(diff);
         Ok(bytes)
     }
 

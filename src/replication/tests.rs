@@ -204,6 +204,15 @@ fn bytes(state: &State) -> Vec<u8> {
 }
 
 #[test]
+fn a_long_diff_moves_into_the_same_bytes() {
+    let decision = Log::new().decision(None, &format!("top={}", "x".repeat(70_000)), None);
+    let mut entry =
+        Entry { level: level::NEWEST, term: TERM, body: Body::Decision(Box::new(decision)) };
+    assert!(entry.encode() == entry.take_encoded());
+    assert!(matches!(entry.body, Body::Decision(it) if it.diff.is_empty()));
+}
+
+#[test]
 fn converted_data_are_the_next_revision() {
     let (mut log, mut tree_bytes) = (Log::new(), Vec::new());
     encode_tree(&tree("top=a"), &*schema(), &mut |chunk| tree_bytes.extend_from_slice(chunk));

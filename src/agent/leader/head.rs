@@ -29,6 +29,7 @@ pub(in crate::agent) struct Head {
 /// A proposed entry that is not applied yet.
 pub(in crate::agent) struct InFlight {
     position: Position,
+    /// It lacks its diff if that is long.
     pub(in crate::agent) entry: Entry,
     pub(in crate::agent) state: State,
     pub(in crate::agent) applied: Applied,
@@ -152,7 +153,7 @@ impl Agent {
         if !self.node.is_leader() || self.node.transferring_to().is_some() {
             return Err(NotProposed::NoLeader);
         }
-        let entry = Entry { level: state.level, term, body };
+        let mut entry = Entry { level: state.level, term, body };
         let next = LogIndex(self.node.last_index().0.saturating_add(1));
         let expected = Position { index: next, term };
         let knowledge =
@@ -164,7 +165,8 @@ impl Agent {
         if !takes_effect && (!decides || self.rules.hold(Rule::DecidesOnHead)) {
             return Err(NotProposed::Void);
         }
-        let bytes = entry.encode().map_err(|error| NotProposed::Refused(error.to_string()))?;
+        let bytes =
+            entry.take_encoded().map_err(|error| NotProposed::Refused(error.to_string()))?;
         if bytes.len() > LOG_ENTRY_BYTES_MAX {
             return Err(NotProposed::TooBig);
         }

@@ -173,7 +173,7 @@ impl Agent {
             }
         };
         let before = std::mem::replace(&mut self.state, state);
-        self.feed(position.index, Some((&before, &entry.body)));
+        self.feed(position.index, Some((&before, &entry.body, bytes.len())));
         match applied {
             Applied::Done(effect) => self.took_effect(now, position, &entry, effect),
             Applied::Void | Applied::Known => {

@@ -1,26 +1,33 @@
-//! The feed of commits (PROTOCOL N4). The agent only copies pointers for it.
+//! The feed of commits (PROTOCOL N4). The agent only copies pointers and short diffs for it.
 
 use crate::agent::Agent;
 use crate::base::ids::LogIndex;
 use crate::base::limits::EVENT_QUEUE_MAX;
 use crate::notification::feed::{ConfirmEvent, DataChange, FeedEntry, FeedItem};
 use crate::replication::confirmed::{ConfirmedStep, RollbackCause};
-use crate::replication::entry::Body;
+use crate::replication::entry::{Body, Decision};
 use crate::replication::state::State;
 use std::sync::Arc;
 
+/// The longest encoded diff that an item contains.
+const FED_DIFF_BYTES_MAX: usize = 1 << 10;
+
 impl Agent {
     /// Adds an item to the feed if the commit history has grown. `cause` is the entry that has led to the
-    /// state, with the state before it. It is `None` after a snapshot.
-    pub(in crate::agent) fn feed(&mut self, index: LogIndex, cause: Option<(&State, &Body)>) {
+    /// state, with the state before it and its size. It is `None` after a snapshot.
+    pub(in crate::agent) fn feed(
+        &mut self,
+        index: LogIndex,
+        cause: Option<(&State, &Body, usize)>,
+    ) {
         let Some(line) = self.state.history.back() else { return };
-        let previous = cause.map_or(0, |(before, _)| before.last_line());
+        let previous = cause.map_or(0, |(before, ..)| before.last_line());
         if line.number <= previous.max(self.parameters.fed_line) {
             return;
         }
-        let entry = cause.map(|(before, body)| FeedEntry {
+        let entry = cause.map(|(before, body, bytes)| FeedEntry {
             previous,
-            bytes: if let Body::Decision(decision) = body { decision.diff.len() } else { 0 },
+            bytes,
             data: self.data_change(before, body),
             confirmed: confirm_event(before, &self.state, body),
             changes_cluster: !matches!(
@@ -41,7 +48,16 @@ impl Agent {
         if let Body::Schema { .. } = body {
             return DataChange::Converted;
         }
+        // The diff of a cancellation is empty, and that of a view has shared and node-local data.
+        let has_diff = |it: &Decision| {
+            (1..=FED_DIFF_BYTES_MAX).contains(&it.diff.len()) && before.running.layout().is_none()
+        };
         DataChange::Edited {
+            diff: if let Body::Decision(it) = body {
+                has_diff(it).then(|| it.diff.as_slice().into())
+            } else {
+                None
+            },
             before: before.running.clone(),
             after: self.state.running.clone(),
             member: self.own_name().into(),

@@ -54,6 +54,9 @@ pub(super) const NEW: u8 = 2;
 
 /// Bytes after which a chunk is passed to the sink.
 const CHUNK_BYTES: usize = 64 << 10;
+/// A buffer of this size grows eightfold, by at most `GROWTH_BYTES_MAX`.
+const LARGE_BYTES: usize = 1 << 20;
+const GROWTH_BYTES_MAX: usize = 128 << 20;
 /// Bytes that are written in one step.
 const BYTES_PER_STEP: usize = 16;
 
@@ -96,6 +99,10 @@ fn encode_within(
 ) -> Result<Vec<u8>, Stopped> {
     let mut bytes = Vec::new();
     let mut sink = |chunk: &[u8]| {
+        // The allocator keeps outgrown buffers for a while, but the unused part of a large one takes no memory.
+        if bytes.len() >= LARGE_BYTES && bytes.capacity() - bytes.len() < chunk.len() {
+            bytes.reserve_exact(bytes.len().saturating_mul(7).min(GROWTH_BYTES_MAX));
+        }
         bytes.extend_from_slice(chunk);
         steps.take_count(chunk.len() / BYTES_PER_STEP)
     };

@@ -38,6 +38,8 @@ use std::sync::Arc;
 /// Beyond this, it is built again from the revision before, with which it then shares the rest.
 const UNSHARED_BYTES_MIN: usize = 8 << 10;
 const UNSHARED_BYTES_PER_CHANGED: usize = 8;
+/// The steps of an edit with about one list entry.
+const SHORT_EDIT_STEPS: u64 = 160;
 
 /// The input of an evaluation.
 #[derive(Debug, Clone)]
@@ -200,6 +202,7 @@ impl Evaluation {
         // A request that replaces data builds them anew, even those that stay the same.
         let fair_bytes = UNSHARED_BYTES_MIN + UNSHARED_BYTES_PER_CHANGED * bytes.len();
         if faults.is_empty()
+            && !self.is_short_edit()
             && after.bytes_beside(before, fair_bytes) > fair_bytes
             && let Ok(shared) = diff.apply(before)
         {
@@ -230,6 +233,12 @@ impl Evaluation {
             difference: Difference { paths, bytes, only_removes, base_digest, result_digest },
             rights,
         })))
+    }
+
+    /// Returns whether the change is an edit that is too short to build much anew.
+    fn is_short_edit(&self) -> bool {
+        let Subject::Change { change, .. } = &self.subject else { return false };
+        matches!(&**change, RequestedChange::Edit(it) if it.count(&Steps::only(SHORT_EDIT_STEPS)).is_ok())
     }
 
     /// Returns the validation index for `before`.

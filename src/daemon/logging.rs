@@ -105,15 +105,14 @@ impl LogOutput {
 
     /// Writes a line, unless it is a warning or an error from a `place` that has written too many.
     fn write_limited(&mut self, place: Option<Identifier>, line: &[u8]) -> io::Result<()> {
-        if place.is_none() && self.repeated.is_empty() {
-            return if HAS_HELD.get().is_some() { self.hold(line) } else { self.write_line(line) };
-        }
         let now = clock::now();
         for LeftOut { count, last } in self.repeated.end_periods(now) {
             let note = self.note("lines were left out, the last of them follows", count);
             self.write_line(&[note, last].concat())?;
         }
+        let may_wait = place.is_none() && HAS_HELD.get().is_some();
         match place.map_or(Repetition::Permitted, |place| self.repeated.count(now, place, line)) {
+            Repetition::Permitted if may_wait => self.hold(line),
             Repetition::Permitted => self.write_line(line),
             Repetition::AtLimit => {
                 let message =

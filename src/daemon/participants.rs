@@ -55,6 +55,8 @@ struct Calls {
 struct CallQueue {
     calls: VecDeque<Hook>,
     is_closed: bool,
+    /// True if the thread sleeps. Waking it is a system call, even if it does not.
+    is_awaited: bool,
 }
 
 /// The part that runs on the thread of a participant.
@@ -162,12 +164,18 @@ impl Calls {
             // If the queue is full, an answer would come too late anyway.
             queue.calls.push_back(call);
         }
-        self.changed.notify_one();
+        if std::mem::take(&mut queue.is_awaited) {
+            drop(queue);
+            self.changed.notify_one();
+        }
     }
 
     /// Waits for the next call. Returns `None` when the queue is closed and empty.
     fn next(&self) -> Option<Hook> {
-        let is_idle = |queue: &mut CallQueue| queue.calls.is_empty() && !queue.is_closed;
+        let is_idle = |queue: &mut CallQueue| {
+            queue.is_awaited = queue.calls.is_empty() && !queue.is_closed;
+            queue.is_awaited
+        };
         let queue = self.changed.wait_while(self.lock(), is_idle);
         queue.unwrap_or_else(PoisonError::into_inner).calls.pop_front()
     }

@@ -5,7 +5,7 @@ use super::running::Running;
 use crate::base::ids::Revision;
 use crate::base::time::EventTime;
 use crate::yang::schema::{NodeId, Schema};
-use crate::yang::tree::{ChildRef, Container, KeyPath, Tree};
+use crate::yang::tree::{Container, KeyPath, Tree};
 use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -92,10 +92,18 @@ impl Ages {
             return;
         }
         self.changed.insert(node, revision);
-        let children = sides.into_iter().flatten().flat_map(Container::iter);
-        let inner = children.filter(|(_, child)| matches!(child, ChildRef::Container(_)));
-        for id in BTreeSet::from_iter(inner.map(|(id, _)| id)) {
-            self.note_below(Some(id), revision, sides.map(|side| side?.container(id)));
+        let [before, after] = sides;
+        for (id, new) in after.into_iter().flat_map(Container::containers) {
+            self.note_below(
+                Some(id),
+                revision,
+                [before.and_then(|it| it.container(id)), Some(new)],
+            );
+        }
+        for (id, old) in before.into_iter().flat_map(Container::containers) {
+            if after.and_then(|it| it.container(id)).is_none() {
+                self.note_below(Some(id), revision, [Some(old), None]);
+            }
         }
     }
 

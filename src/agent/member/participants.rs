@@ -220,6 +220,17 @@ impl Participants {
         all.filter(|(_, paths)| concerns(paths, changed)).map(|(number, _)| number).collect()
     }
 
+    /// Returns the numbers of the participants that a change concerns. If none of them has paths, the
+    /// trees need not be compared.
+    fn concerned_by(&self, Proposed { before, after, .. }: &Proposed) -> Vec<u32> {
+        let all_want_all = self.linked.iter().all(|it| it.paths.is_empty())
+            && self.applications.paths().all(|(_, paths)| paths.is_empty());
+        if all_want_all && before.root.known_different(&after.root) {
+            return self.concerned(&[KeyPath(Vec::new())]);
+        }
+        self.concerned(&changed_paths(before, after))
+    }
+
     /// Returns whether two trees look the same to these voters.
     pub(super) fn look_alike(&self, voters: &[u32], one: &Tree, other: &Tree) -> bool {
         one == other
@@ -379,7 +390,7 @@ impl Agent {
         let overtakes = vote.is_none() && !participants.answering.is_empty();
         let mut concerned = Vec::new();
         if overtakes || !participants.linked.is_empty() {
-            concerned = participants.concerned(&changed_paths(&change.before, &change.after));
+            concerned = participants.concerned_by(&change);
         }
         match vote {
             Some(slot) => self.vote_was_decided(now, slot, &mut concerned),
@@ -396,8 +407,7 @@ impl Agent {
         self.withdraw_all(|_| true);
         let Some(delivered) = &mut self.member.participants.delivered else { return };
         change.before = std::mem::replace(&mut delivered.tree, change.after.clone());
-        let concerned =
-            self.member.participants.concerned(&changed_paths(&change.before, &change.after));
+        let concerned = self.member.participants.concerned_by(&change);
         self.deliver_commit(concerned, change);
     }
 

@@ -35,10 +35,6 @@ impl<Place: PartialEq> RepeatedLines<Place> {
         Self(Vec::new())
     }
 
-    pub(super) fn is_empty(&self) -> bool {
-        self.0.is_empty()
-    }
-
     /// Counts a line, and returns whether it may be written.
     pub(super) fn count(&mut self, now: Timestamp, place: Place, line: &[u8]) -> Repetition {
         let Some(period) = self.0.iter_mut().find(|period| period.place == place) else {

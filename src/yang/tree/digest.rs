@@ -49,6 +49,9 @@ impl Tree {
     /// call after a small change is fast. All trees that share subtrees must use the same names.
     /// Digests of trees with different seeds cannot be compared.
     pub(crate) fn digest(&self, names: &dyn NodeNames) -> Digest {
+        if let Some(known) = self.root.mixed().and_then(|root| root.digest.get()) {
+            return *known;
+        }
         let digester = Digester { names };
         digester.settle(&self.root);
         digester.container(&self.root)

@@ -20,6 +20,7 @@ use crate::management::server::Server;
 use crate::runtime::admission::AdmissionControl;
 use crate::runtime::handle::AgentHandle;
 use crate::runtime::shutdown::{Shutdown, ShutdownSender};
+use crate::runtime::tasks::boxed;
 use crate::runtime::{clock, shutdown};
 use crate::service::SessionService;
 use crate::service::auth::accounts::Accounts;
@@ -95,17 +96,19 @@ impl LateSockets {
         );
         let linked = socket.serve(service.clone(), signal.clone());
         let opened = listeners::open_applications(settings, service, admission.clone());
-        let applications =
-            runtime.block_on(opened)?.map(|server| runtime.spawn(server.serve(signal.clone())));
+        let applications = runtime
+            .block_on(opened)?
+            .map(|server| runtime.spawn(boxed(server.serve(signal.clone()))));
         let opened =
             listeners::open_attend(settings, sessions.clone(), admission.clone(), signal.clone());
-        let attend = runtime.block_on(opened)?.map(|server| runtime.spawn(server.serve(signal)));
+        let attend =
+            runtime.block_on(opened)?.map(|server| runtime.spawn(boxed(server.serve(signal))));
         Ok(Self {
             shutdown,
             serving: applications
                 .into_iter()
                 .chain(attend)
-                .chain([runtime.spawn(linked)])
+                .chain([runtime.spawn(boxed(linked))])
                 .collect(),
         })
     }
@@ -257,7 +260,7 @@ async fn open_local(
         };
         tokio::join!(netconf.serve(shutdown.clone()), serve_shell);
     };
-    Ok(Some((tokio::spawn(serve), path)))
+    Ok(Some((tokio::spawn(boxed(serve)), path)))
 }
 
 /// Connects to other members only after the replay. Until then, the list of members is an earlier one,
@@ -283,7 +286,7 @@ impl RunningNode {
         let (shutdown, signal) = shutdown::channel();
         let monitor = Monitor::default();
         let pages = monitor.clone().serve(listeners::reserve_monitor(settings)?, signal.clone());
-        let mut serving = vec![runtime.spawn(pages)];
+        let mut serving = vec![runtime.spawn(boxed(pages))];
         let (accounts, host_keys) = (reserved.accounts(), reserved.host_keys()?);
         let Started { running, peers, joining, name, applications, events } =
             start::start(settings, models, &program.participants, host_keys, &runtime)?;
@@ -293,7 +296,7 @@ impl RunningNode {
         let admission = listeners::admission(settings);
         let peers = peers.serve(handle.clone(), admission.clone(), peers_shutdown);
         seeds::remind(settings, &handle, &transport);
-        let peers = transport.spawn(after_replay(replayed, Box::pin(peers)));
+        let peers = transport.spawn(boxed(after_replay(replayed, Box::pin(peers))));
         let (local_open, is_open) = shutdown::channel();
         let computations = computations::threads()?;
         let threads = computations.handle().clone();
@@ -304,7 +307,7 @@ impl RunningNode {
                 .with_events(events);
         monitor.show(sessions.clone(), &settings.data_dir);
         serving.extend(sessions.spawn_chores(&runtime));
-        serving.push(runtime.spawn(crate::frontend::serve_relayed(sessions.clone())));
+        serving.push(runtime.spawn(boxed(crate::frontend::serve_relayed(sessions.clone()))));
         let local = open_local(settings, &sessions, &admission, is_open, &signal);
         let (local, unix) = runtime.block_on(local)?.unzip();
         serving.extend(local);
@@ -324,7 +327,7 @@ impl RunningNode {
             local_open,
             joining,
         };
-        serving.push(runtime.spawn(ssh_opener.run(signal)));
+        serving.push(runtime.spawn(boxed(ssh_opener.run(signal))));
         Ok(Self {
             agent: handle,
             #[cfg(test)]

@@ -9,6 +9,7 @@ use crate::management::alarms::alarms;
 use crate::management::health::{blocking_alarm, why_closed, why_no_changes};
 use crate::management::view::ClusterView;
 use crate::runtime::shutdown::Shutdown;
+use crate::runtime::tasks::boxed;
 use crate::service::SessionService;
 use hyper::body::Incoming;
 use hyper::header::{ALLOW, CACHE_CONTROL, CONTENT_TYPE};
@@ -91,7 +92,7 @@ impl Monitor {
                     {
                         oldest.abort();
                     }
-                    open.push_back(answers.spawn(answer(stream, self.clone())));
+                    open.push_back(answers.spawn(boxed(answer(stream, self.clone()))));
                 }
                 Err(error) => {
                     tracing::debug!(%error, "could not accept a connection for monitoring");

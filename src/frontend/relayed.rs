@@ -1,6 +1,7 @@
 //! Receives the requests that clients of other members have for this one (PROTOCOL E2).
 
 use crate::base::limits::{RELAY_MS, RELAYS_MAX};
+use crate::runtime::tasks::boxed;
 use crate::service::SessionService;
 use crate::service::relay::ArrivedRequest;
 use std::time::Duration;
@@ -22,7 +23,7 @@ pub(crate) async fn serve_relayed(service: SessionService) {
             way_back.refuse().await;
             continue;
         }
-        open.spawn(async move {
+        open.spawn(boxed(async move {
             // After this time, the other member has told its client that there is no reply.
             let limit = Duration::from_millis(RELAY_MS);
             if let Ok(reply) =
@@ -30,6 +31,6 @@ pub(crate) async fn serve_relayed(service: SessionService) {
             {
                 way_back.reply(reply).await;
             }
-        });
+        }));
     }
 }

@@ -1,6 +1,7 @@
 //! Tasks with an owner that waits for their end.
 
 use std::future::Future;
+use std::pin::Pin;
 use tokio::sync::mpsc;
 
 /// Starts tasks.
@@ -23,11 +24,18 @@ impl Tasks {
         let alive = self.0.clone();
         // Dropping the handle detaches the task and does not abort it. The owner notices the end of
         // the task when `alive` is dropped.
-        drop(tokio::spawn(async move {
+        drop(tokio::spawn(boxed(async move {
             future.await;
             drop(alive);
-        }));
+        })));
     }
+}
+
+/// Hides the type of a future that becomes a task. Each type adds about 15 kB of tokio's code to the program.
+pub(crate) fn boxed(
+    future: impl Future<Output = ()> + Send + 'static,
+) -> Pin<Box<dyn Future<Output = ()> + Send>> {
+    Box::pin(future)
 }
 
 impl RunningTasks {

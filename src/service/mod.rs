@@ -51,6 +51,7 @@ use crate::runtime::handle::{AgentHandle, report_hangs};
 use crate::runtime::moving::MovingAddresses;
 use crate::runtime::plain_files::PlainFiles;
 use crate::runtime::shutdown::Shutdown;
+use crate::runtime::tasks::boxed;
 use crate::runtime::{clock, lock};
 use crate::yang::tree::Tree;
 use std::collections::BTreeMap;
@@ -226,11 +227,11 @@ impl SessionService {
     /// Starts the tasks that run beside the sessions until the shutdown signal.
     pub(crate) fn spawn_chores(&self, runtime: &Runtime) -> [JoinHandle<()>; 5] {
         [
-            runtime.spawn(publisher::run(self.clone())),
-            runtime.spawn(report_hangs(self.agent.clone(), self.shutdown())),
-            runtime.spawn(alarms::report_alarms(self.clone(), self.shutdown())),
-            runtime.spawn(self.events.clone().keep_durable(self.shutdown())),
-            runtime.spawn(self.clone().clean_up_access()),
+            runtime.spawn(boxed(publisher::run(self.clone()))),
+            runtime.spawn(boxed(report_hangs(self.agent.clone(), self.shutdown()))),
+            runtime.spawn(boxed(alarms::report_alarms(self.clone(), self.shutdown()))),
+            runtime.spawn(boxed(self.events.clone().keep_durable(self.shutdown()))),
+            runtime.spawn(boxed(self.clone().clean_up_access())),
         ]
     }
 

@@ -16,6 +16,7 @@ use crate::replication::message::Invitee;
 use crate::replication::state::ClusterIdentity;
 use crate::runtime::clock;
 use crate::runtime::handle::AgentHandle;
+use crate::runtime::tasks::boxed;
 use crate::storage::{MemberIdentity, replace_file};
 use anyhow::Context;
 use std::time::Duration;
@@ -113,7 +114,7 @@ pub(in crate::daemon) fn remind(settings: &Settings, agent: &AgentHandle, runtim
     let Some(seeds) = &settings.cluster.seeds else { return };
     // A node that needs the secret to start has reported that it cannot be read.
     if let Ok(secret) = seeds.secret() {
-        drop(runtime.spawn(remind_seeds(seeds.addresses.clone(), secret, agent.clone())));
+        drop(runtime.spawn(boxed(remind_seeds(seeds.addresses.clone(), secret, agent.clone()))));
     }
 }
 

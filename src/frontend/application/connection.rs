@@ -16,6 +16,7 @@ use crate::base::limits::{
 };
 use crate::management::error::{ErrorTag, ErrorType, RequestError};
 use crate::runtime::connection::AuthenticatedClient;
+use crate::runtime::tasks::boxed;
 use crate::service::applications::follower::Follower;
 use crate::service::applications::link::ApplicationLink;
 use crate::service::applications::order::CommitOrder;
@@ -273,7 +274,7 @@ impl ApplicationConnection<'_> {
                 if waits {
                     // Its answers to votes must be read while the other members get the state.
                     while others.try_join_next().is_some() {}
-                    others.spawn(async move { drop((response.await, permit)) });
+                    others.spawn(boxed(async move { drop((response.await, permit)) }));
                 } else if !response.await {
                     return Parting::Closed;
                 }
@@ -282,18 +283,18 @@ impl ApplicationConnection<'_> {
                 let (turn, next) = oneshot::channel();
                 let previous = std::mem::replace(&mut last_event, next);
                 let (user, outbox) = (Arc::clone(user), self.outbox.clone());
-                others.spawn(async move {
+                others.spawn(boxed(async move {
                     // If the connection has ended, nobody needs the response.
                     drop(outbox.send(user.notify(request, previous, turn).await).await);
                     drop(permit);
-                });
+                }));
             } else if is_for_agent(&request) {
                 // The receiver lives as long as this loop.
                 for_agent.send((request, permit)).await.unwrap_or_default();
             } else {
                 while others.try_join_next().is_some() {}
                 let (user, outbox) = (Arc::clone(user), self.outbox.clone());
-                others.spawn(async move { answer(&user, &outbox, (request, permit)).await });
+                others.spawn(boxed(async move { answer(&user, &outbox, (request, permit)).await }));
             }
         }
     }

@@ -6,6 +6,7 @@ use crate::restconf::fault::HttpFault;
 use crate::runtime::admission::AdmissionControl;
 use crate::runtime::connection::AuthenticatedClient;
 use crate::runtime::lock;
+use crate::runtime::tasks::boxed;
 use crate::service::{ClientSession, SessionService};
 use std::ops::Deref;
 use std::sync::{Arc, Mutex};
@@ -54,14 +55,14 @@ impl SessionPool {
         let (session, (alive, dropped)) =
             (Arc::new(ClientSession::new(&self.service, client)), oneshot::channel());
         let owned = Arc::clone(&session);
-        tokio::spawn(async move {
+        tokio::spawn(boxed(async move {
             let cause = tokio::select! {
                 cause = owned.ended() => cause,
                 _ = dropped => EndCause::Closed,
             };
             drop(place);
             owned.end(cause).await;
-        });
+        }));
         Ok(SessionLease(PooledSession { session, alive }, Arc::clone(self)))
     }
 }

@@ -8,6 +8,7 @@ use crate::management::notification::Subscribe;
 use crate::restconf::media::Encoding;
 use crate::restconf::print::{empty_event, event};
 use crate::runtime::clock;
+use crate::runtime::tasks::boxed;
 use crate::service::ClientSession;
 use crate::service::subscription::{Notice, Subscription, SubscriptionFailed};
 use bytes::Bytes;
@@ -25,7 +26,7 @@ pub(super) async fn open(
     encoding: Encoding,
 ) -> Result<ReplyBody, RequestError> {
     let ((sender, body), (tell, begun)) = (ReplyBody::channel(&session), oneshot::channel());
-    tokio::spawn(async move {
+    tokio::spawn(boxed(async move {
         let subscribed = session.subscribe(request).await;
         drop(tell.send(subscribed.as_ref().map(|_| body).map_err(Clone::clone)));
         let (Ok(subscription), mut shutdown) = (subscribed, session.service().shutdown()) else {
@@ -37,7 +38,7 @@ pub(super) async fn open(
             () = sender.closed() => {}
             () = shutdown.requested() => {}
         }
-    });
+    }));
     begun.await.unwrap_or_else(|_| {
         Err(RequestError::new(ErrorType::Application, ErrorTag::OperationFailed, "the node stops"))
     })

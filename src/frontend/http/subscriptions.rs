@@ -12,6 +12,7 @@ use crate::push::refusal::no_such_subscription;
 use crate::push::terms::Parameters;
 use crate::restconf::fault::HttpFault;
 use crate::restconf::media::Encoding;
+use crate::runtime::tasks::boxed;
 use crate::runtime::{lock, random};
 use crate::service::ClientSession;
 use crate::service::publisher::dynamic::{DynamicSubscriptions, ESTABLISH};
@@ -77,7 +78,7 @@ impl Exchange<'_> {
         };
         let session = ClientSession::new(self.session.service(), self.session.client().clone());
         let (table, entry) = (Arc::clone(&self.subscriptions), subscription.clone());
-        tokio::spawn(async move {
+        tokio::spawn(boxed(async move {
             let (own, mut shutdown) = (
                 DynamicSubscriptions::new(&session, encodings, Some(uri)),
                 session.service().shutdown(),
@@ -88,7 +89,7 @@ impl Exchange<'_> {
                 () = shutdown.requested() => {}
             }
             task.id.and_then(|id| lock(&task.table).remove(&id));
-        });
+        }));
         Ok(subscription)
     }
 

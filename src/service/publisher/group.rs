@@ -9,6 +9,7 @@ use crate::base::time::{EventTime, Timestamp};
 use crate::management::error::RequestError;
 use crate::push::index::scope_of;
 use crate::push::selection::{DataUpdate, EarlierResult};
+use crate::runtime::tasks::boxed;
 use crate::runtime::{clock, lock};
 use crate::service::{ClientSession, SessionService};
 use crate::yang::tree::{KeyPath, diff_within};
@@ -87,13 +88,13 @@ impl Group {
             anchor,
         };
         let task = match pace {
-            Pace::Periodic { period_ms, anchor: own } => tokio::spawn(
+            Pace::Periodic { period_ms, anchor: own } => tokio::spawn(boxed(
                 GroupTask { anchor: own.unwrap_or(anchor), ..worker }.sample(period_ms, asked),
-            ),
+            )),
             Pace::OnChange { asks_every_ms } => {
                 lock(service.publisher.dispatch.index(selected))
                     .insert(scope.clone(), Arc::clone(&inbox));
-                tokio::spawn(worker.follow(Arc::clone(&inbox), asks_every_ms))
+                tokio::spawn(boxed(worker.follow(Arc::clone(&inbox), asks_every_ms)))
             }
         };
         let group = Arc::new(Self {

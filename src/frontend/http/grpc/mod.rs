@@ -17,6 +17,7 @@ use crate::gnmi::status::{shortened, status_of, too_wide};
 use crate::management::error::RequestError;
 use crate::restconf::fault::HttpFault;
 use crate::runtime::admission::MemoryAccount;
+use crate::runtime::tasks::boxed;
 use crate::yang::schema::Schema;
 use bytes::{Buf, BufMut, Bytes};
 use hyper::body::Incoming;
@@ -128,14 +129,14 @@ impl StreamingService<Bytes> for CallStart {
         if let (Some((method, session, memory)), Ok(last)) =
             (self.0.take(), responses.clone().try_reserve_owned())
         {
-            tokio::spawn(async move {
+            tokio::spawn(boxed(async move {
                 let call = GnmiCall { session, memory, responses };
                 let result = call.run(method, request.into_inner()).await;
                 call.session.give_back();
                 if let Err(status) = result {
                     last.send(Err(shortened(&status)));
                 }
-            });
+            }));
         }
         ready(Ok(tonic::Response::new(ReceiverStream::new(stream))))
     }

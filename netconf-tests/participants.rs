@@ -1,11 +1,14 @@
 //! Participants of an application that embeds the agent, with real NETCONF clients.
 
-use crate::support::agent::root;
+use crate::support::agent::{Settings, instead, root};
+use crate::support::cluster::{Cluster, free_address};
 use crate::support::session::{Session, Speaks, edit_config};
 use crate::support::wire::Wire;
 use quorate::{
     Agent, Alarm, Change, Configuration, ItemKind, Participant, Refusal, Registration, RunningAgent,
 };
+use std::ffi::OsString;
+use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -102,6 +105,10 @@ impl Embedded {
     }
 
     fn configured(&self) -> Agent {
+        Agent::from_file(self.write_settings()).unwrap()
+    }
+
+    fn write_settings(&self) -> PathBuf {
         crate::support::agent::standard_modules();
         let standard = root().join("yang/standard");
         let path = |name: &str| self.directory.path().join(name);
@@ -112,7 +119,7 @@ impl Embedded {
             path("socket"),
         );
         std::fs::write(path("quorate.toml"), file).unwrap();
-        Agent::from_file(path("quorate.toml")).unwrap()
+        path("quorate.toml")
     }
 
     fn run(&mut self) {
@@ -348,8 +355,8 @@ impl Drop for Pipeline {
     }
 }
 
-#[test]
-fn a_pipeline_commits_its_oldest_change_and_aborts_its_newest() {
+/// Starts an agent with a `Pipeline` and further flags. Eight clients write, and one of them is refused.
+fn check_pipeline(flags: &[&str]) {
     let calls = Calls::default();
     let mut embedded = Embedded {
         directory: tempfile::tempdir().unwrap(),
@@ -357,8 +364,10 @@ fn a_pipeline_commits_its_oldest_change_and_aborts_its_newest() {
         calls: Arc::clone(&calls),
     };
     let pipeline = Pipeline { calls, applied: String::new(), prepared: [].into() };
-    embedded.agent =
-        Some(embedded.configured().participant(Registration::new("p"), pipeline).start().unwrap());
+    let file = embedded.write_settings().display().to_string();
+    let flags = [&["--config", &file], flags].concat();
+    let agent = Agent::from_arguments(flags.iter().map(OsString::from)).unwrap();
+    embedded.agent = Some(agent.participant(Registration::new("p"), pipeline).start().unwrap());
     let mut sessions: Vec<Session> = (0..8).map(|_| embedded.session()).collect();
     for round in 0..20 {
         for (number, session) in sessions.iter_mut().enumerate() {
@@ -372,4 +381,22 @@ fn a_pipeline_commits_its_oldest_change_and_aborts_its_newest() {
     let mut noted = embedded.stop_and_take_calls();
     noted.dedup();
     assert_eq!(noted, ["stacked"]);
+}
+
+#[test]
+fn a_pipeline_commits_its_oldest_change_and_aborts_its_newest() {
+    check_pipeline(&[]);
+}
+
+#[test]
+#[ignore = "tools/check --long builds the earlier program, and names it in QUORATE_TEST_EARLIER"]
+fn a_leader_of_the_last_release_fills_a_pipeline() {
+    let earlier = std::env::var("QUORATE_TEST_EARLIER").expect("QUORATE_TEST_EARLIER");
+    let modules = Some(["ietf-interfaces", "iana-if-type"].map(str::to_owned).to_vec());
+    let settings = Settings { runner: instead(&earlier), modules, ..Settings::default() };
+    let cluster = Cluster::start_like(2, &settings);
+    let leader = &cluster.nodes[cluster.leader()];
+    let (address, token) = (free_address(), leader.token());
+    let own = ["--node-name", "new", "--peer", &address];
+    check_pipeline(&[own, ["--join", &leader.address, "--token", &token]].concat());
 }

@@ -1,13 +1,9 @@
 //! Members with different versions of the program work together.
 
 use super::load::{check_ledgers, under_load};
+use crate::support::agent::instead;
 use crate::support::cluster::{Cluster, free_address};
 use crate::support::eventually;
-
-/// Returns a runner that starts this program instead of the tested one.
-fn instead(program: &str) -> Vec<String> {
-    ["sh", "-c", &format!("shift; exec '{program}' \"$@\""), "sh"].map(str::to_owned).to_vec()
-}
 
 /// Changes that clients make before the next event.
 const CHANGES: u64 = 50;

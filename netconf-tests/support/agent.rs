@@ -465,6 +465,11 @@ pub(crate) fn program() -> PathBuf {
     )
 }
 
+/// Returns a runner that starts this program instead of the tested one.
+pub(crate) fn instead(program: &str) -> Vec<String> {
+    ["sh", "-c", &format!("shift; exec '{program}' \"$@\""), "sh"].map(str::to_owned).to_vec()
+}
+
 /// Returns the root directory of the repository.
 pub(crate) fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))

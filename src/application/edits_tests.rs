@@ -56,6 +56,8 @@ fn an_edit_in_json_does_what_it_does_in_xml() {
         (r#"merge /l [{"v":"a"}]"#, Err("missing-element /t:c/l")),
         (r#"merge / {"nothing":1}"#, Err("unknown-element /t:c")),
         (r#"merge / {"a1":"a","n0":"n"}"#, Err("bad-element /t:c/n0")),
+        (r#"merge /l [{"v":[],"k":"a"}]"#, Err("invalid-value /t:c/l[k='a']/v")),
+        (r#"merge /l [{"in":{"k":"b"},"v":"c","k":"a"}]"#, Err("unknown-element /t:c/l[k='a']/in")),
         (r#"merge /any "</any><any>""#, Err("invalid-value /t:c/any")),
         (r#"merge /any {"e":"\u0001"}"#, Err("invalid-value /t:c/any")),
         ("merge /ll [1,1]", Err("operation-failed /t:c/ll[.='1']")),

@@ -287,6 +287,7 @@ impl Object<'_, '_> {
         let parent =
             self.node.filter(|_| content != ParsedContent::Output).map(|id| schema.node(id));
         let mut following = parent.map_or(&[][..], |parent| &parent.children).iter().copied();
+        let mut keys_left = self.node.map_or(0, |id| schema.keys(id).len());
         while let Some(JsonName(name)) = map.next_key()? {
             if let Cow::Borrowed(name) = name {
                 parser.last_address.set(name.as_ptr().addr());
@@ -330,12 +331,33 @@ impl Object<'_, '_> {
                 continue;
             }
             let (node, mut data) = (node.map_err(|f| parser.fail(f))?, ParsedNode::default());
-            map.next_value_seed(Value { parser, node, data: &mut data })?;
+            keys_left -= usize::from(keys_left > 0 && schema.node(node).is_key());
+            if keys_left == 0 {
+                map.next_value_seed(Value { parser, node, data: &mut data })?;
+            } else if let Err(fault) =
+                parser.add(node, &mut data, map.next_value::<&RawValue>()?.get())
+            {
+                self.add_later_keys(map, siblings);
+                return Err(parser.fail(fault));
+            }
             if let Some(child) = data.finish(schema, seed, node).map_err(|f| parser.fail(f))? {
                 siblings.put(schema, node, child).map_err(|fault| parser.fail(fault))?;
             }
         }
         Ok(())
+    }
+
+    /// Adds the keys among the remaining members, so that the path of an error names its entry.
+    fn add_later_keys<'de, A: MapAccess<'de>>(&self, mut map: A, siblings: &mut ParsedSiblings) {
+        let schema = self.parser.schema;
+        while let Ok(Some((JsonName(name), value))) = map.next_entry::<_, &RawValue>() {
+            if let Some(key) = self.look_up(&name).ok().filter(|it| schema.node(*it).is_key())
+                && let Ok(text) = self.parser.scalar(key, value)
+            {
+                // The first error is the one that is reported.
+                siblings.put(schema, key, Child::Leaf(text)).unwrap_or_default();
+            }
+        }
     }
 
     /// Returns the node that a member with metadata tags as a default.

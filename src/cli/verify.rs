@@ -144,6 +144,11 @@ fn report_text(report: &VerificationReport) -> String {
         writeln!(text, "! {}", super::one_line(finding)).unwrap_or_default();
     }
     let verdict = match report.findings.len() {
+        0 if !report.misfit_reasons.is_empty() => {
+            "No damage found, but some data do not fit these models. Name the models of the node \
+             with --config."
+                .to_owned()
+        }
         0 => "No problems found.".to_owned(),
         1 => "1 problem found.".to_owned(),
         findings => format!("{findings} problems found."),

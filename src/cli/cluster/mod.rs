@@ -28,9 +28,10 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 const AFTER_HELP: &str = "\
-All commands use the local socket of an agent, and you can run them on any member. Only a few depend
-on the member: `leave`, `takeover` and `fall-back` act on it, `status` shows its view, and `local` and
-`rollback` mean its node-local data. The leader has the most complete view.
+All commands use the local socket of an agent, and you can run them on any member. Only a few \
+depend on the member: `leave`, `takeover` and `fall-back` act on it, `status` shows its view, \
+`local` and `rollback` mean its node-local data, and `replace` needs the leader. The leader has \
+the most complete view.
 Commands that change the cluster require root or the account that runs the agent.
 
 Examples:

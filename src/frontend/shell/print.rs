@@ -61,7 +61,7 @@ impl ShellSession<'_> {
     async fn read(&mut self, read: Read) -> ShellResult<Container> {
         let answered = self.session.read(read, ReadOptions::default()).await?;
         for path in answered.incomplete {
-            self.complain(format!("warning: no application has provided the state at {path}"));
+            self.complain(format!("warning: applications have not provided all state at {path}"));
         }
         Ok(match answered.output {
             ReadOutput::Tree(tree, _) | ReadOutput::Data(tree, ..) => tree.root,

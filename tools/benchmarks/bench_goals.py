@@ -18,6 +18,7 @@ from bench_rows import Failed
 from bench_services import libyang_ms
 
 ENTRIES, MANY, ROUNDS, MERGE_MS = 10_000, 1_000_000, 5, 250
+VALIDATION_ROUNDS = 3
 # Long enough for several snapshots.
 STEADY_S = 20
 # After this time, the memory that only a load needed is free again.
@@ -59,7 +60,7 @@ class GoalsBench(ApplicationsBench):
     def run(self) -> None:
         self.compile_application()
         self.many = ENTRIES if self.options.quick else MANY
-        for measure in (self.three_nodes, self.one_node, self.large_list):
+        for measure in (self.three_nodes, self.one_node, self.large_list, self.validation):
             with contextlib.ExitStack() as self.running:
                 self.attempt(None, measure.__name__.replace("_", " "), measure)
 
@@ -77,10 +78,10 @@ class GoalsBench(ApplicationsBench):
                 measured[name].append(self.write(server, clients, self.options.seconds))
         return measured
 
-    def ratio(self, name: str, one: Rounds, other: Rounds, goal: float | None, number: str = "per_s") -> None:
+    def ratio(self, name: str, one: Rounds, other: Rounds, goal: float | None, number: str = "per_s", entries: int = ENTRIES) -> None:
         ratios = [a[number] / b[number] for a, b in zip(one, other, strict=True)]
         note = f"{median(one, number):.5g} against {median(other, number):.5g}; {min(ratios):.2f} to {max(ratios):.2f}"
-        self.row(ENTRIES, name, statistics.median(ratios), "times", goal, rate=number == "per_s", note=note)
+        self.row(entries, name, statistics.median(ratios), "times", goal, rate=number == "per_s", note=note)
 
     def started(self, system: Any) -> Any:
         """Starts a cluster, and returns its leader."""
@@ -156,9 +157,15 @@ class GoalsBench(ApplicationsBench):
         self.row(self.many, "memory of an entry after the load", (agent.memory("VmRSS") - before) / self.many, "bytes", 120)
         self.row(self.many, "memory of an entry at the peak of the load", peak / self.many, "bytes", 350)
         agent.stop(signal.SIGKILL)
-        theirs, agent = libyang_ms(self, self.many, rounds=1), self.agent(0)
-        if not theirs:
-            raise Failed("yanglint is missing")
+
+    def validation(self) -> None:
+        agent, ours, theirs = self.agent(0), [], []
         self.load(agent.target, "fill-services", entries=self.many, reps=1)
-        ours = self.load(agent.target, "validate", entries=self.many, reps=3, **{"from": 1})["p50"]
-        self.row(self.many, "validation of changed services, against libyang", ours / theirs, "times", 0.25, note=f"{ours:.0f} against {theirs:.0f} ms")
+        for _ in range(1 if self.options.quick else VALIDATION_ROUNDS):
+            await_idle_machine()
+            took_ms = libyang_ms(self, self.many, rounds=1)
+            if took_ms is None:
+                raise Failed("yanglint is missing")
+            theirs.append({"p50": took_ms})
+            ours.append(self.load(agent.target, "validate", entries=self.many, reps=1, **{"from": 1}))
+        self.ratio("validation of changed services, against libyang", ours, theirs, 0.25, "p50", self.many)

@@ -31,6 +31,15 @@ pub(super) fn encoded_len_max(write: &LogWrite) -> usize {
 /// Appends the encoded `write`. The caller has checked that it fits into a record, so all lengths
 /// are below 2^32.
 pub(super) fn encode(write: &LogWrite, out: &mut Vec<u8>) {
+    encode_head(write, out);
+    for entry in &write.entries {
+        encode_entry_head(entry, out);
+        out.extend_from_slice(&entry.data);
+    }
+}
+
+/// Appends the part of `write` before its entries.
+pub(super) fn encode_head(write: &LogWrite, out: &mut Vec<u8>) {
     let mut flags = 0;
     if write.hard_state.is_some() {
         flags |= HAS_HARD_STATE;
@@ -46,15 +55,16 @@ pub(super) fn encode(write: &LogWrite, out: &mut Vec<u8>) {
         encode_position(reset, out);
     }
     out.extend_from_slice(&u32_of(write.entries.len()).to_le_bytes());
-    for entry in &write.entries {
-        encode_position(LogPosition { index: entry.index, term: entry.term }, out);
-        out.push(match entry.kind {
-            EntryKind::Normal => NORMAL,
-            EntryKind::Membership => MEMBERSHIP,
-        });
-        out.extend_from_slice(&u32_of(entry.data.len()).to_le_bytes());
-        out.extend_from_slice(&entry.data);
-    }
+}
+
+/// Appends the part of `entry` before its data.
+pub(super) fn encode_entry_head(entry: &LogEntry, out: &mut Vec<u8>) {
+    encode_position(LogPosition { index: entry.index, term: entry.term }, out);
+    out.push(match entry.kind {
+        EntryKind::Normal => NORMAL,
+        EntryKind::Membership => MEMBERSHIP,
+    });
+    out.extend_from_slice(&u32_of(entry.data.len()).to_le_bytes());
 }
 
 /// Decodes one write and removes it from `input`.

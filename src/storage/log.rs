@@ -348,7 +348,8 @@ impl Log {
         let id = RecordId { segment: number, sequence: self.sequence };
         let payload = self.buffer.len().saturating_sub(HEADER_BYTES);
         let mask = seal(&mut self.buffer, id, u64_of(SEGMENT_HEAD_BYTES));
-        if let Err(error) = write_segment(&*self.disk, &file, &self.next_head(), &self.buffer) {
+        let write_record = || self.disk.write(&file, u64_of(SEGMENT_HEAD_BYTES), &self.buffer);
+        if let Err(error) = write_segment(&*self.disk, &file, &self.next_head(), write_record) {
             unseal(&mut self.buffer, payload, mask);
             return Err(error);
         }

@@ -27,7 +27,7 @@ use std::ops::Range;
 pub(super) const HEADER_BYTES: usize = 40;
 /// The number of bytes that a disk writes completely or not at all. The rules above also hold for a
 /// disk with larger sectors.
-const SECTOR: usize = 512;
+pub(super) const SECTOR: usize = 512;
 const MAGIC: u32 = u32::from_le_bytes(*b"QREC");
 const TAG: [u8; 4] = [0xA5; 4];
 const END: [u8; 8] = [0xA5; 8];
@@ -71,27 +71,21 @@ pub(super) fn record_len(payload: usize) -> usize {
 pub(super) fn seal(buffer: &mut Vec<u8>, id: RecordId, offset: u64) -> u32 {
     let length = buffer.len().saturating_sub(HEADER_BYTES);
     let payload = buffer.get_mut(HEADER_BYTES..).unwrap_or_default();
-    let mask = choose_mask(payload, offset.saturating_add(u64_of(HEADER_BYTES)));
+    let payload_offset = offset.saturating_add(u64_of(HEADER_BYTES));
+    let mask = choose_mask(&excluded_masks(payload, payload_offset).collect());
     combine(payload, mask);
-    let payload_crc = crc32fast::hash(payload);
-
-    let mut header = Vec::with_capacity(HEADER_BYTES);
-    header.extend_from_slice(&MAGIC.to_le_bytes());
-    // Invariant: the log refuses payloads of LOG_RECORD_BYTES_MAX and more.
-    header.extend_from_slice(&u32::try_from(length).unwrap_or(u32::MAX).to_le_bytes());
-    header.extend_from_slice(&payload_crc.to_le_bytes());
-    header.extend_from_slice(&mask.to_le_bytes());
-    header.extend_from_slice(&id.sequence.to_le_bytes());
-    header.extend_from_slice(&id.segment.to_le_bytes());
-    let header_crc = crc32fast::hash(&header);
-    header.extend_from_slice(&header_crc.to_le_bytes());
-    header.extend_from_slice(&TAG);
+    let header = Header { id, length, crc: crc32fast::hash(payload), mask };
     if let Some(free) = buffer.first_chunk_mut::<HEADER_BYTES>() {
-        free.copy_from_slice(&header);
+        free.copy_from_slice(&header.encode());
     }
-    buffer.resize(record_len(length).saturating_sub(END.len()), PADDING);
-    buffer.extend_from_slice(&END);
+    append_end(buffer, length);
     mask
+}
+
+/// Appends the padding and the end mark that follow a payload of `length` bytes.
+pub(super) fn append_end(out: &mut Vec<u8>, length: usize) {
+    out.extend(std::iter::repeat_n(PADDING, 8 - length % 8));
+    out.extend_from_slice(&END);
 }
 
 /// Reverts `seal`. `length` is the length of the payload.
@@ -145,14 +139,29 @@ fn find_with_header<'a>(
 }
 
 /// The header of a record, with a valid checksum.
-struct Header {
-    id: RecordId,
-    length: usize,
-    crc: u32,
-    mask: u32,
+pub(super) struct Header {
+    pub(super) id: RecordId,
+    pub(super) length: usize,
+    pub(super) crc: u32,
+    pub(super) mask: u32,
 }
 
 impl Header {
+    pub(super) fn encode(&self) -> Vec<u8> {
+        let mut header = Vec::with_capacity(HEADER_BYTES);
+        header.extend_from_slice(&MAGIC.to_le_bytes());
+        // Invariant: the log refuses payloads of LOG_RECORD_BYTES_MAX and more.
+        header.extend_from_slice(&u32::try_from(self.length).unwrap_or(u32::MAX).to_le_bytes());
+        header.extend_from_slice(&self.crc.to_le_bytes());
+        header.extend_from_slice(&self.mask.to_le_bytes());
+        header.extend_from_slice(&self.id.sequence.to_le_bytes());
+        header.extend_from_slice(&self.id.segment.to_le_bytes());
+        let header_crc = crc32fast::hash(&header);
+        header.extend_from_slice(&header_crc.to_le_bytes());
+        header.extend_from_slice(&TAG);
+        header
+    }
+
     /// Decodes the header at the beginning of `bytes`. Returns `None` if it is not valid.
     fn read(bytes: &[u8]) -> Option<Header> {
         let bytes = bytes.first_chunk::<HEADER_BYTES>()?;
@@ -239,21 +248,23 @@ fn sectors(range: Range<usize>) -> impl Iterator<Item = Range<usize>> {
 /// Returns a mask that leaves at least two words other than zero in every whole sector of the
 /// payload. Then a single flipped bit cannot turn a sector into zeros. The mask is 0 if the payload
 /// has this property already.
-///
-/// Each sector excludes at most one mask: the value of all its words, or of all but one.
-fn choose_mask(payload: &[u8], offset: u64) -> u32 {
-    let sector = u64_of(SECTOR);
-    let skip = usize_of((sector - offset % sector) % sector);
-    let whole = payload.get(skip..).unwrap_or_default().chunks_exact(SECTOR);
-    let bad: BTreeSet<u32> = whole.filter_map(prevailing_word).collect();
+pub(super) fn choose_mask(excluded: &BTreeSet<u32>) -> u32 {
     let mut mask = 0;
-    for word in bad {
+    for &word in excluded {
         if word != mask {
             break;
         }
         mask = mask.wrapping_add(1);
     }
     mask
+}
+
+/// Returns the masks that do not suit a part of the payload at `offset` of the file. Each whole sector
+/// excludes at most one mask: the value of all its words, or of all but one.
+pub(super) fn excluded_masks(payload: &[u8], offset: u64) -> impl Iterator<Item = u32> {
+    let sector = u64_of(SECTOR);
+    let skip = usize_of((sector - offset % sector) % sector);
+    payload.get(skip..).unwrap_or_default().chunks_exact(SECTOR).filter_map(prevailing_word)
 }
 
 /// Returns the word that fills a whole sector, with at most one exception.
@@ -268,7 +279,7 @@ fn prevailing_word(sector: &[u8]) -> Option<u32> {
 
 /// Combines every word of the payload with the mask by exclusive or. A second call reverts the
 /// first.
-fn combine(payload: &mut [u8], mask: u32) {
+pub(super) fn combine(payload: &mut [u8], mask: u32) {
     if mask == 0 {
         return;
     }

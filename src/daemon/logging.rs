@@ -14,10 +14,13 @@ use std::io::{self, IsTerminal, Write};
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use tracing::callsite::Identifier;
 use tracing::{Level, Metadata};
+use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::fmt::MakeWriter;
 use tracing_subscriber::fmt::format::Writer;
 use tracing_subscriber::fmt::time::{FormatTime, SystemTime};
-use tracing_subscriber::{EnvFilter, reload};
+use tracing_subscriber::layer::SubscriberExt;
+use tracing_subscriber::util::SubscriberInitExt;
+use tracing_subscriber::{Layer, reload};
 
 /// The bytes that a pipe with any room takes without waiting.
 const HELD_BYTES_MAX: usize = 4096;
@@ -181,41 +184,36 @@ impl Write for LineWriter<'_> {
 pub(crate) fn start(log: LogSettings) -> anyhow::Result<LogControl> {
     let output =
         LogOutput { format: log.format, lost: 0, repeated: RepeatedLines::new(), held: Vec::new() };
-    let builder = tracing_subscriber::fmt()
-        .with_env_filter(filter(log.level))
+    let lines = tracing_subscriber::fmt::layer()
         // A failed write must not end the process, for example when the terminal is closed.
         .log_internal_errors(false)
         .with_writer(SharedOutput(OUTPUT.get_or_init(|| Mutex::new(output))))
         .with_ansi(io::stderr().is_terminal())
         .with_target(log.level >= LogLevel::Debug);
-    macro_rules! started {
-        ($builder:expr) => {{
-            let builder = $builder.with_filter_reloading();
-            let handle = builder.reload_handle();
-            let control = LogControl(Box::new(move |level| handle.reload(filter(level))));
-            builder.try_init().map(|()| control)
-        }};
-    }
-    let started = match log.format {
-        LogFormat::Text => started!(builder),
-        LogFormat::Untimed => started!(builder.without_time()),
-        LogFormat::Json => started!(
-            builder.json().with_target(true).with_current_span(false).with_span_list(false)
-        ),
+    let lines = match log.format {
+        LogFormat::Text => lines.boxed(),
+        LogFormat::Untimed => lines.without_time().boxed(),
+        LogFormat::Json => {
+            lines.json().with_target(true).with_current_span(false).with_span_list(false).boxed()
+        }
     };
-    started.map_err(|error| anyhow::anyhow!("cannot start the log output: {error}"))
+    let (targets, handle) = reload::Layer::new(filter(log.level));
+    let started = tracing_subscriber::registry().with(lines).with(targets).try_init();
+    started.map_err(|error| anyhow::anyhow!("cannot start the log output: {error}"))?;
+    Ok(LogControl(Box::new(move |level| handle.reload(filter(level)))))
 }
 
 /// Returns a filter that shows the agent's own events from `level` on, and fewer events of
 /// libraries. Strangers can cause errors of the SSH library without limit.
-fn filter(level: LogLevel) -> EnvFilter {
-    let libraries = match level {
-        LogLevel::Error => "error,russh=off",
-        LogLevel::Warn | LogLevel::Info => "warn,russh=off",
-        LogLevel::Debug => "info",
-        LogLevel::Trace => "debug",
+fn filter(level: LogLevel) -> Targets {
+    let (own, libraries, ssh) = match level {
+        LogLevel::Error => (Level::ERROR, Level::ERROR, LevelFilter::OFF),
+        LogLevel::Warn => (Level::WARN, Level::WARN, LevelFilter::OFF),
+        LogLevel::Info => (Level::INFO, Level::WARN, LevelFilter::OFF),
+        LogLevel::Debug => (Level::DEBUG, Level::INFO, LevelFilter::INFO),
+        LogLevel::Trace => (Level::TRACE, Level::DEBUG, LevelFilter::DEBUG),
     };
-    EnvFilter::new(format!("{libraries},quorate={level}"))
+    Targets::new().with_default(libraries).with_target("russh", ssh).with_target("quorate", own)
 }
 
 #[cfg(test)]
@@ -227,7 +225,7 @@ mod tests {
         for (level, expected) in [
             (LogLevel::Error, "quorate=error,russh=off,error"),
             (LogLevel::Info, "quorate=info,russh=off,warn"),
-            (LogLevel::Trace, "quorate=trace,debug"),
+            (LogLevel::Trace, "quorate=trace,russh=debug,debug"),
         ] {
             assert_eq!(filter(level).to_string(), expected);
         }

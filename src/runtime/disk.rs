@@ -21,7 +21,7 @@ const LOCK: &str = "lock";
 /// Only the owner can read the files, because they contain secrets: configuration and keys.
 const FILE_MODE: u32 = 0o600;
 const DIRECTORY_MODE: u32 = 0o700;
-static ZEROS: [u8; 1 << 16] = [0; 1 << 16];
+const ZEROS_BYTES: usize = 64 << 10;
 /// Files go to the disk in pieces of this size, because a sync of the log waits for all writes before it.
 const PIECE_BYTES: u64 = 256 << 10;
 /// The pieces of a large new file are larger, because each costs a sync.
@@ -155,13 +155,14 @@ impl RealDisk {
         // Write zeros, because the first write to space that was only allocated also changes
         // metadata. That would halve the speed of the log.
         let (mut offset, mut synced) = (0, 0);
+        let zeros = vec![0; ZEROS_BYTES];
         while offset < size {
             if offset - synced >= PIECE_BYTES.max(size / PIECES_MAX) {
                 created.sync_data()?;
                 synced = offset;
             }
-            let length = usize::try_from(size - offset).unwrap_or(ZEROS.len()).min(ZEROS.len());
-            created.write_all_at(ZEROS.get(..length).unwrap_or_default(), offset)?;
+            let length = usize::try_from(size - offset).unwrap_or(ZEROS_BYTES).min(ZEROS_BYTES);
+            created.write_all_at(zeros.get(..length).unwrap_or_default(), offset)?;
             offset = offset.saturating_add(u64::try_from(length).unwrap_or(u64::MAX));
         }
         self.open_files().insert(file.to_owned(), Arc::new(created));

@@ -105,7 +105,7 @@ impl Rows {
     fn new(entries: u32) -> Self {
         let options = CompileOptions {
             modules: vec![("m".to_owned(), None)],
-            sources: vec![("m".to_owned(), MODEL.to_owned())],
+            sources: vec![("m".to_owned(), MODEL.into())],
             ..CompileOptions::default()
         };
         Self { schema: compile(&options).map(Arc::new).expect("the module compiles"), entries }

@@ -72,7 +72,7 @@ pub(crate) fn schema() -> Arc<Schema> {
             dirs: vec![PathBuf::from(concat!(env!("CARGO_MANIFEST_DIR"), "/yang/standard"))],
             modules: implemented.map(|name| (name.to_owned(), None)).to_vec(),
             features: netconf.into_iter().chain(of_t).collect(),
-            sources: sources.map(|(name, text)| (name.to_owned(), text.to_owned())).to_vec(),
+            sources: sources.map(|(name, text)| (name.to_owned(), text.into())).to_vec(),
             ..CompileOptions::default()
         };
         Arc::new(compile(&options).unwrap_or_else(|error| panic!("{error}")))

@@ -185,7 +185,7 @@ impl Default for Model {
 fn compiled(text: &str) -> Arc<Schema> {
     let options = CompileOptions {
         modules: vec![("m".to_owned(), None)],
-        sources: vec![("m".to_owned(), text.to_owned())],
+        sources: vec![("m".to_owned(), text.into())],
         ..CompileOptions::default()
     };
     Arc::new(compile(&options).expect("the model of the simulation must compile"))

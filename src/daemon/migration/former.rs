@@ -9,9 +9,11 @@ use crate::base::ids::Digest;
 use crate::storage::{Disk, DiskError, Reserve, replace_file};
 use crate::yang::libyang::ModelTexts;
 use crate::yang::schema::Schema;
+use std::io::{self, BufWriter, Write};
 use std::sync::Arc;
 
 const PREFIX: &str = "models-";
+const READ_BYTES: usize = 8 << 10;
 
 /// Returns the name of the file with the texts of these models.
 pub(in crate::daemon) fn file_of(schema_id: Digest) -> String {
@@ -65,11 +67,16 @@ fn save_texts_with(
     write: impl Fn(&dyn Disk, &str, &[u8]) -> Result<(), DiskError>,
 ) -> anyhow::Result<()> {
     let file = file_of(schema.schema_id);
-    let texts = serde_json::to_vec(&ModelTexts::of(schema))?;
-    let exists = disk.list()?.contains(&file);
-    if exists && disk.read(&file, 0, usize::try_from(disk.size(&file)?)?)? == texts {
+    let models = ModelTexts::of(schema);
+    let mut expected = BufWriter::new(Checksum::default());
+    serde_json::to_writer(&mut expected, &models)?;
+    expected.flush()?;
+    let expected = expected.get_ref();
+    if disk.list()?.contains(&file) && expected.is_of(disk, &file)? {
         return Ok(());
     }
+    let mut texts = Vec::with_capacity(expected.length);
+    serde_json::to_writer(&mut texts, &models)?;
     match write(disk, &file, &texts) {
         Err(error) if error.is_no_space() => {
             tracing::error!(
@@ -79,6 +86,39 @@ fn save_texts_with(
             Ok(())
         }
         done => Ok(done?),
+    }
+}
+
+/// The length and the checksum of a text. The texts of models can take megabytes, and the allocator
+/// would keep the memory for a whole copy.
+#[derive(Default)]
+struct Checksum {
+    length: usize,
+    crc: crc32fast::Hasher,
+}
+
+impl Checksum {
+    fn is_of(&self, disk: &dyn Disk, file: &str) -> anyhow::Result<bool> {
+        if usize::try_from(disk.size(file)?)? != self.length {
+            return Ok(false);
+        }
+        let mut crc = crc32fast::Hasher::new();
+        for at in (0..self.length).step_by(READ_BYTES) {
+            crc.update(&disk.read(file, at.try_into()?, READ_BYTES.min(self.length - at))?);
+        }
+        Ok(crc.finalize() == self.crc.clone().finalize())
+    }
+}
+
+impl Write for Checksum {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.length += bytes.len();
+        self.crc.update(bytes);
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
     }
 }
 
@@ -115,4 +155,27 @@ pub(in crate::daemon) fn forget_others(disk: &dyn Disk, needed: &[Digest]) -> an
         }
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Disk, file_of, save_texts, save_texts_with};
+    use crate::management::test_server::schema;
+    use crate::storage::simulated_disk::SimulatedDisk;
+
+    #[test]
+    fn texts_are_written_again_only_if_they_are_damaged() {
+        let (disk, schema) = (SimulatedDisk::new(), schema());
+        let file = file_of(schema.schema_id);
+        let content =
+            || disk.read(&file, 0, disk.size(&file).unwrap().try_into().unwrap()).unwrap();
+        save_texts(&disk, &schema).unwrap();
+        let (good, size) = (content(), disk.size(&file).unwrap());
+        save_texts_with(&disk, &schema, |_, _, _| panic!("the texts are written again")).unwrap();
+        for at in [0, size / 2, size - 1, size] {
+            disk.write(&file, at, &[0xFF]).unwrap();
+            save_texts(&disk, &schema).unwrap();
+            assert!(content() == good, "damage at {at}");
+        }
+    }
 }

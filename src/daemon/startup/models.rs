@@ -215,7 +215,7 @@ pub(in crate::daemon) fn options(
         anyhow::bail!("the directory with YANG modules {} does not exist", missing.display());
     }
     dirs.extend(Some(PathBuf::from(STANDARD_DIR)).filter(|dir| dir.is_dir()));
-    let sources = SOURCES.map(|(name, text)| (name.to_owned(), text.to_owned())).to_vec();
+    let sources = SOURCES.map(|(name, text)| (name.to_owned(), text.into())).to_vec();
     let mut options =
         CompileOptions { dirs, modules, features, sources, mounts, ..CompileOptions::default() };
     if let Some(file) = &settings.yang_library {
@@ -314,7 +314,7 @@ mod tests {
             let sources = SOURCES.into_iter().chain([("m", model)]);
             let options = CompileOptions {
                 modules: modules.map(|name| (name.to_owned(), None)).collect(),
-                sources: sources.map(|(name, text)| (name.to_owned(), text.to_owned())).collect(),
+                sources: sources.map(|(name, text)| (name.to_owned(), text.into())).collect(),
                 ..CompileOptions::default()
             };
             compile(&options).unwrap()

@@ -68,8 +68,8 @@ pub(super) fn compile_with_push(
 fn extended(options: &CompileOptions, is_wanted: impl Fn(&str) -> bool) -> CompileOptions {
     let mut options = options.clone();
     let owned = |(one, other): (&str, &str)| (one.to_owned(), other.to_owned());
-    for module @ (name, _) in MODULES.into_iter().filter(|it| is_wanted(it.0)) {
-        options.sources.push(owned(module));
+    for (name, text) in MODULES.into_iter().filter(|it| is_wanted(it.0)) {
+        options.sources.push((name.to_owned(), text.into()));
         if options.modules.iter().all(|it| it.0 != name) {
             options.modules.push((name.to_owned(), None));
         }
@@ -79,7 +79,7 @@ fn extended(options: &CompileOptions, is_wanted: impl Fn(&str) -> bool) -> Compi
     options.features.extend(
         features.map(|it| (SUBSCRIPTIONS, it)).chain([(YANG_PUSH, "on-change")]).map(owned),
     );
-    options.fallbacks.extend(IMPORTS.map(owned));
+    options.fallbacks.extend(IMPORTS.map(|(name, text)| (name.to_owned(), text)));
     options
 }
 

@@ -65,7 +65,7 @@ pub(super) fn add(options: &mut CompileOptions) -> anyhow::Result<()> {
         options.features.iter().all(|it| it.0 != "ietf-ssh-server"),
         "netconf-server has no features of ietf-ssh-server: its endpoints use [[users]], so leave out their client-authentication"
     );
-    options.sources.extend(SOURCES.map(|(name, text)| (name.to_owned(), text.to_owned())));
+    options.sources.extend(SOURCES.map(|(name, text)| (name.to_owned(), text.into())));
     for (module, features) in MODULES {
         if options.modules.iter().all(|it| it.0 != module) {
             options.modules.push((module.to_owned(), None));
@@ -85,7 +85,7 @@ pub(super) fn add_restconf(options: &mut CompileOptions) {
         ),
         ("ietf-yang-patch", include_str!("../../../yang/ietf/ietf-yang-patch.yang")),
     ] {
-        options.sources.push((module.to_owned(), text.to_owned()));
+        options.sources.push((module.to_owned(), text.into()));
         if options.modules.iter().all(|it| it.0 != module) {
             options.modules.push((module.to_owned(), None));
         }

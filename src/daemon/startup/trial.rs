@@ -17,7 +17,7 @@ use crate::yang::libyang::{
 use anyhow::Context;
 use rustix::process::Signal;
 use std::fs::OpenOptions;
-use std::io::Write;
+use std::io::{BufWriter, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::os::unix::process::ExitStatusExt;
 use std::path::Path;
@@ -113,8 +113,9 @@ fn compile_in_child(mut child: Command, options: &CompileOptions) -> anyhow::Res
         .stderr(Stdio::null())
         .spawn()
         .context("cannot start a child process")?;
-    let mut input = child.stdin.take().context("cannot write to its standard input")?;
-    input.write_all(&serde_json::to_vec(options)?).context("cannot write to its standard input")?;
+    let mut input = BufWriter::new(child.stdin.take().context("it has no standard input")?);
+    let written = serde_json::to_writer(&mut input, options).map_err(std::io::Error::from);
+    written.and_then(|()| input.flush()).context("cannot write to its standard input")?;
     drop(input);
     let output = child.wait_with_output().context("cannot read its output")?;
     Ok(match output.status {

@@ -16,7 +16,7 @@ use std::sync::Arc;
 /// The texts and files of modules.
 pub(super) struct Catalog {
     texts: Vec<(String, Arc<str>)>,
-    fallbacks: Vec<(String, String)>,
+    fallbacks: Vec<(String, &'static str)>,
     pub(super) dirs: Vec<PathBuf>,
     revisions: BTreeMap<String, String>,
     direct: OnceCell<ModuleFiles>,
@@ -44,14 +44,9 @@ impl CandidateText {
 
 impl Catalog {
     pub(super) fn new(options: &CompileOptions) -> Self {
-        let texts = options
-            .sources
-            .iter()
-            .map(|(name, text)| (name.clone(), Arc::from(text.as_str())))
-            .collect();
         let (direct, all, unreadable) = Default::default();
         Self {
-            texts,
+            texts: options.sources.clone(),
             fallbacks: options.fallbacks.clone(),
             dirs: options.dirs.clone(),
             revisions: options.revisions.clone(),
@@ -79,7 +74,7 @@ impl Catalog {
         };
         let fallback = || {
             let (_, text) = self.fallbacks.iter().find(|it| it.0 == name && revision.is_none())?;
-            Some(CandidateText::new(name.to_owned(), text.as_str().into()))
+            Some(CandidateText::new(name.to_owned(), (*text).into()))
         };
         preferred.or_else(|| of(revision)).or_else(stand_in).or_else(fallback)
     }

@@ -45,6 +45,7 @@ use crate::base::ids::Digest;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
+use std::sync::Arc;
 
 pub(crate) use compiled_context::CompiledContext;
 #[cfg(test)]
@@ -75,7 +76,7 @@ pub(crate) struct CompileOptions {
     pub(crate) dirs: Vec<PathBuf>,
     /// The names and texts of modules that are used only if there is no other text.
     #[serde(skip)]
-    pub(crate) fallbacks: Vec<(String, String)>,
+    pub(crate) fallbacks: Vec<(String, &'static str)>,
     /// The modules to implement: name, and revision if a certain one is required. Imported modules
     /// are found automatically.
     pub(crate) modules: Vec<(String, Option<String>)>,
@@ -83,7 +84,7 @@ pub(crate) struct CompileOptions {
     /// module. A module with an entry here is implemented, too.
     pub(crate) features: Vec<(String, String)>,
     /// The texts of modules and submodules, by name. They take precedence over files.
-    pub(crate) sources: Vec<(String, String)>,
+    pub(crate) sources: Vec<(String, Arc<str>)>,
     /// The revisions that an `import` or `include` without a date gets, if they exist.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) revisions: BTreeMap<String, String>,
@@ -254,7 +255,7 @@ pub(crate) fn compile_for_test(modules: &[(&str, &str)]) -> std::sync::Arc<Schem
         dirs: vec![PathBuf::from(concat!(env!("CARGO_MANIFEST_DIR"), "/yang/standard"))],
         modules: implemented.clone().map(|(name, _)| ((*name).to_owned(), None)).collect(),
         features: implemented.map(|(name, _)| ((*name).to_owned(), "*".to_owned())).collect(),
-        sources: modules.iter().map(|(n, t)| ((*n).to_owned(), (*t).to_owned())).collect(),
+        sources: modules.iter().map(|(n, t)| ((*n).to_owned(), (*t).into())).collect(),
         ..CompileOptions::default()
     };
     match compile(&options) {

@@ -4,6 +4,7 @@ use super::{CompileError, CompileOptions, compile};
 use crate::base::ids::Digest;
 use crate::yang::schema::{Module, Schema};
 use serde::{Deserialize, Serialize};
+use std::sync::Arc;
 
 /// The texts of all modules of a schema.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -25,8 +26,8 @@ impl ModelTexts {
         });
         let sources = schema.modules.iter().flat_map(|module| {
             let submodules =
-                module.submodules.iter().map(|it| (it.name.to_string(), it.source.to_string()));
-            std::iter::once((module.name.to_string(), module.source.to_string())).chain(submodules)
+                module.submodules.iter().map(|it| (it.name.to_string(), Arc::clone(&it.source)));
+            std::iter::once((module.name.to_string(), Arc::clone(&module.source))).chain(submodules)
         });
         let options = CompileOptions {
             mounts: schema.mounts.schemas.iter().map(|it| it.choice.clone()).collect(),

@@ -23,7 +23,7 @@ fn options(modules: &[(&str, &str)], features: &[(&str, &str)]) -> CompileOption
             .map(|(name, _)| ((*name).to_owned(), None))
             .collect(),
         features: owned(features),
-        sources: owned(modules),
+        sources: modules.iter().map(|(name, text)| ((*name).to_owned(), (*text).into())).collect(),
         ..CompileOptions::default()
     }
 }

@@ -235,7 +235,7 @@ fn run(seed: u64, counts: &mut WalkCounts) -> bool {
     let options = CompileOptions {
         modules: modules.iter().map(|(name, _)| (name.clone(), None)).collect(),
         features: vec![("m".into(), "on".into()), ("a".into(), "on".into())],
-        sources: modules.clone(),
+        sources: modules.iter().map(|(name, text)| (name.clone(), text.as_str().into())).collect(),
         ..CompileOptions::default()
     };
     let Ok(schema) = compile(&options) else { return false };

@@ -35,7 +35,7 @@ fn standard_models_are_validated_as_by_libyang() {
         dirs: vec![PathBuf::from(concat!(env!("CARGO_MANIFEST_DIR"), "/yang/standard"))],
         modules: MODULES.iter().chain(&["alarm-types"]).map(|m| ((*m).into(), None)).collect(),
         features: MODULES.map(|name| (name.to_owned(), "*".to_owned())).to_vec(),
-        sources: vec![("alarm-types".to_owned(), ALARMS.to_owned())],
+        sources: vec![("alarm-types".to_owned(), ALARMS.into())],
         ..CompileOptions::default()
     });
     let schema = Arc::new(schema.unwrap());

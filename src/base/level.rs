@@ -42,9 +42,11 @@ pub(crate) const SEEDS: FeatureLevel = FeatureLevel(14);
 pub(crate) const ONE_DEVICE: FeatureLevel = FeatureLevel(15);
 /// From this level on, sessions can lock parts of running, and changes can depend on transaction ids.
 pub(crate) const PARTIAL_LOCKS: FeatureLevel = FeatureLevel(16);
+/// From this level on, members say what new models would lose, and whether they are still starting.
+pub(crate) const SAFE_UPDATES: FeatureLevel = FeatureLevel(17);
 
 /// The newest level that this program supports.
-pub(crate) const NEWEST: FeatureLevel = PARTIAL_LOCKS;
+pub(crate) const NEWEST: FeatureLevel = SAFE_UPDATES;
 
 impl FeatureLevel {
     pub(crate) const fn next(self) -> Self {

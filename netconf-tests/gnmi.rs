@@ -1,6 +1,7 @@
 //! gNMI 0.10 with real clients. `gnmi/client.py` explains the notation of the scripts.
 
 mod access;
+mod channels;
 mod clients;
 mod cluster;
 mod get;
@@ -35,7 +36,7 @@ impl Client {
     }
 
     #[track_caller]
-    fn ask(&mut self, request: &str) -> String {
+    pub(crate) fn ask(&mut self, request: &str) -> String {
         self.0.send(format!("{request}\n").as_bytes());
         String::from_utf8(self.0.until(b"\n").expect(request)).unwrap()
     }

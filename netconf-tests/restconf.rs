@@ -1,6 +1,7 @@
 //! RESTCONF beyond its RFCs: clusters, logins, limits, and the agreement with NETCONF.
 
 mod cluster;
+mod connections;
 mod counter;
 mod limits;
 mod logins;

@@ -1,19 +1,15 @@
 //! Capabilities, Get and Set of gNMI.
 
+mod get;
+
 use super::GnmiCall;
-use crate::base::limits::{
-    EDIT_ATTEMPTS_MAX, PRIVATE_CANDIDATE_BYTES_MAX, PUSH_UPDATE_BYTES_MAX, SHORT_MESSAGE_BYTES,
-};
-use crate::base::steps::Stopped;
+use crate::base::limits::{EDIT_ATTEMPTS_MAX, PRIVATE_CANDIDATE_BYTES_MAX, SHORT_MESSAGE_BYTES};
 use crate::gnmi::capabilities::capabilities;
-use crate::gnmi::notifications::Extent;
-use crate::gnmi::query::Query;
 use crate::gnmi::set::{SetPlan, SetStep};
-use crate::gnmi::status::{status_of, too_big};
+use crate::gnmi::status::status_of;
 use crate::management::error::{ErrorTag, RequestError};
 use crate::management::request::{Request, Transaction};
 use crate::runtime::clock;
-use crate::service::publisher::watch::SharedUpdate;
 use crate::service::requests::RequestOptions;
 use crate::service::resources::for_writer;
 use bytes::Bytes;
@@ -25,22 +21,6 @@ impl GnmiCall {
     pub(super) async fn capabilities(&self) -> Vec<u8> {
         let schema = Arc::clone(self.session.schema());
         self.session.work(move || capabilities(&schema).encode_to_vec()).await
-    }
-
-    pub(super) async fn get(&self, request: Bytes) -> Result<Vec<u8>, Status> {
-        let mut response = Vec::new();
-        for query in self.parse(request, Query::of_get).await? {
-            let sample = SharedUpdate::new(self.sample(&query).await?);
-            let notification = self.encoded(&query, &sample, Extent::Get).await?.pop();
-            response.extend_from_slice(
-                &notification.ok_or_else(|| query.not_found(sample.data.is_incomplete))?,
-            );
-            if u64::try_from(response.len()).is_ok_and(|it| it > PUSH_UPDATE_BYTES_MAX) {
-                return Err(too_big(Stopped));
-            }
-            tokio::task::consume_budget().await;
-        }
-        Ok(response)
     }
 
     pub(super) async fn set(&self, request: Bytes) -> Result<Vec<u8>, Status> {

@@ -28,6 +28,7 @@ mod changed_models;
 mod checking;
 mod cluster;
 mod cluster_module;
+mod commits;
 mod costly_changes;
 mod costly_requests;
 mod durability;

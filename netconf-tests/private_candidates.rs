@@ -1,15 +1,18 @@
 //! Private candidates (draft-ietf-netconf-privcand). `support/access.rs` explains the scripts.
 
+use crate::shell::script;
 use crate::support::access::{People, settings};
 use crate::support::agent::{Agent, PASSWORD};
 use crate::support::cluster::Cluster;
+use crate::support::eventually;
+use crate::support::routes::{read_ids, routes};
 use crate::support::session::{BASE_11, END_OF_MESSAGE, Session, Speaks, hello};
 use crate::support::ssh::Client;
 use crate::support::wire::Wire;
 
 const CAPABILITY: &str = "urn:ietf:params:netconf:capability:private-candidate:1.0";
 
-fn private(wire: Wire) -> Session {
+pub(crate) fn private(wire: Wire) -> Session {
     let session =
         Session::open_with(wire, &(hello(&[BASE_11, CAPABILITY]) + END_OF_MESSAGE), Speaks::Base11);
     assert!(session.has(CAPABILITY));
@@ -105,4 +108,54 @@ fn a_conflict_advises_update() {
     people.set_session("one", private(agent.connect()));
     people.check("one stage box{name=one} => ok\n root edit box{name=two} => ok");
     assert!(people.ask("one", "commit").error().message.contains("<update>"));
+}
+
+#[test]
+fn an_undone_commit_returns_its_changes_and_a_confirmed_one_does_not() {
+    let agent = Agent::start_with(settings());
+    check(
+        [&agent; 2],
+        "one stage box{name=first} => ok
+         root edit box{tag=theirs} => ok
+         one commit{confirmed persist=p} => ok
+         one stage box{mode=second tag@delete=theirs} => ok
+         one commit{confirmed persist-id=p} => ok
+         one stage box{secret=third} => ok
+         two cancel-commit{persist-id=p} => ok
+         two staged /a:box => box{tag=theirs}
+         one staged /a:box => box{name=first mode=second secret=third}
+         one commit{confirmed persist=q} => ok
+         two commit{persist-id=q} => ok
+         root edit box@replace{tag=theirs} => ok
+         one staged /a:box => box{tag=theirs}
+         one stage box{name=dropped} => ok
+         one commit{confirmed} => ok
+         one cancel-commit => ok
+         one discard-changes => ok
+         one staged /a:box => box{tag=theirs}",
+    );
+}
+
+#[test]
+fn a_commit_that_times_out_returns_its_changes() {
+    let agent = Agent::start();
+    let mut session = private(agent.connect());
+    session.edit("candidate", &routes([1])).ok();
+    session.ok("<commit><confirmed/><confirm-timeout>1</confirm-timeout></commit>");
+    eventually("the rollback", || read_ids(&mut session).is_empty().then_some(()));
+
+    session.edit("running", &routes([2])).ok();
+    session.ok("<commit/>");
+    session.holds("running", &routes([1, 2]));
+}
+
+#[test]
+fn the_command_line_says_that_changes_have_returned() {
+    let agent = Agent::start_with(settings());
+    let undone = "configure; set box name tried; commit confirmed; commit cancel";
+    script(&agent, &format!("{undone}; exit")).ok();
+
+    let output = script(&agent, &format!("{undone}; commit; show box name")).ok();
+    assert!(output.contains("in the candidate again"), "{output}");
+    assert!(output.ends_with("name tried;\n"), "{output}");
 }

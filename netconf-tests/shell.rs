@@ -35,6 +35,11 @@ impl Outcome {
         Self { status: ended.status.code().expect("an exit status"), output, errors }
     }
 
+    /// Returns the errors of a script that has failed.
+    pub(crate) fn result(self) -> Result<(), String> {
+        if self.status == 0 { Ok(()) } else { Err(self.errors) }
+    }
+
     /// Returns the output of a script that has succeeded without a warning.
     #[track_caller]
     pub(crate) fn ok(self) -> String {
@@ -55,7 +60,7 @@ fn cli(agent: &Agent) -> Command {
 }
 
 /// Runs a command of the program as root, in the directory of the agent.
-fn quorate(agent: &Agent, arguments: &str) -> Outcome {
+pub(crate) fn quorate(agent: &Agent, arguments: &str) -> Outcome {
     let mut command = Command::new(program());
     command
         .args(arguments.split(' '))

@@ -2,6 +2,7 @@
 
 mod first;
 mod models;
+mod owners;
 mod provisional;
 
 use super::advice::{NOT_SERVING, WELL, await_status, follow};

@@ -13,11 +13,11 @@ use std::process::Stdio;
 fn each_size_has_a_limit() {
     let agent = Agent::start_with(settings());
     let line = |bytes: usize| format!("set box name {}", "x".repeat(bytes - 13));
-    script(&agent, &format!("configure\n{}\ncommit comment {}", line(65_536), "é".repeat(256)))
+    script(&agent, &format!("configure\n{}\ncommit comment {}", line(65_536), "é".repeat(512)))
         .ok();
     script(&agent, &format!("configure\n{}", line(65_537))).fails_with("at most 65536 bytes");
-    script(&agent, &format!("configure; commit comment {}", "é".repeat(257)))
-        .fails_with("1 to 256 characters");
+    script(&agent, &format!("configure; commit comment {}", "é".repeat(513)))
+        .fails_with("1 to 1024 bytes");
     script(&agent, &format!("show cluster{}", " | count".repeat(8))).ok();
     script(&agent, &format!("show cluster{}", " | count".repeat(9)))
         .fails_with("at most 8 filters");

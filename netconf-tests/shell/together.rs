@@ -64,7 +64,7 @@ fn a_confirmed_commit_outlasts_its_session_and_is_confirmed_on_any_member() {
     script(one, "configure; set box name later; commit confirmed").ok();
     script(one, "configure exclusive").fails_with("`commit cancel`");
     terminal
-        .types("commit check; commit\r")
+        .types("discard; commit check; commit\r")
         .shows("meanwhile: see `run show history`. Now a commit of");
     script(one, "configure; commit cancel; set box name new; commit").ok();
     assert_eq!(name(), "name new;\n");

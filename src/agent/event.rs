@@ -9,13 +9,13 @@ use crate::base::ids::{Digest, Incarnation, Revision, SessionId, SessionKey};
 use crate::base::level::FeatureLevel;
 use crate::base::time::WallTime;
 use crate::datastore::edit::Edit;
+use crate::datastore::running::Running;
 use crate::management::error::RequestError;
 use crate::management::request::ViewScope;
 use crate::management::request::{ClientName, ClusterRequest, Request, RevisionName};
 use crate::management::view::{Counters, Transport};
 use crate::replication::message::Invitee;
 use crate::replication::state::Authority;
-use crate::yang::tree::Tree;
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 use std::sync::Arc;
@@ -139,7 +139,7 @@ pub(crate) enum Answer {
     /// The answer to `SessionEvent::Attend`: the milliseconds in which the addresses may be set.
     Permit(u64),
     /// The answer to `SessionEvent::Earlier`: running at this revision.
-    Earlier(Revision, Tree),
+    Earlier(Revision, Running),
     /// An answer to `SessionEvent::Share`.
     Shared(ShareAnswer),
     /// At least one error, in the order for the reply. Nothing was changed, unless the error is

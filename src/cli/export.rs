@@ -15,7 +15,8 @@ use std::process::ExitCode;
 
 /// Write the running configuration to a file, for `quorate import`.
 ///
-/// It contains what your account may read on this member, also secrets and node-local data.
+/// It contains what your account may read on this member, also secrets and node-local data. If
+/// there are node-local data, it names this member.
 #[derive(Debug, Args)]
 #[command(
     after_long_help = "Examples:\n  quorate export lab.json\n  quorate export --format set | grep eth0"

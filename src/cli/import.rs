@@ -27,6 +27,9 @@ pub(super) struct ImportArguments {
     /// Keep the data that the file does not contain.
     #[arg(long)]
     merge: bool,
+    /// Leave the node-local data of this member as they are. The export of another member needs this.
+    #[arg(long)]
+    shared: bool,
     /// The file, or - for the standard input.
     #[arg(value_name = "FILE")]
     file: PathBuf,
@@ -36,13 +39,14 @@ impl ImportArguments {
     pub(super) fn run(self) -> anyhow::Result<ExitCode> {
         let text = read_text(&self.file)?;
         let mode = if self.merge { "merge" } else { "override" };
+        let part = if self.shared { " shared" } else { "" };
         // The lock keeps the commits of others from becoming conflicts. It also fails while a commit
         // waits for confirmation, which this one would otherwise confirm.
         let (begin, end) = match self.dry_run {
             true => ("configure", "compare; commit check; discard"),
             false => ("configure exclusive", "commit comment import; exit"),
         };
-        let commands = format!("{begin}; load {mode} bytes {}; {end}", text.len());
+        let commands = format!("{begin}; load {mode}{part} bytes {}; {end}", text.len());
         let end = run_script(&self.socket, commands, &text, &mut io::stdout())?;
         let name = self.file.to_string_lossy();
         for line in end

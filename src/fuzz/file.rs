@@ -27,6 +27,7 @@ fn check(input: &[u8], _: &mut Chance) -> bool {
     let utf16: Vec<u8> =
         format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_le_bytes).collect();
     assert_eq!(read_document(&utf16, &schema), read);
+    crate::management::export_mark::marked_member(&text);
     load::parse(&schema, &InstancePath::default(), LoadMode::Override, &text).is_ok()
 }
 

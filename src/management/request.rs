@@ -236,6 +236,19 @@ pub(crate) struct Transaction {
     pub(crate) commit: Option<Commit>,
 }
 
+impl Transaction {
+    /// Returns whether it begins or extends a confirmed commit.
+    pub(crate) fn needs_confirmation(&self) -> bool {
+        match self.kind {
+            TransactionKind::Confirmed { .. } => true,
+            TransactionKind::Commit => {
+                self.commit.as_ref().is_some_and(|commit| commit.confirmed.is_some())
+            }
+            TransactionKind::Check | TransactionKind::Cancel | TransactionKind::Validate => false,
+        }
+    }
+}
+
 /// The pending commit that a `Transaction` may confirm, extend or cancel. Any other one makes it fail.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum MayEnd {
@@ -281,6 +294,8 @@ pub(crate) enum RevisionName {
     Number(u64),
     /// The revision before so many commits.
     Back(usize),
+    /// The revision that has undone this one, which was that of a confirmed commit.
+    Undoing(u64),
 }
 
 /// An operation of the module `quorate-cluster` (`yang/quorate-cluster.yang`).

@@ -1,9 +1,12 @@
 //! A candidate that belongs to one session. The agent sees it only when it is checked or committed.
 
 mod requests;
+mod unconfirmed;
 
+use self::unconfirmed::UnconfirmedChanges;
 use super::ClientSession;
 use super::access::Authorized;
+use super::write::commit::Save;
 use crate::base::ids::Revision;
 use crate::base::limits::{SHELL_PREVIEW_STEPS_MAX, SHORT_EDIT_NODES};
 use crate::base::steps::Steps;
@@ -14,9 +17,12 @@ use crate::management::access::{BASE_MODULE, conceal};
 use crate::management::changes::{TreeChange, changes};
 use crate::management::editing::{clears_list, edit_back, edit_between, edit_of, edited, updated};
 use crate::management::error::{ErrorTag, ErrorType, RequestError};
+use crate::management::member_changes::{check_idle_rollback, with_local_data_of};
 use crate::management::path_edit::PathEdit;
 use crate::management::read::Consistency;
-use crate::management::request::{Datastore, Request, RevisionName, Transaction, TransactionKind};
+use crate::management::request::{
+    Datastore, Request, RevisionName, Transaction, TransactionKind, ViewScope,
+};
 use crate::management::view::{ClusterView, View};
 use crate::nacm::configuration::has_rules;
 use crate::service::requests::{Accepted, NotAccepted, RequestOptions};
@@ -35,6 +41,9 @@ pub(crate) struct PrivateCandidate<'a> {
     pub(crate) bytes_max: usize,
     /// True after a `<lock>`, which keeps nobody out.
     is_locked: bool,
+    /// The view of running that it follows.
+    scope: ViewScope,
+    unconfirmed: Option<Box<UnconfirmedChanges>>,
 }
 
 impl ClientSession {
@@ -46,6 +55,8 @@ impl ClientSession {
             bytes: 0,
             bytes_max,
             is_locked: false,
+            scope: ViewScope::default(),
+            unconfirmed: None,
         }
     }
 
@@ -68,6 +79,11 @@ impl ClientSession {
 }
 
 impl PrivateCandidate<'_> {
+    /// Returns the new candidate for the view of any member. Its commit needs the same scope.
+    pub(super) fn in_view(self, scope: &ViewScope) -> Self {
+        Self { scope: ViewScope { member: scope.member.clone(), is_local: false }, ..self }
+    }
+
     /// Returns whether it differs from its base.
     pub(crate) fn has_changes(&self) -> bool {
         self.candidate.is_modified()
@@ -89,9 +105,10 @@ impl PrivateCandidate<'_> {
         has_rules(schema, self.candidate.base()) && !has_rules(schema, self.candidate.tree())
     }
 
-    /// Removes all edits.
+    /// Removes all edits. Those of a pending commit will not return.
     pub(crate) fn discard(&mut self) {
         (self.candidate, self.bytes) = Default::default();
+        self.unconfirmed = None;
     }
 
     /// Returns the content that the user may read.
@@ -109,12 +126,12 @@ impl PrivateCandidate<'_> {
             Some(number) => Some(self.session.earlier(RevisionName::Number(number)).await?.1),
             None => None,
         };
-        let (_, access) = self.begin("get-config").await?;
+        let (view, access) = self.begin("get-config").await?;
         let (candidate, schema) = (self.candidate.clone(), Arc::clone(self.session.schema()));
         let base = self.readable(&access, candidate.base()).await?;
         let new = self.readable(&access, candidate.tree()).await?;
         let old = match earlier {
-            Some(earlier) => self.readable(&access, &earlier).await?,
+            Some(earlier) => self.readable(&access, &earlier.view(&view.cluster.node_name)).await?,
             None => base.clone(),
         };
         let compare = move || {
@@ -165,11 +182,32 @@ impl PrivateCandidate<'_> {
         self.add(access, self.session.work(narrow).await?, self.bytes + 1).await
     }
 
+    /// Drops the changes of node-local data, and keeps those of shared data.
+    pub(crate) async fn keep_only_shared(&mut self) -> Result<(), RequestError> {
+        let Some(running) = self.session.service.agent.view().members.clone() else {
+            return Ok(());
+        };
+        let own = self.candidate.clone();
+        let schema = Arc::clone(self.session.schema());
+
+        let narrow = move || -> Result<Candidate, RequestError> {
+            let wanted = with_local_data_of(&running, own.tree(), own.base());
+            let mut narrowed = Candidate::new(own.base_revision(), own.base());
+            narrowed.restore(&schema, &edit_between(&schema, own.base(), &wanted)?)?;
+            Ok(narrowed)
+        };
+        self.candidate = self.session.work(narrow).await?;
+        Ok(())
+    }
+
     /// Bases the changes on the newest revision. Where both have changed a value, the own one counts.
     pub(crate) async fn update(&mut self) -> Result<(), RequestError> {
         let (view, access) = self.begin("edit-config").await?;
-        let (own, newest, schema) =
-            (self.candidate.clone(), unedited(&view)?, Arc::clone(self.session.schema()));
+        let (own, newest, schema) = (
+            self.candidate.clone(),
+            unedited(&view, &self.scope)?,
+            Arc::clone(self.session.schema()),
+        );
         let update = move || updated(&schema, &own, newest.base_revision(), newest.tree());
         self.candidate = self.session.work(update).await.map_err(|error| shown(error, &access))?;
         Ok(())
@@ -179,9 +217,18 @@ impl PrivateCandidate<'_> {
     pub(crate) async fn roll_back(&mut self, name: RevisionName) -> Result<u64, RequestError> {
         let (revision, earlier) = self.session.earlier(name).await?;
         let (view, access) = self.begin("edit-config").await?;
-        let (newest, schema) = (unedited(&view)?, Arc::clone(self.session.schema()));
-        let edit = self.session.work(move || edit_back(&schema, &view.running, earlier)).await;
-        let edit = edit.map_err(|error| shown(error, &access))?;
+        let (newest, schema) = (unedited(&view, &self.scope)?, Arc::clone(self.session.schema()));
+        let revision = revision.0;
+
+        let prepare = move || -> Result<Edit, RequestError> {
+            let member = &view.cluster.node_name;
+            let edit = edit_back(&schema, &view.running, earlier.view(member))?;
+            if let Some(running) = view.members.as_ref().filter(|_| edit.nodes.is_empty()) {
+                check_idle_rollback(&schema, revision, &earlier, running, member)?;
+            }
+            Ok(edit)
+        };
+        let edit = self.session.work(prepare).await.map_err(|error| shown(error, &access))?;
         self.apply(access, (newest, 0), edit, Candidate::restore).await.map(|()| revision)
     }
 
@@ -190,12 +237,7 @@ impl PrivateCandidate<'_> {
         &mut self,
         transaction: Transaction,
     ) -> Result<Accepted, NotAccepted> {
-        let is_final = transaction.kind == TransactionKind::Commit;
-        let accepted = self.transact_with(transaction, RequestOptions::default()).await?;
-        if is_final {
-            self.session.save_commit().await?;
-        }
-        Ok(accepted)
+        self.transact_with(transaction, RequestOptions::new(Save::Yes)).await
     }
 
     /// Returns the request that carries out `transaction` with this candidate.
@@ -216,11 +258,12 @@ impl PrivateCandidate<'_> {
         options: RequestOptions,
     ) -> Result<Accepted, NotAccepted> {
         let kind = transaction.kind;
+        let needs_confirmation = transaction.needs_confirmation();
         let accepted = self.session.request(self.request_for(transaction).await?, options).await?;
-        if !matches!(
-            kind,
-            TransactionKind::Check | TransactionKind::Validate | TransactionKind::Cancel
-        ) {
+
+        if needs_confirmation {
+            Box::pin(self.set_aside(&accepted)).await;
+        } else if kind == TransactionKind::Commit {
             self.discard();
         }
         Ok(accepted)
@@ -236,7 +279,7 @@ impl PrivateCandidate<'_> {
             self.candidate.forget_idle_edits(self.session.schema());
         }
         if self.candidate.footprint().is_empty() {
-            self.candidate = unedited(&view)?;
+            self.candidate = unedited(&view, &self.scope)?;
         }
         Ok((view, access))
     }
@@ -284,14 +327,14 @@ impl PrivateCandidate<'_> {
 }
 
 /// Returns a candidate that equals running.
-fn unedited(view: &View) -> Result<Candidate, RequestError> {
+fn unedited(view: &View, scope: &ViewScope) -> Result<Candidate, RequestError> {
     // The view then has the content of another revision, which a commit would bring back.
     if view.cluster.before_unconfirmed.is_some() {
         return Err(super::not_ready(
             "this node uses an earlier revision for now: see the status of the cluster".to_owned(),
         ));
     }
-    Ok(Candidate::new(Revision(view.cluster.revision), &view.running))
+    Ok(Candidate::new(Revision(view.cluster.revision), &view.running_in(scope)?))
 }
 
 /// Removes from an error what the user may not read. A rollback can name such data, too.

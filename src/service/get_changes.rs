@@ -1,10 +1,10 @@
 //! The input and output of the operation `get-changes`, which shows what `show history REVISION` shows.
 
+use super::history::OwnedChanges;
 use crate::base::limits::LISTED_CHANGES_MAX;
 use crate::document::patch::{PatchEdit, patch_edits};
 use crate::management::access::operation_node;
 use crate::management::call::Call;
-use crate::management::changes::TreeChange;
 use crate::management::error::{ErrorInfo, ErrorTag, ErrorType, RequestError};
 use crate::management::operational::cluster;
 use crate::yang::build::{ParsedNode, rooted};
@@ -34,19 +34,28 @@ pub(crate) fn revision(call: &Call) -> Result<u64, RequestError> {
 pub(crate) fn output(
     schema: &Arc<Schema>,
     operation: NodeId,
-    changes: Vec<TreeChange>,
+    parts: Vec<OwnedChanges>,
 ) -> Result<Container, RequestError> {
     let (&[list], seed) = (schema.output(operation), Seed::default()) else {
         return Err(RequestError::not_supported("the output of get-changes is not as expected"));
     };
-    let edits = patch_edits(schema, changes).ok_or_else(|| {
+    let too_many = || {
         let message = format!(
             "there are more than {LISTED_CHANGES_MAX} changes: use `show history REVISION` on the command line"
         );
         RequestError::new(ErrorType::Application, ErrorTag::TooBig, message)
-    })?;
+    };
+    let mut edits = Vec::new();
+    for OwnedChanges { member, changes } in parts {
+        let own = patch_edits(schema, changes).ok_or_else(too_many)?;
+        edits.extend(own.into_iter().map(|edit| (member.clone(), edit)));
+        if edits.len() > LISTED_CHANGES_MAX {
+            return Err(too_many());
+        }
+    }
+
     let mut rows = ParsedNode::default();
-    for PatchEdit { operation, target, point, values } in edits {
+    for (member, PatchEdit { operation, target, point, values }) in edits {
         let path = |path| Child::Leaf(path_text::print(schema, &path).into());
         let [before, after] = values.map(|xml| xml.map(|xml| Child::Any(xml.into())));
         let children = [
@@ -55,6 +64,7 @@ pub(crate) fn output(
             ("point", point.map(path)),
             ("before", before),
             ("after", after),
+            ("member", member.map(|name| Child::Leaf(name.as_str().into()))),
         ];
         let mut row = Container::default();
         for (name, child) in children {

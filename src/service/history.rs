@@ -3,29 +3,63 @@
 use super::ClientSession;
 use super::requests::first_error;
 use crate::agent::event::{Answer, SessionEvent};
+use crate::base::ids::Revision;
+use crate::datastore::running::Running;
 use crate::management::call::Call;
 use crate::management::changes::{TreeChange, changes};
 use crate::management::error::RequestError;
+use crate::management::member_changes::differences_by_owner;
 use crate::management::operational::cluster;
 use crate::management::read::Consistency;
 use crate::management::request::{Datastore, RevisionName};
 use crate::service::get_changes;
 use crate::yang::tree::{Container, Tree};
+use smol_str::SmolStr;
 use std::sync::Arc;
 
+/// The changes of one commit in the shared data, or in the node-local data of one member.
+pub(crate) struct OwnedChanges {
+    /// `None` for the shared data.
+    pub(crate) member: Option<SmolStr>,
+    pub(crate) changes: Vec<TreeChange>,
+}
+
 impl ClientSession {
-    /// Returns an earlier revision, with its number.
-    pub(super) async fn earlier(&self, name: RevisionName) -> Result<(u64, Tree), RequestError> {
-        let view = self.service.newest(Some(Consistency::Leased)).await?;
-        self.authorize_history(&view).await?;
+    /// Returns the data of all members at a revision. It checks no rights.
+    pub(super) async fn running_at(
+        &self,
+        name: RevisionName,
+    ) -> Result<(Revision, Running), RequestError> {
         match self.service.agent.ask(SessionEvent::Earlier(name)).await {
-            Some(Answer::Earlier(revision, tree)) => Ok((revision.0, tree)),
+            Some(Answer::Earlier(revision, running)) => Ok((revision, running)),
             other => Err(first_error(other)),
         }
     }
 
+    /// Does the same for the view of this member.
+    pub(super) async fn own_view_at(
+        &self,
+        name: RevisionName,
+    ) -> Result<(Revision, Tree), RequestError> {
+        let (revision, running) = self.running_at(name).await?;
+        Ok((revision, running.view(&self.service.cluster().node_name)))
+    }
+
+    /// Returns an earlier revision, if the user may use those.
+    pub(super) async fn earlier(
+        &self,
+        name: RevisionName,
+    ) -> Result<(Revision, Running), RequestError> {
+        let view = self.service.newest(Some(Consistency::Leased)).await?;
+        self.authorize_history(&view).await?;
+        self.running_at(name).await
+    }
+
     /// Returns the changes that made a revision, as far as the user may read them now.
-    pub(crate) async fn changes_of(&self, revision: u64) -> Result<Vec<TreeChange>, RequestError> {
+    pub(crate) async fn changes_of(
+        &self,
+        revision: u64,
+    ) -> Result<Vec<OwnedChanges>, RequestError> {
         let (_, new) = self.earlier(RevisionName::Number(revision)).await?;
         let before = self.earlier(RevisionName::Number(revision.saturating_sub(1))).await;
         let (_, old) = before.map_err(|error| RequestError {
@@ -34,10 +68,21 @@ impl ClientSession {
         })?;
         let view = self.service.agent.view();
         let access = self.authorize(&view, cluster::MODULE, get_changes::NAME).await?;
-        let old = self.readable(&access, Datastore::Candidate, old).await?;
-        let new = self.readable(&access, Datastore::Candidate, new).await?;
-        let schema = Arc::clone(&self.service.server.schema);
-        Ok(self.work(move || changes(&schema, &old, &new)).await)
+
+        let schema = Arc::clone(self.schema());
+        let divide = move || differences_by_owner(&schema, &old, &new, &view.cluster.node_name);
+        let mut parts = Vec::new();
+        for difference in self.work(divide).await {
+            let before = self.readable(&access, Datastore::Candidate, difference.before).await?;
+            let after = self.readable(&access, Datastore::Candidate, difference.after).await?;
+
+            let schema = Arc::clone(self.schema());
+            let changes = self.work(move || changes(&schema, &before, &after)).await;
+            if !changes.is_empty() {
+                parts.push(OwnedChanges { member: difference.member, changes });
+            }
+        }
+        Ok(parts)
     }
 
     /// Answers the operation `get-changes`.

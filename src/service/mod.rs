@@ -13,6 +13,7 @@ pub(crate) mod computations;
 mod consistency;
 pub(crate) mod device;
 pub(crate) mod events;
+mod exports;
 mod fair_queue;
 mod get_changes;
 mod history;
@@ -29,6 +30,7 @@ mod status;
 pub(crate) mod subscription;
 mod transfers;
 pub(crate) mod trusted;
+pub(crate) mod write;
 
 pub(crate) use self::session::ClientSession;
 

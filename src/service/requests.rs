@@ -2,9 +2,10 @@
 
 use super::access::Authorized;
 use super::startup::{STARTUP_NEEDS_SINGLE, Startup};
+use super::write::commit::Save;
 use super::{ClientSession, not_ready};
 use crate::agent::event::{Answer, Fresh, SessionEvent};
-use crate::base::ids::{Revision, SessionKey};
+use crate::base::ids::Revision;
 use crate::datastore::ages::{ClientEtags, Versions};
 use crate::datastore::conditions::ChangeConditions;
 use crate::datastore::edit::Edit;
@@ -19,9 +20,10 @@ use crate::runtime::random;
 use crate::service::auth::password::PasswordHash;
 use std::sync::Arc;
 
-/// The optional properties of a request.
-#[derive(Clone, Default)]
+/// The properties of a request beside its content.
+#[derive(Clone)]
 pub(crate) struct RequestOptions {
+    pub(crate) save: Save,
     /// The id by which `get-outcome` finds the request.
     pub(crate) message_id: String,
     /// The idempotency key of the client.
@@ -31,6 +33,20 @@ pub(crate) struct RequestOptions {
     pub(crate) conditions: ChangeConditions,
     /// Memory that stays reserved until the agent has answered, even if the session ends earlier.
     pub(crate) memory: Option<Arc<MemoryReservation>>,
+}
+
+impl RequestOptions {
+    /// Returns the options of a plain request. There is no default, so that every front end states `save`.
+    pub(crate) fn new(save: Save) -> Self {
+        Self {
+            save,
+            message_id: String::new(),
+            transaction: None,
+            scope: ViewScope::default(),
+            conditions: ChangeConditions::default(),
+            memory: None,
+        }
+    }
 }
 
 /// The result of a successful request. Its effect is durable.
@@ -94,11 +110,6 @@ impl ClientSession {
         let Some(request) = Box::pin(self.transfer(&access, request, None)).await? else {
             return Ok(Accepted::default());
         };
-        // A save that has begun ends before the lock is granted.
-        let _turn = match (&request, &self.service.startup) {
-            (Request::Lock { .. }, Startup::Distinct(file)) => Some(file.turn().await),
-            _ => None,
-        };
         Box::pin(self.ask_agent(access, request, options)).await
     }
 
@@ -114,10 +125,10 @@ impl ClientSession {
             self.begin_startup().await?;
         }
         let request = self.hash_passwords(request).await?;
-        let RequestOptions { message_id, transaction, scope, conditions, memory } = options;
+        let RequestOptions { save, message_id, transaction, scope, conditions, memory } = options;
         let event =
             SessionEvent::Request { session, message_id, request, transaction, scope, conditions };
-        self.submit(access, session, event, memory).await
+        self.submit(access, event, save, memory).await
     }
 
     /// Returns the transaction ids of running, as far as this node knows it.
@@ -154,25 +165,25 @@ impl ClientSession {
         if !matches!(request, ClusterRequest::Outcome { .. }) {
             self.note_cluster_operation(&access);
         }
-        let RequestOptions { message_id, transaction, scope, memory, .. } = options;
+        let RequestOptions { save, message_id, transaction, scope, memory, .. } = options;
         let event =
             SessionEvent::Cluster { session, message_id, request, transaction, scope, fresh };
-        self.submit(access, session, event, memory).await
+        self.submit(access, event, save, memory).await
     }
 
     /// Sends a request to the agent. An ok waits for the applications that have asked for that.
     async fn submit(
         &self,
         access: Authorized,
-        session: SessionKey,
         event: SessionEvent,
+        save: Save,
         memory: Option<Arc<MemoryReservation>>,
     ) -> Result<Accepted, NotAccepted> {
-        let awaited = self.service.applications.begin_request(session.id);
+        let awaited = self.id().and_then(|id| self.service.applications.begin_request(id));
         let changes_running =
             matches!(&event, SessionEvent::Request { request, .. } if request.changes_running());
         let mut accepted = Accepted::default();
-        match self.service.agent.ask_counted(event, memory).await {
+        match self.ask_and_save(event, save, memory).await? {
             Some(Answer::Ok) => {}
             Some(Answer::Committed { revision, confirms }) => {
                 accepted = Accepted { revision, confirms, ..accepted }

@@ -2,10 +2,9 @@
 
 use super::ClientSession;
 use super::access::Authorized;
-use super::requests::{Accepted, NotAccepted, RequestOptions, first_error};
-use crate::agent::event::{Answer, SessionEvent};
+use super::requests::{Accepted, NotAccepted, RequestOptions};
 use crate::base::ids::Digest;
-use crate::base::limits::{EDIT_ATTEMPTS_MAX, FOOTPRINT_ROOTS_MAX, PRIVATE_CANDIDATE_BYTES_MAX};
+use crate::base::limits::{FOOTPRINT_ROOTS_MAX, PRIVATE_CANDIDATE_BYTES_MAX};
 use crate::base::time::EventTime;
 use crate::datastore::conditions::digest_at;
 use crate::datastore::edit::{Edit, EditNode, EditOperation};
@@ -15,14 +14,14 @@ use crate::management::error::{ErrorTag, ErrorType, RequestError};
 use crate::management::etags::check_contents;
 use crate::management::input::invalid_value;
 use crate::management::path_edit::in_sequence;
-use crate::management::read::Consistency;
 use crate::management::request::{
-    Commit, Datastore, Request, RevisionName, TestOption, Transaction, TransactionKind, ViewScope,
+    Commit, Datastore, Request, RevisionName, TestOption, Transaction, ViewScope,
 };
 use crate::management::view::View;
 use crate::yang::path::InstancePath;
 use crate::yang::tree::KeyPath;
 use ring::hmac;
+use std::borrow::Cow;
 use std::sync::Arc;
 
 /// The state of a subtree of the configuration, as far as one user may read it.
@@ -47,7 +46,7 @@ pub(crate) struct ResourceEdit {
     pub(crate) precondition: Option<Precondition>,
     /// A revision, and the subtrees that must not have changed since.
     pub(crate) base: Option<(u64, Vec<KeyPath>)>,
-    /// The commit, if a plain one is not enough. It needs the own view of running.
+    /// The commit, if a plain one is not enough. It needs a whole view of running.
     pub(crate) transaction: Option<Transaction>,
     /// True if startup gets the result too.
     pub(crate) saves: bool,
@@ -81,18 +80,6 @@ impl ClientSession {
     /// Returns whether the rules let the user read the node at `path`.
     pub(crate) async fn may_read(&self, path: &InstancePath) -> bool {
         self.current_rights().await.is_none_or(|it| it.readable_steps(path) == path.0.len())
-    }
-
-    /// Waits until this member has all commits so far, for another attempt after a conflict.
-    #[cfg(feature = "gnmi")]
-    pub(crate) async fn catch_up(&self) -> Result<(), RequestError> {
-        self.service.newest(Some(Consistency::Linearizable)).await.map(drop).map_err(for_writer)
-    }
-
-    /// Checks that nobody has locked startup, to which a commit will be saved.
-    #[cfg(feature = "gnmi")]
-    pub(crate) fn may_save(&self) -> Result<(), RequestError> {
-        self.startup_is_free(&self.service.agent.view())
     }
 
     pub(super) async fn version_of(
@@ -133,33 +120,27 @@ impl ClientSession {
     pub(crate) async fn edit_resource(
         &self,
         mut edit: ResourceEdit,
-        options: RequestOptions,
+        mut options: RequestOptions,
     ) -> Result<EditedResource, EditRefusal> {
-        let is_own_running =
-            edit.datastore == Datastore::Running && options.scope == ViewScope::default();
-        if !is_own_running && (edit.transaction.is_some() || edit.base.is_some()) {
+        options.scope.member.take_if(|member| self.is_on_member(member));
+        let is_whole_view = edit.datastore == Datastore::Running && !options.scope.is_local;
+        if !is_whole_view && (edit.transaction.is_some() || edit.base.is_some()) {
             return Err(invalid_value(
-                "the parameters of a commit cannot be used with the candidate, member or scope",
+                "the parameters of a commit cannot be used with the candidate or scope",
             )
             .into());
         }
         let features = self.service.server.features;
-        if is_own_running
+        if is_whole_view
             && (edit.edits.len() > 1 || features.candidate && !features.writable_running)
         {
             edit.transaction.get_or_insert_with(plain_commit);
         }
-        let is_final = |it: &Transaction| {
-            it.kind == TransactionKind::Commit
-                && it.commit.as_ref().is_none_or(|it| it.confirmed.is_none())
-        };
-        edit.saves &= edit.transaction.as_ref().is_none_or(is_final);
-        let (access, mut result) = self.attempts(&mut edit, &options).await?;
-        if edit.saves {
-            self.save_commit().await?;
-        }
+
+        let (access, mut result) = self.edit_repeatedly(&mut edit, &options).await?;
         let view = self.service.agent.view();
-        if is_own_running
+        if is_whole_view
+            && options.scope.member.is_none()
             && result.accepted.revision.is_some_and(|it| it.0 == view.cluster.revision)
         {
             result.version =
@@ -168,35 +149,34 @@ impl ClientSession {
         Ok(result)
     }
 
-    async fn attempts(
+    async fn edit_repeatedly(
         &self,
         edit: &mut ResourceEdit,
         options: &RequestOptions,
     ) -> Result<(Authorized, EditedResource), EditRefusal> {
         let may_repeat =
             edit.transaction.is_some() || edit.precondition.is_some() || edit.base.is_some();
-        for attempt in 0..EDIT_ATTEMPTS_MAX {
-            let view = self
-                .service
-                .newest(Some(if attempt == 0 {
-                    Consistency::Leased
-                } else {
-                    Consistency::Linearizable
-                }))
-                .await
-                .map_err(for_writer)?;
+        let mut attempts = self.attempts();
+        loop {
+            let view = attempts.next_view().await?;
             let access = self.authorize(&view, BASE_MODULE, "edit-config").await?;
-            let is_new = !view
-                .datastore(edit.datastore)
-                .is_some_and(|it| exists(self.schema(), it, &edit.resource));
-            let edits =
-                if may_repeat { edit.edits.clone() } else { std::mem::take(&mut edit.edits) };
-            let result = match self.prepared(&access, &view, (edit, edits), options.clone()).await {
+            let edited = match edit.datastore {
+                Datastore::Running => view.running_in(&options.scope).ok(),
+                other => view.datastore(other).cloned(),
+            };
+            let is_new = !edited.is_some_and(|tree| exists(self.schema(), &tree, &edit.resource));
+            let edits = if may_repeat {
+                Cow::Borrowed(edit.edits.as_slice())
+            } else {
+                Cow::Owned(std::mem::take(&mut edit.edits))
+            };
+            let result = match self.prepared(&access, &view, (&*edit, edits), options.clone()).await
+            {
                 Ok((request, options)) => {
                     self.request(request, options).await.map_err(EditRefusal::from)
                 }
                 // The client may know more than this member.
-                Err(_) if attempt == 0 && may_repeat => continue,
+                Err(_) if attempts.is_first() && may_repeat => continue,
                 Err(refusal) if options.transaction.is_none() => return Err(refusal),
                 Err(refusal) => Ok(self
                     .repetition(options.clone())
@@ -207,14 +187,13 @@ impl ClientSession {
                 return Ok((access, EditedResource { accepted: result?, is_new, version: None }));
             }
         }
-        Err(conflict("others keep changing the same data: try again").into())
     }
 
     /// Succeeds if the change with this idempotency key has been made, and otherwise fails with a conflict.
     async fn repetition(&self, mut options: RequestOptions) -> Result<Accepted, EditRefusal> {
         // No tree has this digest.
         options.conditions.contents.push((KeyPath::default(), Digest::default()));
-        let request = self.candidate(0).request_for(plain_commit()).await?;
+        let request = self.candidate(0).in_view(&options.scope).request_for(plain_commit()).await?;
         Ok(self.request(request, options).await?)
     }
 
@@ -223,12 +202,9 @@ impl ClientSession {
         &self,
         access: &Authorized,
         view: &View,
-        (edit, mut edits): (&ResourceEdit, Vec<Edit>),
+        (edit, edits): (&ResourceEdit, Cow<'_, [Edit]>),
         mut options: RequestOptions,
     ) -> Result<(Request, RequestOptions), EditRefusal> {
-        if edit.saves {
-            self.startup_is_free(view)?;
-        }
         if let Some(check) = &edit.precondition {
             let scoped = View { running: view.running_in(&options.scope)?, ..view.clone() };
             check(&self.version_of(access, &scoped, edit.datastore, edit.resource.clone()).await?)?;
@@ -241,11 +217,12 @@ impl ClientSession {
                 .extend((edit.datastore == Datastore::Running).then(content));
         }
         if let Some((revision, paths)) = &edit.base {
-            options.conditions.contents.extend(self.unchanged_since(view, *revision, paths).await?);
+            let contents = self.unchanged_since(view, &options.scope, *revision, paths).await?;
+            options.conditions.contents.extend(contents);
         }
         if let Some(transaction) = &edit.transaction {
-            let mut candidate = self.candidate(PRIVATE_CANDIDATE_BYTES_MAX);
-            for (at, next) in edits.into_iter().enumerate() {
+            let mut candidate = self.candidate(PRIVATE_CANDIDATE_BYTES_MAX).in_view(&options.scope);
+            for (at, next) in edits.iter().enumerate() {
                 let is_removal = only_removes(&next.nodes);
                 // The resource must exist, but a node without a parent is removed already.
                 let is_done = |error: &RequestError| {
@@ -253,13 +230,16 @@ impl ClientSession {
                         && error.tag == ErrorTag::DataMissing
                         && error.path.as_ref().is_some_and(|it| it.0.len() > edit.resource.0.len())
                 };
-                if let Some(error) = candidate.edit(next).await.err().filter(|it| !is_done(it)) {
+                if let Some(error) =
+                    candidate.edit(next.clone()).await.err().filter(|it| !is_done(it))
+                {
                     return Err(EditRefusal(Some(at), vec![error]));
                 }
                 tokio::task::consume_budget().await;
             }
             return Ok((candidate.request_for(transaction.clone()).await?, options));
         }
+        let mut edits = edits.into_owned();
         let mut whole = edits.pop().unwrap_or_default();
         if !edits.is_empty() {
             let (schema, nodes) = (
@@ -285,24 +265,21 @@ impl ClientSession {
     async fn unchanged_since(
         &self,
         view: &View,
+        scope: &ViewScope,
         revision: u64,
         paths: &[KeyPath],
     ) -> Result<Vec<(KeyPath, Digest)>, RequestError> {
-        let earlier = match self
-            .service
-            .agent
-            .ask(SessionEvent::Earlier(RevisionName::Number(revision)))
-            .await
-        {
-            Some(Answer::Earlier(_, tree)) => tree,
-            other => return Err(conflict(&first_error(other).message)),
-        };
+        let found = self.running_at(RevisionName::Number(revision)).await;
+        let (_, earlier) = found.map_err(|error| conflict(&error.message))?;
+        let earlier = earlier.view(scope.member.as_deref().unwrap_or(&view.cluster.node_name));
+
         let paths = if paths.len() > FOOTPRINT_ROOTS_MAX {
             vec![KeyPath::default()]
         } else {
             paths.to_vec()
         };
-        let (schema, running) = (Arc::clone(self.schema()), view.running.clone());
+        let schema = Arc::clone(self.schema());
+        let running = view.running_in(scope)?;
         let compare = move || {
             let contents = Vec::from_iter(
                 paths.iter().map(|path| (path.clone(), digest_at(&schema, &earlier, path))),
@@ -336,6 +313,28 @@ pub(crate) fn for_writer(mut error: RequestError) -> RequestError {
     error
 }
 
-fn conflict(message: &str) -> RequestError {
+pub(super) fn conflict(message: &str) -> RequestError {
     RequestError::new(ErrorType::Application, ErrorTag::InUse, message).tagged("quorate:conflict")
+}
+
+// The earlier interface of RESTCONF and gNMI, from here to the end. `request` checks and saves now.
+impl Default for RequestOptions {
+    fn default() -> Self {
+        Self::new(super::write::commit::Save::Yes)
+    }
+}
+
+impl ClientSession {
+    pub(crate) async fn save_commit(&self) -> Result<(), RequestError> {
+        Ok(())
+    }
+
+    pub(crate) fn may_save(&self) -> Result<(), RequestError> {
+        Ok(())
+    }
+
+    pub(crate) async fn catch_up(&self) -> Result<(), RequestError> {
+        let consistency = Some(crate::management::read::Consistency::Linearizable);
+        self.service.newest(consistency).await.map(drop).map_err(for_writer)
+    }
 }

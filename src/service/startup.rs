@@ -1,7 +1,7 @@
 //! The startup datastore (RFC 6241, 8.7). Only a single node has one of its own, so it is a file and not in the log.
 
-use super::ClientSession;
 use super::transfers::{failed, write_config};
+use super::{ClientSession, SessionService};
 use crate::base::limits::MESSAGE_BYTES_MAX;
 use crate::datastore::apply::tree_of;
 use crate::datastore::edit::Edit;
@@ -17,7 +17,7 @@ use crate::yang::tree::Tree;
 use std::io;
 use std::path::Path;
 use std::sync::{Arc, Mutex};
-use tokio::sync::OwnedMutexGuard;
+use tokio::sync::{OwnedMutexGuard, RwLock};
 
 /// The name of the file in the data directory.
 pub(crate) const STARTUP_FILE: &str = "startup.xml";
@@ -42,6 +42,8 @@ pub(crate) struct StartupFile {
     content: Mutex<Option<Tree>>,
     /// Held while the file is written, or a lock on it is requested.
     turn: Arc<tokio::sync::Mutex<()>>,
+    /// Each commit that will be saved holds it for reading until it is saved. Take it before `turn`.
+    pub(super) open_commits: Arc<RwLock<()>>,
 }
 
 impl StartupFile {
@@ -50,6 +52,7 @@ impl StartupFile {
             directory: PlainFiles(data_directory.to_owned()),
             content: Mutex::default(),
             turn: Arc::default(),
+            open_commits: Arc::default(),
         }
     }
 
@@ -86,6 +89,39 @@ impl StartupFile {
 
     pub(super) async fn turn(&self) -> OwnedMutexGuard<()> {
         Arc::clone(&self.turn).lock_owned().await
+    }
+
+    /// Replaces the content by `tree`, or else by running. The caller has checked the lock on startup.
+    pub(super) async fn save(
+        self: Arc<Self>,
+        turn: OwnedMutexGuard<()>,
+        service: &SessionService,
+        user: &Arc<str>,
+        tree: Option<Tree>,
+    ) -> Result<(), RequestError> {
+        let view = service.agent.view();
+        // A restart must undo it (RFC 6241, 8.4.1).
+        if view.cluster.confirmed.is_some() {
+            let message = "a confirmed commit is pending: confirm it before you save";
+            return Err(RequestError::new(ErrorType::Protocol, ErrorTag::InUse, message)
+                .tagged("quorate:confirmed-commit-pending"));
+        }
+        if !view.is_open {
+            return Err(super::not_ready("this node is starting".to_owned()));
+        }
+
+        let schema = Arc::clone(&service.server.schema);
+        let tree = tree.unwrap_or_else(|| view.running.clone());
+        let write = move || {
+            // Keep the turn until the write ends, even if the client leaves.
+            let _turn = turn;
+            self.write(&schema, tree)
+        };
+        let written = service.computations.work(user, write).await;
+        written.map_err(|error| failed("write", STARTUP_FILE, &error))?;
+
+        tracing::info!(user = &**user, "startup saved");
+        Ok(())
     }
 }
 
@@ -137,22 +173,6 @@ impl ClientSession {
         Ok(())
     }
 
-    /// Saves running after a commit, for front ends whose commits are meant to survive a restart.
-    ///
-    /// # Errors
-    /// The commit is in running, but a restart would take it back.
-    pub(crate) async fn save_commit(&self) -> Result<(), RequestError> {
-        let Startup::Distinct(_) = self.service.startup else { return Ok(()) };
-        Box::pin(self.save(None)).await.map_err(|error| {
-            let message = format!(
-                "the change is in running, but is lost at a restart unless it is saved: {}",
-                error.message
-            );
-            RequestError::new(ErrorType::Application, ErrorTag::OperationFailed, message)
-                .tagged("quorate:outcome-unknown")
-        })
-    }
-
     /// Replaces the content of startup by `tree`, or else by running, unless another session has locked it.
     pub(super) async fn save(&self, tree: Option<Tree>) -> Result<(), RequestError> {
         let file = if let Startup::Distinct(file) = &self.service.startup {
@@ -163,20 +183,6 @@ impl ClientSession {
         let view = self.service.leased().await?;
         self.startup_is_free(&view)?;
         let Some((file, turn)) = file else { return Ok(()) };
-        // A restart must undo it (RFC 6241, 8.4.1).
-        if view.cluster.confirmed.is_some() {
-            let message = "a confirmed commit is pending: confirm it before you save";
-            return Err(RequestError::new(ErrorType::Protocol, ErrorTag::InUse, message)
-                .tagged("quorate:confirmed-commit-pending"));
-        }
-        if !view.is_open {
-            return Err(super::not_ready("this node is starting".to_owned()));
-        }
-        let (schema, tree) =
-            (Arc::clone(self.schema()), tree.unwrap_or_else(|| view.running.clone()));
-        let written = self.work(move || (file.write(&schema, tree), turn).0).await;
-        written.map_err(|error| failed("write", STARTUP_FILE, &error))?;
-        tracing::info!(user = &*self.user, "startup saved");
-        Ok(())
+        file.save(turn, &self.service, &self.user, tree).await
     }
 }

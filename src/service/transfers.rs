@@ -6,6 +6,7 @@ use super::access::Authorized;
 use super::reads::ReadOptions;
 use super::requests::{NotAccepted, RequestOptions};
 use super::startup::Startup;
+use super::write::commit::Save;
 use crate::base::BASE_NAMESPACE;
 use crate::base::ids::Revision;
 use crate::base::limits::{MESSAGE_BYTES_MAX, REPLY_CHUNK_BYTES, URL_FILES_MAX};
@@ -17,6 +18,7 @@ use crate::document::{Operations, read_text};
 use crate::management::access::{BASE_MODULE, check_operation, conceal};
 use crate::management::editing::edited;
 use crate::management::error::{ErrorTag, ErrorType, RequestError};
+use crate::management::export_mark::{marked_member, xml_mark};
 use crate::management::read::{Read, ReadOutput};
 use crate::management::request::{ConfigSource, Datastore, Request, UrlRequest};
 use crate::nacm::write::WriteDenied;
@@ -189,7 +191,7 @@ impl ClientSession {
         self.ask_agent(
             access.clone(),
             Request::Validate { source: ConfigSource::Inline(validated) },
-            RequestOptions::default(),
+            RequestOptions::new(Save::No),
         )
         .await?;
         Ok(after.tree().clone())
@@ -220,9 +222,13 @@ impl ClientSession {
             if text.trim().is_empty() {
                 return Err(invalid("the file is empty".to_owned()));
             }
-            read_text(&text, &schema, operations).map_err(|error| invalid(error.to_string()))
+            let edit = read_text(&text, &schema, operations);
+            Ok((edit.map_err(|error| invalid(error.to_string()))?, marked_member(&text)))
         };
-        self.work(read).await
+
+        let (edit, member) = self.work(read).await?;
+        self.check_import(member.as_deref())?;
+        Ok(edit)
     }
 
     /// Returns the printer for the content of a new file.
@@ -264,6 +270,7 @@ impl ClientSession {
     ) -> Result<(), RequestError> {
         let (files, schema, rights) =
             (self.files()?, Arc::clone(self.schema()), access.rights().cloned());
+        let mark = self.exporting_member().map(|member| xml_mark(&member) + "\n");
         let write = move || {
             let (is_new, cannot) = (!files.has(&file), |error| failed("write", &file, &error));
             match rights {
@@ -289,7 +296,11 @@ impl ClientSession {
                 ".{:016x}.tmp",
                 random::number().map_err(|error| cannot(io::Error::other(error)))?
             );
-            files.replace([&file, &temporary], |out| write_config(printer, out)).map_err(cannot)
+            let written = files.replace([&file, &temporary], |out| {
+                out.write_all(mark.unwrap_or_default().as_bytes())?;
+                write_config(printer, out)
+            });
+            written.map_err(cannot)
         };
         self.work(write).await.map_err(|error| self.noted(access, error))
     }

@@ -6,7 +6,7 @@ use super::parser::{Keyword, WordParser, WordResult};
 use super::pipes::{DataFormat, LineFilter, Pipes};
 use super::reports::StateReport;
 use super::words::{Word, is_dangerous};
-use crate::base::limits::{COMMIT_COMMENT_CHARS_MAX, SHELL_LAST_LINES_MAX, SHELL_PIPES_MAX};
+use crate::base::limits::{COMMIT_COMMENT_BYTES_MAX, SHELL_LAST_LINES_MAX, SHELL_PIPES_MAX};
 use crate::datastore::edit::{EditOperation, Insert};
 use crate::management::path_edit::creation;
 use crate::management::path_edit::{PathEdit, key_of};
@@ -35,7 +35,7 @@ pub(crate) enum ShellCommand {
     Discard,
     Rollback(RevisionName),
     /// Loads the following text, which has so many bytes, or else ends with a dot.
-    Load(LoadMode, Option<usize>),
+    Load(LoadMode, LoadedPart, Option<usize>),
     Commit(TransactionKind, Option<String>),
     /// Leaves the configuration mode after this commit.
     AndQuit(Box<ShellCommand>),
@@ -69,6 +69,13 @@ pub(crate) enum LoadMode {
     Override,
     /// The text consists of `set`, `delete` and `insert` commands.
     Commands,
+}
+
+/// The data that a `load` takes from its text.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum LoadedPart {
+    All,
+    Shared,
 }
 
 /// Reads the rest of a command. The path is the level of the configuration mode.
@@ -405,6 +412,8 @@ fn load(parser: &mut WordParser<'_>, _: &InstancePath) -> WordResult<ShellComman
             LoadMode::Commands,
         ),
     ])?;
+    let shared = Keyword("shared", "Leave the node-local data as they are.", LoadedPart::Shared);
+    let part = parser.maybe_keyword(&[shared])?.unwrap_or(LoadedPart::All);
     parser.maybe_keyword(&[Keyword(
         "terminal",
         "Has no effect: the text is always typed or pasted.",
@@ -413,7 +422,7 @@ fn load(parser: &mut WordParser<'_>, _: &InstancePath) -> WordResult<ShellComman
     let bytes = parser
         .unlisted("bytes")
         .then(|| parser.free("<count>", "The length of the text.", |it| it.parse().ok()));
-    Ok(ShellCommand::Load(mode, bytes.transpose()?))
+    Ok(ShellCommand::Load(mode, part, bytes.transpose()?))
 }
 
 fn commit(parser: &mut WordParser<'_>, _: &InstancePath) -> WordResult<ShellCommand> {
@@ -450,13 +459,13 @@ fn commit(parser: &mut WordParser<'_>, _: &InstancePath) -> WordResult<ShellComm
             None => return Ok(ShellCommand::Commit(kind, comment)),
             Some(None) => {
                 let is_allowed = |text: &&str| {
-                    (1..=COMMIT_COMMENT_CHARS_MAX).contains(&text.chars().count())
+                    (1..=COMMIT_COMMENT_BYTES_MAX).contains(&text.len())
                         && !text.contains(|it| {
                             is_dangerous(it) || matches!(it, '\u{fffe}' | '\u{ffff}')
                         })
                 };
                 comment =
-                    Some(parser.free("<text>", "One line with 1 to 256 characters.", |text| {
+                    Some(parser.free("<text>", "One line with 1 to 1024 bytes.", |text| {
                         Some(text).filter(is_allowed).map(str::to_owned)
                     })?);
             }

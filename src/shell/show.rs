@@ -3,6 +3,7 @@
 use super::names::{full_name, name, path_text, step_text};
 use super::pipes::DataFormat;
 use super::words::{escaped, printable_xml, quoted};
+use crate::management::export_mark::{json_mark, text_mark, xml_mark};
 use crate::management::instances::{DataInstance, Instances, begins_module, content_at, part_of};
 use crate::management::path_edit::key_of;
 use crate::xml::writer::push_text;
@@ -56,6 +57,17 @@ pub(crate) fn data_lines(
     };
     let lines = DataLines::new(schema, format, prefix.to_owned(), &shown().unwrap_or_default());
     Box::new(opening.map(str::to_owned).into_iter().chain(lines).chain(closing.map(str::to_owned)))
+}
+
+/// Adds the name of its member to the lines of a whole configuration, which must not be empty.
+pub(crate) fn with_export_mark(mut lines: Lines, member: &str, format: DataFormat) -> Lines {
+    let opening = if format == DataFormat::Json { lines.next() } else { None };
+    let mark = match format {
+        DataFormat::Braces | DataFormat::Commands => text_mark(member),
+        DataFormat::Json => format!("  {},", json_mark(member)),
+        DataFormat::Xml => xml_mark(member),
+    };
+    Box::new(opening.into_iter().chain([mark]).chain(lines))
 }
 
 /// Returns the beginning of a command for a child of `parent`.

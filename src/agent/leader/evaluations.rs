@@ -11,6 +11,7 @@ use crate::agent::evaluated::Evaluated;
 use crate::agent::evaluation::{Evaluation, Outcome, Subject};
 use crate::agent::event::{ReplyTo, Sender};
 use crate::agent::leader::slot_queue::WaitingRequest;
+use crate::agent::views::Views;
 use crate::agent::{Agent, fault};
 use crate::base::ids::{Incarnation, Revision, SessionKey, TxId};
 use crate::base::limits::{EVALUATIONS_BESIDE_MAX, EVALUATIONS_MAX, TX_QUEUE_MAX};
@@ -204,8 +205,9 @@ impl Agent {
             return;
         }
         tracing::debug!(%txid, "encoding a change for the leader on a separate thread");
+        let views = Views::of(&self.state, asked.member(&self.state));
         let subject = Subject::ToLeader(Box::new(asked), on_way);
-        let evaluation = self.evaluation_here(subject);
+        let evaluation = self.evaluation_on(self.state.revision, views, subject);
         self.evaluate_beside(now, EvaluationPurpose::ToLeader { txid, on_way }, evaluation);
     }
 

@@ -17,6 +17,7 @@ use crate::base::steps::{Steps, Stopped};
 use crate::base::time::Now;
 use crate::management::error::RequestError;
 use crate::management::etags::{check_contents, check_etags};
+use crate::management::member_changes::check_idle_rollback;
 use crate::nacm::write::WriteDenied;
 use crate::replication::confirmed::{ConfirmedStep, NotYours, cancel_step, commit_step};
 use crate::replication::entry::{Author, Body, Decision};
@@ -270,6 +271,17 @@ impl Agent {
         Some(head.running_at(revision)?.view(self.member_for(head, asked, rule)))
     }
 
+    /// Checks that ok is a true answer to a change without an effect.
+    fn check_unchanged(&self, head: &State, asked: &LeaderRequest) -> Result<(), RequestError> {
+        if let Some(RequestedChange::Restore(revision)) = asked.content.change()
+            && let Some(earlier) = head.running_at(*revision)
+        {
+            let member = asked.member(head);
+            return check_idle_rollback(&self.schema, revision.0, earlier, &head.running, member);
+        }
+        Ok(())
+    }
+
     /// Proposes an evaluated change, if the head has not changed since the evaluation.
     pub(super) fn decide(
         &mut self,
@@ -291,6 +303,9 @@ impl Agent {
             && matches!(asked.content.change(), Some(RequestedChange::Initial(_)));
         // Even an empty first configuration ends the wait for one.
         let is_unchanged = evaluated.difference.is_empty() && !is_first;
+        if is_unchanged && let Err(error) = self.check_unchanged(head, asked) {
+            return Decided::Refused(error);
+        }
         // A reader must neither block others by a confirmed commit, nor fill the history.
         let is_reader = evaluated.rights.as_ref().is_some_and(|rights| rights.are_read_only());
         if is_reader

@@ -300,6 +300,7 @@ impl Agent {
         body: &Body,
     ) {
         self.candidate_follows(committed_candidate);
+        self.note_undone(body);
         self.facts.committed = self.facts.committed.saturating_add(1);
         let (user, session) = author(body);
         let change = Proposed {

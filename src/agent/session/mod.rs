@@ -9,6 +9,7 @@ mod private;
 mod reads;
 pub(in crate::agent) mod requests;
 pub(in crate::agent) mod sessions;
+mod undone;
 
 use super::access::RequestSource;
 use super::asked::RequestContent;
@@ -24,6 +25,7 @@ use smol_str::SmolStr;
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
+use undone::UndoneCommits;
 
 /// The sessions of this member and their requests.
 pub(super) struct SessionRole {
@@ -40,6 +42,7 @@ pub(super) struct SessionRole {
     /// Pending requests that change nothing. They wait until this node has applied the data with
     /// which the leader has compared them.
     unchanged: Vec<TxId>,
+    undone: UndoneCommits,
     next_seq: u64,
     /// The secrets of join tokens that this node is creating.
     token_secrets: BTreeMap<Digest, [u8; 16]>,
@@ -72,6 +75,7 @@ impl SessionRole {
             candidate: running.map(|(revision, tree)| NodeCandidate::new(revision, tree)),
             pending: BTreeMap::new(),
             unchanged: Vec::new(),
+            undone: UndoneCommits::default(),
             next_seq: 1,
             token_secrets: BTreeMap::new(),
             leaving: None,

@@ -211,7 +211,7 @@ impl Agent {
         }
         let Some(to) = leader else { return };
         let on_way = OnWay { to, to_term: term, age: self.age_for_leader(now, &asked), is_new };
-        let tree = &self.own_view();
+        let tree = &self.state.running.view(asked.member(&self.state));
         let here = LocalRunning { revision: self.state.revision, tree };
         let steps = Steps::only(self.parameters.steps_at_once);
         match asked.to_wire(on_way, &self.schema, here, &steps) {

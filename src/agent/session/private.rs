@@ -10,6 +10,7 @@ use crate::base::ids::{Revision, SessionKey};
 use crate::base::time::Now;
 use crate::management::request::{MayEnd, RevisionName, Transaction, TransactionKind, family_of};
 use crate::replication::confirmed::{CommitParameters, NotYours};
+use crate::replication::entry::Body;
 
 impl Agent {
     /// Checks or commits a candidate. For the leader, this is like a commit of the shared one.
@@ -95,18 +96,23 @@ impl Agent {
         (revision.is_some() || confirms).then_some(Answer::Committed { revision, confirms })
     }
 
-    /// Answers with running as this member had it at an earlier revision.
+    /// Notes whether the entry that has made the current revision undoes a confirmed commit.
+    pub(in crate::agent) fn note_undone(&mut self, body: &Body) {
+        self.session.undone.note(body, self.state.revision, self.state.confirmed.as_ref());
+    }
+
+    /// Answers with the data of all members at an earlier revision.
     pub(in crate::agent) fn tell_earlier(&mut self, reply: ReplyTo, name: RevisionName) {
         let kept = &self.state.kept;
         let revision = match name {
             RevisionName::Number(number) => Some(Revision(number)),
+            RevisionName::Undoing(number) => self.session.undone.undoing(number),
             RevisionName::Back(commits) => {
                 kept.len().checked_sub(commits).and_then(|at| kept.get(at)).map(|it| it.revision)
             }
         };
-        let found = revision.and_then(|it| {
-            Some(Answer::Earlier(it, self.state.running_at(it)?.view(self.own_name())))
-        });
+        let found =
+            revision.and_then(|it| Some(Answer::Earlier(it, self.state.running_at(it)?.clone())));
         let (oldest, newest) =
             (kept.front().map_or(self.state.revision, |it| it.revision), self.state.revision);
         let error = fault::invalid_value(format!(

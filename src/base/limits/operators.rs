@@ -44,8 +44,8 @@ pub(crate) const SHELL_SEARCHED_BYTES_MAX: usize = 64 << 10;
 /// Milliseconds of a pause that ends pasted text, if the terminal does not mark it.
 pub(crate) const SHELL_PASTE_PAUSE_MS: u64 = 200;
 
-/// Characters of the comment of a commit.
-pub(crate) const COMMIT_COMMENT_CHARS_MAX: usize = 256;
+/// Bytes of the comment of a commit.
+pub(crate) const COMMIT_COMMENT_BYTES_MAX: usize = 1024;
 
 /// Milliseconds after the last proof of its leadership in which a leader may set a virtual address.
 pub(crate) const ADDRESS_PERMIT_MS: u64 = 700;

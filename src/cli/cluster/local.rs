@@ -62,7 +62,7 @@ pub(super) struct LocalArguments {
 #[derive(Debug, Clone, Default, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub(super) struct NodeLocalStatus {
-    local: Vec<String>,
+    pub(super) local: Vec<String>,
     shared: Vec<String>,
     former_member: Vec<String>,
     provisional: bool,

@@ -8,6 +8,7 @@ mod history;
 mod host_keys;
 mod local;
 mod recovery;
+mod rollback;
 pub(super) mod state;
 mod status;
 mod upgrade;
@@ -212,13 +213,7 @@ enum ClusterCommand {
         #[arg(long)]
         json: bool,
     },
-    /// Restore the configuration of an earlier revision.
-    ///
-    /// This is a normal commit: the configuration is validated, and gets a new revision.
-    Rollback {
-        /// The revision, as shown by `history`.
-        revision: u64,
-    },
+    Rollback(rollback::RollbackArguments),
 }
 
 /// Show the outcome of a transaction whose reply was lost.
@@ -344,17 +339,7 @@ fn carry_out(
         ClusterCommand::Takeover(arguments) => return arguments.run(client, socket),
         ClusterCommand::FallBack { to } => recovery::fall_back(client, to)?,
         ClusterCommand::Outcome(arguments) => arguments.ask(client)?,
-        ClusterCommand::Rollback { revision } => {
-            let text = revision.to_string();
-            let reply = call(client, "rollback-to-revision", vec![("revision", &text)])?;
-            let note = |names| {
-                format!(
-                    "\nThese applications have not applied it: {names}. See: quorate applications"
-                )
-            };
-            let note = reply.unapplied.map(note).unwrap_or_default();
-            format!("Restored the configuration of revision {revision}.{note}")
-        }
+        ClusterCommand::Rollback(arguments) => arguments.run(client)?,
     };
     Ok((line + "\n").into())
 }

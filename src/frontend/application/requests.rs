@@ -19,6 +19,7 @@ use crate::service::applications::mailbox::Mailbox;
 use crate::service::applications::output::QueuedMessage;
 use crate::service::reads::{Answered, ReadOptions};
 use crate::service::requests::{NotAccepted, RequestOptions};
+use crate::service::write::commit::Save;
 use crate::yang::json::print::{JsonPrinter, object_text};
 use serde_json::json;
 use std::convert::Infallible;
@@ -197,7 +198,7 @@ impl ApplicationUser {
             self.wait_for_own_vote().await?;
         }
         let session = self.session.open().await?;
-        let options = RequestOptions { transaction: name, ..RequestOptions::default() };
+        let options = RequestOptions { transaction: name, ..RequestOptions::new(Save::Yes) };
         // A commit is not the application's own change, because others can edit the candidate.
         let mailbox = self.mailbox.as_ref().filter(|_| edits_running);
         mailbox.inspect(|mailbox| mailbox.set_editing(Some(session.id)));

@@ -29,6 +29,7 @@ use crate::service::publisher::dynamic::{DynamicSubscriptions, own_operation};
 use crate::service::reads::ReadOptions;
 use crate::service::requests::{Accepted, NotAccepted, RequestOptions};
 use crate::service::subscription::Subscription;
+use crate::service::write::commit::Save;
 use crate::service::{ClientSession, SessionService};
 use crate::yang::print::print_all;
 use crate::yang::tree::Tree;
@@ -146,8 +147,9 @@ impl Conversation<'_> {
                     self.reply(result).await?;
                 }
                 SessionStep::AskCluster { message_id, request, transaction } => {
-                    let result =
-                        self.session.cluster(request, self.options(message_id, transaction)).await;
+                    let options =
+                        RequestOptions { save: Save::Yes, ..self.options(message_id, transaction) };
+                    let result = self.session.cluster(request, options).await;
                     self.reply(result).await?;
                 }
                 SessionStep::Parse(message) => {
@@ -202,10 +204,13 @@ impl Conversation<'_> {
     }
 
     fn options(&self, message_id: String, transaction: Option<ClientName>) -> RequestOptions {
+        let scope = self.machine.scope();
         RequestOptions {
+            // The standard operations never save. Our extensions do, for the commands `quorate cluster`.
+            save: if scope.is_local { Save::Yes } else { Save::No },
             message_id,
             transaction,
-            scope: self.machine.scope(),
+            scope,
             conditions: Default::default(),
             memory: Some(self.memory.reservation()),
         }

@@ -12,6 +12,7 @@ use crate::management::request::{
 use crate::management::view::PendingCommit;
 use crate::runtime::{clock, random};
 use crate::service::candidate::PrivateCandidate;
+use crate::service::write::commit::NOT_SAVED;
 use crate::shell::{ShellFault, junos};
 use crate::yang::path::InstancePath;
 
@@ -89,6 +90,9 @@ impl<'a> ShellSession<'a> {
             self.console.print(
                 "The changes are not committed. This session keeps them for its next `configure`.",
             );
+        } else {
+            // The next `configure` must not begin with the changes of a commit that is undone later.
+            self.candidate.discard();
         }
         if left.is_some_and(|it| it.is_exclusive) {
             self.request(Request::Unlock { target: Datastore::Running }).await?;
@@ -101,6 +105,15 @@ impl<'a> ShellSession<'a> {
         self.candidate()?.discard();
         self.console.memory.hold(0, false);
         Ok(())
+    }
+
+    /// Takes back the changes of this session's confirmed commit if that is undone, and says so.
+    pub(super) async fn take_back_undone(&mut self) {
+        if self.candidate.take_back_undone().await {
+            self.console.print(
+                "Note: the changes of the undone commit are in the candidate again: `compare` shows them, and `discard` drops them.",
+            );
+        }
     }
 
     pub(super) async fn update(&mut self) -> ShellResult {
@@ -207,6 +220,10 @@ impl<'a> ShellSession<'a> {
                 "another commit has changed this since revision {base}: `update` keeps your values, and `discard` drops them"
             ),
             (Some("quorate:confirmed-commit-pending"), Some(pending)) => pending_text(&pending),
+            _ if error.message.starts_with(NOT_SAVED) => {
+                self.awaited = None;
+                format!("{}. The next `commit` saves it", error.message)
+            }
             (Some("quorate:outcome-unknown"), _) => format!(
                 "{} (`run request get-outcome transaction-id ID`). If it was, `discard` the changes here before you go on",
                 error.message

@@ -4,13 +4,19 @@ use super::console::Typed;
 use super::{ShellResult, ShellSession};
 use crate::base::limits::{IMPORT_BYTES_MAX, SHELL_LOAD_BYTES_MAX};
 use crate::base::text::decode;
+use crate::management::export_mark::marked_member;
 use crate::shell::ShellFault;
-use crate::shell::command::LoadMode;
+use crate::shell::command::{LoadMode, LoadedPart};
 use crate::shell::load::{self, Loaded};
 use std::sync::Arc;
 
 impl ShellSession<'_> {
-    pub(super) async fn load(&mut self, mode: LoadMode, length: Option<usize>) -> ShellResult {
+    pub(super) async fn load(
+        &mut self,
+        mode: LoadMode,
+        part: LoadedPart,
+        length: Option<usize>,
+    ) -> ShellResult {
         if self.console.screen.is_some() && length.is_none() {
             self.console
                 .print("Enter the text. End it with Ctrl-D, or with a line that has only a dot.");
@@ -25,9 +31,21 @@ impl ShellSession<'_> {
             (text?, self.configuring()?.level.clone(), Arc::clone(self.schema));
         let parse = move || {
             let text = decode(&text).map_err(|error| ShellFault::new(error.to_string()))?;
-            load::parse(&schema, &level, mode, &text)
+            load::parse(&schema, &level, mode, &text).map(|loaded| (loaded, marked_member(&text)))
         };
-        match self.session.work(parse).await? {
+        let (loaded, member) = self.session.work(parse).await?;
+        match part {
+            LoadedPart::All => self.session.check_import(member.as_deref())?,
+            // Earlier changes of node-local data would be dropped with those of the text.
+            LoadedPart::Shared if self.candidate.has_changes() => {
+                return Err(
+                    ShellFault::new("there are changes: commit or discard them first").into()
+                );
+            }
+            LoadedPart::Shared => {}
+        }
+
+        match loaded {
             Loaded::Sequence(edits) => self.candidate.change(edits).await?,
             Loaded::Edit(edit) if mode == LoadMode::Override => {
                 self.candidate.replace(edit).await?;
@@ -36,6 +54,11 @@ impl ShellSession<'_> {
                 }
             }
             Loaded::Edit(edit) => self.candidate.edit(edit).await?,
+        }
+
+        if part == LoadedPart::Shared {
+            let narrowed = self.candidate.keep_only_shared().await;
+            narrowed.inspect_err(|_| self.candidate.discard())?;
         }
         Ok(())
     }

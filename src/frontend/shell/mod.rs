@@ -16,6 +16,7 @@ use crate::management::request::Request;
 use crate::runtime::connection::{Connection, SessionRefusal, ShellEnd, ShellRequest};
 use crate::service::candidate::PrivateCandidate;
 use crate::service::requests::{Accepted, NotAccepted, RequestOptions};
+use crate::service::write::commit::Save;
 use crate::service::{ClientSession, SessionService};
 use crate::shell::ShellFault;
 use crate::shell::command::{self, ShellCommand};
@@ -272,6 +273,10 @@ impl<'a> ShellSession<'a> {
             for words in split(line)?.split(|word| word.is(";")).filter(|words| !words.is_empty()) {
                 let command = command::parse(self.schema, self.level(), words)?;
                 let held = self.candidate.bytes();
+                // A script that cancels its commit can leave without a `discard`.
+                if self.console.screen.is_some() || !matches!(command, ShellCommand::Exit) {
+                    Box::pin(self.take_back_undone()).await;
+                }
                 let done = Box::pin(self.carry_out(command)).await;
                 if self.candidate.bytes() != held {
                     self.console.memory.hold(self.candidate.bytes(), false);
@@ -300,7 +305,7 @@ impl<'a> ShellSession<'a> {
             ShellCommand::Update => self.update().await,
             ShellCommand::Discard => self.discard(),
             ShellCommand::Rollback(revision) => self.rollback(revision).await,
-            ShellCommand::Load(mode, length) => self.load(mode, length).await,
+            ShellCommand::Load(mode, part, length) => self.load(mode, part, length).await,
             ShellCommand::Commit(kind, comment) => {
                 self.commit(kind, comment).await?;
                 if self.speaks_junos {
@@ -359,7 +364,7 @@ impl<'a> ShellSession<'a> {
 
     async fn request(&mut self, request: Request) -> ShellResult<Accepted> {
         self.console.flush().await?;
-        let result = self.session.request(request, RequestOptions::default()).await;
+        let result = self.session.request(request, RequestOptions::new(Save::Yes)).await;
         self.accepted(result)
     }
 

@@ -7,13 +7,14 @@ use crate::management::read::{Read, ReadOutput};
 use crate::management::request::Datastore;
 use crate::service::reads::ReadOptions;
 use crate::service::requests::{Accepted, RequestOptions};
+use crate::service::write::commit::Save;
 use crate::shell::ShellFault;
 use crate::shell::changes::change_lines;
 use crate::shell::command::OutputSource;
 use crate::shell::pipes::DataFormat;
 use crate::shell::reports::schema_lines;
 use crate::shell::request::{call_of, output_lines};
-use crate::shell::show::{Lines, data_lines};
+use crate::shell::show::{Lines, data_lines, with_export_mark};
 use crate::yang::path_text;
 use crate::yang::tree::Container;
 use crate::yang::xpath::RetrievalMode;
@@ -27,7 +28,13 @@ impl ShellSession<'_> {
         let schema = self.schema;
         Ok(match printed {
             OutputSource::Running(path) => {
-                data_lines(schema, &self.running().await?, &path, format)
+                let running = self.running().await?;
+                let lines = data_lines(schema, &running, &path, format);
+                let is_export = path.0.is_empty() && !running.is_empty();
+                match self.session.exporting_member().filter(|_| is_export) {
+                    Some(member) => with_export_mark(lines, &member, format),
+                    None => lines,
+                }
             }
             OutputSource::Candidate(path) => {
                 data_lines(schema, &self.shown_configuration().await?, &path, format)
@@ -45,9 +52,7 @@ impl ShellSession<'_> {
             OutputSource::Changes(revision) => {
                 change_lines(schema, self.candidate()?.compare(revision).await?, format)
             }
-            OutputSource::Revision(revision) => {
-                change_lines(schema, self.session.changes_of(revision).await?, format)
-            }
+            OutputSource::Revision(revision) => self.revision_lines(revision, format).await?,
             OutputSource::Request(path, input) => {
                 self.operate(Invocation::of(
                     self.session.service().server(),
@@ -56,6 +61,22 @@ impl ShellSession<'_> {
                 .await?
             }
         })
+    }
+
+    async fn revision_lines(&mut self, revision: u64, format: DataFormat) -> ShellResult<Lines> {
+        let mut blocks: Vec<Lines> = Vec::new();
+        for part in self.session.changes_of(revision).await? {
+            let mut lines = change_lines(self.schema, part.changes, format);
+            if let Some(member) = part.member {
+                blocks.push(Box::new(std::iter::once(format!("# node-local data of {member}"))));
+                // If the commands are pasted, they must not change the data of this member.
+                if format == DataFormat::Commands && !self.session.is_on_member(&member) {
+                    lines = Box::new(lines.map(|line| format!("# {line}")));
+                }
+            }
+            blocks.push(lines);
+        }
+        Ok(Box::new(blocks.into_iter().flatten()))
     }
 
     async fn read(&mut self, read: Read) -> ShellResult<Container> {
@@ -110,7 +131,7 @@ impl ShellSession<'_> {
             }
             Invocation::Cluster(request) => {
                 self.console.flush().await?;
-                let result = self.session.cluster(request, RequestOptions::default()).await;
+                let result = self.session.cluster(request, RequestOptions::new(Save::Yes)).await;
                 self.accepted(result)?
             }
             Invocation::Request(request) => self.request(request).await?,

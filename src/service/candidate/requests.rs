@@ -19,14 +19,11 @@ const CANDIDATE: Datastore = Datastore::Candidate;
 impl PrivateCandidate<'_> {
     /// Returns the whole content, for a read that checks the rights of the user.
     pub(crate) async fn content(&mut self) -> Result<Tree, RequestError> {
+        self.take_back_undone().await;
         if !self.has_changes() {
-            self.candidate = unedited(
-                &*self
-                    .session
-                    .service
-                    .newest(Some(self.session.service.limits.reads.consistency))
-                    .await?,
-            )?;
+            let service = &self.session.service;
+            let view = service.newest(Some(service.limits.reads.consistency)).await?;
+            self.candidate = unedited(&view, &self.scope)?;
         }
         Ok(self.candidate.tree().clone())
     }
@@ -129,11 +126,12 @@ impl PrivateCandidate<'_> {
         let session = self.session;
         let view = session.service.leased().await?;
         let access = session.authorize(&view, PRIVATE_CANDIDATE_MODULE, "update").await?;
+        self.take_back_undone().await;
         if resolution == Resolution::PreferCandidate {
             return Ok(self.update().await?);
         }
         let (own, newest, schema) =
-            (self.candidate.clone(), unedited(&view)?, Arc::clone(session.schema()));
+            (self.candidate.clone(), unedited(&view, &self.scope)?, Arc::clone(session.schema()));
         let update = move || match resolution {
             Resolution::PreferRunning => {
                 Ok(own.yielding_to(&schema, newest.base_revision(), newest.tree()))

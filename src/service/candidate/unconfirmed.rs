@@ -1,0 +1,98 @@
+//! The changes of a confirmed commit. They return to the private candidate if the commit is undone.
+
+use super::PrivateCandidate;
+use crate::base::ids::Revision;
+use crate::datastore::candidate::Candidate;
+use crate::management::editing::{edit_between, updated};
+use crate::management::error::RequestError;
+use crate::management::request::RevisionName;
+use crate::service::requests::Accepted;
+use crate::yang::schema::Schema;
+use crate::yang::tree::Tree;
+use std::sync::Arc;
+
+/// The changes that a session has committed since its confirmed commit began.
+pub(super) struct UnconfirmedChanges {
+    changes: Candidate,
+    bytes: usize,
+    /// The revision that the first of these commits has made.
+    revision: Revision,
+    /// The commit was still pending at this revision.
+    checked: Revision,
+}
+
+impl PrivateCandidate<'_> {
+    /// Empties the candidate after a commit that needs a confirmation, and keeps its changes aside.
+    pub(super) async fn set_aside(&mut self, accepted: &Accepted) {
+        let changes = std::mem::take(&mut self.candidate);
+        let bytes = std::mem::take(&mut self.bytes);
+        let extended = self.unconfirmed.take().filter(|_| accepted.confirms);
+
+        self.unconfirmed = match extended {
+            _ if changes.footprint().is_empty() => extended,
+            Some(mut earlier) => {
+                let before = RevisionName::Number(earlier.revision.0.saturating_sub(1));
+                let base = self.session.own_view_at(before).await.unwrap_or_else(|_| {
+                    (earlier.changes.base_revision(), earlier.changes.base().clone())
+                });
+                earlier.changes = self.joined(base, earlier.changes, changes).await;
+                earlier.bytes = earlier.bytes.saturating_add(bytes);
+                Some(earlier)
+            }
+            None => accepted.revision.map(|revision| {
+                Box::new(UnconfirmedChanges { changes, bytes, revision, checked: revision })
+            }),
+        };
+    }
+
+    /// Takes back the changes of a confirmed commit that has been undone, and returns whether there
+    /// are any. Where the session has edited the same data since then, its newer values count.
+    pub(crate) async fn take_back_undone(&mut self) -> bool {
+        let Some(kept) = &mut self.unconfirmed else { return false };
+        let cluster = self.session.service.cluster();
+        if cluster.revision <= kept.checked.0 {
+            return false;
+        }
+        kept.checked = Revision(cluster.revision);
+
+        let undoing = RevisionName::Undoing(kept.revision.0);
+        let Ok(base) = self.session.own_view_at(undoing).await else {
+            // Another session has confirmed it, unless it is still pending.
+            self.unconfirmed.take_if(|_| cluster.confirmed.is_none());
+            return false;
+        };
+        let Some(undone) = self.unconfirmed.take() else { return false };
+
+        self.candidate = self.joined(base, undone.changes, self.candidate.clone()).await;
+        self.bytes = self.bytes.saturating_add(undone.bytes);
+        self.has_changes()
+    }
+
+    /// Returns a candidate on `base` with the changes of both, or `later` if they do not fit together.
+    async fn joined(
+        &self,
+        (revision, base): (Revision, Tree),
+        earlier: Candidate,
+        later: Candidate,
+    ) -> Candidate {
+        let schema = Arc::clone(self.session.schema());
+        let join = move || {
+            let both = with_changes_of(&schema, Candidate::new(revision, &base), &earlier, &later);
+            both.unwrap_or(later)
+        };
+        self.session.work(join).await
+    }
+}
+
+fn with_changes_of(
+    schema: &Schema,
+    mut result: Candidate,
+    earlier: &Candidate,
+    later: &Candidate,
+) -> Result<Candidate, RequestError> {
+    for part in [earlier, later].into_iter().filter(|part| part.is_modified()) {
+        let next = updated(schema, part, result.base_revision(), result.tree())?;
+        result.restore(schema, &edit_between(schema, result.tree(), next.tree())?)?;
+    }
+    Ok(result)
+}

@@ -1,0 +1,33 @@
+//! Exports name their member, so that its node-local data do not reach another member by accident.
+
+use super::ClientSession;
+use crate::management::error::{ErrorTag, ErrorType, RequestError};
+use crate::management::request::ViewScope;
+
+impl ClientSession {
+    /// Returns the member that an export names, or `None` if all data are shared.
+    pub(crate) fn exporting_member(&self) -> Option<String> {
+        let view = self.service.agent.view();
+        view.members.is_some().then(|| view.cluster.node_name.clone())
+    }
+
+    /// Checks that this member may load a text that names `member`. A name that the cluster does not
+    /// know is accepted, because a new device may replace the exporting one under another name.
+    ///
+    /// # Errors
+    /// The text has the node-local data of another member.
+    pub(crate) fn check_import(&self, member: Option<&str>) -> Result<(), RequestError> {
+        let Some((member, own)) = member.zip(self.exporting_member()) else { return Ok(()) };
+        let scope = ViewScope { member: Some(member.into()), is_local: false };
+        if member == own || self.service.agent.view().running_in(&scope).is_err() {
+            return Ok(());
+        }
+
+        let message = format!(
+            "this export has the node-local data of {member}, and this is {own}: load it on {member}, \
+             or take only its shared data with `quorate import --shared` or `load override shared`"
+        );
+        Err(RequestError::new(ErrorType::Application, ErrorTag::OperationFailed, message)
+            .tagged("quorate:other-member"))
+    }
+}

@@ -1,0 +1,146 @@
+//! The one way to commit: check the lock on startup, submit the request, and save the result.
+
+use crate::agent::event::{Answer, SessionEvent};
+use crate::management::error::{ErrorTag, ErrorType, RequestError};
+use crate::management::request::{ClusterRequest, Datastore, Request, TestOption};
+use crate::runtime::admission::MemoryReservation;
+use crate::service::startup::{Startup, StartupFile};
+use crate::service::{ClientSession, SessionService};
+use std::sync::Arc;
+
+/// The beginning of the error for a commit that is in running, but not in startup.
+pub(crate) const NOT_SAVED: &str = "the change is in running, but is lost at a restart";
+
+/// Whether startup gets the result of a request, if that request changes running for good.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Save {
+    Yes,
+    /// The client saves by itself, as in NETCONF (RFC 6241, 8.7.1).
+    No,
+}
+
+/// The meaning of a request for startup.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum StartupEffect {
+    None,
+    Saves,
+    /// Others cannot save after it: it locks startup, or a restart must undo it (RFC 6241, 8.4.1).
+    BlocksSaves,
+}
+
+impl StartupEffect {
+    fn of(event: &SessionEvent, save: Save) -> Self {
+        let effect = match event {
+            SessionEvent::Request { request, .. } => Self::of_request(request),
+            SessionEvent::Cluster { request: ClusterRequest::Rollback { .. }, .. } => Self::Saves,
+            _ => Self::None,
+        };
+        if effect == Self::Saves && save == Save::No { Self::None } else { effect }
+    }
+
+    fn of_request(request: &Request) -> Self {
+        match request {
+            Request::Lock { target: Datastore::Startup } => Self::BlocksSaves,
+            Request::Commit(commit) if commit.confirmed.is_some() => Self::BlocksSaves,
+            Request::Transact(transaction) if transaction.needs_confirmation() => Self::BlocksSaves,
+            Request::EditConfig { test_option: TestOption::TestOnly, .. } => Self::None,
+            _ if request.changes_running() => Self::Saves,
+            _ => Self::None,
+        }
+    }
+}
+
+impl ClientSession {
+    /// Passes a request to the agent. If it is a commit that is saved, the answer follows the save.
+    ///
+    /// # Errors
+    /// The request was not passed on.
+    pub(in crate::service) async fn ask_and_save(
+        &self,
+        event: SessionEvent,
+        save: Save,
+        memory: Option<Arc<MemoryReservation>>,
+    ) -> Result<Option<Answer>, RequestError> {
+        match (&self.service.startup, StartupEffect::of(&event, save)) {
+            (Startup::Distinct(file), StartupEffect::Saves) => {
+                return Box::pin(self.commit_and_save(Arc::clone(file), event, memory)).await;
+            }
+            (Startup::Distinct(file), StartupEffect::BlocksSaves) => {
+                return Ok(Box::pin(self.ask_after_saves(file, event, memory)).await);
+            }
+            (Startup::Mirror, StartupEffect::Saves) => {
+                let view = self.service.agent.view();
+                // The locks that a member without a leader knows may have ended, and must not
+                // prevent its repair.
+                if let Err(error) = self.startup_is_free(&view)
+                    && view.cluster.leader.is_some()
+                {
+                    return Err(error);
+                }
+            }
+            _ => {}
+        }
+        Ok(self.service.agent.ask_counted(event, memory).await)
+    }
+
+    async fn commit_and_save(
+        &self,
+        file: Arc<StartupFile>,
+        event: SessionEvent,
+        memory: Option<Arc<MemoryReservation>>,
+    ) -> Result<Option<Answer>, RequestError> {
+        let open_commit = Arc::clone(&file.open_commits).read_owned().await;
+        self.startup_is_free(&self.service.agent.view())?;
+
+        let service = self.service.clone();
+        let user = Arc::clone(&self.user);
+        // The commit goes on if the client leaves, so the save must go on too.
+        let task = tokio::spawn(async move {
+            let _open_commit = open_commit;
+            let answer = service.agent.ask_counted(event, memory).await?;
+
+            if let Answer::Ok | Answer::Committed { .. } = answer
+                && let Err(error) = save_running(&service, file, &user).await
+            {
+                return Some(Answer::Errors(vec![error]));
+            }
+            Some(answer)
+        });
+        Ok(task.await.ok().flatten())
+    }
+
+    /// Lets the commits and saves that have begun end first, and keeps new ones waiting.
+    async fn ask_after_saves(
+        &self,
+        file: &StartupFile,
+        event: SessionEvent,
+        memory: Option<Arc<MemoryReservation>>,
+    ) -> Option<Answer> {
+        let no_commits = Arc::clone(&file.open_commits).write_owned().await;
+        let turn = file.turn().await;
+
+        let agent = self.service.agent.clone();
+        let task = tokio::spawn(async move {
+            // Keep both until the request is decided, even if the client leaves.
+            let _held = (no_commits, turn);
+            agent.ask_counted(event, memory).await
+        });
+        task.await.ok().flatten()
+    }
+}
+
+async fn save_running(
+    service: &SessionService,
+    file: Arc<StartupFile>,
+    user: &Arc<str>,
+) -> Result<(), RequestError> {
+    let turn = file.turn().await;
+    let saved = file.save(turn, service, user, None).await;
+
+    saved.map_err(|error| {
+        tracing::warn!(user = &**user, error = error.message, "could not save a commit");
+        let message = format!("{NOT_SAVED} unless it is saved: {}", error.message);
+        RequestError::new(ErrorType::Application, ErrorTag::OperationFailed, message)
+            .tagged("quorate:outcome-unknown")
+    })
+}

@@ -1,6 +1,8 @@
 //! The content of an `<edit-config>` with resolved names and canonical values.
 
-pub(crate) use super::edit_entry::{EditEntry, pack_entries};
+#[cfg(test)]
+pub(crate) use super::edit_entry::pack_entries;
+pub(crate) use super::edit_entry::{EditEntry, push_packing};
 use crate::base::steps::{Steps, Stopped};
 use crate::yang::path::Selector;
 use crate::yang::schema::{NodeId, Schema};
@@ -109,33 +111,43 @@ impl Edit {
     }
 }
 
-/// The recursion is as deep as the schema.
 fn nodes_of(schema: &Schema, content: &Container, operation: EditOperation) -> Vec<EditNode> {
-    let children = |content: &Container| nodes_of(schema, content, operation).into();
-    let mut nodes = Vec::new();
+    let mut nodes = Vec::with_capacity(content.iter().count());
     for (node, child) in content.iter() {
-        let mut add = |value| nodes.push(EditNode { node, operation, value });
-        match child {
-            ChildRef::Leaf(text) => add(EditValue::Leaf(text.into())),
-            ChildRef::Any(xml) => add(EditValue::Any((**xml).into())),
-            ChildRef::Container(inner) => add(EditValue::Container(children(inner))),
-            ChildRef::List(list) => {
-                for (key, entry) in list.iter() {
-                    let values = schema.keys(node).iter().filter_map(|key| entry.leaf(*key));
-                    let values = values.map(Text::new).collect();
-                    let entry = EditEntry::new(key.clone(), values, children(entry), None);
-                    add(EditValue::Entry(entry));
-                }
+        push_data(schema, &mut nodes, node, child, operation);
+    }
+    nodes
+}
+
+/// Appends an edit for each instance in `child`. The recursion is as deep as the schema.
+pub(crate) fn push_data(
+    schema: &Schema,
+    nodes: &mut Vec<EditNode>,
+    node: NodeId,
+    child: ChildRef<'_>,
+    operation: EditOperation,
+) {
+    let children = |content: &Container| nodes_of(schema, content, operation).into();
+    let mut add = |value| push_packing(schema, nodes, EditNode { node, operation, value });
+    match child {
+        ChildRef::Leaf(text) => add(EditValue::Leaf(text.into())),
+        ChildRef::Any(xml) => add(EditValue::Any((**xml).into())),
+        ChildRef::Container(inner) => add(EditValue::Container(children(inner))),
+        ChildRef::List(list) => {
+            for (key, entry) in list.iter() {
+                let values = schema.keys(node).iter().filter_map(|key| entry.leaf(*key));
+                let values = values.map(Text::new).collect();
+                let entry = EditEntry::new(key.clone(), values, children(entry), None);
+                add(EditValue::Entry(entry));
             }
-            ChildRef::LeafList(list) => {
-                for (key, value) in list.iter() {
-                    let item = EditItem { key: key.clone(), value: value.clone(), insert: None };
-                    add(EditValue::Item(Box::new(item)));
-                }
+        }
+        ChildRef::LeafList(list) => {
+            for (key, value) in list.iter() {
+                let item = EditItem { key: key.clone(), value: value.clone(), insert: None };
+                add(EditValue::Item(Box::new(item)));
             }
         }
     }
-    nodes
 }
 
 impl EditNode {

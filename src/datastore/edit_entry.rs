@@ -10,6 +10,9 @@ use std::borrow::Cow;
 use std::fmt;
 use std::sync::{Arc, OnceLock};
 
+/// The entries of a long list are packed in groups of this many.
+const PACKED_TOGETHER: usize = 256;
+
 /// A list entry with its children.
 #[derive(Clone)]
 pub(crate) struct EditEntry(EntryForm);
@@ -129,6 +132,16 @@ impl EditEntry {
             EntryForm::Nodes(nodes) => Cow::Borrowed(nodes),
             EntryForm::Packed(block, at) => Cow::Owned(block.unpack(*at)),
         }
+    }
+}
+
+/// Appends a node, and packs each full group of siblings.
+pub(crate) fn push_packing(schema: &Schema, siblings: &mut Vec<EditNode>, node: EditNode) {
+    siblings.push(node);
+    if siblings.len().is_multiple_of(PACKED_TOGETHER)
+        && let Some(newest) = siblings.last_chunk_mut::<PACKED_TOGETHER>()
+    {
+        pack_entries(schema, newest);
     }
 }
 

@@ -7,6 +7,7 @@
 use super::error::RequestError;
 use crate::datastore::edit::{
     DefaultOperation, Edit, EditEntry, EditItem, EditNode, EditOperation, EditValue, Insert,
+    push_data,
 };
 use crate::yang::build::{add_entry, add_value, order};
 use crate::yang::error::{DataError, DataErrorKind};
@@ -60,7 +61,7 @@ pub(crate) fn combined(schema: &Schema, edits: Vec<PathEdit>) -> Result<Edit, Re
     for edit in edits {
         let path = edit.parent.child(edit.target.node, edit.target.selector.clone());
 
-        top.combine(drafts_of(schema, edit)?, Base::Datastore).map_err(|e| e.at(path))?;
+        top.combine(schema, drafts_of(schema, edit)?, Base::Datastore).map_err(|e| e.at(path))?;
     }
     Ok(Edit { default_operation: DefaultOperation::Merge, nodes: top.finish(schema) })
 }
@@ -81,7 +82,7 @@ pub(crate) fn in_sequence(
         let is_repeated = all.by_node.contains_key(&(node.node, node.key().cloned()));
         let mut next = EditDrafts::default();
         next.add_node(schema, node, (is_new && is_repeated).then_some(inherited));
-        all.combine(next, Base::Datastore)?;
+        all.combine(schema, next, Base::Datastore)?;
     }
     Ok(all.finish(schema))
 }
@@ -106,6 +107,9 @@ pub(crate) fn key_path(schema: &Schema, path: &InstancePath) -> crate::yang::tre
 #[derive(Default)]
 struct EditDrafts {
     by_node: BTreeMap<(NodeId, Option<Key>), EditDraft>,
+    /// The lists and leaf-lists that only one edit sets. A draft takes many times the memory of its
+    /// data, so their entries get none until another edit touches them.
+    whole_lists: BTreeMap<NodeId, (Child, EditOperation)>,
     added: usize,
     /// The entries that are the `point` of a draft, with the position of the last such draft.
     points: BTreeMap<(NodeId, Option<Key>), usize>,
@@ -152,6 +156,9 @@ fn drafts_of(schema: &Schema, edit: PathEdit) -> Result<EditDrafts, DataError> {
     if let Some(value) = &value {
         drafts.add_data(schema, target.node, value.as_ref(), operation);
     }
+    if insert.is_some() {
+        drafts.split_list(schema, target.node);
+    }
     drafts.by_node.values_mut().for_each(|draft| draft.insert.clone_from(&insert));
     let above = if removes(operation) { EditOperation::None } else { EditOperation::Merge };
     for step in parent.0.into_iter().rev() {
@@ -177,7 +184,8 @@ impl EditDraft {
     /// Returns whether the node or a descendant is merged, replaced or created.
     fn states_data(&self) -> bool {
         if self.operation == EditOperation::None {
-            self.children.by_node.values().any(Self::states_data)
+            !self.children.whole_lists.is_empty()
+                || self.children.by_node.values().any(Self::states_data)
         } else {
             !removes(self.operation)
         }
@@ -192,6 +200,9 @@ impl EditDraft {
     fn replace(&mut self) {
         self.children.by_node.retain(|_, child| child.states_data());
         self.children.by_node.values_mut().for_each(Self::replace);
+        for (_, operation) in self.children.whole_lists.values_mut() {
+            *operation = EditOperation::Replace;
+        }
         self.operation = EditOperation::Replace;
     }
 
@@ -252,8 +263,56 @@ impl EditDrafts {
         self.put(node.node, node.key().cloned(), draft);
     }
 
-    /// Adds drafts for `data`. The recursion is as deep as the schema.
+    /// Adds `data`. The recursion is as deep as the schema.
     fn add_data(&mut self, schema: &Schema, node: NodeId, data: ChildRef<'_>, op: EditOperation) {
+        let entries = match data {
+            ChildRef::List(list) => list.len(),
+            ChildRef::LeafList(list) => list.len(),
+            ChildRef::Leaf(_) | ChildRef::Any(_) | ChildRef::Container(_) => 0,
+        };
+        if entries > 1 && op != EditOperation::None && !removes(op) {
+            self.whole_lists.insert(node, (data.to_owned(), op));
+        } else {
+            self.add_instances(schema, node, data, op);
+        }
+    }
+
+    /// Gives each entry of a whole list its own draft.
+    fn split_list(&mut self, schema: &Schema, node: NodeId) {
+        if let Some((entries, operation)) = self.whole_lists.remove(&node) {
+            self.add_instances(schema, node, entries.as_ref(), operation);
+        }
+    }
+
+    fn has_drafts_of(&self, node: NodeId) -> bool {
+        self.by_node.range((node, None)..).next().is_some_and(|((next, _), _)| *next == node)
+    }
+
+    /// Takes over the whole lists of a later edit, but splits those that meet other edits.
+    fn combine_lists(&mut self, schema: &Schema, later: &mut Self, base: Base) {
+        for node in later.whole_lists.keys().chain(later.by_node.keys().map(|(node, _)| node)) {
+            self.split_list(schema, *node);
+        }
+
+        for (node, (entries, operation)) in std::mem::take(&mut later.whole_lists) {
+            if self.has_drafts_of(node) || later.has_drafts_of(node) {
+                later.add_instances(schema, node, entries.as_ref(), operation);
+            } else if base == Base::Nothing {
+                self.whole_lists.insert(node, (entries, EditOperation::Replace));
+            } else {
+                self.whole_lists.insert(node, (entries, operation));
+            }
+        }
+    }
+
+    /// Adds a draft for each instance in `data`.
+    fn add_instances(
+        &mut self,
+        schema: &Schema,
+        node: NodeId,
+        data: ChildRef<'_>,
+        op: EditOperation,
+    ) {
         let draft = |selector| EditDraft::new(InstanceStep { node, selector }, op);
         let terminal = |value| EditDraft { value: Some(value), ..draft(Selector::None) };
         let inner = |content: &Container| {
@@ -279,7 +338,9 @@ impl EditDrafts {
     }
 
     /// Adds the drafts of a later edit.
-    fn combine(&mut self, later: Self, base: Base) -> Result<(), DataError> {
+    fn combine(&mut self, schema: &Schema, mut later: Self, base: Base) -> Result<(), DataError> {
+        self.combine_lists(schema, &mut later, base);
+
         for (place, mut new) in later.in_order() {
             let states_data = new.states_data();
             let mut had_entries = false;
@@ -295,7 +356,7 @@ impl EditDrafts {
             match self.by_node.get_mut(&place) {
                 Some(old) if !removes(old.operation) => {
                     let is_point = self.points.get(&place).is_some_and(|at| *at > old.position);
-                    if old.combine(new, base)? {
+                    if old.combine(schema, new, base)? {
                         if is_point {
                             let message = "an entry that was edited and then was a point cannot \
                                            be moved or deleted in the same request";
@@ -335,14 +396,24 @@ impl EditDrafts {
         drafts
     }
 
-    fn finish(self, schema: &Schema) -> Vec<EditNode> {
-        self.in_order().into_iter().map(|((_, key), draft)| draft.finish(schema, key)).collect()
+    fn finish(mut self, schema: &Schema) -> Vec<EditNode> {
+        let mut nodes = Vec::with_capacity(self.by_node.len());
+        let whole_lists = std::mem::take(&mut self.whole_lists);
+        nodes
+            .extend(self.in_order().into_iter().map(|((_, key), draft)| draft.finish(schema, key)));
+        for (node, (entries, operation)) in whole_lists {
+            push_data(schema, &mut nodes, node, entries.as_ref(), operation);
+        }
+
+        // The sort is stable, so the removal of a leaf-list stays before its new values.
+        nodes.sort_by_key(|edit| edit.node);
+        nodes
     }
 }
 
 impl EditDraft {
     /// Adds a later edit of this node, which exists. Returns whether the node is moved or deleted.
-    fn combine(&mut self, new: Self, base: Base) -> Result<bool, DataError> {
+    fn combine(&mut self, schema: &Schema, new: Self, base: Base) -> Result<bool, DataError> {
         let is_moved = new.insert.is_some();
         self.insert = new.insert.or(self.insert.take());
         match new.operation {
@@ -371,7 +442,7 @@ impl EditDraft {
                     .filter(|_| new.operation == EditOperation::Merge)
                     .or(self.value.take());
                 let base = if is_new { Base::Nothing } else { base };
-                self.children.combine(new.children, base)?;
+                self.children.combine(schema, new.children, base)?;
             }
         }
         Ok(is_moved)

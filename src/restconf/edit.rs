@@ -150,6 +150,11 @@ impl TargetEdit {
 /// Turns the values that are tagged as defaults into removals. The recursion is as deep as the schema.
 fn without_unset(mut edit: Edit) -> Edit {
     fn visit(node: &mut EditNode) {
+        // A visit would unpack the entry.
+        if node.packed().is_some_and(|leafs| leafs.own_leafs().all(|(_, text)| text != UNSET)) {
+            return;
+        }
+
         match &mut node.value {
             EditValue::Container(children) => children.iter_mut().for_each(visit),
             EditValue::Entry(entry) => entry.children_mut().iter_mut().for_each(visit),

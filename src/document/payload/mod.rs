@@ -24,7 +24,7 @@ mod tests;
 
 use crate::datastore::edit::{
     DefaultOperation, Edit, EditEntry, EditItem, EditNode, EditOperation, EditValue, Insert,
-    pack_entries,
+    push_packing,
 };
 use crate::xml::{ElementContent, Event, Reader, XmlError};
 use crate::yang::error::{DataError, DataErrorKind};
@@ -170,9 +170,6 @@ struct Frame {
 
 /// The maximum number of children for which memory is reserved in advance.
 const WIDTH_MAX: usize = 16;
-
-/// The entries of a long list are packed in groups of this many.
-const PACKED_TOGETHER: usize = 256;
 
 impl Frame {
     fn new(
@@ -450,12 +447,7 @@ impl Payload<'_, '_> {
             Some((key, values)) => EditValue::Entry(EditEntry::new(key, values, children, insert)),
         };
         if let Some(node) = node {
-            self.top.children.push(EditNode { node, operation, value });
-        }
-        if self.top.children.len().is_multiple_of(PACKED_TOGETHER)
-            && let Some(newest) = self.top.children.last_chunk_mut::<PACKED_TOGETHER>()
-        {
-            pack_entries(self.schema, newest);
+            push_packing(self.schema, &mut self.top.children, EditNode { node, operation, value });
         }
     }
 

@@ -2,16 +2,19 @@
 
 use super::proto::TypedValue;
 use super::proto::typed_value::Value;
+use crate::base::text::decode;
 use crate::yang::build::{ParsedContent, add_entry};
-use crate::yang::error::DataError;
-use crate::yang::json::parse::JsonParser;
+use crate::yang::error::{DataError, DataErrorKind};
+use crate::yang::json::parse::{JsonParser, canonical};
 use crate::yang::path::{InstanceStep, Selector};
 use crate::yang::schema::{NodeId, Schema, Type};
 use crate::yang::tree::{Child, Container, Seed};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use serde::de::IgnoredAny;
 use serde_json::json;
 use serde_json::value::RawValue;
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use tonic::Status;
 
@@ -34,6 +37,7 @@ impl<'a> SetValue<'a> {
 
     /// Returns the value as top-level nodes.
     pub(super) fn root(&self) -> Result<Container, DataError> {
+        self.check_syntax()?;
         self.parser().object(None, &self.json)
     }
 
@@ -42,29 +46,62 @@ impl<'a> SetValue<'a> {
         &self,
         InstanceStep { node, selector }: &InstanceStep,
     ) -> Result<Option<Child>, DataError> {
-        let (schema, node, parser) = (self.schema, *node, self.parser());
-        let text = self.unwrapped(node).unwrap_or(&self.json).trim();
-        match (selector, schema.type_of(node).map(|it| schema.type_facts(it))) {
-            (Selector::Keys(keys), _) => {
-                let (text, mut list) = (
-                    serde_json::from_str(text).map_or(text, |[only]: [&RawValue; 1]| only.get()),
-                    None,
-                );
-                add_entry(schema, Seed::default(), node, &mut list, parser.entry(node, keys, text)?)
-                    .map(|()| list)
-            }
-            _ if schema.node(node).elements().is_some() && !text.starts_with('[') => {
-                parser.value(node, &format!("[{text}]"))
-            }
-            (_, Some(Type::Empty)) if text == "true" => parser.value(node, "[null]"),
-            // Some clients do not quote a string.
-            (_, Some(_))
-                if !text.starts_with(['"', '[', '{'])
-                    && serde_json::from_str::<&RawValue>(text).is_err() =>
-            {
-                parser.value(node, &json!(text).to_string())
-            }
-            _ => parser.value(node, text),
+        let node = *node;
+        let inner = self.unwrapped(node);
+        let text = inner.unwrap_or(&self.json).trim();
+        if self.schema.type_of(node).is_some() {
+            return match inner {
+                Some(_) => self.json_value(node, text),
+                None => self.bare_value(node, text),
+            };
+        }
+
+        self.check_syntax()?;
+        let Selector::Keys(keys) = selector else { return self.parser().value(node, text) };
+        let text = serde_json::from_str(text).map_or(text, |[only]: [&RawValue; 1]| only.get());
+        let entry = self.parser().entry(node, keys, text)?;
+        let mut list = None;
+        add_entry(self.schema, Seed::default(), node, &mut list, entry)?;
+        Ok(list)
+    }
+
+    /// Only here, the position of an error counts from the start of the value.
+    fn check_syntax(&self) -> Result<IgnoredAny, DataError> {
+        serde_json::from_str(&self.json)
+            .map_err(|error| DataError::new(DataErrorKind::InvalidValue, error.to_string()))
+    }
+
+    fn json_value(&self, node: NodeId, json: &str) -> Result<Option<Child>, DataError> {
+        let facts = self.schema.type_of(node).map(|id| self.schema.type_facts(id));
+        let is_set = json == "true" && matches!(facts, Some(Type::Empty));
+        self.parser().value(node, if is_set { "[null]" } else { json })
+    }
+
+    /// Parses the value of a leaf or leaf-list. Some clients send strings without quotes, so a text
+    /// that looks like other JSON may still be a string.
+    fn bare_value(&self, node: NodeId, trimmed: &str) -> Result<Option<Child>, DataError> {
+        let schema = self.schema;
+        let as_string = |text: &str| self.parser().value(node, &json!(text).to_string());
+        let is_json = self.check_syntax().is_ok();
+        let is_array = trimmed.starts_with('[') && schema.node(node).elements().is_some();
+        if is_json && (is_array || trimmed.starts_with('"')) {
+            return self.json_value(node, trimmed);
+        }
+
+        // A union may have the type empty beside a string.
+        if trimmed == "[null]"
+            && let Ok(empty) = self.json_value(node, trimmed)
+        {
+            return Ok(empty);
+        }
+
+        let canonical = canonical(schema, node, trimmed);
+        let member = schema.value_type(node, canonical.as_deref().unwrap_or(trimmed));
+        match member.map(|id| schema.type_facts(id)) {
+            Some(Type::String { .. }) => as_string(&self.json),
+            Some(Type::Enumeration(_)) => as_string(trimmed),
+            _ if is_json => self.json_value(node, trimmed),
+            _ => as_string(trimmed),
         }
     }
 
@@ -82,13 +119,20 @@ impl<'a> SetValue<'a> {
     }
 }
 
+/// Plain UTF-8 is not copied, because a value can be a whole configuration.
+fn text_of(bytes: Vec<u8>) -> Result<String, Status> {
+    match decode(&bytes).map_err(|error| Status::invalid_argument(error.to_string()))? {
+        Cow::Borrowed(text) if text.len() == bytes.len() => {}
+        converted => return Ok(converted.into_owned()),
+    }
+    String::from_utf8(bytes).map_err(|error| Status::invalid_argument(error.to_string()))
+}
+
 /// The decoder limits the depth of the recursion.
 #[expect(deprecated, reason = "older clients send these types")]
 fn json_of(value: TypedValue) -> Result<String, Status> {
     Ok(match value.value.ok_or_else(|| Status::invalid_argument("the field val is missing"))? {
-        Value::JsonVal(bytes) | Value::JsonIetfVal(bytes) => crate::base::text::decode(&bytes)
-            .map_err(|it| Status::invalid_argument(it.to_string()))?
-            .into_owned(),
+        Value::JsonVal(bytes) | Value::JsonIetfVal(bytes) => text_of(bytes)?,
         Value::StringVal(text) | Value::AsciiVal(text) => json!(text).to_string(),
         Value::BytesVal(bytes) => json!(STANDARD.encode(bytes)).to_string(),
         Value::BoolVal(it) => it.to_string(),

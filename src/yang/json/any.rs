@@ -2,15 +2,20 @@
 
 use super::any_object::original;
 use super::parse::canonical;
+use super::without_position;
 use crate::base::limits::COPY_GROWTH_MAX;
 use crate::xml::{Reader, Writer, XmlError, is_ncname};
 use crate::yang::error::{DataError, DataErrorKind};
 use crate::yang::prefixes::Declarations;
 use crate::yang::schema::{ModuleId, NodeId, Schema};
-use serde_json::Value;
+use serde::Deserialize;
+use serde_json::value::RawValue;
+use std::collections::BTreeMap;
 
 /// The elements of a request around a top-level node: `rpc`, `edit-config` and `config`.
 const REQUEST_LEVELS: usize = 3;
+/// The objects inside each other. serde_json has this limit too, but not for raw values.
+const LEVELS_MAX: usize = 128;
 
 /// The element whose content is written.
 #[derive(Clone, Copy)]
@@ -18,8 +23,8 @@ struct ContentPlace {
     module: ModuleId,
     /// The schema node, if the content is top-level data of a module of the agent.
     node: Option<NodeId>,
-    /// True for the anydata or anyxml node itself.
-    is_top: bool,
+    /// 0 for the anydata or anyxml node itself.
+    level: usize,
 }
 
 /// Returns the content of `node` as XML. A string is XML already, as the printer writes it. In an
@@ -27,16 +32,16 @@ struct ContentPlace {
 ///
 /// # Errors
 /// A name is not valid, its module is unknown, or XML cannot express the content.
-pub(super) fn xml_of(schema: &Schema, node: NodeId, value: &Value) -> Result<String, DataError> {
+pub(super) fn xml_of(schema: &Schema, node: NodeId, json: &str) -> Result<String, DataError> {
     let mut document = Vec::new();
     let mut writer = Writer::new(&mut document);
     writer.start("any");
-    match value.as_str().or_else(|| original(schema, node, value)) {
+    match serde_json::from_str(json).ok().or_else(|| original(schema, node, json)) {
         Some(xml) => writer.content().extend_from_slice(xml.as_bytes()),
         None => {
-            let len_max = value.to_string().len().saturating_mul(COPY_GROWTH_MAX);
-            let top = ContentPlace { module: schema.node(node).module, node: None, is_top: true };
-            content(schema, top, value, len_max, &mut writer)?;
+            let len_max = json.len().saturating_mul(COPY_GROWTH_MAX);
+            let top = ContentPlace { module: schema.node(node).module, node: None, level: 0 };
+            content(schema, top, json, len_max, &mut writer)?;
         }
     }
     writer.end("any");
@@ -57,21 +62,22 @@ fn copy_of(document: &[u8]) -> Result<String, XmlError> {
     reader.next().map(|_end_of_document| copy)
 }
 
-/// The recursion is as deep as the value, which serde_json limits. An array repeats its name, so a
+/// It reads the text itself, so that numbers keep their spelling. An array repeats its name, so a
 /// short value could take all memory without `len_max`.
 fn content(
     schema: &Schema,
     place: ContentPlace,
-    value: &Value,
+    json: &str,
     len_max: usize,
     writer: &mut Writer<'_>,
 ) -> Result<(), DataError> {
-    match value {
-        Value::Null => {}
-        Value::String(text) if text.contains(is_forbidden) => {
-            return Err(invalid("XML cannot express a character of this content".into()));
-        }
-        Value::String(text) => {
+    match json.chars().next() {
+        None | Some('n') => {}
+        Some('"') => {
+            let text: &str = &decoded::<String>(json)?;
+            if text.contains(is_forbidden) {
+                return Err(invalid("XML cannot express a character of this content".into()));
+            }
             let mut prefixes = Declarations::default();
             let node = place
                 .node
@@ -82,9 +88,12 @@ fn content(
             prefixes.declare(writer);
             writer.text(named.as_deref().unwrap_or(text));
         }
-        Value::Bool(_) | Value::Number(_) => _ = writer.text(&value.to_string()),
-        Value::Array(_) => return Err(invalid("an array must be the value of a member".into())),
-        Value::Object(members) => {
+        Some('[') => return Err(invalid("an array must be the value of a member".into())),
+        Some('{') if place.level >= LEVELS_MAX => {
+            return Err(invalid(format!("the content has more than {LEVELS_MAX} levels")));
+        }
+        Some('{') => {
+            let members: BTreeMap<String, &RawValue> = decoded(json)?;
             let mut children = Vec::new();
             for (member, value) in members.iter().filter(|(name, _)| !name.starts_with('@')) {
                 let (module, name) = match member.split_once(':') {
@@ -95,29 +104,36 @@ fn content(
                     invalid(format!("{member} is not a name in a module of this agent"))
                 })?;
                 let node = schema.child_in_module(place.node, &schema.module(module).name, name);
-                let node = node.found().filter(|_| place.is_top || place.node.is_some());
-                children.push((ContentPlace { module, node, is_top: false }, name, value));
+                let node = node.found().filter(|_| place.level == 0 || place.node.is_some());
+                children.push((ContentPlace { module, node, level: place.level + 1 }, name, value));
             }
             // The order of the schema puts keys first.
             children.sort_by_key(|(inner, ..)| (inner.node.is_none(), inner.node));
             for (inner, name, value) in children {
-                for value in value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice) {
+                let values =
+                    if value.get().starts_with('[') { decoded(value.get())? } else { vec![*value] };
+                for value in values {
                     if writer.content().len() > len_max {
                         let message =
                             format!("its XML is more than {COPY_GROWTH_MAX} times as long");
                         return Err(invalid(format!("the content is too big: {message}")));
                     }
                     writer.start(name);
-                    if place.is_top || inner.module != place.module {
+                    if place.level == 0 || inner.module != place.module {
                         writer.default_namespace(&schema.module(inner.module).namespace);
                     }
-                    content(schema, inner, value, len_max, writer)?;
+                    content(schema, inner, value.get(), len_max, writer)?;
                     writer.end(name);
                 }
             }
         }
+        Some(_) => _ = writer.text(json),
     }
     Ok(())
+}
+
+fn decoded<'a, T: Deserialize<'a>>(json: &'a str) -> Result<T, DataError> {
+    serde_json::from_str(json).map_err(|error| invalid(without_position(error)))
 }
 
 /// Returns whether XML lacks the character (XML 1.0, 2.2). The writer would replace it.

@@ -19,17 +19,23 @@ const LEVELS_MAX: usize = 56;
 /// elements, or with a namespace that no module has.
 pub(crate) fn push_any(out: &mut Vec<u8>, schema: &Schema, node: NodeId, xml: &str) {
     let Some(mut members) = object_of(schema, node, xml) else { return push_string(out, xml) };
-    if !xml_of(schema, node, &members.clone().into()).is_ok_and(|loaded| loaded == xml) {
+    if !xml_of(schema, node, &json!(members).to_string()).is_ok_and(|loaded| loaded == xml) {
         members.insert("@".to_owned(), json!({ ORIGINAL: xml }));
     }
     out.extend(Value::Object(members).to_string().bytes());
 }
 
 /// Returns the text in the metadata of an object, unless somebody has changed the other members.
-pub(super) fn original<'v>(schema: &Schema, node: NodeId, value: &'v Value) -> Option<&'v str> {
+pub(super) fn original(schema: &Schema, node: NodeId, json: &str) -> Option<String> {
+    // A `Value` takes many times the memory of its text.
+    if !json.contains(ORIGINAL) {
+        return None;
+    }
+
+    let value: Value = serde_json::from_str(json).ok()?;
     let xml = value.get("@")?.get(ORIGINAL)?.as_str()?;
     let members = value.as_object()?.iter().filter(|(name, _)| *name != "@");
-    members.eq(&object_of(schema, node, xml)?).then_some(xml)
+    members.eq(&object_of(schema, node, xml)?).then(|| xml.to_owned())
 }
 
 fn object_of(schema: &Schema, node: NodeId, xml: &str) -> Option<Map<String, Value>> {

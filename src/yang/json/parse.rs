@@ -10,7 +10,8 @@
 
 use super::any::xml_of;
 use super::notes::{StateNotes, mark_of};
-use super::scalar::scalar_of;
+use super::scalar::{lenient_scalar_of, scalar_of};
+use super::without_position;
 use crate::yang::build::{
     ParsedContent, ParsedNode, ParsedSiblings, add_value, check_content, find_child, unset_tagged,
 };
@@ -20,7 +21,7 @@ use crate::yang::path_text;
 use crate::yang::schema::{NodeId, NodeKind, Schema};
 use crate::yang::tree::{Child, Container, Seed, Text};
 use crate::yang::types::ModuleNames;
-use crate::yang::types::short_values::{identity_in_union, parse_value};
+use crate::yang::types::short_values::identity_in_union;
 use serde::Deserialize;
 use serde::de::{self, DeserializeSeed, Deserializer, MapAccess, SeqAccess, Visitor};
 use serde_json::value::RawValue;
@@ -42,8 +43,10 @@ pub(crate) struct JsonParser<'s> {
     pub(crate) allows_null: bool,
     /// True if a member is skipped that only the offered models have.
     pub(crate) skips_later: bool,
-    /// True if an identity needs no module.
+    /// True if an identity needs no module, one entry needs no array, and `{}` may mean `[null]`.
     allows_short_values: bool,
+    /// True if a union takes the name of an identity for that identity rather than for a string.
+    prefers_identities: bool,
     /// The error in the data, while serde returns from the nested calls.
     fault: Cell<Option<DataError>>,
     /// True if metadata are skipped, and a name needs no module if only one node has it.
@@ -82,6 +85,7 @@ impl<'s> JsonParser<'s> {
             fault: Cell::new(None),
             is_file: false,
             allows_short_values: false,
+            prefers_identities: false,
             unsets_tagged: false,
             last_address: Cell::new(0),
             skipped: None,
@@ -94,6 +98,7 @@ impl<'s> JsonParser<'s> {
     pub(crate) fn lenient(schema: &'s Schema, content: ParsedContent) -> Self {
         Self {
             is_file: true,
+            allows_short_values: true,
             unsets_tagged: content == ParsedContent::Configuration,
             ..Self::new(schema, Seed::default(), content)
         }
@@ -105,6 +110,7 @@ impl<'s> JsonParser<'s> {
         Self {
             is_file: true,
             allows_short_values: true,
+            prefers_identities: true,
             ..Self::new(schema, Seed::default(), content)
         }
     }
@@ -195,13 +201,16 @@ impl<'s> JsonParser<'s> {
     /// Returns the canonical form of a single value of the leaf or leaf-list `node`.
     pub(crate) fn scalar(&self, node: NodeId, json: &RawValue) -> Result<Text, DataError> {
         let (schema, json) = (self.schema, json.get());
-        let short = self.allows_short_values.then(|| serde_json::from_str::<&str>(json).ok());
-        let Some(text) = short.flatten() else { return scalar_of(schema, node, json) };
-        match identity_in_union(schema, node, text) {
-            Some(identity) => Ok(identity),
-            None => scalar_of(schema, node, json)
-                .or_else(|error| parse_value(schema, node, text).or(Err(error))),
+        if !self.allows_short_values {
+            return scalar_of(schema, node, json);
         }
+        if self.prefers_identities
+            && let Ok(name) = serde_json::from_str(json)
+            && let Some(identity) = identity_in_union(schema, node, name)
+        {
+            return Ok(identity);
+        }
+        lenient_scalar_of(schema, node, json)
     }
 
     fn run<'de, S: DeserializeSeed<'de>>(
@@ -216,7 +225,7 @@ impl<'s> JsonParser<'s> {
 
     /// Returns the recorded error, or else the one that serde has found.
     fn take_fault(&self, error: &dyn fmt::Display) -> DataError {
-        let of_serde = || DataError::new(DataErrorKind::InvalidValue, error.to_string());
+        let of_serde = || DataError::new(DataErrorKind::InvalidValue, without_position(error));
         self.fault.take().unwrap_or_else(of_serde)
     }
 
@@ -519,9 +528,18 @@ impl<'de> Visitor<'de> for Value<'_, '_> {
                 let value = parser.scalar(node, Deserialize::deserialize(json)?);
                 Some(Child::Leaf(value.map_err(|fault| parser.fail(fault))?))
             }
+            NodeKind::List(_) if parser.allows_short_values => return json.deserialize_any(self),
+            NodeKind::LeafList(_) if parser.allows_short_values => {
+                let mut text = Cow::from(<&RawValue>::deserialize(json)?.get());
+                if !text.starts_with('[') {
+                    text = format!("[{text}]").into();
+                }
+                let mut array = serde_json::Deserializer::from_str(&text);
+                return array.deserialize_seq(self).map_err(de::Error::custom);
+            }
             NodeKind::List(_) | NodeKind::LeafList(_) => return json.deserialize_seq(self),
             NodeKind::Anydata { .. } | NodeKind::Anyxml { .. } => {
-                let xml = xml_of(parser.schema, node, &serde_json::Value::deserialize(json)?);
+                let xml = xml_of(parser.schema, node, <&RawValue>::deserialize(json)?.get());
                 Some(Child::Any(xml.map_err(|fault| parser.fail(fault))?.into()))
             }
             NodeKind::Container { .. }
@@ -534,6 +552,12 @@ impl<'de> Visitor<'de> for Value<'_, '_> {
             }
         };
         Ok(())
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, only_entry: A) -> Result<(), A::Error> {
+        let Self { parser, node, data } = self;
+        let entry = Object { parser, node: Some(node), keys: &[] }.visit_map(only_entry)?;
+        data.push(parser.schema, node, entry).map_err(|fault| parser.fail(fault))
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut array: A) -> Result<(), A::Error> {

@@ -4,7 +4,11 @@ use super::parse::canonical;
 use crate::yang::error::{DataError, DataErrorKind};
 use crate::yang::schema::{NodeId, Schema, Type, TypeId};
 use crate::yang::tree::Text;
+use crate::yang::types::short_values::parse_value;
 use std::borrow::Cow;
+
+/// No number of YANG has more digits on one side of its point.
+const DIGITS_MAX: usize = 20;
 
 /// The JSON types of the values of leafs.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -21,7 +25,14 @@ enum JsonType {
 /// # Errors
 /// The type of the node does not have this value.
 pub(super) fn scalar_of(schema: &Schema, node: NodeId, json: &str) -> Result<Text, DataError> {
-    let (given, text) = text_of(json)?;
+    let (given, mut text) = text_of(json)?;
+    if given == JsonType::Number
+        && let Some(plain) = without_exponent(&text)
+        && schema.type_of(node).is_some_and(|own| has_member(schema, own, given, &|_| true))
+    {
+        text = plain.into();
+    }
+
     let value = canonical(schema, node, &text)?;
     let Some(own) = schema.type_of(node) else { return Ok(value) };
     if given != JsonType::Empty && !is_union(schema, own) {
@@ -44,6 +55,42 @@ pub(super) fn scalar_of(schema: &Schema, node: NodeId, json: &str) -> Result<Tex
     Ok(value)
 }
 
+/// As `scalar_of`, but `{}` may stand for `[null]`, and a name needs its module only if several fit.
+pub(super) fn lenient_scalar_of(
+    schema: &Schema,
+    node: NodeId,
+    json: &str,
+) -> Result<Text, DataError> {
+    scalar_of(schema, node, json).or_else(|error| {
+        if json.strip_prefix('{').is_some_and(|rest| rest.trim_ascii() == "}") {
+            return scalar_of(schema, node, "[null]").or(Err(error));
+        }
+        match text_of(json) {
+            Ok((JsonType::String, text)) if canonical(schema, node, &text).is_err() => {
+                parse_value(schema, node, &text)
+            }
+            _ => Err(error),
+        }
+    })
+}
+
+/// Moves the point of a number by its exponent, without rounding. Returns `None` if there is no
+/// exponent, or if no type could hold the result.
+fn without_exponent(number: &str) -> Option<String> {
+    let (mantissa, exponent) = number.split_once(['e', 'E'])?;
+    let (sign, mantissa) = mantissa.strip_prefix('-').map_or(("", mantissa), |rest| ("-", rest));
+    let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));
+
+    let zeros = "0".repeat(DIGITS_MAX);
+    let digits = [&zeros, whole, fraction, &zeros].concat();
+    let point = (DIGITS_MAX + whole.len()).checked_add_signed(exponent.parse().ok()?)?;
+    let (whole, fraction) = digits.split_at_checked(point)?;
+
+    let plain =
+        format!("{sign}{:0>1}.{}", whole.trim_start_matches('0'), fraction.trim_end_matches('0'));
+    Some(plain.trim_end_matches('.').to_owned())
+}
+
 /// Returns the type and the text. A number keeps its digits, which `f64` would round.
 fn text_of(json: &str) -> Result<(JsonType, Cow<'_, str>), DataError> {
     let of_serde = |error: serde_json::Error| invalid(&error.to_string());
@@ -55,10 +102,6 @@ fn text_of(json: &str) -> Result<(JsonType, Cow<'_, str>), DataError> {
             (JsonType::String, serde_json::from_str::<String>(json).map_err(of_serde)?.into())
         }
         [b't' | b'f', ..] => (JsonType::Boolean, json.into()),
-        [b'-' | b'0'..=b'9', rest @ ..] if rest.iter().any(|it| matches!(it, b'e' | b'E')) => {
-            let number = serde_json::from_str::<f64>(json).map_err(of_serde)?;
-            (JsonType::Number, number.to_string().into())
-        }
         [b'-' | b'0'..=b'9', ..] => (JsonType::Number, json.into()),
         _ if serde_json::from_str::<[(); 1]>(json).is_ok() => (JsonType::Empty, "".into()),
         _ => return Err(invalid("a value must be a string, a number, a boolean or [null]")),
@@ -140,6 +183,11 @@ mod tests {
         let exact = "1234567890.123456789";
         check("decimal64 { fraction-digits 9; }", &[(exact, Some(exact)), ("1e-2", Some("0.01"))]);
         check("int64;", &[("9007199254740993.4", None), ("1e400", None)]);
+        check(
+            "int64;",
+            &[("-9.007199254740993E+15", Some("-9007199254740993")), ("0e0", Some("0"))],
+        );
+        check("string;", &[("4711e12", Some("4711e12")), ("1e400", Some("1e400"))]);
     }
 
     #[test]

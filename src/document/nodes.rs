@@ -1,12 +1,14 @@
 //! Parses XML without operations into nodes of a data tree: the input of an operation, or a part of the configuration.
 
+use super::payload::names::without_namespace;
 use crate::base::BASE_NAMESPACE;
 use crate::base::limits::OPERATION_INPUT_BYTES_MAX;
+use crate::management::compare;
 use crate::management::error::{ErrorInfo, ErrorTag, ErrorType, RequestError};
 use crate::management::input::{bad_element, unknown_element};
 use crate::xml::{ElementContent, Event, Reader, XmlError, is_white_space};
 use crate::yang::build::{
-    ParsedContent, ParsedNode, ParsedSiblings, add_value, find_child, unset_tagged,
+    ParsedContent, ParsedNode, ParsedSiblings, add_value, check_content, find_child, unset_tagged,
 };
 use crate::yang::error::DataError;
 use crate::yang::path::{InstancePath, Selector};
@@ -15,6 +17,13 @@ use crate::yang::schema::{NodeId, NodeKind, Schema};
 use crate::yang::schema::{SUBSCRIPTIONS, YANG_PUSH};
 use crate::yang::tree::{Child, Container, Seed, Text};
 use std::collections::{BTreeMap, BTreeSet};
+
+/// The namespaces that configuration inherits from the elements around it, if it declares none.
+const WRAPPER_NAMESPACES: [&str; 3] = [
+    BASE_NAMESPACE,
+    "urn:ietf:params:xml:ns:yang:ietf-restconf",
+    "urn:ietf:params:xml:ns:yang:ietf-yang-patch",
+];
 
 /// A reader for one kind of content. Its recursion is as deep as the schema.
 pub(crate) struct NodeReader<'r, 'a> {
@@ -197,16 +206,18 @@ impl NodeReader<'_, '_> {
     /// Returns the child of the node at `path` that the element at the reader names.
     pub(crate) fn node(&self, path: &InstancePath) -> Result<NodeId, NodeFault> {
         let (namespace, name) = (self.reader.namespace().unwrap_or_default(), self.reader.name());
-        let Some(module) = self.schema.module_by_namespace(namespace) else {
+        let parent = path.0.last().map(|step| step.node);
+        let is_inherited =
+            self.content == ParsedContent::Configuration && WRAPPER_NAMESPACES.contains(&namespace);
+
+        let found = if namespace.is_empty() || is_inherited {
+            without_namespace(self.schema, parent, name)
+                .and_then(|node| check_content(self.schema, self.content, node).map(|()| node))
+        } else if let Some(module) = self.schema.module_by_namespace(namespace) {
+            find_child(self.schema, self.content, parent, Some(module), name)
+        } else {
             return Err(NodeFault::Data(foreign(self.schema, name, namespace.to_owned())));
         };
-        let found = find_child(
-            self.schema,
-            self.content,
-            path.0.last().map(|it| it.node),
-            Some(module),
-            name,
-        );
         found.map_err(|error| {
             DataError { path: Some(path.clone()).filter(|path| !path.0.is_empty()), ..error }.into()
         })
@@ -221,8 +232,8 @@ impl NodeReader<'_, '_> {
         // The filter of a subscription may have undeclared prefixes, as that of a read. Its parser reports mistakes.
         let is_filter = |module| {
             self.content == ParsedContent::Input
-                && [SUBSCRIPTIONS, YANG_PUSH].contains(&module)
-                && self.schema.node(node).name.ends_with("-xpath-filter")
+                && [SUBSCRIPTIONS, YANG_PUSH, compare::MODULE].contains(&module)
+                && self.schema.node(node).name.ends_with("xpath-filter")
         };
         if value.is_err() && is_filter(&*self.schema.module_of(node).name) {
             return Ok(self.reader.text().into());

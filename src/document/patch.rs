@@ -2,7 +2,8 @@
 
 use crate::base::limits::LISTED_CHANGES_MAX;
 use crate::management::changes::{ChangeKind, TreeChange};
-use crate::management::compare::provenance_at;
+use crate::management::compare::{Compare, ComparedSide, changes_between, provenance_at};
+use crate::management::error::{ErrorTag, ErrorType, RequestError};
 use crate::management::instances::{begins_module, instance_steps, part_of};
 use crate::management::path_edit::key_of;
 use crate::xml::writer::push_text;
@@ -25,7 +26,7 @@ pub(crate) struct PatchEdit {
     pub(crate) target: InstancePath,
     /// The entry after which the target is moved. Without one, it becomes the first.
     pub(crate) point: Option<InstancePath>,
-    /// The instance before and after the change, as XML.
+    /// The instance before and after the change.
     pub(crate) values: [Option<String>; 2],
 }
 
@@ -34,14 +35,44 @@ pub(crate) fn patch_edits(
     schema: &Arc<Schema>,
     changes: Vec<TreeChange>,
 ) -> Option<Vec<PatchEdit>> {
-    edits_with_origins(schema, changes, [None, None])
+    edits_with_origins(schema, changes, [None, None], element)
+}
+
+/// Prints the only instance of a node, with its origins if there are any.
+pub(crate) type PrintInstance = fn(&Arc<Schema>, NodeId, Child, Option<Provenance>) -> String;
+
+/// Returns the edits from the source of a `<compare>` to its target, or `None` if its filter
+/// matches nothing (RFC 9144, 4).
+///
+/// # Errors
+/// There are too many differences.
+pub(crate) fn compared_edits(
+    schema: &Arc<Schema>,
+    compare: &Compare,
+    sides: &[ComparedSide; 2],
+    print: PrintInstance,
+) -> Result<Option<Vec<PatchEdit>>, RequestError> {
+    if compare.filter.is_some() && sides.iter().all(|side| side.selected.root.is_empty()) {
+        return Ok(None);
+    }
+
+    let origins =
+        sides.each_ref().map(|side| side.provenance.as_ref().filter(|_| compare.reports_origin));
+    let edits = edits_with_origins(schema, changes_between(schema, sides), origins, print);
+    edits.map(Some).ok_or_else(|| {
+        let message = format!(
+            "there are more than {LISTED_CHANGES_MAX} differences: compare a part, with a filter"
+        );
+        RequestError::new(ErrorType::Application, ErrorTag::TooBig, message)
+    })
 }
 
 /// As `patch_edits`. The values of a side that has a provenance get the attribute `origin`.
-pub(crate) fn edits_with_origins(
+fn edits_with_origins(
     schema: &Arc<Schema>,
     changes: Vec<TreeChange>,
     [old_origins, new_origins]: [Option<&Provenance>; 2],
+    print: PrintInstance,
 ) -> Option<Vec<PatchEdit>> {
     let mut edits = Vec::new();
     let mut add = |edit| (edits.len() < LISTED_CHANGES_MAX).then(|| edits.push(edit));
@@ -72,7 +103,7 @@ pub(crate) fn edits_with_origins(
                 let origins = origins
                     .filter(|_| schema.node(node).config)
                     .and_then(|it| origins_of(schema, it, &target));
-                Some(element(schema, node, part, origins))
+                Some(print(schema, node, part, origins))
             });
             add(PatchEdit { operation, target, point: None, values })?;
         }
@@ -99,7 +130,12 @@ fn copy(provenance: &Provenance) -> Provenance {
 }
 
 /// Returns the only instance in `data` as XML. The printer omits a namespace that the parent has.
-fn element(schema: &Arc<Schema>, node: NodeId, data: Child, origins: Option<Provenance>) -> String {
+pub(crate) fn element(
+    schema: &Arc<Schema>,
+    node: NodeId,
+    data: Child,
+    origins: Option<Provenance>,
+) -> String {
     let mut tree = Tree::default();
     tree.root.set(node, data);
     let mut printer = match origins {

@@ -1,16 +1,15 @@
 //! The input and output of `<compare>` (RFC 9144).
 
 use super::rpc::{RpcFault, RpcInput};
-use crate::base::limits::LISTED_CHANGES_MAX;
-use crate::document::patch::{PatchEdit, edits_with_origins, resource_path};
-use crate::management::compare::{Compare, ComparedSide, changes_between};
-use crate::management::error::{ErrorTag, ErrorType, RequestError};
+use crate::document::patch::{PatchEdit, compared_edits, element, resource_path};
+use crate::management::compare::{Compare, ComparedSide};
+use crate::management::error::RequestError;
 use crate::management::input::{OperationInput, required, unknown_element};
 use crate::xml::Writer;
 use crate::yang::schema::Schema;
 use std::sync::Arc;
 
-pub(super) const NAMESPACE: &str = "urn:ietf:params:xml:ns:yang:ietf-nmda-compare";
+pub(crate) const NAMESPACE: &str = "urn:ietf:params:xml:ns:yang:ietf-nmda-compare";
 
 impl RpcInput<'_, '_> {
     pub(super) fn compare(&mut self) -> Result<Compare, RpcFault> {
@@ -43,18 +42,10 @@ pub(crate) fn differences(
 ) -> Result<Vec<u8>, RequestError> {
     let mut out = Vec::new();
     let mut writer = Writer::new(&mut out);
-    if compare.filter.is_some() && sides.iter().all(|it| it.selected.root.is_empty()) {
+    let Some(edits) = compared_edits(schema, compare, sides, element)? else {
         writer.start("no-matches").default_namespace(NAMESPACE).end("no-matches");
         return Ok(out);
-    }
-    let origins =
-        sides.each_ref().map(|it| it.provenance.as_ref().filter(|_| compare.reports_origin));
-    let edits = edits_with_origins(schema, changes_between(schema, sides), origins).ok_or_else(|| {
-        let message = format!(
-            "there are more than {LISTED_CHANGES_MAX} differences: compare a part, with a filter"
-        );
-        RequestError::new(ErrorType::Application, ErrorTag::TooBig, message)
-    })?;
+    };
     writer
         .start("differences")
         .default_namespace(NAMESPACE)

@@ -14,9 +14,7 @@ use crate::document::payload::Operations;
 use crate::management::error::{ErrorInfo, ErrorTag, ErrorType, RequestError};
 use crate::management::filter::Filter;
 use crate::management::filter::xpath::Xpath;
-use crate::management::input::control::{
-    ALL, ALL_AND_CONFIG, ALL_AND_URL, ControlInput, Stores, datastore_of,
-};
+use crate::management::input::control::{ALL, ControlInput, Stores};
 use crate::management::input::{
     OperationInput, TakeParameter, bad_element, invalid_value, required, unknown, unknown_element,
 };
@@ -47,7 +45,10 @@ impl RpcInput<'_, '_> {
     pub(super) fn request(&mut self, name: &str) -> Result<Option<Request>, RpcFault> {
         Ok(Some(match name {
             "edit-config" => self.edit_config()?,
-            "copy-config" => self.copy_config()?,
+            "copy-config" => self.copy_config(|input, name| match name {
+                with_defaults::PARAMETER => input.retrieval_mode("copy-config"),
+                _ => Err(unknown_element(name).into()),
+            })?,
             _ => return self.control(name),
         }))
     }
@@ -167,31 +168,6 @@ impl RpcInput<'_, '_> {
         }
     }
 
-    fn copy_config(&mut self) -> Result<Request, RpcFault> {
-        let (mut source, mut target, mut mode) = (None, None, RetrievalMode::default());
-        let stores = self.written(Stores { saves: true, ..ALL_AND_URL });
-        self.parameters("copy-config", BASE_NAMESPACE, &mut |input, name| {
-            match name {
-                "target" => target = Some(input.source(name, stores)?),
-                "source" => source = Some(input.source(name, ALL_AND_CONFIG)?),
-                // The mode has no effect if the target is a datastore (RFC 6243, 4.5.1).
-                with_defaults::PARAMETER => mode = input.retrieval_mode("copy-config")?,
-                _ => return Err(unknown_element(name).into()),
-            }
-            Ok(())
-        })?;
-        let (source, target) = (required(source, "source")?, required(target, "target")?);
-        if source == target {
-            // This error is required by RFC 6241, 7.3.
-            let same = if matches!(target, ConfigSource::Url(_)) { "file" } else { "datastore" };
-            return Err(invalid_value(format!("source and target are the same {same}")).into());
-        }
-        Ok(match target {
-            ConfigSource::Url(file) => Request::Url(UrlRequest::Export { file, source, mode }),
-            other => Request::CopyConfig { source, target: datastore_of(other)? },
-        })
-    }
-
     /// Parses the `<update>` of a private candidate.
     pub(super) fn update(&mut self) -> Result<Resolution, RpcFault> {
         let mut resolution = Resolution::Revert;
@@ -214,16 +190,6 @@ impl RpcInput<'_, '_> {
     /// empty if the element is in no namespace.
     pub(super) fn foreign(&self, name: &str, namespace: String) -> RequestError {
         crate::document::nodes::foreign(self.schema, name, namespace)
-    }
-
-    /// Returns `stores` for an operation that writes. Without `:writable-running`, running is
-    /// refused.
-    fn written(&self, stores: Stores) -> Stores {
-        if self.features.writable_running {
-            stores
-        } else {
-            Stores { refused: &["running"], ..stores }
-        }
     }
 
     /// Parses `<config>`. This element cannot have the attribute `operation`, because its content

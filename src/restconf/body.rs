@@ -10,6 +10,7 @@ use crate::management::instances::instance_steps;
 use crate::xml::{Event, Reader};
 use crate::yang::build::{ParsedContent, add_entry, check_content};
 use crate::yang::json::parse::JsonParser;
+use crate::yang::json::without_position;
 use crate::yang::path::{InstancePath, InstanceStep, Selector};
 use crate::yang::schema::{NodeId, NodeKind, Schema};
 use crate::yang::tree::{Child, Container, Seed, Text};
@@ -56,31 +57,46 @@ impl<'a> DataBody<'a> {
         path: &InstancePath,
         operation: NodeId,
     ) -> Result<Container, HttpFault> {
-        let module = self.schema.module_of(operation);
-        let wrong = || {
-            HttpFault::malformed(format_args!(
-                "it must be the node input of the module {}",
-                module.name
-            ))
-        };
         if matches!(self.text.trim(), "" | "{}") {
             return Ok(Container::default());
         }
         if self.encoding == Encoding::Xml {
-            return self.xml(ParsedContent::Input, |nodes| {
-                match (nodes.reader.name(), nodes.reader.namespace()) {
-                    ("input", Some(namespace)) if *namespace == *module.namespace => {
-                        Ok(nodes.children(path)?)
-                    }
-                    _ => Err(wrong()),
-                }
-            });
+            return self.xml_input(operation, |nodes| Ok(nodes.children(path)?));
         }
+        let text = self.json_input(operation)?;
+        Ok(JsonParser::lenient(self.schema, ParsedContent::Input).object(Some(operation), text)?)
+    }
+
+    /// Calls `read` at the start of the element `input`.
+    pub(super) fn xml_input<T>(
+        self,
+        operation: NodeId,
+        read: impl FnOnce(&mut NodeReader<'_, 'a>) -> Result<T, HttpFault>,
+    ) -> Result<T, HttpFault> {
+        let wanted = &*self.schema.module_of(operation).namespace;
+        self.xml(ParsedContent::Input, |nodes| {
+            if nodes.reader.name() != "input"
+                || nodes.reader.namespace().unwrap_or(wanted) != wanted
+            {
+                return Err(self.no_input(operation));
+            }
+            read(nodes)
+        })
+    }
+
+    /// Returns the value of the member `input`.
+    pub(super) fn json_input(self, operation: NodeId) -> Result<&'a str, HttpFault> {
+        let module = self.schema.module_of(operation);
         let (name, text) = self.only_member()?;
         if name != "input" && name.split_once(':') != Some((&module.name, "input")) {
-            return Err(wrong());
+            return Err(self.no_input(operation));
         }
-        Ok(JsonParser::lenient(self.schema, ParsedContent::Input).object(Some(operation), text)?)
+        Ok(text)
+    }
+
+    fn no_input(self, operation: NodeId) -> HttpFault {
+        let module = &self.schema.module_of(operation).name;
+        HttpFault::malformed(format_args!("it must be the node input of the module {module}"))
     }
 
     /// Returns the only instance in the body, which is a child of `parent`, and its data. If there is a `target`, it must be
@@ -90,6 +106,29 @@ impl<'a> DataBody<'a> {
         parent: &InstancePath,
         target: Option<&InstanceStep>,
     ) -> Result<(InstanceStep, Option<Child>), HttpFault> {
+        let (node, data) = self.child(parent, target)?;
+        let mut steps = instance_steps(self.schema, node, data.clone());
+        let step = match (steps.next(), steps.next()) {
+            (Some(only), None) => only,
+            (None, _) if self.schema.node(node).elements().is_none() => {
+                InstanceStep { node, selector: Selector::None }
+            }
+            _ => return Err(several()),
+        };
+        match target {
+            Some(target) if *target != step => Err(HttpFault::invalid(
+                "the keys or the value in the data differ from those of the target",
+            )),
+            _ => Ok((step, data)),
+        }
+    }
+
+    /// Returns the only child of `parent` in the body, with all its instances.
+    pub(super) fn child(
+        self,
+        parent: &InstancePath,
+        target: Option<&InstanceStep>,
+    ) -> Result<(NodeId, Option<Child>), HttpFault> {
         let keys = if let Some(Selector::Keys(keys)) = target.map(|it| &it.selector) {
             keys.as_slice()
         } else {
@@ -110,7 +149,7 @@ impl<'a> DataBody<'a> {
             }
             _ => found,
         };
-        let (node, data) = match self.encoding {
+        Ok(match self.encoding {
             Encoding::Xml => self.xml(ParsedContent::Configuration, |nodes| {
                 let node = checked(nodes.node(parent).map_err(HttpFault::from))?;
                 Ok((node, nodes.instance(parent, node, keys)?))
@@ -122,24 +161,10 @@ impl<'a> DataBody<'a> {
                     checked(found.map_err(|why| HttpFault::new(ErrorTag::UnknownElement, why)))?;
                 (node, Self { text, ..self }.json_value(parent, node, keys)?)
             }
-        };
-        let mut steps = instance_steps(self.schema, node, data.clone());
-        let step = match (steps.next(), steps.next()) {
-            (Some(only), None) => only,
-            (None, _) if self.schema.node(node).elements().is_none() => {
-                InstanceStep { node, selector: Selector::None }
-            }
-            _ => return Err(several()),
-        };
-        match target {
-            Some(target) if *target != step => Err(HttpFault::invalid(
-                "the keys or the value in the data differ from those of the target",
-            )),
-            _ => Ok((step, data)),
-        }
+        })
     }
 
-    /// Parses the value of a member. People often leave out the array around one entry.
+    /// Parses the value of a member. With `keys`, it is one entry.
     fn json_value(
         self,
         parent: &InstancePath,
@@ -150,7 +175,7 @@ impl<'a> DataBody<'a> {
         let parser = JsonParser::lenient(schema, ParsedContent::Configuration);
         check_content(schema, ParsedContent::Configuration, node)?;
         let parsed = match (&schema.node(node).kind, text.starts_with('[')) {
-            (NodeKind::List(_), is_array) => {
+            (NodeKind::List(_), is_array) if !keys.is_empty() => {
                 let only = || {
                     serde_json::from_str(text)
                         .ok()
@@ -163,7 +188,6 @@ impl<'a> DataBody<'a> {
                     .and_then(|entry| add_entry(schema, Seed::default(), node, &mut list, entry))
                     .map(|()| list)
             }
-            (NodeKind::LeafList(_), false) => parser.value(node, &format!("[{text}]")),
             _ => parser.value(node, text),
         };
         Ok(parsed.map_err(|error| error.below(parent))?)
@@ -171,7 +195,14 @@ impl<'a> DataBody<'a> {
 
     fn members(self) -> Result<Vec<(String, &'a RawValue)>, HttpFault> {
         let mut json = serde_json::Deserializer::from_str(self.text);
-        let members = json.deserialize_map(FirstMembers).map_err(HttpFault::malformed)?;
+        let members = json.deserialize_map(FirstMembers).map_err(|error| {
+            // The text may be a value in a YANG Patch, whose syntax is checked already.
+            HttpFault::malformed(if error.is_data() {
+                without_position(error)
+            } else {
+                error.to_string()
+            })
+        })?;
         json.end().map(|()| members).map_err(HttpFault::malformed)
     }
 
@@ -190,7 +221,10 @@ impl<'a> DataBody<'a> {
         content: ParsedContent,
         read: impl FnOnce(&mut NodeReader<'_, 'a>) -> Result<T, HttpFault>,
     ) -> Result<T, HttpFault> {
-        let mut reader = Reader::new(self.text.trim_ascii().as_bytes())?;
+        // Only a declaration must be at the very start. Other texts keep the positions of their errors.
+        let trimmed = self.text.trim_ascii();
+        let text = if trimmed.starts_with("<?xml") { trimmed } else { self.text };
+        let mut reader = Reader::new(text.as_bytes())?;
         if reader.next()? != Event::Start {
             return Err(HttpFault::malformed("it has no element"));
         }

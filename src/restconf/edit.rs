@@ -74,6 +74,17 @@ impl TargetEdit {
             return Err(HttpFault::invalid("this method needs a body"));
         }
         let schema = body.schema;
+        if operation == EditOperation::Merge
+            && let Some(mut edit) = PathEdit::at(path.clone(), operation, None)
+            && is_whole_list(schema, &edit.target)
+        {
+            // Some tools send entries to their list, although that is no resource (RFC 8040, 3.5.3).
+            edit.value = body.child(&edit.parent, Some(&edit.target))?.1;
+            let mut edit = without_unset(combined(schema, vec![edit])?);
+            require(schema, &mut edit.nodes, path.0.len() - 1);
+            return Ok(Self { target: path.clone(), edit });
+        }
+
         let mut edit = if operation == EditOperation::Create {
             check_instance(schema, path)?;
             let (target, value) = body.instance(path, None)?;
@@ -183,7 +194,11 @@ fn require(schema: &Schema, nodes: &mut [EditNode], levels: usize) {
 
 /// Returns whether `path` names a value, except a leaf with a default. An edit cannot say that such a node must exist.
 pub(crate) fn is_plain_value(schema: &Schema, path: &InstancePath) -> bool {
-    let node = path.0.last().map(|it| schema.node(it.node));
+    let node = path
+        .0
+        .last()
+        .filter(|step| !is_whole_list(schema, step))
+        .map(|step| schema.node(step.node));
     node.is_some_and(|it| {
         !matches!(it.kind, NodeKind::Container { .. } | NodeKind::List(_))
             && (it.defaults().is_empty() || it.elements().is_some())

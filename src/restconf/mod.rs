@@ -1,6 +1,7 @@
 //! RESTCONF (RFC 8040, 8072, 8527): turns the parts of a request into reads, edits and calls, and their results into bytes.
 
 pub(crate) mod body;
+pub(crate) mod compare;
 pub(crate) mod describe;
 pub(crate) mod edit;
 pub(crate) mod fault;

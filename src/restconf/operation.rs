@@ -2,26 +2,87 @@
 
 use super::body::DataBody;
 use super::fault::HttpFault;
-use crate::base::limits::OPERATION_INPUT_BYTES_MAX;
-use crate::management::access::BASE_MODULE;
+use super::media::Encoding;
+use crate::base::limits::{OPERATION_INPUT_BYTES_MAX, SHORT_MESSAGE_BYTES};
+use crate::management::access::{BASE_MODULE, operation_node};
 use crate::management::call::Call;
 use crate::management::error::ErrorTag;
-use crate::management::input::decoded::Invocation;
+use crate::management::input::decoded::{Invocation, copy_of_json};
 use crate::management::request::{Commit, Confirmed, Request, Transaction};
 use crate::management::server::Server;
+use crate::yang::any_content::AnyElement;
 use crate::yang::build::add_value;
+use crate::yang::json::without_position;
 use crate::yang::path::{InstancePath, Selector};
 use crate::yang::schema::{NodeId, SUBSCRIPTIONS, Schema, YANG_PUSH, is_lacking};
 use crate::yang::tree::{Child, Container, Seed};
+use serde_json::Value;
 
 /// Returns whether an rpc is a resource. The others belong to a session of NETCONF, or a method does their work.
 pub(super) fn is_offered(schema: &Schema, rpc: NodeId) -> bool {
     match &*schema.module_of(rpc).name {
-        BASE_MODULE => ["commit", "cancel-commit", "discard-changes", "validate", "kill-session"]
-            .contains(&&*schema.node(rpc).name),
-        "notifications" | "ietf-nmda-compare" => false,
+        BASE_MODULE => [
+            "commit",
+            "cancel-commit",
+            "copy-config",
+            "discard-changes",
+            "validate",
+            "kill-session",
+        ]
+        .contains(&&*schema.node(rpc).name),
+        "notifications" => false,
         module => !module.starts_with("ietf-netconf-") && !is_lacking(module),
     }
+}
+
+/// Checks that an rpc is a resource.
+pub(super) fn check_offered(schema: &Schema, rpc: NodeId) -> Result<(), HttpFault> {
+    if is_offered(schema, rpc) {
+        return Ok(());
+    }
+    let reason = if is_lacking(&schema.module_of(rpc).name) {
+        "is not supported"
+    } else {
+        "exists only in NETCONF"
+    };
+    Err(HttpFault::not_found(format!("the operation {} {reason}", schema.node(rpc).name)))
+}
+
+/// Parses `copy-config` without the schema. That lacks `startup` if the agent has none, and a save
+/// succeeds all the same.
+fn copy_config(
+    server: &Server,
+    operation: NodeId,
+    body: DataBody<'_>,
+) -> Result<Request, HttpFault> {
+    let with_data = || {
+        HttpFault::invalid(
+            "the source must be a datastore or a url: send data with a PUT to their datastore",
+        )
+    };
+    if body.text.len() > SHORT_MESSAGE_BYTES {
+        return Err(with_data());
+    }
+
+    let input: Value = match body.encoding {
+        Encoding::Json => serde_json::from_str(body.json_input(operation)?)
+            .map_err(|error| HttpFault::malformed(without_position(error)))?,
+        Encoding::Xml => json_of(
+            body.xml_input(operation, |nodes| Ok(AnyElement::read(body.schema, nodes.reader)?))?,
+        ),
+    };
+    if input.pointer("/source/config").is_some() {
+        return Err(with_data());
+    }
+    Ok(copy_of_json(server.features, input)?)
+}
+
+/// The reader of XML limits the depth of the recursion.
+fn json_of(element: AnyElement) -> Value {
+    if element.has_text() {
+        return element.text.into();
+    }
+    element.children.into_iter().map(|child| (child.name.to_string(), json_of(child))).collect()
 }
 
 /// Parses the body of a POST to an operation.
@@ -37,6 +98,10 @@ pub(crate) fn invocation(
             format!("the input has more than {OPERATION_INPUT_BYTES_MAX} bytes"),
         ));
     }
+    if operation_node(body.schema, BASE_MODULE, "copy-config") == Some(operation) {
+        return copy_config(server, operation, body).map(Invocation::Request);
+    }
+
     let input = body
         .input(&instance.child(operation, Selector::None), operation)
         .map_err(|mut it| Box::new(it.errors.swap_remove(0)));

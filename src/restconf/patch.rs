@@ -85,7 +85,9 @@ impl YangPatch {
     }
 
     fn from_xml(nodes: &mut NodeReader<'_, '_>) -> Result<Self, HttpFault> {
-        if (nodes.reader.name(), nodes.reader.namespace()) != ("yang-patch", Some(NAMESPACE)) {
+        if (nodes.reader.name(), nodes.reader.namespace().unwrap_or(NAMESPACE))
+            != ("yang-patch", NAMESPACE)
+        {
             return Err(HttpFault::malformed(format_args!(
                 "it must be yang-patch in the namespace {NAMESPACE}"
             )));

@@ -2,13 +2,13 @@
 
 use super::fault::HttpFault;
 use super::media::Encoding;
-use super::operation::is_offered;
+use super::operation::check_offered;
 use crate::management::request::Datastore;
 use crate::management::server::Server;
-use crate::yang::json::parse::canonical;
 use crate::yang::path::{InstancePath, InstanceStep, Selector};
 use crate::yang::path_text::parse_schema_path;
 use crate::yang::schema::{NodeId, Schema};
+use crate::yang::types::short_values::parse_value;
 use percent_encoding::percent_decode_str;
 use std::borrow::Cow;
 
@@ -58,11 +58,10 @@ impl Resource {
             ("yang-library-version", ("", "")) => return Ok(Self::LibraryVersion),
             ("operations", ("", "")) => return Ok(Self::Operations),
             ("operations", (name, "")) => {
-                let rpc = named(schema, &schema.names.rpcs, None, &decoded(name)?)
-                    .filter(|it| is_offered(schema, *it));
-                return rpc
-                    .map(|it| Self::Operation(InstancePath::default(), it))
-                    .ok_or_else(unknown);
+                let rpc =
+                    named(schema, &schema.names.rpcs, None, &decoded(name)?).ok_or_else(unknown)?;
+                check_offered(schema, rpc)?;
+                return Ok(Self::Operation(InstancePath::default(), rpc));
             }
             ("streams", (name, "json" | "JSON")) => {
                 return Ok(Self::Stream(decoded(name)?.into(), Encoding::Json));
@@ -110,6 +109,12 @@ impl Resource {
         }
     }
 
+    /// Returns whether the path names the startup datastore itself, even if this agent has none.
+    pub(crate) fn is_startup(text: &str) -> bool {
+        let name = text.trim_end_matches('/').strip_prefix("/ds/");
+        name.is_some_and(|name| decoded(name).is_ok_and(|name| name == "ietf-datastores:startup"))
+    }
+
     /// Returns the value of `Allow`.
     pub(crate) fn methods(&self, schema: &Schema) -> &'static str {
         match self {
@@ -127,13 +132,17 @@ impl Resource {
                 }
                 Some(_) => "OPTIONS, HEAD, GET, POST, PUT, PATCH, DELETE",
             },
+            Self::Data(DataResource {
+                store: ResourceStore::Conventional(Datastore::Startup),
+                path,
+            }) if path.0.is_empty() => "OPTIONS, HEAD, GET, PUT",
             _ => "OPTIONS, HEAD, GET",
         }
     }
 }
 
 impl ResourceStore {
-    fn named(server: &Server, identity: &str) -> Option<Self> {
+    pub(super) fn named(server: &Server, identity: &str) -> Option<Self> {
         Some(match identity.strip_prefix("ietf-datastores:")? {
             "running" => Self::Conventional(Datastore::Running),
             "candidate" if server.features.candidate => Self::Conventional(Datastore::Candidate),
@@ -235,7 +244,7 @@ pub(super) fn selector_of(
     text: &str,
 ) -> Result<Selector, HttpFault> {
     let (facts, keys) = (schema.node(node), schema.keys(node));
-    let value = |leaf, text| Ok::<_, HttpFault>(canonical(schema, leaf, &decoded(text)?)?);
+    let value = |leaf, text| Ok::<_, HttpFault>(parse_value(schema, leaf, &decoded(text)?)?);
     if facts.elements().is_some() && facts.list().is_none() {
         return value(node, text).map(Selector::Value);
     }

@@ -18,7 +18,7 @@
 
 mod attributes;
 mod checks;
-mod names;
+pub(super) mod names;
 #[cfg(test)]
 mod tests;
 

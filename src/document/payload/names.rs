@@ -2,7 +2,8 @@
 
 use super::{Payload, PayloadFault, is_named, unknown_element, unknown_namespace};
 use crate::base::BASE_NAMESPACE;
-use crate::yang::schema::{Lookup, NodeId};
+use crate::yang::error::DataError;
+use crate::yang::schema::{Lookup, NodeId, Schema};
 
 const CONFD_NAMESPACE: &str = "http://tail-f.com/ns/config/1.0";
 
@@ -21,7 +22,8 @@ impl Payload<'_, '_> {
         let (reader, schema) = (&*self.reader, self.schema);
         let name = reader.name();
         let Some(namespace) = reader.namespace().filter(|it| *it != BASE_NAMESPACE) else {
-            return self.without_namespace(name);
+            return without_namespace(schema, self.top.node, name)
+                .map_err(|error| self.fault(error.kind, error.message));
         };
         let siblings = match self.top.node {
             Some(parent) => &schema.node(parent).children,
@@ -68,24 +70,26 @@ impl Payload<'_, '_> {
             && reader.namespace().is_some_and(|it| [BASE_NAMESPACE, CONFD_NAMESPACE].contains(&it))
             && self.schema.children_named(None, reader.name()).is_empty()
     }
+}
 
-    /// Returns the node with this name in the module of its parent, or the only one in any module.
-    fn without_namespace(&self, name: &str) -> Result<NodeId, PayloadFault> {
-        let schema = self.schema;
-        let mut found = schema.children_named(self.top.node, name).to_vec();
-        let module = self.top.node.map(|parent| schema.node(parent).module);
-        let rank = |id: &NodeId| (schema.node(*id).config, Some(schema.node(*id).module) == module);
-        let best = found.iter().map(rank).max();
-        found.retain(|id| Some(rank(id)) == best);
-        match *found {
-            [id] => Ok(id),
-            [] => Err(self.fault(unknown_element(name), schema.no_node(self.top.node, name))),
-            _ => {
-                let all: Vec<_> =
-                    found.iter().map(|id| &*schema.module_of(*id).namespace).collect();
-                let message = format!("{name} needs a namespace: {}", all.join(" or "));
-                Err(self.fault(unknown_namespace(name, ""), message))
-            }
+/// Returns the node with this name in the module of its parent, or the only one in any module.
+pub(in crate::document) fn without_namespace(
+    schema: &Schema,
+    parent: Option<NodeId>,
+    name: &str,
+) -> Result<NodeId, DataError> {
+    let mut found = schema.children_named(parent, name).to_vec();
+    let module = parent.map(|parent| schema.node(parent).module);
+    let rank = |id: &NodeId| (schema.node(*id).config, Some(schema.node(*id).module) == module);
+    let best = found.iter().map(rank).max();
+    found.retain(|id| Some(rank(id)) == best);
+    match *found {
+        [id] => Ok(id),
+        [] => Err(DataError::new(unknown_element(name), schema.no_node(parent, name))),
+        _ => {
+            let all: Vec<_> = found.iter().map(|id| &*schema.module_of(*id).namespace).collect();
+            let message = format!("{name} needs a namespace: {}", all.join(" or "));
+            Err(DataError::new(unknown_namespace(name, ""), message))
         }
     }
 }

@@ -2,14 +2,17 @@
 
 use super::exchange::{Exchange, HttpReply, ReplyEvents, header, reply_encoding};
 use crate::management::call::Call;
+use crate::management::compare;
 use crate::management::error::ErrorTag;
 use crate::management::input::decoded::Invocation;
 use crate::management::read::{Read, ReadOutput, SchemaFormat};
 use crate::management::request::{ClusterRequest, Request};
+use crate::netconf::compare::{NAMESPACE, differences};
 use crate::restconf::ROOT;
+use crate::restconf::compare::{comparison, json_output};
 use crate::restconf::describe::{describe, search};
 use crate::restconf::fault::HttpFault;
-use crate::restconf::media::PATCH_TYPES;
+use crate::restconf::media::{Encoding, PATCH_TYPES};
 use crate::restconf::operation::{invocation, own_output, status_without_output};
 use crate::restconf::print::{BodyPieces, ShownData, api};
 use crate::restconf::query::Query;
@@ -27,8 +30,12 @@ impl Exchange<'_> {
     /// Answers a request for the API resource, or for one below it.
     pub(super) async fn answer(&self) -> Result<HttpReply, HttpFault> {
         let (server, method) = (self.session.service().server(), &self.head.method);
-        let resource =
-            Resource::parse(server, self.head.uri.path().strip_prefix(ROOT).unwrap_or_default())?;
+        let path = self.head.uri.path().strip_prefix(ROOT).unwrap_or_default();
+        if method == Method::PUT && Resource::is_startup(path) {
+            return Box::pin(self.replace_startup()).await;
+        }
+
+        let resource = Resource::parse(server, path)?;
         let (mut query, methods) = (
             Query::parse(self.head.uri.query().unwrap_or_default())?,
             resource.methods(&server.schema),
@@ -49,27 +56,16 @@ impl Exchange<'_> {
             }),
             Resource::Data(data) if method.is_safe() => Box::pin(self.read(data, query)).await,
             Resource::Data(data) => Box::pin(self.write(data, query)).await,
+            Resource::Operation(_, rpc)
+                if *server.schema.module_of(rpc).name == *compare::MODULE =>
+            {
+                Box::pin(self.compare(rpc, query)).await
+            }
             Resource::Operation(instance, operation) => {
                 Box::pin(self.invoke(instance, operation, query)).await
             }
             Resource::Module(name) => Box::pin(self.module(&name, query)).await,
-            Resource::Stream(name, encoding) => {
-                server
-                    .streams()
-                    .events(&server.schema, &name)
-                    .map_err(|error| HttpFault::not_found(error.message))?;
-                if header(self.head, "accept").is_some_and(|it| {
-                    !["text/event-stream", "text/*", "*/*"].iter().any(|own| it.contains(own))
-                }) {
-                    return Err(HttpFault::invalid("accept text/event-stream").with_status(406));
-                }
-                let events = Some(ReplyEvents::Stream(
-                    query.subscription(&server.schema, name)?.into(),
-                    encoding,
-                ));
-                Ok(HttpReply { events, ..HttpReply::text("text/event-stream", "") }
-                    .with("x-accel-buffering", "no"))
-            }
+            Resource::Stream(name, encoding) => self.event_stream(name, encoding, query),
             Resource::Subscription(name) => query.finish().and_then(|()| self.subscription(&name)),
             Resource::Description(node) => {
                 let (schema, words) = (Arc::clone(&server.schema), query.text("search"));
@@ -86,6 +82,51 @@ impl Exchange<'_> {
                 Ok(HttpReply::data(200, encoding, api(&server.schema, encoding, &resource, query)?))
             }
         }
+    }
+
+    fn event_stream(
+        &self,
+        name: String,
+        encoding: Encoding,
+        query: Query,
+    ) -> Result<HttpReply, HttpFault> {
+        let server = self.session.service().server();
+        server
+            .streams()
+            .events(&server.schema, &name)
+            .map_err(|error| HttpFault::not_found(error.message))?;
+        if header(self.head, "accept").is_some_and(|it| {
+            !["text/event-stream", "text/*", "*/*"].iter().any(|own| it.contains(own))
+        }) {
+            return Err(HttpFault::invalid("accept text/event-stream").with_status(406));
+        }
+        let events =
+            Some(ReplyEvents::Stream(query.subscription(&server.schema, name)?.into(), encoding));
+        Ok(HttpReply { events, ..HttpReply::text("text/event-stream", "") }
+            .with("x-accel-buffering", "no"))
+    }
+
+    async fn compare(&self, rpc: NodeId, query: Query) -> Result<HttpReply, HttpFault> {
+        query.finish()?;
+        let encoding = reply_encoding(self.head)?;
+        let server = Arc::clone(self.session.service().server());
+        let compare = self.parse(move |body| comparison(&server, rpc, body)).await?;
+        let (sides, incomplete) = self.session.compared(&compare, None).await?;
+
+        let schema = Arc::clone(self.session.schema());
+        let print = move || match encoding {
+            Encoding::Json => json_output(&schema, &compare, &sides),
+            Encoding::Xml => {
+                let start = format!("<output xmlns=\"{NAMESPACE}\">");
+                let content = differences(&schema, &compare, &sides)?;
+                Ok([start.as_bytes(), &content, b"</output>\n"].concat())
+            }
+        };
+        let reply = HttpReply::data(200, encoding, self.session.work(print).await?);
+        Ok(reply.with_some(
+            "quorate-incomplete",
+            (!incomplete.is_empty()).then(|| incomplete.join(" ")),
+        ))
     }
 
     async fn module(&self, name: &str, query: Query) -> Result<HttpReply, HttpFault> {
@@ -189,7 +230,7 @@ impl Exchange<'_> {
     }
 
     /// Carries out an operation of the module `ietf-netconf`.
-    async fn control(&self, mut request: Request) -> Result<Accepted, HttpFault> {
+    pub(super) async fn control(&self, mut request: Request) -> Result<Accepted, HttpFault> {
         let mut is_final = matches!(&request, Request::Commit(it) if it.confirmed.is_none());
         if let Request::Transact(transaction) = request {
             is_final = transaction.commit.as_ref().is_some_and(|it| it.confirmed.is_none());

@@ -2,22 +2,26 @@
 
 use super::exchange::{Exchange, HttpReply, reply_encoding};
 use super::preconditions::Preconditions;
+use crate::datastore::apply::tree_of;
 use crate::datastore::edit::EditOperation;
 use crate::document::patch::resource_path;
 use crate::management::error::{ErrorTag, ErrorType, RequestError};
 use crate::management::path_edit::key_path;
-use crate::management::request::{Datastore, ViewScope};
+use crate::management::read::{Read, ReadOutput};
+use crate::management::request::{ConfigSource, Datastore, Request, ViewScope};
 use crate::restconf::edit::{CommitWishes, EntryPlace, TargetEdit, is_plain_value};
 use crate::restconf::fault::HttpFault;
 use crate::restconf::patch::YangPatch;
 use crate::restconf::query::Query;
-use crate::restconf::uri::DataResource;
+use crate::restconf::uri::{DataResource, is_whole_list};
 use crate::runtime::random;
+use crate::service::reads::ReadOptions;
 use crate::service::requests::RequestOptions;
 use crate::service::resources::{
     EditRefusal, EditedResource, Precondition, ResourceEdit, ResourceVersion, plain_commit,
 };
 use crate::yang::path::InstancePath;
+use crate::yang::xpath::RetrievalMode;
 use hyper::Method;
 
 /// The parts of an edit that are not in its body.
@@ -52,6 +56,44 @@ impl Exchange<'_> {
         Ok(reply.with_some("quorate-persist-id", persist.filter(|_| is_success)))
     }
 
+    /// Answers a PUT to startup, which is a `<copy-config>` (RFC 8527, 3.1).
+    pub(super) async fn replace_startup(&self) -> Result<HttpReply, HttpFault> {
+        Query::parse(self.head.uri.query().unwrap_or_default())?.finish()?;
+        if Preconditions::of(self.head) != Preconditions::default() {
+            return Err(HttpFault::invalid("a PUT to startup cannot have conditions"));
+        }
+
+        let read = Read::GetConfig {
+            source: Datastore::Running,
+            filter: None,
+            mode: RetrievalMode::Explicit,
+        };
+        let running =
+            match self.session.read(read, ReadOptions::default()).await.map(|answer| answer.output)
+            {
+                Ok(ReadOutput::Tree(tree, _)) => Some(tree),
+                Err(error) if error.tag != ErrorTag::AccessDenied => return Err(error.into()),
+                _ => None,
+            };
+
+        // A client that sends running back wants to save it, with the parts that it cannot read.
+        let source = self.parse(move |body| {
+            let root = InstancePath::default();
+            let edit =
+                TargetEdit::of_method(EditOperation::Replace, &root, body, EntryPlace::default())?
+                    .edit;
+            Ok(match running {
+                Some(running) if tree_of(body.schema, running.seed, &edit)? == running => {
+                    ConfigSource::Datastore(Datastore::Running)
+                }
+                _ => ConfigSource::Inline(edit),
+            })
+        });
+        self.control(Request::CopyConfig { source: source.await?, target: Datastore::Startup })
+            .await?;
+        Ok(HttpReply::empty(204))
+    }
+
     /// Returns an id that others cannot guess. A repeated request gets the same.
     fn persist_id(&self, options: &RequestOptions) -> String {
         let name = options
@@ -84,11 +126,13 @@ impl Exchange<'_> {
                 let child = resource_path(self.session.schema(), &InstancePath(vec![step.clone()]));
                 format!("{}{}{child}", self.origin(), self.head.uri.path().trim_end_matches('/'))
             });
+        let is_list =
+            edit.target.0.last().is_some_and(|step| is_whole_list(self.session.schema(), step));
         let EditedResource { accepted, is_new, version } =
             self.commit(head, vec![edit]).await.map_err(|it| of_method(it.1))?;
         let is_created = location.is_some() || is_new && operation == EditOperation::Replace;
         // After a POST, the version would be taken for that of the new child.
-        let version = version.filter(|it| it.exists && location.is_none());
+        let version = version.filter(|it| it.exists && location.is_none() && !is_list);
         Ok(HttpReply::empty(if is_created { 201 } else { 204 })
             .with_some("location", location)
             .with_version(version, encoding)

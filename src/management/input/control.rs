@@ -5,9 +5,10 @@ use crate::base::BASE_NAMESPACE;
 use crate::base::ids::SessionId;
 use crate::management::error::RequestError;
 use crate::management::input::{
-    OperationInput, bad_element, missing_element, required, unknown, unknown_element,
+    OperationInput, bad_element, invalid_value, missing_element, required, unknown, unknown_element,
 };
 use crate::management::request::{Commit, ConfigSource, Confirmed, Datastore, Request, UrlRequest};
+use crate::yang::xpath::RetrievalMode;
 
 /// The default of `confirm-timeout` (RFC 6241, 8.4.5.1).
 const CONFIRM_TIMEOUT_DEFAULT_S: u32 = 600;
@@ -70,6 +71,44 @@ pub(crate) trait ControlInput: OperationInput {
             "validate" => self.validate()?,
             _ => return Ok(None),
         }))
+    }
+
+    /// Parses `<copy-config>`. `mode_of` gets each parameter that RFC 6241 does not have.
+    fn copy_config(
+        &mut self,
+        mode_of: fn(&mut Self, &str) -> Result<RetrievalMode, Self::Fault>,
+    ) -> Result<Request, Self::Fault> {
+        let (mut source, mut target, mut mode) = (None, None, RetrievalMode::default());
+        let stores = self.written(Stores { saves: true, ..ALL_AND_URL });
+        self.parameters("copy-config", BASE_NAMESPACE, &mut |input, name| {
+            match name {
+                "target" => target = Some(input.source(name, stores)?),
+                "source" => source = Some(input.source(name, ALL_AND_CONFIG)?),
+                // The mode has no effect if the target is a datastore (RFC 6243, 4.5.1).
+                _ => mode = mode_of(input, name)?,
+            }
+            Ok(())
+        })?;
+        let (source, target) = (required(source, "source")?, required(target, "target")?);
+        if source == target {
+            // This error is required by RFC 6241, 7.3.
+            let same = if matches!(target, ConfigSource::Url(_)) { "file" } else { "datastore" };
+            return Err(invalid_value(format!("source and target are the same {same}")).into());
+        }
+        Ok(match target {
+            ConfigSource::Url(file) => Request::Url(UrlRequest::Export { file, source, mode }),
+            other => Request::CopyConfig { source, target: datastore_of(other)? },
+        })
+    }
+
+    /// Returns `stores` for an operation that writes. Without `:writable-running`, running is
+    /// refused.
+    fn written(&self, stores: Stores) -> Stores {
+        if self.features().writable_running {
+            stores
+        } else {
+            Stores { refused: &["running"], ..stores }
+        }
     }
 
     fn validate(&mut self) -> Result<Request, Self::Fault> {

@@ -58,6 +58,16 @@ pub(crate) fn request_of_json(
         .ok_or_else(|| unsupported(name))
 }
 
+/// Returns the request for a `<copy-config>` between datastores or files.
+///
+/// # Errors
+/// The input is wrong.
+#[cfg(feature = "http")]
+pub(crate) fn copy_of_json(features: Features, input: Value) -> Result<Request, RequestError> {
+    DecodedInput { at: Parameter::of_json(input)?, features }
+        .copy_config(|_, name| Err(unknown_element(name)))
+}
+
 fn unsupported(name: &str) -> RequestError {
     RequestError::not_supported(format!("the operation {name} is not supported"))
 }

@@ -1,0 +1,133 @@
+//! The input of `compare` (RFC 9144), and its output in JSON.
+
+use super::body::DataBody;
+use super::fault::HttpFault;
+use super::uri::ResourceStore;
+use crate::document::filter::{self, FilterTarget};
+use crate::document::patch::{PatchEdit, compared_edits, resource_path};
+use crate::management::compare::{Compare, ComparedSide, MODULE};
+use crate::management::error::RequestError;
+use crate::management::filter::Filter;
+use crate::management::filter::xpath::Xpath;
+use crate::management::input::missing_element;
+use crate::management::read::DataSource;
+use crate::management::request::Datastore;
+use crate::management::server::Server;
+use crate::xml::{Reader, Scope};
+use crate::yang::json::stream::JsonStream;
+use crate::yang::origin::Provenance;
+use crate::yang::path::{InstancePath, Selector};
+use crate::yang::print::{LateDefaults, add_origins};
+use crate::yang::schema::{NodeId, Schema};
+use crate::yang::tree::{Child, ChildRef, Container};
+use crate::yang::xpath::Origins;
+use std::sync::Arc;
+
+/// Parses the input.
+pub(crate) fn comparison(
+    server: &Server,
+    operation: NodeId,
+    body: DataBody<'_>,
+) -> Result<Compare, HttpFault> {
+    let schema = body.schema;
+    let input = body.input(&InstancePath::default().child(operation, Selector::None), operation)?;
+    let parameter = |name| input.get(schema.child(Some(operation), None, name).found()?);
+    let side = |name| match parameter(name) {
+        Some(ChildRef::Leaf(identity)) => data_source(server, identity),
+        _ => Err(missing_element(name).into()),
+    };
+
+    let filter = match parameter("xpath-filter").or(parameter("subtree-filter")) {
+        Some(ChildRef::Leaf(text)) => {
+            let xpath = filter::xpath(text, &Scope::default(), schema)
+                .and_then(|expression| Xpath::new(expression, schema));
+            Some(Filter::Xpath(xpath.map_err(|error| HttpFault::invalid(error.to_string()))?))
+        }
+        Some(ChildRef::Any(xml)) => {
+            let document = format!("<filter>{xml}</filter>");
+            let mut reader = Reader::new(document.as_bytes())?;
+            reader.next()?;
+            Some(Filter::Subtree(filter::subtree(&mut reader, schema, FilterTarget::Data)?))
+        }
+        _ => None,
+    };
+
+    Ok(Compare {
+        sides: [side("source")?, side("target")?],
+        is_for_all: parameter("all").is_some(),
+        reports_origin: parameter("report-origin").is_some(),
+        filter,
+    })
+}
+
+fn data_source(server: &Server, identity: &str) -> Result<DataSource, HttpFault> {
+    match ResourceStore::named(server, identity) {
+        Some(ResourceStore::Conventional(datastore)) => Ok(DataSource::Configuration(datastore)),
+        Some(ResourceStore::Intended) => Ok(DataSource::Configuration(Datastore::Running)),
+        Some(ResourceStore::Operational) => Ok(DataSource::Operational(Origins::Hidden)),
+        Some(ResourceStore::Unified) | None => {
+            Err(HttpFault::invalid(format!("this server does not have the datastore {identity}")))
+        }
+    }
+}
+
+/// Returns the body of the reply.
+///
+/// # Errors
+/// There are too many differences.
+pub(crate) fn json_output(
+    schema: &Arc<Schema>,
+    compare: &Compare,
+    sides: &[ComparedSide; 2],
+) -> Result<Vec<u8>, RequestError> {
+    let mut out = format!(r#"{{"{MODULE}:output":{{"#);
+    match compared_edits(schema, compare, sides, json_instance)? {
+        None => out += r#""no-matches":[null]"#,
+        Some(edits) => {
+            let end = if edits.is_empty() { "}}" } else { "]}}" };
+            out += r#""differences":{"yang-patch":{"patch-id":"compare""#;
+            for (number, edit) in (1..).zip(edits) {
+                out += if number == 1 { r#","edit":["# } else { "," };
+                out += &json_edit(schema, number, edit);
+            }
+            out += end;
+        }
+    }
+    Ok((out + "}}\n").into())
+}
+
+/// The paths are percent-encoded, so they need no escapes.
+fn json_edit(schema: &Schema, number: usize, edit: PatchEdit) -> String {
+    let PatchEdit { operation, target, point, values: [old, new] } = edit;
+    let target = resource_path(schema, &target);
+    let mut out =
+        format!(r#"{{"edit-id":"{number}","operation":"{operation}","target":"{target}""#);
+
+    if let Some(point) = point {
+        out += &format!(r#","point":"{}","where":"after""#, resource_path(schema, &point));
+    } else if operation == "move" {
+        out += r#","where":"first""#;
+    }
+    out.extend(new.map(|json| format!(r#","value":{json}"#)));
+    out.extend(old.map(|json| format!(r#","source-value":{json}"#)));
+    out + "}"
+}
+
+fn json_instance(
+    schema: &Arc<Schema>,
+    node: NodeId,
+    data: Child,
+    origins: Option<Provenance>,
+) -> String {
+    let mut content = Container::default();
+    content.set(node, data);
+    if let Some(origins) = &origins {
+        add_origins(&mut content, origins);
+    }
+
+    let mut json = Vec::new();
+    let inherited = origins.map(|root| root.origin);
+    JsonStream::new(Arc::clone(schema), None, content, LateDefaults::default(), inherited)
+        .fill(&mut json, usize::MAX);
+    String::from_utf8_lossy(&json).into_owned()
+}

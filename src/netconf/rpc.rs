@@ -490,12 +490,24 @@ impl RpcInput<'_, '_> {
                 None => None,
             },
         };
-        let message = || {
-            self.schema
-                .why_no_node(None, name)
-                .unwrap_or_else(|| format!("the operation {name} is not supported"))
-        };
-        operation.ok_or_else(|| RequestError::not_supported(message()).into())
+        operation.ok_or_else(|| RequestError::not_supported(self.why_no_operation(name)).into())
+    }
+
+    /// Returns the message for the unknown operation at the reader.
+    fn why_no_operation(&self, name: &str) -> String {
+        let schema = self.schema;
+        let stated = stated_namespace(self.reader).unwrap_or(BASE_NAMESPACE);
+        let namesakes = schema.names.rpcs.iter().filter(|rpc| *schema.node(**rpc).name == *name);
+        let mut namespaces =
+            Vec::from_iter(namesakes.map(|rpc| &*schema.module_of(*rpc).namespace));
+        namespaces.extend((name == "action").then_some(YANG_NAMESPACE));
+
+        if !namespaces.is_empty() && !namespaces.contains(&stated) {
+            return format!("the operation {name} needs the namespace {}", namespaces.join(" or "));
+        }
+        schema
+            .why_no_node(None, name)
+            .unwrap_or_else(|| format!("the operation {name} is not supported"))
     }
 
     /// Returns whether a module is implemented.

@@ -18,10 +18,11 @@ use crate::nacm::rights::Rights;
 use crate::yang::origin::Provenance;
 use crate::yang::print::LateDefaults;
 use crate::yang::print::add_origins;
-use crate::yang::schema::Schema;
+use crate::yang::schema::{NodeId, Schema};
 use crate::yang::tree::{Child, ChildRef, Tree};
 use crate::yang::visibility::Visibility;
 use crate::yang::xpath::{EvaluationError, Narrowing, Origins, ReportedTree, RetrievalMode};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// An operation that only reads.
@@ -279,7 +280,7 @@ fn answer(
 }
 
 fn tree(
-    Reading { read, server, view, rights, .. }: &Reading,
+    Reading { read, server, view, rights, device }: &Reading,
     mode: RetrievalMode,
     tree: &Tree,
     provenance: Provenance,
@@ -290,10 +291,16 @@ fn tree(
         None if view.has_access_control => None,
         None => Some(&WithoutNacm(&server.schema)),
     };
+    // The basic mode omits only the defaults of configuration (RFC 6243, 2.3.1).
+    let is_plain_get = mode == RetrievalMode::Explicit && !read.is_operational();
+    let provided = provided_defaults(&server.schema, if is_plain_get { device } else { &[] });
+
     let mut reported = ReportedTree::new(&server.schema, tree, mode, visibility, steps)
         .with_provenance(&provenance);
     if read.has_state() && read.adds_defaults() {
         reported = reported.with_state_defaults();
+    } else if !provided.is_empty() {
+        reported = reported.with_defaults_of(&provided);
     }
     let mut nmda_origins = None;
     if let Read::GetData { source, narrowing, .. } = read {
@@ -330,6 +337,22 @@ fn tree(
         Some(origins) => ReadOutput::Data(selected, late, origins, provenance),
         None => ReadOutput::Tree(selected, late),
     })
+}
+
+/// Returns the state nodes with defaults that these applications provide, and their ancestors.
+fn provided_defaults(schema: &Schema, device: &[DeviceReport]) -> BTreeSet<NodeId> {
+    let mut pending = BTreeSet::from_iter(device.iter().flat_map(|report| &report.nodes));
+    let mut found = BTreeSet::new();
+    while let Some(id) = pending.pop_first() {
+        let node = schema.node(*id);
+        if node.has_defaults {
+            pending.extend(&node.children);
+        }
+        if !node.config && !node.defaults().is_empty() {
+            found.extend(schema.ancestors(*id).chain([*id]));
+        }
+    }
+    found
 }
 
 /// Returns running together with the operational state (RFC 6241, 7.7). A top-level container can have

@@ -84,14 +84,14 @@ impl<'a> Evaluator<'a> {
             Defaults::Hidden | Defaults::Trimmed => false,
             Defaults::Reported => {
                 self.charge(1)?;
-                (node.config || self.reports_state) && node.has_defaults
+                (node.config || self.reports_state) && self.may_report_defaults(id)
             }
             Defaults::OfConfiguration => node.config,
             Defaults::All => true,
         };
         if !is_visible
             || !node.cases.iter().all(|case| self.is_case_in_use(data, *case))
-            || self.provenance_of(parent).child(id, None).standing != Standing::Configured
+            || !has_defaults_in_use(node, self.provenance_of(parent).child(id, None).standing)
         {
             return Ok(true);
         }
@@ -113,6 +113,12 @@ impl<'a> Evaluator<'a> {
             }
         }
         Ok(true)
+    }
+
+    /// Returns whether a read can find defaults at this node or below it.
+    pub(super) fn may_report_defaults(&self, id: NodeId) -> bool {
+        self.schema.node(id).has_defaults
+            && self.reported_nodes.is_none_or(|nodes| nodes.contains(&id))
     }
 
     /// Returns the provenance of the root, a container or an entry. The recursion is as deep as the schema.
@@ -195,6 +201,11 @@ impl<'a> Evaluator<'a> {
             }
         }
     }
+}
+
+/// State has its defaults also in an entry that only the device has.
+fn has_defaults_in_use(node: &SchemaNode, standing: Standing) -> bool {
+    standing == Standing::Configured || standing == Standing::Discovered && !node.config
 }
 
 /// Returns whether a stored leaf or leaf-list has exactly the default values of `node`.

@@ -19,7 +19,7 @@ use crate::yang::tree::Container;
 use crate::yang::tree::KeyPath;
 use crate::yang::visibility::Visibility;
 use std::borrow::Cow;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -61,6 +61,8 @@ pub(crate) struct Evaluator<'a> {
     pub(super) defaults: Defaults,
     /// True if `Defaults::Reported` includes those of state data.
     pub(super) reports_state: bool,
+    /// If it exists, `Defaults::Reported` has only these nodes.
+    pub(super) reported_nodes: Option<&'a BTreeSet<NodeId>>,
     /// Restricts the nodes that exist by default.
     pub(super) visibility: Option<&'a dyn Visibility>,
     /// `None` if all data are configured.
@@ -137,6 +139,7 @@ impl<'a> Evaluator<'a> {
             visibility: None,
             provenance: None,
             reports_state: false,
+            reported_nodes: None,
             output_of: None,
             is_event: false,
             arena: Arena::new(root),

@@ -1,8 +1,9 @@
 //! A tree as a read reports it: with or without default values (RFC 6243, 3).
 //!
 //! Where the RFC leaves a choice:
-//! - State data get their defaults only if the request says `report-all` or `report-all-tagged`. A state
-//!   leaf that has its default value is tagged in the latter, and left out in `trim`.
+//! - State that no application provides gets its defaults only with `report-all` or
+//!   `report-all-tagged`. A state leaf that has its default value is tagged in the latter, and left
+//!   out in `trim`.
 //! - `trim` leaves a leaf-list out only if all of it equals its defaults. Otherwise the reply would
 //!   mean other data.
 //! - A non-presence container is reported only if something in it is reported.
@@ -30,7 +31,7 @@ use crate::yang::tree::{
     Child, ChildRef, Container, EntriesBuilder, Key, LeafListEntries, Seed, Tree,
 };
 use crate::yang::visibility::Visibility;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// A tree in a retrieval mode. Filters walk through it, because defaults are handled before them
 /// (RFC 6243, 4.5.1). Only the requested parts are computed, and parts without defaults in their
@@ -118,6 +119,14 @@ impl<'a> ReportedTree<'a> {
     pub(crate) fn with_state_defaults(mut self) -> Self {
         self.evaluator.reports_state = true;
         self
+    }
+
+    /// Adds to the stored data only the defaults of these nodes, which include their ancestors.
+    pub(crate) fn with_defaults_of(mut self, nodes: &'a BTreeSet<NodeId>) -> Self {
+        self.mode = RetrievalMode::ReportAll;
+        self.evaluator.defaults = Defaults::Reported;
+        self.evaluator.reported_nodes = Some(nodes);
+        self.with_state_defaults()
     }
 
     /// Returns the tree as the operational datastore. It has the values in use, so there is no mode
@@ -258,7 +267,7 @@ impl<'a> ReportedTree<'a> {
     /// Returns true if the mode changes nothing in this schema node. `None` is the root.
     fn is_as_stored(&self, id: Option<NodeId>) -> bool {
         self.mode == RetrievalMode::Explicit
-            || id.is_some_and(|id| !self.schema.node(id).has_defaults)
+            || id.is_some_and(|id| !self.evaluator.may_report_defaults(id))
     }
 
     fn report(
@@ -309,9 +318,10 @@ impl<'a> ReportedTree<'a> {
         let mut is_same = true;
         for child in schema.children(Some(id)).iter().filter(|it| schema.node(**it).has_defaults) {
             let node = schema.node(*child);
-            if !node.config
-                && self.mode == RetrievalMode::ReportAll
-                && !self.evaluator.reports_state
+            if self.is_as_stored(Some(*child))
+                || !node.config
+                    && self.mode == RetrievalMode::ReportAll
+                    && !self.evaluator.reports_state
             {
                 continue;
             }

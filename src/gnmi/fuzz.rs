@@ -8,7 +8,7 @@ use super::proto::{
     SubscriptionList, TypedValue, Update,
 };
 use super::query::{Query, Subscriptions};
-use super::set::{SetPlan, SetStep};
+use super::set::{BatchStart, SetPlan, SetStep};
 use crate::base::steps::Steps;
 use crate::datastore::apply::apply_edit;
 use crate::fuzz::{Chance, FuzzTarget, run};
@@ -106,8 +106,11 @@ fn gnmi() {
                 assert_eq!(GetResponse::decode(bytes).unwrap().notification.len(), 1);
             }
         }
-        let Ok(plan) = SetPlan::parse(schema, input) else { return !queries.is_empty() };
-        for step in plan.steps {
+        let plan = SetPlan::parse(schema, input.to_vec().into());
+        let Ok(batch) = plan.and_then(|plan| plan.batch(schema, BatchStart::default())) else {
+            return !queries.is_empty();
+        };
+        for step in batch.steps {
             let edit = match step {
                 SetStep::Edit(edit) | SetStep::Removal(edit) => {
                     edit_of(schema, &update.after, vec![edit])

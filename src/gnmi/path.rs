@@ -1,6 +1,7 @@
 //! Finds the schema nodes that a path means (2.2.2). A path with wildcards can mean many.
 
 use super::proto::{Path, PathElem};
+use super::quoted_keys::unquoted;
 use super::status::{at_path, too_wide};
 use crate::base::limits::DEPTH_MAX;
 use crate::base::steps::Steps;
@@ -8,7 +9,7 @@ use crate::management::filter::Filter;
 use crate::management::filter::subtree::SubtreeBuilder;
 use crate::yang::path::{InstanceStep, Selector};
 use crate::yang::schema::{NodeId, Schema};
-use crate::yang::tree::Text;
+use crate::yang::tree::{Container, Text};
 use crate::yang::types::short_values::parse_value;
 use tonic::{Code, Status};
 
@@ -37,6 +38,12 @@ pub(super) struct PatternStep {
 }
 
 impl PatternStep {
+    /// Returns whether an entry of its list has these keys.
+    pub(super) fn matches(&self, schema: &Schema, entry: &Container) -> bool {
+        let mut keys = schema.keys(self.node).iter().zip(&self.keys);
+        keys.all(|(key, wanted)| wanted.is_none() || entry.leaf(*key) == wanted.as_deref())
+    }
+
     /// Returns the only instance that it matches, or a whole list.
     pub(super) fn instance(&self) -> Option<InstanceStep> {
         let selector = match self.keys.iter().all(Option::is_none) {
@@ -249,10 +256,11 @@ impl NodeSearch<'_> {
                 )));
             };
             self.steps.take_count(value.len() / STEPS_PER_ELEMENT).map_err(too_wide)?;
+            let advice = unquoted(value).map_or("", |_| ": write the key without quotes");
             *slot = (value != "*")
                 .then(|| parse_value(schema, *key, value))
                 .transpose()
-                .map_err(|it| Status::invalid_argument(it.message))?;
+                .map_err(|error| Status::invalid_argument(error.message + advice))?;
         }
         self.way.push(PatternStep {
             node,

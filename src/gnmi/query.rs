@@ -9,6 +9,7 @@ use super::proto::subscription_list::Mode;
 use super::proto::{
     Encoding, GetRequest, ModelData, Path, SubscribeRequest, Subscription, SubscriptionMode,
 };
+use super::quoted_keys::QuotedKey;
 use super::status::{at_path, decoded};
 use super::values::Style;
 use crate::base::limits::{PUSH_PERIOD_MS_MIN, SESSION_SUBSCRIPTIONS_MAX};
@@ -52,7 +53,12 @@ pub(crate) struct Streaming {
 }
 
 impl Query {
-    fn new(schema: &Schema, path: ResolvedPath, style: Style, kind: DataType) -> Arc<Self> {
+    pub(super) fn new(
+        schema: &Schema,
+        path: ResolvedPath,
+        style: Style,
+        kind: DataType,
+    ) -> Arc<Self> {
         let source = if kind == DataType::Config {
             DataSource::Configuration(Datastore::Running)
         } else {
@@ -82,6 +88,12 @@ impl Query {
     /// Returns its path as the client has written it.
     pub(crate) fn path(&self) -> &str {
         &self.path.text
+    }
+
+    /// Returns the keys that may be quoted by mistake.
+    pub(crate) fn quoted_keys(&self, schema: &Schema) -> Vec<QuotedKey> {
+        let kind = if self.selection.read.has_state() { DataType::All } else { DataType::Config };
+        self.path.quoted_keys(schema, kind)
     }
 
     /// Parses a Get.

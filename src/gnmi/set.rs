@@ -4,11 +4,14 @@ use super::gnmi_ext::commit::Action;
 use super::gnmi_ext::extension::Ext;
 use super::notifications::timestamp;
 use super::path::{PatternStep, ResolvedPath};
+use super::proto::get_request::DataType;
 use super::proto::update_result::Operation;
-use super::proto::{SetRequest, SetResponse, TypedValue, UpdateResult};
+use super::proto::{Path, TypedValue};
+use super::quoted_keys::QuotedKey;
+use super::set_messages::{EncodedSet, decoded_path};
 use super::set_values::SetValue;
 use super::status::{at_path, decoded, status_of};
-use crate::base::limits::{GNMI_PATH_STEPS_MAX, PATCH_EDITS_MAX, PERSIST_ID_BYTES_MAX};
+use crate::base::limits::{GNMI_PATH_STEPS_MAX, PERSIST_ID_BYTES_MAX, RECEIVED_FREE_BYTES};
 use crate::base::steps::Steps;
 use crate::base::time::EventTime;
 use crate::datastore::edit::{DefaultOperation, Edit, EditOperation};
@@ -17,8 +20,7 @@ use crate::management::request::{Commit, Confirmed};
 use crate::yang::path::{InstancePath, Selector};
 use crate::yang::schema::{NodeId, Schema};
 use crate::yang::tree::{Child, ChildRef, Container, Tree};
-use prost::Message;
-use prost::encoding::{DecodeContext, decode_key, skip_field};
+use bytes::Bytes;
 use std::sync::Arc;
 use tonic::{Code, Status};
 
@@ -26,18 +28,36 @@ use tonic::{Code, Status};
 const ROLLBACK_S: u32 = 600;
 /// The steps that each operation adds to those of the request.
 const STEPS_PER_OPERATION: u64 = 256;
+/// The operations that are parsed at a time.
+const BATCH_OPERATIONS: usize = 256;
 
-/// A parsed Set.
+/// A Set whose operations are parsed in batches, so that its steps are never all in memory.
 pub(crate) struct SetPlan {
-    pub(crate) steps: Vec<SetStep>,
+    request: EncodedSet,
+    prefix: Option<Path>,
+    /// The targets of the long values, so that rights can be checked before these are parsed.
+    pub(crate) long_targets: Vec<InstancePath>,
     pub(crate) commit: Commit,
     /// True if it cancels the confirmed commit with the `persist_id` of `commit`.
     pub(crate) cancels: bool,
-    response: SetResponse,
+}
+
+/// The changes for some operations of a Set.
+pub(crate) struct SetBatch {
+    pub(crate) steps: Vec<SetStep>,
+    /// The keys to check before the steps.
+    pub(crate) quoted_keys: Vec<QuotedKey>,
+    pub(crate) next: Option<BatchStart>,
+}
+
+/// The beginning of a batch. The default is that of the first one.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct BatchStart {
+    operation: usize,
+    used_steps: u64,
 }
 
 /// A change of the candidate of a Set.
-#[derive(Clone)]
 pub(crate) enum SetStep {
     Edit(PathEdit),
     /// It is no error if the parent of this removal is missing.
@@ -47,45 +67,27 @@ pub(crate) enum SetStep {
 }
 
 impl SetPlan {
-    /// Parses a request.
-    pub(crate) fn parse(schema: &Schema, bytes: &[u8]) -> Result<Self, Status> {
-        let steps = Steps::only(GNMI_PATH_STEPS_MAX + STEPS_PER_OPERATION * count_fields(bytes)?);
-        let SetRequest { prefix, delete, replace, update, union_replace, extension } =
-            decoded(bytes)?;
-        if !union_replace.is_empty() {
-            return Err(Status::unimplemented("there is no union_replace: use replace"));
-        }
+    /// Parses the outer structure of a request.
+    pub(crate) fn parse(schema: &Schema, bytes: Bytes) -> Result<Self, Status> {
+        let mut request = EncodedSet::parse(bytes)?;
+        let extension = std::mem::take(&mut request.extension);
+        let prefix = request.prefix.as_deref().map(decoded_path).transpose()?;
         let mut plan = Self {
-            steps: Vec::new(),
+            request,
+            prefix,
+            long_targets: Vec::new(),
             commit: Commit::default(),
             cancels: false,
-            response: SetResponse { prefix, ..SetResponse::default() },
         };
-        let all = delete.into_iter().map(|it| (Operation::Delete, Some(it), None));
-        let all = all.chain(replace.into_iter().map(|it| (Operation::Replace, it.path, it.val)));
-        for (operation, path, value) in
-            all.chain(update.into_iter().map(|it| (Operation::Update, it.path, it.val)))
-        {
-            let resolved =
-                ResolvedPath::new(schema, plan.response.prefix.as_ref(), path.as_ref(), &steps);
-            let resolved = resolved.map_err(|it| {
-                if it.code() == Code::Unimplemented { Status::not_found(it.message()) } else { it }
-            })?;
-            let text = resolved.text.clone();
-            let named = |it: Status| {
-                if it.message().starts_with('/') {
-                    it
-                } else {
-                    Status::new(it.code(), at_path(&text, it.message()))
-                }
-            };
-            plan.add(schema, operation, resolved, value.unwrap_or_default()).map_err(named)?;
-            plan.response.response.push(UpdateResult {
-                path: Some(path.unwrap_or_default()),
-                op: operation.into(),
-                ..UpdateResult::default()
-            });
+
+        let steps = Steps::only(plan.steps_max());
+        for (_, path, value) in plan.request.operations() {
+            if value.len() > RECEIVED_FREE_BYTES {
+                let target = plan.resolved(schema, path, &steps)?.only_instance();
+                plan.long_targets.extend(target);
+            }
         }
+
         match Vec::from_iter(extension.into_iter().filter_map(|it| it.ext)).as_slice() {
             [] => {}
             [Ext::Commit(it)] => plan.set_commit(&it.id, it.action)?,
@@ -94,9 +96,57 @@ impl SetPlan {
         Ok(plan)
     }
 
+    /// Parses the next operations.
+    pub(crate) fn batch(&self, schema: &Schema, start: BatchStart) -> Result<SetBatch, Status> {
+        let steps = Steps::only(self.steps_max() - start.used_steps);
+        let mut batch = SetBatch { steps: Vec::new(), quoted_keys: Vec::new(), next: None };
+        for (operation, path, value) in
+            self.request.operations().skip(start.operation).take(BATCH_OPERATIONS)
+        {
+            let path = self.resolved(schema, path, &steps)?;
+            batch.quoted_keys.extend(path.quoted_keys(schema, DataType::Config));
+
+            let text = path.text.clone();
+            batch.add(schema, operation, path, decoded(value)?).map_err(|status| {
+                if status.message().starts_with('/') {
+                    status
+                } else {
+                    Status::new(status.code(), at_path(&text, status.message()))
+                }
+            })?;
+        }
+
+        let operation = start.operation + BATCH_OPERATIONS;
+        if operation < self.request.len() {
+            batch.next =
+                Some(BatchStart { operation, used_steps: self.steps_max() - steps.left() });
+        }
+        Ok(batch)
+    }
+
+    fn steps_max(&self) -> u64 {
+        GNMI_PATH_STEPS_MAX
+            + STEPS_PER_OPERATION * u64::try_from(self.request.len()).unwrap_or_default()
+    }
+
+    fn resolved(
+        &self,
+        schema: &Schema,
+        path: &[u8],
+        steps: &Steps<'_>,
+    ) -> Result<ResolvedPath, Status> {
+        let path = decoded_path(path)?;
+        ResolvedPath::new(schema, self.prefix.as_ref(), Some(&path), steps).map_err(|status| {
+            match status.code() {
+                Code::Unimplemented => Status::not_found(status.message()),
+                _ => status,
+            }
+        })
+    }
+
     /// Returns the response after the commit.
-    pub(crate) fn response(self, time: EventTime) -> Vec<u8> {
-        SetResponse { timestamp: timestamp(time), ..self.response }.encode_to_vec()
+    pub(crate) fn response(&self, time: EventTime) -> Vec<u8> {
+        self.request.response(timestamp(time))
     }
 
     fn set_commit(&mut self, id: &str, action: Option<Action>) -> Result<(), Status> {
@@ -115,7 +165,7 @@ impl SetPlan {
                 seconds(it.rollback_duration.unwrap_or_default())
                     .map(|it| if it == 0 { ROLLBACK_S } else { it }),
             ),
-            _ if !self.response.response.is_empty() => {
+            _ if self.request.len() > 0 => {
                 return Err(Status::invalid_argument(
                     "only the action commit can come with changes",
                 ));
@@ -138,7 +188,9 @@ impl SetPlan {
         };
         Ok(())
     }
+}
 
+impl SetBatch {
     fn add(
         &mut self,
         schema: &Schema,
@@ -236,25 +288,6 @@ impl SetPlan {
     }
 }
 
-/// Counts the operations before they are decoded, because an empty one takes a hundred times its bytes.
-fn count_fields(mut bytes: &[u8]) -> Result<u64, Status> {
-    let skip = || {
-        decode_key(&mut bytes)
-            .and_then(|(number, kind)| {
-                skip_field(kind, number, &mut bytes, DecodeContext::default())
-            })
-            .ok()
-    };
-    let count = Some(std::iter::from_fn(skip).count())
-        .filter(|it| *it <= PATCH_EDITS_MAX)
-        .and_then(|it| it.try_into().ok());
-    count.ok_or_else(|| {
-        Status::resource_exhausted(format!(
-            "a Set has at most {PATCH_EDITS_MAX} operations: put more into each value"
-        ))
-    })
-}
-
 /// Returns the edit that removes an instance, or all entries of a list. There is none for state.
 fn removal(schema: &Schema, path: InstancePath) -> Option<PathEdit> {
     let step = path.0.last().filter(|it| schema.node(it.node).config)?;
@@ -318,7 +351,7 @@ fn find(
     pattern: &[PatternStep],
     found: &mut Vec<PathEdit>,
 ) {
-    let Some((PatternStep { node, keys, .. }, rest)) = pattern.split_first() else {
+    let Some((step @ PatternStep { node, .. }, rest)) = pattern.split_first() else {
         return found.extend(removal(schema, path));
     };
     match data.get(*node).filter(|_| !schema.node(*node).is_key()) {
@@ -327,13 +360,7 @@ fn find(
             find(schema, inner, path.child(*node, Selector::None), rest, found)
         }
         Some(ChildRef::List(list)) => {
-            let matches =
-                |entry: &Container| {
-                    schema.keys(*node).iter().zip(keys).all(|(key, wanted)| {
-                        wanted.is_none() || entry.leaf(*key) == wanted.as_deref()
-                    })
-                };
-            for (_, entry) in list.iter().filter(|it| matches(it.1)) {
+            for (_, entry) in list.iter().filter(|(_, entry)| step.matches(schema, entry)) {
                 find(
                     schema,
                     entry,

@@ -5,6 +5,7 @@ use super::configuration::{Nacm, STEPS_PER_NAME};
 use super::rule::{Access, AccessRule, Permission, Ruling};
 use crate::base::identity::Identity;
 use crate::base::steps::{Steps, Stopped};
+use crate::yang::path::InstancePath;
 use crate::yang::schema::{ModuleId, NacmExtension, NodeId, NodeKind, Schema, SchemaNode};
 use crate::yang::tree::{Container, Text};
 use crate::yang::xpath::ReadSet;
@@ -249,6 +250,18 @@ impl Rights {
     /// Returns true if nothing permits any change of data.
     pub(crate) fn are_read_only(&self) -> bool {
         self.always.map_or(self.is_read_only, |permits| !permits)
+    }
+
+    /// Returns true if nothing permits any change at `path` or below it, whatever the keys are.
+    pub(crate) fn are_read_only_at(&self, path: &InstancePath) -> bool {
+        // Below a list with rules for its entries, the rights of a node depend on the keys.
+        let decisive = path.0.iter().find(|step| self.entry_rules.contains_key(&step.node));
+        self.are_read_only()
+            || decisive.or(path.0.last()).is_some_and(|step| {
+                Access::WRITES
+                    .iter()
+                    .all(|access| self.on_node(*access, step.node).whole == Some(false))
+            })
     }
 
     /// Returns whether this protocol operation is permitted (RFC 8341, 3.4.4).

@@ -1,6 +1,7 @@
 //! The part of access control (RFC 8341) that a session carries out: it checks protocol operations,
 //! finds the data that its user may read, and logs denials. The leader checks changes.
 
+use super::resources::for_writer;
 use super::{ClientSession, SessionService};
 use crate::base::identity::Identity;
 use crate::base::limits::{DENIALS_LOGGED, READABLE_BYTES_MAX, SHORT_FILTER_STEPS};
@@ -27,7 +28,8 @@ use crate::runtime::lock;
 use crate::runtime::rare_line::RareLine;
 use crate::service::applications::link::ApplicationLink;
 use crate::yang::path::InstancePath;
-use crate::yang::tree::Tree;
+use crate::yang::schema::NodeId;
+use crate::yang::tree::{Container, Tree};
 use smol_str::SmolStr;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -158,6 +160,27 @@ impl ClientSession {
             .or((request.name() == "partial-lock").then_some("lock"))
             .into_iter()
             .try_fold(access, |access, name| self.also_permits(access, BASE_MODULE, name))
+    }
+
+    /// Checks that the user may change anything at `target`, before a long edit takes memory.
+    pub(crate) async fn may_send_edit(&self, target: &InstancePath) -> Result<(), RequestError> {
+        let view = self.service.leased().await.map_err(for_writer)?;
+        let access = self.authorize(&view, BASE_MODULE, "edit-config").await?;
+        if access.rights().is_some_and(|rights| rights.are_read_only_at(target)) {
+            return Err(self.noted(&access, WriteDenied { path: target.clone() }.into()));
+        }
+        Ok(())
+    }
+
+    /// Checks that the user may use an operation, before its long input takes memory.
+    pub(crate) async fn may_send_input(
+        &self,
+        instance: InstancePath,
+        operation: NodeId,
+    ) -> Result<(), RequestError> {
+        let view = self.service.leased().await.map_err(for_writer)?;
+        let call = Call { instance, operation, input: Ok(Container::default()) };
+        self.authorize_call(&view, &call).await.map(drop)
     }
 
     /// Checks an rpc or action of the device.

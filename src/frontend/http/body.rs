@@ -1,8 +1,10 @@
 //! Receives and sends bodies, within limits on memory and time.
 
 use super::sessions::SessionLease;
-use crate::base::limits::{HTTP_BODY_RATE_MIN, HTTP_PATIENCE_S, MESSAGE_BYTES_MAX};
-use crate::management::error::ErrorTag;
+use crate::base::limits::{
+    HTTP_BODY_RATE_MIN, HTTP_PATIENCE_S, MESSAGE_BYTES_MAX, RECEIVED_FREE_BYTES,
+};
+use crate::management::error::{ErrorTag, RequestError};
 use crate::restconf::fault::HttpFault;
 use crate::restconf::print::BodyPieces;
 use crate::runtime::admission::MemoryAccount;
@@ -17,6 +19,9 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
+
+/// A long body counts so many times, because JSON has the same data in about half the bytes of XML.
+const BODY_WEIGHT: usize = 2;
 
 /// The body of a reply.
 pub(super) enum ReplyBody {
@@ -127,16 +132,39 @@ pub(super) async fn discard(mut body: Incoming) {
     }
 }
 
-/// Receives the body of a request. Its bytes count in `memory`, as those of a message of NETCONF do.
+/// Returns the bytes that a body counts as in the memory for received messages.
+pub(super) fn counted(len: usize) -> usize {
+    if len <= RECEIVED_FREE_BYTES { len } else { len.saturating_mul(BODY_WEIGHT) }
+}
+
+/// Receives a body that needs no rights.
+#[cfg(feature = "gnmi")]
 pub(super) async fn receive(
     body: &mut Incoming,
     memory: &mut MemoryAccount,
     bytes_max: usize,
 ) -> Result<Vec<u8>, HttpFault> {
+    receive_if(body, memory, bytes_max, async { Ok(()) }).await
+}
+
+/// Receives the body of a request, and counts it in `memory`. A long body needs the `permission`
+/// first. A short one does not, so that its error can name the node that is denied.
+pub(super) async fn receive_if(
+    body: &mut Incoming,
+    memory: &mut MemoryAccount,
+    bytes_max: usize,
+    permission: impl Future<Output = Result<(), RequestError>>,
+) -> Result<Vec<u8>, HttpFault> {
+    let mut permission = Some(permission);
     let (mut bytes, took, patience) =
         (Vec::new(), clock::stopwatch(), Duration::from_secs(HTTP_PATIENCE_S));
     let too_big = |limit: usize| {
-        HttpFault::new(ErrorTag::TooBig, format!("a body can have {} MiB", limit >> 20))
+        let size = if limit.is_multiple_of(1 << 20) {
+            format!("{} MiB", limit >> 20)
+        } else {
+            format!("{} KiB", limit >> 10)
+        };
+        HttpFault::new(ErrorTag::TooBig, format!("a body can have {size}"))
     };
     while !body.is_end_stream() {
         if bytes.len().saturating_add(body.size_hint().lower().try_into().unwrap_or(usize::MAX))
@@ -154,14 +182,17 @@ pub(super) async fn receive(
             biased;
             () = memory.refused() => {
                 let busy = || HttpFault::new(ErrorTag::ResourceDenied, "too many long requests are arriving").with_status(503);
-                return Err(memory.exceeded_limit().map_or_else(busy, too_big));
+                return Err(memory.exceeded_limit().map_or_else(busy, |limit| too_big(limit / BODY_WEIGHT)));
             }
             frame = next => frame.map_err(|_elapsed| HttpFault::malformed("it arrives too slowly").with_status(408))?,
         };
         let Some(frame) = frame.transpose().map_err(HttpFault::malformed)? else { break };
         bytes.extend_from_slice(&frame.into_data().unwrap_or_default());
-        memory.hold(bytes.len(), false);
+        if let Some(permission) = permission.take_if(|_| bytes.len() > RECEIVED_FREE_BYTES) {
+            Box::pin(permission).await?;
+        }
+        memory.hold(counted(bytes.len()), false);
     }
-    memory.hold(bytes.len(), true);
+    memory.hold(counted(bytes.len()), true);
     Ok(bytes)
 }

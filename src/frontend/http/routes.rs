@@ -1,13 +1,16 @@
 //! Gives a request to the part that answers it.
 
-use super::body::{ReplyBody, discard, receive};
+use super::body::{ReplyBody, discard, receive_if};
 use super::exchange::{Exchange, HttpReply, ReplyEvents, header};
 use super::sessions::SessionLease;
 use super::{WebClient, login, page, streams};
-use crate::base::limits::{HTTP_HEAD_BYTES_MAX, MESSAGE_BYTES_MAX};
-use crate::management::error::ErrorTag;
+use crate::base::limits::{HTTP_HEAD_BYTES_MAX, MESSAGE_BYTES_MAX, OPERATION_INPUT_BYTES_MAX};
+use crate::management::error::{ErrorTag, RequestError};
 use crate::restconf::ROOT;
 use crate::restconf::fault::HttpFault;
+use crate::restconf::uri::Resource;
+use crate::service::ClientSession;
+use crate::yang::path::InstancePath;
 use bytes::Bytes;
 use hyper::body::{Body, Incoming};
 use hyper::header::{CACHE_CONTROL, CONTENT_LENGTH, HeaderValue, X_CONTENT_TYPE_OPTIONS};
@@ -74,10 +77,17 @@ async fn route(
 ) -> Result<HttpReply, HttpFault> {
     check_length(head)?;
     let path = head.uri.path();
-    if path.strip_prefix(ROOT).is_some_and(|rest| rest.is_empty() || rest.starts_with('/')) {
+    if let Some(path) =
+        path.strip_prefix(ROOT).filter(|rest| rest.is_empty() || rest.starts_with('/'))
+    {
         let session = session.insert(client.sessions.lease(client.authenticate(head).await?.0)?);
         let mut memory = session.memory();
-        let body = receive(body, &mut memory, MESSAGE_BYTES_MAX).await?.into();
+        let bytes_max = if path.starts_with("/operations/") {
+            OPERATION_INPUT_BYTES_MAX
+        } else {
+            MESSAGE_BYTES_MAX
+        };
+        let body = receive_if(body, &mut memory, bytes_max, may_send(session, path)).await?.into();
         return Exchange {
             session,
             head,
@@ -97,6 +107,17 @@ async fn route(
             HttpReply::empty(if method == Method::OPTIONS { 200 } else { 405 })
                 .with("allow", "OPTIONS, HEAD, GET")
         }),
+    }
+}
+
+/// Checks that the user has a use for a long body at this resource.
+async fn may_send(session: &ClientSession, path: &str) -> Result<(), RequestError> {
+    match Resource::parse(session.service().server(), path) {
+        Ok(Resource::Operation(instance, operation)) => {
+            session.may_send_input(instance, operation).await
+        }
+        Ok(Resource::Data(data)) => session.may_send_edit(&data.path).await,
+        _ => session.may_send_edit(&InstancePath::default()).await,
     }
 }
 

@@ -62,7 +62,6 @@ pub(crate) fn request_of_json(
 ///
 /// # Errors
 /// The input is wrong.
-#[cfg(feature = "http")]
 pub(crate) fn copy_of_json(features: Features, input: Value) -> Result<Request, RequestError> {
     DecodedInput { at: Parameter::of_json(input)?, features }
         .copy_config(|_, name| Err(unknown_element(name)))

@@ -5,11 +5,13 @@ mod get;
 use super::GnmiCall;
 use crate::base::limits::{EDIT_ATTEMPTS_MAX, PRIVATE_CANDIDATE_BYTES_MAX, SHORT_MESSAGE_BYTES};
 use crate::gnmi::capabilities::capabilities;
-use crate::gnmi::set::{SetPlan, SetStep};
+use crate::gnmi::quoted_keys::QuotedKey;
+use crate::gnmi::set::{BatchStart, SetPlan, SetStep};
 use crate::gnmi::status::status_of;
 use crate::management::error::{ErrorTag, RequestError};
 use crate::management::request::{Request, Transaction};
 use crate::runtime::clock;
+use crate::service::candidate::PrivateCandidate;
 use crate::service::requests::RequestOptions;
 use crate::service::resources::for_writer;
 use bytes::Bytes;
@@ -23,15 +25,31 @@ impl GnmiCall {
         self.session.work(move || capabilities(&schema).encode_to_vec()).await
     }
 
+    /// Refuses keys that are quoted by mistake, as far as the data that the user may read show it.
+    pub(super) async fn check_quotes(&self, keys: Vec<QuotedKey>) -> Result<(), Status> {
+        for key in keys {
+            match self.sample(&key.query).await {
+                Ok(data) => key.check(self.session.schema(), &data.after)?,
+                Err(status) if status.code() == Code::PermissionDenied => break,
+                Err(status) => return Err(status),
+            }
+            tokio::task::consume_budget().await;
+        }
+        Ok(())
+    }
+
     pub(super) async fn set(&self, request: Bytes) -> Result<Vec<u8>, Status> {
         let (session, schema) = (&self.session, Arc::clone(self.session.schema()));
         let is_short = request.len() <= SHORT_MESSAGE_BYTES
             && memchr::memmem::find(&request, b"...").is_none();
-        let parse = move || SetPlan::parse(&schema, &request);
         let plan =
-            if is_short { parse() } else { session.parse(parse, self.memory.reservation()).await }?;
+            Arc::new(self.parse_set(is_short, move || SetPlan::parse(&schema, request)).await?);
+        for target in &plan.long_targets {
+            session.may_send_edit(target).await.map_err(|error| self.status(error))?;
+        }
+
         for attempt in 1.. {
-            match self.commit(&plan).await {
+            match self.commit(&plan, is_short).await {
                 Err(status) if status.code() == Code::Aborted && attempt < EDIT_ATTEMPTS_MAX => {
                     session.catch_up().await.map_err(|it| self.status(it))?
                 }
@@ -42,7 +60,15 @@ impl GnmiCall {
         Ok(plan.response(clock::event_time()))
     }
 
-    async fn commit(&self, plan: &SetPlan) -> Result<(), Status> {
+    async fn parse_set<T: Send + 'static>(
+        &self,
+        is_short: bool,
+        parse: impl FnOnce() -> T + Send + 'static,
+    ) -> T {
+        if is_short { parse() } else { self.session.parse(parse, self.memory.reservation()).await }
+    }
+
+    async fn commit(&self, plan: &Arc<SetPlan>, is_short: bool) -> Result<(), Status> {
         let (session, is_final) = (&self.session, plan.commit.confirmed.is_none() && !plan.cancels);
         let cluster = session.check("commit").await.map_err(|it| self.status(for_writer(it)))?;
         match (&cluster.confirmed, &plan.commit.persist_id) {
@@ -59,8 +85,7 @@ impl GnmiCall {
             _ if is_final => session.may_save().map_err(|it| self.status(it))?,
             _ => {}
         }
-        let request =
-            Box::pin(self.request_for(plan)).await.map_err(|it| self.status(for_writer(it)))?;
+        let request = Box::pin(self.request_for(plan, is_short)).await?;
         let options =
             RequestOptions { memory: Some(self.memory.reservation()), ..RequestOptions::default() };
         session
@@ -74,13 +99,35 @@ impl GnmiCall {
         Ok(())
     }
 
-    async fn request_for(&self, plan: &SetPlan) -> Result<Request, RequestError> {
+    async fn request_for(&self, plan: &Arc<SetPlan>, is_short: bool) -> Result<Request, Status> {
         if plan.cancels {
             return Ok(Request::CancelCommit { persist_id: plan.commit.persist_id.clone() });
         }
         let mut candidate = self.session.candidate(PRIVATE_CANDIDATE_BYTES_MAX);
-        for step in &plan.steps {
-            match step.clone() {
+        let refusal = |error| self.status(for_writer(error));
+        let mut next = Some(BatchStart::default());
+        while let Some(start) = next {
+            let plan = Arc::clone(plan);
+            let schema = Arc::clone(self.session.schema());
+            let batch = self.parse_set(is_short, move || plan.batch(&schema, start)).await?;
+
+            self.check_quotes(batch.quoted_keys).await?;
+            self.change(&mut candidate, batch.steps).await.map_err(refusal)?;
+            next = batch.next;
+        }
+
+        let transaction =
+            Transaction { commit: Some(plan.commit.clone()), ..Transaction::default() };
+        candidate.request_for(transaction).await.map_err(refusal)
+    }
+
+    async fn change(
+        &self,
+        candidate: &mut PrivateCandidate<'_>,
+        steps: Vec<SetStep>,
+    ) -> Result<(), RequestError> {
+        for step in steps {
+            match step {
                 SetStep::Edit(edit) => candidate.change(vec![edit]).await?,
                 SetStep::Removal(edit) => candidate
                     .change(vec![edit])
@@ -97,11 +144,6 @@ impl GnmiCall {
             }
             tokio::task::consume_budget().await;
         }
-        candidate
-            .request_for(Transaction {
-                commit: Some(plan.commit.clone()),
-                ..Transaction::default()
-            })
-            .await
+        Ok(())
     }
 }

@@ -1,11 +1,14 @@
 //! RESTCONF beyond its RFCs: clusters, logins, limits, and the agreement with NETCONF.
 
 mod cluster;
+mod compare;
 mod connections;
 mod counter;
 mod limits;
 mod logins;
+mod long_bodies;
 mod same_edits;
+mod tolerances;
 
 use crate::support::agent::PASSWORD;
 use crate::support::cluster::Cluster;

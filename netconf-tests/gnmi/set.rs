@@ -173,3 +173,54 @@ fn a_union_prefers_the_identity_with_a_name_to_a_string() {
         get /box/method encoding=json_ietf => /box/method=json_ietf:"RIP""#,
     );
 }
+
+#[test]
+fn a_text_without_quotes_is_stored_as_it_was_sent() {
+    let Some((_agent, mut client)) = start() else { return };
+    for text in ["4711e12", "1.50", "[core]uplink", "[1]", "{}", r#"{"a":1}"#, r#""a"b"#, "null"] {
+        client.check(&format!(
+            "set update /box/text json:{text} update /box/either json_ietf:{text}
+            get /box/text /box/either => /box/text={text} /box/either={text}"
+        ));
+    }
+    client.check(
+        r#"set update /box/text json:{"text":"w"} update /box/small json:1e2 update @a/config/tag json:[x]y
+        get /box/text /box/small @a/config/tag => /box/text=w /box/small=100 @a/config/tag=list:[x]y
+        set update /box/either string:007 => INVALID_ARGUMENT ~another text~
+        set update / json:{"box":{"flag":{},"numbers":1},"ports":{"port":{"name":"c","config":{"name":"c"}}}}
+        get /box/flag /box/numbers @c/name => /box/flag= /box/numbers=list:1 @c/name=c"#,
+    );
+}
+
+#[test]
+fn a_key_in_quotes_is_refused_if_only_the_entry_without_them_exists() {
+    check(
+        r#"set update @"a"/config/mtu 100 => INVALID_ARGUMENT ~without quotes~
+        set delete @'a' => INVALID_ARGUMENT ~without quotes~
+        set delete /.../port[name="a"]/config/mtu => INVALID_ARGUMENT ~without quotes~
+        set delete /protocols/protocol[id="BGP"] => INVALID_ARGUMENT ~without quotes~
+        set update @"c"/config/mtu 100 update @c/config/mtu 200
+        set update @"c"/config/mtu 300
+        get @"c"/config/mtu @c/config/mtu => ~mtu=300 @c/config/mtu=200"#,
+    );
+}
+
+#[test]
+fn a_long_set_is_one_transaction_and_needs_rights_before_its_values_are_parsed() {
+    let Some((agent, mut client)) = start() else { return };
+    let updates = String::from_iter((0..257).map(|id| format!(" update @{id}/config/note n")));
+    client.check(&format!(
+        "set{updates} update /box/small 999 => INVALID_ARGUMENT ~
+        get @0 => NOT_FOUND ~
+        set{updates}
+        get @0/name @255/name @256/name => @0/name=0 @255/name=255 @256/name=256"
+    ));
+
+    assert!(super::set_rules(&agent, "permit * /a:ports"));
+    let long = "x".repeat(70_000);
+    client.check(&format!(
+        "user ann
+        set update /box json:{long} => PERMISSION_DENIED ~
+        set update /ports json:{long} => INVALID_ARGUMENT ~"
+    ));
+}

@@ -4,6 +4,8 @@ use super::{c, edit, module, read, refused, schema_text, serve, with_content};
 use crate::shell::script;
 use crate::support::agent::{Agent, Settings};
 use crate::support::push::{Subscriber, terms};
+use crate::support::socket::Socket;
+use serde_json::json;
 
 /// Returns a stopped agent whose directory `yang` has these files.
 pub(super) fn with_files(files: &[(&str, &str)], flags: &str) -> Agent {
@@ -283,5 +285,93 @@ fn state_leafs_get_their_defaults_with_report_all() {
             ))
             .raw;
         assert!(reply.contains(expected), "{mode}: {reply}");
+    }
+}
+
+/// RFC 6243, 2.3.1.
+#[test]
+fn a_plain_get_has_the_defaults_of_provided_state_and_no_others() {
+    let agent = with_content(
+        "list port { key name; leaf name { type string; } leaf mtu { type uint8; default 9; }
+            leaf other { config false; type uint8; default 8; }
+            container state { config false; leaf up { type boolean; } leaf drops { type uint8; default 0; }
+                leaf why { when \"../up = 'false'\"; type string; default cut; } } }
+        list fan { config false; leaf rpm { type uint8; } leaf faults { type uint8; default 0; } }",
+    );
+    edit(&agent, "<port><name>a</name></port>").ok();
+    let mut device =
+        Socket::attach(&agent, "device", json!({ "states": ["/m:c/port/state", "/m:c/fan"] }));
+    let edits = json!([
+        { "path": "/m:c/port[name='a']/state", "value": { "up": true } },
+        { "path": "/m:c/port[name='b']/state", "value": { "up": false, "drops": 3 } },
+        { "path": "/m:c/fan", "value": [{ "rpm": 1 }] },
+    ]);
+    device.request("state", json!({ "edits": edits })).unwrap();
+
+    let a = "<port><name>a</name><state><up>true</up><drops>0</drops></state></port>";
+    let b =
+        "<port><name>b</name><state><up>false</up><drops>3</drops><why>cut</why></state></port>";
+    let all = format!("{a}{b}<fan><rpm>1</rpm><faults>0</faults></fan>");
+    for (path, expected) in [("/c", &*all), ("/c/port[state/drops=0]", a)] {
+        let reply =
+            agent.session().request(&format!("<get><filter type='xpath' select='{path}'/></get>"));
+        assert!(reply.raw.contains(&format!("\">{expected}</c>")), "{}", reply.raw);
+    }
+}
+
+#[test]
+fn an_operation_in_a_wrong_namespace_is_told_the_right_one() {
+    let agent = serve(&[("m", &module("m", "rpc ring;"))]);
+    for (operation, expected) in [
+        ("<ring/>", "needs the namespace urn:m"),
+        ("<establish-subscription xmlns='urn:draft'/>", "ietf-subscribed-notifications"),
+        ("<commit xmlns='urn:m'/>", "needs the namespace urn:ietf:params:xml:ns:netconf:base:1.0"),
+        ("<create-subscription/>", "urn:ietf:params:xml:ns:netconf:notification:1.0"),
+        ("<knock/>", "knock is not supported"),
+    ] {
+        let reply = agent.session().request(operation);
+        assert!(reply.raw.contains(expected), "{}", reply.raw);
+    }
+}
+
+mod long {
+    use crate::interop::program;
+    use crate::support::agent::{Agent, Settings, root};
+    use crate::support::http;
+    use std::process::Command;
+
+    const MONITORING: &str = "xmlns='urn:ietf:params:xml:ns:yang:ietf-netconf-monitoring'";
+
+    #[test]
+    #[ignore = "pyang is slow: `tools/check --long` runs it"]
+    fn pyang_accepts_every_served_module() {
+        let Some(python) = program("python") else { return };
+        let agent = Agent::start_with(Settings {
+            file: format!("netconf-server = true\n{}", http::settings().file),
+            modules: Some(vec!["quorate-linux".to_owned()]),
+            arguments: vec![format!("--yang-dir={}", root().join("tools/linux").display())],
+            ..Settings::default()
+        });
+        let directory = agent.path("served");
+        std::fs::create_dir(&directory).unwrap();
+        let mut pyang = Command::new(python);
+        pyang.args(["-m", "pyang", "-Wnone"]).current_dir(&directory);
+
+        let mut session = agent.session();
+        let state =
+            session.request(&format!("<get><filter><netconf-state {MONITORING}/></filter></get>"));
+        for schema in state.data().child("netconf-state").child("schemas").all("schema") {
+            let name = &schema.child("identifier").text;
+            let version = &schema.child("version").text;
+            let reply = session.request(&format!(
+                "<get-schema {MONITORING}><identifier>{name}</identifier><version>{version}</version></get-schema>"
+            ));
+            let file = directory.join(format!("{name}@{version}.yang"));
+            std::fs::write(&file, &reply.element.find("data").unwrap().text).unwrap();
+            pyang.arg(file);
+        }
+
+        let output = pyang.output().unwrap();
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     }
 }

@@ -14,6 +14,8 @@ use crate::xml::{ElementContent, Writer};
 use crate::yang::build::ParsedContent;
 use crate::yang::path::InstancePath;
 use crate::yang::schema::Schema;
+use serde::de::value::MapAccessDeserializer;
+use serde::de::{MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use serde_json::json;
 use serde_json::value::RawValue;
@@ -27,6 +29,7 @@ const NAMESPACE: &str = "urn:ietf:params:xml:ns:yang:ietf-yang-patch";
 pub(crate) struct YangPatch {
     patch_id: Option<String>,
     comment: Option<String>,
+    #[serde(deserialize_with = "first_edits")]
     edit: Vec<WrittenEdit>,
 }
 
@@ -50,6 +53,35 @@ struct PatchDocument {
     patch: YangPatch,
 }
 
+/// Keeps only one edit above the limit, because an empty one takes fifty times its bytes.
+struct FirstEdits;
+
+impl<'de> Visitor<'de> for FirstEdits {
+    type Value = Vec<WrittenEdit>;
+
+    fn expecting(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        out.write_str("an array")
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, mut array: A) -> Result<Self::Value, A::Error> {
+        let mut edits = Vec::new();
+        while let Some(edit) = array.next_element()? {
+            if edits.len() <= PATCH_EDITS_MAX {
+                edits.push(edit);
+            }
+        }
+        Ok(edits)
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, only_edit: A) -> Result<Self::Value, A::Error> {
+        Ok(vec![WrittenEdit::deserialize(MapAccessDeserializer::new(only_edit))?])
+    }
+}
+
+fn first_edits<'de, D: Deserializer<'de>>(json: D) -> Result<Vec<WrittenEdit>, D::Error> {
+    json.deserialize_any(FirstEdits)
+}
+
 fn as_written<'de, D: Deserializer<'de>>(json: D) -> Result<Option<String>, D::Error> {
     <&RawValue>::deserialize(json).map(|it| Some(it.get().to_owned()))
 }
@@ -68,12 +100,7 @@ impl YangPatch {
             }
             Encoding::Xml => body.xml(ParsedContent::Configuration, Self::from_xml)?,
         };
-        if patch.edit.len() > PATCH_EDITS_MAX {
-            return Err(HttpFault::new(
-                ErrorTag::TooBig,
-                format!("a patch can have {PATCH_EDITS_MAX} edits"),
-            ));
-        }
+        check_count(patch.edit.len())?;
         let ids = BTreeSet::from_iter(patch.edit.iter().filter_map(|it| it.edit_id.as_ref()));
         if patch.patch_id.is_none() || ids.len() < patch.edit.len() {
             return Err(HttpFault::new(
@@ -100,6 +127,7 @@ impl YangPatch {
                 "edit" => patch.edit.push(WrittenEdit::from_xml(nodes)?),
                 other => return Err(unexpected(other)),
             }
+            check_count(patch.edit.len())?;
         }
         Ok(patch)
     }
@@ -250,6 +278,16 @@ fn read_once(nodes: &mut NodeReader<'_, '_>, leaf: &mut Option<String>) -> Resul
         return Err(unexpected(nodes.reader.name()));
     }
     *leaf = Some(nodes.reader.text().trim().to_owned());
+    Ok(())
+}
+
+fn check_count(edits: usize) -> Result<(), HttpFault> {
+    if edits > PATCH_EDITS_MAX {
+        return Err(HttpFault::new(
+            ErrorTag::TooBig,
+            format!("a patch can have {PATCH_EDITS_MAX} edits"),
+        ));
+    }
     Ok(())
 }
 

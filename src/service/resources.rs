@@ -48,8 +48,6 @@ pub(crate) struct ResourceEdit {
     pub(crate) base: Option<(u64, Vec<KeyPath>)>,
     /// The commit, if a plain one is not enough. It needs a whole view of running.
     pub(crate) transaction: Option<Transaction>,
-    /// True if startup gets the result too.
-    pub(crate) saves: bool,
 }
 
 /// The result of a `ResourceEdit`.
@@ -321,20 +319,5 @@ pub(super) fn conflict(message: &str) -> RequestError {
 impl Default for RequestOptions {
     fn default() -> Self {
         Self::new(super::write::commit::Save::Yes)
-    }
-}
-
-impl ClientSession {
-    pub(crate) async fn save_commit(&self) -> Result<(), RequestError> {
-        Ok(())
-    }
-
-    pub(crate) fn may_save(&self) -> Result<(), RequestError> {
-        Ok(())
-    }
-
-    pub(crate) async fn catch_up(&self) -> Result<(), RequestError> {
-        let consistency = Some(crate::management::read::Consistency::Linearizable);
-        self.service.newest(consistency).await.map(drop).map_err(for_writer)
     }
 }

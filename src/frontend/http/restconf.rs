@@ -170,6 +170,9 @@ impl Exchange<'_> {
             {
                 return self.relay(&member).await;
             }
+            (Invocation::Cluster(request @ ClusterRequest::Rollback { .. }), member) => {
+                self.cluster(operation, request, member).await?
+            }
             (_, Some(_)) => {
                 return Err(HttpFault::invalid(
                     "members pass on only the operations of the device",
@@ -179,24 +182,7 @@ impl Exchange<'_> {
             (Invocation::Request(request), None) => {
                 (Container::default(), Box::pin(self.control(request)).await?)
             }
-            (Invocation::Cluster(request), None) => {
-                let is_commit = matches!(request, ClusterRequest::Rollback { .. });
-                let accepted = session
-                    .cluster(request, self.options().await?)
-                    .await
-                    .map_err(NotAccepted::into_errors)?;
-                if is_commit {
-                    session.save_commit().await?;
-                }
-                (
-                    own_output(
-                        session.schema(),
-                        operation,
-                        accepted.output.as_deref().unwrap_or_default(),
-                    )?,
-                    accepted,
-                )
-            }
+            (Invocation::Cluster(request), None) => self.cluster(operation, request, None).await?,
         };
         if content.is_empty() {
             return Ok(HttpReply::empty(status_without_output(session.schema(), operation))
@@ -209,6 +195,22 @@ impl Exchange<'_> {
             ShownData { content, ..ShownData::default() },
         );
         Ok(HttpReply::data(200, encoding, output).after(accepted))
+    }
+
+    /// Carries out an operation of the module `quorate-cluster`, in the view of `member`.
+    async fn cluster(
+        &self,
+        operation: NodeId,
+        request: ClusterRequest,
+        member: Option<String>,
+    ) -> Result<(Container, Accepted), HttpFault> {
+        let mut options = self.options().await?;
+        options.scope.member = member.map(Into::into);
+        let accepted =
+            self.session.cluster(request, options).await.map_err(NotAccepted::into_errors)?;
+
+        let values = accepted.output.as_deref().unwrap_or_default();
+        Ok((own_output(self.session.schema(), operation, values)?, accepted))
     }
 
     /// Asks an application. The action of a missing node is a missing resource.
@@ -231,9 +233,7 @@ impl Exchange<'_> {
 
     /// Carries out an operation of the module `ietf-netconf`.
     pub(super) async fn control(&self, mut request: Request) -> Result<Accepted, HttpFault> {
-        let mut is_final = matches!(&request, Request::Commit(it) if it.confirmed.is_none());
         if let Request::Transact(transaction) = request {
-            is_final = transaction.commit.as_ref().is_some_and(|it| it.confirmed.is_none());
             request = self.session.candidate(0).request_for(*transaction).await?;
         }
         let accepted = self
@@ -241,9 +241,6 @@ impl Exchange<'_> {
             .request(request, self.options().await?)
             .await
             .map_err(NotAccepted::into_errors)?;
-        if is_final {
-            self.session.save_commit().await?;
-        }
         Ok(accepted)
     }
 }

@@ -8,7 +8,7 @@ use crate::document::patch::resource_path;
 use crate::management::error::{ErrorTag, ErrorType, RequestError};
 use crate::management::path_edit::key_path;
 use crate::management::read::{Read, ReadOutput};
-use crate::management::request::{ConfigSource, Datastore, Request, ViewScope};
+use crate::management::request::{ConfigSource, Datastore, Request};
 use crate::restconf::edit::{CommitWishes, EntryPlace, TargetEdit, is_plain_value};
 use crate::restconf::fault::HttpFault;
 use crate::restconf::patch::YangPatch;
@@ -147,8 +147,7 @@ impl Exchange<'_> {
                 YangPatch::parse(body).map(|mut patch| (patch.edits(&path, body), patch))
             })
             .await?;
-        if head.resource.store.edited() == Some(Datastore::Running)
-            && head.options.scope == ViewScope::default()
+        if head.resource.store.edited() == Some(Datastore::Running) && !head.options.scope.is_local
         {
             let comment = &mut head.wishes.transaction.get_or_insert_with(plain_commit).comment;
             *comment = comment.take().or_else(|| patch.comment());
@@ -205,7 +204,6 @@ impl Exchange<'_> {
             }),
             edits: edits.into_iter().map(|it| it.edit).collect(),
             transaction: wishes.transaction,
-            saves: resource.store.edited() == Some(Datastore::Running),
         };
         self.session.edit_resource(edit, options).await
     }

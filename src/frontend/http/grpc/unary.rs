@@ -3,7 +3,7 @@
 mod get;
 
 use super::GnmiCall;
-use crate::base::limits::{EDIT_ATTEMPTS_MAX, PRIVATE_CANDIDATE_BYTES_MAX, SHORT_MESSAGE_BYTES};
+use crate::base::limits::{PRIVATE_CANDIDATE_BYTES_MAX, SHORT_MESSAGE_BYTES};
 use crate::gnmi::capabilities::capabilities;
 use crate::gnmi::quoted_keys::QuotedKey;
 use crate::gnmi::set::{BatchStart, SetPlan, SetStep};
@@ -14,6 +14,7 @@ use crate::runtime::clock;
 use crate::service::candidate::PrivateCandidate;
 use crate::service::requests::RequestOptions;
 use crate::service::resources::for_writer;
+use crate::service::write::commit::Save;
 use bytes::Bytes;
 use prost::Message;
 use std::sync::Arc;
@@ -48,13 +49,12 @@ impl GnmiCall {
             session.may_send_edit(target).await.map_err(|error| self.status(error))?;
         }
 
-        for attempt in 1.. {
+        let mut attempts = session.attempts();
+        loop {
+            attempts.begin().await.map_err(|error| self.status(error))?;
             match self.commit(&plan, is_short).await {
-                Err(status) if status.code() == Code::Aborted && attempt < EDIT_ATTEMPTS_MAX => {
-                    session.catch_up().await.map_err(|it| self.status(it))?
-                }
-                Err(status) => return Err(status),
-                Ok(()) => break,
+                Err(status) if status.code() == Code::Aborted => {}
+                result => break result?,
             }
         }
         Ok(plan.response(clock::event_time()))
@@ -69,7 +69,7 @@ impl GnmiCall {
     }
 
     async fn commit(&self, plan: &Arc<SetPlan>, is_short: bool) -> Result<(), Status> {
-        let (session, is_final) = (&self.session, plan.commit.confirmed.is_none() && !plan.cancels);
+        let session = &self.session;
         let cluster = session.check("commit").await.map_err(|it| self.status(for_writer(it)))?;
         match (&cluster.confirmed, &plan.commit.persist_id) {
             (Some(_), None) => {
@@ -82,20 +82,17 @@ impl GnmiCall {
                     "no confirmed commit is pending: it may have been rolled back",
                 ));
             }
-            _ if is_final => session.may_save().map_err(|it| self.status(it))?,
             _ => {}
         }
         let request = Box::pin(self.request_for(plan, is_short)).await?;
-        let options =
-            RequestOptions { memory: Some(self.memory.reservation()), ..RequestOptions::default() };
+        let options = RequestOptions {
+            memory: Some(self.memory.reservation()),
+            ..RequestOptions::new(Save::Yes)
+        };
         session
             .request(request, options)
             .await
             .map_err(|it| status_of(session.schema(), &it.into_errors()))?;
-        if is_final {
-            // Running has the change, so this is no refusal.
-            session.save_commit().await.map_err(|it| Status::unknown(it.message))?;
-        }
         Ok(())
     }
 

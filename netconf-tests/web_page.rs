@@ -31,6 +31,8 @@ fn an_operator_manages_the_cluster_in_a_browser() {
         .arg(directory.join("scenarios.cjs"))
         .env("NODE_PATH", String::from_utf8_lossy(&tools.stdout).trim())
         .env("PAGE_URL", format!("https://{}", addresses[0]))
+        .env("OTHER_URL", format!("https://{}", addresses[1]))
+        .env("PAGE_PROCESS", cluster.nodes[0].agent.pid().to_string())
         .env("PAGE_PASSWORD", PASSWORD)
         .status()
         .expect("Node.js");

@@ -3,21 +3,44 @@
 const assert = require("node:assert/strict");
 const { execSync } = require("node:child_process");
 const axe = require("axe-core");
+const net = require("node:net");
 const { chromium } = require("playwright-core");
 
-const { PAGE_URL, PAGE_PASSWORD, CHROMIUM } = process.env;
+const { PAGE_URL, PAGE_PASSWORD, PAGE_PROCESS, OTHER_URL, CHROMIUM } = process.env;
 
 class Operator {
   /** Uncaught errors, violations of the content security policy, and requests to other hosts. */
   faults = [];
 
+  /** The member to which the load balancer passes new connections. */
+  backend = new URL(PAGE_URL);
+
+  /** Starts a load balancer for TCP, and returns its URL. */
+  async balance() {
+    const server = net.createServer({ noDelay: true }, (near) => {
+      const far = net.connect({ host: this.backend.hostname, port: this.backend.port, noDelay: true });
+      near.on("error", () => far.destroy()).unref();
+      far.on("error", () => near.destroy()).unref();
+      near.pipe(far).pipe(near);
+    });
+    await new Promise((resolve) => server.listen(0, "127.0.0.1", resolve));
+    return `https://127.0.0.1:${server.unref().address().port}`;
+  }
+
+  /** Kills the member behind the load balancer, which then uses another one. */
+  failOver() {
+    this.backend = new URL(OTHER_URL);
+    process.kill(Number(PAGE_PROCESS), "SIGKILL");
+  }
+
   async start() {
+    const baseURL = await this.balance();
     const executablePath = CHROMIUM ?? execSync("command -v chromium", { encoding: "utf8" }).trim();
     this.browser = await chromium.launch({ executablePath, args: ["--disable-gpu", "--disable-quic"] });
-    this.page = await this.browser.newPage({ baseURL: PAGE_URL, ignoreHTTPSErrors: true, locale: "en-US" });
+    this.page = await this.browser.newPage({ baseURL, ignoreHTTPSErrors: true, locale: "en-US" });
     this.page.on("pageerror", (error) => this.faults.push(error.stack));
     this.page.on("console", (message) => message.text().includes("Content Security Policy") && this.faults.push(message.text()));
-    this.page.on("request", (request) => request.url().startsWith(PAGE_URL) || this.faults.push(request.url()));
+    this.page.on("request", (request) => request.url().startsWith(baseURL) || this.faults.push(request.url()));
   }
 
   async restconf(method, path, data) {

@@ -146,6 +146,37 @@ const scenarios = {
     const bytes = replies.filter(({ name }) => name.includes(`/data${DEVICE}`)).reduce((sum, reply) => sum + reply.decodedBodySize, 0);
     assert(bytes > 0 && bytes < 5000, `${bytes} bytes were read`);
   },
+
+  // This one is the last, because it kills a member.
+  async "a draft stays with its member when another one answers"(page) {
+    const labels = async () => [await stored("label?member=node-0"), await stored("label?member=node-1")];
+    await operator.restconf("POST", "/operations/quorate-cluster:set-layout", { "quorate-cluster:input": { local: [DEVICE] } });
+    await store({ route: [{ id: 4711 }] }, "?comment=before-the-failure");
+    await page.reload();
+    await editLabel("down");
+
+    operator.failOver();
+    await operator.sees("the data of node-0, although node-1 answers");
+    await page.reload();
+    await operator.sees("Pending (1) for node-0");
+    await operator.open(`${FORM}/route`);
+    await operator.sees("4711");
+    await operator.commit();
+    assert.deepEqual(await labels(), ["down", "first"]);
+
+    await operator.open("history");
+    await page.getByText("before-the-failure").click();
+    await operator.sees("only node-0");
+    await operator.press("Roll back to this revision");
+    await operator.checkAccessibility();
+    await page.getByLabel("With the node-local data of").selectOption("node-1");
+    await operator.press("Roll back");
+    await operator.sees("differs only in the node-local data of node-0");
+    await page.getByLabel("With the node-local data of").selectOption("node-0");
+    await operator.press("Roll back");
+    await operator.sees("was restored");
+    assert.deepEqual(await labels(), ["first", "first"]);
+  },
 };
 
 async function check(name, scenario) {

@@ -8,6 +8,12 @@ import { Cell } from "./cell.js";
 /** The name of the user, or null after the session has ended. */
 export const user = new Cell(/** @type {string | null} */ (null));
 
+/**
+ * The member whose node-local data this tab reads and edits, or null if all data are shared.
+ * Requests name it, because a load balancer or a virtual address can pass them to any member.
+ */
+export const member = new Cell(/** @type {string | null} */ (null));
+
 export class ApiError extends Error {
   /**
    * @param {number} status 0 if no reply has arrived.
@@ -73,15 +79,19 @@ export async function request(path, query = {}, options = {}) {
  * @returns {Promise<{value?: any, revision?: string, count?: number}>}
  */
 export async function read(path, query = {}, options = {}) {
+  const owner = path.startsWith("/quorate-cluster:") ? null : member.value;
   try {
-    const { body, headers } = await request(`/restconf/data${path}`, query, options);
+    const { body, headers } = await request(`/restconf/data${path}`, { member: owner ?? undefined, ...query }, options);
     return {
       value: Object.values(body)[0],
       revision: headers.get("Quorate-Revision") ?? undefined,
       count: Number(headers.get("Quorate-Count")),
     };
   } catch (error) {
-    if (error instanceof ApiError && error.status === 404) return {};
+    if (!(error instanceof ApiError)) throw error;
+    if (error.status === 404) return {};
+    // The others have the configuration of a member that is away, but not its state.
+    if (owner && !query.content && error.hasTag("quorate:member-unreachable")) return read(path, { ...query, content: "config" }, options);
     throw error;
   }
 }
@@ -91,14 +101,15 @@ export async function read(path, query = {}, options = {}) {
  * @param {string} module
  * @param {string} name
  * @param {object} input
+ * @param {Query} query
  */
-export async function invoke(module, name, input) {
+export async function invoke(module, name, input, query = {}) {
   const options = {
     method: "POST",
     headers: { "Content-Type": "application/yang-data+json" },
     body: JSON.stringify({ [`${module}:input`]: input }),
   };
-  const { body } = await request(`/restconf/operations/${module}:${name}`, {}, options);
+  const { body } = await request(`/restconf/operations/${module}:${name}`, query, options);
   return body[`${module}:output`] ?? {};
 }
 
@@ -117,5 +128,6 @@ export function patch(edits, query) {
     point,
   }));
   const body = JSON.stringify({ "ietf-yang-patch:yang-patch": { "patch-id": "Edited on the web page", edit } });
-  return request("/restconf/data", query, { method: "PATCH", headers: { "Content-Type": "application/yang-patch+json" }, body });
+  const options = { method: "PATCH", headers: { "Content-Type": "application/yang-patch+json" }, body };
+  return request("/restconf/data", { ...query, member: member.value ?? undefined }, options);
 }

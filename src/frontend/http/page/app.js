@@ -1,6 +1,6 @@
 // The entry point: shows the login or the frame with the views.
 
-import { user } from "./api.js";
+import { member, user } from "./api.js";
 import { unconfirmed } from "./countdown.js";
 import { fill } from "./dom.js";
 import { draft } from "./draft.js";
@@ -23,6 +23,10 @@ function show() {
   const { signal } = session;
   draft.persist(signal, `draft/${user.value}`, []);
   unconfirmed.persist(signal, `unconfirmed/${user.value}`, null);
+  // Pending changes stay with their member, whichever one answers after a reload.
+  const memberKey = `member/${user.value}`;
+  if (draft.value.length === 0 && !unconfirmed.value) sessionStorage.removeItem(memberKey);
+  member.persist(signal, memberKey, member.value);
   renewOnInput(signal);
   followCluster(signal);
   fill(document.body, frame(signal), toasts);

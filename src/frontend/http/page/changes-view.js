@@ -1,6 +1,6 @@
 // The pending changes, and their commit.
 
-import { ApiError, patch } from "./api.js";
+import { ApiError, member, patch } from "./api.js";
 import { unconfirmed } from "./countdown.js";
 import { difference } from "./difference.js";
 import { div, fill, html } from "./dom.js";
@@ -97,8 +97,9 @@ export function changesView(signal) {
     ask("Discard all changes?", ["The device stays as it is."], "Discard", () => draft.set([])),
   );
   const nothing = div("card", emptyState("changes", "No pending changes", html("a", { href: linkTo("") }, "Edit the configuration")));
-  draft.watch(signal, (edits) =>
-    fill(content, edits.length > 0 ? [card(`Pending (${edits.length})`, edits.map(editRow), discardAll), form] : nothing),
-  );
+  draft.watch(signal, (edits) => {
+    const title = `Pending (${edits.length})${member.value ? ` for ${member.value}` : ""}`;
+    fill(content, edits.length > 0 ? [card(title, edits.map(editRow), discardAll), form] : nothing);
+  });
   return div("page stack", heading("Changes", "Your edits stay in this browser tab until you commit them as one transaction."), content);
 }

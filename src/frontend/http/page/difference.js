@@ -4,7 +4,11 @@ import { div, html } from "./dom.js";
 import { valueText } from "./values.js";
 import { badge } from "./widgets.js";
 
-/** @typedef {{operation: keyof typeof KINDS, target: string, before?: unknown, after?: unknown, where?: string, point?: string}} Change */
+/**
+ * @typedef {{
+ *   operation: keyof typeof KINDS, target: string, before?: unknown, after?: unknown, where?: string, point?: string, member?: string
+ * }} Change
+ */
 
 const LINES_MAX = 200;
 const KINDS = /** @type {const} */ ({
@@ -34,11 +38,11 @@ function side(tag, data) {
 }
 
 /** @type {(change: Change, action?: HTMLElement) => HTMLElement} */
-export function difference({ operation, target, before, after, where = "after", point }, action) {
+export function difference({ operation, target, before, after, where = "after", point, member }, action) {
   const [text, tone] = KINDS[operation];
   return div(
     "difference",
-    div("row", badge(text, tone), div("code grow", target), action),
+    div("row", badge(text, tone), div("code grow", target), member && badge(`only ${member}`), action),
     side("del", before),
     side("ins", after),
     operation === "move" && div("code muted", point ? `${where} ${point}` : "to the first place"),

@@ -1,6 +1,6 @@
 // The top bar, and the view that the address selects: #VIEW or #configuration/PATH.
 
-import { user } from "./api.js";
+import { member, user } from "./api.js";
 import { changesView } from "./changes-view.js";
 import { clusterView } from "./cluster-view.js";
 import { configurationView } from "./configuration-view.js";
@@ -24,6 +24,19 @@ const VIEWS = /** @type {const} */ ([
 
 function leave() {
   return draft.value.length === 0 ? signOut() : ask("Sign out?", ["Your pending changes will be discarded."], "Sign out", signOut);
+}
+
+/** @param {AbortSignal} signal */
+function memberNotice(signal) {
+  const place = div("outcome");
+  cluster.watch(signal, (state) => {
+    const connected = state?.["member-name"];
+    const text =
+      `This tab shows and edits the data of ${member.value}, although ${connected} answers now. ` +
+      `To edit those of ${connected}, commit or discard your changes, and reload the page.`;
+    fill(place, member.value && connected && connected !== member.value && notice("info", text));
+  });
+  return place;
 }
 
 /** @type {(links: HTMLElement[], signal: AbortSignal) => HTMLElement} */
@@ -69,5 +82,6 @@ export function frame(signal) {
 
   addEventListener("hashchange", route, { signal });
   route();
-  return [topBar(links, signal), html("section", { class: "banners", "aria-label": "Notices" }, connection, countdown(signal)), main];
+  const notices = [connection, memberNotice(signal), countdown(signal)];
+  return [topBar(links, signal), html("section", { class: "banners", "aria-label": "Notices" }, notices), main];
 }

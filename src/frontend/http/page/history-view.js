@@ -1,12 +1,12 @@
 // The commit history, with differences and the rollback.
 
-import { invoke, read } from "./api.js";
+import { invoke, member, read } from "./api.js";
 import { difference } from "./difference.js";
 import { div, fill, html } from "./dom.js";
 import { icon } from "./icons.js";
 import { cluster } from "./live.js";
 import { ask, toast } from "./overlays.js";
-import { badge, button, deferred, emptyState, heading, localTime, notice } from "./widgets.js";
+import { badge, button, deferred, emptyState, heading, labelled, localTime, notice } from "./widgets.js";
 
 /** @typedef {{number: string, revision: string, user?: string, time?: string, origin?: string, comment?: string}} Commit */
 
@@ -16,8 +16,15 @@ const CHANGES_PER_PAGE = 100;
 function rollBack(revision) {
   const text =
     "A new commit restores the configuration of this revision at once, without a countdown. Later revisions stay in the history.";
-  ask(`Roll back to revision ${revision}?`, [text], "Roll back", async () => {
-    await invoke("quorate-cluster", "rollback-to-revision", { revision });
+  const others = (cluster.value?.member ?? []).map(({ name }) => name).filter((name) => name !== member.value);
+  const owner = html(
+    "select",
+    {},
+    [member.value, ...others].map((name) => html("option", {}, name)),
+  );
+  const choice = member.value !== null && labelled("With the node-local data of", owner);
+  ask(`Roll back to revision ${revision}?`, [text, choice], "Roll back", async () => {
+    await invoke("quorate-cluster", "rollback-to-revision", { revision }, choice ? { member: owner.value } : {});
     toast(notice("good", `Revision ${revision} was restored.`));
   });
 }

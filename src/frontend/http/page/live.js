@@ -1,6 +1,6 @@
 // Keeps the state of the cluster current. Events cause a read at once; lag has no events, so the page also polls.
 
-import { read } from "./api.js";
+import { member as editedMember, read } from "./api.js";
 import { Cell } from "./cell.js";
 
 /**
@@ -13,6 +13,7 @@ import { Cell } from "./cell.js";
  * @typedef {{
  *   "cluster-name"?: string, "member-name": string, leader?: string, term: string, revision: string, policy: string, phase: string,
  *   "read-only"?: boolean, "last-leadership-change"?: string, "confirmed-commit"?: {user?: string}, transactions?: {"last-commit"?: string},
+ *   "node-local"?: {local?: string[]},
  *   member?: Member[], alarm?: Alarm[], "member-alarm"?: Alarm[], application?: {name: string, presence: string, "revisions-behind"?: string}[]
  * }} ClusterState
  */
@@ -42,6 +43,7 @@ async function refresh() {
   try {
     const { value } = await read(STATE, {}, { signal: AbortSignal.timeout(5 * POLL_MS) });
     if (!value?.["member-name"]) throw new Error("You may not read the state of the cluster.");
+    if (value["node-local"]?.local) editedMember.set(editedMember.value ?? value["member-name"]);
     await addProgress(value);
     cluster.set(value);
     failure.set("");

@@ -1,6 +1,6 @@
 // Begins, renews and ends the session. Its cookie is not visible to scripts.
 
-import { request, user } from "./api.js";
+import { member, request, user } from "./api.js";
 
 const RENEWAL_MS = 60_000;
 
@@ -11,7 +11,9 @@ const RENEWAL_MS = 60_000;
 export async function signIn(credentials) {
   const headers = new Headers();
   if (credentials) headers.set("Authorization", `Basic ${btoa(String.fromCharCode(...new TextEncoder().encode(credentials)))}`);
-  user.set((await request("/session", {}, { method: "POST", headers })).body.user);
+  const { body } = await request("/session", {}, { method: "POST", headers });
+  if (user.value === null || member.value === null) member.set(body.member ?? null);
+  user.set(body.user);
 }
 
 export async function signOut() {

@@ -1,6 +1,6 @@
 //! Commits, exports, the history and rollbacks know whose node-local data they concern.
 
-use super::{HOSTNAME, hostname, own, refusal, route, settings, site, with};
+use super::{HOSTNAME, file_with, hostname, own, refusal, route, settings, site, with};
 use crate::shell::{quorate, script};
 use crate::support::agent::Settings;
 use crate::support::cluster::Cluster;
@@ -26,6 +26,12 @@ fn an_export_gives_its_node_local_data_to_no_other_member() {
         quorate(first, &format!("import {file}")).ok();
         cluster.session(0).holds("running", &(own(0) + &route("eth0")));
     }
+
+    let file = file_with(&cluster.nodes[0], &quorate(first, "cluster local").ok());
+    let edit = format!("cluster local --edit {file}");
+    quorate(second, &edit).fails_with(&format!("{edit} node-0"));
+    quorate(second, &format!("{edit} node-0")).ok();
+    quorate(first, &edit).ok();
 }
 
 #[test]

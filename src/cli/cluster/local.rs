@@ -4,15 +4,16 @@ use super::advice::{Line, Severity};
 use super::state::{self, ClusterStatus};
 use super::{CommandOutput, call};
 use crate::base::BASE_NAMESPACE;
-use crate::base::advice::shell_operand;
+use crate::base::advice::{shell_flag, shell_operand};
 use crate::cli::client::{NetconfClient, XmlElement};
 use crate::cli::file::read_text;
+use crate::management::export_mark::{marked_member, xml_mark};
 use crate::management::operational::cluster::NAMESPACE;
 use crate::shell::words::{printable, printable_xml};
 use crate::xml::Writer;
 use clap::{Args, Subcommand};
 use serde::Serialize;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// Show or change which data each member has for itself.
 ///
@@ -126,6 +127,7 @@ impl LocalArguments {
         let state = state::status(client)?;
         let member =
             self.member.as_deref().filter(|name| Some(*name) != state.member_name.as_deref());
+        let name = member.or(state.member_name.as_deref()).unwrap_or_default();
         let scope = |writer: &mut Writer<'_>| {
             writer.declare("qc", NAMESPACE).attribute("qc:scope", "local");
             member.inspect(|name| {
@@ -145,12 +147,16 @@ impl LocalArguments {
             let is_provisional = member.is_none() && state.node_local.provisional;
             let note = if is_provisional { "These data are provisional.\n" } else { "" }.to_owned();
             return Ok(CommandOutput {
-                result: as_document(&String::from_utf8_lossy(&reply)),
+                result: as_document(&String::from_utf8_lossy(&reply), name),
                 note,
                 status: 0,
             });
         };
         let text = read_text(file)?;
+        if self.member.is_none() {
+            check_owner(&state, &text, file)?;
+        }
+
         let reply = client.request(|writer| {
             scope(writer);
             writer.start("edit-config").start("target").empty("running").end("target");
@@ -158,7 +164,6 @@ impl LocalArguments {
             writer.text(&text).end("config");
             writer.end("edit-config");
         })?;
-        let name = member.or(state.member_name.as_deref()).unwrap_or_default();
         let mut text = match reply.is_provisional {
             true => format!(
                 "Changed the node-local data of {name} provisionally, because there is no leader.\n\
@@ -173,11 +178,28 @@ impl LocalArguments {
     }
 }
 
+/// Checks that a file for this member does not name another one.
+fn check_owner(state: &ClusterStatus, text: &str, file: &Path) -> anyhow::Result<()> {
+    let Some(owner) = marked_member(text) else { return Ok(()) };
+    let is_known = state.members.iter().any(|member| member.name == owner)
+        || state.node_local.former_member.contains(&owner);
+
+    anyhow::ensure!(
+        !is_known || state.member_name.as_ref() == Some(&owner),
+        "this file has the node-local data of {owner}. Name the member that gets them: \
+         quorate cluster local {} {}",
+        shell_flag("--edit", &file.to_string_lossy()),
+        shell_operand(&owner)
+    );
+    Ok(())
+}
+
 /// Returns the data in a reply as a file for `--edit`, with one element in each line.
-fn as_document(reply: &str) -> String {
+fn as_document(reply: &str, member: &str) -> String {
     let data = reply.split_once("<data>").and_then(|(_, rest)| rest.rsplit_once("</data>"));
     let (mut text, mut depth, mut is_after_end) =
         (format!("<config xmlns=\"{BASE_NAMESPACE}\">"), 1, false);
+    text += &format!("\n  {}", xml_mark(member));
     for piece in data.unwrap_or_default().0.split('<').skip(1) {
         let is_end = piece.starts_with('/');
         depth -= usize::from(is_end);

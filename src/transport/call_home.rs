@@ -6,6 +6,7 @@ use crate::base::limits::{CALL_HOME_CONNECT_S, CALL_HOME_PAUSE_S_MAX};
 use crate::base::time::WallTime;
 use crate::runtime::{clock, random};
 use std::io;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpStream;
@@ -15,7 +16,7 @@ use tokio::time::{sleep, timeout};
 /// The time between two looks at whether this node leads.
 const LOOK_PAUSE: Duration = Duration::from_millis(100);
 
-/// A connection that has lasted so long counts as a success.
+/// An established connection that has lasted so long counts as a success.
 const STEADY: Duration = Duration::from_secs(10);
 
 const FIRST_PAUSE: Duration = Duration::from_secs(1);
@@ -125,11 +126,15 @@ impl HomeCall {
                 dialled = dial => dialled,
             };
             let lasted = clock::stopwatch();
-            let ended = match dialled {
-                Ok(stream) => self.serve(stream, manager, &**protocol).await,
-                Err(error) => Err(error),
-            };
-            let has_succeeded = lasted() >= STEADY || ended.is_ok() && plan.period.is_some();
+            let (ended, is_established) =
+                match dialled.and_then(|socket| Ok((socket.peer_addr()?, Stream::new(socket)))) {
+                    Ok((source, stream)) => (
+                        self.serve(&stream, source, manager, &**protocol).await,
+                        stream.is_established(),
+                    ),
+                    Err(error) => (Err(error), false),
+                };
+            let has_succeeded = is_established && (lasted() >= STEADY || plan.period.is_some());
             let last_pause = if has_succeeded { Duration::ZERO } else { pause };
             (pause, attempts) = (next_pause(last_pause), attempts + 1);
             if has_succeeded {
@@ -147,12 +152,11 @@ impl HomeCall {
 
     async fn serve(
         &self,
-        stream: TcpStream,
+        stream: &Stream,
+        source: SocketAddr,
         manager: &str,
         protocol: &dyn Protocol,
     ) -> io::Result<()> {
-        let source = stream.peer_addr()?;
-        let stream = Stream::new(stream);
         let served =
             protocol.accept(stream.clone(), source, &self.around.tasks, &self.around.shutdown);
         let mut served =
@@ -173,14 +177,23 @@ impl HomeCall {
             // So does the request that has removed the manager.
             sleep(FIRST_PAUSE).await;
         };
-        tokio::select! {
+        // With a single endpoint, the manager may as well have all the time for a login.
+        let has_alternative = self.plan.borrow().endpoints.len() > 1;
+        let connect_timeout = self.plan.borrow().connect_timeout;
+        let is_silent = async {
+            sleep(connect_timeout).await;
+            !stream.has_input()
+        };
+
+        let result = tokio::select! {
             () = &mut served => return Ok(()),
-            () = loses_turn => {}
-            () = is_removed => {}
-        }
+            () = loses_turn => Ok(()),
+            () = is_removed => Ok(()),
+            true = is_silent, if has_alternative => Err(io::Error::other("the manager accepts the call, but stays silent")),
+        };
         stream.close();
         served.await;
-        Ok(())
+        result
     }
 }
 

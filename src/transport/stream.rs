@@ -32,6 +32,7 @@ pub(super) struct Stream {
 #[derive(Debug, Default)]
 struct StreamSignals {
     has_arrived: AtomicBool,
+    is_established: AtomicBool,
     arrived: Notify,
     output_ended: Notify,
 }
@@ -95,6 +96,16 @@ impl Stream {
     /// Returns whether the client has sent data.
     pub(super) fn has_input(&self) -> bool {
         self.signals.has_arrived.load(Ordering::Relaxed)
+    }
+
+    /// Records that the client has logged in with SSH, or has begun to speak inside of TLS.
+    pub(super) fn set_established(&self) {
+        self.signals.is_established.store(true, Ordering::Relaxed);
+    }
+
+    /// Returns whether the client has got as far as `set_established` says.
+    pub(super) fn is_established(&self) -> bool {
+        self.signals.is_established.load(Ordering::Relaxed)
     }
 
     /// Acknowledges received data immediately, and not together with a reply.

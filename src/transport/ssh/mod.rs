@@ -289,6 +289,7 @@ impl<S: Service> Accepted<S> {
             );
             return stream.close();
         };
+        stream.set_established();
         tokio::select! {
             result = &mut connection => return report(source, result),
             () = place.closed() => return stream.close(),

@@ -218,7 +218,13 @@ impl AsyncRead for SharedTls {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        Pin::new(&mut *lock(&self.0)).poll_read(context, buffer)
+        let mut tls = lock(&self.0);
+        let before = buffer.filled().len();
+        let result = Pin::new(&mut *tls).poll_read(context, buffer);
+        if buffer.filled().len() > before {
+            tls.get_ref().0.set_established();
+        }
+        result
     }
 }
 

@@ -322,3 +322,88 @@ fn endpoints_have_no_users_of_their_own() {
     agent.add_arguments(&["--feature", "ietf-ssh-server:local-users-supported"]);
     assert!(agent.try_run().unwrap_err().log.contains("[[users]]"));
 }
+
+#[test]
+fn a_setting_without_effect_is_refused_with_or_without_its_feature() {
+    let (mut agent, _files) = start();
+    let address = free_address();
+    let with = |parameters: &str, more: &str| {
+        listener(&address, &parameters.replacen('{', &format!("{{{more} "), 1))
+    };
+    let version = format!("<min xmlns:tls=\"{IETF}-tls-common\">tls:tls13");
+    let call = manager(&[&address], TLS, "persistent");
+    let cases = [
+        (
+            "hello-params",
+            with(TLS, "hello-params{tls-versions{min=13}}").replace("<min>13", &version),
+        ),
+        ("keepalives", with(TLS, "keepalives{test-peer-aliveness}")),
+        ("transport-params", with(SSH, "transport-params{mac{mac-alg=hmac-sha2-256}}")),
+        ("users", with(SSH, "client-authentication{users{user{name=a}}}")),
+        (
+            "keepalives",
+            call.replace(
+                "<remote-port>",
+                "<keepalives><idle-time>9</idle-time></keepalives><remote-port>",
+            ),
+        ),
+        ("local-port", call.replace("<remote-port>", "<local-port>9</local-port><remote-port>")),
+    ];
+    let check = |agent: &Agent| {
+        for (name, config) in &cases {
+            let message = agent.session().edit("running", config).error().message;
+            assert!(message.contains(&format!("{name} is not supported")), "{message}");
+        }
+    };
+    check(&agent);
+
+    agent.kill();
+    for module in ["tls-common", "tls-server", "ssh-common", "tcp-common", "tcp-client"] {
+        agent.add_arguments(&["--feature", &format!("ietf-{module}:*")]);
+    }
+    agent.run();
+    check(&agent);
+}
+
+#[test]
+fn a_stored_setting_without_effect_has_an_alarm_until_it_is_removed() {
+    let files = Certificates::new();
+    let address = free_address();
+    let with = |more: &str| listener(&address, &TLS.replacen('{', &format!("{{{more} "), 1));
+    let initial = files.path("initial.xml");
+    std::fs::write(
+        &initial,
+        stores(&files, KEY, CERTIFICATE) + &with("keepalives{test-peer-aliveness}"),
+    )
+    .unwrap();
+    let mut settings = configurable();
+    settings.file.insert_str(0, &format!("initial-config = {initial:?}\n"));
+    settings
+        .arguments
+        .extend(["--feature", "ietf-tls-server:tls-server-keepalives"].map(str::to_owned));
+
+    let agent = Agent::start_with(settings);
+    await_alarm(&agent, "transport-failed", "*keepalives is not supported*\n*");
+    files.session(&address, "boss").close();
+
+    set(&agent, &with("keepalives{test-peer-aliveness@delete}"));
+    await_no_alarm(&agent, "transport-failed");
+}
+
+#[test]
+fn a_call_leaves_a_manager_that_stays_silent_or_hangs_up() {
+    let (agent, _files) = start();
+    for (parameters, connection) in [(SSH, "persistent"), (TLS, "periodic")] {
+        let addresses = [(); 3].map(|()| free_address());
+        let [_silent, rude, last] =
+            addresses.each_ref().map(|address| TcpListener::bind(address).unwrap());
+        let config = manager(&addresses.each_ref().map(String::as_str), parameters, connection);
+        set(&agent, &config.replace("<max-attempts>", "<max-wait>1</max-wait><max-attempts>"));
+
+        for listener in [rude, last] {
+            listener.set_nonblocking(true).unwrap();
+            eventually("the next call", || listener.accept().ok());
+        }
+    }
+    assert!(agent.log().contains("stays silent"));
+}

@@ -3,6 +3,7 @@
 pub(crate) mod any_content;
 pub(crate) mod build;
 pub(crate) mod changes;
+mod endpoints;
 pub(crate) mod error;
 pub(crate) mod json;
 pub(crate) mod libyang;

@@ -64,8 +64,9 @@ pub(super) fn sealed(
     seed: Seed,
     mut edit: Option<Edit>,
 ) -> anyhow::Result<Option<Edit>> {
-    let sealed =
-        edit.as_mut().map_or(Ok(()), |edit| key_leafs(settings, schema).seal(schema, seed, edit));
+    let sealed = edit
+        .as_mut()
+        .map_or(Ok(()), |edit| key_leafs(settings, schema).seal_stored(schema, seed, edit));
     sealed.map(|()| edit).map_err(|error| {
         anyhow!("the configuration for this start is not valid: {}", error.message)
     })

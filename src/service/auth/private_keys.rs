@@ -48,8 +48,20 @@ impl KeyLeafs {
     /// Seals the private keys in an edit.
     ///
     /// # Errors
-    /// A key or a certificate cannot be read.
+    /// A key or a certificate cannot be read, or an endpoint gets a setting that would have no effect.
     pub(crate) fn seal(
+        &self,
+        schema: &Schema,
+        seed: Seed,
+        edit: &mut Edit,
+    ) -> Result<(), RequestError> {
+        let mut tops = edit.nodes.iter().filter(|top| self.0.contains(&top.node));
+        tops.try_for_each(|top| refuse_lacking(schema, &InstancePath::default(), top))?;
+        self.seal_stored(schema, seed, edit)
+    }
+
+    /// Does the same for the configuration of a start. A setting without effect raises an alarm there.
+    pub(crate) fn seal_stored(
         &self,
         schema: &Schema,
         seed: Seed,
@@ -58,6 +70,33 @@ impl KeyLeafs {
         let mut tops = edit.nodes.iter_mut().filter(|it| self.0.contains(&it.node));
         tops.try_for_each(|top| seal_below(schema, &Seal::of(seed), &InstancePath::default(), top))
     }
+}
+
+/// Refuses what an edit sets in a node that endpoints lack. The recursion is as deep as the schema.
+fn refuse_lacking(
+    schema: &Schema,
+    parent: &InstancePath,
+    node: &EditNode,
+) -> Result<(), RequestError> {
+    let path = parent.child(node.node, node.selector());
+    let children: &[EditNode] = match &node.value {
+        _ if removes(node.operation) => return Ok(()),
+        EditValue::Absent => return Ok(()),
+        EditValue::Container(children) => children,
+        EditValue::Entry(entry) => entry.children(),
+        EditValue::Leaf(_) | EditValue::Item(_) | EditValue::Any(_) => &[],
+    };
+
+    let is_setting = children.is_empty() && !schema.node(node.node).is_non_presence_container();
+    if is_setting
+        && let Some(name) = path.0.iter().find_map(|step| schema.lacking_setting(step.node))
+    {
+        let message = format!("{name} is not supported in the endpoints of this agent");
+        return Err(
+            RequestError::new(ErrorType::Application, ErrorTag::InvalidValue, message).at(path)
+        );
+    }
+    children.iter().try_for_each(|child| refuse_lacking(schema, &path, child))
 }
 
 /// The recursion is as deep as the schema.

@@ -200,6 +200,14 @@ impl<'a, S: Service> Planner<'a, S> {
         endpoint: Place<'a>,
         idle_s: u16,
     ) -> Result<PlannedEndpoint<'a>, String> {
+        // Edits refuse such a setting, but stored data can have it. To close the endpoint could lock its users out.
+        if let Some(name) = endpoint.schema.lacking_setting_in(endpoint.content) {
+            self.note(
+                endpoint,
+                Err(format!("{name} is not supported and has no effect: remove it")),
+            );
+        }
+
         let idle_timeout = (idle_s > 0).then(|| Duration::from_secs(idle_s.into()));
         if let Some(ssh) = endpoint.at("ssh") {
             let keys = ssh.entries("ssh-server-parameters/server-identity/host-key").map(|entry| {

@@ -119,6 +119,42 @@ fn each_refused_handshake_logs_its_reason() {
 }
 
 #[test]
+fn each_encoding_of_a_common_name_gives_the_same_user() {
+    let files = Certificates::new();
+    let server = Server::start(&files, "");
+    for (mask, form) in [("0x4", "T61STRING"), ("0x800", "BMPSTRING"), ("0x2000", "UTF8STRING")] {
+        files.run(&format!(
+            "printf '[req]\ndistinguished_name=name\nstring_mask=MASK:{mask}\n[name]\n' > old.cnf
+             openssl req -x509 {NEW_KEY} -config old.cnf -CA ca.crt -CAkey ca.key -utf8 -subj /CN=net_zoé -keyout old.key -out old.crt
+             openssl asn1parse -in old.crt | grep -aq {form}"
+        ));
+        server.check("-cert old.crt -key old.key => user net_zoé");
+    }
+}
+
+#[test]
+fn a_name_constraint_is_checked_or_reported_as_not_supported() {
+    let files = Certificates::new();
+    for (name, form) in [("hosts", "DNS"), ("mail", "email")] {
+        let extensions =
+            format!("{AUTHORITY}\nnameConstraints=critical,permitted;{form}:example.net");
+        files.issue(name, "ca", &extensions, "");
+    }
+    files.issue("inside", "hosts", "subjectAltName=DNS:a.example.net", "");
+    files.issue("outside", "hosts", "subjectAltName=DNS:a.example.org", "");
+    files.issue("desk", "mail", "subjectAltName=email:desk@example.net", "");
+
+    let server = Server::start(&files, "");
+    server.check(
+        "-cert inside.pem -cert_chain hosts.crt => user inside
+         -cert outside.pem -cert_chain hosts.crt => is outside the name constraints
+         -cert desk.pem -cert_chain mail.crt => has some that are not supported",
+    );
+    files.run("cat desk.crt >> ca.crt");
+    server.check("-cert desk.pem => user desk");
+}
+
+#[test]
 fn neither_a_trusted_client_nor_an_expired_authority_certifies_others() {
     let files = Certificates::new();
     files.issue("old", "ca", AUTHORITY, EXPIRED);

@@ -21,6 +21,9 @@ use std::sync::{Arc, OnceLock};
 /// ncclient reads so many bytes, and then waits for the socket. It would never see the rest of a longer record.
 const RECORD_BYTES_MAX: usize = 4096;
 
+/// The library signs with shorter keys of RSA than it verifies.
+const OWN_KEY_TYPES: &str =
+    "RSA with 2048, 3072 or 4096 bits, ECDSA with P-256 or P-384, or Ed25519";
 const KEY_TYPES: &str = "RSA with 2048 to 8192 bits, ECDSA with P-256 or P-384, or Ed25519";
 
 /// The certificate and the key of an endpoint, and the clients that it trusts.
@@ -46,7 +49,7 @@ impl TlsIdentity {
             .key_provider
             .load_private_key(key)
             .ok()
-            .ok_or_else(|| format!("the private key must be {KEY_TYPES}"))?;
+            .ok_or_else(|| format!("the private key must be {OWN_KEY_TYPES}"))?;
         let is_own = |der: &CertificateDer<'_>| {
             parse(der)
                 .is_ok_and(|it| key.public_key().is_some_and(|own| *own == *it.public_key().raw))

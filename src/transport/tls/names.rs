@@ -4,6 +4,7 @@ use serde::Deserialize;
 use sha2::Digest;
 use std::net::Ipv4Addr;
 use std::str::FromStr;
+use x509_parser::asn1_rs::{Any, Tag};
 use x509_parser::prelude::{GeneralName, X509Certificate};
 
 /// Bytes of the name of a user.
@@ -123,7 +124,7 @@ pub(super) fn user_of(
 fn name_in(certificate: &X509Certificate<'_>, map_type: MapType) -> Option<String> {
     if map_type == MapType::CommonName {
         // The last one is the most specific.
-        return certificate.subject().iter_common_name().last()?.as_str().ok().map(str::to_owned);
+        return directory_string(certificate.subject().iter_common_name().last()?.attr_value());
     }
     let mapped = |name: &GeneralName<'_>| match (name, map_type) {
         (GeneralName::RFC822Name(address), MapType::SanRfc822Name | MapType::SanAny) => address
@@ -141,4 +142,24 @@ fn name_in(certificate: &X509Certificate<'_>, map_type: MapType) -> Option<Strin
         _ => None,
     };
     certificate.subject_alternative_name().ok()??.value.general_names.iter().find_map(mapped)
+}
+
+/// Converts each form of a `DirectoryString` (RFC 5280, 4.1.2.4) to UTF-8 (RFC 7407, 4.1).
+fn directory_string(value: &Any<'_>) -> Option<String> {
+    let bytes_per_character = match value.tag() {
+        Tag::Utf8String | Tag::PrintableString | Tag::Ia5String | Tag::NumericString => {
+            return String::from_utf8(value.data.to_vec()).ok();
+        }
+        // OpenSSL reads and writes it as Latin-1.
+        Tag::TeletexString => 1,
+        Tag::BmpString => 2,
+        Tag::UniversalString => 4,
+        _ => return None,
+    };
+
+    let character = |bytes: &[u8]| {
+        let number = bytes.iter().fold(0, |high, low| high << 8 | u32::from(*low));
+        char::from_u32(number).filter(|_| bytes.len() == bytes_per_character)
+    };
+    value.data.chunks(bytes_per_character).map(character).collect()
 }

@@ -7,7 +7,7 @@ use rustls::CertificateError;
 use rustls::pki_types::{CertificateDer, SignatureVerificationAlgorithm, UnixTime};
 use std::collections::BTreeSet;
 use webpki::{EndEntityCert, KeyUsage, anchor_from_trusted_cert};
-use x509_parser::prelude::{ASN1Time, ParsedExtension, X509Certificate};
+use x509_parser::prelude::{ASN1Time, GeneralName, ParsedExtension, X509Certificate};
 
 /// The clients that an endpoint accepts.
 #[derive(Debug, Clone, Default)]
@@ -165,7 +165,7 @@ impl ClientTrust {
             }
             verified => verified.map_err(|error| {
                 let invalid = others.into_iter().find(|(der, _)| verify(&[der]).is_ok());
-                invalid.map_or_else(|| explained(client, presented, &error), |(_, why)| why)
+                invalid.map_or_else(|| explained(self, client, presented, &error), |(_, why)| why)
             }),
         }
     }
@@ -207,7 +207,20 @@ impl ClientTrust {
     }
 }
 
+/// Returns whether an authority constrains a form of names that the library always refuses then.
+fn has_unsupported_constraint(der: &[u8]) -> bool {
+    let Ok(authority) = parse(der) else { return false };
+    let Ok(Some(constraints)) = authority.name_constraints() else { return false };
+
+    [&constraints.value.permitted_subtrees, &constraints.value.excluded_subtrees]
+        .into_iter()
+        .flatten()
+        .flatten()
+        .any(|subtree| !matches!(subtree.base, GeneralName::DNSName(_) | GeneralName::IPAddress(_)))
+}
+
 fn explained(
+    trust: &ClientTrust,
     client: &X509Certificate<'_>,
     presented: &Presented<'_>,
     error: &webpki::Error,
@@ -215,7 +228,17 @@ fn explained(
     use webpki::Error;
     let last = presented.intermediates.last().and_then(|der| parse(der).ok());
     let issuer = last.as_ref().unwrap_or(client).issuer();
+    let mut authorities = presented.intermediates.iter().chain(&trust.authorities);
     match error {
+        Error::NameConstraintViolation => {
+            let reason = if authorities.any(|der| has_unsupported_constraint(der)) {
+                "name constraints refuse the certificate, and an authority has some that are not supported: only those \
+                 on DNS names and IP addresses are. Trust the client's own certificate, or use another authority"
+            } else {
+                "a name in the certificate is outside the name constraints of its authority"
+            };
+            (CertificateError::ApplicationVerificationFailure, reason.to_owned())
+        }
         Error::UnknownIssuer => (
             CertificateError::UnknownIssuer,
             format!("the issuer {issuer} is no trusted authority: add it to them, or let the client send its intermediate certificates"),

@@ -104,11 +104,21 @@ fn load(path: &Path, file: File) -> Result<PrivateKey, HostKeyError> {
     let unreadable = |source| HostKeyError::Unreadable { path: path.to_owned(), source };
     let metadata = file.metadata().map_err(unreadable)?;
     let mode = metadata.mode() & 0o7777;
-    let is_own_group = metadata.gid() == rustix::process::getegid().as_raw();
-    let forbidden = if is_own_group { 0o037 } else { 0o077 };
+    // The `fsGroup` of Kubernetes is a supplementary group, and may write all files of a volume.
+    let mut groups = rustix::process::getgroups().unwrap_or_default();
+    groups.push(rustix::process::getegid());
+    let is_own_group = groups.iter().any(|group| group.as_raw() == metadata.gid());
+    let forbidden = if is_own_group { 0o007 } else { 0o077 };
     if mode & forbidden != 0 {
-        return Err(HostKeyError::TooOpen { path: path.to_owned(), mode });
+        // A mounted secret has the mode 0644, and `chmod` cannot change it.
+        let is_read_only = rustix::fs::fstatvfs(&file)
+            .is_ok_and(|mount| mount.f_flag.contains(rustix::fs::StatVfsMountFlags::RDONLY));
+        if !is_read_only {
+            return Err(HostKeyError::TooOpen { path: path.to_owned(), mode });
+        }
+        tracing::warn!(path = %path.display(), "others can read the host key: mount it with mode 0440");
     }
+
     let text = operator_file::read(file).map_err(unreadable)?;
     // The library would skip lines with white space around them.
     let lines: Vec<_> = text.lines().map(str::trim).collect();

@@ -3,8 +3,8 @@
 use super::pool::{HandshakeProgress, Pool};
 use super::{Episode, Source};
 use crate::base::limits::{
-    ADMISSION_KNOWN_SOURCES_MAX, ADMISSION_RESERVED_PLACES, PEER_UNAUTHENTICATED_MAX, SSH_IDLE_MAX,
-    SSH_UNAUTHENTICATED_MAX,
+    ADMISSION_KNOWN_SOURCES_MAX, ADMISSION_RESERVED_PLACES, LOGIN_FLOOD_MS, LOGIN_WAIT_MS,
+    PEER_UNAUTHENTICATED_MAX, SSH_IDLE_MAX, SSH_UNAUTHENTICATED_MAX,
 };
 use crate::base::time::Timestamp;
 use std::collections::{BTreeMap, BTreeSet};
@@ -67,6 +67,10 @@ struct Unauthenticated {
     /// Connections that were told to close, and still have a file descriptor.
     closing: BTreeSet<ConnectionId>,
     episode: Episode,
+    /// The time at which a connection was last closed to make room.
+    displaced_at: Option<Timestamp>,
+    /// The time at which a new connection first found no place, after the last login.
+    full_since: Option<Timestamp>,
 }
 
 /// The sources from which a client or member has authenticated, numbered in the order of their
@@ -99,7 +103,7 @@ impl KnownSources {
 impl Unauthenticated {
     fn new(limit: usize) -> Self {
         let (closing, episode) = (BTreeSet::new(), Episode::default());
-        Self { waiting: Pool::new(limit), closing, episode }
+        Self { waiting: Pool::new(limit), closing, episode, displaced_at: None, full_since: None }
     }
 
     fn enter(
@@ -125,6 +129,7 @@ impl Unauthenticated {
 
     fn close(&mut self, now: Timestamp, id: ConnectionId) -> Option<Close> {
         self.closing.insert(id);
+        self.displaced_at = Some(now);
         Some(Close { id, is_first: self.episode.begins(now) })
     }
 }
@@ -170,6 +175,19 @@ impl Connections {
         }
     }
 
+    /// Returns whether a new connection of SSH or TLS should wait, because a login may soon free a
+    /// place. Only logins prolong the wait, so that strangers cannot slow down the listener.
+    pub(crate) fn awaits_logins(&mut self, now: Timestamp) -> bool {
+        let Unauthenticated { waiting, displaced_at, full_since, .. } = &mut self.ssh;
+        let is_recent = |time: &Timestamp| now.ms_since(*time) < LOGIN_FLOOD_MS;
+        if waiting.len() < waiting.limit() || displaced_at.as_ref().is_some_and(is_recent) {
+            return false;
+        }
+
+        full_since.take_if(|since| !is_recent(since));
+        now.ms_since(*full_since.get_or_insert(now)) < LOGIN_WAIT_MS
+    }
+
     /// Records the progress of a connection that has not authenticated yet.
     pub(crate) fn advance(&mut self, id: ConnectionId, to: HandshakeProgress) {
         self.ssh.waiting.advance(id, to);
@@ -199,6 +217,7 @@ impl Connections {
     ) -> Option<Close> {
         // If the connection was told to close at the same moment, it still closes.
         self.known.add(self.ssh.waiting.remove(id)?);
+        self.ssh.full_since = None;
         self.users.insert(id, (user.to_owned(), 0));
         self.became_idle(now, id, user)
     }

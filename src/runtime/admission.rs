@@ -26,6 +26,8 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// The time that a listener waits for the end of connections that are being closed. After that, it
 /// refuses new ones.
 const CLOSING_TIMEOUT: Duration = Duration::from_secs(1);
+/// The time after which a connection that waits for logins asks again.
+const LOGIN_PAUSE: Duration = Duration::from_millis(2);
 
 /// The admission control of one node. All listeners share it.
 #[derive(Debug, Clone)]
@@ -140,6 +142,13 @@ impl AdmissionControl {
         };
         if timeout(CLOSING_TIMEOUT, wait).await.is_err() {
             tracing::debug!(?listener, "closing connections takes too long, refusing new ones");
+        }
+    }
+
+    /// Waits while a new connection of SSH or TLS would displace one that is about to log in.
+    pub(crate) async fn await_logins(&self) {
+        while self.lock().connections.awaits_logins(clock::now()) {
+            tokio::time::sleep(LOGIN_PAUSE).await;
         }
     }
 

@@ -70,7 +70,9 @@ impl Surroundings {
         loop {
             let accept = async {
                 admission.ready(Listener::Ssh).await;
-                listener.accept().await
+                let accepted = listener.accept().await?;
+                admission.await_logins().await;
+                io::Result::Ok(accepted)
             };
             let accepted = tokio::select! {
                 () = shutdown.requested() => return,

@@ -8,14 +8,24 @@ pub(crate) const HTTP_PATIENCE_S: u64 = 10;
 pub(crate) const HTTP_BODY_RATE_MIN: usize = 1 << 10;
 /// Seconds for which the connection of a user stays open without a request. Load balancers often wait for 60.
 pub(crate) const HTTP_IDLE_S: u64 = 75;
-/// Open requests on one connection.
-pub(crate) const HTTP_REQUESTS_MAX: u32 = 64;
+/// Open requests on one connection. A client holds back further ones.
+pub(crate) const HTTP_REQUESTS_MAX: u32 = 256;
+/// Streams without an end among them. Further ones are refused, so that no request is held back for ever.
+pub(crate) const HTTP_STREAMS_MAX: usize = 224;
+/// Requests on one connection that the client has cancelled before they could begin. More end the connection.
+pub(crate) const HTTP_CANCELLED_MAX: usize = 1024;
+/// Bytes of one reply that wait in the library of HTTP/2.
+pub(crate) const HTTP_SEND_BUFFER_BYTES: usize = 32 << 10;
 /// Seconds between two comments in an idle event stream.
 pub(crate) const HTTP_KEEPALIVE_S: u64 = 15;
 /// Edits in one YANG Patch.
 pub(crate) const PATCH_EDITS_MAX: usize = 100_000;
 /// Attempts at an edit whose targets others change at the same time.
 pub(crate) const EDIT_ATTEMPTS_MAX: usize = 64;
+/// Milliseconds without a login after which a new connection of SSH or TLS no longer waits for a place.
+pub(crate) const LOGIN_WAIT_MS: u64 = 3_000;
+/// Milliseconds after a displaced connection in which no new one waits.
+pub(crate) const LOGIN_FLOOD_MS: u64 = 10_000;
 /// Logins that are remembered, so that their passwords need not be hashed again.
 pub(crate) const REMEMBERED_LOGINS_MAX: usize = 1024;
 /// Milliseconds for which a login is remembered, and the same if an application has checked it.

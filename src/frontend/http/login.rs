@@ -16,7 +16,7 @@ use crate::service::auth::tickets::LoginTicket;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use hyper::http::request::Parts;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::time::timeout;
 
@@ -98,7 +98,7 @@ impl WebClient {
             client.ok_or_else(|| unauthorized("log in with a password or a certificate"))?;
         self.admitted.get_or_init(|| {
             self.place.user_authenticated(&client.identity.user);
-            InSession::new(&self.place)
+            Mutex::new(Some(InSession::new(&self.place)))
         });
         let source_host = Some(self.source.ip().to_canonical().to_string());
         Ok(AuthenticatedClient { transport, source_host, ..client })
@@ -151,9 +151,12 @@ impl WebClient {
         let text = ticket.map(|it| {
             it.signed(&self.service.secret("ticket"), &self.logins.accounts, clock::wall())
         });
+        let cluster = self.service.cluster();
+        // With node-local data, the page must name this member, whichever one gets its later requests.
+        let member = (!cluster.layout.is_empty()).then_some(&cluster.node_name);
         let reply = HttpReply::text(
             "application/json",
-            serde_json::json!({ "user": &*client.identity.user }).to_string(),
+            serde_json::json!({ "user": &*client.identity.user, "member": member }).to_string(),
         );
         Ok(reply
             .with_some("set-cookie", text.map(|text| format!("{COOKIE}{text}; {COOKIE_RULES}"))))

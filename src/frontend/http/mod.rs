@@ -20,7 +20,8 @@ use self::login::Logins;
 use self::sessions::SessionPool;
 use self::subscriptions::WebSubscriptions;
 use crate::base::limits::{
-    DRAIN_TIMEOUT_S, HTTP_HEAD_BYTES_MAX, HTTP_IDLE_S, HTTP_PATIENCE_S, HTTP_REQUESTS_MAX,
+    DRAIN_TIMEOUT_S, HTTP_CANCELLED_MAX, HTTP_HEAD_BYTES_MAX, HTTP_IDLE_S, HTTP_PATIENCE_S,
+    HTTP_REQUESTS_MAX, HTTP_SEND_BUFFER_BYTES,
 };
 use crate::base::time::Timestamp;
 use crate::runtime::admission::{AdmissionControl, ConnectionPlace, InSession};
@@ -51,8 +52,8 @@ struct WebClient {
     /// The user that the certificate of the client names.
     certified: Option<String>,
     place: Arc<ConnectionPlace>,
-    /// Set at the first login. Strangers cannot displace the connection after it.
-    admitted: OnceLock<InSession>,
+    /// Set at the first login. Strangers cannot displace the connection after it, until it is idle.
+    admitted: OnceLock<Mutex<Option<InSession>>>,
     sessions: Arc<SessionPool>,
     /// The time of the last request.
     asked_at: Mutex<Option<Timestamp>>,
@@ -107,6 +108,8 @@ async fn serve(
     if is_http2 {
         let mut served = http2::Builder::new(TokioExecutor::new())
             .max_concurrent_streams(HTTP_REQUESTS_MAX)
+            .max_pending_accept_reset_streams(HTTP_CANCELLED_MAX)
+            .max_send_buf_size(HTTP_SEND_BUFFER_BYTES)
             .max_header_list_size(HTTP_HEAD_BYTES_MAX.into())
             .serve_connection(TokioIo::new(stream), respond);
         return client.drive(&mut served, |it| it.graceful_shutdown()).await;
@@ -132,20 +135,36 @@ impl WebClient {
         close: fn(Pin<&mut C>),
     ) {
         let mut shutdown = self.service.shutdown();
-        let grace = tokio::select! {
+        tokio::select! {
             biased;
             result = &mut *served => return result.unwrap_or_else(|error| tracing::debug!(%error, "a connection of HTTP has failed")),
-            () = shutdown.requested() => Duration::from_secs(DRAIN_TIMEOUT_S),
-            () = self.idle() => FAREWELL,
-        };
+            () = shutdown.requested() => {}
+            () = self.idle() => {}
+        }
         close(Pin::new(served));
-        drop(timeout(if self.sessions.is_in_use() { grace } else { FAREWELL }, served).await);
+
+        // A slow client may still be reading the end of a reply from the buffers on its way.
+        if let Some(in_session) = self.admitted.get()
+            && !shutdown.is_requested()
+        {
+            self.sessions.keep_idle(0);
+            *lock(in_session) = None;
+            tokio::select! {
+                _ = timeout(self.service.limits().write_stall_timeout, &mut *served) => return,
+                () = shutdown.requested() => {}
+            }
+        }
+
+        let grace =
+            if self.sessions.is_in_use() { Duration::from_secs(DRAIN_TIMEOUT_S) } else { FAREWELL };
+        drop(timeout(grace, served).await);
     }
 
     async fn idle(&self) {
         let mut active_at = clock::now();
         loop {
             sleep(Duration::from_secs(1)).await;
+            self.sessions.keep_idle(1);
             active_at = if self.sessions.is_in_use() {
                 clock::now()
             } else {

@@ -1,7 +1,8 @@
 //! The sessions of one connection. Each open request has one of its own, so requests count against the limits on sessions.
 
 use crate::agent::event::EndCause;
-use crate::management::error::ErrorTag;
+use crate::base::limits::HTTP_STREAMS_MAX;
+use crate::management::error::{ErrorTag, ErrorType, RequestError};
 use crate::restconf::fault::HttpFault;
 use crate::runtime::admission::AdmissionControl;
 use crate::runtime::connection::AuthenticatedClient;
@@ -9,14 +10,15 @@ use crate::runtime::lock;
 use crate::runtime::tasks::boxed;
 use crate::service::{ClientSession, SessionService};
 use std::ops::Deref;
-use std::sync::{Arc, Mutex};
-use tokio::sync::oneshot;
+use std::sync::{Arc, Mutex, OnceLock};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
 /// The sessions that wait for the next request of their user.
 pub(super) struct SessionPool {
     service: SessionService,
     admission: AdmissionControl,
     idle: Mutex<Vec<PooledSession>>,
+    streams: Arc<Semaphore>,
 }
 
 struct PooledSession {
@@ -26,11 +28,25 @@ struct PooledSession {
 }
 
 /// A session in use. It ends unless it is given back, because the request of a client that has left may still be open.
-pub(super) struct SessionLease(PooledSession, Arc<SessionPool>);
+pub(super) struct SessionLease {
+    pooled: PooledSession,
+    pool: Arc<SessionPool>,
+    stream: OnceLock<OwnedSemaphorePermit>,
+}
 
 impl SessionPool {
     pub(super) fn new(service: SessionService, admission: AdmissionControl) -> Self {
-        Self { service, admission, idle: Mutex::default() }
+        Self {
+            service,
+            admission,
+            idle: Mutex::default(),
+            streams: Arc::new(Semaphore::new(HTTP_STREAMS_MAX)),
+        }
+    }
+
+    /// Ends the waiting sessions beyond this number, because they count against the limits too.
+    pub(super) fn keep_idle(&self, count: usize) {
+        lock(&self.idle).truncate(count);
     }
 
     /// Returns whether a request has a session.
@@ -46,7 +62,7 @@ impl SessionPool {
         let mut idle = lock(&self.idle);
         idle.retain(|it| !it.alive.is_closed() && it.session.client().identity == client.identity);
         if let Some(known) = idle.pop() {
-            return Ok(SessionLease(known, Arc::clone(self)));
+            return Ok(SessionLease::new(known, self));
         }
         let place = self
             .admission
@@ -63,13 +79,30 @@ impl SessionPool {
             drop(place);
             owned.end(cause).await;
         }));
-        Ok(SessionLease(PooledSession { session, alive }, Arc::clone(self)))
+        Ok(SessionLease::new(PooledSession { session, alive }, self))
     }
 }
 
 impl SessionLease {
+    fn new(pooled: PooledSession, pool: &Arc<SessionPool>) -> Self {
+        Self { pooled, pool: Arc::clone(pool), stream: OnceLock::new() }
+    }
+
+    /// Counts the request among those that have no end.
+    pub(super) fn begin_stream(&self) -> Result<(), RequestError> {
+        let permit = Arc::clone(&self.pool.streams).try_acquire_owned().map_err(|_none| {
+            let message =
+                format!("a connection has at most {HTTP_STREAMS_MAX} streams: open another one");
+            RequestError::new(ErrorType::Protocol, ErrorTag::ResourceDenied, message)
+        })?;
+        self.stream.get_or_init(|| permit);
+        Ok(())
+    }
+
     pub(super) fn give_back(self) {
-        lock(&self.1.idle).push(self.0);
+        let open_requests = Arc::strong_count(&self.pool) - 1;
+        lock(&self.pool.idle).push(self.pooled);
+        self.pool.keep_idle(open_requests);
     }
 }
 
@@ -77,6 +110,6 @@ impl Deref for SessionLease {
     type Target = ClientSession;
 
     fn deref(&self) -> &ClientSession {
-        &self.0.session
+        &self.pooled.session
     }
 }

@@ -25,6 +25,7 @@ pub(super) async fn open(
     request: Subscribe,
     encoding: Encoding,
 ) -> Result<ReplyBody, RequestError> {
+    session.begin_stream()?;
     let ((sender, body), (tell, begun)) = (ReplyBody::channel(&session), oneshot::channel());
     tokio::spawn(boxed(async move {
         let subscribed = session.subscribe(request).await;

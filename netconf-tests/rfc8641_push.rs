@@ -427,6 +427,31 @@ fn on_change_leaves_out_providers_and_the_capabilities_say_so() {
     }
 }
 
+#[test]
+fn stalled_subscribers_get_long_updates_whole_and_as_of_their_time() {
+    let agent = agent();
+    let kind = "é".repeat(300);
+    let ports =
+        String::from_iter((0..1_000).map(|name| format!("port{{name={name} kind={kind}}} ")));
+    let mut changes = Subscriber::slow(&agent);
+    changes.establish(&terms("running", "a:rack", ONLY_CHANGES));
+    edit(&agent, &format!("rack{{{ports}}}"));
+
+    let stalled = ["port{name=7 kind=a} dns=b", "port@delete{name=9} dns=a"].map(|change| {
+        edit(&agent, &format!("rack{{{change}}}"));
+        let mut subscriber = Subscriber::slow(&agent);
+        let expected = content(&subscriber.read("operational", "a:rack"));
+        subscriber.establish(&terms("operational", "a:rack", HOURLY));
+        (subscriber, expected)
+    });
+
+    edit(&agent, "rack{label=later}");
+    for (mut subscriber, expected) in stalled {
+        assert!(content(subscriber.next().content.child("datastore-contents")) == expected);
+    }
+    assert_eq!(changes.next().raw.matches(&kind).count(), 1_000);
+}
+
 mod long {
     use super::{HOURLY, ONLY_CHANGES, Subscriber, agent, content, edit, terms};
 

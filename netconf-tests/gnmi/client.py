@@ -102,6 +102,8 @@ class Client:
         credentials = grpc.ssl_channel_credentials(Path(authority).read_bytes(), own, own)
         # Without the probe, the window stays small while the client reads nothing.
         options = [("grpc.enable_http_proxy", 0), ("grpc.http2.bdp_probe", 0)]
+        # Equal channels of one process would share their connection.
+        options.append(("grpc.use_local_subchannel_pool", 1))
         self.channel = grpc.secure_channel(address, credentials, options)
         pool = descriptor_pool.DescriptorPool(ProtoReflectionDescriptorDatabase(self.channel))
         self.methods = pool.FindServiceByName("gnmi.gNMI").methods_by_name
@@ -236,4 +238,5 @@ def main():
         print(" ".join(answer), flush=True)
 
 
-main()
+if __name__ == "__main__":
+    main()

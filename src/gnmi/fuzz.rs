@@ -4,8 +4,8 @@ use super::notifications::Extent;
 use super::proto::subscribe_request::Request;
 use super::proto::typed_value::Value;
 use super::proto::{
-    GetRequest, GetResponse, Path, PathElem, SetRequest, SubscribeRequest, Subscription,
-    SubscriptionList, TypedValue, Update,
+    GetRequest, GetResponse, Notification, Path, PathElem, SetRequest, SubscribeRequest,
+    Subscription, SubscriptionList, TypedValue, Update,
 };
 use super::query::{Query, Subscriptions};
 use super::set::{BatchStart, SetPlan, SetStep};
@@ -13,12 +13,14 @@ use crate::base::steps::Steps;
 use crate::datastore::apply::apply_edit;
 use crate::fuzz::{Chance, FuzzTarget, run};
 use crate::management::editing::edit_of;
+use crate::push::pieces::UpdatePrinter;
 use crate::push::selection::DataUpdate;
 use crate::yang::build::ParsedContent;
 use crate::yang::json::parse::JsonParser;
 use crate::yang::libyang::{CompileOptions, compile};
 use crate::yang::tree::Tree;
 use prost::Message;
+use std::sync::Arc;
 
 const MODULE: &str = "module m { yang-version 1.1; namespace urn:m; prefix m; container c { leaf-list v { type string; }
     list l { key 'a b'; leaf a { type string; } leaf b { type int8; } anydata x; leaf y { type empty; } } } }";
@@ -86,10 +88,11 @@ fn gnmi() {
         sources: vec![("m".into(), MODULE.into())],
         ..CompileOptions::default()
     };
-    let schema = &compile(&options).unwrap();
+    let schema = &Arc::new(compile(&options).unwrap());
     let root =
         JsonParser::lenient(schema, ParsedContent::Configuration).object(None, DATA).unwrap();
     let update = DataUpdate { after: Tree { root, ..Tree::default() }, ..DataUpdate::default() };
+    let update = Arc::new(update);
     let check = |input: &[u8], _: &mut Chance| {
         let steps = Steps::only(1 << 20);
         let mut queries = Query::of_get(schema, input, &steps).unwrap_or_default();
@@ -102,8 +105,14 @@ fn gnmi() {
         for (query, extent) in
             queries.iter().flat_map(|it| [(it, Extent::Get), (it, Extent::Changes)])
         {
-            for bytes in query.notifications(schema, &update, extent, &steps).unwrap_or_default() {
-                assert_eq!(GetResponse::decode(bytes).unwrap().notification.len(), 1);
+            let mut printer = query.printer(schema, &update, extent);
+            while let Ok(Some(bytes)) = printer.next(&steps) {
+                match extent {
+                    Extent::Get => {
+                        assert!(!Notification::decode(&*bytes).unwrap().update.is_empty())
+                    }
+                    _ => assert_eq!(GetResponse::decode(&*bytes).unwrap().notification.len(), 1),
+                }
             }
         }
         let plan = SetPlan::parse(schema, input.to_vec().into());

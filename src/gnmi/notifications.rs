@@ -3,16 +3,17 @@
 //! Each update has its whole path, because pygnmi joins notifications and keeps only the last prefix. The elements of
 //! that path are encoded once for all leafs below them.
 
+mod printer;
+
+use self::printer::{LongJson, WalkProgress};
 use super::path::PatternStep;
-use super::proto::{Encoding, Notification, Path, SubscribeResponse, subscribe_response};
-use super::query::Query;
-use super::values::ValueWriter;
-use crate::base::limits::GNMI_NOTIFICATION_BYTES;
-use crate::base::steps::{Steps, Stopped};
+use super::proto::{Encoding, SubscribeResponse, subscribe_response};
+use super::values::{Halt, ValueWriter, entries_after};
+use crate::base::limits::UPDATE_PIECE_BYTES;
 use crate::base::time::EventTime;
-use crate::push::selection::DataUpdate;
-use crate::yang::schema::{NodeId, Schema};
-use crate::yang::tree::{ChildRef, Container, ListEntries};
+use crate::push::pieces::Pieces;
+use crate::yang::schema::NodeId;
+use crate::yang::tree::{ChildRef, Container, Key, ListEntries};
 use bytes::Bytes;
 use prost::Message;
 use prost::encoding::{WireType, encode_key, encode_varint, message, uint32};
@@ -20,6 +21,12 @@ use prost::encoding::{WireType, encode_key, encode_varint, message, uint32};
 /// The numbers of fields in `Notification`.
 const UPDATE: u32 = 4;
 const DELETE: u32 = 5;
+/// The numbers of fields in `TypedValue`.
+const JSON_VAL: u32 = 10;
+const JSON_IETF_VAL: u32 = 11;
+
+/// Changed entries of a list that are looked up again for each piece. For more, all entries are visited.
+const UNSHARED_ENTRIES_MAX: usize = 1_024;
 
 /// The data that notifications contain.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -51,63 +58,38 @@ pub(crate) fn sync_response() -> Bytes {
     .into()
 }
 
-impl Query {
-    /// Returns messages that have a notification as their first field, as the responses of Get and Subscribe do. Each
-    /// byte is a step.
-    pub(crate) fn notifications(
-        &self,
-        schema: &Schema,
-        update: &DataUpdate,
-        extent: Extent,
-        steps: &Steps<'_>,
-    ) -> Result<Vec<Bytes>, Stopped> {
-        let prefix = Some(self.path.prefix.clone()).filter(|it| *it != Path::default());
-        let head =
-            Notification { timestamp: timestamp(update.time), prefix, ..Notification::default() }
-                .encode_to_vec();
-        let (path, open, done) = Default::default();
-        let mut walk = UpdateWalk {
-            values: ValueWriter { schema, style: &self.style, steps },
-            extent,
-            omits_updates: false,
-            head,
-            path,
-            open,
-            done,
-        };
-        let mut sides = [Some(&update.before.root), Some(&update.after.root)];
-        // The data of a failed provider are neither deleted nor repeated.
-        if let (Some(current), Extent::Everything { .. }) = (&update.current, extent) {
-            (walk.extent, walk.omits_updates) = (Extent::Changes, true);
-            self.walk(&mut walk, sides)?;
-            (walk.extent, walk.omits_updates) = (extent, false);
-            sides = [None, Some(&current.root)];
-        }
-        self.walk(&mut walk, sides)?;
-        walk.close();
-        Ok(walk.done)
-    }
-
-    fn walk(&self, walk: &mut UpdateWalk<'_>, sides: Sides<&Container>) -> Result<(), Stopped> {
-        self.path
-            .patterns
-            .iter()
-            .try_for_each(|it| walk.instance(None, sides, it, self.style.levels))
-    }
+/// Returns the field of a `GetResponse` for the pieces of `Extent::Get`.
+pub(crate) fn get_response_field(notification: Pieces) -> Pieces {
+    let mut head = Vec::new();
+    begin(1, notification.total_bytes(), &mut head);
+    notification.between(head, Vec::new())
 }
 
+/// The item at which a loop of the walk goes on in the next piece.
+enum WalkPosition {
+    Child(NodeId),
+    Unshared(usize),
+    /// `kept` of the entries before it are in the old list too.
+    NewEntry {
+        after: Option<Key>,
+        kept: usize,
+    },
+    OldEntry {
+        after: Option<Key>,
+    },
+}
+
+/// Writes one piece. When that is full, each loop notes its position, and the next walk descends there.
 /// The recursion is as deep as the schema.
 struct UpdateWalk<'a> {
     values: ValueWriter<'a>,
     extent: Extent,
     omits_updates: bool,
-    /// The fields that all notifications have.
-    head: Vec<u8>,
     /// The fields of the current path.
     path: Vec<u8>,
     /// The updates and deletes of the current notification.
     open: Vec<u8>,
-    done: Vec<Bytes>,
+    progress: &'a mut WalkProgress,
 }
 
 impl UpdateWalk<'_> {
@@ -118,7 +100,7 @@ impl UpdateWalk<'_> {
         sides @ [old, new]: Sides<&Container>,
         rest: &[PatternStep],
         levels: u32,
-    ) -> Result<(), Stopped> {
+    ) -> Result<(), Halt> {
         self.values.steps.take(1)?;
         if self.extent == Extent::Changes && old.zip(new).is_some_and(|(old, new)| old.same(new)) {
             return Ok(());
@@ -134,19 +116,25 @@ impl UpdateWalk<'_> {
         let is_bare = node.is_some()
             && new.is_empty()
             && (self.extent != Extent::Changes || old.is_none_or(|it| !it.is_empty()));
-        if is_bare || is_json && self.extent == Extent::Get {
+        let mut from = NodeId(0);
+        if let Some(WalkPosition::Child(node)) = self.progress.positions.pop() {
+            from = node;
+        } else if is_bare || is_json && self.extent == Extent::Get {
             self.update(node, ChildRef::Container(new), levels)?;
             if self.extent == Extent::Get {
                 return Ok(());
             }
         }
-        let (mut olds, mut news) =
-            (old.into_iter().flat_map(Container::iter).peekable(), new.iter().peekable());
+
+        let mut olds = old.into_iter().flat_map(|old| old.iter_from(from)).peekable();
+        let mut news = new.iter_from(from).peekable();
         while let Some(node) = olds.peek().into_iter().chain(news.peek()).map(|it| it.0).min() {
             let sides = [olds.next_if(|it| it.0 == node), news.next_if(|it| it.0 == node)]
                 .map(|it| Some(it?.1));
             if self.values.shows(node, levels) {
-                self.child((node, None), sides, &[], levels.saturating_sub(1))?;
+                self.check_room()
+                    .and_then(|()| self.child((node, None), sides, &[], levels.saturating_sub(1)))
+                    .inspect_err(|_| self.progress.positions.push(WalkPosition::Child(node)))?;
             }
         }
         Ok(())
@@ -158,7 +146,7 @@ impl UpdateWalk<'_> {
         sides @ [old, new]: Sides<ChildRef<'_>>,
         rest: &[PatternStep],
         levels: u32,
-    ) -> Result<(), Stopped> {
+    ) -> Result<(), Halt> {
         let (above, name) =
             (self.path.len(), name.map_or_else(|| self.values.name(node), Into::into));
         match new.or(old) {
@@ -201,10 +189,11 @@ impl UpdateWalk<'_> {
         [old, new]: Sides<&ListEntries>,
         rest: &[PatternStep],
         levels: u32,
-    ) -> Result<(), Stopped> {
+    ) -> Result<(), Halt> {
         let (above, values, extent, mut keys) =
             (self.path.len(), self.values, self.extent, Vec::new());
-        let mut visit = |sides @ [old, new]: Sides<&Container>| {
+        let position = self.progress.positions.pop();
+        let mut visit = |sides @ [old, new]: Sides<&Container>, here: &dyn Fn() -> WalkPosition| {
             keys.clear();
             for key in values.schema.keys(node) {
                 let (name, value) = (
@@ -217,24 +206,30 @@ impl UpdateWalk<'_> {
             }
             self.path.truncate(above);
             self.enter(name, &keys);
-            self.instance(Some(node), sides, rest, levels)
+            self.check_room()
+                .and_then(|()| self.instance(Some(node), sides, rest, levels))
+                .inspect_err(|_| self.progress.positions.push(here()))
         };
-        if let (Extent::Changes, Some(old), Some(new)) = (extent, old, new) {
-            return old.unshared(new, values.steps)?.into_iter().try_for_each(visit);
+
+        if let (Extent::Changes, Some(old), Some(new)) = (extent, old, new)
+            && let WalkPosition::Unshared(from) =
+                position.as_ref().unwrap_or(&WalkPosition::Unshared(0))
+        {
+            let unshared = old.unshared(new, values.steps)?;
+            if unshared.len() <= UNSHARED_ENTRIES_MAX {
+                let mut rest = unshared.into_iter().enumerate().skip(*from);
+                return rest
+                    .try_for_each(|(at, sides)| visit(sides, &|| WalkPosition::Unshared(at)));
+            }
         }
-        let mut kept = 0;
-        let mut olds = old.into_iter().flat_map(ListEntries::iter);
-        for (key, entry) in new.into_iter().flat_map(ListEntries::iter) {
-            // Most samples have the entries of the last one, in the same order.
-            let before =
-                olds.next().filter(|it| it.0 == key).map(|it| it.1).or_else(|| old?.get(key));
-            kept += usize::from(before.is_some());
-            visit([before, Some(entry)])?;
+        visit_all([old, new], position, visit)
+    }
+
+    fn check_room(&self) -> Result<(), Halt> {
+        if self.open.len() >= UPDATE_PIECE_BYTES || self.progress.long.is_some() {
+            return Err(Halt::Full);
         }
-        let others = old.filter(|it| it.len() > kept).into_iter().flat_map(ListEntries::iter);
-        others
-            .filter(|(key, _)| new.and_then(|it| it.get(key)).is_none())
-            .try_for_each(|(_, entry)| visit([Some(entry), None]))
+        Ok(())
     }
 
     /// Appends a `PathElem` to the path.
@@ -249,11 +244,16 @@ impl UpdateWalk<'_> {
         node: Option<NodeId>,
         data: ChildRef<'_>,
         levels: u32,
-    ) -> Result<(), Stopped> {
+    ) -> Result<(), Halt> {
         if self.omits_updates {
-            return self.values.steps.take(1);
+            return Ok(self.values.steps.take(1)?);
         }
-        let value = self.values.value(node, data, levels)?;
+        // Each piece for a Subscribe is a whole message.
+        let until = if self.extent == Extent::Get { UPDATE_PIECE_BYTES } else { usize::MAX };
+        let value = match self.values.value(node, data, levels, until) {
+            Err(Halt::Full) => return self.begin_long(LongJson::new(node, data, levels)),
+            value => value?,
+        };
         let duplicates = if let Extent::Everything { duplicates: count @ 1.. } = self.extent {
             Some(count)
         } else {
@@ -266,31 +266,65 @@ impl UpdateWalk<'_> {
         field(1, &self.path, &mut self.open);
         message::encode(3, &value, &mut self.open);
         duplicates.iter().for_each(|it| uint32::encode(4, it, &mut self.open));
-        self.written(len)
+        Ok(self.values.steps.take_count(len)?)
     }
 
-    fn delete(&mut self) -> Result<(), Stopped> {
+    /// Writes an update up to the text of its value, which follows in further pieces.
+    fn begin_long(&mut self, json: LongJson) -> Result<(), Halt> {
+        let text_len = self.progress.begin_long(json, &self.values)?;
+        let value_len = field_len(text_len);
+        let kind =
+            if self.values.style.encoding == Encoding::Json { JSON_VAL } else { JSON_IETF_VAL };
+
+        begin(UPDATE, field_len(self.path.len()) + field_len(value_len), &mut self.open);
+        field(1, &self.path, &mut self.open);
+        begin(3, value_len, &mut self.open);
+        begin(kind, text_len, &mut self.open);
+        Ok(self.values.steps.take_count(self.path.len())?)
+    }
+
+    fn delete(&mut self) -> Result<(), Halt> {
         field(DELETE, &self.path, &mut self.open);
-        self.written(self.path.len())
+        Ok(self.values.steps.take_count(self.path.len())?)
+    }
+}
+
+/// Visits the entries of the new list from a position on, and then those that only the old list has.
+fn visit_all(
+    [old, new]: Sides<&ListEntries>,
+    position: Option<WalkPosition>,
+    mut visit: impl FnMut(Sides<&Container>, &dyn Fn() -> WalkPosition) -> Result<(), Halt>,
+) -> Result<(), Halt> {
+    let (mut last, mut kept) = match &position {
+        Some(WalkPosition::NewEntry { after, kept }) => (after.as_ref(), *kept),
+        Some(WalkPosition::OldEntry { after }) => (after.as_ref(), 0),
+        _ => (None, 0),
+    };
+
+    if !matches!(position, Some(WalkPosition::OldEntry { .. })) {
+        let mut olds = old.map(|old| entries_after(old, last)).into_iter().flatten();
+        for (key, entry) in new.map(|new| entries_after(new, last)).into_iter().flatten() {
+            // Most samples have the entries of the last one, in the same order.
+            let beside = olds.next().filter(|(other, _)| *other == key);
+            let before = beside.map(|(_, entry)| entry).or_else(|| old?.get(key));
+            visit([before, Some(entry)], &|| WalkPosition::NewEntry {
+                after: last.cloned(),
+                kept,
+            })?;
+            kept += usize::from(before.is_some());
+            last = Some(key);
+        }
+        last = None;
     }
 
-    fn written(&mut self, len: usize) -> Result<(), Stopped> {
-        if self.extent != Extent::Get && self.open.len() >= GNMI_NOTIFICATION_BYTES {
-            self.close();
+    let Some(old) = old.filter(|old| old.len() > kept) else { return Ok(()) };
+    for (key, entry) in entries_after(old, last) {
+        if new.and_then(|new| new.get(key)).is_none() {
+            visit([Some(entry), None], &|| WalkPosition::OldEntry { after: last.cloned() })?;
         }
-        self.values.steps.take_count(len)
+        last = Some(key);
     }
-
-    fn close(&mut self) {
-        if !self.open.is_empty() {
-            let len = self.head.len() + self.open.len();
-            let mut response = Vec::with_capacity(field_len(len));
-            begin(1, len, &mut response);
-            response.extend_from_slice(&self.head);
-            response.append(&mut self.open);
-            self.done.push(response.into());
-        }
-    }
+    Ok(())
 }
 
 fn are_equal(sides: Sides<ChildRef<'_>>) -> bool {

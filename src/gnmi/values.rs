@@ -6,7 +6,7 @@ use crate::base::steps::{Steps, Stopped};
 use crate::yang::json::any_object::push_any;
 use crate::yang::json::print::{push_string, push_value};
 use crate::yang::schema::{ModuleId, NodeId, Schema, Type};
-use crate::yang::tree::{ChildRef, Container};
+use crate::yang::tree::{ChildRef, Container, Entries, Key};
 use crate::yang::types::short_values::short_value;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -21,6 +21,60 @@ pub(super) struct Style {
     pub(super) modules: BTreeSet<ModuleId>,
     /// The levels of containers and entries, beginning with the one that the path names.
     pub(super) levels: u32,
+}
+
+/// The reason why a text is not complete.
+pub(super) enum Halt {
+    /// The piece is full, and the text can go on in the next one.
+    Full,
+    /// The steps are used up.
+    Stopped,
+}
+
+impl From<Stopped> for Halt {
+    fn from(Stopped: Stopped) -> Self {
+        Self::Stopped
+    }
+}
+
+/// A piece of JSON, and the place at which the next one begins.
+#[derive(Clone)]
+pub(super) struct JsonText {
+    pub(super) bytes: Vec<u8>,
+    until: usize,
+    /// The position in each open object and array, the outermost last.
+    positions: Vec<JsonPosition>,
+}
+
+/// The last member or item that is complete, if there is one.
+#[derive(Clone)]
+enum JsonPosition {
+    Member(Option<NodeId>),
+    Item(Option<Key>),
+}
+
+impl JsonText {
+    /// Returns an empty text, whose pieces are full with so many bytes.
+    pub(super) fn up_to(until: usize) -> Self {
+        Self { bytes: Vec::with_capacity(32), until, positions: Vec::new() }
+    }
+
+    /// Returns whether an earlier piece has ended inside of the next value.
+    pub(super) fn is_unfinished(&self) -> bool {
+        !self.positions.is_empty()
+    }
+
+    fn check_room(&self) -> Result<(), Halt> {
+        if self.bytes.len() < self.until { Ok(()) } else { Err(Halt::Full) }
+    }
+}
+
+/// Returns the entries after a key, or all.
+pub(super) fn entries_after<'a, V>(
+    all: &'a Entries<V>,
+    key: Option<&Key>,
+) -> impl Iterator<Item = (&'a Key, &'a V)> + use<'a, V> {
+    key.map_or_else(|| all.iter(), |key| all.iter_after(key))
 }
 
 /// Makes values. Its recursion is as deep as the schema.
@@ -65,12 +119,14 @@ impl<'a> ValueWriter<'a> {
     }
 
     /// Returns the value of a node. `None` is the root. Data that are no leafs are JSON in every encoding.
+    /// That halts after `until` bytes.
     pub(super) fn value(
         &self,
         node: Option<NodeId>,
         data: ChildRef<'_>,
         levels: u32,
-    ) -> Result<TypedValue, Stopped> {
+        until: usize,
+    ) -> Result<TypedValue, Halt> {
         let value = match (self.style.encoding, node, data) {
             (Encoding::Proto | Encoding::Ascii, Some(node), ChildRef::Leaf(text)) => {
                 self.scalar(node, text)
@@ -84,12 +140,12 @@ impl<'a> ValueWriter<'a> {
                 })
             }
             (encoding, _, _) => {
-                let mut json = Vec::with_capacity(32);
+                let mut json = JsonText::up_to(until);
                 self.json((node, None), data, levels, &mut json)?;
                 if encoding == Encoding::Json {
-                    Value::JsonVal(json)
+                    Value::JsonVal(json.bytes)
                 } else {
-                    Value::JsonIetfVal(json)
+                    Value::JsonIetfVal(json.bytes)
                 }
             }
         };
@@ -112,26 +168,22 @@ impl<'a> ValueWriter<'a> {
     }
 
     /// The members of `module` need no name of a module.
-    fn json(
+    pub(super) fn json(
         &self,
         place @ (node, module): (Option<NodeId>, Option<ModuleId>),
         data: ChildRef<'_>,
         levels: u32,
-        out: &mut Vec<u8>,
-    ) -> Result<(), Stopped> {
-        let mut array = |items: &mut dyn Iterator<Item = ChildRef<'_>>| {
-            out.push(b'[');
-            for (at, item) in items.enumerate() {
-                out.extend((at > 0).then_some(b','));
-                self.json(place, item, levels, out)?;
-            }
-            out.push(b']');
-            Ok(())
-        };
+        json: &mut JsonText,
+    ) -> Result<(), Halt> {
+        let out = &mut json.bytes;
         match (node, data) {
-            (_, ChildRef::List(all)) => array(&mut all.iter().map(|it| ChildRef::Container(it.1)))?,
-            (_, ChildRef::LeafList(all)) => array(&mut all.iter().map(|it| ChildRef::Leaf(it.1)))?,
-            (_, ChildRef::Container(content)) => self.object(module, content, levels, out)?,
+            (_, ChildRef::List(all)) => array(all, json, |entry, json| {
+                self.json(place, ChildRef::Container(entry), levels, json)
+            })?,
+            (_, ChildRef::LeafList(all)) => {
+                array(all, json, |item, json| self.json(place, ChildRef::Leaf(item), levels, json))?
+            }
+            (_, ChildRef::Container(content)) => self.object(module, content, levels, json)?,
             (Some(node), ChildRef::Any(xml)) => push_any(out, self.schema, node, xml),
             (Some(node), ChildRef::Leaf(text)) => {
                 match (self.style.encoding, self.type_of(node, text)) {
@@ -148,10 +200,10 @@ impl<'a> ValueWriter<'a> {
             (None, _) => unreachable!("the root is a container"),
         }
         // The notification takes the steps for these bytes.
-        if u64::try_from(out.len()).is_ok_and(|it| it <= self.steps.left()) {
+        if u64::try_from(json.bytes.len()).is_ok_and(|it| it <= self.steps.left()) {
             Ok(())
         } else {
-            Err(Stopped)
+            Err(Halt::Stopped)
         }
     }
 
@@ -160,24 +212,66 @@ impl<'a> ValueWriter<'a> {
         module: Option<ModuleId>,
         content: &Container,
         levels: u32,
-        out: &mut Vec<u8>,
-    ) -> Result<(), Stopped> {
-        out.push(b'{');
-        for (at, (id, child)) in content.iter().filter(|it| self.shows(it.0, levels)).enumerate() {
-            let node = self.schema.node(id);
-            out.extend((at > 0).then_some(b','));
-            match self.style.encoding {
-                Encoding::Json => push_string(out, &self.name(id)),
-                _ if module == Some(node.module) => push_string(out, &node.name),
-                _ => push_string(
-                    out,
-                    &format!("{}:{}", self.schema.module(node.module).name, node.name),
-                ),
-            }
-            out.push(b':');
-            self.json((Some(id), Some(node.module)), child, levels.saturating_sub(1), out)?;
+        json: &mut JsonText,
+    ) -> Result<(), Halt> {
+        let mut last = None;
+        match json.positions.pop() {
+            Some(JsonPosition::Member(complete)) => last = complete,
+            _ => json.bytes.push(b'{'),
         }
-        out.push(b'}');
+
+        let from = NodeId(last.map_or(0, |last| last.0 + 1));
+        for (id, child) in content.iter_from(from).filter(|(id, _)| self.shows(*id, levels)) {
+            let written = json.check_room().and_then(|()| {
+                if !json.is_unfinished() {
+                    json.bytes.extend(last.map(|_| b','));
+                    self.member_name(module, id, &mut json.bytes);
+                }
+                let place = (Some(id), Some(self.schema.node(id).module));
+                self.json(place, child, levels.saturating_sub(1), json)
+            });
+            written.inspect_err(|_| json.positions.push(JsonPosition::Member(last)))?;
+            last = Some(id);
+        }
+        json.bytes.push(b'}');
         Ok(())
     }
+
+    fn member_name(&self, module: Option<ModuleId>, id: NodeId, out: &mut Vec<u8>) {
+        let node = self.schema.node(id);
+        match self.style.encoding {
+            Encoding::Json => push_string(out, &self.name(id)),
+            _ if module == Some(node.module) => push_string(out, &node.name),
+            _ => {
+                push_string(out, &format!("{}:{}", self.schema.module(node.module).name, node.name))
+            }
+        }
+        out.push(b':');
+    }
+}
+
+fn array<V>(
+    all: &Entries<V>,
+    json: &mut JsonText,
+    write: impl Fn(&V, &mut JsonText) -> Result<(), Halt>,
+) -> Result<(), Halt> {
+    let position = json.positions.pop();
+    let mut last = None;
+    match &position {
+        Some(JsonPosition::Item(complete)) => last = complete.as_ref(),
+        _ => json.bytes.push(b'['),
+    }
+
+    for (key, item) in entries_after(all, last) {
+        let written = json.check_room().and_then(|()| {
+            if last.is_some() && !json.is_unfinished() {
+                json.bytes.push(b',');
+            }
+            write(item, json)
+        });
+        written.inspect_err(|_| json.positions.push(JsonPosition::Item(last.cloned())))?;
+        last = Some(key);
+    }
+    json.bytes.push(b']');
+    Ok(())
 }

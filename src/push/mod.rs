@@ -3,6 +3,7 @@
 pub(crate) mod index;
 pub(crate) mod messages;
 pub(crate) mod patch;
+pub(crate) mod pieces;
 pub(crate) mod refusal;
 pub(crate) mod selection;
 pub(crate) mod state;

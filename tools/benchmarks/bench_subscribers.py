@@ -62,25 +62,23 @@ class PushSubscriber(Receiver):
                             f"<yp:datastore-xpath-filter>{path}</yp:datastore-xpath-filter>{trigger}</establish-subscription>", r"\d</id>")
 
 
-class GnmiSubscriber(Receiver):
-    """One Subscribe with PROTO and `updates_only`, on its own TLS connection. Its paths have no keys."""
+class GnmiCall(Receiver):
+    """One call on its own TLS connection."""
 
-    def __init__(self, http: RestconfClient, paths: list[str], period_s: int = 0) -> None:
+    def __init__(self, http: RestconfClient, method: str, request: bytes, window: bytes = WINDOW) -> None:
         host, port = http.address.split(":")
         context = ssl.create_default_context(cafile=http.directory / "data/https.crt")
         context.set_alpn_protocols(["h2"])
         super().__init__(context.wrap_socket(socket.create_connection((host, int(port)), COMMAND_TIMEOUT_S), server_hostname=host))
         self.connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self.frames = b""
-        headers = {":method": "POST", ":scheme": "https", ":authority": http.address, ":path": "/gnmi.gNMI/Subscribe",
+        headers = {":method": "POST", ":scheme": "https", ":authority": http.address, ":path": f"/gnmi.gNMI/{method}",
                    "content-type": "application/grpc", "te": "trailers", "authorization": f"Basic {http.login}"}
         self.connection.sendall(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n")
-        self.send(SETTINGS, INITIAL_WINDOW_SIZE.to_bytes(2, "big") + WINDOW)
+        self.send(SETTINGS, INITIAL_WINDOW_SIZE.to_bytes(2, "big") + window)
         self.send(WINDOW_UPDATE, WINDOW)
         self.send(HEADERS, b"".join(b"\0" + literal(name) + literal(value) for name, value in headers.items()), END_HEADERS)
-        self.send(DATA, subscribe_request(paths, period_s))
-        while not self.count(message(field(RESPONSE_SYNC, True))):
-            pass
+        self.send(DATA, request, 0 if method == "Subscribe" else END_STREAM)
 
     def send(self, kind: int, payload: bytes, flags: int = 0) -> None:
         stream = 1 if kind in (HEADERS, DATA) else 0
@@ -98,8 +96,17 @@ class GnmiSubscriber(Receiver):
             elif kind in (SETTINGS, PING) and not flags & ACK:
                 self.send(kind, payload if kind == PING else b"", ACK)
             elif kind in (RST_STREAM, GOAWAY) or (kind == HEADERS and flags & END_STREAM):
-                raise Failed("the agent has ended the Subscribe")
+                raise Failed("the agent has ended the call")
         return data
+
+
+class GnmiSubscriber(GnmiCall):
+    """One Subscribe with PROTO and `updates_only`. Its paths have no keys."""
+
+    def __init__(self, http: RestconfClient, paths: list[str], period_s: int = 0) -> None:
+        super().__init__(http, "Subscribe", subscribe_request(paths, period_s))
+        while not self.count(message(field(RESPONSE_SYNC, True))):
+            pass
 
 
 def rpc(operation: str) -> bytes:

@@ -10,6 +10,12 @@ pub(crate) const NODE_SUBSCRIPTIONS_MAX: usize = 16_000;
 pub(crate) const SELECTED_BYTES_MAX: usize = 1 << 30;
 /// Bytes of one update, and of the reply to a Get.
 pub(crate) const PUSH_UPDATE_BYTES_MAX: u64 = 64 << 20;
+/// Bytes after which an update continues in another piece, or in another notification of gNMI.
+pub(crate) const UPDATE_PIECE_BYTES: usize = 32 << 10;
+/// Bytes of an update that a reader may hold whole.
+pub(crate) const WHOLE_UPDATE_BYTES_MAX: usize = 64 << 10;
+/// Bytes of all longer updates that a node holds, so that equal subscriptions can share them.
+pub(crate) const SHARED_UPDATES_BYTES_MAX: usize = 32 << 20;
 /// Steps, which are mostly bytes, of an update that the task of a session encodes itself.
 pub(crate) const SHORT_UPDATE_STEPS: u64 = 16 << 10;
 /// Milliseconds of the shortest period, and the same for data of providers.
@@ -34,9 +40,6 @@ pub(crate) const UNCLAIMED_SUBSCRIPTION_S: u64 = 60;
 /// Bytes of a Set, and of any other request of gNMI.
 #[cfg(feature = "gnmi")]
 pub(crate) const GNMI_REQUEST_BYTES_MAX: [usize; 2] = [64 << 20, 1 << 20];
-/// Bytes after which an update continues in another notification. Clients accept 4 MiB.
-#[cfg(feature = "gnmi")]
-pub(crate) const GNMI_NOTIFICATION_BYTES: usize = 64 << 10;
 /// Responses of one call that wait for its connection, which sends short ones in one write.
 #[cfg(feature = "gnmi")]
 pub(crate) const GNMI_WAITING_MAX: usize = 16;

@@ -114,6 +114,7 @@ impl Exchange<'_> {
 impl WebSubscription {
     /// Returns the body with the notifications.
     pub(super) async fn open(&self, session: SessionLease) -> Result<ReplyBody, HttpFault> {
+        session.begin_stream()?;
         let (sender, body) = ReplyBody::channel(&session);
         self.order("", |outcome| Order::Receive(sender, session, outcome)).await.map(|_| body)
     }
@@ -153,17 +154,18 @@ impl SubscriptionTask<'_> {
                     continue;
                 }
             };
-            if let Some((sender, _)) = &self.stream {
+            if let Some((sender, session)) = &self.stream {
                 deadline = deadline.min(Instant::now() + Duration::from_secs(HTTP_KEEPALIVE_S));
-                for PushMessage(pieces) in messages {
-                    for (at, piece) in pieces.iter().enumerate() {
-                        let text = String::from_utf8_lossy(piece)
+                for PushMessage(mut pieces) in messages {
+                    let mut start = "data: ";
+                    while let Some(piece) = session.next_piece(&mut pieces).await {
+                        let text = String::from_utf8_lossy(&piece)
                             .replace('\r', "&#13;")
                             .replace('\n', "\ndata: ");
                         let text = [
-                            if at == 0 { "data: " } else { "" },
+                            std::mem::take(&mut start),
                             &text,
-                            if at + 1 == pieces.len() { "\n\n" } else { "" },
+                            if pieces.is_empty() { "\n\n" } else { "" },
                         ]
                         .concat();
                         send(sender, text.into(), &orders).await?;

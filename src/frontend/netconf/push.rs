@@ -58,12 +58,14 @@ impl Conversation<'_> {
         messages: Vec<PushMessage>,
         out: &mut Vec<u8>,
     ) -> Result<(), Ending> {
-        for PushMessage(pieces) in messages {
-            for (left, piece) in (0..pieces.len()).rev().zip(&pieces) {
-                match left {
-                    0 => self.machine.notification(piece, out),
-                    _ => self.machine.notification_piece(piece, out),
+        for PushMessage(mut pieces) in messages {
+            while let Some(piece) = self.session.next_piece(&mut pieces).await {
+                if pieces.is_empty() {
+                    self.machine.notification(&piece, out);
+                } else {
+                    self.machine.notification_piece(&piece, out);
                 }
+                drop(piece);
                 if out.len() >= REPLY_CHUNK_BYTES {
                     self.deliver(out).await?;
                     out.clear();

@@ -69,10 +69,9 @@ impl Outbox<'_> {
     /// Returns a `push-update`, unless it is too big.
     async fn whole(&self, update: &Arc<SharedUpdate>) -> Option<PushMessage> {
         let encoding = self.encoding;
-        let data =
-            update.encoded(self.session, format!("{encoding:?}"), move |schema, it, steps| {
-                encoding.contents(schema, it, steps)
-            });
+        let data = update.encoded(self.session, format!("{encoding:?}"), move |schema, data, _| {
+            Ok(encoding.contents(schema, data))
+        });
         Some(encoding.update(self.id, None, &update.data, Some(data.await.ok()?)))
     }
 }

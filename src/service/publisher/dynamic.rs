@@ -361,7 +361,7 @@ async fn take_events(
                         PushEncoding::Json.event(schema, it.time, it.tree.root.clone())
                     }),
                 };
-                out.record(PushMessage(vec![Bytes::from_owner(message.await?)]));
+                out.record(PushMessage(Bytes::from_owner(message.await?).into()));
                 continue;
             }
             Notice::Missing(time) => (time, "/quorate-notifications:events-missing"),

@@ -275,7 +275,7 @@ impl Published {
             self.recent.push_back((
                 self.number,
                 clock::now(),
-                SharedUpdate::new(DataUpdate { before, ..new }),
+                SharedUpdate::of_group(DataUpdate { before, ..new }),
             ));
         }
     }

@@ -8,12 +8,14 @@ mod datastore;
 mod dispatch;
 pub(crate) mod dynamic;
 mod group;
+mod memory;
 pub(crate) mod places;
 pub(crate) mod sample;
 pub(crate) mod watch;
 
 use self::dispatch::Dispatch;
 use self::group::Groups;
+use self::memory::ReaderMemory;
 use self::places::Places;
 use super::SessionService;
 use super::device::Device;
@@ -32,14 +34,21 @@ pub(super) struct Publisher {
     dispatch: Dispatch,
     /// The memory of the selections of all groups.
     bytes: AtomicUsize,
+    readers: ReaderMemory,
 }
 
 impl Publisher {
     /// Creates the publisher, and lets `server` show its state.
     pub(super) fn new(server: &Server, device: Device) -> Arc<Self> {
         let (groups, dispatch, bytes) = Default::default();
-        let publisher =
-            Arc::new(Self { device, places: Mutex::new(Places::new()), groups, dispatch, bytes });
+        let publisher = Arc::new(Self {
+            device,
+            places: Mutex::new(Places::new()),
+            groups,
+            dispatch,
+            bytes,
+            readers: ReaderMemory::new(),
+        });
         let shown = Arc::downgrade(&publisher);
         server.subscriptions.get_or_init(|| {
             Box::new(move |server, wanted, root| {

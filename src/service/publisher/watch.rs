@@ -1,19 +1,20 @@
 //! The position of one subscriber in the updates of its group.
 
 use super::group::{Group, Published};
+use super::memory::kept;
 use super::sample::{AskedState, PermittedSelection};
 use crate::base::limits::{PUSH_UPDATE_BYTES_MAX, SELECTED_BYTES_MAX};
 use crate::base::steps::{Steps, Stopped};
 use crate::base::time::EventTime;
 use crate::management::error::RequestError;
 use crate::push::patch::Churn;
+use crate::push::pieces::{Pieces, UpdatePrinter};
 use crate::push::refusal::refusal;
 use crate::push::selection::DataUpdate;
 use crate::runtime::{clock, lock};
 use crate::service::{ClientSession, not_ready};
 use crate::yang::schema::Schema;
 use crate::yang::tree::Tree;
-use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, OnceLock};
@@ -39,11 +40,13 @@ pub(crate) enum Pace {
 }
 
 /// The pieces of an update, unless it is too big.
-type Encoded = Result<Vec<Bytes>, Stopped>;
+type Encoded = Result<Pieces, Stopped>;
 
 /// An update with its encodings.
 pub(crate) struct SharedUpdate {
-    pub(crate) data: DataUpdate,
+    pub(crate) data: Arc<DataUpdate>,
+    /// True if further subscribers may need its encodings.
+    is_of_group: bool,
     encodings: Mutex<BTreeMap<String, Arc<OnceCell<Encoded>>>>,
     /// The sum of a dampening period that has ended with this update.
     sum: OnceLock<Arc<SharedUpdate>>,
@@ -63,7 +66,8 @@ impl ClientSession {
         }
         let (start, mut asked) = (clock::event_time(), AskedState::default());
         let sample = if let Pace::Periodic { .. } = pace {
-            Some(Box::pin(self.sample_after(selection, &mut asked)).await?)
+            let sample = Box::pin(self.sample_after(selection, &mut asked)).await?;
+            Some(self.deduplicated(&selection.0, sample).await)
         } else {
             None
         };
@@ -77,8 +81,8 @@ impl ClientSession {
             is_periodic: sample.is_some(),
         };
         let first = if let Some(sample) = sample {
-            watch.sent = sample.after.clone();
-            SharedUpdate::new(sample)
+            watch.sent = sample.data.after.clone();
+            sample
         } else {
             let caught_up = self.service.publisher.dispatch.caught_up(Arc::clone(&group.inbox));
             caught_up.await.map_err(|_gone| not_ready("the node stops".to_owned()))?;
@@ -154,7 +158,7 @@ impl DataWatch {
             if is_shared {
                 update
             } else {
-                SharedUpdate::new(DataUpdate { before, ..update.data.clone() })
+                SharedUpdate::new(DataUpdate { before, ..DataUpdate::clone(&update.data) })
             },
             0,
         ))
@@ -172,19 +176,33 @@ impl DataWatch {
 }
 
 impl SharedUpdate {
-    /// Returns the update without encodings.
-    pub(crate) fn new(data: DataUpdate) -> Arc<Self> {
-        Arc::new(Self { data, encodings: Mutex::default(), sum: OnceLock::new() })
+    /// Returns an update for one reader.
+    pub(super) fn new(data: DataUpdate) -> Arc<Self> {
+        Arc::new(Self::without_encodings(data))
+    }
+
+    /// Returns an update for all subscribers of a group.
+    pub(super) fn of_group(data: DataUpdate) -> Arc<Self> {
+        Arc::new(Self { is_of_group: true, ..Self::without_encodings(data) })
+    }
+
+    fn without_encodings(data: DataUpdate) -> Self {
+        Self {
+            data: data.into(),
+            is_of_group: false,
+            encodings: Mutex::default(),
+            sum: OnceLock::new(),
+        }
     }
 
     /// Returns the sum of the updates from `before` up to this one.
     pub(super) fn since(&self, before: &Tree, churn: &Churn) -> Arc<Self> {
         let own = || {
-            Self::new(DataUpdate {
+            Self::of_group(DataUpdate {
                 before: before.clone(),
                 churn: churn.clone(),
                 time: clock::event_time(),
-                ..self.data.clone()
+                ..DataUpdate::clone(&self.data)
             })
         };
         Some(self.sum.get_or_init(own))
@@ -192,22 +210,25 @@ impl SharedUpdate {
             .map_or_else(own, Arc::clone)
     }
 
-    /// Encodes the update once for all subscribers with the same `format`. `encode` takes a step for each byte.
-    pub(crate) async fn encoded(
-        self: &Arc<Self>,
+    /// Returns the pieces of the update. All subscribers with the same `format` share this work.
+    pub(crate) async fn encoded<P: UpdatePrinter>(
+        &self,
         session: &ClientSession,
         format: String,
-        encode: impl Fn(&Arc<Schema>, &DataUpdate, &Steps<'_>) -> Encoded + Send + 'static,
+        printer: impl Fn(&Arc<Schema>, &Arc<DataUpdate>, &Steps<'_>) -> Result<P, Stopped>
+        + Send
+        + 'static,
     ) -> Encoded {
         let known = Arc::clone(lock(&self.encodings).entry(format).or_default());
-        let (update, schema) = (Arc::clone(self), Arc::clone(session.schema()));
-        known
-            .get_or_init(|| {
-                session.within(PUSH_UPDATE_BYTES_MAX, move |steps| {
-                    encode(&schema, &update.data, steps)
-                })
-            })
-            .await
-            .clone()
+        let data = Arc::clone(&self.data);
+        let schema = Arc::clone(session.schema());
+        let budget =
+            self.is_of_group.then(|| Arc::clone(&session.service.publisher.readers.budget));
+
+        let measure = move |steps: &Steps<'_>| {
+            let keep = |piece, total_bytes| kept(piece, total_bytes, budget.as_ref());
+            Pieces::measure(&mut printer(&schema, &data, steps)?, steps, &keep)
+        };
+        known.get_or_init(|| session.within(PUSH_UPDATE_BYTES_MAX, measure)).await.clone()
     }
 }

@@ -1,16 +1,16 @@
-//! The calls of gRPC: gNMI and reflection. tonic frames the messages. They pass it as bytes, so that subscribers can
-//! share them, and long ones are decoded on another thread.
+//! The calls of gRPC: gNMI and reflection. Messages pass as bytes, so that subscribers can share them, and long
+//! ones are decoded on another thread.
 
+mod requests;
+mod responses;
 mod subscribe;
 mod unary;
 
+use self::responses::ResponseSender;
 use super::WebClient;
-use super::body::{ReplyBody, receive};
+use super::body::receive;
 use super::sessions::SessionLease;
-use crate::base::limits::{
-    GNMI_PATH_STEPS_MAX, GNMI_REQUEST_BYTES_MAX, GNMI_WAITING_MAX, HTTP_HEAD_BYTES_MAX,
-    HTTP_PATIENCE_S,
-};
+use crate::base::limits::{GNMI_PATH_STEPS_MAX, GNMI_REQUEST_BYTES_MAX, HTTP_HEAD_BYTES_MAX};
 use crate::base::steps::{Steps, Stopped};
 use crate::gnmi::DESCRIPTORS;
 use crate::gnmi::status::{shortened, status_of, too_wide};
@@ -19,18 +19,13 @@ use crate::restconf::fault::HttpFault;
 use crate::runtime::admission::MemoryAccount;
 use crate::runtime::tasks::boxed;
 use crate::yang::schema::Schema;
-use bytes::{Buf, BufMut, Bytes};
+use bytes::Bytes;
 use hyper::body::Incoming;
+use hyper::header::{CONTENT_TYPE, HeaderValue};
 use hyper::{Request, Response};
-use std::future::{Ready, ready};
 use std::sync::Arc;
-use std::time::Duration;
-use tokio::sync::mpsc;
 use tonic::body::Body;
-use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 use tonic::codegen::Service;
-use tonic::codegen::tokio_stream::wrappers::ReceiverStream;
-use tonic::server::{Grpc, StreamingService};
 use tonic::{Code, Status, Streaming};
 
 /// Returns whether a request is one of gRPC.
@@ -98,69 +93,53 @@ async fn begin(
         .await
         .and_then(|it| client.sessions.lease(it))
         .map_err(refusal)?;
-    let (mut memory, bytes_max) = (
-        session.memory(),
-        if method == Method::Set { GNMI_REQUEST_BYTES_MAX[0] } else { GNMI_REQUEST_BYTES_MAX[1] },
-    );
-    let body = match method {
-        Method::Subscribe => Body::new(body),
-        _ => Body::new(ReplyBody::Whole(
-            receive(&mut body, &mut memory, bytes_max).await.map_err(refusal)?.into(),
-        )),
+
+    let compression = requests::compression(&head)?;
+    let [set_bytes_max, other_bytes_max] = GNMI_REQUEST_BYTES_MAX;
+    let bytes_max = if method == Method::Set { set_bytes_max } else { other_bytes_max };
+    let (responses, reply) =
+        ResponseSender::channel(session.service().limits().write_stall_timeout);
+    let mut call = GnmiCall { memory: session.memory(), session, responses };
+    let input = if method == Method::Subscribe {
+        CallInput::Stream(Box::new(requests::stream(body, compression, bytes_max)))
+    } else {
+        let body = receive(&mut body, &mut call.memory, bytes_max).await.map_err(refusal)?;
+        CallInput::Message(call.only_message(body.into())?)
     };
-    let start = CallStart(Some((method, session, memory)));
-    Ok(Grpc::new(AsBytes)
-        .max_decoding_message_size(bytes_max)
-        .streaming(start, Request::from_parts(head, body))
-        .await)
+
+    tokio::spawn(boxed(async move {
+        let result = call.run(method, input).await;
+        call.session.give_back();
+        call.responses.finish(result.map_or_else(|status| shortened(&status), |()| Status::ok("")));
+    }));
+
+    let mut response = Response::new(Body::new(reply));
+    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
+    Ok(response)
 }
 
-/// Starts the task of one call. On the wire, a single message is a short stream.
-struct CallStart(Option<(Method, SessionLease, MemoryAccount)>);
-
-impl StreamingService<Bytes> for CallStart {
-    type Response = Bytes;
-    type ResponseStream = ReceiverStream<Result<Bytes, Status>>;
-    type Future = Ready<Result<tonic::Response<Self::ResponseStream>, Status>>;
-
-    fn call(&mut self, request: tonic::Request<Streaming<Bytes>>) -> Self::Future {
-        // One place is for the status, so that a client which has stalled does not see a success.
-        let (responses, stream) = mpsc::channel(GNMI_WAITING_MAX + 1);
-        if let (Some((method, session, memory)), Ok(last)) =
-            (self.0.take(), responses.clone().try_reserve_owned())
-        {
-            tokio::spawn(boxed(async move {
-                let call = GnmiCall { session, memory, responses };
-                let result = call.run(method, request.into_inner()).await;
-                call.session.give_back();
-                if let Err(status) = result {
-                    last.send(Err(shortened(&status)));
-                }
-            }));
-        }
-        ready(Ok(tonic::Response::new(ReceiverStream::new(stream))))
-    }
+enum CallInput {
+    Message(Bytes),
+    Stream(Box<Streaming<Bytes>>),
 }
 
 /// A call of a user.
 struct GnmiCall {
     session: SessionLease,
     memory: MemoryAccount,
-    responses: mpsc::Sender<Result<Bytes, Status>>,
+    responses: ResponseSender,
 }
 
 impl GnmiCall {
-    async fn run(&self, method: Method, mut requests: Streaming<Bytes>) -> Result<(), Status> {
-        let first = tokio::time::timeout(Duration::from_secs(HTTP_PATIENCE_S), requests.message())
-            .await
-            .unwrap_or(Ok(None))?;
-        let first = first.ok_or_else(|| Status::invalid_argument("the request is missing"))?;
+    async fn run(&self, method: Method, input: CallInput) -> Result<(), Status> {
         let answer = async {
-            match method {
-                Method::Capabilities => self.send(self.capabilities().await.into()).await,
-                Method::Get => self.send(Box::pin(self.get(first)).await?.into()).await,
-                Method::Set => self.send(Box::pin(self.set(first)).await?.into()).await,
-                Method::Subscribe => Box::pin(self.subscribe(first, requests)).await,
+            match (input, method) {
+                (CallInput::Stream(requests), _) => Box::pin(self.subscribe(*requests)).await,
+                (CallInput::Message(request), Method::Get) => Box::pin(self.get(request)).await,
+                (CallInput::Message(request), Method::Set) => {
+                    self.send(Box::pin(self.set(request)).await?.into()).await
+                }
+                (CallInput::Message(_), _) => self.send(self.capabilities().await.into()).await,
             }
         };
         let mut shutdown = self.session.service().shutdown();
@@ -174,13 +153,7 @@ impl GnmiCall {
     }
 
     async fn send(&self, response: Bytes) -> Result<(), Status> {
-        let sent = self
-            .responses
-            .send_timeout(Ok(response), self.session.service().limits().write_stall_timeout)
-            .await;
-        sent.map_err(|_unsent| {
-            Status::resource_exhausted("the client has read nothing for too long")
-        })
+        self.responses.send(Some(response.len()), response).await
     }
 
     fn status(&self, error: RequestError) -> Status {
@@ -205,41 +178,5 @@ impl GnmiCall {
             }
         };
         self.session.within(GNMI_PATH_STEPS_MAX, task).await.map_err(too_wide)?
-    }
-}
-
-struct AsBytes;
-
-impl Codec for AsBytes {
-    type Encode = Bytes;
-    type Decode = Bytes;
-    type Encoder = Self;
-    type Decoder = Self;
-
-    fn encoder(&mut self) -> Self {
-        Self
-    }
-
-    fn decoder(&mut self) -> Self {
-        Self
-    }
-}
-
-impl Encoder for AsBytes {
-    type Item = Bytes;
-    type Error = Status;
-
-    fn encode(&mut self, message: Bytes, out: &mut EncodeBuf<'_>) -> Result<(), Status> {
-        out.put_slice(&message);
-        Ok(())
-    }
-}
-
-impl Decoder for AsBytes {
-    type Item = Bytes;
-    type Error = Status;
-
-    fn decode(&mut self, message: &mut DecodeBuf<'_>) -> Result<Option<Bytes>, Status> {
-        Ok(Some(message.copy_to_bytes(message.remaining())))
     }
 }

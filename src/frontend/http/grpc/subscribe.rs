@@ -6,6 +6,7 @@ use crate::gnmi::proto::subscription_list::Mode;
 use crate::gnmi::query::{Query, Streaming, Subscriptions};
 use crate::gnmi::status::too_big;
 use crate::management::access::BASE_MODULE;
+use crate::push::pieces::Pieces;
 use crate::push::selection::DataUpdate;
 use crate::service::publisher::places::{Place, PlaceEnd};
 use crate::service::publisher::ready_ones;
@@ -44,16 +45,21 @@ impl GnmiCall {
             .map_err(|it| self.status(it))
     }
 
+    pub(super) async fn sample_to_send(&self, query: &Query) -> Result<Arc<SharedUpdate>, Status> {
+        let sample = self.sample(query).await?;
+        Ok(self.session.deduplicated(&query.selection, sample).await)
+    }
+
     pub(super) async fn encoded(
         &self,
         query: &Arc<Query>,
         update: &Arc<SharedUpdate>,
         extent: Extent,
-    ) -> Result<Vec<Bytes>, Status> {
+    ) -> Result<Pieces, Status> {
         let (format, query) = (format!("{}{extent:?}", query.format), Arc::clone(query));
         update
-            .encoded(&self.session, format, move |schema, it, steps| {
-                query.notifications(schema, it, extent, steps)
+            .encoded(&self.session, format, move |schema, data, _| {
+                Ok(query.printer(schema, data, extent))
             })
             .await
             .map_err(too_big)
@@ -65,10 +71,10 @@ impl GnmiCall {
         update: Arc<SharedUpdate>,
         extent: Extent,
     ) -> Result<(), Status> {
-        let responses = self.encoded(query, &update, extent).await?;
-        // A slow client must not keep the data too.
+        let mut responses = self.encoded(query, &update, extent).await?;
+        // A slow client must not keep the other encodings.
         drop(update);
-        for response in responses {
+        while let Some(response) = self.session.next_piece(&mut responses).await {
             self.send(response).await?;
         }
         tokio::task::consume_budget().await;
@@ -77,10 +83,14 @@ impl GnmiCall {
 
     pub(super) async fn subscribe(
         &self,
-        first: Bytes,
         mut requests: tonic::Streaming<Bytes>,
     ) -> Result<(), Status> {
+        let first = super::requests::first(&mut requests).await?;
         let list = self.parse(first, Subscriptions::parse).await?;
+        if list.mode != Mode::Once {
+            self.session.begin_stream().map_err(|error| self.status(error))?;
+        }
+
         if list.mode == Mode::Stream {
             let refuse_more =
                 async { requests.message().await?.map_or(Ok(()), |it| list.check_poll(&it)) };
@@ -91,8 +101,7 @@ impl GnmiCall {
                 match list.updates_only {
                     true => drop(self.permit(query).await?),
                     false => {
-                        self.notify(query, SharedUpdate::new(self.sample(query).await?), EVERYTHING)
-                            .await?
+                        self.notify(query, self.sample_to_send(query).await?, EVERYTHING).await?
                     }
                 }
             }

@@ -1,29 +1,40 @@
-//! Get of gNMI.
+//! Get of gNMI. Its one response is printed while it is sent.
 
-use super::GnmiCall;
 use crate::base::limits::PUSH_UPDATE_BYTES_MAX;
 use crate::base::steps::Stopped;
-use crate::gnmi::notifications::Extent;
+use crate::frontend::http::grpc::GnmiCall;
+use crate::gnmi::notifications::{Extent, get_response_field};
 use crate::gnmi::query::Query;
 use crate::gnmi::status::too_big;
-use crate::service::publisher::watch::SharedUpdate;
 use bytes::Bytes;
 use tonic::Status;
 
 impl GnmiCall {
-    pub(in super::super) async fn get(&self, request: Bytes) -> Result<Vec<u8>, Status> {
-        let mut response = Vec::new();
+    pub(in super::super) async fn get(&self, request: Bytes) -> Result<(), Status> {
+        let mut fields = Vec::new();
+        let mut total_bytes = 0;
         for query in self.parse(request, Query::of_get).await? {
-            let sample = SharedUpdate::new(self.sample(&query).await?);
-            let notification = self.encoded(&query, &sample, Extent::Get).await?.pop();
-            response.extend_from_slice(
-                &notification.ok_or_else(|| query.not_found(sample.data.is_incomplete))?,
-            );
-            if u64::try_from(response.len()).is_ok_and(|it| it > PUSH_UPDATE_BYTES_MAX) {
+            let sample = self.sample_to_send(&query).await?;
+            let notification = self.encoded(&query, &sample, Extent::Get).await?;
+            if notification.is_empty() {
+                return Err(query.not_found(sample.data.is_incomplete));
+            }
+
+            let field = get_response_field(notification);
+            total_bytes += field.total_bytes();
+            if u64::try_from(total_bytes).is_ok_and(|bytes| bytes > PUSH_UPDATE_BYTES_MAX) {
                 return Err(too_big(Stopped));
             }
+            fields.push(field);
             tokio::task::consume_budget().await;
         }
-        Ok(response)
+
+        let mut message_len = Some(total_bytes);
+        for mut field in fields {
+            while let Some(piece) = self.session.next_piece(&mut field).await {
+                self.responses.send(message_len.take(), piece).await?;
+            }
+        }
+        Ok(())
     }
 }

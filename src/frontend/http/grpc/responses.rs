@@ -1,0 +1,121 @@
+//! The body of the reply to a call. tonic could only send messages that are in memory whole.
+
+use crate::base::limits::{GNMI_WAITING_MAX, UPDATE_PIECE_BYTES};
+use bytes::Bytes;
+use hyper::body::{Body, Frame};
+use hyper::header::HeaderMap;
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::timeout;
+use tonic::Status;
+
+/// The end of the body that a call fills.
+pub(super) struct ResponseSender {
+    pieces: mpsc::Sender<ResponsePiece>,
+    /// The status needs no place in the queue, so that a client which has stalled gets it too.
+    status: oneshot::Sender<Status>,
+    stall_timeout: Duration,
+}
+
+/// The messages of a call, and then its status.
+pub(super) struct ResponseBody {
+    pieces: mpsc::Receiver<ResponsePiece>,
+    status: Option<oneshot::Receiver<Status>>,
+}
+
+struct ResponsePiece {
+    /// The bytes of the message that begins with this piece, if one does.
+    message_len: Option<u32>,
+    bytes: Bytes,
+}
+
+impl ResponseSender {
+    /// Returns both ends of a body.
+    pub(super) fn channel(stall_timeout: Duration) -> (Self, ResponseBody) {
+        let (pieces, queue) = mpsc::channel(GNMI_WAITING_MAX);
+        let (status, outcome) = oneshot::channel();
+        (
+            Self { pieces, status, stall_timeout },
+            ResponseBody { pieces: queue, status: Some(outcome) },
+        )
+    }
+
+    /// Sends a piece. The first one of a message comes with the length of that.
+    pub(super) async fn send(
+        &self,
+        message_len: Option<usize>,
+        bytes: Bytes,
+    ) -> Result<(), Status> {
+        let message_len = message_len
+            .map(u32::try_from)
+            .transpose()
+            .map_err(|_overflow| Status::resource_exhausted("the response is too long"))?;
+
+        // The longer a piece is, the emptier the queue must be.
+        let free = (bytes.len() * GNMI_WAITING_MAX / UPDATE_PIECE_BYTES).clamp(1, GNMI_WAITING_MAX);
+        let reserved = timeout(self.stall_timeout, self.pieces.reserve_many(free)).await;
+        let Some(place) = reserved.ok().and_then(|places| places.ok()?.next()) else {
+            return Err(Status::resource_exhausted("the client has read nothing for too long"));
+        };
+
+        place.send(ResponsePiece { message_len, bytes });
+        Ok(())
+    }
+
+    /// Waits until the client has left.
+    pub(super) async fn closed(&self) {
+        self.pieces.closed().await;
+    }
+
+    /// Ends the call.
+    pub(super) fn finish(self, status: Status) {
+        // The client may have left.
+        drop(self.status.send(status));
+    }
+}
+
+impl ResponsePiece {
+    fn append_to(self, out: &mut Vec<u8>) {
+        if let Some(len) = self.message_len {
+            // The flag for compression.
+            out.push(0);
+            out.extend(len.to_be_bytes());
+        }
+        out.extend_from_slice(&self.bytes);
+    }
+}
+
+impl Body for ResponseBody {
+    type Data = Bytes;
+    type Error = Status;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
+        // Short messages share a write.
+        let mut out = Vec::new();
+        while out.is_empty()
+            && let Some(piece) = ready!(self.pieces.poll_recv(context))
+        {
+            piece.append_to(&mut out);
+        }
+        while out.len() < UPDATE_PIECE_BYTES
+            && let Ok(piece) = self.pieces.try_recv()
+        {
+            piece.append_to(&mut out);
+        }
+        if !out.is_empty() {
+            return Poll::Ready(Some(Ok(Frame::data(out.into()))));
+        }
+
+        let Some(mut status) = self.status.take() else { return Poll::Ready(None) };
+        let status = status
+            .try_recv()
+            .unwrap_or_else(|_| Status::unknown("the call has ended without a result"));
+        let mut trailers = HeaderMap::new();
+        Poll::Ready(Some(status.add_header(&mut trailers).map(|()| Frame::trailers(trailers))))
+    }
+}

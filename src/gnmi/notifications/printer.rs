@@ -1,0 +1,203 @@
+//! Divides the notifications for one path into pieces.
+
+use super::{Extent, UpdateWalk, WalkPosition, begin, field_len, timestamp};
+use crate::base::limits::UPDATE_PIECE_BYTES;
+use crate::base::steps::{Steps, Stopped};
+use crate::gnmi::proto::{Notification, Path};
+use crate::gnmi::query::Query;
+use crate::gnmi::values::{Halt, JsonText, ValueWriter};
+use crate::push::pieces::UpdatePrinter;
+use crate::push::selection::DataUpdate;
+use crate::yang::schema::{NodeId, Schema};
+use crate::yang::tree::{Child, ChildRef};
+use prost::Message;
+use std::sync::Arc;
+
+/// For a Subscribe, each piece is a response. For a Get, all pieces together are one `Notification`.
+pub(crate) struct NotificationPrinter {
+    query: Arc<Query>,
+    schema: Arc<Schema>,
+    update: Arc<DataUpdate>,
+    extent: Extent,
+    /// The fields with which the next piece begins.
+    head: Vec<u8>,
+    /// Each pattern of the path takes one walk in each pass.
+    finished_walks: usize,
+    progress: WalkProgress,
+}
+
+/// The state of a walk between two pieces.
+#[derive(Default)]
+pub(super) struct WalkProgress {
+    /// The position in each open loop, the outermost last.
+    pub(super) positions: Vec<WalkPosition>,
+    /// The value that must be written before the walk goes on.
+    pub(super) long: Option<LongJson>,
+    /// The bytes of each long value. A restarted printer need not count them again.
+    long_lens: Vec<usize>,
+    begun_longs: usize,
+}
+
+/// A value that takes several pieces.
+#[derive(Clone)]
+pub(super) struct LongJson {
+    node: Option<NodeId>,
+    data: Child,
+    levels: u32,
+    text: JsonText,
+    bytes_left: usize,
+}
+
+impl Query {
+    /// Returns a printer for the notifications about an update.
+    pub(crate) fn printer(
+        self: &Arc<Self>,
+        schema: &Arc<Schema>,
+        update: &Arc<DataUpdate>,
+        extent: Extent,
+    ) -> NotificationPrinter {
+        let prefix = Some(self.path.prefix.clone()).filter(|path| *path != Path::default());
+        let head =
+            Notification { timestamp: timestamp(update.time), prefix, ..Notification::default() };
+        NotificationPrinter {
+            query: Arc::clone(self),
+            schema: Arc::clone(schema),
+            update: Arc::clone(update),
+            extent,
+            head: head.encode_to_vec(),
+            finished_walks: 0,
+            progress: WalkProgress::default(),
+        }
+    }
+}
+
+impl NotificationPrinter {
+    /// Returns the next updates and deletes.
+    fn walk(&mut self, steps: &Steps<'_>) -> Result<Vec<u8>, Stopped> {
+        let Query { path, style, .. } = &*self.query;
+        let both = [Some(&self.update.before.root), Some(&self.update.after.root)];
+        let passes = match (&self.update.current, self.extent) {
+            // The data of a failed provider are neither deleted nor repeated.
+            (Some(current), Extent::Everything { .. }) => {
+                vec![(Extent::Changes, both), (self.extent, [None, Some(&current.root)])]
+            }
+            _ => vec![(self.extent, both)],
+        };
+
+        let mut walk = UpdateWalk {
+            values: ValueWriter { schema: &self.schema, style, steps },
+            extent: self.extent,
+            omits_updates: false,
+            path: Vec::new(),
+            open: Vec::new(),
+            progress: &mut self.progress,
+        };
+        let walks = passes
+            .into_iter()
+            .flat_map(|pass| path.patterns.iter().map(move |pattern| (pass, pattern)));
+        for ((extent, sides), pattern) in walks.skip(self.finished_walks) {
+            walk.extent = extent;
+            walk.omits_updates = extent != self.extent;
+            match walk.check_room().and_then(|()| walk.instance(None, sides, pattern, style.levels))
+            {
+                Ok(()) => self.finished_walks += 1,
+                Err(Halt::Full) => break,
+                Err(Halt::Stopped) => return Err(Stopped),
+            }
+        }
+        Ok(walk.open)
+    }
+}
+
+impl UpdatePrinter for NotificationPrinter {
+    fn next(&mut self, steps: &Steps<'_>) -> Result<Option<Vec<u8>>, Stopped> {
+        if let Some(mut long) = self.progress.long.take() {
+            let piece =
+                long.next(&ValueWriter { schema: &self.schema, style: &self.query.style, steps })?;
+            long.bytes_left -= piece.len();
+            self.progress.long = long.text.is_unfinished().then_some(long);
+            return Ok(Some(piece));
+        }
+
+        let fields = self.walk(steps)?;
+        if fields.is_empty() {
+            return Ok(None);
+        }
+        if self.extent == Extent::Get {
+            return Ok(Some([std::mem::take(&mut self.head), fields].concat()));
+        }
+
+        let len = self.head.len() + fields.len();
+        let mut response = Vec::with_capacity(field_len(len));
+        begin(1, len, &mut response);
+        response.extend_from_slice(&self.head);
+        response.extend_from_slice(&fields);
+        Ok(Some(response))
+    }
+
+    fn skip(&mut self, steps: &Steps<'_>) -> Result<Option<usize>, Stopped> {
+        match self.progress.long.take() {
+            Some(long) => Ok(Some(long.bytes_left)),
+            None => Ok(self.next(steps)?.map(|piece| piece.len())),
+        }
+    }
+
+    fn restarted(&self) -> Box<dyn UpdatePrinter> {
+        let mut printer = self.query.printer(&self.schema, &self.update, self.extent);
+        printer.progress.long_lens.clone_from(&self.progress.long_lens);
+        Box::new(printer)
+    }
+}
+
+impl WalkProgress {
+    /// Lets a value follow the current piece. Returns its bytes, which the wire needs first.
+    pub(super) fn begin_long(
+        &mut self,
+        json: LongJson,
+        values: &ValueWriter<'_>,
+    ) -> Result<usize, Stopped> {
+        let len = match self.long_lens.get(self.begun_longs) {
+            Some(len) => *len,
+            None => {
+                let len = json.clone().count_bytes(values)?;
+                self.long_lens.push(len);
+                len
+            }
+        };
+
+        self.begun_longs += 1;
+        self.long = Some(LongJson { bytes_left: len, ..json });
+        Ok(len)
+    }
+}
+
+impl LongJson {
+    pub(super) fn new(node: Option<NodeId>, data: ChildRef<'_>, levels: u32) -> Self {
+        Self {
+            node,
+            data: data.to_owned(),
+            levels,
+            text: JsonText::up_to(UPDATE_PIECE_BYTES),
+            bytes_left: 0,
+        }
+    }
+
+    fn next(&mut self, values: &ValueWriter<'_>) -> Result<Vec<u8>, Stopped> {
+        match values.json((self.node, None), self.data.as_ref(), self.levels, &mut self.text) {
+            Ok(()) | Err(Halt::Full) => Ok(std::mem::take(&mut self.text.bytes)),
+            Err(Halt::Stopped) => Err(Stopped),
+        }
+    }
+
+    fn count_bytes(mut self, values: &ValueWriter<'_>) -> Result<usize, Stopped> {
+        let mut total = 0;
+        loop {
+            let len = self.next(values)?.len();
+            values.steps.take_count(len)?;
+            total += len;
+            if !self.text.is_unfinished() {
+                return Ok(total);
+            }
+        }
+    }
+}

@@ -1,0 +1,112 @@
+//! Updates that are printed while they are sent, so that a stalled reader holds only a few pieces.
+
+use crate::base::limits::UPDATE_PIECE_BYTES;
+use crate::base::steps::{Steps, Stopped};
+use bytes::Bytes;
+use std::collections::VecDeque;
+
+/// The rest of an update or of a notification. Pieces of text end between characters.
+#[derive(Clone, Default)]
+pub(crate) struct Pieces {
+    parts: VecDeque<PiecesPart>,
+    /// The bytes of all pieces, including those that were taken.
+    total_bytes: usize,
+}
+
+/// One piece, or the source of many.
+pub(crate) enum PiecesPart {
+    Printed(Bytes),
+    Unprinted(Box<dyn UpdatePrinter>),
+}
+
+/// Prints an update in pieces of about `UPDATE_PIECE_BYTES`. Each byte is a step.
+pub(crate) trait UpdatePrinter: Send + Sync {
+    /// Returns the next piece, which is not empty.
+    fn next(&mut self, steps: &Steps<'_>) -> Result<Option<Vec<u8>>, Stopped>;
+
+    /// Passes over at least one piece, and returns the number of bytes.
+    fn skip(&mut self, steps: &Steps<'_>) -> Result<Option<usize>, Stopped> {
+        Ok(self.next(steps)?.map(|piece| piece.len()))
+    }
+
+    /// Returns a printer for the same bytes, from their beginning.
+    fn restarted(&self) -> Box<dyn UpdatePrinter>;
+}
+
+impl Pieces {
+    /// Runs a printer to its end, because the size of an update must be known before it is sent.
+    /// `keep` gets each piece with the size so far. If it refuses one, each reader prints all again.
+    pub(crate) fn measure(
+        printer: &mut dyn UpdatePrinter,
+        steps: &Steps<'_>,
+        keep: &dyn Fn(Vec<u8>, usize) -> Option<Bytes>,
+    ) -> Result<Self, Stopped> {
+        let mut all = Self::default();
+        while let Some(piece) = printer.next(steps)? {
+            all.total_bytes += piece.len();
+            if let Some(kept) = keep(piece, all.total_bytes) {
+                all.parts.push_back(PiecesPart::Printed(kept));
+                continue;
+            }
+
+            all.parts.clear();
+            while let Some(len) = printer.skip(steps)? {
+                all.total_bytes += len;
+            }
+            all.parts.push_back(PiecesPart::Unprinted(printer.restarted()));
+            break;
+        }
+        Ok(all)
+    }
+
+    /// Returns the bytes of all pieces, including those that were taken.
+    #[cfg(feature = "gnmi")]
+    pub(crate) fn total_bytes(&self) -> usize {
+        self.total_bytes
+    }
+
+    /// Returns whether nothing is left. After `between`, the last piece makes this true.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.parts.is_empty()
+    }
+
+    /// Returns the pieces with bytes before and after them.
+    pub(crate) fn between(mut self, head: Vec<u8>, tail: Vec<u8>) -> Self {
+        if let [PiecesPart::Printed(only)] = &*self.parts.make_contiguous()
+            && only.len() <= UPDATE_PIECE_BYTES
+        {
+            return Bytes::from([head.as_slice(), only, &tail].concat()).into();
+        }
+
+        self.total_bytes += head.len() + tail.len();
+        self.parts.push_front(PiecesPart::Printed(head.into()));
+        self.parts.push_back(PiecesPart::Printed(tail.into()));
+        self
+    }
+
+    /// Removes the first part.
+    pub(crate) fn take(&mut self) -> Option<PiecesPart> {
+        self.parts.pop_front()
+    }
+
+    /// Returns a printer that may have more pieces to its place.
+    pub(crate) fn put_back(&mut self, printer: Box<dyn UpdatePrinter>) {
+        self.parts.push_front(PiecesPart::Unprinted(printer));
+    }
+}
+
+impl From<Bytes> for Pieces {
+    fn from(only: Bytes) -> Self {
+        Self { total_bytes: only.len(), parts: [PiecesPart::Printed(only)].into() }
+    }
+}
+
+/// A printer begins again, so pieces are cloned only before the first one is taken.
+impl Clone for PiecesPart {
+    fn clone(&self) -> Self {
+        match self {
+            Self::Printed(piece) => Self::Printed(piece.clone()),
+            Self::Unprinted(printer) => Self::Unprinted(printer.restarted()),
+        }
+    }
+}

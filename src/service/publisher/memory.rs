@@ -1,0 +1,119 @@
+//! Limits the memory that slow readers hold: the bytes of their updates, and their trees.
+
+use super::watch::SharedUpdate;
+use crate::base::limits::{SHARED_UPDATES_BYTES_MAX, WHOLE_UPDATE_BYTES_MAX};
+use crate::base::steps::{Steps, Stopped};
+use crate::push::pieces::{Pieces, PiecesPart};
+use crate::push::selection::{DataUpdate, Selection};
+use crate::runtime::lock;
+use crate::service::ClientSession;
+use crate::yang::tree::diff_within;
+use bytes::Bytes;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, Weak};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+/// The memory that the readers of a node share.
+pub(super) struct ReaderMemory {
+    /// One permit for each byte of a long update that is kept.
+    pub(super) budget: Arc<Semaphore>,
+    /// Samples that are being sent.
+    samples: Mutex<BTreeMap<UserAndSelection, Weak<DataUpdate>>>,
+}
+
+type UserAndSelection = (Arc<str>, String);
+
+/// A piece that counts in the budget until its last reader has sent it.
+struct CountedPiece {
+    bytes: Vec<u8>,
+    _permit: OwnedSemaphorePermit,
+}
+
+impl AsRef<[u8]> for CountedPiece {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
+    }
+}
+
+impl ReaderMemory {
+    pub(super) fn new() -> Self {
+        Self {
+            budget: Arc::new(Semaphore::new(SHARED_UPDATES_BYTES_MAX)),
+            samples: Mutex::default(),
+        }
+    }
+
+    /// Returns an earlier sample that is still being sent. If there is none, remembers this one.
+    fn earlier(&self, key: UserAndSelection, sample: &Arc<DataUpdate>) -> Option<Arc<DataUpdate>> {
+        let mut samples = lock(&self.samples);
+        let earlier = samples.get(&key).and_then(Weak::upgrade);
+        if earlier.is_none() {
+            samples.retain(|_, sample| sample.strong_count() > 0);
+            samples.insert(key, Arc::downgrade(sample));
+        }
+        earlier
+    }
+}
+
+/// Returns the piece, if its update is still short or the budget has room for it.
+pub(super) fn kept(
+    bytes: Vec<u8>,
+    total_bytes: usize,
+    budget: Option<&Arc<Semaphore>>,
+) -> Option<Bytes> {
+    if total_bytes <= WHOLE_UPDATE_BYTES_MAX {
+        return Some(bytes.into());
+    }
+
+    let permit =
+        Arc::clone(budget?).try_acquire_many_owned(bytes.capacity().try_into().ok()?).ok()?;
+    Some(Bytes::from_owner(CountedPiece { bytes, _permit: permit }))
+}
+
+impl ClientSession {
+    /// Returns the next piece. If this is cancelled, the rest must not be sent.
+    pub(crate) async fn next_piece(&self, pieces: &mut Pieces) -> Option<Bytes> {
+        loop {
+            let mut printer = match pieces.take()? {
+                PiecesPart::Printed(piece) => return Some(piece),
+                PiecesPart::Unprinted(printer) => printer,
+            };
+
+            // The printer may pass over many unchanged nodes for one piece.
+            match Box::pin(self.work(move || (printer.next(&Steps::only(u64::MAX)), printer))).await
+            {
+                (Ok(Some(piece)), printer) => {
+                    pieces.put_back(printer);
+                    return Some(piece.into());
+                }
+                (Ok(None), _) => {}
+                (Err(Stopped), _) => unreachable!("the whole update has taken fewer steps"),
+            }
+        }
+    }
+
+    /// Returns a sample whose equal parts are shared with one that another reader still holds.
+    /// Default values, state and filters make a sample a copy of the data.
+    pub(crate) async fn deduplicated(
+        &self,
+        selection: &Selection,
+        sample: DataUpdate,
+    ) -> Arc<SharedUpdate> {
+        let own = SharedUpdate::new(sample);
+        let key = (Arc::clone(&self.user), selection.name.clone());
+        let Some(earlier) = self.service.publisher.readers.earlier(key, &own.data) else {
+            return own;
+        };
+
+        Box::pin(self.compute(move |_, steps| {
+            let changes = diff_within(&earlier.after, &own.data.after, steps)?;
+            Ok(match changes.apply(&earlier.after) {
+                Ok(after) => {
+                    SharedUpdate::new(DataUpdate { after, ..DataUpdate::clone(&own.data) })
+                }
+                Err(_mismatch) => Arc::clone(&own),
+            })
+        }))
+        .await
+    }
+}

@@ -33,7 +33,7 @@ pub(crate) const REMEMBERED_LOGIN_MS: [u64; 2] = [300_000, 10_000];
 /// Milliseconds for which the cookie of the web page is valid, and for which it can be renewed.
 pub(crate) const TICKET_MS: [u64; 2] = [15 * 60_000, 12 * 3_600_000];
 /// Bytes of a comment or a persist-id in a URI.
-pub(crate) const HTTP_COMMENT_BYTES_MAX: usize = 1024;
+pub(crate) const HTTP_COMMENT_BYTES_MAX: usize = super::COMMIT_COMMENT_BYTES_MAX;
 /// Open connections to the monitoring port. If there are more, the oldest is closed.
 pub(crate) const MONITOR_CONNECTIONS_MAX: usize = 16;
 /// Bytes of a request to the monitoring port.

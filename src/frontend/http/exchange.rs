@@ -15,6 +15,7 @@ use crate::runtime::admission::MemoryReservation;
 use crate::runtime::clock;
 use crate::service::ClientSession;
 use crate::service::requests::{Accepted, RequestOptions};
+use crate::service::write::commit::Save;
 use crate::yang::schema::Schema;
 use bytes::Bytes;
 use hyper::header::{HeaderMap, HeaderValue};
@@ -112,8 +113,10 @@ impl Exchange<'_> {
 
     /// Returns the options for a change, with its idempotency key.
     pub(super) async fn options(&self) -> Result<RequestOptions, HttpFault> {
-        let options =
-            RequestOptions { memory: Some(Arc::clone(&self.memory)), ..RequestOptions::default() };
+        let options = RequestOptions {
+            memory: Some(Arc::clone(&self.memory)),
+            ..RequestOptions::new(Save::Yes)
+        };
         let Some(name) = header(self.head, "quorate-transaction") else { return Ok(options) };
         let age_s = header(self.head, "quorate-transaction-age").map(|it| it.parse()).transpose();
         let (Ok(age_s), 1..=TRANSACTION_ID_CHARS_MAX) = (age_s, name.chars().count()) else {

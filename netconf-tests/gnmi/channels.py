@@ -9,9 +9,9 @@ from client import Client, changes, parse_path
 ON_CHANGE = {"subscribe": {"subscription": [{"path": parse_path("/box"), "mode": "ON_CHANGE"}]}}
 
 
-def connect():
+def connect(compression=None):
     client = Client()
-    client.connect(*sys.argv[2:4])
+    client.connect(*sys.argv[2:4], compression=compression)
     client.user("boss")
     return client
 
@@ -89,6 +89,27 @@ def long_changes(client):
             for change in changes(next(client.stream).update):
                 missing.remove(change)
         before = after
+
+
+def gzip(_):
+    """grpcio compresses only what becomes shorter. The memory for messages is 4 MiB."""
+    client = connect(grpc.Compression.Gzip)
+    text = "x" * 300_000
+    client.set("update", "/box/text", text)
+    assert client.get("/box/text", target="t" * 200)[1] == f"/box/text={text}"
+    assert client.subscribe("once", "/box/text", target="t" * 200)[1] == f"/box/text={text}"
+
+    for call in [
+        lambda: client.get("/box", target=text * 4),
+        lambda: client.subscribe("once", "/box", target=text * 4),
+        lambda: client.set("update", "/box/text", text * 20),
+    ]:
+        answer = refusal(call)
+        assert answer.startswith("RESOURCE_EXHAUSTED"), answer
+        assert "unpacked" in answer or "decompress" in answer, answer
+
+    client.user("guest")
+    assert refusal(lambda: client.set("update", "/box/text", text * 20)).startswith("PERMISSION")
 
 
 globals()[sys.argv[4]](connect())

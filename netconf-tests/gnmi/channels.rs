@@ -37,3 +37,8 @@ fn long_reads_have_each_value_once() {
 fn long_updates_have_each_change_once() {
     check("long_changes", "");
 }
+
+#[test]
+fn requests_can_have_gzip_and_their_unpacked_size_counts() {
+    check("gzip", "received-mib = 4");
+}

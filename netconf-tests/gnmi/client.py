@@ -97,14 +97,14 @@ def read_fields(encoding="ascii", prefix="/", target="", model=None, depth=None)
 
 
 class Client:
-    def connect(self, address, authority, identity=None):
+    def connect(self, address, authority, identity=None, compression=None):
         own = identity and Path(identity).read_bytes()
         credentials = grpc.ssl_channel_credentials(Path(authority).read_bytes(), own, own)
         # Without the probe, the window stays small while the client reads nothing.
         options = [("grpc.enable_http_proxy", 0), ("grpc.http2.bdp_probe", 0)]
         # Equal channels of one process would share their connection.
         options.append(("grpc.use_local_subchannel_pool", 1))
-        self.channel = grpc.secure_channel(address, credentials, options)
+        self.channel = grpc.secure_channel(address, credentials, options, compression)
         pool = descriptor_pool.DescriptorPool(ProtoReflectionDescriptorDatabase(self.channel))
         self.methods = pool.FindServiceByName("gnmi.gNMI").methods_by_name
 

@@ -151,3 +151,11 @@ fn requests_have_limits() {
         raw Set {{"delete":[{{}}{deletes}]}} => RESOURCE_EXHAUSTED ~100000~"#
     ));
 }
+
+#[test]
+fn a_read_with_a_quoted_key_is_refused() {
+    check(
+        r#"get @"a" => INVALID_ARGUMENT ~without quotes~
+           subscribe once @"a" => INVALID_ARGUMENT ~without quotes~"#,
+    );
+}

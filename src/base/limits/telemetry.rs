@@ -37,9 +37,15 @@ pub(crate) const CUT_OFF_MS: [u64; 2] = [3_000, 30_000];
 /// Seconds for which a subscription of RESTCONF waits for its GET.
 #[cfg(feature = "http")]
 pub(crate) const UNCLAIMED_SUBSCRIPTION_S: u64 = 60;
-/// Bytes of a Set, and of any other request of gNMI.
+/// Bytes of a Set.
 #[cfg(feature = "gnmi")]
-pub(crate) const GNMI_REQUEST_BYTES_MAX: [usize; 2] = [64 << 20, 1 << 20];
+pub(crate) const GNMI_SET_BYTES_MAX: usize = 64 << 20;
+/// Bytes of any other request of gNMI.
+#[cfg(feature = "gnmi")]
+pub(crate) const GNMI_REQUEST_BYTES_MAX: usize = 1 << 20;
+/// Bytes of a compressed request that are unpacked before they are counted.
+#[cfg(feature = "gnmi")]
+pub(crate) const GNMI_UNPACKED_STEP_BYTES: u64 = 128 << 10;
 /// Responses of one call that wait for its connection, which sends short ones in one write.
 #[cfg(feature = "gnmi")]
 pub(crate) const GNMI_WAITING_MAX: usize = 16;

@@ -8,9 +8,8 @@ mod unary;
 
 use self::responses::ResponseSender;
 use super::WebClient;
-use super::body::receive;
 use super::sessions::SessionLease;
-use crate::base::limits::{GNMI_PATH_STEPS_MAX, GNMI_REQUEST_BYTES_MAX, HTTP_HEAD_BYTES_MAX};
+use crate::base::limits::{GNMI_PATH_STEPS_MAX, HTTP_HEAD_BYTES_MAX};
 use crate::base::steps::{Steps, Stopped};
 use crate::gnmi::DESCRIPTORS;
 use crate::gnmi::status::{shortened, status_of, too_wide};
@@ -25,6 +24,7 @@ use hyper::header::{CONTENT_TYPE, HeaderValue};
 use hyper::{Request, Response};
 use std::sync::Arc;
 use tonic::body::Body;
+use tonic::codec::CompressionEncoding;
 use tonic::codegen::Service;
 use tonic::{Code, Status, Streaming};
 
@@ -45,7 +45,12 @@ pub(super) async fn respond(client: &WebClient, request: Request<Incoming>) -> R
         "/gnmi.gNMI/Subscribe" => begin(client, Method::Subscribe, request).await,
         _ => reflect(request).await.map_err(|error| Status::internal(error.to_string())),
     };
-    response.unwrap_or_else(Status::into_http)
+
+    let mut response = response.unwrap_or_else(Status::into_http);
+    response
+        .headers_mut()
+        .insert("grpc-accept-encoding", HeaderValue::from_static("identity,gzip"));
+    response
 }
 
 /// Describes the messages of the standard, which needs no login. Any other service is unimplemented.
@@ -57,11 +62,14 @@ async fn reflect(
     let response = match request.uri().path().contains(".v1alpha.") {
         true => services
             .build_v1alpha()?
+            .accept_compressed(CompressionEncoding::Gzip)
             .max_decoding_message_size(HTTP_HEAD_BYTES_MAX.into())
             .call(request),
-        false => {
-            services.build_v1()?.max_decoding_message_size(HTTP_HEAD_BYTES_MAX.into()).call(request)
-        }
+        false => services
+            .build_v1()?
+            .accept_compressed(CompressionEncoding::Gzip)
+            .max_decoding_message_size(HTTP_HEAD_BYTES_MAX.into())
+            .call(request),
     };
     let Ok(response) = response.await;
     Ok(response)
@@ -87,7 +95,7 @@ async fn begin(
             _ => status,
         }
     };
-    let (head, mut body) = request.into_parts();
+    let (head, body) = request.into_parts();
     let session = client
         .authenticate_call(&head)
         .await
@@ -95,16 +103,13 @@ async fn begin(
         .map_err(refusal)?;
 
     let compression = requests::compression(&head)?;
-    let [set_bytes_max, other_bytes_max] = GNMI_REQUEST_BYTES_MAX;
-    let bytes_max = if method == Method::Set { set_bytes_max } else { other_bytes_max };
     let (responses, reply) =
         ResponseSender::channel(session.service().limits().write_stall_timeout);
     let mut call = GnmiCall { memory: session.memory(), session, responses };
     let input = if method == Method::Subscribe {
-        CallInput::Stream(Box::new(requests::stream(body, compression, bytes_max)))
+        CallInput::Stream(Box::new(requests::stream(body, compression)))
     } else {
-        let body = receive(&mut body, &mut call.memory, bytes_max).await.map_err(refusal)?;
-        CallInput::Message(call.only_message(body.into())?)
+        CallInput::Message(Box::pin(call.only_message(method, body, compression)).await?)
     };
 
     tokio::spawn(boxed(async move {

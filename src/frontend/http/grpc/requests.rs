@@ -1,11 +1,19 @@
 //! The messages that the client of a call sends.
 
-use super::GnmiCall;
-use crate::base::limits::HTTP_PATIENCE_S;
+use super::{GnmiCall, Method};
+use crate::base::limits::{
+    GNMI_REQUEST_BYTES_MAX, GNMI_SET_BYTES_MAX, GNMI_UNPACKED_STEP_BYTES, HTTP_PATIENCE_S,
+    RECEIVED_FREE_BYTES,
+};
+use crate::frontend::http::body::{counted, receive, receive_if};
 use crate::frontend::http::exchange::header;
+use crate::gnmi::status::status_of;
+use crate::yang::path::InstancePath;
 use bytes::{Buf, Bytes};
+use flate2::bufread::MultiGzDecoder;
 use hyper::body::Incoming;
 use hyper::http::request::Parts;
+use std::io::Read;
 use std::time::Duration;
 use tokio::time::timeout;
 use tonic::codec::{CompressionEncoding, DecodeBuf, Decoder};
@@ -15,17 +23,14 @@ use tonic::{Status, Streaming};
 pub(super) fn compression(head: &Parts) -> Result<Option<CompressionEncoding>, Status> {
     match header(head, "grpc-encoding").as_deref() {
         None | Some("identity") => Ok(None),
-        Some(_) => Err(Status::unimplemented("this compression is not supported")),
+        Some("gzip") => Ok(Some(CompressionEncoding::Gzip)),
+        Some(_) => Err(Status::unimplemented("the only supported compression is gzip")),
     }
 }
 
 /// Returns the messages in the body of a Subscribe.
-pub(super) fn stream(
-    body: Incoming,
-    compression: Option<CompressionEncoding>,
-    bytes_max: usize,
-) -> Streaming<Bytes> {
-    Streaming::new_request(AsBytes, body, compression, Some(bytes_max))
+pub(super) fn stream(body: Incoming, compression: Option<CompressionEncoding>) -> Streaming<Bytes> {
+    Streaming::new_request(AsBytes, body, compression, Some(GNMI_REQUEST_BYTES_MAX))
 }
 
 /// Waits for the first message of a stream.
@@ -40,7 +45,22 @@ fn missing() -> Status {
 
 impl GnmiCall {
     /// Returns the message in the body of a unary call. tonic would copy it.
-    pub(super) fn only_message(&self, mut body: Bytes) -> Result<Bytes, Status> {
+    pub(super) async fn only_message(
+        &mut self,
+        method: Method,
+        mut body: Incoming,
+        compression: Option<CompressionEncoding>,
+    ) -> Result<Bytes, Status> {
+        let root = InstancePath::default();
+        let received = if method == Method::Set {
+            let permission = self.session.may_send_edit(&root);
+            receive_if(&mut body, &mut self.memory, method.bytes_max(), permission).await
+        } else {
+            receive(&mut body, &mut self.memory, method.bytes_max()).await
+        };
+        let mut body =
+            Bytes::from(received.map_err(|fault| status_of(self.session.schema(), &fault.errors))?);
+
         let flag = body.try_get_u8().map_err(|_empty| missing())?;
         let len = body.try_get_u32().ok().and_then(|len| usize::try_from(len).ok());
         if len != Some(body.len()) {
@@ -49,8 +69,57 @@ impl GnmiCall {
 
         match flag {
             0 => Ok(body),
+            1 if compression.is_some() => self.unpacked(method, body).await,
             _ => Err(Status::internal("the flag of the message does not fit grpc-encoding")),
         }
+    }
+
+    /// Unpacks a message in steps, with the limits and the rights that it would need without gzip.
+    async fn unpacked(&mut self, method: Method, packed: Bytes) -> Result<Bytes, Status> {
+        let packed_len = packed.len();
+        let mut decoder = Box::new(MultiGzDecoder::new(packed.reader()));
+        let mut message = Vec::new();
+        let mut needs_right = method == Method::Set;
+        loop {
+            let step = move || {
+                let count =
+                    decoder.by_ref().take(GNMI_UNPACKED_STEP_BYTES).read_to_end(&mut message);
+                (decoder, message, count)
+            };
+            let count;
+            (decoder, message, count) = tokio::select! {
+                biased;
+                () = self.memory.refused() => return Err(Status::resource_exhausted("the unpacked request does not fit into the memory for messages")),
+                result = self.session.parse(step, self.memory.reservation()) => result,
+            };
+            if count
+                .map_err(|error| Status::internal(format!("cannot unpack the request: {error}")))?
+                == 0
+            {
+                self.memory.hold(counted(message.len()), true);
+                return Ok(message.into());
+            }
+
+            if message.len() > method.bytes_max() {
+                let mib = method.bytes_max() >> 20;
+                return Err(Status::resource_exhausted(format!(
+                    "an unpacked request can have {mib} MiB"
+                )));
+            }
+            if message.len() > RECEIVED_FREE_BYTES && std::mem::take(&mut needs_right) {
+                self.session
+                    .may_send_edit(&InstancePath::default())
+                    .await
+                    .map_err(|error| self.status(error))?;
+            }
+            self.memory.hold(packed_len + counted(message.len()), false);
+        }
+    }
+}
+
+impl Method {
+    fn bytes_max(self) -> usize {
+        if self == Self::Set { GNMI_SET_BYTES_MAX } else { GNMI_REQUEST_BYTES_MAX }
     }
 }
 

@@ -87,6 +87,9 @@ impl GnmiCall {
     ) -> Result<(), Status> {
         let first = super::requests::first(&mut requests).await?;
         let list = self.parse(first, Subscriptions::parse).await?;
+        for (query, _) in &list.all {
+            self.check_quotes(query.quoted_keys(self.session.schema())).await?;
+        }
         if list.mode != Mode::Once {
             self.session.begin_stream().map_err(|error| self.status(error))?;
         }

@@ -119,6 +119,32 @@ fn each_refused_handshake_logs_its_reason() {
 }
 
 #[test]
+fn an_ec_key_may_lack_its_public_part_or_begin_with_a_zero() {
+    let files = Certificates::new();
+    for (curve, len) in [("prime256v1", 32), ("secp384r1", 48)] {
+        let number = "a7".repeat(len);
+        files.run(&format!(
+            "printf 'asn1=SEQUENCE:key\n[key]\na=INT:1\nb=FORMAT:HEX,OCT:00{number}\nc=EXP:0,OID:{curve}\n' > key.cnf
+             openssl asn1parse -genconf key.cnf -out key.der
+             (echo '-----BEGIN EC PRIVATE KEY-----'; base64 key.der; echo '-----END EC PRIVATE KEY-----') > gnutls.key
+             openssl ec -in gnutls.key -no_public | openssl pkcs8 -topk8 -nocrypt -out java.key
+             chmod 600 gnutls.key java.key
+             openssl req -x509 -key java.key -CA ca.crt -CAkey ca.key -subj /CN=server -addext {SERVER} -out server.pem"
+        ));
+        for key in ["gnutls.key", "java.key"] {
+            let server =
+                Server::start(&files, &format!("key = './{key}'\n[ssh]\nhost-keys = ['./{key}']"));
+            server.check("-cert boss.pem => user boss");
+            let shown = files.run(&format!(
+                "ssh-keyscan -T 100 -t ecdsa -p {} 127.0.0.1",
+                server.agent.ssh_port()
+            ));
+            assert!(shown.contains(&files.run("ssh-keygen -yf java.key")), "{shown}");
+        }
+    }
+}
+
+#[test]
 fn each_encoding_of_a_common_name_gives_the_same_user() {
     let files = Certificates::new();
     let server = Server::start(&files, "");

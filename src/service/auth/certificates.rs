@@ -3,7 +3,9 @@
 use crate::base::text::decode;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use p256::pkcs8::{AssociatedOid, PrivateKeyInfoRef};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use sec1::EcPrivateKey;
 use x509_parser::asn1_rs::{Any, Class, FromDer};
 use x509_parser::pem::Pem;
 use x509_parser::prelude::{CertificateRevocationList, X509Certificate};
@@ -96,6 +98,7 @@ fn signed_certificates(der: &[u8]) -> Option<&[u8]> {
 pub(crate) fn private_key(bytes: &[u8]) -> Result<PrivateKeyDer<'static>, String> {
     let der =
         blocks(bytes, &["PRIVATE KEY"])?.into_iter().next().ok_or("it contains no private key")?;
+    let der = complete_ec_key(&der).unwrap_or(der);
     let is_whole = Any::from_der(&der).is_ok();
     PrivateKeyDer::try_from(der)
         .ok()
@@ -103,9 +106,36 @@ pub(crate) fn private_key(bytes: &[u8]) -> Result<PrivateKeyDer<'static>, String
         .ok_or_else(|| "it is no private key in PKCS #8, PKCS #1 or SEC 1".to_owned())
 }
 
+/// Returns a key of P-256 or P-384 in the form that the libraries read. Java omits the public part
+/// (RFC 5915, 3), and GnuTLS writes the private part as a signed number of any length.
+fn complete_ec_key(der: &[u8]) -> Option<Vec<u8>> {
+    let (key, curve) = match PrivateKeyInfoRef::try_from(der) {
+        Ok(info) => (
+            EcPrivateKey::try_from(info.private_key.as_bytes()).ok()?,
+            info.algorithm.parameters_oid().ok()?,
+        ),
+        Err(_) => {
+            let key = EcPrivateKey::try_from(der).ok()?;
+            let curve = key.parameters?.named_curve()?;
+            (key, curve)
+        }
+    };
+
+    let number = key.private_key.strip_prefix(&[0]).unwrap_or(key.private_key);
+    let complete = if curve == p256::NistP256::OID {
+        p256::SecretKey::from_slice(number).ok()?.to_sec1_der()
+    } else if curve == p384::NistP384::OID {
+        p384::SecretKey::from_slice(number).ok()?.to_sec1_der()
+    } else {
+        return None;
+    };
+    Some(complete.ok()?.to_vec())
+}
+
 /// Returns a private key as a host key for SSH. It may also have the format of OpenSSH.
 pub(crate) fn host_key(bytes: &[u8]) -> Result<russh::keys::PrivateKey, String> {
     let der = blocks(bytes, &["PRIVATE KEY"])?.into_iter().next().unwrap_or_default();
+    let der = complete_ec_key(&der).unwrap_or(der);
     let label = match PrivateKeyDer::try_from(der.as_slice()) {
         Ok(PrivateKeyDer::Pkcs1(_)) => "RSA PRIVATE KEY",
         Ok(PrivateKeyDer::Sec1(_)) => "EC PRIVATE KEY",

@@ -3,6 +3,7 @@
 use super::host_algorithms;
 use crate::base::limits::SSH_RSA_BITS_MIN;
 use crate::runtime::operator_file;
+use crate::service::auth::certificates::host_key;
 use crate::service::auth::host_keys::new_key;
 use russh::keys::ssh_key::LineEnding;
 use russh::keys::ssh_key::public::RsaPublicKey;
@@ -122,7 +123,9 @@ fn load(path: &Path, file: File) -> Result<PrivateKey, HostKeyError> {
     let text = operator_file::read(file).map_err(unreadable)?;
     // The library would skip lines with white space around them.
     let lines: Vec<_> = text.lines().map(str::trim).collect();
-    let key = decode_secret_key(&lines.join("\n"), None).map_err(|error| {
+    let key = decode_secret_key(&lines.join("\n"), None);
+    // It also refuses some forms of EC keys.
+    let key = key.or_else(|error| host_key(text.as_bytes()).or(Err(error))).map_err(|error| {
         let path = path.to_owned();
         if matches!(error, russh::keys::Error::KeyIsEncrypted) || text.contains("ENCRYPTED") {
             return HostKeyError::Encrypted { path };

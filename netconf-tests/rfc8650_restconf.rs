@@ -237,3 +237,21 @@ fn errors_have_the_status_and_the_hint_of_the_rfc() {
         }
     }
 }
+
+#[test]
+fn a_long_update_is_one_event() {
+    let (agent, client) = start();
+    let set_kinds = |kind: &str| {
+        let ports =
+            String::from_iter((0..300).map(|name| format!("port{{name={name} kind={kind}}} ")));
+        edit(&agent, &format!("rack{{{ports}}}"));
+    };
+    let [old, new] = ["é", "€"].map(|letter| letter.repeat(200));
+
+    set_kinds(&old);
+    let mut events = Events::open(&client, &establish(&client, CHANGES).1);
+    assert_eq!(events.json("yp:push-update").to_string().matches(&old).count(), 300);
+
+    set_kinds(&new);
+    assert_eq!(events.json("yp:push-change-update").to_string().matches(&new).count(), 300);
+}

@@ -228,7 +228,7 @@ fn usual_mistakes_get_their_remedy() {
     check(
         r#"
         PUT ~ {"shop":{"till":{}}} => 400 | has content=config
-        PATCH ~ <shop><name>n</name></shop> => 400 | has urn:shop
+        PATCH ~ <shop xmlns="urn:other"><name>n</name></shop> => 400 | has urn:shop
         POST operations/shop:shop/item=a/x => 404 | has /restconf/data
         "#,
     );

@@ -5,7 +5,7 @@ use crate::support::restconf::check;
 #[test]
 fn datastores_are_compared_in_json_and_xml() {
     let script = r#"
-        PUT ~ {"shop":{"tax":1,"tag":["x","y"]}} => lacks error
+        PUT ~ {"shop":{"tax":1,"tag":["x","y"]}} => 204
         COMPARE {"input":{BOTH}} => 200 | {"ietf-nmda-compare:output":{"differences":{"yang-patch":{"patch-id":"compare"}}}}
         PATCH @candidate/shop {"shop":{"tax":2,"item":[{"id":"a","kind":"food"}]}} => 204
         COMPARE {"input":{BOTH}} => 200 | {"ietf-nmda-compare:output":{"differences":{"yang-patch":{"patch-id":"compare","edit":[\

@@ -11,7 +11,7 @@ fn a_long_body_is_refused_unparsed_if_the_user_can_change_nothing_in_its_target(
         PUT data {long} => 403 | access-denied
         PUT ~ {long} | Transfer-Encoding: chunked => 403
         POST operations/ietf-netconf:kill-session {long} => 403
-        POST operations/shop:ring {long} => 400
+        POST operations/shop:ring {long} => 501 | has no application
         rules permit * /shop:shop/shop:item[shop:id='a']
         user ann
         PUT ~/extra {long} => 403

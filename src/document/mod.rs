@@ -1,6 +1,7 @@
 //! The reader for configuration in a file: XML or JSON, alone or inside the wrappers that other tools
 //! save.
 
+pub(crate) mod compare;
 pub(crate) mod filter;
 mod json;
 pub(crate) mod nodes;

@@ -24,11 +24,14 @@ const PRECISION_MAX: u32 = 18;
 pub(super) struct SetValue<'a> {
     schema: &'a Schema,
     json: String,
+    /// True if the client has written `json` itself, and not sent a typed value.
+    is_written: bool,
 }
 
 impl<'a> SetValue<'a> {
     pub(super) fn new(schema: &'a Schema, value: TypedValue) -> Result<Self, Status> {
-        Ok(Self { schema, json: json_of(value)? })
+        let is_written = matches!(value.value, Some(Value::JsonVal(_) | Value::JsonIetfVal(_)));
+        Ok(Self { schema, is_written, json: json_of(value)? })
     }
 
     fn parser(&self) -> JsonParser<'a> {
@@ -51,8 +54,8 @@ impl<'a> SetValue<'a> {
         let text = inner.unwrap_or(&self.json).trim();
         if self.schema.type_of(node).is_some() {
             return match inner {
-                Some(_) => self.json_value(node, text),
-                None => self.bare_value(node, text),
+                None if self.is_written => self.bare_value(node, text),
+                _ => self.json_value(node, text),
             };
         }
 

@@ -471,7 +471,7 @@ impl RpcInput<'_, '_> {
             (Some(partial_lock::NAMESPACE), "partial-unlock") if self.has(PARTIAL_LOCK_MODULE) => {
                 Some(Operation::Request(self.partial_unlock()?))
             }
-            (Some(super::compare::NAMESPACE), "compare") if self.has(compare::MODULE) => {
+            (Some(crate::document::compare::NAMESPACE), "compare") if self.has(compare::MODULE) => {
                 Some(Operation::Prepared(PreparedOperation::Compare(Box::new(self.compare()?))))
             }
             (Some(PRIVATE_CANDIDATE_NAMESPACE), "update") if self.has(PRIVATE_CANDIDATE_MODULE) => {

@@ -1,8 +1,9 @@
-//! The input of `compare` (RFC 9144), and its output in JSON.
+//! The input of `compare` (RFC 9144), and its output.
 
 use super::body::DataBody;
 use super::fault::HttpFault;
 use super::uri::ResourceStore;
+use crate::document::compare::{NAMESPACE, write_differences};
 use crate::document::filter::{self, FilterTarget};
 use crate::document::patch::{PatchEdit, compared_edits, resource_path};
 use crate::management::compare::{Compare, ComparedSide, MODULE};
@@ -71,10 +72,22 @@ fn data_source(server: &Server, identity: &str) -> Result<DataSource, HttpFault>
     }
 }
 
-/// Returns the body of the reply.
+/// Returns the body of the reply in XML.
 ///
 /// # Errors
 /// There are too many differences.
+pub(crate) fn xml_output(
+    schema: &Arc<Schema>,
+    compare: &Compare,
+    sides: &[ComparedSide; 2],
+) -> Result<Vec<u8>, RequestError> {
+    let mut out = format!("<output xmlns=\"{NAMESPACE}\">").into_bytes();
+    write_differences(schema, compare, sides, &mut out)?;
+    out.extend(b"</output>\n");
+    Ok(out)
+}
+
+/// Does the same in JSON.
 pub(crate) fn json_output(
     schema: &Arc<Schema>,
     compare: &Compare,

@@ -7,9 +7,8 @@ use crate::management::error::ErrorTag;
 use crate::management::input::decoded::Invocation;
 use crate::management::read::{Read, ReadOutput, SchemaFormat};
 use crate::management::request::{ClusterRequest, Request};
-use crate::netconf::compare::{NAMESPACE, differences};
 use crate::restconf::ROOT;
-use crate::restconf::compare::{comparison, json_output};
+use crate::restconf::compare::{comparison, json_output, xml_output};
 use crate::restconf::describe::{describe, search};
 use crate::restconf::fault::HttpFault;
 use crate::restconf::media::{Encoding, PATCH_TYPES};
@@ -116,11 +115,7 @@ impl Exchange<'_> {
         let schema = Arc::clone(self.session.schema());
         let print = move || match encoding {
             Encoding::Json => json_output(&schema, &compare, &sides),
-            Encoding::Xml => {
-                let start = format!("<output xmlns=\"{NAMESPACE}\">");
-                let content = differences(&schema, &compare, &sides)?;
-                Ok([start.as_bytes(), &content, b"</output>\n"].concat())
-            }
+            Encoding::Xml => xml_output(&schema, &compare, &sides),
         };
         let reply = HttpReply::data(200, encoding, self.session.work(print).await?);
         Ok(reply.with_some(

@@ -88,12 +88,14 @@ fn names_need_no_namespace_and_values_no_module() {
 #[test]
 fn a_save_succeeds_with_every_kind_of_startup() {
     for startup in ["false", "'mirror'", "true"] {
-        Shop::start(&format!("[datastores]\nstartup = {startup}\n")).check(&format!(
+        let mut shop = Shop::start(&format!("[datastores]\nstartup = {startup}\n"));
+        shop.check(r#"PUT ~/tax {"tax":1} => 201"#);
+        let running = shop.client.get("/restconf/ds/ietf-datastores:running").json();
+        shop.check(&format!(
             r#"
-            PUT ~/tax {{"tax":1}} => 201
             {COPY} {{"ietf-netconf:input":{{"source":{{"running":[null]}},"target":{{"startup":[null]}}}}}} => 204
             {COPY} <input><target><startup/></target><source><running/></source></input> => 204
-            PUT @startup {{"ietf-restconf:data":{{"shop:shop":{{"tax":1}}}}}} => 204
+            PUT @startup {running} => 204
             PUT @startup {{"shop":{{"name":"bad"}}}} => has error-tag
             PUT @startup => 400"#
         ));

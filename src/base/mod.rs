@@ -1,6 +1,7 @@
 //! Types and constants that every module uses: identifiers, time, limits.
 
 pub(crate) mod advice;
+pub(crate) mod compact;
 pub(crate) mod host_keys;
 pub(crate) mod identity;
 pub(crate) mod ids;

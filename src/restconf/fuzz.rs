@@ -80,10 +80,9 @@ fn patch() {
             text,
         };
         let mut tree = Tree::default();
-        for (_, edit) in
-            YangPatch::parse(body)?.edits(&InstancePath::default(), body).map_err(|it| it.1)?
-        {
-            tree = apply_edit(schema, &tree, &edit.edit).map_or(tree, |it| it.tree);
+        let (_, edits) = YangPatch::parse(&InstancePath::default(), body)?;
+        for edit in edits.map_err(|(_, fault)| fault)?.edits {
+            tree = apply_edit(schema, &tree, &edit.get()).map_or(tree, |it| it.tree);
         }
         Ok(())
     });

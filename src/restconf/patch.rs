@@ -5,15 +5,18 @@ use super::edit::{EntryPlace, TargetEdit, check_instance};
 use super::fault::HttpFault;
 use super::media::Encoding;
 use super::uri::path_below;
+use crate::base::compact::Compact;
 use crate::base::limits::{HTTP_COMMENT_BYTES_MAX, PATCH_EDITS_MAX};
-use crate::datastore::edit::EditOperation;
+use crate::datastore::edit::{Edit, EditOperation};
 use crate::document::nodes::NodeReader;
 use crate::management::error::ErrorTag;
 use crate::management::path_edit::{PathEdit, creation};
 use crate::xml::{ElementContent, Writer};
 use crate::yang::build::ParsedContent;
+use crate::yang::json::without_position;
 use crate::yang::path::InstancePath;
 use crate::yang::schema::Schema;
+use crate::yang::tree::Text;
 use serde::de::value::MapAccessDeserializer;
 use serde::de::{MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
@@ -23,14 +26,40 @@ use std::collections::BTreeSet;
 
 const NAMESPACE: &str = "urn:ietf:params:xml:ns:yang:ietf-yang-patch";
 
-/// A patch whose targets and values are still texts.
-#[derive(Debug, Default, Deserialize)]
-#[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
+/// The parts of a patch that its reply and the history need.
+#[derive(Default)]
 pub(crate) struct YangPatch {
     patch_id: Option<String>,
     comment: Option<String>,
-    #[serde(deserialize_with = "first_edits")]
-    edit: Vec<WrittenEdit>,
+    edit_ids: Vec<Option<Text>>,
+}
+
+/// The edits of a patch, in their order.
+///
+/// Invariant: all lists have the same length.
+#[derive(Default)]
+pub(crate) struct PatchEdits {
+    pub(crate) edits: Vec<Compact<Edit>>,
+    pub(crate) targets: Vec<Compact<InstancePath>>,
+    /// The position of each in the patch. A `move` becomes two edits.
+    pub(crate) sources: Vec<usize>,
+}
+
+/// Converts each edit as soon as it is read, so that their texts are never all copied.
+struct PatchReader<'a> {
+    resource: &'a InstancePath,
+    body: DataBody<'a>,
+    patch: YangPatch,
+    edits: Result<PatchEdits, PatchFault>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "kebab-case")]
+struct WrittenPatch<'a> {
+    patch_id: Option<String>,
+    comment: Option<String>,
+    #[serde(borrow)]
+    edit: Option<&'a RawValue>,
 }
 
 #[derive(Debug, Default, Deserialize)]
@@ -48,38 +77,9 @@ struct WrittenEdit {
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct PatchDocument {
-    #[serde(rename = "ietf-yang-patch:yang-patch", alias = "yang-patch")]
-    patch: YangPatch,
-}
-
-/// Keeps only one edit above the limit, because an empty one takes fifty times its bytes.
-struct FirstEdits;
-
-impl<'de> Visitor<'de> for FirstEdits {
-    type Value = Vec<WrittenEdit>;
-
-    fn expecting(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        out.write_str("an array")
-    }
-
-    fn visit_seq<A: SeqAccess<'de>>(self, mut array: A) -> Result<Self::Value, A::Error> {
-        let mut edits = Vec::new();
-        while let Some(edit) = array.next_element()? {
-            if edits.len() <= PATCH_EDITS_MAX {
-                edits.push(edit);
-            }
-        }
-        Ok(edits)
-    }
-
-    fn visit_map<A: MapAccess<'de>>(self, only_edit: A) -> Result<Self::Value, A::Error> {
-        Ok(vec![WrittenEdit::deserialize(MapAccessDeserializer::new(only_edit))?])
-    }
-}
-
-fn first_edits<'de, D: Deserializer<'de>>(json: D) -> Result<Vec<WrittenEdit>, D::Error> {
-    json.deserialize_any(FirstEdits)
+struct PatchDocument<'a> {
+    #[serde(borrow, rename = "ietf-yang-patch:yang-patch", alias = "yang-patch")]
+    patch: WrittenPatch<'a>,
 }
 
 fn as_written<'de, D: Deserializer<'de>>(json: D) -> Result<Option<String>, D::Error> {
@@ -90,46 +90,38 @@ fn as_written<'de, D: Deserializer<'de>>(json: D) -> Result<Option<String>, D::E
 pub(crate) type PatchFault = (Option<usize>, HttpFault);
 
 impl YangPatch {
-    /// Parses the outer structure.
-    pub(crate) fn parse(body: DataBody<'_>) -> Result<Self, HttpFault> {
-        let patch = match body.encoding {
-            Encoding::Json => {
-                serde_json::from_str::<PatchDocument>(body.text)
-                    .map_err(HttpFault::malformed)?
-                    .patch
-            }
-            Encoding::Xml => body.xml(ParsedContent::Configuration, Self::from_xml)?,
+    /// Parses a patch for `resource`. The outer error is one in its structure.
+    pub(crate) fn parse(
+        resource: &InstancePath,
+        body: DataBody<'_>,
+    ) -> Result<(Self, Result<PatchEdits, PatchFault>), HttpFault> {
+        let edits = match check_instance(body.schema, resource) {
+            Ok(()) => Ok(PatchEdits::default()),
+            Err(fault) => Err((None, fault)),
         };
-        check_count(patch.edit.len())?;
-        let ids = BTreeSet::from_iter(patch.edit.iter().filter_map(|it| it.edit_id.as_ref()));
-        if patch.patch_id.is_none() || ids.len() < patch.edit.len() {
+        let mut reader = PatchReader { resource, body, patch: Self::default(), edits };
+        match body.encoding {
+            Encoding::Json => reader.read_json()?,
+            Encoding::Xml => {
+                body.xml(ParsedContent::Configuration, |nodes| reader.read_xml(nodes))?
+            }
+        }
+
+        let PatchReader { patch, edits, .. } = reader;
+        if patch.edit_ids.len() > PATCH_EDITS_MAX {
+            return Err(HttpFault::new(
+                ErrorTag::TooBig,
+                format!("a patch can have {PATCH_EDITS_MAX} edits"),
+            ));
+        }
+        let ids = BTreeSet::from_iter(patch.edit_ids.iter().flatten());
+        if patch.patch_id.is_none() || ids.len() < patch.edit_ids.len() {
             return Err(HttpFault::new(
                 ErrorTag::MissingElement,
                 "a patch needs a patch-id, and each edit its own edit-id",
             ));
         }
-        Ok(patch)
-    }
-
-    fn from_xml(nodes: &mut NodeReader<'_, '_>) -> Result<Self, HttpFault> {
-        if (nodes.reader.name(), nodes.reader.namespace().unwrap_or(NAMESPACE))
-            != ("yang-patch", NAMESPACE)
-        {
-            return Err(HttpFault::malformed(format_args!(
-                "it must be yang-patch in the namespace {NAMESPACE}"
-            )));
-        }
-        let mut patch = Self::default();
-        while nodes.next_child("yang-patch")? {
-            match nodes.reader.name() {
-                "patch-id" => read_once(nodes, &mut patch.patch_id)?,
-                "comment" => read_once(nodes, &mut patch.comment)?,
-                "edit" => patch.edit.push(WrittenEdit::from_xml(nodes)?),
-                other => return Err(unexpected(other)),
-            }
-            check_count(patch.edit.len())?;
-        }
-        Ok(patch)
+        Ok((patch, edits))
     }
 
     /// Returns the line for the history: the comment, or else the id (RFC 8072, 3).
@@ -140,22 +132,6 @@ impl YangPatch {
         Some(first.map(|(_, it)| if it.is_control() { ' ' } else { it }).collect())
     }
 
-    /// Returns the edits for the resource at `path` in their order, each with the position of its source in the patch.
-    pub(crate) fn edits(
-        &mut self,
-        path: &InstancePath,
-        body: DataBody<'_>,
-    ) -> Result<Vec<(usize, TargetEdit)>, PatchFault> {
-        check_instance(body.schema, path).map_err(|fault| (None, fault))?;
-        let mut all = Vec::new();
-        for (at, written) in self.edit.iter_mut().enumerate() {
-            let edits =
-                written.edits(path, body).map_err(|fault| (Some(at), fault.with_status(400)))?;
-            all.extend(edits.into_iter().map(|edit| (at, edit)));
-        }
-        Ok(all)
-    }
-
     /// Returns the body of the reply (RFC 8072, 2.3).
     pub(crate) fn status(
         &self,
@@ -164,7 +140,7 @@ impl YangPatch {
         fault: Option<&PatchFault>,
     ) -> Vec<u8> {
         let id = self.patch_id.as_deref().unwrap_or_default();
-        let edit = fault.and_then(|(at, _)| self.edit.get((*at)?)?.edit_id.as_deref());
+        let edit = fault.and_then(|(at, _)| self.edit_ids.get((*at)?)?.as_deref());
         if encoding == Encoding::Json {
             let status = match (fault.map(|it| it.1.json(schema)), edit) {
                 (None, _) => json!({ "patch-id": id, "ok": [null] }),
@@ -192,6 +168,79 @@ impl YangPatch {
         }
         writer.end("yang-patch-status");
         out
+    }
+}
+
+impl PatchReader<'_> {
+    fn read_json(&mut self) -> Result<(), HttpFault> {
+        let document: PatchDocument<'_> =
+            serde_json::from_str(self.body.text).map_err(HttpFault::malformed)?;
+        self.patch.patch_id = document.patch.patch_id;
+        self.patch.comment = document.patch.comment;
+
+        let Some(edits) = document.patch.edit else { return Ok(()) };
+        let mut json = serde_json::Deserializer::from_str(edits.get());
+        json.deserialize_any(self).map_err(|error| HttpFault::malformed(without_position(error)))
+    }
+
+    fn read_xml(&mut self, nodes: &mut NodeReader<'_, '_>) -> Result<(), HttpFault> {
+        if (nodes.reader.name(), nodes.reader.namespace().unwrap_or(NAMESPACE))
+            != ("yang-patch", NAMESPACE)
+        {
+            return Err(HttpFault::malformed(format_args!(
+                "it must be yang-patch in the namespace {NAMESPACE}"
+            )));
+        }
+        while nodes.next_child("yang-patch")? {
+            match nodes.reader.name() {
+                "patch-id" => read_once(nodes, &mut self.patch.patch_id)?,
+                "comment" => read_once(nodes, &mut self.patch.comment)?,
+                "edit" => self.add(WrittenEdit::from_xml(nodes)?),
+                other => return Err(unexpected(other)),
+            }
+        }
+        Ok(())
+    }
+
+    /// Keeps at most one edit above the limit, and only the ids after the first error.
+    fn add(&mut self, mut written: WrittenEdit) {
+        let position = self.patch.edit_ids.len();
+        if position > PATCH_EDITS_MAX {
+            return;
+        }
+        self.patch.edit_ids.push(written.edit_id.as_deref().map(Text::new));
+
+        let Ok(all) = &mut self.edits else { return };
+        match written.edits(self.resource, self.body) {
+            Ok(edits) => {
+                for TargetEdit { target, edit } in edits {
+                    all.edits.push(Compact::new(edit));
+                    all.targets.push(Compact::new(target));
+                    all.sources.push(position);
+                }
+            }
+            Err(fault) => self.edits = Err((Some(position), fault.with_status(400))),
+        }
+    }
+}
+
+impl<'de> Visitor<'de> for &mut PatchReader<'_> {
+    type Value = ();
+
+    fn expecting(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        out.write_str("an array of edits")
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, mut array: A) -> Result<(), A::Error> {
+        while let Some(edit) = array.next_element()? {
+            self.add(edit);
+        }
+        Ok(())
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, only_edit: A) -> Result<(), A::Error> {
+        self.add(WrittenEdit::deserialize(MapAccessDeserializer::new(only_edit))?);
+        Ok(())
     }
 }
 
@@ -278,16 +327,6 @@ fn read_once(nodes: &mut NodeReader<'_, '_>, leaf: &mut Option<String>) -> Resul
         return Err(unexpected(nodes.reader.name()));
     }
     *leaf = Some(nodes.reader.text().trim().to_owned());
-    Ok(())
-}
-
-fn check_count(edits: usize) -> Result<(), HttpFault> {
-    if edits > PATCH_EDITS_MAX {
-        return Err(HttpFault::new(
-            ErrorTag::TooBig,
-            format!("a patch can have {PATCH_EDITS_MAX} edits"),
-        ));
-    }
     Ok(())
 }
 

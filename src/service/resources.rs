@@ -3,6 +3,7 @@
 use super::ClientSession;
 use super::access::Authorized;
 use super::requests::{Accepted, NotAccepted, RequestOptions};
+use crate::base::compact::Compact;
 use crate::base::ids::Digest;
 use crate::base::limits::{FOOTPRINT_ROOTS_MAX, PRIVATE_CANDIDATE_BYTES_MAX};
 use crate::base::time::EventTime;
@@ -42,7 +43,7 @@ pub(crate) type Precondition =
 pub(crate) struct ResourceEdit {
     pub(crate) datastore: Datastore,
     pub(crate) resource: KeyPath,
-    pub(crate) edits: Vec<Edit>,
+    pub(crate) edits: Vec<Compact<Edit>>,
     pub(crate) precondition: Option<Precondition>,
     /// A revision, and the subtrees that must not have changed since.
     pub(crate) base: Option<(u64, Vec<KeyPath>)>,
@@ -200,7 +201,7 @@ impl ClientSession {
         &self,
         access: &Authorized,
         view: &View,
-        (edit, edits): (&ResourceEdit, Cow<'_, [Edit]>),
+        (edit, edits): (&ResourceEdit, Cow<'_, [Compact<Edit>]>),
         mut options: RequestOptions,
     ) -> Result<(Request, RequestOptions), EditRefusal> {
         if let Some(check) = &edit.precondition {
@@ -221,6 +222,7 @@ impl ClientSession {
         if let Some(transaction) = &edit.transaction {
             let mut candidate = self.candidate(PRIVATE_CANDIDATE_BYTES_MAX).in_view(&options.scope);
             for (at, next) in edits.iter().enumerate() {
+                let next = next.get();
                 let is_removal = only_removes(&next.nodes);
                 // The resource must exist, but a node without a parent is removed already.
                 let is_done = |error: &RequestError| {
@@ -228,9 +230,7 @@ impl ClientSession {
                         && error.tag == ErrorTag::DataMissing
                         && error.path.as_ref().is_some_and(|it| it.0.len() > edit.resource.0.len())
                 };
-                if let Some(error) =
-                    candidate.edit(next.clone()).await.err().filter(|it| !is_done(it))
-                {
+                if let Some(error) = candidate.edit(next).await.err().filter(|it| !is_done(it)) {
                     return Err(EditRefusal(Some(at), vec![error]));
                 }
                 tokio::task::consume_budget().await;
@@ -238,16 +238,15 @@ impl ClientSession {
             return Ok((candidate.request_for(transaction.clone()).await?, options));
         }
         let mut edits = edits.into_owned();
-        let mut whole = edits.pop().unwrap_or_default();
+        let mut whole = edits.pop().map(Compact::into_inner).unwrap_or_default();
         if !edits.is_empty() {
-            let (schema, nodes) = (
-                Arc::clone(self.schema()),
-                Vec::from_iter(edits.into_iter().flat_map(|it| it.nodes).chain(whole.nodes)),
-            );
-            whole.nodes = self
-                .work(move || in_sequence(&schema, &nodes, EditOperation::Merge))
-                .await
-                .map_err(RequestError::from)?;
+            let schema = Arc::clone(self.schema());
+            let last = std::mem::take(&mut whole.nodes);
+            let combine = move || {
+                let earlier = edits.into_iter().flat_map(|edit| edit.into_inner().nodes);
+                in_sequence(&schema, &Vec::from_iter(earlier.chain(last)), EditOperation::Merge)
+            };
+            whole.nodes = self.work(combine).await.map_err(RequestError::from)?;
         }
         Ok((
             Request::EditConfig {

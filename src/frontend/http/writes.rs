@@ -2,8 +2,9 @@
 
 use super::exchange::{Exchange, HttpReply, reply_encoding};
 use super::preconditions::Preconditions;
+use crate::base::compact::Compact;
 use crate::datastore::apply::tree_of;
-use crate::datastore::edit::EditOperation;
+use crate::datastore::edit::{Edit, EditOperation};
 use crate::document::patch::resource_path;
 use crate::management::error::{ErrorTag, ErrorType, RequestError};
 use crate::management::path_edit::key_path;
@@ -11,7 +12,7 @@ use crate::management::read::{Read, ReadOutput};
 use crate::management::request::{ConfigSource, Datastore, Request};
 use crate::restconf::edit::{CommitWishes, EntryPlace, TargetEdit, is_plain_value};
 use crate::restconf::fault::HttpFault;
-use crate::restconf::patch::YangPatch;
+use crate::restconf::patch::{PatchEdits, YangPatch};
 use crate::restconf::query::Query;
 use crate::restconf::uri::{DataResource, is_whole_list};
 use crate::runtime::random;
@@ -128,8 +129,10 @@ impl Exchange<'_> {
             });
         let is_list =
             edit.target.0.last().is_some_and(|step| is_whole_list(self.session.schema(), step));
+        let edits = vec![Compact::Plain(Box::new(edit.edit))];
+        let targets = [Compact::Plain(Box::new(edit.target))];
         let EditedResource { accepted, is_new, version } =
-            self.commit(head, vec![edit]).await.map_err(|it| of_method(it.1))?;
+            self.commit(head, edits, &targets).await.map_err(|it| of_method(it.1))?;
         let is_created = location.is_some() || is_new && operation == EditOperation::Replace;
         // After a POST, the version would be taken for that of the new child.
         let version = version.filter(|it| it.exists && location.is_none() && !is_list);
@@ -142,20 +145,15 @@ impl Exchange<'_> {
     async fn patch(&self, mut head: EditHead) -> Result<HttpReply, HttpFault> {
         let (schema, encoding, path) =
             (self.session.schema(), reply_encoding(self.head)?, head.resource.path.clone());
-        let (edits, patch) = self
-            .parse(move |body| {
-                YangPatch::parse(body).map(|mut patch| (patch.edits(&path, body), patch))
-            })
-            .await?;
+        let (patch, edits) = self.parse(move |body| YangPatch::parse(&path, body)).await?;
         if head.resource.store.edited() == Some(Datastore::Running) && !head.options.scope.is_local
         {
             let comment = &mut head.wishes.transaction.get_or_insert_with(plain_commit).comment;
             *comment = comment.take().or_else(|| patch.comment());
         }
         let result = async {
-            let (sources, edits): (Vec<_>, Vec<_>) = edits?.into_iter().unzip();
-            let targets = Vec::from_iter(edits.iter().map(|it| it.target.clone()));
-            self.commit(head, edits).await.map_err(|EditRefusal(at, errors)| {
+            let PatchEdits { edits, targets, sources } = edits?;
+            self.commit(head, edits, &targets).await.map_err(|EditRefusal(at, errors)| {
                 let at = at.or_else(|| failed_edit(&targets, errors.first()?));
                 let (is_missing, fault) = (errors.iter().all(is_missing), HttpFault::from(errors));
                 (
@@ -179,11 +177,12 @@ impl Exchange<'_> {
     async fn commit(
         &self,
         EditHead { resource, wishes, options }: EditHead,
-        edits: Vec<TargetEdit>,
+        edits: Vec<Compact<Edit>>,
+        targets: &[Compact<InstancePath>],
     ) -> Result<EditedResource, EditRefusal> {
         let (schema, conditions) = (self.session.schema(), Preconditions::of(self.head));
         let is_patch = self.body_type().is_ok_and(|it| it.is_patch)
-            && (edits.is_empty() || edits.iter().any(|it| it.target == resource.path));
+            && (edits.is_empty() || targets.iter().any(|target| target.get() == resource.path));
         let must_exist =
             is_patch || self.head.method == Method::PATCH && is_plain_value(schema, &resource.path);
         let is_conditional = must_exist || conditions != Preconditions::default();
@@ -200,9 +199,9 @@ impl Exchange<'_> {
             resource: key_path(schema, &resource.path),
             precondition: is_conditional.then(|| -> Precondition { Box::new(check) }),
             base: wishes.base.map(|revision| {
-                (revision, edits.iter().map(|it| key_path(schema, &it.target)).collect())
+                (revision, targets.iter().map(|target| key_path(schema, &target.get())).collect())
             }),
-            edits: edits.into_iter().map(|it| it.edit).collect(),
+            edits,
             transaction: wishes.transaction,
         };
         self.session.edit_resource(edit, options).await
@@ -215,10 +214,10 @@ fn is_missing(error: &RequestError) -> bool {
 }
 
 /// Returns the position of the edit whose target exists or is missing, for edits that were made as one.
-fn failed_edit(targets: &[InstancePath], error: &RequestError) -> Option<usize> {
+fn failed_edit(targets: &[Compact<InstancePath>], error: &RequestError) -> Option<usize> {
     let path =
         error.path.as_ref().filter(|_| is_missing(error) || error.tag == ErrorTag::DataExists)?;
-    targets.iter().position(|it| it.0.starts_with(&path.0))
+    targets.iter().position(|target| target.get().0.starts_with(&path.0))
 }
 
 /// Gives the errors of an edit the tags that its method has for them (RFC 8040, 4.4.1 and 7).

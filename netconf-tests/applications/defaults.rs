@@ -1,7 +1,7 @@
-//! Default values in the state of the device (RFC 6243, 3; RFC 8526, 3.1.1.2). The agent adds none:
-//! only the device knows the values in use.
+//! Default values in the state of the device (RFC 6243, 3; RFC 8526, 3.1.1.2).
 
-use super::device::{COUNTERS, PORT, SENSOR, agent, has, has_data, provide, push, xml};
+use super::device::{COUNTERS, PORT, SENSOR, get, has, has_data, provide, push, settings, xml};
+use crate::support::agent::Agent;
 use crate::support::session::Session;
 use crate::support::socket::Socket;
 use serde_json::json;
@@ -13,13 +13,22 @@ const TAGGED: &str = "ports{port{name=a speed=10 mtu@tagged=1500 counters{in=1 o
 const TRIMMED: &str = "ports{port{name=a speed=10 counters{in=1}}} \
                        health{sensor{id=1} sensor{id=2 unit=volt} sensor{id=3}}";
 
+fn agent() -> Agent {
+    let mut settings = settings();
+    settings.modules.as_mut().unwrap().push("box-defaults".to_owned());
+    let agent = Agent::start_with(settings);
+    agent.session().edit("running", &xml("ports{port{name=a speed=10} port{name=b}}")).ok();
+    agent
+}
+
 /// Reads in all modes, with `<get>` and `<get-data>`. `answer` is called after each request.
 fn check(session: &mut Session, mut answer: impl FnMut()) {
-    let (filter, explicit) = ("a:ports{port{name=a}} a:health", ALL.replace("mtu=1500", ""));
+    let filter = "a:ports{port{name=a}} a:health";
     let (all, tagged) = (
         ALL.replace("id=3", "id=3 unit=celsius"),
         TAGGED.replace("id=3", "id=3 unit@tagged=celsius"),
     );
+    let explicit = all.replace("mtu=1500", "");
     for (mode, of_get, of_get_data) in [
         ("", &*explicit, ALL),
         ("wd:with-defaults=explicit", &explicit, ALL),
@@ -55,4 +64,15 @@ fn provided_and_pushed_state_follow_each_mode() {
     let edits = json!([{ "path": path, "value": counters }, { "path": SENSOR, "value": sensors }]);
     push(&mut socket, edits).unwrap();
     check(&mut agent.session(), || ());
+}
+
+#[test]
+fn a_plain_get_completes_reported_containers_and_invents_none() {
+    let agent = agent();
+    let mut socket = Socket::attach(&agent, "device", json!({ "states": [COUNTERS] }));
+    let path = format!("{PORT}[name='a']/counters");
+    push(&mut socket, json!([{ "path": path, "value": { "in": 1 } }])).unwrap();
+
+    let expected = "ports{port{name=a speed=10 counters{in=1 out=0}} port{name=b}}";
+    has(&get(&mut agent.session(), "ports"), expected, None);
 }

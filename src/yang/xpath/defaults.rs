@@ -84,7 +84,14 @@ impl<'a> Evaluator<'a> {
             Defaults::Hidden | Defaults::Trimmed => false,
             Defaults::Reported => {
                 self.charge(1)?;
-                (node.config || self.reports_state) && self.may_report_defaults(id)
+                // A plain `<get>` completes the state of an application, and invents no container of it.
+                let is_unreported = self.reported_nodes.is_some()
+                    && !node.config
+                    && node.is_non_presence_container()
+                    && node.parent.is_none_or(|parent| schema.node(parent).config);
+                (node.config || self.reports_state)
+                    && self.may_report_defaults(id)
+                    && !is_unreported
             }
             Defaults::OfConfiguration => node.config,
             Defaults::All => true,

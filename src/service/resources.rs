@@ -313,10 +313,3 @@ pub(crate) fn for_writer(mut error: RequestError) -> RequestError {
 pub(super) fn conflict(message: &str) -> RequestError {
     RequestError::new(ErrorType::Application, ErrorTag::InUse, message).tagged("quorate:conflict")
 }
-
-// The earlier interface of RESTCONF and gNMI, from here to the end. `request` checks and saves now.
-impl Default for RequestOptions {
-    fn default() -> Self {
-        Self::new(super::write::commit::Save::Yes)
-    }
-}

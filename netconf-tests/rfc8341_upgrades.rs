@@ -57,9 +57,23 @@ fn data_from_before_access_control_get_the_first_rules_once() {
 
 /// Without its path, the rule would permit everything.
 #[test]
-fn only_recovery_sessions_are_served_after_rules_were_set_aside() {
+fn a_permit_rule_that_no_longer_fits_is_removed_and_locks_nobody_out() {
     let mut agent = Agent::start_with(settings());
     People::at(&agent).reset("permit * /a:box/b:added", "box{name=a}");
+    agent.settings().modules = Some(vec!["quorate-test-access".to_owned()]);
+    agent.crash();
+    People::at(&agent).check(
+        "boss edit box{name=c} => ok
+         ann read /a:box => box{name=c}
+         ann edit box{name=b} => denied",
+    );
+}
+
+/// The data that the rule has hidden may have another path now.
+#[test]
+fn only_recovery_sessions_are_served_after_rules_were_set_aside() {
+    let mut agent = Agent::start_with(settings());
+    People::at(&agent).reset("deny * /a:box/b:added", "box{name=a}");
     agent.settings().modules = Some(vec!["quorate-test-access".to_owned()]);
     agent.crash();
     agent.crash();

@@ -214,18 +214,6 @@ fn a_node_with_the_name_of_a_member_is_refused() {
     assert!(refused.log.contains("node-1"), "{}", refused.log);
 }
 
-#[test]
-fn a_node_with_other_modules_is_refused() {
-    let mut cluster = Cluster::start(1);
-    let token = cluster.nodes[0].token();
-    let member = cluster.nodes[0].address.clone();
-    let node = cluster.add();
-    cluster.nodes[node].agent.settings().modules = Some(vec!["bench-routes".to_owned()]);
-    cluster.nodes[node].spawn_with(&["--join", &member, "--token", &token]);
-    let refused = cluster.nodes[node].agent.await_ready().expect_err("it must not join");
-    assert!(refused.log.contains("has other YANG modules"), "{}", refused.log);
-}
-
 /// A node with its own configuration joins only with --discard-local-data, and saves the
 /// configuration to a file.
 #[test]

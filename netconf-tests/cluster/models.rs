@@ -1,5 +1,9 @@
 //! A cluster gets new models without an outage (PROTOCOL K1 to K4).
 
+mod lossless;
+mod memory;
+mod older_firmware;
+
 use super::load::{check_ledgers, common_gap, under_load};
 use super::lock;
 use crate::support::agent::{Agent, root};
@@ -114,6 +118,34 @@ fn gaps_of_a_model_upgrade() {
     }
 }
 
+/// Nothing changes between the dry run and the switch.
+#[test]
+#[ignore = "a benchmark"]
+fn pause_of_a_switch() {
+    for converter in [None, Some("sleep 10; cat")] {
+        let mut cluster = start(|_, agent| {
+            agent.settings().file = "model-switch = 'manual'\n".to_owned();
+            if let Some(script) = converter {
+                lossless::set_converter(agent, script);
+            }
+        });
+        cluster.session(0).edit("running", &routes(0..100_000)).ok();
+        for node in &mut cluster.nodes {
+            reboot(node, NEW, Duration::ZERO);
+        }
+        await_alarm(&cluster.nodes[0].agent, "models-differ", "*\nThe configuration fits*");
+
+        let socket = cluster.nodes[0].agent.socket();
+        let began = Instant::now();
+        cluster.session(0).ok("<switch-models xmlns='urn:quorate:cluster'/>");
+        eventually("a write", || serves_new(&socket).then_some(()));
+        println!(
+            "converter {converter:?}: {:.2?} from the command to the next write",
+            began.elapsed()
+        );
+    }
+}
+
 #[test]
 fn status_names_the_modules_and_each_member_can_go_back() {
     let mut cluster = start(|_, _| {});
@@ -175,7 +207,7 @@ fn a_member_that_has_missed_the_switch_gets_the_models_from_the_others() {
     let mut cluster = start(|_, _| {});
     (0..2).for_each(|node| reboot(&mut cluster.nodes[node], NEW, Duration::ZERO));
     assert!(cluster.nodes[2].agent.terminate().success());
-    let text = "*\n*at the return of node-2*\n*: quorate cluster finish-upgrade";
+    let text = "*\n*at the return of node-2*\n*: quorate cluster switch-models";
     (0..2).for_each(|node| await_alarm(&cluster.nodes[node].agent, "models-differ", text));
     assert_eq!(
         cluster.nodes[1].cluster_command(&["finish-upgrade"]),

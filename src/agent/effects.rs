@@ -11,7 +11,7 @@ use crate::api::hook::HookCall;
 use crate::base::ids::Lineage;
 use crate::base::ids::{Digest, Incarnation, LogIndex, Revision, Term};
 use crate::base::level::FeatureLevel;
-use crate::base::models::ServedModels;
+use crate::base::models::{OnLoss, ServedModels};
 use crate::base::rules::{Rule, Rules};
 use crate::base::time::Timestamp;
 use crate::base::token::JoinToken;
@@ -137,6 +137,8 @@ pub(crate) struct Effects {
     pub(crate) evaluations: Vec<StartedEvaluation>,
     /// Evaluations that nobody needs any more. They must end soon.
     pub(crate) stopped_evaluations: Vec<EvaluationId>,
+    /// The state on which to try the conversion to the offered models.
+    pub(crate) dry_run: Option<Box<State>>,
     /// Messages that may be sent only when `persist` is durable and `view` is published.
     pub(crate) sends: Vec<ToPeer>,
     /// Snapshots to send in the background. `Agent::snapshot_sent` gets each result.
@@ -198,6 +200,8 @@ pub(crate) struct ModelsNote {
     pub(crate) vacated: Option<Term>,
     /// True if this member has ordered the switch.
     pub(crate) was_leader: bool,
+    #[serde(default)]
+    pub(crate) on_loss: OnLoss,
 }
 
 /// The data with which a quarantined node joins the cluster again.
@@ -286,6 +290,8 @@ pub(crate) trait Environment {
     fn evaluate(&mut self, started: StartedEvaluation) -> Result<(), Self::End>;
     /// Makes an evaluation end soon, because nobody needs its result.
     fn stop_evaluation(&mut self, id: EvaluationId) -> Result<(), Self::End>;
+    /// Tries the conversion to the offered models in the background. `Input::DryRun` gets the result.
+    fn dry_run(&mut self, state: Box<State>) -> Result<(), Self::End>;
     /// Issues a certificate for this node, if it has none.
     fn set_authority(&mut self, authority: Authority) -> Result<(), Self::End>;
     /// Connects to these members and closes all other connections.
@@ -459,6 +465,7 @@ impl Course {
                 }
                 each(&mut effects.hooks, |call| world.call(call))?;
                 each(&mut effects.evaluations, |started| world.evaluate(started))?;
+                once(&mut effects.dry_run, |state| world.dry_run(state))?;
                 each(&mut effects.stopped_evaluations, |id| world.stop_evaluation(id))
             }
             Kind::Authority => once(&mut effects.authority, |one| world.set_authority(one)),

@@ -8,7 +8,7 @@ use crate::agent::member::start::Conversion;
 use crate::agent::{Agent, Parameters};
 use crate::api::hook::{CallId, HookAnswer, ParticipantId, VoterEvent};
 use crate::base::ids::Incarnation;
-use crate::base::models::ServedModels;
+use crate::base::models::{DryRunResult, ServedModels};
 use crate::base::rules::Rules;
 use crate::base::time::Now;
 use crate::raft::{Delivery, RaftConfig, ReadyNumber, RecoveredLog, SnapshotMeta};
@@ -78,6 +78,8 @@ pub(crate) enum Input {
     TakenOver(Incarnation),
     /// A member serves these models, and this node has their texts.
     OtherModels(ServedModels),
+    /// The result for `Effects::dry_run`.
+    DryRun(DryRunResult),
 }
 
 impl Agent {
@@ -94,6 +96,7 @@ impl Agent {
             Input::OtherModels(models) => {
                 self.serve_other_models(ModelsNote { models, ..ModelsNote::default() })
             }
+            Input::DryRun(result) => self.switchover.dry_run_ended(now.monotonic, result),
             Input::Stranger(peer) => self.stranger_came(peer),
             Input::SnapshotSent(to, delivery) => self.snapshot_sent(now, to, delivery),
             Input::SnapshotProgress { arrived, of } => self.snapshot_progress(arrived, of),

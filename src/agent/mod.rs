@@ -61,7 +61,7 @@ use member::MemberRole;
 use member::divergence::Claim;
 use member::long_entries::RaftFrame;
 use member::participants::Participants;
-pub(crate) use parameters::{ModelParameters, Parameters, SeedParameters};
+pub(crate) use parameters::{KeptAcrossSwitch, ModelParameters, Parameters, SeedParameters};
 use peers::Peers;
 use question::{ArrivedQuestion, QuestionId};
 use session::SessionRole;
@@ -129,8 +129,17 @@ impl Agent {
     /// # Errors
     /// If the log contradicts itself.
     pub(crate) fn new(start: AgentStart) -> Result<Self, RaftStartError> {
-        let AgentStart { schema, parameters, raft, log, state, room, conversion, misfits, rules } =
-            start;
+        let AgentStart {
+            schema,
+            mut parameters,
+            raft,
+            log,
+            state,
+            room,
+            conversion,
+            misfits,
+            rules,
+        } = start;
         let applied = log.base();
         let mut node = RaftNode::new(&raft, log)?;
         let (models, seed) = (Arc::clone(&schema), state.running.shared.seed);
@@ -152,7 +161,7 @@ impl Agent {
                 &parameters.models,
             ),
             peers: Peers::new(parameters.models.note.and_then(|it| it.vacated)),
-            sharing: Sharing::default(),
+            sharing: Sharing::with_copies(std::mem::take(&mut parameters.models.kept.copies)),
             schema,
             parameters,
             misfits,
@@ -247,6 +256,7 @@ impl Agent {
         self.look_around(now);
     }
 
+    #[expect(clippy::too_many_lines, reason = "one short arm for each message")]
     fn dispatch_peer(&mut self, now: Now, from: Incarnation, message: PeerMessage) {
         match message {
             PeerMessage::Consensus { frame, lane, large } => {
@@ -311,6 +321,11 @@ impl Agent {
             PeerMessage::Offer { boot, offer } => {
                 self.view_is_stale |= self.switchover.hear(from, boot, offer)
             }
+            PeerMessage::TriedOffer { boot, mut offer, prospect } => {
+                offer.prospect = Some(prospect);
+                self.view_is_stale |= self.switchover.hear(from, boot, *offer)
+            }
+            PeerMessage::DryRun(order) => self.switchover.order_dry_run(order),
             PeerMessage::Prefers(preference) => {
                 self.peers.preferences.heard(now.monotonic, from, preference)
             }

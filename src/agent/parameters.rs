@@ -2,6 +2,7 @@
 
 use crate::agent::effects::ModelsNote;
 use crate::agent::member::participants::LocalParticipant;
+use crate::agent::sharing::KeptCopy;
 use crate::api::hook::RequiredApplication;
 use crate::base::host_keys::HostKeys;
 use crate::base::ids::{Boot, ClusterId, Digest, Incarnation, Lineage};
@@ -89,6 +90,19 @@ pub(crate) struct ModelParameters {
     pub(crate) note: Option<ModelsNote>,
     /// Models that this node should serve, but cannot compile.
     pub(crate) unusable: Option<Digest>,
+    /// True if only a command may begin a switch.
+    pub(crate) is_manual: bool,
+    /// True if this node cannot convert the data as the switch has promised. As the first leader, it takes the switch back.
+    pub(crate) cannot_convert: bool,
+    pub(crate) kept: KeptAcrossSwitch,
+}
+
+/// The data in the memory of an agent that the agent with the next models needs.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(crate) struct KeptAcrossSwitch {
+    pub(crate) copies: Vec<KeptCopy>,
+    /// True if the candidate of this node had changes.
+    pub(crate) had_edits: bool,
 }
 
 /// The consequences of the setting `seeds`. The default is for a node without it.

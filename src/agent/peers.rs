@@ -175,7 +175,7 @@ impl Peers {
     }
 
     /// Returns the last entry that the member has applied, as far as this leader knows.
-    pub(super) fn applied_by(&self, member: Incarnation) -> LogIndex {
+    pub(in crate::agent) fn applied_by(&self, member: Incarnation) -> LogIndex {
         self.contacts.get(&member).map(|contact| contact.applied).unwrap_or_default()
     }
 

@@ -1,26 +1,32 @@
-//! The switch of a cluster to new models (PROTOCOL K1 to K4).
+//! The switch of a cluster to new models (PROTOCOL K1 to K5).
 //!
 //! A member serves the models that are in force, and offers those in its files. When all offer the same, the leader
-//! lets the open requests end, and all members start again with the new models. A9 converts the data then.
+//! lets the open requests end. If the conversion of the data loses nothing, all members start again with the new
+//! models, and A9 puts the converted data in force.
 
+mod dry_runs;
+mod leading;
+mod lost_edits;
 mod offers;
 mod plan;
 
+use self::dry_runs::{DryRunFacts, DryRunSchedule};
+use self::lost_edits::LostEdits;
 use self::offers::OfferExchange;
-use self::plan::{SwitchFacts, SwitchPlan};
+use self::plan::SwitchPlan;
 use crate::agent::asked::LeaderRequest;
-use crate::agent::effects::{ModelsNote, ToPeer};
-use crate::agent::{Agent, ModelParameters, fault};
-use crate::base::ids::{Digest, Incarnation, LogIndex};
+use crate::agent::effects::ModelsNote;
+use crate::agent::{Agent, KeptAcrossSwitch, ModelParameters, Phase, fault};
+use crate::base::ids::{Digest, Incarnation, LogIndex, Revision, TxId};
 use crate::base::limits::{
-    SWITCH_LAG_ENTRIES, SWITCH_OPENING_MS, SWITCH_STEP_MS, TICK_MS, TX_QUEUE_MAX,
+    SWITCH_LIKELY_OPENING_MS, SWITCH_OPENING_MS, SWITCH_STEP_MS, TICK_MS, TX_QUEUE_MAX,
 };
-use crate::base::models::{ModelOffer, ServedModels};
+use crate::base::models::{DryRunOrder, DryRunResult, ModelOffer, ServedModels, SwitchProspect};
 use crate::base::rules::Rule;
 use crate::base::time::{Now, Timestamp};
-use crate::management::error::RequestError;
-use crate::replication::message::{PeerMessage, SwitchOrder};
-use crate::replication::state::{Member, State};
+use crate::replication::entry::Body;
+use crate::replication::message::SwitchOrder;
+use crate::replication::state::{LockTarget, Member, State};
 use std::collections::BTreeMap;
 
 /// The part of one member in a switch.
@@ -32,7 +38,16 @@ pub(super) struct Switchover {
     /// Models that this program cannot compile. Another start with them would not help.
     unusable: Option<Digest>,
     others: OfferExchange,
+    dry_runs: DryRunSchedule,
     plan: SwitchPlan,
+    /// The command that waits for the decision on the switch.
+    command: Option<TxId>,
+    /// The order that this leader has sent last, and the time at which it is repeated.
+    sent_order: Option<(DryRunOrder, Timestamp)>,
+    /// The edits that the candidate of this node has lost.
+    pub(super) own_edits: LostEdits,
+    /// The same for the candidate of the cluster. Every member follows them, because it may lead later.
+    pub(super) shared_edits: LostEdits,
     /// The requests that came while the leader waited for the open ones.
     held: Vec<LeaderRequest>,
     /// The order of the leader, and until when this member waits for its last entry.
@@ -49,10 +64,22 @@ impl Switchover {
         Self {
             own,
             served: noted.map_or(ServedModels::at(schema_id, LogIndex(0)), |it| it.models),
-            offer: parameters.offer.clone(),
+            offer: parameters
+                .offer
+                .clone()
+                .map(|offer| ModelOffer { prospect: Some(SwitchProspect::default()), ..offer }),
             unusable: parameters.unusable,
             others: OfferExchange::default(),
+            dry_runs: DryRunSchedule::default(),
             plan: SwitchPlan::default(),
+            command: None,
+            sent_order: None,
+            own_edits: if parameters.kept.had_edits {
+                LostEdits::Unnoticed
+            } else {
+                LostEdits::None
+            },
+            shared_edits: LostEdits::None,
             held: Vec::new(),
             ordered: None,
             opens_at: None,
@@ -96,27 +123,35 @@ impl Switchover {
         state.members.iter().find(|it| counts(it.incarnation) && id(it.incarnation) != id(self.own))
     }
 
-    /// Handles `finish-upgrade`: if the connected members offer models, the switch waits for nobody else.
-    ///
-    /// # Errors
-    /// If the connected members differ, or a confirmed commit is pending.
-    pub(super) fn force(
-        &mut self,
-        head: &State,
-        reaches: impl Fn(Incarnation) -> bool,
-    ) -> Result<(), RequestError> {
-        if let Some(Member { name, .. }) = self.dissenter(head, reaches) {
-            return Err(fault::operation_failed(format!(
-                "{name} and {} have different YANG modules in their files: install the same ones on both",
-                head.name_of(self.own)
-            )));
-        }
-        if let Some(pending) = super::status::pending_commit(head).filter(|_| self.offer.is_some())
+    /// Records the request of a leader for a dry run.
+    pub(super) fn order_dry_run(&mut self, order: DryRunOrder) {
+        self.dry_runs.obey(order);
+    }
+
+    pub(super) fn dry_run_ended(&mut self, now: Timestamp, result: DryRunResult) {
+        self.dry_runs.ended(now, result);
+    }
+
+    /// Follows the edits of the candidate of the cluster through an entry that has taken effect.
+    pub(super) fn follow_candidate(&mut self, before: &State, body: &Body) {
+        let had_edits =
+            || before.candidate.as_ref().is_some_and(|shared| shared.candidate.is_modified());
+        if matches!(body, Body::Schema { .. }) && had_edits() {
+            self.shared_edits = LostEdits::Unnoticed;
+        } else if matches!(body, Body::Lock { target: LockTarget::Candidate, .. }) {
+            self.shared_edits.locked();
+        } else if matches!(body, Body::Candidate { step: Some(_), .. }) {
+            self.shared_edits.edited();
+        } else if matches!(body, Body::Candidate { step: None, .. })
+            || matches!(body, Body::Decision(decision) if decision.empties_candidate)
         {
-            return Err(fault::in_use(fault::pending_commit(&pending, None)));
+            self.shared_edits.forget();
         }
-        self.plan.is_forced = self.offer.is_some();
-        Ok(())
+    }
+
+    /// Returns whether the members must hear of a discard, even if the candidate of the cluster has no changes.
+    pub(super) fn has_lost_shared_edits(&self) -> bool {
+        self.shared_edits != LostEdits::None
     }
 
     /// Returns the request, unless it must wait for the end of an attempt to switch.
@@ -132,19 +167,45 @@ impl Switchover {
     }
 
     pub(super) fn gives_addresses_up(&self) -> bool {
-        self.plan.gives_addresses_up()
+        self.plan.is_decided()
     }
 
     /// Forgets the attempt of a term that is over (PROTOCOL L1).
     pub(super) fn stop_leading(&mut self) {
         (self.plan, self.held) = Default::default();
+        self.command = None;
     }
 
     /// Returns whether NETCONF stays closed for a moment, because a switch would close it again.
-    pub(super) fn delays_opening(&mut self, now: Timestamp, all_are_connected: bool) -> bool {
-        self.offer.is_some()
-            && all_are_connected
-            && now < *self.opens_at.get_or_insert(now.plus_ms(SWITCH_OPENING_MS))
+    pub(super) fn delays_opening(
+        &mut self,
+        now: Timestamp,
+        state: &State,
+        all_are_connected: bool,
+    ) -> bool {
+        let Some(prospect) = self.offer.as_ref().and_then(|offer| offer.prospect.as_ref()) else {
+            return false;
+        };
+
+        // A single node switches as soon as its dry run has ended.
+        let is_alone = state.members.len() == 1;
+        if is_alone && !prospect.is_known && !prospect.is_manual && state.confirmed.is_none() {
+            return true;
+        }
+
+        let objects = |member: &Member| {
+            let prospect =
+                self.offer_of(member.incarnation).and_then(|offer| offer.prospect.as_ref());
+            prospect.is_some_and(|prospect| {
+                prospect.is_manual || prospect.is_known && !prospect.is_clear()
+            })
+        };
+        let is_likely = self.dissenter(state, |_| true).is_none()
+            && !state.members.iter().any(objects)
+            && state.confirmed.is_none()
+            && state.locks.is_empty();
+        let wait_ms = if is_likely { SWITCH_LIKELY_OPENING_MS } else { SWITCH_OPENING_MS };
+        all_are_connected && now.ms_since(*self.opens_at.get_or_insert(now)) < wait_ms
     }
 
     /// Returns whether this member should stand for election without waiting for a timeout.
@@ -162,7 +223,7 @@ impl Switchover {
 impl Agent {
     /// Makes the offer of this member, and takes the next step of a switch.
     pub(super) fn look_after_models(&mut self, now: Now) {
-        let Self { switchover, peers, state, .. } = self;
+        let Self { switchover, peers, .. } = self;
         switchover.others.keep_of(peers.boots());
         if let Some((order, until)) = switchover.ordered {
             if self.applied >= order.last.index || now.monotonic >= until {
@@ -170,53 +231,59 @@ impl Agent {
             }
             return;
         }
-        let Some(offer) = &switchover.offer else { return };
-        let (boot, schema_id) = (self.parameters.boot.counter, offer.schema_id);
-        let offers = switchover.others.tell(now.monotonic, (boot, offer), peers.with_offers(state));
-        self.effects.sends.extend(offers);
-        let Some(facts) = self.switch_facts(now) else { return };
-        if self.switchover.plan.advance(now.monotonic, facts) {
-            let models = self.switchover.served(&self.state, self.applied).followed_by(schema_id);
-            let vacated = self.peers.address.vacated_at_end();
-            let order = SwitchOrder { models, last: self.node.last_position(), vacated };
-            let offered = self
-                .peers
-                .connected()
-                .iter()
-                .filter(|it| self.switchover.others.of(**it).is_some());
-            let tell =
-                |to: &Incarnation| ToPeer { to: *to, message: PeerMessage::SwitchModels(order) };
-            self.effects.sends.extend(offered.map(tell));
-            self.switch_models(order, true);
-        } else if !self.switchover.plan.holds_requests() {
-            for asked in std::mem::take(&mut self.switchover.held) {
-                self.lead(now, asked);
-            }
+        let Some(schema_id) = switchover.offer.as_ref().map(|offer| offer.schema_id) else {
+            return;
+        };
+
+        self.make_offer(now);
+        self.lead_switch(now, schema_id);
+        self.begin_dry_run_when_due(now);
+    }
+
+    fn make_offer(&mut self, now: Now) {
+        let Switchover { offer: Some(offer), others, dry_runs, .. } = &mut self.switchover else {
+            return;
+        };
+
+        let is_manual = self.parameters.models.is_manual;
+        let prospect = Some(SwitchProspect { is_manual, ..dry_runs.prospect(self.room) });
+        if offer.prospect != prospect {
+            offer.prospect = prospect;
+            others.tell_again();
+            self.view_is_stale = true;
+        }
+
+        let boot = self.parameters.boot.counter;
+        let receivers = self.peers.with_offers(&self.state);
+        self.effects.sends.extend(others.tell(now.monotonic, (boot, offer), receivers));
+    }
+
+    fn begin_dry_run_when_due(&mut self, now: Now) {
+        let state = &self.state;
+        if !self.takes_part() || state.schema_id != self.schema.schema_id {
+            return;
+        }
+
+        let awaits_data = state.revision == Revision(0) && self.phase != Phase::Recovering;
+        let facts = DryRunFacts {
+            applied: self.applied,
+            revision: state.revision,
+            has_started: self.phase == Phase::Ready || self.is_open || awaits_data,
+            expects_order: !self.parameters.models.is_manual
+                && self.switchover.dissenter(state, |_| true).is_none(),
+        };
+        if self.switchover.dry_runs.begin(now.monotonic, facts) {
+            self.effects.dry_run = Some(Box::new(state.clone()));
         }
     }
 
-    /// Returns `None` if this member does not lead.
-    fn switch_facts(&self, now: Now) -> Option<SwitchFacts> {
-        let (head, last) = (self.leader.head()?, self.node.last_index());
-        let needs_all = !self.switchover.plan.is_forced && self.rules.hold(Rule::AllOffer);
-        let dissenter = self.switchover.dissenter(head, |it| needs_all || self.reaches(it));
-        let is_idle =
-            self.leader.is_idle() && self.applied == last && self.shown_by_all(now) >= last;
-        Some(SwitchFacts {
-            is_possible: dissenter.is_none()
-                && head.confirmed.is_none()
-                && self.node.transferring_to().is_none()
-                && !self.member.is_about_to_end(),
-            is_in_use: !head.locks.is_empty()
-                || head.partial_locks.node_count() > 0
-                || head.candidate.is_some(),
-            has_laggard: !self
-                .peers
-                .have_applied(LogIndex(self.applied.0.saturating_sub(SWITCH_LAG_ENTRIES))),
-            is_quiet: is_idle || !self.rules.hold(Rule::SwitchDrains),
-            is_clear: !self.rules.hold(Rule::SwitchDrains)
-                || self.peers.have_applied(last) && !self.peers.address.may_hold(),
-        })
+    /// Returns the data that the next agent of this process needs after a switch.
+    pub(crate) fn kept_across_switch(&self, now: Timestamp) -> KeptAcrossSwitch {
+        let is_modified = self.session.candidate().is_some_and(|candidate| candidate.is_modified());
+        KeptAcrossSwitch {
+            copies: self.sharing.kept_copies(now),
+            had_edits: is_modified || self.switchover.own_edits != LostEdits::None,
+        }
     }
 
     /// Answers the clients, and ends this agent for a start with other models.
@@ -229,7 +296,8 @@ impl Agent {
         if is_applied && self.node.term() == last.term {
             self.settle_pending(&fault::switching());
         }
-        self.serve_other_models(ModelsNote { models, vacated, was_leader });
+        let on_loss = self.switchover.dry_runs.on_loss_at(last.index);
+        self.serve_other_models(ModelsNote { models, vacated, was_leader, on_loss });
     }
 
     /// Ends this agent for a start with the models of the note, if they are later than the served ones (PROTOCOL K4).

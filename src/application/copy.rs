@@ -4,6 +4,8 @@
 use crate::base::limits::COPY_BYTES_MAX;
 use crate::management::error::{ErrorTag, ErrorType, RequestError};
 use crate::management::keyed_path::KeyedPath;
+use crate::yang::json::parse::JsonParser;
+use crate::yang::json::print::object_text;
 use crate::yang::path_text::parse_schema_path;
 use crate::yang::schema::{NodeId, Schema};
 use crate::yang::tree::{Container, Seed, Tree, TreeDecoder, encode_tree};
@@ -46,6 +48,20 @@ pub(crate) fn decode_copy(schema: &Schema, seed: Seed, bytes: &[u8]) -> Result<C
     let mut decoder = TreeDecoder::new(schema, seed);
     let tree = decoder.push(tree).and_then(|()| decoder.finish());
     tree.map(|tree| tree.root).map_err(|error| error.to_string())
+}
+
+/// Returns a copy for the models `to`, without the nodes and values that these do not permit.
+///
+/// # Errors
+/// The copy does not fit the models `from`.
+pub(crate) fn refitted_copy(from: &Schema, to: &Schema, bytes: &[u8]) -> Result<Vec<u8>, String> {
+    let seed = Seed::default();
+    let text = object_text(from, None, &decode_copy(from, seed, bytes)?);
+    let root = JsonParser::fitting_state(to, &text).map_err(|error| error.message)?;
+
+    let nodes = nodes_of_copy(to, bytes);
+    let paths: Vec<_> = nodes.into_iter().map(|node| KeyedPath::of(to, node)).collect();
+    encode_copy(to, &paths, &Tree { root, seed }).map_err(|error| error.message)
 }
 
 #[cfg(test)]

@@ -1,6 +1,7 @@
-//! The models that a cluster serves, and those that a member would like it to serve (PROTOCOL K1 to K4).
+//! The models that a cluster serves, and those that a member would like it to serve (PROTOCOL K1 to K5).
 
 use super::ids::{Digest, LogIndex};
+use super::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
 /// The models that a member serves. If two members serve different ones, the higher rank counts.
@@ -17,6 +18,64 @@ pub(crate) struct ModelOffer {
     pub(crate) schema_id: Digest,
     /// The modules that differ from the served ones, as a text for people.
     pub(crate) modules: String,
+    /// Programs below the feature level `SAFE_UPDATES` have none, so it is sent beside the offer.
+    #[serde(skip)]
+    pub(crate) prospect: Option<SwitchProspect>,
+}
+
+/// The consequences that a member expects from a switch to its offer (PROTOCOL K5).
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct SwitchProspect {
+    /// False until the first dry run has ended.
+    pub(crate) is_known: bool,
+    /// The order that the last dry run has carried out.
+    pub(crate) order: Option<DryRunOrder>,
+    /// See `DryRunResult::loss`.
+    pub(crate) loss: Option<String>,
+    pub(crate) lacks_space: bool,
+    /// True if only a command may begin the switch.
+    pub(crate) is_manual: bool,
+}
+
+/// The request of a leader to try the conversion on the data of a switch.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct DryRunOrder {
+    /// The last entry of the leader.
+    pub(crate) last: LogIndex,
+    /// Identifies the attempt to switch: its beginning on the clock of the leader.
+    pub(crate) attempt: Timestamp,
+    pub(crate) on_loss: OnLoss,
+}
+
+/// The choice of an operator for a switch that would lose data.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum OnLoss {
+    #[default]
+    Refuse,
+    Accept,
+}
+
+/// The result of a conversion that has changed nothing.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct DryRunResult {
+    /// The data that would be lost, as a text for people. It contains paths with keys.
+    pub(crate) loss: Option<String>,
+    /// The size of a change that needs as much disk space as the conversion.
+    pub(crate) change_bytes: u64,
+}
+
+impl SwitchProspect {
+    /// Returns whether the member agrees to a switch without a command.
+    pub(crate) fn is_clear(&self) -> bool {
+        self.is_known && self.loss.is_none() && !self.lacks_space && !self.is_manual
+    }
+}
+
+impl ModelOffer {
+    /// Returns whether the member agrees to a switch without a command.
+    pub(crate) fn is_clear(&self) -> bool {
+        self.prospect.as_ref().is_none_or(SwitchProspect::is_clear)
+    }
 }
 
 impl ServedModels {

@@ -199,6 +199,10 @@ pub(crate) enum Rule {
     SwitchDrains,
     /// The cluster switches to new models only when every member offers them (K2).
     AllOffer,
+    /// Only a command switches to models that would lose data (K5).
+    LossBlocksSwitch,
+    /// The members try the conversion again on the data of the switch (K5).
+    LastDataAreTried,
     /// A member repeats its report to one member after the other (E1).
     ReportsAgain,
     /// A member drops a relayed request that it may have got before (E2).
@@ -335,6 +339,8 @@ impl Rule {
         (Rule::SwitchIsFollowed, "switch-is-followed"),
         (Rule::SwitchDrains, "switch-drains"),
         (Rule::AllOffer, "all-offer"),
+        (Rule::LossBlocksSwitch, "loss-blocks-switch"),
+        (Rule::LastDataAreTried, "last-data-are-tried"),
         (Rule::ReportsAgain, "reports-again"),
         (Rule::RelayedOnce, "relayed-once"),
         (Rule::CopyOnMajority, "copy-on-majority"),

@@ -20,7 +20,9 @@ use super::commit_index::CommitIndexWriter;
 use super::configuration::StorageSettings;
 use super::evaluations::{Ended, EvaluationThreads};
 use super::logging;
+use super::migration::dry_run::DryRunner;
 use super::migration::former;
+use super::migration::handover::Handover;
 use super::migration::set_aside::set_aside_files;
 use super::participants::ParticipantThreads;
 use super::recorder::RecordedAgent;
@@ -108,6 +110,9 @@ pub(crate) struct Parts {
     pub(crate) total_bytes: u64,
     pub(crate) space: Space,
     pub(crate) usage: Usage,
+    /// Exists if this node offers models.
+    pub(crate) dry_runner: Option<Arc<DryRunner>>,
+    pub(crate) handover: Handover,
 }
 
 struct Engine {
@@ -154,6 +159,8 @@ struct Engine {
     restarts: bool,
     /// True if the next start follows inside this process.
     resumes: bool,
+    dry_runner: Option<Arc<DryRunner>>,
+    handover: Handover,
 }
 
 /// The events that are processed together.
@@ -224,6 +231,8 @@ pub(crate) fn start(parts: Parts) -> std::io::Result<RunningEngine> {
         set_aside: set_aside.clone(),
         restarts: false,
         resumes: false,
+        dry_runner: parts.dry_runner,
+        handover: parts.handover,
     };
     engine.agent.take_in(now(), Input::SetAside(set_aside));
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build()?;

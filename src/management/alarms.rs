@@ -64,6 +64,7 @@ pub(crate) const ALARM_IDS: &[&str] = &[
     "no-data",
     "outdated",
     "set-aside",
+    "models-blocked",
     "access-needs-repair",
     "access-locked-out",
     "access-awaits-upgrade",

@@ -317,6 +317,8 @@ pub(crate) enum ClusterRequest {
     SetPolicy { policy: Policy },
     /// Raises the feature level of the cluster, if all members support the next one.
     FinishUpgrade,
+    /// Switches to the models that the connected members offer. The reply is sent when that is decided.
+    SwitchModels { on_loss: crate::base::models::OnLoss },
     /// Returns the outcome of a transaction. The reply contains `outcome` (`committed`, `open`,
     /// `never-or-forgotten` or `open-or-never`) and, if the transaction is committed, `revision`.
     Outcome { transaction: TransactionName },
@@ -359,6 +361,7 @@ impl ClusterRequest {
             Self::Remove { .. } => "remove-member",
             Self::TransferLeadership { .. } => "transfer-leadership",
             Self::SetPolicy { .. } => "set-policy",
+            Self::SwitchModels { .. } => "switch-models",
             Self::FinishUpgrade => "finish-upgrade",
             Self::Outcome { .. } => "get-outcome",
             Self::Rollback { .. } => "rollback-to-revision",

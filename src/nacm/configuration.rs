@@ -281,6 +281,28 @@ fn without_widened_rules(schema: &Schema, tree: &Tree, stored: Nacm<'_>) -> Opti
     Some(tree)
 }
 
+/// Returns `tree` without the rules that have lost their paths, if all of these are permit rules, and if they explain
+/// all `misfits` in `/nacm`. Nobody gains a right then.
+pub(crate) fn without_lost_permits(
+    schema: &Schema,
+    tree: &Tree,
+    stored: Nacm<'_>,
+    misfits: usize,
+) -> Option<Tree> {
+    let narrowed = without_widened_rules(schema, tree, stored)?;
+    let before = Nacm::of(schema, tree)?;
+    let after = Nacm::of(schema, &narrowed)?;
+
+    let denials = |nacm: Nacm<'_>| {
+        let rules = nacm.entries("rule-list").flat_map(|list| list.entries("rule"));
+        rules.filter(|rule| rule.leaf("action") != Some("permit")).count()
+    };
+    let is_harmless = after.rule_count() + misfits == before.rule_count()
+        && denials(after) == denials(before)
+        && denials(after) == denials(stored);
+    is_harmless.then_some(narrowed)
+}
+
 /// Returns `tree`, which lacks a part of the `stored` rules, with the rule-list `NEEDS_REPAIR`.
 pub(crate) fn closed_for_repair(
     schema: &Schema,

@@ -383,32 +383,12 @@ pub(super) struct JoinContext<'a> {
 }
 
 impl JoinContext<'_> {
-    /// Checks that the node has the datastores of this member, and the models that it serves or a member offers.
-    pub(super) fn check_fit(
-        &self,
-        agent: &AgentHandle,
-        (name, version): (&str, &str),
-        schema_id: Digest,
-        datastores: Option<&str>,
-    ) -> Result<(), String> {
-        let (own, ours) = (self.own, &self.terms.datastores);
+    /// Checks that the node has the datastores of this member.
+    pub(super) fn check_fit(&self, datastores: Option<&str>) -> Result<(), String> {
+        let ours = &self.terms.datastores;
         if let Some(theirs) = datastores.filter(|it| it != ours).map(one_line) {
             return Err(format!(
                 "the new node has other settings under [datastores] ({theirs}) than this member ({ours}): make them equal"
-            ));
-        }
-        let view = agent.view();
-        let mut offers = view.cluster.members.iter().filter_map(|it| it.offer.as_ref());
-        if schema_id != own.schema_id && !offers.any(|it| it.schema_id == schema_id) {
-            return Err(format!(
-                "node {} has other YANG modules (schema-id {schema_id}, version {}) than member {} \
-             (schema-id {}, version {}): start it with the same modules, features, deviations and \
-             [datastores] settings",
-                brief(name),
-                brief(version),
-                own.name.incarnation,
-                own.schema_id,
-                own.version
             ));
         }
         Ok(())
@@ -525,12 +505,12 @@ async fn grant(
     let secret = agent.seen(STEP_TIMEOUT, find).await.ok_or(TOKEN_REFUSED)?;
     // Only a node with a token may learn anything about this cluster.
     let datastores = rest.get(1..).and_then(|it| postcard::from_bytes(it).ok());
-    context.check_fit(agent, (&name, &version), schema_id, datastores)?;
+    context.check_fit(datastores)?;
     if rest.first() == Some(&ANSWERS) {
         check_address(&address, session.greeting(&secret)).await?;
     }
-    // A node with offered models gets the served ones when it connects.
-    let schema_id = own.schema_id;
+    // A node with other models gets the served ones when it connects, if its program can (PROTOCOL K4).
+    let schema_id = if newest_level >= level::ONE_DEVICE { own.schema_id } else { schema_id };
     let join = JoinRequest { secret, name, address, version, schema_id, key, newest_level };
     let answer = timeout(ANSWER_TIMEOUT, agent.ask(SessionEvent::Join(join))).await;
     let admission = match answer {

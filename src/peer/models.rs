@@ -8,10 +8,9 @@ use super::connect::{HANDSHAKE_TIMEOUT, write_opening};
 use super::frame;
 use super::greeting::{Greeting, Opening};
 use super::server::PeerContext;
-use crate::base::ids::Digest;
 use crate::base::level::ONE_DEVICE;
 use crate::base::limits::{MODEL_TEXTS_BYTES_MAX, PEER_SNAPSHOT_STALL_S};
-use crate::base::models::ServedModels;
+use crate::base::models::{ModelOffer, ServedModels};
 use crate::management::view::ClusterState;
 use crate::yang::libyang::ModelTexts;
 use std::sync::Arc;
@@ -21,9 +20,9 @@ use tokio_rustls::TlsStream;
 
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(PEER_SNAPSHOT_STALL_S);
 
-fn own_offer(cluster: &ClusterState) -> Option<Digest> {
+fn own_offer(cluster: &ClusterState) -> Option<&ModelOffer> {
     let own = cluster.members.iter().find(|it| it.incarnation == cluster.incarnation)?;
-    Some(own.offer.as_ref()?.schema_id)
+    own.offer.as_ref()
 }
 
 /// Refuses a member with other models for the reason `why`, and sends it the texts if it asks for them.
@@ -37,7 +36,9 @@ pub(super) async fn refuse(
     let served = view.cluster.served_models;
     if greeting.feature_level < ONE_DEVICE {
         // An earlier program serves the models in its files, and would never follow this member.
-        if own_offer(&view.cluster) == Some(greeting.schema_id) {
+        if own_offer(&view.cluster)
+            .is_some_and(|offer| offer.schema_id == greeting.schema_id && offer.is_clear())
+        {
             let models = served.followed_by(greeting.schema_id);
             context.events.tell(PeerEvent::OtherModels { models, texts: None }).await;
         }
@@ -62,7 +63,7 @@ pub(super) async fn follow(
         return Ok(());
     }
     let mut texts = None;
-    if own_offer(&view.cluster) != Some(models.schema_id) {
+    if own_offer(&view.cluster).is_none_or(|offer| offer.schema_id != models.schema_id) {
         frame::write(stream, &[], HANDSHAKE_TIMEOUT).await?;
         texts = Some(frame::read(stream, MODEL_TEXTS_BYTES_MAX, TRANSFER_TIMEOUT).await?);
     }

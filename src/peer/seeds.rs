@@ -170,12 +170,7 @@ async fn invite(
     context: &JoinContext<'_>,
     agent: &AgentHandle,
 ) -> Result<String, String> {
-    context.check_fit(
-        agent,
-        (&wish.node.name, &wish.version),
-        wish.schema_id,
-        Some(&wish.datastores),
-    )?;
+    context.check_fit(Some(&wish.datastores))?;
     let event =
         SessionEvent::Invite(random::bytes().map_err(|error| error.to_string())?, wish.node);
     match timeout(ANSWER_TIMEOUT, agent.ask(event)).await {

@@ -6,7 +6,7 @@ use crate::base::ids::{
     Boot, Digest, Incarnation, LogIndex, Revision, SessionId, SessionKey, Term, TxId,
 };
 use crate::base::level::FeatureLevel;
-use crate::base::models::{ModelOffer, ServedModels};
+use crate::base::models::{DryRunOrder, ModelOffer, OnLoss, ServedModels, SwitchProspect};
 use crate::base::policy::Policy;
 use crate::base::time::Timestamp;
 use crate::datastore::conditions::ChangeConditions;
@@ -124,6 +124,10 @@ pub(crate) enum PeerMessage {
     Shared(Box<SharedMessage>),
     /// A `Request` or `RequestFor` with conditions. From the feature level `PARTIAL_LOCKS` on.
     RequestIf(ChangeConditions, Option<SmolStr>, Box<TxRequest>),
+    /// Replaces `Offer` between programs that support the feature level `SAFE_UPDATES` (PROTOCOL K5).
+    TriedOffer { boot: u64, offer: Box<ModelOffer>, prospect: SwitchProspect },
+    /// From the leader to the senders of `TriedOffer`.
+    DryRun(DryRunOrder),
 }
 
 /// The last message of a leader before the members start again with other models.
@@ -377,6 +381,8 @@ pub(crate) enum Control {
     HostKeys(Arc<HostKeys>),
     /// From the feature level `PARTIAL_LOCKS` on.
     Partial(PartialStep<KeyPath>),
+    /// Only for programs that support the feature level `SAFE_UPDATES`.
+    SwitchModels(OnLoss),
 }
 
 impl Control {
@@ -567,6 +573,8 @@ impl PeerMessage {
             | Self::Vacated { .. }
             | Self::Settings(_)
             | Self::Offer { .. }
+            | Self::TriedOffer { .. }
+            | Self::DryRun(_)
             | Self::Prefers(_)
             | Self::Follow(_)
             | Self::Quarantined { .. } => Lane::Prompt,

@@ -15,7 +15,7 @@ use crate::base::ids::Incarnation;
 use crate::management::view::View;
 use crate::notification::feed::FeedItem;
 use crate::raft::{LogPosition, ReadyNumber};
-use crate::replication::state::Authority;
+use crate::replication::state::{Authority, State};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -106,6 +106,11 @@ impl crate::agent::effects::Environment for Host<'_> {
 
     fn plan_models(&mut self, note: ModelsNote) -> Result<(), Self::End> {
         Ok(self.world.note_models(self.n, note)?)
+    }
+
+    fn dry_run(&mut self, state: Box<State>) -> Result<(), Self::End> {
+        self.world.begin_dry_run(self.n, &state);
+        Ok(())
     }
 
     fn publish(&mut self, view: Arc<View>) -> Result<(), Self::End> {

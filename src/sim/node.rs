@@ -12,7 +12,7 @@ use crate::agent::input::{Input, SnapshotContent};
 use crate::agent::leader::evaluations::EvaluationId;
 use crate::api::hook::{CallId, HookAnswer, ParticipantId, VoterEvent};
 use crate::base::ids::{Incarnation, LogIndex, Revision, Term};
-use crate::base::models::ServedModels;
+use crate::base::models::{DryRunResult, ServedModels};
 use crate::base::steps::Stopped;
 use crate::base::time::{Now, Timestamp, WallTime};
 use crate::management::view::View;
@@ -99,6 +99,7 @@ pub(super) enum NodeInput {
     /// An entry that a former leader has proposed.
     Forwarded(Vec<u8>),
     OtherModels(ServedModels),
+    DryRun(DryRunResult),
 }
 
 /// The view that readers of a node see.
@@ -210,6 +211,7 @@ impl Life {
             NodeInput::SnapshotWritten(meta) => agent.snapshot_written(meta),
             NodeInput::Persisted(number) => agent.persisted(number),
             NodeInput::Forwarded(entry) => agent.forwarded(entry),
+            NodeInput::DryRun(result) => agent.take_in(now, Input::DryRun(result)),
             NodeInput::OtherModels(models) => agent.take_in(now, Input::OtherModels(models)),
         }
     }

@@ -301,6 +301,8 @@ fn planted_bugs_of_seeds_are_detected() {
 fn planted_bugs_of_a_switch_to_new_models_are_detected() {
     for (rule, hint, by) in [
         ("all-offer", 31, &["S33"][..]),
+        ("loss-blocks-switch", 17, &["S33"]),
+        ("last-data-are-tried", 17, &["S33"]),
         ("switch-drains", 164, &["S2", "S8", "S12"]),
         ("switch-is-followed", 59, &["V2", "V14"]),
     ] {

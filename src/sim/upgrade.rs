@@ -1,16 +1,18 @@
-//! New models (PROTOCOL K1 to K4). In the end of some runs, the members get them one after the other while clients
-//! work. One of them goes back in between, and one may miss the switch.
+//! New models (PROTOCOL K1 to K5). In the end of some runs, the members get them one after the other while clients
+//! work. One of them goes back in between, and one may miss the switch. In half of these runs, some data do not fit.
 
 use super::applications::Cast;
 use super::node::{Death, NodeInput};
 use super::oracle::{Violation, ensure};
+use super::plans::Action;
 use super::world::{MS, World, WorldEvent, WorldPhase};
 use crate::agent::ModelParameters;
 use crate::agent::effects::ModelsNote;
 use crate::agent::member::start::Conversion;
 use crate::agent::replay::replay;
-use crate::base::models::ModelOffer;
+use crate::base::models::{DryRunResult, ModelOffer, OnLoss};
 use crate::base::rules::Rule;
+use crate::management::request::ClusterRequest;
 use crate::raft::RecoveredLog;
 use crate::replication::snapshot::{SnapshotDecoder, SnapshotError};
 use crate::replication::state::State;
@@ -29,11 +31,43 @@ pub(super) struct SimModels {
     /// True if its files have the new ones.
     is_upgraded: bool,
     note: Option<ModelsNote>,
+    /// True if the operator has accepted a loss.
+    may_lose: bool,
     /// True if its agent ends for a start with other models.
     pub(super) resumes: bool,
 }
 
+/// A dry run in progress.
+pub(super) struct SimDryRun {
+    node: usize,
+    life: u64,
+    result: DryRunResult,
+}
+
 impl World {
+    fn has_strict_models(&self) -> bool {
+        self.seed % 28 > 14
+    }
+
+    /// Returns whether the new models would lose some of these data. Each commit can change the answer.
+    fn would_lose(&self, state: &State) -> bool {
+        self.has_strict_models() && state.running.digest(&self.model.schema).0[0] < 80
+    }
+
+    pub(super) fn begin_dry_run(&mut self, n: usize, state: &State) {
+        let loss = self.would_lose(state).then(|| "/m:c".to_owned());
+        let result = DryRunResult { loss, change_bytes: 0 };
+        let takes = self.chance.below(100 * MS);
+        self.for_life(n, takes, |node, life| WorldEvent::DryRun(SimDryRun { node, life, result }));
+    }
+
+    pub(super) fn end_dry_run(&mut self, run: SimDryRun) -> Result<(), Violation> {
+        if self.lives(run.node, run.life) {
+            self.give(run.node, NodeInput::DryRun(run.result));
+        }
+        Ok(())
+    }
+
     pub(super) fn has_upgrade(&self) -> bool {
         let habits = &self.habits;
         self.seed % 7 == 3
@@ -65,9 +99,12 @@ impl World {
         let SimModels { is_upgraded, note, .. } = self.nodes[n].models;
         let schema_id =
             if is_upgraded { &self.model.next_schema } else { &self.model.schema }.schema_id;
-        let offer = (schema_id != self.schema_of(n).schema_id)
-            .then(|| ModelOffer { schema_id, modules: "m".to_owned() });
-        ModelParameters { offer, note, unusable: None }
+        let offer = (schema_id != self.schema_of(n).schema_id).then(|| ModelOffer {
+            schema_id,
+            modules: "m".to_owned(),
+            prospect: None,
+        });
+        ModelParameters { offer, note, ..ModelParameters::default() }
     }
 
     /// Returns the conversion of a node that has switched. All data fit both models.
@@ -82,7 +119,8 @@ impl World {
         Some(Conversion { of: last.running.digest(last.models(schema)), data: None })
     }
 
-    /// Stores the note of a node. If it has ordered a switch, checks that all members have the models (S33).
+    /// Stores the note of a node. If it has ordered a switch, checks that all members have the models, and
+    /// that nothing is lost (S33).
     pub(super) fn note_models(&mut self, n: usize, note: ModelsNote) -> Result<(), Violation> {
         self.say(format_args!("{n} will start with {note:?}"));
         (self.nodes[n].models.note, self.nodes[n].models.resumes) = (Some(note), true);
@@ -92,6 +130,11 @@ impl World {
         let members = self.members();
         let lacking = members.iter().find(|it| !self.nodes[**it].models.is_upgraded);
         ensure("S33", lacking.is_none(), || format!("{n} switches without {lacking:?}"))?;
+        let life = self.nodes[n].life.as_ref();
+        let loses = life.is_some_and(|life| self.would_lose(life.agent.inspect().state));
+        ensure("S33", !loses || self.nodes[n].models.may_lose, || {
+            format!("{n} switches and loses data")
+        })?;
         let other = members[self.chance.place(members.len())];
         if other != n && self.chance.below(2) == 0 {
             self.disconnect(n, other, false);
@@ -150,10 +193,26 @@ impl World {
         self.reboot(first, true, REBOOT_US)?;
         self.run_until(self.time + REBOOT_US + 1_000 * MS)?;
         self.come_to_rest()?;
+        if self.has_strict_models() {
+            self.accept_loss(first)?;
+        }
         self.await_models(&members, true)?;
         self.probe_all()?;
         self.converge()?;
         self.oracle.conclude()
+    }
+
+    /// Sends the command to switch through this member, if its data do not fit.
+    fn accept_loss(&mut self, n: usize) -> Result<(), Violation> {
+        let state = self.nodes[n].life.as_ref().map(|life| life.agent.inspect().state);
+        let is_old = self.schema_of(n).schema_id == self.model.schema.schema_id;
+        if !is_old || !state.is_some_and(|state| self.would_lose(state)) {
+            return Ok(());
+        }
+
+        self.nodes.iter_mut().for_each(|node| node.models.may_lose = true);
+        let request = ClusterRequest::SwitchModels { on_loss: OnLoss::Accept };
+        self.run_plan(n, vec![Action::Operate(request)])
     }
 
     fn reboot(&mut self, n: usize, is_upgraded: bool, down_us: u64) -> Result<(), Violation> {

@@ -107,6 +107,7 @@ pub(super) enum WorldEvent {
         node: usize,
         life: u64,
     },
+    DryRun(super::upgrade::SimDryRun),
     Deliver(Packet),
     Stray(Stray),
     Connect(usize, usize),
@@ -465,6 +466,7 @@ impl World {
             }
             WorldEvent::Doom { node, life } => self.doom_is_due(node, life),
             WorldEvent::Start(node) => self.start(node),
+            WorldEvent::DryRun(run) => self.end_dry_run(run),
             WorldEvent::Resume { node, life } => self.resume(node, life),
             WorldEvent::FastDisk(node) => {
                 self.nodes[node].flush_us = 2 * MS;

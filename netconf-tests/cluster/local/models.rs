@@ -52,6 +52,15 @@ fn marked_data_are_node_local_and_each_view_is_converted() {
         directory.path(),
         "leaf own { type string { length 1..5; } } leaf all { type string; }",
     );
+    crate::support::alarms::await_alarm(
+        &cluster.nodes[0].agent,
+        "models-blocked",
+        "*node-0 and node-1*in the view of member node-1*\n*\n*",
+    );
+    cluster.nodes[0].cluster_command(&["switch-models", "--accept-loss"]);
+    crate::support::eventually("the switch", || {
+        (cluster.nodes[1].try_status()?["phase"] == "ready").then_some(())
+    });
     cluster.session(0).holds("running", &content("<own>short</own><all>y</all>"));
     cluster.session(1).holds("running", &content("<all>x</all>"));
     let file = cluster.nodes[0].status()["set-aside"][0].as_str().expect("a file").to_owned();

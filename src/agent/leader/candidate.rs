@@ -92,6 +92,14 @@ impl Agent {
             else {
                 continue;
             };
+            if matches!(
+                request,
+                SharedRequest::Commit { confirms: false, .. } | SharedRequest::CopyToRunning
+            ) && let Err(error) = self.switchover.shared_edits.check_commit()
+            {
+                self.abort(now, asked.txid(), vec![error]);
+                continue;
+            }
             match (request, may_change(head, &asked)) {
                 (SharedRequest::Lock, _) => self.evaluate_lock(now, &asked, LockTarget::Candidate),
                 (SharedRequest::Unlock, _) => {
@@ -187,7 +195,8 @@ impl Agent {
         asked: &LeaderRequest,
         step: Option<CandidateStep>,
     ) {
-        if step.is_none() && self.leader.head().is_some_and(|head| head.candidate.is_none()) {
+        let is_empty = self.leader.head().is_some_and(|head| head.candidate.is_none());
+        if step.is_none() && is_empty && !self.switchover.has_lost_shared_edits() {
             return self.unchanged(now, asked.txid());
         }
         self.room = self.room.without(step.as_ref().map_or(0, CandidateStep::bytes));

@@ -263,7 +263,7 @@ impl Agent {
     }
 
     /// Ends a request with errors. This leader does not write it to the log.
-    pub(super) fn abort(&mut self, now: Now, txid: TxId, errors: Vec<RequestError>) {
+    pub(in crate::agent) fn abort(&mut self, now: Now, txid: TxId, errors: Vec<RequestError>) {
         self.conclude(now, txid, Conclusion::Abort(errors));
     }
 
@@ -359,9 +359,12 @@ impl Agent {
 }
 
 impl LeaderRole {
-    /// Returns whether every request that this leader has taken has its outcome.
-    pub(in crate::agent) fn is_idle(&self) -> bool {
-        self.decisions.known.values().all(|it| matches!(it, Known::Concluded(_)))
+    /// Returns whether every other request that this leader has taken has its outcome.
+    pub(in crate::agent) fn is_idle_except(&self, open: Option<TxId>) -> bool {
+        self.decisions
+            .known
+            .iter()
+            .all(|(txid, known)| Some(*txid) == open || matches!(known, Known::Concluded(_)))
     }
 
     /// Returns the next request on the candidate of the cluster, if the one before is proposed or has ended.

@@ -11,6 +11,7 @@ use crate::base::advice::{LISTEN_LINE, TOKEN_REFUSED};
 use crate::base::ids::{Boot, Digest, Incarnation, TxId};
 use crate::base::level::FeatureLevel;
 use crate::base::limits::{LEADER_STAYS_MS, MEMBERS_MAX, NODE_NAME_BYTES_MAX};
+use crate::base::models::OnLoss;
 use crate::base::rules::Rule;
 use crate::base::time::Now;
 use crate::management::error::RequestError;
@@ -73,9 +74,10 @@ impl Agent {
             }
             Control::FinishUpgrade => match self.next_level() {
                 Ok(Some(level)) => Body::Level { request, level },
-                Ok(None) => return self.force_switch(now, request.txid),
+                Ok(None) => return self.force_switch(now, request.txid, OnLoss::Refuse),
                 Err(error) => return self.abort(now, request.txid, vec![error]),
             },
+            Control::SwitchModels(on_loss) => return self.force_switch(now, request.txid, on_loss),
             Control::Layout(change) => match self.layout_change(&asked, change) {
                 Ok(Some(change)) => Body::Layout { request, change },
                 Ok(None) => return self.unchanged(now, request.txid),
@@ -103,15 +105,6 @@ impl Agent {
             // Only the node itself waits for the session-ids, and it asks again.
             Err(_) if asks_ids => self.leader.decisions.forget(asked.txid()),
             Err(error) => self.abort(now, asked.txid(), vec![fault::not_proposed(&error)]),
-        }
-    }
-
-    fn force_switch(&mut self, now: Now, txid: TxId) {
-        let (own, connected) = (self.parameters.incarnation, self.peers.connected());
-        let head = self.leader.head.state().unwrap_or(&self.state);
-        match self.switchover.force(head, |it| it == own || connected.contains(&it)) {
-            Ok(()) => self.unchanged(now, txid),
-            Err(error) => self.abort(now, txid, vec![error]),
         }
     }
 

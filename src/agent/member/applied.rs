@@ -175,7 +175,10 @@ impl Agent {
         let before = std::mem::replace(&mut self.state, state);
         self.feed(position.index, Some((&before, &entry.body, bytes.len())));
         match applied {
-            Applied::Done(effect) => self.took_effect(now, position, &entry, effect),
+            Applied::Done(effect) => {
+                self.switchover.follow_candidate(&before, &entry.body);
+                self.took_effect(now, position, &entry, effect);
+            }
             Applied::Void | Applied::Known => {
                 tracing::debug!(index = position.index.0, "log entry had no effect");
                 if let Some(request) = entry.body.request() {

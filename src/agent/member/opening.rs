@@ -177,7 +177,7 @@ impl Agent {
             return;
         }
         let are_connected = self.state.members.iter().all(|it| self.reaches(it.incarnation));
-        if self.switchover.delays_opening(now.monotonic, are_connected) {
+        if self.switchover.delays_opening(now.monotonic, &self.state, are_connected) {
             return;
         }
         for participant in delivered.starting.values() {

@@ -67,12 +67,16 @@ impl Agent {
         self.begin_contacts(now);
         let schema_id = self.schema.schema_id;
         if self.state.schema_id != schema_id {
+            if self.parameters.models.cannot_convert {
+                return self.take_switch_back();
+            }
             match self.new_data(now) {
                 Ok(data) => self.propose_own(Body::Schema { schema_id, data }),
                 Err(why) => {
                     // The conversion is outdated, so the next start has a better one.
                     let models = self.switchover.served(&self.state, self.applied);
-                    let note = ModelsNote { models, ..ModelsNote::default() };
+                    let on_loss = self.parameters.models.note.unwrap_or_default().on_loss;
+                    let note = ModelsNote { models, on_loss, ..ModelsNote::default() };
                     self.effects.models = self.member.conversion.as_ref().map(|_| note);
                     return self.give_up(why);
                 }

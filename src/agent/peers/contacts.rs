@@ -126,12 +126,15 @@ impl Peers {
     }
 
     /// Returns the connected members whose present programs know offers, whatever the level of the cluster is.
-    pub(in crate::agent) fn with_offers(&self, state: &State) -> impl Iterator<Item = Incarnation> {
+    pub(in crate::agent) fn with_offers(
+        &self,
+        state: &State,
+    ) -> impl Iterator<Item = (Incarnation, crate::base::level::FeatureLevel)> {
         let knows = |it: &&Member| {
             it.newest_level >= ONE_DEVICE
                 && self.boots.get(&it.incarnation) == Some(&it.boot.counter)
         };
-        state.members.iter().filter(knows).map(|it| it.incarnation)
+        state.members.iter().filter(knows).map(|it| (it.incarnation, it.newest_level))
     }
 
     /// Returns whether all connected members have told this leader that they have applied an entry.

@@ -44,6 +44,10 @@ impl NodeCandidate {
         self.candidate.tree()
     }
 
+    pub(in crate::agent) fn is_modified(&self) -> bool {
+        self.candidate.is_modified()
+    }
+
     pub(in crate::agent) fn lock_state(&self) -> Option<LockState> {
         let (_, holder) = self.lock.clone()?;
         Some(LockState { datastore: Datastore::Candidate, holder })
@@ -157,6 +161,7 @@ impl Agent {
                 }
                 if let Some(own) = self.session.candidate.as_mut().filter(|_| is_kept) {
                     own.candidate = *edited;
+                    self.switchover.own_edits.edited();
                     // Running may have changed during a long evaluation.
                     self.candidate_follows(false);
                     self.view_is_stale = true;
@@ -179,6 +184,7 @@ impl Agent {
     }
 
     fn discard(&mut self) {
+        self.switchover.own_edits.forget();
         let Some(own) = &mut self.session.candidate else { return };
         own.candidate.discard(self.state.revision, &self.state.view(self.parameters.incarnation));
         self.view_is_stale = true;
@@ -206,6 +212,7 @@ impl Agent {
             return Err(vec![fault::candidate_has_changes()]);
         }
         own.lock = Some((from.session, holder));
+        self.switchover.own_edits.locked();
         self.view_is_stale = true;
         self.answer(from.reply, Answer::Ok);
         Ok(())

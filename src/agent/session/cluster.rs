@@ -9,8 +9,9 @@ use crate::agent::session::SessionRole;
 use crate::agent::session::pending::Order;
 use crate::agent::{Agent, Phase, fault};
 use crate::base::ids::{Digest, Incarnation, Revision, SessionId, TxId};
-use crate::base::level::{LOCAL_DATA, ONE_DEVICE, ROLES, SEEDS};
+use crate::base::level::{LOCAL_DATA, ONE_DEVICE, ROLES, SAFE_UPDATES, SEEDS};
 use crate::base::limits::JOIN_TOKEN_DEFAULT_S;
+use crate::base::models::OnLoss;
 use crate::base::time::{Now, WallTime};
 use crate::base::token::{JoinToken, secret_digest};
 use crate::management::error::RequestError;
@@ -30,6 +31,19 @@ impl Agent {
             self.session.leaving.get_or_insert(Leaving::ForGood);
         }
         Ok(Control::Remove(member))
+    }
+
+    /// Returns the request for a switch to new models, if every member that may get it can read it.
+    fn switch_request(&self, on_loss: OnLoss) -> Result<Control, RequestError> {
+        let mut connected =
+            self.state.members.iter().filter(|member| self.reaches(member.incarnation));
+        match connected.find(|member| member.newest_level < SAFE_UPDATES) {
+            Some(member) => Err(fault::operation_failed(format!(
+                "{} runs an earlier version of the program: upgrade it first",
+                member.name
+            ))),
+            None => Ok(Control::SwitchModels(on_loss)),
+        }
     }
 
     /// Handles an operation of the cluster module.
@@ -82,6 +96,7 @@ impl Agent {
                 Control::Layout(LayoutChange::Forget(member.into()))
             }
             ClusterRequest::FinishUpgrade => Control::FinishUpgrade,
+            ClusterRequest::SwitchModels { on_loss } => self.switch_request(on_loss)?,
             ClusterRequest::SetRole { member, stays_learner } => {
                 Control::Role { member: self.known_member(&member)?, stays_learner }
             }
@@ -194,6 +209,7 @@ impl Agent {
             | ClusterRequest::TransferLeadership { .. }
             | ClusterRequest::SetPolicy { .. }
             | ClusterRequest::FinishUpgrade
+            | ClusterRequest::SwitchModels { .. }
             | ClusterRequest::Outcome { .. }
             | ClusterRequest::Rollback { .. }
             | ClusterRequest::TakeOver { .. }
@@ -362,6 +378,7 @@ impl Agent {
             | Control::Policy(_)
             | Control::HostKeys(_)
             | Control::FinishUpgrade
+            | Control::SwitchModels(_)
             | Control::Remove(_)
             | Control::Layout(_)
             | Control::Switch(_)

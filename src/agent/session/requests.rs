@@ -280,6 +280,9 @@ impl Agent {
         self.session.candidate_free_for(from.session)?;
         let candidate = Box::new(self.session.candidate_now()?);
         let confirms = self.may_confirm(from.session, &parameters);
+        if !confirms {
+            self.switchover.own_edits.check_commit().map_err(|error| vec![error])?;
+        }
         self.order_commit(
             now,
             from,
@@ -311,6 +314,7 @@ impl Agent {
                     && self.session.candidate_free_for(from.session).is_ok();
                 let (tree, stated) = self.source_tree(from, source)?;
                 if takes_candidate {
+                    self.switchover.own_edits.check_commit().map_err(|error| vec![error])?;
                     // Running then contains what the candidate contains, as after a commit.
                     self.order_commit(now, from, RequestedChange::Replace(tree, stated));
                 } else {

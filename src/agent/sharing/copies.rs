@@ -39,7 +39,39 @@ struct WantedCopy {
     newest: (Serial, Incarnation),
 }
 
+/// A copy that stays in the process while its node starts again with other models.
+#[derive(Debug, Clone, serde::Serialize, serde::Deserialize)]
+pub(crate) struct KeptCopy {
+    pub(crate) name: CopyName,
+    serial: Serial,
+    kept_at: Timestamp,
+    age_ms: u64,
+    #[serde(with = "serde_bytes")]
+    pub(crate) bytes: Vec<u8>,
+}
+
 impl CopyStore {
+    pub(super) fn of(kept: Vec<KeptCopy>) -> Self {
+        let mut store = Self::default();
+        for KeptCopy { name, serial, kept_at, age_ms, bytes } in kept {
+            store.serials.insert(name.clone(), serial);
+            Arc::make_mut(&mut store.shown).insert(name, StateCopy::new(bytes, kept_at, age_ms));
+        }
+        store
+    }
+
+    pub(super) fn kept(&self, now: Timestamp) -> Vec<KeptCopy> {
+        let all = self.shown.iter().zip(self.serials.values());
+        all.map(|((name, copy), serial)| KeptCopy {
+            name: name.clone(),
+            serial: *serial,
+            kept_at: now,
+            age_ms: copy.age_ms(now),
+            bytes: copy.bytes.to_vec(),
+        })
+        .collect()
+    }
+
     pub(super) fn shown(&self) -> Arc<StateCopies> {
         Arc::clone(&self.shown)
     }

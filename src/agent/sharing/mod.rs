@@ -15,6 +15,8 @@ mod waits;
 
 pub(in crate::agent) use self::reports::KnownReports;
 
+pub(crate) use self::copies::KeptCopy;
+
 use self::copies::CopyStore;
 use self::relay::Relay;
 use self::reports::ReportExchange;
@@ -152,6 +154,16 @@ fn outcome_unknown(message: String) -> RequestError {
 }
 
 impl Sharing {
+    /// Returns the mechanisms with the copies of the agent before a switch to new models.
+    pub(in crate::agent) fn with_copies(kept: Vec<KeptCopy>) -> Self {
+        Self { copies: CopyStore::of(kept), ..Self::default() }
+    }
+
+    /// Returns the copies for the agent after a switch.
+    pub(in crate::agent) fn kept_copies(&self, now: Timestamp) -> Vec<KeptCopy> {
+        self.copies.kept(now)
+    }
+
     /// Returns the problems of the members, for readers.
     pub(in crate::agent) fn reports(&self) -> KnownReports {
         self.reports.known()

@@ -2,6 +2,7 @@
 
 use crate::agent::effects::ToPeer;
 use crate::base::ids::Incarnation;
+use crate::base::level::{FeatureLevel, SAFE_UPDATES};
 use crate::base::limits::LINKS_REPORT_MS;
 use crate::base::models::ModelOffer;
 use crate::base::time::Timestamp;
@@ -21,7 +22,13 @@ pub(super) struct OfferExchange {
 impl OfferExchange {
     /// Records an offer. Returns whether it is new.
     pub(super) fn hear(&mut self, from: Incarnation, boot: u64, offer: ModelOffer) -> bool {
-        self.heard.insert(from, (boot, offer)).is_none_or(|(earlier, _)| earlier != boot)
+        let earlier = self.heard.insert(from, (boot, offer));
+        earlier.as_ref() != self.heard.get(&from)
+    }
+
+    /// Makes all receivers due, because the offer of this member has changed.
+    pub(super) fn tell_again(&mut self) {
+        self.told.clear();
     }
 
     /// Forgets the offers of boots that are not connected.
@@ -38,14 +45,25 @@ impl OfferExchange {
         &mut self,
         now: Timestamp,
         (boot, offer): (u64, &ModelOffer),
-        receivers: impl Iterator<Item = Incarnation>,
+        receivers: impl Iterator<Item = (Incarnation, FeatureLevel)>,
     ) -> Vec<ToPeer> {
         if now >= self.repeat_at {
             (self.repeat_at, self.told) = (now.plus_ms(LINKS_REPORT_MS), BTreeSet::new());
         }
-        let message =
-            |to| ToPeer { to, message: PeerMessage::Offer { boot, offer: offer.clone() } };
-        receivers.filter(|it| self.told.insert(*it)).map(message).collect()
+
+        let mut messages = Vec::new();
+        for (to, level) in receivers.filter(|(to, _)| self.told.insert(*to)) {
+            let message = match offer.prospect.clone() {
+                Some(prospect) if level >= SAFE_UPDATES => {
+                    PeerMessage::TriedOffer { boot, offer: Box::new(offer.clone()), prospect }
+                }
+                // An earlier program takes every offer as consent to the switch.
+                Some(prospect) if !prospect.is_clear() => continue,
+                Some(_) | None => PeerMessage::Offer { boot, offer: offer.clone() },
+            };
+            messages.push(ToPeer { to, message });
+        }
+        messages
     }
 }
 
@@ -56,10 +74,12 @@ mod tests {
 
     #[test]
     fn an_offer_is_repeated_and_ends_with_its_boot() {
-        let offer = ModelOffer { schema_id: Digest([1; 32]), modules: "m".to_owned() };
+        let offer =
+            ModelOffer { schema_id: Digest([1; 32]), modules: "m".to_owned(), prospect: None };
         let (mut exchange, other) = (OfferExchange::default(), Incarnation(2));
-        let sent = [0, 249, 250]
-            .map(|ms| exchange.tell(Timestamp(ms), (1, &offer), [other].into_iter()).len());
+        let sent = [0, 249, 250].map(|ms| {
+            exchange.tell(Timestamp(ms), (1, &offer), [(other, SAFE_UPDATES)].into_iter()).len()
+        });
         assert_eq!(sent, [1, 0, 1]);
         assert!(exchange.hear(other, 4, offer.clone()) && !exchange.hear(other, 4, offer.clone()));
         exchange.keep_of(&[(other, 4)].into());

@@ -168,6 +168,15 @@ enum ClusterCommand {
     /// If all connected members have new YANG modules, the cluster also switches to them without
     /// waiting for the others.
     FinishUpgrade,
+    /// Switch to the new YANG modules that all connected members have in their files.
+    ///
+    /// The switch ends all sessions. It does not wait for locks, or for members that are away. It is
+    /// refused if configuration would be lost; `status` then names the paths.
+    SwitchModels {
+        /// Remove the configuration that does not fit, and save it to a file.
+        #[arg(long)]
+        accept_loss: bool,
+    },
     /// Show the SSH host keys of the cluster, or give all members the same ones.
     HostKeys(host_keys::HostKeyArguments),
     /// Set the role of members.
@@ -333,6 +342,9 @@ fn carry_out(
             format!("The policy is now {preset}.")
         }
         ClusterCommand::FinishUpgrade => upgrade::finish(client, socket)?,
+        ClusterCommand::SwitchModels { accept_loss } => {
+            upgrade::switch_models(client, socket, accept_loss)?
+        }
         ClusterCommand::HostKeys(arguments) => arguments.run(client)?,
         ClusterCommand::Set { members, role } => set_roles(client, &members, &role)?,
         ClusterCommand::ReadOnly { switch } => set_read_only(client, switch == "on")?,

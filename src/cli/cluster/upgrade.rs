@@ -1,4 +1,4 @@
-//! `quorate cluster finish-upgrade`.
+//! `quorate cluster finish-upgrade` and `switch-models`.
 
 use super::recovery::wait_for;
 use super::{call, state};
@@ -38,4 +38,30 @@ pub(super) fn finish(client: &mut NetconfClient, socket: &Path) -> anyhow::Resul
             _ => None,
         })
     })
+}
+
+/// Switches to the offered models, and waits until they are in force.
+pub(super) fn switch_models(
+    client: &mut NetconfClient,
+    socket: &Path,
+    accept_loss: bool,
+) -> anyhow::Result<String> {
+    let state = state::read(client, "member")?;
+    let mut members = state.iter().flat_map(|state| state.all("member"));
+    let offered = members.find_map(|member| member.value("offered-schema-id"));
+
+    call(client, "switch-models", vec![("accept-loss", &accept_loss.to_string())])?;
+    let Some(offered) = offered else {
+        return Ok(
+            "The cluster already uses the YANG modules in the files of its members.".to_owned()
+        );
+    };
+
+    // A switch ends the session.
+    let is_in_force = || -> anyhow::Result<bool> {
+        let client = &mut NetconfClient::connect(socket)?;
+        Ok(value(client, "schema-id")? == offered && value(client, "phase")? == "ready")
+    };
+    wait_for(NOT_SWITCHED, || Ok(is_in_force().unwrap_or(false).then_some(())))?;
+    Ok("The cluster uses the new YANG modules.".to_owned())
 }

@@ -29,6 +29,7 @@ pub(super) struct ConfigurationFile {
     pub(super) initial_config: Option<PathBuf>,
     pub(super) data_converter: Option<PathBuf>,
     pub(super) data_converter_timeout_s: Option<Bounded<1, 3600>>,
+    pub(super) model_switch: Option<super::served::ModelSwitch>,
     #[serde(default)]
     pub(super) netconf_server: bool,
     #[serde(default)]

@@ -5,7 +5,7 @@ mod applications;
 mod datastores;
 mod file;
 pub(crate) mod seeds;
-mod served;
+pub(crate) mod served;
 mod streams;
 #[cfg(test)]
 mod tests;
@@ -66,6 +66,7 @@ pub(crate) struct Settings {
     /// The program that converts stored data when the models have changed.
     pub(crate) data_converter: Option<PathBuf>,
     pub(crate) data_converter_timeout_s: u64,
+    pub(crate) model_switch: Option<served::ModelSwitch>,
     pub(crate) ssh: SshTransportSettings,
     /// The `host:port` of each manager that the leader calls (RFC 8071).
     pub(crate) call_home: BTreeSet<String>,
@@ -316,6 +317,7 @@ impl Settings {
             streams: file.streams,
             initial_config: flags.initial_config.or(file.initial_config),
             record: flags.record,
+            model_switch: file.model_switch,
             data_converter: file.data_converter,
             data_converter_timeout_s: file
                 .data_converter_timeout_s

@@ -5,6 +5,16 @@ use crate::application::attach::configuration_path;
 use crate::daemon::startup::served::NodeModels;
 use crate::management::streams::EventPattern;
 
+/// The setting `model-switch`. Without it, a single node uses new models at its start, whatever is lost.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum ModelSwitch {
+    /// The switch is automatic if it loses nothing.
+    Lossless,
+    /// Only a command switches.
+    Manual,
+}
+
 impl Settings {
     /// Returns the settings without the paths that only the offered models have.
     ///

@@ -27,7 +27,7 @@ const KEYS: &str = "
     datastores.startup datastores.url-dir tls.listen tls.certificate tls.key tls.client-authorities
     tls.revocation-lists tls.cert-to-name.fingerprint tls.cert-to-name.map-type
     tls.cert-to-name.name
-    http.listen http.certificate http.key http.client-authorities http.revocation-lists";
+    model-switch http.listen http.certificate http.key http.client-authorities http.revocation-lists";
 
 /// Returns the keys of a file that contains every setting. A new setting does not compile until it
 /// is added here.
@@ -43,6 +43,7 @@ fn all_keys() -> BTreeSet<String> {
         initial_config: _,
         data_converter: _,
         data_converter_timeout_s: _,
+        model_switch: _,
         ssh,
         tls: _,
         http: _,
@@ -229,7 +230,8 @@ fn the_sample_contains_exactly_the_existing_settings() {
 
 #[test]
 fn the_sample_shows_the_defaults() {
-    let defaults = load("", Overrides::default()).unwrap();
+    // Only new installations get this setting.
+    let defaults = load("model-switch = 'lossless'", Overrides::default()).unwrap();
     assert_eq!(load(SAMPLE, Overrides::default()).unwrap(), defaults);
     let all = load(&sample_with_all(), Overrides::default()).unwrap();
     let own = super::SshTransportSettings { has_own_keys: true, ..defaults.ssh };
@@ -361,7 +363,7 @@ fn errors_are_reported_in_one_line() {
         "data-dri = 'x'",
         "/etc/q/q.toml:1: data-dri: unknown field `data-dri`, expected one of `data-dir`, \
          `yang-dirs`, `modules`, `features`, `yang-library`, `mounts`, `streams`, `initial-config`, `data-converter`, \
-         `data-converter-timeout-s`, `netconf-server`, `ssh`, `tls`, \
+         `data-converter-timeout-s`, `model-switch`, `netconf-server`, `ssh`, `tls`, \
          `http`, `call-home`, `unix`, `applications`, `users`, `datastores`, `sessions`, `cluster`, \
          `storage`, `monitor`, `log`",
     );

@@ -4,6 +4,9 @@ use super::{Engine, EngineError, Inbox};
 use crate::agent::input::Input;
 use crate::base::limits::HAND_OVER_MS;
 use crate::base::time::Now;
+use crate::daemon::migration::handover::EndedAgent;
+use crate::runtime::clock;
+use std::sync::Arc;
 
 impl Engine {
     /// Ends all threads that use the data directory, and releases it.
@@ -16,6 +19,9 @@ impl Engine {
         if self.resumes && !self.long_writes.is_busy() {
             self.shorten_log();
         }
+        if self.resumes && !self.restarts {
+            self.keep_for_next_models();
+        }
         self.long_writes.stop();
         self.participants.stop();
         self.spare.stop();
@@ -24,6 +30,15 @@ impl Engine {
             self.commit_index.write(committed);
         }
         self.commit_index.stop();
+    }
+
+    fn keep_for_next_models(&self) {
+        let agent = &self.agent;
+        self.handover.content().ended = Some(EndedAgent {
+            schema: Arc::clone(&self.schema),
+            kept: agent.kept_across_switch(clock::now()),
+            applied: agent.has_sound_data().then(|| (agent.applied(), agent.snapshot().state)),
+        });
     }
 
     /// Prepares the shutdown, and returns whether the engine may stop now. A leader transfers

@@ -17,7 +17,7 @@ use crate::management::view::View;
 use crate::notification::event::StreamEvent;
 use crate::notification::feed::FeedItem;
 use crate::raft::{LogPosition, ReadyNumber};
-use crate::replication::state::Authority;
+use crate::replication::state::{Authority, State};
 use crate::runtime::clock;
 use crate::storage::LogError;
 use std::collections::BTreeSet;
@@ -134,6 +134,15 @@ impl Environment for Engine {
 
     fn stop_evaluation(&mut self, id: EvaluationId) -> Result<(), EngineError> {
         self.evaluations.stop(id);
+        Ok(())
+    }
+
+    fn dry_run(&mut self, state: Box<State>) -> Result<(), EngineError> {
+        if let Some(runner) = self.dry_runner.clone()
+            && let Err(result) = runner.start(state)
+        {
+            self.agent.take_in(now(), Input::DryRun(result));
+        }
         Ok(())
     }
 

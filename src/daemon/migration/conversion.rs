@@ -15,9 +15,12 @@
 //! All files are written before anything is proposed, so a crash cannot lose them. The leader
 //! proposes its result as the log entry `Schema`, and all members apply it.
 
+mod access_rules;
+pub(in crate::daemon) mod prepared;
 mod startup;
 mod views;
 
+use self::prepared::{PreparedConversion, StartData, StartTerms};
 use self::views::ConvertedViews;
 use super::converter::{Bounds, convert};
 use super::former;
@@ -32,6 +35,7 @@ use crate::base::limits::{
     CONVERTED_BYTES_MAX, FITTING_STEPS_MAX, FORMER_FILES_MAX, LOG_ENTRY_BYTES_MAX,
     SET_ASIDE_FILES_MAX,
 };
+use crate::base::models::OnLoss;
 use crate::base::steps::Steps;
 use crate::daemon::configuration::Settings;
 use crate::daemon::kept_files::FileSeries;
@@ -40,13 +44,10 @@ use crate::daemon::readiness::Supervisor;
 use crate::datastore::apply::tree_of;
 use crate::datastore::edit::Edit;
 use crate::datastore::footprint::instance_path;
-use crate::datastore::running::{LocalDifference, Running};
-use crate::document::{Misfit, read_fitting, write_document};
+use crate::datastore::running::Running;
+use crate::document::{Misfit, read_fitting};
 use crate::management::passwords::PasswordLeafs;
-use crate::nacm::configuration::{
-    NEEDS_REPAIR, Nacm, closed_for_repair, has_rules, with_rules_of, without_rules,
-};
-use crate::nacm::rule::denies_renamed_module;
+use crate::nacm::configuration::without_rules;
 use crate::raft::RecoveredLog;
 use crate::replication::entry::{Body, Entry};
 use crate::replication::models::renumbered;
@@ -56,7 +57,7 @@ use crate::storage::{Disk, DiskError, Reserve, replace_file};
 use crate::yang::path::InstancePath;
 use crate::yang::path_text;
 use crate::yang::print::print_all;
-use crate::yang::schema::{ACCESS_CONTROL, Schema};
+use crate::yang::schema::Schema;
 use crate::yang::tree::{Tree, encode_tree};
 use crate::yang::validate::{Removed, ValidPart, valid_part};
 use std::process::Command;
@@ -95,13 +96,17 @@ enum Method {
     Program,
     /// Only the parts that do not fit were removed.
     Fitted,
+    /// The same, because the program has failed for this reason.
+    ProgramFailed(String),
 }
 
 impl std::fmt::Display for Method {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Self::Restored(file) => write!(f, "restored the configuration from {file}"),
-            Self::Program | Self::Fitted => f.write_str("converted the configuration"),
+            Self::Program | Self::Fitted | Self::ProgramFailed(_) => {
+                f.write_str("converted the configuration")
+            }
         }
     }
 }
@@ -125,7 +130,8 @@ impl ModelChange<'_> {
         raft: &RecoveredLog,
         snapshot: &State,
         initial: anyhow::Result<Option<Edit>>,
-    ) -> anyhow::Result<(Option<Conversion>, Option<Edit>)> {
+        terms: StartTerms,
+    ) -> anyhow::Result<StartData> {
         let earlier = self.state_of_earlier_models(raft, snapshot)?;
         let initial = match initial {
             // The node does not need the initial configuration any more.
@@ -135,9 +141,22 @@ impl ModelChange<'_> {
             }
             initial => initial?,
         };
-        let Some(state) = earlier else { return Ok((None, initial)) };
-        let conversion = self.convert(&state, initial.as_ref())?;
-        Ok((Some(conversion), initial))
+        let Some(state) = earlier else {
+            return Ok(StartData { conversion: None, initial, cannot_convert: false });
+        };
+
+        let can_go_back = terms.switch.is_some() && state.former.is_some();
+        let terms = StartTerms { switch: terms.switch.filter(|_| can_go_back), ..terms };
+        match self.convert(&state, initial.as_ref(), terms) {
+            Ok(conversion) => {
+                Ok(StartData { conversion: Some(conversion), initial, cannot_convert: false })
+            }
+            Err(error) if can_go_back => {
+                tracing::warn!("this node does not convert its data to the new models: {error:#}");
+                Ok(StartData { conversion: None, initial, cannot_convert: true })
+            }
+            Err(error) => Err(error),
+        }
     }
 
     /// Returns the stored state if it contains data that were written under other models. If a full
@@ -169,28 +188,29 @@ impl ModelChange<'_> {
         Ok(Some(state).filter(|state| state.schema_id != own && state.revision != Revision(0)))
     }
 
-    fn convert(&self, state: &State, initial: Option<&Edit>) -> anyhow::Result<Conversion> {
-        let from = state.shared_models(self.schema);
-        let of = state.running.digest(&from);
-        let started = self.with_startup(state);
-        let is_unsaved = started
-            .as_ref()
-            .is_some_and(|it| it.running != state.running || state.confirmed.is_some());
-        let state = started.as_ref().unwrap_or(state);
-        let (source, revision) = data_to_convert(state);
-        // A backup does not contain the layout.
-        let earlier = match source.layout() {
-            None => self.earlier_data(&self.first_line(revision, source.digest(&from)))?,
-            Some(_) => None,
-        };
-        let fits = self.all_fits(state, source)
-            && (state.confirmed.is_none() || self.all_fits(state, &state.running));
-        if earlier.is_none() && self.settings.data_converter.is_none() && fits && !is_unsaved {
+    fn convert(
+        &self,
+        state: &State,
+        initial: Option<&Edit>,
+        terms: StartTerms,
+    ) -> anyhow::Result<Conversion> {
+        anyhow::ensure!(
+            terms.switch.is_none() || terms.has_own_models,
+            "it has other ones in its files"
+        );
+
+        let prepared = self.prepared(state, initial, terms.prepared)?;
+        anyhow::ensure!(
+            terms.switch != Some(OnLoss::Refuse) || prepared.loss().is_none(),
+            "configuration would be lost"
+        );
+
+        let of = state.running.digest(state.models(self.schema));
+        let PreparedConversion { converted: Some(converted), started, .. } = prepared else {
             tracing::info!("the models have changed, the stored configuration fits them");
             return Ok(Conversion { of, data: None });
-        }
-        let converted = self.converted_views(state, earlier, initial);
-        let comment = self.save(state, &converted)?;
+        };
+        let comment = self.save(started.as_ref().unwrap_or(state), &converted)?;
         if started.is_some() {
             self.save_startup(state, &converted.running)?;
         }
@@ -199,17 +219,15 @@ impl ModelChange<'_> {
 
     /// Saves everything that the conversion leaves out. Returns the comment for the history.
     fn save(&self, state: &State, converted: &ConvertedViews) -> anyhow::Result<String> {
-        let ConvertedViews { running, misfits, method, stored } = converted;
+        let ConvertedViews { running, misfits, method, stored, bytes, .. } = converted;
         let (disk, from, (source, _)) =
             (&**self.disk, state.shared_models(self.schema), data_to_convert(state));
-        let bytes =
-            self.encoded_bytes(&running.shared) + LocalDifference::of(running, self.schema).bytes();
         anyhow::ensure!(
-            bytes <= DATA_BYTES_MAX,
+            *bytes <= DATA_BYTES_MAX,
             "the configuration of all members has {bytes} bytes, but the limit for a conversion is {DATA_BYTES_MAX}: \
              start with the modules that were used last, and delete some data"
         );
-        let for_log = u64::try_from(bytes)?.saturating_add(LOG_ROOM_BYTES);
+        let for_log = u64::try_from(*bytes)?.saturating_add(LOG_ROOM_BYTES);
         let missing = for_log.saturating_sub(disk.free_bytes()?);
         anyhow::ensure!(
             Reserve::make_room(disk, for_log)?,
@@ -235,7 +253,7 @@ impl ModelChange<'_> {
             (text.len() >> 10).saturating_add(1)
         );
         let mut comment = format!("models changed: {method}");
-        if matches!(method, Method::Fitted) && self.settings.data_converter.is_some() {
+        if matches!(method, Method::ProgramFailed(_)) {
             comment.push_str(", without the data-converter, which failed");
         }
         if state.confirmed.is_some() {
@@ -271,47 +289,6 @@ impl ModelChange<'_> {
             comment.push_str(&format!("; {parts} parts that do not fit are in {file}"));
         }
         Ok(comment)
-    }
-
-    /// Keeps the stored access rules, even if all other data are replaced. If parts of them do not fit,
-    /// users could have more rights than before, so only recovery sessions are served.
-    fn with_access_rules(
-        &self,
-        mut fitted: FittedConfiguration,
-        state: &State,
-    ) -> FittedConfiguration {
-        let (schema, nothing) = (&**self.schema, Tree::empty(fitted.tree.seed));
-        if !state.has_access_control() {
-            return FittedConfiguration { tree: without_rules(schema, &fitted.tree), ..fitted };
-        }
-        let is_in_rules = |misfit: &Misfit| misfit.path.starts_with(&format!("/{ACCESS_CONTROL}:"));
-        let (from, stored) = (state.shared_models(self.schema), &data_to_convert(state).0.shared);
-        let mut is_damaged = fitted.misfits.iter().any(is_in_rules);
-        if !is_damaged && !has_rules(schema, &fitted.tree) {
-            let rules = with_rules_of(&from, &nothing, stored);
-            let read = self
-                .read(&write_document(&from, &rules), &Initial { is_given: false, tree: nothing });
-            is_damaged = read.as_ref().map_or(true, |rules| rules.misfits.iter().any(is_in_rules));
-            if let Ok(rules) = read {
-                fitted.tree = with_rules_of(schema, &fitted.tree, &rules.tree);
-                fitted.misfits.extend(rules.misfits.into_iter().filter(is_in_rules));
-            }
-        }
-        is_damaged |= self.loses_denial(&from, stored);
-        if is_damaged
-            && let Some(closed) = closed_for_repair(schema, &fitted.tree, Nacm::of(&from, stored))
-        {
-            tracing::error!(
-                "access rules do not fit the models, so only root is served, on the local socket: \
-                 repair /nacm there, and delete its rule-list {NEEDS_REPAIR}"
-            );
-            fitted.tree = closed;
-        }
-        fitted
-    }
-
-    fn loses_denial(&self, from: &Schema, stored: &Tree) -> bool {
-        Nacm::of(from, stored).is_some_and(|nacm| denies_renamed_module(nacm, self.schema))
     }
 
     /// Returns whether the data fit the models without any change.
@@ -376,14 +353,21 @@ impl ModelChange<'_> {
             }
         }
         match self.run_converter(stored, initial) {
-            Some(fitted) => (fitted, Method::Program),
+            Some(Ok(fitted)) => (fitted, Method::Program),
+            Some(Err(reason)) => {
+                (self.read_or_replace(stored, initial), Method::ProgramFailed(reason))
+            }
             None => (self.read_or_replace(stored, initial), Method::Fitted),
         }
     }
 
     /// Lets the operator's program convert the stored configuration. Returns `None` if there is no
-    /// such program, or if its result cannot be used.
-    fn run_converter(&self, stored: &[u8], initial: &Initial) -> Option<FittedConfiguration> {
+    /// such program, and the reason if its result cannot be used.
+    fn run_converter(
+        &self,
+        stored: &[u8],
+        initial: &Initial,
+    ) -> Option<Result<FittedConfiguration, String>> {
         let program = self.settings.data_converter.as_ref()?;
         let time = Duration::from_secs(self.settings.data_converter_timeout_s);
         let bounds = Bounds { time, bytes: CONVERTED_BYTES_MAX };
@@ -397,15 +381,13 @@ impl ModelChange<'_> {
                 }),
             }
         });
-        fitted
-            .inspect_err(|error| {
-                let program = program.display();
-                tracing::error!(
-                    "the data converter {program} failed, using the data without conversion: \
+        Some(fitted.inspect_err(|error| {
+            let program = program.display();
+            tracing::error!(
+                "the data converter {program} failed, using the data without conversion: \
                      {error}"
-                );
-            })
-            .ok()
+            );
+        }))
     }
 
     /// Returns the initial configuration if it is valid. It is served as a whole or not at all, but its
@@ -480,7 +462,7 @@ impl ModelChange<'_> {
     /// lacks that node.
     fn fit(&self, edit: &Edit, initial: &Tree) -> Result<FittedConfiguration, String> {
         let all = tree_of(self.schema, initial.seed, edit).map_err(|fault| fault.message)?;
-        // No clients are served yet, so this may take long.
+        // This never runs on the thread of the agent, so it may take long.
         let steps = Steps::only(FITTING_STEPS_MAX);
         let ValidPart { tree, removed, lacking } = valid_part(self.schema, &all, initial, &steps)?;
         let bytes = self.encoded_bytes(&tree);

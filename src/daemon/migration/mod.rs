@@ -3,6 +3,8 @@
 pub(super) mod conversion;
 pub(super) mod converter;
 pub(super) mod directory;
+pub(super) mod dry_run;
 pub(super) mod former;
+pub(super) mod handover;
 pub(crate) mod misfits;
 pub(super) mod set_aside;

@@ -7,9 +7,10 @@ use crate::agent::ModelParameters;
 use crate::agent::effects::ModelsNote;
 use crate::base::ids::{Digest, LogIndex};
 use crate::base::limits::OFFER_NAMES_MAX;
-use crate::base::models::{ModelOffer, ServedModels};
+use crate::base::models::{ModelOffer, OnLoss, ServedModels};
 use crate::daemon::configuration::Settings;
 use crate::daemon::migration::former::{self, replace_file_with_reserve};
+use crate::daemon::migration::handover::Handover;
 use crate::replication::entry::{Body, Entry};
 use crate::replication::snapshot::schema_id_of;
 use crate::runtime::disk::RealDisk;
@@ -42,6 +43,7 @@ pub(crate) struct NodeModels {
     /// The models that this process has served before.
     pub(super) earlier: Option<Arc<Schema>>,
     unusable: Option<Digest>,
+    pub(super) handover: Handover,
 }
 
 impl NodeModels {
@@ -50,10 +52,16 @@ impl NodeModels {
     /// # Errors
     /// If the files cannot be compiled, or the data directory cannot be opened.
     pub(crate) fn choose(settings: &Settings, before: Option<Self>) -> anyhow::Result<Self> {
+        let handover = before.as_ref().map(|before| before.handover.clone()).unwrap_or_default();
         let (earlier, offered) = before.map_or((None, None), |it| (Some(it.served), it.offered));
         let own = offered.map_or_else(|| models::load(settings, datastores(settings)?), Ok)?;
-        let mut chosen =
-            Self { served: Arc::clone(&own), offered: None, earlier: None, unusable: None };
+        let mut chosen = Self {
+            served: Arc::clone(&own),
+            offered: None,
+            earlier: None,
+            unusable: None,
+            handover,
+        };
         let wanted = wanted(settings, own.schema_id, earlier.is_some())?;
         if let Some((schema_id, disk)) = wanted {
             match compile_stored(&*disk, schema_id, &own) {
@@ -81,11 +89,23 @@ impl NodeModels {
             let modules = differing(&self.served, offered);
             tracing::info!(
                 modules,
-                "serving the YANG modules of the cluster until all members have the new ones"
+                "serving the YANG modules in force until the switch to those in the files"
             );
-            ModelOffer { schema_id: offered.schema_id, modules }
+            ModelOffer { schema_id: offered.schema_id, modules, prospect: None }
         });
-        ModelParameters { offer, note: read_note(disk), unusable: self.unusable }
+        ModelParameters {
+            offer,
+            note: read_note(disk),
+            unusable: self.unusable,
+            ..ModelParameters::default()
+        }
+    }
+
+    /// Returns the terms of the switch that has led to the served models, unless they come from the files alone.
+    pub(super) fn switch(&self, disk: &dyn Disk) -> Option<OnLoss> {
+        let note = read_note(disk).filter(|note| note.models.schema_id == self.served.schema_id)?;
+        // There is no way back to models that this program cannot compile.
+        self.unusable.is_none().then_some(note.on_loss)
     }
 }
 
@@ -105,18 +125,25 @@ fn wanted(
     let models = match has_switched {
         true => noted,
         // The start reports a directory that cannot be read.
-        false => in_log(&disk).ok().flatten().map(|it| it.or_later(noted.unwrap_or_default())),
+        false => {
+            in_log(settings, &disk).ok().flatten().map(|it| it.or_later(noted.unwrap_or_default()))
+        }
     };
     let schema_id =
         models.map(|it| it.schema_id).filter(|it| ![own, Digest::default()].contains(it));
     Ok(schema_id.map(|it| (it, disk)))
 }
 
-/// Returns the last models in the log, or `None` if the node has never had other members.
-fn in_log(disk: &Arc<dyn Disk>) -> anyhow::Result<Option<ServedModels>> {
+/// Returns the last models in the log, or `None` for a single node that uses those in its files at once.
+fn in_log(settings: &Settings, disk: &Arc<dyn Disk>) -> anyhow::Result<Option<ServedModels>> {
     let Some(identity) = MemberIdentity::read(&**disk)? else { return Ok(None) };
     let log = verify(&**disk)?.raft;
-    if is_alone(&identity, &log) {
+    let is_decision =
+        |data: &[u8]| matches!(Entry::decode(data), Ok(Entry { body: Body::Decision(_), .. }));
+    let has_data =
+        || log.snapshot.is_some() || log.entries.iter().any(|entry| is_decision(&entry.data));
+    if is_alone(&identity, &log) && (settings.model_switch.is_none() || !has_data()) {
+        forget_note(&**disk)?;
         return Ok(None);
     }
     let in_entries = log.entries.iter().rev().find_map(|entry| {

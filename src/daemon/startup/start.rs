@@ -6,10 +6,10 @@ use super::member::{self, MembershipSetup, name_of, read_identity};
 use super::replay::recovered_state;
 use super::served::NodeModels;
 use super::stores;
-use crate::agent::Parameters;
 use crate::agent::effects::MemberList;
 use crate::agent::input::AgentStart;
 use crate::agent::member::participants::LocalParticipant;
+use crate::agent::{ModelParameters, Parameters};
 use crate::api::hook::ParticipantId;
 use crate::api::participant::Registration;
 use crate::base::advice::EVENTS_UNREADABLE;
@@ -20,9 +20,13 @@ use crate::base::level;
 use crate::base::limits::{EVALUATION_STEPS_AT_ONCE, PARTICIPANTS_MAX};
 use crate::base::rules::Rules;
 use crate::base::timing::Timing;
+use crate::daemon::configuration::served::ModelSwitch;
 use crate::daemon::configuration::{Settings, StartupChoice, value};
 use crate::daemon::engine;
 use crate::daemon::engine::{Parts, RunningEngine, Usage};
+use crate::daemon::migration::conversion::prepared::{StartData, StartTerms};
+use crate::daemon::migration::dry_run::DryRunner;
+use crate::daemon::migration::handover::HandoverContent;
 use crate::daemon::migration::misfits::misfits;
 use crate::daemon::migration::{conversion, directory, former};
 use crate::daemon::participants::{ParticipantThreads, SharedParticipant};
@@ -95,8 +99,11 @@ pub(crate) fn start(
 ) -> anyhow::Result<Started> {
     check_first_configuration(settings)?;
     let schema = &models.served;
-    // The file is written for the offered models, and a member with an offer has a cluster with data.
-    let initial = if models.offered.is_some() { Ok(None) } else { read_initial(settings, schema) };
+    let initial = match read_initial(settings, schema) {
+        // The file is written for the offered models, and a node with an offer has data, or a cluster with data.
+        Err(_) if models.offered.is_some() => Ok(None),
+        read => read,
+    };
     register(models.own(), participants)?;
     let participants: Vec<_> =
         participants.iter().filter_map(|it| for_served(it, schema)).collect();
@@ -132,21 +139,26 @@ pub(crate) fn start(
     let space = Space::of(&settings.storage, total_bytes, snapshot_bytes(&disk, &raft)?);
     let model_change =
         conversion::ModelChange { settings, disk: &disk, schema, lineage: identity.lineage };
-    let state = recovered_state(&disk, &raft, schema, &identity)?;
-    let (conversion, initial) = model_change.prepare(&raft, &state, initial)?;
+    let HandoverContent { prepared, mut ended } = std::mem::take(&mut *models.handover.content());
+    let state = match ended.as_mut().and_then(|ended| ended.take_state(raft.base().index, schema)) {
+        Some(state) => state,
+        None => recovered_state(&disk, &raft, schema, &identity)?,
+    };
+    let terms = StartTerms {
+        switch: models.switch(&*disk),
+        has_own_models: models.offered.is_none(),
+        prepared,
+    };
+    let StartData { conversion, initial, cannot_convert } =
+        model_change.prepare(&raft, &state, initial, terms)?;
     let seed = state.running.shared.seed;
     let initial = stores::sealed(settings, schema, seed, initial)?;
-    let startup = stores::sealed(
-        settings,
-        schema,
-        seed,
-        stores::to_load(
-            settings,
-            schema,
-            members.members.len().max(state.members.len()),
-            initial.as_ref(),
-        )?,
-    )?;
+    let member_count = members.members.len().max(state.members.len());
+    let startup = match cannot_convert {
+        true => None,
+        false => stores::to_load(settings, schema, member_count, initial.as_ref())?,
+    };
+    let startup = stores::sealed(settings, schema, seed, startup)?;
     let joining = raft.last().index == LogIndex(0) && identity.incarnation != FOUNDER;
     if !conversion::has_data(&raft, &state)
         && initial.is_none()
@@ -196,7 +208,12 @@ pub(crate) fn start(
         steps_at_once: EVALUATION_STEPS_AT_ONCE,
         common: settings.common(),
         seeds: super::seeds::parameters(settings, &proof)?,
-        models: models.parameters(&*disk),
+        models: ModelParameters {
+            is_manual: settings.model_switch == Some(ModelSwitch::Manual),
+            cannot_convert,
+            kept: ended.map(|ended| ended.kept_for(schema)).unwrap_or_default(),
+            ..models.parameters(&*disk)
+        },
     };
     let start = AgentStart {
         schema: Arc::clone(schema),
@@ -223,6 +240,16 @@ pub(crate) fn start(
         schema: Arc::clone(schema),
     });
     let (answers, hook_answers) = mpsc::channel(PARTICIPANTS_MAX);
+    let dry_runner = models.offered.clone().map(|offered| {
+        Arc::new(DryRunner {
+            settings: settings.clone(),
+            served: Arc::clone(schema),
+            offered,
+            lineage: identity.lineage,
+            handover: models.handover.clone(),
+            results: answers.clone(),
+        })
+    });
     let applications =
         Registry::new(answers, settings.applications.required.iter().map(|it| &*it.name));
     let participants = ParticipantThreads::start(participants, schema, &applications)?;
@@ -242,6 +269,8 @@ pub(crate) fn start(
         total_bytes,
         space,
         usage,
+        dry_runner,
+        handover: models.handover.clone(),
     })
     .inspect_err(|_| events.stop())?;
     Ok(Started {

@@ -12,6 +12,7 @@ pub(super) fn alarms(state: &ClusterState) -> Vec<NodeAlarm> {
         [leader, full_disks, last_majority, members_without_data, fully_synchronous, upgrade];
     let mut all: Vec<NodeAlarm> = of_cluster.iter().filter_map(|check| check(state)).collect();
     all.extend(super::models::differ(state));
+    all.extend(super::models::blocked(state));
     all.extend(without_contact(state).map(|member| silent(state, member)));
     for member in &state.members {
         all.extend(refused(member).into_iter().chain(broken_links(member)).chain(behind(member)));

@@ -1,8 +1,9 @@
-//! The alarm about members whose files have other models than the cluster serves.
+//! The alarms about members whose files have other models than the cluster serves.
 
-use super::AlarmSeverity::Minor;
+use super::AlarmSeverity::{Major, Minor};
 use super::members::names;
 use super::{CLUSTER, NodeAlarm};
+use crate::base::models::SwitchProspect;
 use crate::management::view::{ClusterState, MemberState};
 use std::collections::BTreeMap;
 
@@ -20,16 +21,27 @@ pub(super) fn differ(state: &ClusterState) -> Option<NodeAlarm> {
     let cause = groups.values().map(cause).reduce(|all, next| format!("{all} {next}"))?;
     let others = || state.members.iter().filter(|it| it.offer.is_none());
     let offering = names(state.members.iter().filter(|it| it.offer.is_some()), "and");
+    let any =
+        |holds: fn(&SwitchProspect) -> bool| state.members.iter().filter_map(prospect).any(holds);
     let remedy = match names(others(), "and") {
         _ if groups.len() > 1 => {
             "The files of these members also differ from each other. Install the same ones on all members.".to_owned()
+        }
+        _ if any(|prospect| prospect.loss.is_some() || prospect.lacks_space) => {
+            "The cluster cannot switch to them as it is: see the alarm models-blocked.".to_owned()
+        }
+        _ if any(|prospect| !prospect.is_known) => {
+            "The conversion of the configuration is being tried. Wait for the result before you go on.".to_owned()
+        }
+        all if all.is_empty() && any(|prospect| prospect.is_manual) => {
+            "The configuration fits, and model-switch is manual. To switch: quorate cluster switch-models".to_owned()
         }
         all if all.is_empty() => "The cluster switches when no confirmed commit is pending. It waits up to a minute for locks, \
                                   and for changes in a candidate of the cluster."
             .to_owned(),
         away if state.leader.is_some() && others().all(|it| !it.connected) => format!(
             "The cluster switches at the return of {away} with the same modules.\n\
-             To switch without waiting: quorate cluster finish-upgrade"
+             To switch without waiting: quorate cluster switch-models"
         ),
         rest => format!(
             "To switch to these modules, install them on {rest}, too.\n\
@@ -37,4 +49,40 @@ pub(super) fn differ(state: &ClusterState) -> Option<NodeAlarm> {
         ),
     };
     Some(Minor.alarm("models-differ", CLUSTER, cause, remedy))
+}
+
+/// Returns the alarm about a switch that would lose data, or for which a disk has no space.
+pub(super) fn blocked(state: &ClusterState) -> Option<NodeAlarm> {
+    let members_where = |holds: fn(&SwitchProspect) -> bool| {
+        names(state.members.iter().filter(|member| prospect(member).is_some_and(holds)), "and")
+    };
+
+    let detail = state.members.iter().find_map(|member| prospect(member)?.loss.clone());
+    if detail.is_some() {
+        let members = members_where(|prospect| prospect.loss.is_some());
+        let cause = format!(
+            "The served YANG modules stay in force, because a switch to those of {members} would lose configuration."
+        );
+        let remedy = format!(
+            "Change this configuration, or provide a data-converter for it, or install the served modules on {members}.\n\
+             To switch without it, when all members have the modules: quorate cluster switch-models --accept-loss"
+        );
+        return Some(NodeAlarm { detail, ..Major.alarm("models-blocked", CLUSTER, cause, remedy) });
+    }
+
+    let members = members_where(|prospect| prospect.lacks_space);
+    if members.is_empty() {
+        return None;
+    }
+    let cause = format!("The switch to new YANG modules waits for disk space on {members}.");
+    Some(Major.alarm(
+        "models-blocked",
+        CLUSTER,
+        cause,
+        "Free space in the file system of the data directory.",
+    ))
+}
+
+fn prospect(member: &MemberState) -> Option<&SwitchProspect> {
+    member.offer.as_ref()?.prospect.as_ref()
 }

@@ -5,6 +5,7 @@ use super::transports::{TransportSource, TransportState};
 use super::{ALARM_IDS, NodeAlarm, alarms};
 use crate::attend::AttendTrouble;
 use crate::base::limits::ALARM_LAG_ENTRIES;
+use crate::base::models::{ModelOffer, SwitchProspect};
 use crate::base::policy::Policy;
 use crate::base::time::WallTime;
 use crate::management::access::Enforcement;
@@ -111,18 +112,20 @@ fn of_members() -> Vec<Situation> {
             "other settings",
             changed(|it| it.members[1].other_settings = Some("seeds (a there, b here)".to_owned())),
         ),
-        (
-            "other models",
-            changed(|it| {
-                let modules = "example".to_owned();
-                it.members[1].offer = Some(crate::base::models::ModelOffer {
-                    schema_id: Default::default(),
-                    modules,
-                });
-            }),
-        ),
+        ("other models", changed(|it| it.members[1].offer = offer(None))),
+        ("models that lose data", changed(|it| it.members[1].offer = offer(Some("SECRET")))),
         ("a new version", changed(|it| it.members.iter_mut().for_each(newer))),
     ]
+}
+
+fn offer(loss: Option<&str>) -> Option<ModelOffer> {
+    let prospect =
+        SwitchProspect { is_known: true, loss: loss.map(str::to_owned), ..Default::default() };
+    Some(ModelOffer {
+        schema_id: Default::default(),
+        modules: "example".to_owned(),
+        prospect: Some(prospect),
+    })
 }
 
 fn applications() -> Vec<ApplicationState> {

@@ -13,6 +13,7 @@ use crate::base::limits::{
     PEER_ADDRESS_CHARS_MAX, TRANSACTION_ID_CHARS_MAX,
 };
 use crate::base::limits::{LOCAL_PATH_CHARS_MAX, LOCAL_PATHS_MAX, MEMBERS_MAX};
+use crate::base::models::OnLoss;
 use crate::base::policy::Policy;
 use crate::datastore::layout::DataClass;
 use crate::management::operational::cluster::NAMESPACE;
@@ -38,6 +39,7 @@ pub(crate) trait ClusterInput: OperationInput {
             }
             "set-policy" => self.set_policy()?,
             "finish-upgrade" => self.without_parameters(ClusterRequest::FinishUpgrade)?,
+            "switch-models" => self.switch_models()?,
             "take-snapshot" => self.without_parameters(ClusterRequest::TakeSnapshot)?,
             "factory-reset" => self.without_parameters(ClusterRequest::FactoryReset)?,
             "set-role" => self.set_role()?,
@@ -145,6 +147,19 @@ pub(crate) trait ClusterInput: OperationInput {
             _ => Err(unknown_element(name).into()),
         })?;
         Ok(ClusterRequest::SetReadOnly { is_on: required(is_on, "read-only")? })
+    }
+
+    fn switch_models(&mut self) -> Result<ClusterRequest, Self::Fault> {
+        let mut on_loss = OnLoss::Refuse;
+        self.parameters("switch-models", NAMESPACE, &mut |input, name| match name {
+            "accept-loss" => {
+                on_loss =
+                    input.one_of(name, &[("true", OnLoss::Accept), ("false", OnLoss::Refuse)])?;
+                Ok(())
+            }
+            _ => Err(unknown_element(name).into()),
+        })?;
+        Ok(ClusterRequest::SwitchModels { on_loss })
     }
 
     fn set_host_keys(&mut self) -> Result<ClusterRequest, Self::Fault> {

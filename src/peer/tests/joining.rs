@@ -147,15 +147,15 @@ async fn a_node_that_may_not_join_gets_the_reason() {
     let wrong_cluster = join(&applicant(&first, &other)).await.unwrap_err();
     assert!(matches!(wrong_cluster, JoinError::OtherCluster { .. }), "{wrong_cluster}");
 
-    let models = JoinSettings { schema_id: Digest([1; 32]), ..applicant(&first, &authority) };
-    let refused = join(&models).await.unwrap_err().to_string();
-    assert!(refused.contains("other YANG modules"), "{refused}");
+    let other = JoinSettings { datastores: "others".to_owned(), ..applicant(&first, &authority) };
+    let refused = join(&other).await.unwrap_err().to_string();
+    assert!(refused.contains("other settings"), "{refused}");
     assert!(first.questions.try_recv().is_err(), "the agent was not asked");
 
     let unknown = applicant(&first, &authority);
     let token = JoinToken { secret: [8; 16], ..unknown.token };
-    // Without a token, the node does not learn that it has other modules.
-    let unknown = JoinSettings { token, schema_id: Digest([1; 32]), ..unknown };
+    // Without a token, the node does not learn that it has other settings.
+    let unknown = JoinSettings { token, datastores: "others".to_owned(), ..unknown };
     let refused = join(&unknown).await.unwrap_err().to_string();
     assert!(refused.contains("the token is unknown"), "{refused}");
     assert!(first.questions.try_recv().is_err(), "no member can read its secret");

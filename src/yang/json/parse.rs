@@ -115,6 +115,13 @@ impl<'s> JsonParser<'s> {
         }
     }
 
+    /// Parses top-level state that was written under other models, and skips the members that do not fit.
+    pub(crate) fn fitting_state(schema: &Schema, text: &str) -> Result<Container, DataError> {
+        let skipped = SkippedMembers::default();
+        let parser = JsonParser::new(schema, Seed::default(), ParsedContent::State);
+        JsonParser { skipped: Some(&skipped), ..parser }.object(None, text)
+    }
+
     /// Parses the top-level nodes in a user's file. An error comes with its offset in `text`.
     pub(crate) fn file(
         schema: &'s Schema,

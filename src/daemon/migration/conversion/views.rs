@@ -3,9 +3,10 @@
 use super::{FittedConfiguration, Method, ModelChange, data_to_convert};
 use crate::datastore::edit::Edit;
 use crate::datastore::layout::Layout;
-use crate::datastore::running::Running;
+use crate::datastore::running::{LocalDifference, Running};
 use crate::document::payload::Misfit;
 use crate::document::write_document;
+use crate::nacm::configuration::Nacm;
 use crate::replication::models::all_renumbered;
 use crate::replication::state::State;
 use crate::yang::tree::Tree;
@@ -18,6 +19,12 @@ pub(super) struct ConvertedViews {
     pub(super) method: Method,
     /// The data before the conversion: a whole view, and then the node-local data of the other members.
     pub(super) stored: Vec<u8>,
+    /// The size of `running` in the log.
+    pub(super) bytes: usize,
+    /// True if node-local data have become shared, so that a member gets the values of another one.
+    pub(super) merges_views: bool,
+    /// True if the conversion leaves only recovery sessions to be served.
+    pub(super) locks_out: bool,
 }
 
 impl ModelChange<'_> {
@@ -61,6 +68,9 @@ impl ModelChange<'_> {
                 stored.extend(
                     [heading.into_bytes(), write_document(&from, &source.local(&name))].concat(),
                 );
+                if matches!(used, Method::ProgramFailed(_)) {
+                    method = used;
+                }
                 // A part that is in every view is saved once.
                 misfits.retain(|misfit| !common.contains(misfit));
             }
@@ -79,6 +89,22 @@ impl ModelChange<'_> {
             }
             None => first.clone().into(),
         };
-        ConvertedViews { running, misfits: all_misfits, method, stored }
+
+        let bytes = self.encoded_bytes(&running.shared)
+            + LocalDifference::of(&running, self.schema).bytes();
+        let keeps_layout = source.layout().map(|layout| layout.paths())
+            == running.layout().map(|layout| layout.paths());
+        let merges_views = !keeps_layout
+            && views.iter().any(|(name, view)| !name.is_empty() && running.view(name) != *view);
+        let locks_out = Nacm::of(self.schema, &running.shared).is_some_and(Nacm::needs_repair);
+        ConvertedViews {
+            running,
+            misfits: all_misfits,
+            method,
+            stored,
+            bytes,
+            merges_views,
+            locks_out,
+        }
     }
 }

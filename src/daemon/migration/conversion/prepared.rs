@@ -1,0 +1,148 @@
+//! A conversion that is computed, but not saved yet. A dry run makes it, and the switch uses it (PROTOCOL K5).
+
+use super::views::ConvertedViews;
+use super::{DATA_BYTES_MAX, LOG_ROOM_BYTES, Method, ModelChange, data_to_convert};
+use crate::agent::member::start::Conversion;
+use crate::base::ids::{Digest, Revision};
+use crate::base::limits::{LOSS_PART_CHARS_MAX, LOSS_PARTS_MAX};
+use crate::base::models::{DryRunResult, OnLoss};
+use crate::daemon::migration::set_aside::{set_aside, without_values};
+use crate::datastore::edit::Edit;
+use crate::replication::state::State;
+
+/// The configuration in the form for other models.
+pub(in crate::daemon) struct PreparedConversion {
+    source: ConversionSource,
+    /// The state with startup as running, if the node has a startup datastore of its own.
+    pub(super) started: Option<State>,
+    /// `None` if the data fit as they are.
+    pub(super) converted: Option<ConvertedViews>,
+}
+
+/// Identifies the input of a conversion.
+#[derive(PartialEq, Eq)]
+struct ConversionSource {
+    target: Digest,
+    revision: Revision,
+    digest: Digest,
+    is_unconfirmed: bool,
+    /// True if running differs from startup, which replaces it.
+    is_unsaved: bool,
+}
+
+/// The circumstances of a start with other models.
+pub(in crate::daemon) struct StartTerms {
+    /// Exists if the start belongs to a switch, which can be taken back.
+    pub(in crate::daemon) switch: Option<OnLoss>,
+    /// False if the models are not those in the files, for which the converter is made.
+    pub(in crate::daemon) has_own_models: bool,
+    /// The result of the last dry run.
+    pub(in crate::daemon) prepared: Option<PreparedConversion>,
+}
+
+/// The data with which the agent starts.
+pub(in crate::daemon) struct StartData {
+    pub(in crate::daemon) conversion: Option<Conversion>,
+    pub(in crate::daemon) initial: Option<Edit>,
+    /// See `ModelParameters::cannot_convert`.
+    pub(in crate::daemon) cannot_convert: bool,
+}
+
+impl ModelChange<'_> {
+    /// Converts the data without writing anything. Returns `last` if it was made from the same data.
+    ///
+    /// # Errors
+    /// If the data directory cannot be read.
+    pub(in crate::daemon) fn prepared(
+        &self,
+        state: &State,
+        initial: Option<&Edit>,
+        last: Option<PreparedConversion>,
+    ) -> anyhow::Result<PreparedConversion> {
+        let started = self.with_startup(state);
+        let is_unsaved = started
+            .as_ref()
+            .is_some_and(|started| started.running != state.running || state.confirmed.is_some());
+        let state = started.as_ref().unwrap_or(state);
+
+        let (data, revision) = data_to_convert(state);
+        let source = ConversionSource {
+            target: self.schema.schema_id,
+            revision: state.revision,
+            digest: data.digest(state.models(self.schema)),
+            is_unconfirmed: state.confirmed.is_some(),
+            is_unsaved,
+        };
+        if let Some(last) = last.filter(|last| last.source == source) {
+            return Ok(PreparedConversion { started, ..last });
+        }
+
+        // A backup does not contain the layout.
+        let earlier = match data.layout() {
+            None => self.earlier_data(&self.first_line(revision, source.digest))?,
+            Some(_) => None,
+        };
+        let stays = earlier.is_none()
+            && self.settings.data_converter.is_none()
+            && !is_unsaved
+            && self.all_fits(state, data)
+            && (state.confirmed.is_none() || self.all_fits(state, &state.running));
+        let converted = (!stays).then(|| self.converted_views(state, earlier, initial));
+        Ok(PreparedConversion { source, started, converted })
+    }
+}
+
+impl PreparedConversion {
+    /// Returns whether another run on the same data may give a better result, after a repair of the converter.
+    pub(in crate::daemon) fn depends_on_converter(&self) -> bool {
+        self.converted.as_ref().is_some_and(|converted| match converted.method {
+            Method::ProgramFailed(_) => true,
+            Method::Program => !converted.misfits.is_empty(),
+            Method::Restored(_) | Method::Fitted => false,
+        })
+    }
+
+    pub(in crate::daemon) fn result(&self) -> DryRunResult {
+        // A change is stored twice, in the log and in the next snapshot. The files are stored once.
+        let bytes = self.converted.as_ref().map_or(0, |converted| {
+            converted.bytes + (converted.stored.len() + set_aside(&converted.misfits).len()) / 2
+        });
+        let change_bytes = u64::try_from(bytes).unwrap_or(u64::MAX).saturating_add(LOG_ROOM_BYTES);
+        DryRunResult { loss: self.loss(), change_bytes }
+    }
+
+    /// Describes everything that the conversion loses.
+    pub(super) fn loss(&self) -> Option<String> {
+        let converted = self.converted.as_ref()?;
+        let shortened = |text: String| text.chars().take(LOSS_PART_CHARS_MAX).collect::<String>();
+
+        let mut parts = Vec::new();
+        if let Method::ProgramFailed(reason) = &converted.method {
+            parts.push(shortened(format!("the data-converter has failed: {reason}")));
+        }
+        for (applies, text) in [
+            (self.source.is_unsaved, "running has changes that are not saved to startup"),
+            (converted.bytes > DATA_BYTES_MAX, "the configuration is too large for a conversion"),
+            (
+                converted.merges_views,
+                "node-local data would become shared, because the layout does not fit",
+            ),
+            (
+                converted.locks_out,
+                "access rules do not fit, so only root would be served, on the local socket",
+            ),
+        ] {
+            if applies {
+                parts.push(text.to_owned());
+            }
+        }
+
+        for misfit in converted.misfits.iter().take(LOSS_PARTS_MAX) {
+            parts.push(shortened(format!("{}: {}", misfit.path, without_values(&misfit.reason))));
+        }
+        if converted.misfits.len() > LOSS_PARTS_MAX {
+            parts.push(format!("and {} more", converted.misfits.len() - LOSS_PARTS_MAX));
+        }
+        (!parts.is_empty()).then(|| parts.join("; "))
+    }
+}

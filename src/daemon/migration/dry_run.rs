@@ -1,0 +1,84 @@
+//! Tries the conversion to the offered models while the node serves (PROTOCOL K5).
+
+use super::conversion::ModelChange;
+use super::handover::Handover;
+use crate::agent::input::Input;
+use crate::base::ids::{Lineage, Revision};
+use crate::base::limits::AGENT_STACK_BYTES;
+use crate::base::models::DryRunResult;
+use crate::daemon::configuration::Settings;
+use crate::daemon::startup::start::read_initial;
+use crate::replication::state::State;
+use crate::runtime::disk::read_only::ReadOnlyDisk;
+use crate::storage::Disk;
+use crate::yang::schema::Schema;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+use tokio::sync::mpsc;
+use tracing::subscriber::{NoSubscriber, with_default};
+
+/// Everything that the dry runs of one start need.
+pub(crate) struct DryRunner {
+    pub(in crate::daemon) settings: Settings,
+    pub(in crate::daemon) served: Arc<Schema>,
+    pub(in crate::daemon) offered: Arc<Schema>,
+    pub(in crate::daemon) lineage: Lineage,
+    pub(in crate::daemon) handover: Handover,
+    pub(in crate::daemon) results: mpsc::Sender<Input>,
+}
+
+impl DryRunner {
+    /// Begins a run on a thread of its own. It writes nothing and holds no lock on the data directory, so a node
+    /// that stops does not wait for it.
+    ///
+    /// # Errors
+    /// Returns the result at once if there is no thread.
+    pub(in crate::daemon) fn start(self: Arc<Self>, state: Box<State>) -> Result<(), DryRunResult> {
+        let thread = std::thread::Builder::new().name("dry-run".to_owned());
+        let spawned = thread.stack_size(AGENT_STACK_BYTES).spawn(move || {
+            // The log lines of a conversion would report as done what is only tried.
+            let run = || with_default(NoSubscriber::new(), || self.run(*state));
+            let result = match catch_unwind(AssertUnwindSafe(run)) {
+                Ok(Ok(result)) => result,
+                Ok(Err(error)) => failure(&format!("{error:#}")),
+                Err(_) => failure("it has panicked"),
+            };
+
+            // The engine may have stopped in the meantime.
+            self.results.blocking_send(Input::DryRun(result)).ok();
+        });
+        spawned.map(drop).map_err(|error| failure(&error.to_string()))
+    }
+
+    fn run(&self, state: State) -> anyhow::Result<DryRunResult> {
+        if state.revision == Revision(0) {
+            return Ok(DryRunResult::default());
+        }
+
+        let disk: Arc<dyn Disk> = Arc::new(ReadOnlyDisk::without_lock(&self.settings.data_dir)?);
+        let change = ModelChange {
+            settings: &self.settings,
+            disk: &disk,
+            schema: &self.offered,
+            lineage: self.lineage,
+        };
+        let state = State { former: Some(Arc::clone(&self.served)), ..state };
+        // As at a start, a node with data does without an initial configuration that is not valid.
+        let initial = read_initial(&self.settings, &self.offered).unwrap_or_default();
+
+        let last = self.handover.content().prepared.take();
+        let last = last.filter(|last| !last.depends_on_converter());
+        let prepared = change.prepared(&state, initial.as_ref(), last)?;
+
+        let result = prepared.result();
+        self.handover.content().prepared = Some(prepared);
+        Ok(result)
+    }
+}
+
+fn failure(reason: &str) -> DryRunResult {
+    DryRunResult {
+        loss: Some(format!("the conversion could not be tried: {reason}")),
+        change_bytes: 0,
+    }
+}

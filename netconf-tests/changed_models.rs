@@ -484,6 +484,9 @@ fn a_cluster_changes_its_modules_and_returns_to_earlier_ones() {
         for node in 0..cluster.nodes.len() {
             cluster.ready(node);
         }
+        if files > 0 {
+            accept_loss(&cluster.nodes[0]);
+        }
         await_switch(&cluster);
         for node in 0..cluster.nodes.len() {
             eventually("the same configuration on all members", || {
@@ -498,6 +501,13 @@ fn a_cluster_changes_its_modules_and_returns_to_earlier_ones() {
             cluster.nodes.iter().all(|node| set_aside(node) == files).then_some(())
         });
     }
+}
+
+/// The command fails until the leader knows the offers of the connected members.
+#[track_caller]
+fn accept_loss(node: &Node) {
+    let command = ["switch-models", "--accept-loss"];
+    eventually("the switch", || node.try_cluster_command(&command).status.success().then_some(()));
 }
 
 /// Waits until each member that runs serves the modules in its files.
@@ -558,10 +568,7 @@ fn check_that_a_member_catches_up(choose: impl Fn(&mut Agent, bool), [a, b, c]: 
         }
         nodes.iter().for_each(|&node| cluster.ready(node));
         // The switch does not wait for the member that is away.
-        eventually("the switch", || {
-            let node = &cluster.nodes[nodes[0]];
-            node.try_cluster_command(&["finish-upgrade"]).status.success().then_some(())
-        });
+        accept_loss(&cluster.nodes[nodes[0]]);
         await_switch(cluster);
     };
     let stop = |cluster: &mut Cluster| {
@@ -641,7 +648,7 @@ fn modules_that_were_only_tried_leave_no_alarm() {
     let tried = &mut cluster.nodes[0].agent;
     tried.settings().modules = Some(vec!["quorate-test".to_owned()]);
     tried.spawn();
-    await_alarm(tried, "models-differ", "*example-config*\n*\n*");
+    await_alarm(tried, "models-blocked", "*would lose configuration*\n*\n*");
     tried.kill();
     tried.settings().modules = None;
     cluster.nodes.iter_mut().for_each(|node| node.agent.spawn());

@@ -218,8 +218,8 @@ fn a_member_that_has_missed_the_switch_gets_the_models_from_the_others() {
     await_new(&cluster);
     await_alarm(
         &cluster.nodes[0].agent,
-        "models-differ",
-        "*in the files of node-2. These differ: added.\n*\n*install those on node-2.",
+        "models-blocked",
+        "*\n*install the served modules on node-2.\n*",
     );
 }
 

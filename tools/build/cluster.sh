@@ -16,7 +16,7 @@ configure_cluster() {
         cat >"$data/n$number/quorate.toml" <<TOML
 # Created by tools/quickstart. The file conf/quorate.toml explains all settings.
 data-dir = "data"
-yang-dirs = ["models", "../../../yang/standard"]
+yang-dirs = ["models", "$root/yang/standard"]
 modules = ["ietf-interfaces", "iana-if-type"]
 features = ["ietf-interfaces:*", "ietf-system:authentication", "ietf-system:local-users"]
 initial-config = "../initial.xml"

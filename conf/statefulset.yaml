@@ -1,4 +1,14 @@
 # The first three pods vote, and further ones are learners. src/docs/seeds.md has the commands.
+# The Service for clients has only the pods that are ready.
+apiVersion: v1
+kind: Service
+metadata: {name: quorate-clients}
+spec:
+  selector: {app: quorate}
+  ports:
+    - {name: netconf, port: 8300}
+---
+# This Service gives the members their names.
 apiVersion: v1
 kind: Service
 metadata: {name: quorate}
@@ -8,7 +18,6 @@ spec:
   publishNotReadyAddresses: true
   selector: {app: quorate}
   ports:
-    - {name: netconf, port: 8300}
     - {name: members, port: 8830}
 ---
 apiVersion: policy/v1
@@ -51,7 +60,7 @@ spec:
             - {name: settings, mountPath: /etc/quorate}
       volumes:
         - name: settings
-          projected: {sources: [{configMap: {name: quorate}}, {secret: {name: quorate}}]}
+          projected: {defaultMode: 0440, sources: [{configMap: {name: quorate}}, {secret: {name: quorate}}]}
   volumeClaimTemplates:
     - metadata: {name: data}
       spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}
@@ -63,6 +72,7 @@ data:
   quorate.toml: |
     yang-dirs = ["/usr/share/quorate/yang"]
     modules = ["ietf-interfaces", "iana-if-type"]
+    # If the pods have no IPv4, listen on [::] here and for SSH.
     monitor.listen = "0.0.0.0:8831"
     datastores.candidate-scope = "cluster"
     [cluster]

@@ -82,6 +82,50 @@ fn replicated_state_outlives_its_member_and_restarts_of_the_others() {
     await_health(&cluster.nodes[1].agent, "");
 }
 
+fn adopt(socket: &mut Socket, member: &str) -> Result<Value, Value> {
+    socket
+        .request("state", json!({ "adopt": member }))
+        .map_err(|error| error["data"]["tag"].clone())
+}
+
+#[test]
+fn an_application_adopts_the_state_of_a_dead_member() {
+    let mut cluster = three_voters();
+    let mut first = attach(&cluster.nodes[2].agent);
+    for id in 1..=3 {
+        push(&mut first, sensor(id, 10)).unwrap();
+    }
+    let all = "health{sensor{id=1 value=10} sensor{id=2 value=10} sensor{id=3 value=10}}";
+    await_health(&cluster.nodes[0].agent, all);
+    let mut heir = attach(&cluster.nodes[0].agent);
+    for (member, tag) in [("node-2", "in-use"), ("node-0", "in-use"), ("none", "invalid-value")] {
+        assert_eq!(adopt(&mut heir, member).unwrap_err(), tag);
+    }
+
+    cluster.nodes[2].agent.kill();
+    let removal = json!([{ "path": format!("{SENSOR}[id='1']"), "op": "remove" }]);
+    assert_eq!(push(&mut heir, removal.clone()).unwrap_err(), "in-use");
+    let offers = json!({ "replicated-states": [EVENT] });
+    let mut narrow = Socket::attach(&cluster.nodes[1].agent, "device", offers);
+    eventually("a refusal", || {
+        adopt(&mut narrow, "node-2").err().filter(|tag| tag == "invalid-value")
+    });
+
+    push(&mut heir, sensor(2, 20)).unwrap();
+    eventually("the adoption", || adopt(&mut heir, "node-2").ok());
+    assert_eq!(adopt(&mut heir, "node-2").unwrap_err(), "data-missing");
+    push(&mut heir, removal).unwrap();
+    cluster.nodes[2].agent.run();
+    for node in &cluster.nodes {
+        await_health(&node.agent, "health{sensor{id=2 value=20} sensor{id=3 value=10}}");
+        assert_eq!(node.status()["replicated-state"].as_array().unwrap().len(), 1);
+    }
+
+    push(&mut heir, json!([{ "path": SENSOR, "op": "remove" }])).unwrap();
+    push(&mut attach(&cluster.nodes[2].agent), sensor(4, 40)).unwrap();
+    await_health(&cluster.nodes[1].agent, "health{sensor{id=4 value=40}}");
+}
+
 #[test]
 fn the_newest_value_counts_and_the_access_rules_apply() {
     let cluster = three_voters();

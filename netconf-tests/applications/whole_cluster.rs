@@ -1,10 +1,11 @@
 //! Every member shows the whole cluster, and passes requests on to the others (PROTOCOL E1, E2).
 
 use super::device::{LOAD, PORT, SENSOR, has, provide, push, set_rules, settings, xml};
-use super::support::{REQUIRED, add_route, follower, voter};
+use super::support::{NAME, REQUIRED, add_route, follower, voter};
 use crate::monitor;
 use crate::support::access::People;
 use crate::support::agent::Settings;
+use crate::support::alarms::{await_alarm, await_no_alarm};
 use crate::support::cluster::{Cluster, free_address};
 use crate::support::eventually;
 use crate::support::reply::Reply;
@@ -81,6 +82,68 @@ fn every_member_reports_the_missing_application_of_a_follower() {
     eventually("the alarm returns", || (!is_healthy(&cluster)).then_some(()));
     cluster.nodes[2].agent.kill();
     eventually("a member that is away blocks nothing", || is_healthy(&cluster).then_some(()));
+}
+
+#[test]
+fn a_starting_member_is_unready_and_blocks_nobody_while_another_one_validates() {
+    let mut cluster = Cluster::start_with(3, REQUIRED);
+    cluster.nodes[2].agent.settings().file +=
+        &format!("[monitor]\nlisten = '{}'\n", free_address());
+    cluster.nodes[2].agent.crash();
+    let starting = &cluster.nodes[2].agent;
+    let mut session = cluster.session(1);
+    check_fails(&session.edit("running", &routes([1])), "operation-failed", "quorate:refused");
+    await_alarm(starting, "application-missing", "*are refused until it works.\n*");
+
+    let mut stand_in = voter(&cluster.nodes[0].agent, 60_000);
+    await_alarm(starting, "application-awaited", "minor routes: This node is not ready*\n*");
+    assert_eq!(monitor::get(starting, "/readyz").0, 503);
+    assert!(!monitor::health(starting, &[]).0);
+    eventually("no member blocks", || {
+        monitor::health(&cluster.nodes[0].agent, &["--writes"]).0.then_some(())
+    });
+    add_route(&mut session, 1);
+    stand_in.accept("prepare");
+    stand_in.accept("commit");
+    session.reply().ok();
+    add_route(&mut session, 2);
+    let prepare = stand_in.expect("prepare");
+    stand_in.fail(&prepare, json!({ "code": 1, "message": "no room" }));
+    assert!(session.reply().error().message.contains("no room"));
+
+    let application = voter(starting, 60_000);
+    await_no_alarm(starting, "application-awaited");
+    eventually("it is ready", || (monitor::get(starting, "/readyz").0 == 200).then_some(()));
+    drop(application);
+    await_alarm(starting, "application-missing", "*are refused until it works.\n*");
+    assert!(session.edit("running", &routes([3])).error().message.contains("node-2"));
+}
+
+#[test]
+fn nobody_stands_in_for_node_local_data_or_with_the_policy_fully_synchronous() {
+    let paths = ["/bench-routes:routes", "/quorate-test:top"];
+    let cluster = Cluster::start_with(
+        2,
+        &format!("[[applications.required]]\nname = 'both'\npaths = {paths:?}\n"),
+    );
+    let wishes = json!({ "subscriptions": paths.map(|path| json!({ "path": path })) });
+    let mut stand_in = Socket::attach(&cluster.nodes[0].agent, "both", wishes);
+    stand_in.accept("commit");
+    let mut session = cluster.session(1);
+    eventually("the stand-in", || session.edit("running", &routes([1])).is_ok().then_some(()));
+
+    cluster.nodes[0].cluster_command(&["policy", "fully-synchronous"]);
+    check_fails(&session.edit("running", &routes([2])), "operation-failed", "quorate:refused");
+
+    // The new entry is shared, so the stand-in is asked, but it cannot see the name.
+    cluster.nodes[0].cluster_command(&["policy", "synchronous"]);
+    cluster.nodes[0].cluster_command(&["layout", "local", "/quorate-test:top/name"]);
+    check_fails(
+        &session.edit("running", &(routes([2]) + NAME)),
+        "operation-failed",
+        "quorate:refused",
+    );
+    session.edit("running", &routes([2])).ok();
 }
 
 #[test]

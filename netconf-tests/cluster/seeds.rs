@@ -1,5 +1,8 @@
 //! Clusters that form and scale from equal settings (PROTOCOL G1 to G4).
 
+mod pods;
+mod splits;
+
 use super::load::{check_ledgers, under_load};
 use crate::support::agent::{program, root};
 use crate::support::alarms::{await_alarm, await_no_alarm};

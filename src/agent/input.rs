@@ -80,6 +80,8 @@ pub(crate) enum Input {
     OtherModels(ServedModels),
     /// The result for `Effects::dry_run`.
     DryRun(DryRunResult),
+    /// The node at this address has the secret of this cluster, but belongs to another one.
+    ForeignMember(String),
 }
 
 impl Agent {
@@ -97,6 +99,7 @@ impl Agent {
                 self.serve_other_models(ModelsNote { models, ..ModelsNote::default() })
             }
             Input::DryRun(result) => self.switchover.dry_run_ended(now.monotonic, result),
+            Input::ForeignMember(address) => self.met_foreign_member(now, address),
             Input::Stranger(peer) => self.stranger_came(peer),
             Input::SnapshotSent(to, delivery) => self.snapshot_sent(now, to, delivery),
             Input::SnapshotProgress { arrived, of } => self.snapshot_progress(arrived, of),

@@ -7,7 +7,10 @@ use crate::agent::sharing::KnownReports;
 use crate::agent::{Agent, Phase};
 use crate::attend::AttendTrouble;
 use crate::base::ids::{Incarnation, LogIndex, Revision, SessionKey, Term};
-use crate::base::limits::{EVENT_SKEW_MS_MAX, HISTORY_SHOWN_MAX, KEEPALIVE_MS, REFUSAL_COUNTS_MS};
+use crate::base::limits::{
+    EVENT_SKEW_MS_MAX, FOREIGN_MEMBER_MS, HISTORY_SHOWN_MAX, KEEPALIVE_MS, MEMBERS_MAX,
+    REFUSAL_COUNTS_MS,
+};
 use crate::base::models::{ModelOffer, ServedModels};
 use crate::base::time::{Now, Timestamp, WallTime};
 use crate::datastore::ages::{Etag, Versions};
@@ -46,6 +49,8 @@ pub(super) struct Facts {
     /// The members that run, but do not work with this one, with the reason and the time at which
     /// it was last reported.
     pub(super) refused: BTreeMap<Incarnation, (String, Timestamp)>,
+    /// The addresses of members of another cluster, with the time of the last contact (PROTOCOL G6).
+    pub(super) foreign: BTreeMap<String, Timestamp>,
 }
 
 impl Facts {
@@ -61,6 +66,17 @@ impl Agent {
     /// modules.
     pub(crate) fn set_aside(&mut self, files: Vec<String>) {
         self.facts.set_aside = files;
+        self.view_is_stale = true;
+    }
+
+    /// Records a contact with a member of another cluster that has the same secret.
+    pub(super) fn met_foreign_member(&mut self, now: Now, address: String) {
+        let foreign = &mut self.facts.foreign;
+        foreign.retain(|_, met| now.monotonic.ms_since(*met) <= FOREIGN_MEMBER_MS);
+        foreign.insert(address, now.monotonic);
+        if foreign.len() > MEMBERS_MAX {
+            foreign.pop_last();
+        }
         self.view_is_stale = true;
     }
 
@@ -160,7 +176,9 @@ impl Agent {
             differences: self.peers.settings.differences(),
             served_models: self.switchover.served(&self.state, self.applied),
             learner_timeout_ms: self.parameters.seeds.learner_timeout_ms,
-            excused_applications: self.excused_applications().to_vec(),
+            excused_applications: self.excused_applications(),
+            awaited_applications: self.awaited_applications(),
+            seed_count: self.parameters.seeds.count,
             offers: self.switchover.offers(&self.state),
             reports: self.sharing.reports(),
             copies: self.sharing.copies(),
@@ -234,6 +252,8 @@ struct Snapshot {
     served_models: ServedModels,
     learner_timeout_ms: Option<u64>,
     excused_applications: Vec<String>,
+    awaited_applications: Vec<String>,
+    seed_count: u64,
     offers: BTreeMap<Incarnation, ModelOffer>,
     reports: KnownReports,
     copies: Arc<StateCopies>,
@@ -297,6 +317,9 @@ impl Snapshot {
             served_models: self.served_models,
             learner_timeout_ms: self.learner_timeout_ms,
             excused_applications: self.excused_applications.clone(),
+            awaited_applications: self.awaited_applications.clone(),
+            seed_count: self.seed_count,
+            foreign_members: self.foreign_members(),
             host_keys: state.shared_host_keys().map(|it| it.public.clone()).unwrap_or_default(),
             feature_level: state.level.0,
             access_control: enforcement(state, &self.schema),
@@ -333,8 +356,23 @@ impl Snapshot {
         }
     }
 
+    fn foreign_members(&self) -> Vec<String> {
+        let has_joined = |address: &String| {
+            let mut connected =
+                self.connected.iter().filter_map(|member| self.state.member(*member));
+            connected.any(|member| *member.address == **address)
+        };
+        let recent = self
+            .facts
+            .foreign
+            .iter()
+            .filter(|(_, met)| self.now.ms_since(**met) <= FOREIGN_MEMBER_MS);
+        recent.map(|(address, _)| address.clone()).filter(|address| !has_joined(address)).collect()
+    }
+
     fn copy_summaries(&self) -> Vec<CopySummary> {
-        let all = self.copies.iter().map(|((member, application), copy)| CopySummary {
+        let kept = self.copies.iter().filter(|(_, copy)| !copy.is_adopted());
+        let all = kept.map(|((member, application), copy)| CopySummary {
             member: self.name_of(*member),
             application: application.clone(),
             age_ms: copy.age_ms(self.now),

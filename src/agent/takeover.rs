@@ -243,15 +243,20 @@ impl Agent {
         pending.into_iter().chain(others.into_iter().filter(|it| it.0).map(|it| it.1.to_owned()))
     }
 
-    /// Ends this node for good, because the member `by` has taken over without it (T8).
+    /// Ends this node, because the member `by` has taken over without it (T8). With seeds, it starts
+    /// again and joins (T10).
     pub(crate) fn was_taken_over(&mut self, by: Incarnation) {
         let Some(member) = self.state.member(by).filter(|_| self.effects.fatal.is_none()) else {
             return;
         };
         let (by, address) = (member.name.to_string(), member.address.to_string());
         self.answer_pending();
-        self.give_up(superseded(&by, &address));
-        self.effects.removed = true;
+        if self.parameters.seeds.count > 0 {
+            self.give_up(format!("{by} has taken over the cluster"));
+        } else {
+            self.give_up(superseded(&by, &address));
+            self.effects.removed = true;
+        }
         self.effects.next_start =
             Some(NextStart::Superseded { lineage: self.parameters.lineage, by, address });
     }

@@ -290,6 +290,18 @@ pub(crate) struct PushedTrees {
     pub(crate) replicated: StateTree,
     /// True if a request has had an edit of `replicated`.
     pub(crate) replicates: bool,
+    /// The paths with keys that a request has removed from `replicated`, which did not have them.
+    pub(crate) missed: Vec<(InstancePath, KeyPath)>,
+}
+
+/// Returns the name of the member if a request `state` has only the parameter `adopt`.
+pub(crate) fn member_to_adopt(params: &str) -> Option<String> {
+    #[derive(Deserialize)]
+    #[serde(deny_unknown_fields)]
+    struct AdoptParameters {
+        adopt: String,
+    }
+    serde_json::from_str(params).ok().map(|AdoptParameters { adopt }| adopt)
 }
 
 /// Returns `trees` after the request `state` of an application with these offers.
@@ -307,15 +319,20 @@ pub(crate) fn pushed(
     struct StateParameters<'a> {
         #[serde(borrow)]
         edits: &'a RawValue,
+        adopt: Option<String>,
     }
-    let StateParameters { edits } = parameters(params)?;
+    let StateParameters { edits, adopt } = parameters(params)?;
+    if adopt.is_some() {
+        return Err(invalid("adopt and edits need separate requests"));
+    }
     for (edit, notes) in parse_edits(schema, seed, ParsedContent::State, edits.get())? {
         let PathEdit { parent, target, operation, value, .. } = edit;
         let path = parent.child(target.node, target.selector);
         let covers = |state: &KeyedPath| {
             is_inside(schema, target.node, state.node) && state.keys.are_in(schema, &path)
         };
-        let tree = if offers.states.iter().any(covers) {
+        let is_local = offers.states.iter().any(covers);
+        let tree = if is_local {
             &mut trees.local
         } else if offers.replicated_states.iter().any(covers) {
             trees.replicates = true;
@@ -332,6 +349,10 @@ pub(crate) fn pushed(
         if operation == EditOperation::Delete && !exists() {
             let error = DataError::new(DataErrorKind::DataMissing, "the node does not exist");
             return Err(error.at(path).into());
+        }
+        let has_keys = path.0.iter().any(|step| step.selector != Selector::None);
+        if !is_local && has_keys && removes(operation) && !exists() {
+            trees.missed.push((path.clone(), key_path(schema, &path)));
         }
         if removes(operation) || operation == EditOperation::Replace {
             tree.remove(schema, &path.0);

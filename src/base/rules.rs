@@ -83,6 +83,10 @@ pub(crate) enum Rule {
     DeadIsNo,
     /// A member refuses changes that need a required application while it is away (M7).
     RequiredBlocks,
+    /// A starting member leaves the vote of a required application to the other members (M8).
+    StartersAbstain,
+    /// The leader refuses such a change unless that application has accepted it on another member (M8).
+    StandInVotes,
     /// Changes that have a voter in common are voted on one on top of the other (L13).
     VotesInOrder,
     /// A change that is merged with the head after its vote must look the same to its voters (L13).
@@ -172,6 +176,8 @@ pub(crate) enum Rule {
     TaggedIsNo,
     /// A seed founds only if every other seed has no data (G1).
     AllSeedsEmpty,
+    /// No cluster is founded after a learner has called one of the seeds (G1).
+    CallStopsFounding,
     /// The role in a token becomes that of the member (G2).
     TokenGivesRole,
     /// The leader removes no voter because of its silence (G3).
@@ -209,6 +215,8 @@ pub(crate) enum Rule {
     RelayedOnce,
     /// A push of replicated state is confirmed only when a majority holds it (E3).
     CopyOnMajority,
+    /// The next push of a member outranks the adoption of its state (E4).
+    PushOutranksAdoption,
     /// The changes of a stack are aborted from the top (M1).
     NewestAbortsFirst,
 }
@@ -283,6 +291,8 @@ impl Rule {
         (Rule::NewcomersWait, "newcomers-wait"),
         (Rule::DeadIsNo, "dead-is-no"),
         (Rule::RequiredBlocks, "required-blocks"),
+        (Rule::StartersAbstain, "starters-abstain"),
+        (Rule::StandInVotes, "stand-in-votes"),
         (Rule::VotesInOrder, "votes-in-order"),
         (Rule::VotedIsCommitted, "voted-is-committed"),
         (Rule::OwnEditPasses, "own-edit-passes"),
@@ -326,6 +336,7 @@ impl Rule {
         (Rule::VacatedAfterRelease, "vacated-after-release"),
         (Rule::TaggedIsNo, "tagged-is-no"),
         (Rule::AllSeedsEmpty, "all-seeds-empty"),
+        (Rule::CallStopsFounding, "call-stops-founding"),
         (Rule::TokenGivesRole, "token-gives-role"),
         (Rule::VotersStay, "voters-stay"),
         (Rule::SettingsAgain, "settings-again"),
@@ -344,6 +355,7 @@ impl Rule {
         (Rule::ReportsAgain, "reports-again"),
         (Rule::RelayedOnce, "relayed-once"),
         (Rule::CopyOnMajority, "copy-on-majority"),
+        (Rule::PushOutranksAdoption, "push-outranks-adoption"),
         (Rule::NewestAbortsFirst, "newest-aborts-first"),
     ];
 }

@@ -3,6 +3,7 @@
 use super::client::NetconfClient;
 use super::cluster;
 use crate::daemon::configuration::DEFAULT_SOCKET;
+use crate::management::alarms::APPLICATION_AWAITED;
 use anyhow::bail;
 use clap::Args;
 use std::io::{self, Write};
@@ -10,7 +11,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 const AFTER_HELP: &str = "\
-The exit status is 0 if the agent answers reads, and 1 otherwise, with the reason on standard error.
+The exit status is 0 if the agent is ready for reads, and 1 otherwise, with the reason on standard error.
 
 Examples:
   In a container image:
@@ -23,7 +24,7 @@ Examples:
 #[derive(Debug, Args)]
 #[command(after_long_help = AFTER_HELP)]
 pub(super) struct HealthArguments {
-    /// Also check that clients can change the configuration, and that no member lacks a required application.
+    /// Also check that clients can change the configuration, and that no missing application blocks changes.
     #[arg(long)]
     writes: bool,
     /// The agent's local socket.
@@ -41,6 +42,9 @@ impl HealthArguments {
         })?;
         if cluster::rules_need_repair(&mut client)? {
             bail!("the access rules need repair: see `quorate cluster status`");
+        }
+        if let Some(why) = cluster::state::alarm_cause(&mut client, APPLICATION_AWAITED)? {
+            bail!(why);
         }
         if self.writes
             && let Some(why) = cluster::why_no_changes(&mut client)?

@@ -323,6 +323,7 @@ impl Engine {
             PeerEvent::Connected(peer) => self.agent.take_in(now, Input::PeerConnected(peer)),
             PeerEvent::Lost(peer) => self.agent.take_in(now, Input::PeerLost(peer)),
             PeerEvent::Stranger(peer) => self.agent.take_in(now, Input::Stranger(peer)),
+            PeerEvent::ForeignMember(at) => self.agent.take_in(now, Input::ForeignMember(at)),
             PeerEvent::TakenOver(by) => self.agent.take_in(now, Input::TakenOver(by)),
             PeerEvent::OtherModels { models, texts } => {
                 let file = former::file_of(models.schema_id);

@@ -10,6 +10,7 @@ mod models;
 mod node;
 #[cfg(test)]
 pub(crate) mod samples;
+mod seeds;
 #[cfg(test)]
 mod tests;
 pub(crate) mod tracker;
@@ -51,9 +52,16 @@ pub(crate) enum AlarmSeverity {
 /// The id of the alarm about members that the policy fully-synchronous needs.
 pub(crate) const POLICY_NEEDS_MEMBER: &str = "policy-needs-member";
 
+/// The id of the alarm about an application that is needed and does not work.
+pub(crate) const APPLICATION_MISSING: &str = "application-missing";
+
+/// The id of the alarm of a starting member that is not ready without an application.
+pub(crate) const APPLICATION_AWAITED: &str = "application-awaited";
+
 /// The ids of all alarms, in the order in which operators should read them.
 pub(crate) const ALARM_IDS: &[&str] = &[
     "stopped",
+    "second-cluster",
     "quarantined",
     "diverged",
     "converting",
@@ -78,6 +86,7 @@ pub(crate) const ALARM_IDS: &[&str] = &[
     "read-only",
     "disk-full",
     "application-missing",
+    "application-awaited",
     "application-late",
     "participant-failed",
     "application-behind",
@@ -85,6 +94,7 @@ pub(crate) const ALARM_IDS: &[&str] = &[
     "link-broken",
     "member-silent",
     "last-majority",
+    "too-few-voters",
     "majority-needs-snapshot",
     "policy-needs-member",
     "member-behind",
@@ -107,6 +117,7 @@ const CLUSTER: &str = "cluster";
 pub(crate) fn alarms(cluster: &ClusterState, applications: &[ApplicationState]) -> Vec<NodeAlarm> {
     let mut all = node::alarms(cluster);
     all.extend(members::alarms(cluster));
+    all.extend(seeds::alarms(cluster));
     all.extend(applications::alarms(cluster, applications));
     all.sort_by(|one, other| (rank(one.id), &one.resource).cmp(&(rank(other.id), &other.resource)));
     all.dedup_by(|one, other| one.id == other.id && one.resource == other.resource);

@@ -33,6 +33,11 @@ impl StateCopy {
         Self { bytes: Arc::new(bytes), arrived: now, age_at_arrival_ms: age_ms }
     }
 
+    /// Returns whether it only marks state that another member has adopted (PROTOCOL E4).
+    pub(crate) fn is_adopted(&self) -> bool {
+        self.bytes.is_empty()
+    }
+
     /// Returns the time since the push. It does not depend on any wall clock.
     pub(crate) fn age_ms(&self, now: Timestamp) -> u64 {
         self.age_at_arrival_ms.saturating_add(now.ms_since(self.arrived))

@@ -10,6 +10,9 @@ pub(crate) fn why_closed(cluster: &ClusterState) -> Option<String> {
     if cluster.access_control == Enforcement::NeedsRepair {
         return Some("the access rules need repair: see `quorate cluster status`".to_owned());
     }
+    if let Some(name) = cluster.awaited_applications.first() {
+        return Some(format!("the required application {name} has not attached yet"));
+    }
     let why = match cluster.phase {
         NodePhase::Subscribers => "the applications of this node have not started yet",
         NodePhase::Syncing => "this node is catching up with the leader",

@@ -162,8 +162,14 @@ pub(crate) struct ClusterState {
     pub(crate) served_models: ServedModels,
     /// With seeds: the silence after which a leader removes a learner.
     pub(crate) learner_timeout_ms: Option<u64>,
-    /// The required applications whose absence blocks nothing, because this learner is new.
+    /// The required applications whose absence blocks no shared data, because this member is starting.
     pub(crate) excused_applications: Vec<String>,
+    /// The required applications that have not attached since the start, and run on another member.
+    pub(crate) awaited_applications: Vec<String>,
+    /// The number of entries in the setting `seeds`.
+    pub(crate) seed_count: u64,
+    /// The addresses of nodes that have the secret of this cluster, but belong to another one.
+    pub(crate) foreign_members: Vec<String>,
     /// The public halves of the shared host keys.
     pub(crate) host_keys: Vec<String>,
     pub(crate) feature_level: u32,

@@ -6,7 +6,7 @@ use super::link::{LinkIdentity, LinkStage};
 use super::roster::Standing;
 use super::server::PeerContext;
 use super::tls::key_of;
-use super::{PeerEvent, models, snapshot};
+use super::{PeerEvent, meeting, models, snapshot};
 use crate::agent::effects::{MemberList, PeerAddress, SendSnapshot};
 use crate::base::ids::{Boot, Digest};
 use crate::base::limits::{
@@ -20,9 +20,10 @@ use crate::runtime::random;
 use crate::runtime::shutdown::Shutdown;
 use rustix::net::sockopt;
 use std::io;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::net::TcpStream;
+use tokio::net::{TcpStream, ToSocketAddrs};
 use tokio::time::{Instant, sleep, timeout};
 use tokio_rustls::{TlsConnector, TlsStream};
 
@@ -32,6 +33,8 @@ pub(super) const HANDSHAKE_TIMEOUT: Duration = Duration::from_millis(PEER_HANDSH
 /// Members send signs of life, but not on a connection that carries a snapshot and waits for a slow
 /// disk.
 const KEEPALIVE: Duration = Duration::from_secs(10);
+/// The time that the name of a member has alone, before its last IP address is tried too.
+const NAME_HEAD_START: Duration = Duration::from_millis(100);
 
 /// The reason why there is no connection to a member.
 #[derive(Debug, thiserror::Error)]
@@ -239,7 +242,9 @@ async fn act_on(shared: &Arc<PeerContext>, peer: &PeerAddress, error: DialError)
     let member = peer.incarnation;
     // A node that was removed must not be able to stop the members.
     if let DialError::TakenOver = error
-        && shared.links.is_confirmed(member, peer.key).await
+        && (shared.links.is_confirmed(member, peer.key).await
+            || shared.links.is_undisputed(member, peer.key)
+                && meeting::has_other_lineage(shared, &peer.address).await)
     {
         shared.events.tell(PeerEvent::TakenOver(member)).await;
     }
@@ -322,17 +327,7 @@ async fn open(
     peer: &PeerAddress,
     purpose: ConnectionPurpose,
 ) -> Result<(TlsStream<TcpStream>, (Boot, MemberList)), DialError> {
-    let stream = TcpStream::connect(&peer.address).await.map_err(DialError::Unreachable)?;
-    set_options(&stream);
-    let name = shared.own.name.of(peer.incarnation).server_name();
-    let name = name.ok_or(DialError::NoGreeting)?;
-    let connector = TlsConnector::from(Arc::clone(&shared.tls.client));
-    let stream = connector.connect(name, stream).await.map_err(DialError::of_handshake)?;
-    let mut stream = TlsStream::from(stream);
-    // Check the key before anything that the other side sends is trusted.
-    if shown_key(&stream) != Some(peer.key) {
-        return Err(DialError::OtherKey);
-    }
+    let mut stream = Box::pin(reach(shared, peer)).await?;
     let greeting = Opening::Greeting(shared.greeting(peer.incarnation, purpose));
     write_opening(&mut stream, &greeting).await?;
     match read_opening(&mut stream).await? {
@@ -343,6 +338,7 @@ async fn open(
             }
             if let Ok(address) = stream.get_ref().0.peer_addr() {
                 shared.admission.remember(address.ip());
+                shared.addresses.learn(peer.incarnation, &greeting.members, address);
             }
             shared.roster.learn(peer.incarnation, greeting.members.clone());
             Ok((stream, (greeting.boot, greeting.members)))
@@ -356,6 +352,51 @@ async fn open(
         Some(Opening::Connected) => Err(DialError::Connected),
         None => Err(DialError::NoGreeting),
     }
+}
+
+/// Connects to a member at its advertised address, or where it was last seen (PROTOCOL M9). Both
+/// attempts run at once, because an outdated address may never answer. An error is that of the first.
+async fn reach(
+    shared: &PeerContext,
+    peer: &PeerAddress,
+) -> Result<TlsStream<TcpStream>, DialError> {
+    let mut advertised = pin!(authenticate(shared, peer, &peer.address));
+    let Some(address) = shared.addresses.of(&peer.address) else { return advertised.await };
+    let mut seen = pin!(async {
+        sleep(NAME_HEAD_START).await;
+        timeout(HANDSHAKE_TIMEOUT / 2, authenticate(shared, peer, address)).await.ok()?.ok()
+    });
+
+    tokio::select! {
+        outcome = &mut advertised => match outcome {
+            Ok(stream) => Ok(stream),
+            Err(error) => seen.await.ok_or(error),
+        },
+        outcome = &mut seen => match outcome {
+            Some(stream) => Ok(stream),
+            None => advertised.await,
+        },
+    }
+}
+
+/// Returns a connection to an address, if the node there proves that it is this member.
+async fn authenticate(
+    shared: &PeerContext,
+    peer: &PeerAddress,
+    address: impl ToSocketAddrs,
+) -> Result<TlsStream<TcpStream>, DialError> {
+    let stream = TcpStream::connect(address).await.map_err(DialError::Unreachable)?;
+    set_options(&stream);
+    let name = shared.own.name.of(peer.incarnation).server_name();
+    let name = name.ok_or(DialError::NoGreeting)?;
+    let connector = TlsConnector::from(Arc::clone(&shared.tls.client));
+    let stream = connector.connect(name, stream).await.map_err(DialError::of_handshake)?;
+    let stream = TlsStream::from(stream);
+    // Check the key before anything that the other side sends is trusted.
+    if shown_key(&stream) != Some(peer.key) {
+        return Err(DialError::OtherKey);
+    }
+    Ok(stream)
 }
 
 /// Returns the digest of the key that the other side has proved to have.

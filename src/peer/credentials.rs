@@ -1,7 +1,11 @@
 //! The file with the key and the certificates of this node.
 
-use super::authority::{AuthorityError, Credentials};
+use super::authority::{AuthorityError, Credentials, MemberKey, MemberName, Proof};
+use super::tls::Tls;
+use crate::replication::state::Authority;
 use crate::storage::{Disk, DiskError, replace_file};
+use std::sync::Arc;
+use tokio::sync::watch;
 
 /// The name of the file in the data directory. Only the owner can read it.
 const FILE: &str = "member.pem";
@@ -43,4 +47,45 @@ pub(crate) fn write_credentials(
     credentials: &Credentials,
 ) -> Result<(), CredentialsError> {
     Ok(replace_file(disk, FILE, credentials.to_pem().as_bytes())?)
+}
+
+/// Waits until this node has a certificate. Returns `None` if that fails.
+pub(super) async fn certified(
+    proof: Proof,
+    own: MemberName,
+    mut authority: watch::Receiver<Option<Authority>>,
+    disk: Arc<dyn Disk>,
+) -> Option<Tls> {
+    let credentials = match proof {
+        Proof::Certified(credentials) => Ok(credentials),
+        Proof::Key(key) => {
+            let authority = authority.wait_for(Option::is_some).await;
+            // An error means that the agent has ended.
+            let authority = authority.ok().and_then(|authority| authority.clone())?;
+            certify(*key, authority, own, disk).await
+        }
+    };
+    let tls = credentials.and_then(|credentials| Ok(Tls::new(&credentials, &own)?));
+    tls.inspect_err(|error| {
+        tracing::error!(
+            %error,
+            "no valid certificate for this node, it cannot connect to other members"
+        );
+    })
+    .ok()
+}
+
+/// Creates a certificate for this node, and writes it to its file.
+async fn certify(
+    key: MemberKey,
+    authority: Authority,
+    own: MemberName,
+    disk: Arc<dyn Disk>,
+) -> anyhow::Result<Credentials> {
+    let made = tokio::task::spawn_blocking(move || {
+        let credentials = key.certified_by(&authority, &own)?;
+        write_credentials(&*disk, &credentials)?;
+        Ok(credentials)
+    });
+    made.await?
 }

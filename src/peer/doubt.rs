@@ -97,6 +97,11 @@ impl Links {
             || self.opinion_of(peer, key).holds(DOUBT_TIMEOUT)
     }
 
+    /// Returns whether no connected member says that this one was removed.
+    pub(super) fn is_undisputed(&self, peer: Incarnation, key: Digest) -> bool {
+        self.opinion_of(peer, key).contradict == 0
+    }
+
     /// Waits until the other node is confirmed as a member.
     pub(super) async fn wait_until_confirmed(&self, member: &LinkIdentity) {
         let (since, mut begun) = (Instant::now(), self.begun());

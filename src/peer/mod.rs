@@ -6,6 +6,7 @@
 //! because it always knows the older one. Delivery is not guaranteed: a message that cannot be sent
 //! now is dropped, and the protocol sends it again.
 
+mod addresses;
 pub(crate) mod authority;
 mod connect;
 mod copies;
@@ -15,6 +16,7 @@ mod frame;
 mod greeting;
 pub(crate) mod join;
 mod link;
+mod meeting;
 mod models;
 mod notes;
 mod outlet;
@@ -72,6 +74,8 @@ pub(crate) enum PeerEvent {
     Stranger(Incarnation),
     /// This member has begun a new lineage without this node.
     TakenOver(Incarnation),
+    /// The node at this address has the secret of this cluster, but belongs to another one.
+    ForeignMember(String),
     /// A member serves these models, which outrank those of this node. There are no texts if this node offers them.
     OtherModels {
         models: ServedModels,

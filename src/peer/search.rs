@@ -3,7 +3,7 @@
 use super::authority::{MemberKey, MemberName, create};
 use super::join::STEP_TIMEOUT;
 use super::seeds::{ClusterSecret, Question, REMINDER_PAUSE, SeedReply, answer};
-use super::tls::{SEED_PROTOCOL, Tls};
+use super::tls::{PEER_PROTOCOL, SEED_PROTOCOL, Tls};
 use crate::base::ids::{ClusterId, Incarnation, Lineage};
 use crate::base::limits::{PEER_RETRY_MS_MAX, PEER_RETRY_MS_MIN, PEER_UNAUTHENTICATED_MAX};
 use crate::base::rules::Rules;
@@ -13,7 +13,7 @@ use anyhow::{Context, bail};
 use rustls::server::{Acceptor, ServerConfig};
 use std::convert::Infallible;
 use std::net::SocketAddr;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
@@ -25,6 +25,9 @@ const PAUSE_MIN: Duration = Duration::from_millis(PEER_RETRY_MS_MIN);
 const PAUSE_MAX: Duration = Duration::from_millis(PEER_RETRY_MS_MAX / 2);
 /// The time that learners have to tell a new node of their cluster, before it may found one.
 const REMINDER_WAIT: Duration = REMINDER_PAUSE.saturating_mul(4);
+/// The time that a node has to prove the secret after it has called as a member. It is granted once,
+/// so that a stranger cannot prevent the founding.
+const PROOF_WAIT: Duration = Duration::from_secs(10);
 const BACKLOG: u32 = 128;
 
 /// A node that belongs to no cluster.
@@ -38,6 +41,8 @@ pub(crate) struct Search<'a> {
     pub(crate) was_member: bool,
     /// The last learner that has told this node of its cluster. It stays known, because a takeover restarts it.
     pub(crate) learner: watch::Sender<Option<String>>,
+    /// The time at which a node has first taken this one for a member of its cluster.
+    pub(crate) first_call: Arc<OnceLock<Instant>>,
 }
 
 /// The end of a search.
@@ -53,7 +58,7 @@ impl Search<'_> {
     ///
     /// # Errors
     /// If the node cannot listen.
-    pub(crate) async fn run(&self, report: impl FnMut(String)) -> anyhow::Result<Found> {
+    pub(crate) async fn run(&self, mut report: impl FnMut(String)) -> anyhow::Result<Found> {
         let listener = connection::bind(self.listen).and_then(|it| it.listen(BACKLOG));
         let listener =
             listener.with_context(|| format!("cannot listen for members on {}", self.listen))?;
@@ -61,10 +66,29 @@ impl Search<'_> {
             MemberName { cluster: ClusterId(0), lineage: Lineage(0), incarnation: Incarnation(0) };
         let tls = Tls::new(&MemberKey::generate()?.certified_by(&create("none")?, &name)?, &name)?;
         let number = random::number()?;
-        tokio::select! {
-            found = self.ask_all(number, report) => Ok(found),
-            never = self.answer_all(listener, tls.server, number) => match never {},
+        let mut answers = JoinSet::new();
+        loop {
+            let found = tokio::select! {
+                found = self.ask_all(number, &mut report) => found,
+                never = self.answer_all(&listener, &tls.server, number, &mut answers) => match never {},
+            };
+            if !found.members.is_empty() {
+                return Ok(found);
+            }
+
+            // One of the open calls may be that of a slow learner.
+            while answers.join_next().await.is_some() {}
+            if !self.knows_cluster() {
+                return Ok(found);
+            }
         }
+    }
+
+    /// Returns whether this node has a sign of an existing cluster (PROTOCOL G1).
+    fn knows_cluster(&self) -> bool {
+        self.was_member
+            || self.learner.borrow().is_some()
+            || self.first_call.get().is_some_and(|called| called.elapsed() < PROOF_WAIT)
     }
 
     async fn ask_all(&self, number: u64, mut report: impl FnMut(String)) -> Found {
@@ -97,9 +121,16 @@ impl Search<'_> {
                 own: with(SeedState::Own).next(),
                 members: with(SeedState::Member).chain(self.learner.borrow().clone()).collect(),
             };
-            let may_found = !self.was_member && began.elapsed() >= REMINDER_WAIT;
+            let may_found = !self.knows_cluster() && began.elapsed() >= REMINDER_WAIT;
             if !found.members.is_empty() || founding.is_due(&round, Rules::default()) && may_found {
                 return found;
+            }
+            for (seed, state) in self.seeds.iter().zip(&round) {
+                if matches!(state, SeedState::Called(_))
+                    || *state == SeedState::Own && self.knows_cluster()
+                {
+                    reasons.push(format!("{seed}: it knows of an earlier cluster"));
+                }
             }
             report(if reasons.is_empty() {
                 "the first seed has not founded the cluster yet".to_owned()
@@ -125,23 +156,24 @@ impl Search<'_> {
             SeedReply::Searching { seeds, .. } if seeds != self.seeds => {
                 bail!("it has other seeds, or another order")
             }
-            SeedReply::Searching { was_member: true, .. } => {
-                bail!("it has the data of an earlier cluster")
+            SeedReply::Searching { knows_cluster: true, number, .. } => {
+                Ok(SeedState::Called(number))
             }
             SeedReply::Searching { number, .. } => Ok(SeedState::Empty(number)),
-            SeedReply::Member | SeedReply::Token(_) | SeedReply::Refused(_) => {
-                Ok(SeedState::Member)
-            }
+            SeedReply::Member
+            | SeedReply::Token(_)
+            | SeedReply::Refused(_)
+            | SeedReply::Lineage(_) => Ok(SeedState::Member),
         }
     }
 
     async fn answer_all(
         &self,
-        listener: TcpListener,
-        tls: Arc<ServerConfig>,
+        listener: &TcpListener,
+        tls: &Arc<ServerConfig>,
         number: u64,
+        answers: &mut JoinSet<()>,
     ) -> Infallible {
-        let mut answers = JoinSet::new();
         loop {
             if answers.len() >= PEER_UNAUTHENTICATED_MAX {
                 answers.join_next().await;
@@ -152,10 +184,10 @@ impl Search<'_> {
             };
             let reply = SeedReply::Searching {
                 number,
-                was_member: self.was_member,
+                knows_cluster: self.knows_cluster(),
                 seeds: self.seeds.to_vec(),
             };
-            let (tls, secret) = (Arc::clone(&tls), Some(self.secret));
+            let (tls, secret) = (Arc::clone(tls), Some(self.secret));
             let reminded = self.learner.clone();
             let reply = move |question| {
                 if let Question::Reminder(member) = question {
@@ -163,20 +195,29 @@ impl Search<'_> {
                 }
                 std::future::ready(reply)
             };
+            let first_call = Arc::clone(&self.first_call);
+            let call =
+                async move { answer(accept(stream, tls, &first_call).await?, secret, reply).await };
             // The node that asks reports a failure.
-            answers.spawn(timeout(STEP_TIMEOUT, async move {
-                answer(accept(stream, tls).await?, secret, reply).await
-            }));
+            answers.spawn(async move { drop(timeout(2 * STEP_TIMEOUT, call).await) });
         }
     }
 }
 
 /// Closes the connection of a member without a word. It would take any answer for that of the member that was here before.
-async fn accept(stream: TcpStream, tls: Arc<ServerConfig>) -> anyhow::Result<TlsStream<TcpStream>> {
+async fn accept(
+    stream: TcpStream,
+    tls: Arc<ServerConfig>,
+    first_call: &OnceLock<Instant>,
+) -> anyhow::Result<TlsStream<TcpStream>> {
     super::connect::set_options(&stream);
     let start = LazyConfigAcceptor::new(Acceptor::default(), stream).await?;
-    let is_question =
-        start.client_hello().alpn().is_some_and(|mut all| all.any(|it| it == SEED_PROTOCOL));
-    anyhow::ensure!(is_question, "another protocol");
+    let wants = |protocol| {
+        start.client_hello().alpn().is_some_and(|mut all| all.any(|offered| offered == protocol))
+    };
+    if wants(PEER_PROTOCOL) {
+        first_call.get_or_init(Instant::now);
+    }
+    anyhow::ensure!(wants(SEED_PROTOCOL), "another protocol");
     Ok(start.into_stream(tls).await?.into())
 }

@@ -1,12 +1,13 @@
 //! One question to a seed, and its answer. Both begin with a proof of the secret that holds only on their TLS
 //! connection, so a node between the two cannot pass it on. A seed proves nothing to a node without the secret.
 
-use super::frame;
 use super::greeting::{brief, one_line};
 use super::join::{ANSWER_TIMEOUT, ExportedSecret, JoinContext, STEP_TIMEOUT, connect};
+use super::server::PeerContext;
 use super::tls::seed_client;
+use super::{frame, meeting};
 use crate::agent::event::{Answer, SessionEvent};
-use crate::base::ids::Digest;
+use crate::base::ids::{Digest, Lineage};
 use crate::base::limits::PEER_OPENING_BYTES_MAX;
 use crate::base::token::JoinToken;
 use crate::management::view::ClusterState;
@@ -25,8 +26,8 @@ use tokio_rustls::{TlsConnector, TlsStream};
 const OTHER_SECRET: &str = "it has another secret, or none";
 /// The time between two reminders to a seed that is no member.
 pub(super) const REMINDER_PAUSE: Duration = Duration::from_millis(150);
-/// The time after which a learner looks again at whether its seeds need reminders.
-const REMINDERS_FOR: Duration = Duration::from_secs(1);
+/// The time between two reminders to a seed that is a member.
+const MEMBER_PAUSE: Duration = Duration::from_secs(1);
 
 /// The digest of the text in `secret-file`.
 #[derive(Clone, Copy)]
@@ -47,6 +48,15 @@ pub(super) enum Question {
     Token(TokenWish),
     /// The same as `State`, from a member that listens at this address.
     Reminder(String),
+    /// Asks a member for its lineage. Only programs with the feature level `SAFE_UPDATES` answer.
+    Lineage(Option<Visitor>),
+}
+
+/// A member that compares its lineage with that of a seed.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Visitor {
+    pub(super) lineage: Lineage,
+    pub(super) address: String,
 }
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -54,12 +64,14 @@ pub(super) enum SeedReply {
     /// The node looks for its cluster too. `number` identifies this search.
     Searching {
         number: u64,
-        was_member: bool,
+        /// True if it was a member, or if a member has called it.
+        knows_cluster: bool,
         seeds: Vec<String>,
     },
     Member,
     Token(String),
     Refused(String),
+    Lineage(Lineage),
 }
 
 impl ClusterSecret {
@@ -79,6 +91,13 @@ impl ClusterSecret {
         Ok(postcard::from_bytes(reply.strip_prefix(&theirs).context(OTHER_SECRET)?)?)
     }
 
+    /// Returns the lineage of the node at an address, if it answers as a member.
+    pub(crate) async fn lineage(self, address: &str, visitor: Option<Visitor>) -> Option<Lineage> {
+        let reply = self.ask(address, Question::Lineage(visitor)).await;
+        let Ok(SeedReply::Lineage(lineage)) = reply else { return None };
+        Some(lineage)
+    }
+
     /// Asks a member for a token.
     ///
     /// # Errors
@@ -87,7 +106,9 @@ impl ClusterSecret {
         match self.ask(member, Question::Token(wish)).await? {
             SeedReply::Token(token) => Ok(token.parse()?),
             SeedReply::Refused(why) => bail!(one_line(&why)),
-            SeedReply::Searching { .. } | SeedReply::Member => bail!("it is no member any more"),
+            SeedReply::Searching { .. } | SeedReply::Member | SeedReply::Lineage(_) => {
+                bail!("it is no member any more")
+            }
         }
     }
 }
@@ -95,28 +116,27 @@ impl ClusterSecret {
 /// Tells the seeds of this learner where it is while no seed may be left, so that they found no second cluster
 /// (PROTOCOL G1). It never completes.
 pub(crate) async fn remind_seeds(seeds: Vec<String>, secret: ClusterSecret, agent: AgentHandle) {
+    let mut reminders = JoinSet::new();
     loop {
-        // An empty seed waits only for a few of these pauses.
-        let Some(address) = address_for_seeds(&agent.view().cluster, &seeds) else {
-            sleep(REMINDER_PAUSE).await;
-            continue;
-        };
-        let mut questions = JoinSet::new();
-        for seed in seeds.iter().cloned() {
-            questions.spawn(remind(seed, secret, address.clone()));
+        // A reminder must not be cancelled while it is needed, because a slow one would never arrive.
+        match address_for_seeds(&agent.view().cluster, &seeds) {
+            Some(address) if reminders.is_empty() => {
+                for seed in &seeds {
+                    reminders.spawn(remind(seed.clone(), secret, address.clone()));
+                }
+            }
+            Some(_) => {}
+            None => reminders.shutdown().await,
         }
-        sleep(REMINDERS_FOR).await;
+        sleep(REMINDER_PAUSE).await;
     }
 }
 
-/// Repeats a reminder until the seed answers as a member.
 async fn remind(seed: String, secret: ClusterSecret, address: String) {
     loop {
         let reply = secret.ask(&seed, Question::Reminder(address.clone())).await;
-        if let Ok(SeedReply::Member) = reply {
-            return;
-        }
-        sleep(REMINDER_PAUSE).await;
+        let is_member = matches!(reply, Ok(SeedReply::Member));
+        sleep(if is_member { MEMBER_PAUSE } else { REMINDER_PAUSE }).await;
     }
 }
 
@@ -150,14 +170,25 @@ pub(super) async fn answer<F: Future<Output = SeedReply>>(
 pub(super) async fn serve(
     stream: TlsStream<TcpStream>,
     context: JoinContext<'_>,
-    agent: &AgentHandle,
+    shared: &PeerContext,
 ) {
     let context = &context;
     let reply = |question| async move {
-        let Question::Token(wish) = question else { return SeedReply::Member };
+        let wish = match question {
+            Question::Token(wish) => wish,
+            Question::State | Question::Reminder(_) => return SeedReply::Member,
+            Question::Lineage(visitor) => {
+                let own = shared.own.name.lineage;
+                if let Some(visitor) = visitor.filter(|visitor| visitor.lineage != own) {
+                    meeting::report(shared, &visitor.address);
+                }
+                return SeedReply::Lineage(own);
+            }
+        };
         let name = brief(&wish.node.name);
-        let token =
-            invite(wish, context, agent).await.inspect_err(|why| context.refused(&name, why));
+        let token = invite(wish, context, &shared.agent)
+            .await
+            .inspect_err(|why| context.refused(&name, why));
         token.map_or_else(SeedReply::Refused, SeedReply::Token)
     };
     if let Err(error) = answer(stream, context.terms.secret, reply).await {

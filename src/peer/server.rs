@@ -1,13 +1,15 @@
 //! Accepts connections from other members, and connects to them.
 
-use super::authority::{Credentials, MemberKey, MemberName, Proof};
+use super::addresses::SeenAddresses;
+use super::authority::{MemberName, Proof};
 use super::connect::{
     HANDSHAKE_TIMEOUT, keep_connected, read_opening, send_snapshot, set_options, shown_key,
     write_opening,
 };
-use super::credentials::write_credentials;
+use super::credentials::certified;
 use super::greeting::{ConnectionPurpose, Greeting, LocalMember, Opening, PeerMismatch};
 use super::link::{Declined, Link, LinkIdentity, Links};
+use super::meeting::watch_seeds;
 use super::notes::Notes;
 use super::roster::{Roster, Standing};
 use super::tls::{JOIN_PROTOCOL, PEER_PROTOCOL, SEED_PROTOCOL, Tls, is_certificate_of};
@@ -57,6 +59,8 @@ pub(crate) struct PeerSettings {
     pub(crate) members: MemberList,
     /// Addresses to try if a member does not answer at its known address.
     pub(crate) contacts: Vec<String>,
+    /// The setting `seeds`.
+    pub(crate) seeds: Vec<String>,
     pub(crate) terms: join::JoinTerms,
     pub(crate) disk: Arc<dyn Disk>,
     pub(crate) schema: Arc<Schema>,
@@ -88,7 +92,8 @@ pub(super) struct PeerContext {
     /// The known members. Only their connections are accepted.
     pub(super) roster: Arc<Roster>,
     pub(super) contacts: Vec<String>,
-    terms: join::JoinTerms,
+    pub(super) addresses: SeenAddresses,
+    pub(super) terms: join::JoinTerms,
     pub(super) agent: AgentHandle,
     /// Allows one incoming snapshot at a time.
     receiving: Semaphore,
@@ -142,6 +147,7 @@ impl PeerServer {
         let Some(tls) = tls else { return };
         let (tasks, running) = tasks::channel();
         let shared = Arc::new(PeerContext {
+            addresses: SeenAddresses::load(&*disk),
             own,
             tree_seed,
             tls,
@@ -177,6 +183,8 @@ impl PeerServer {
             tracing::info!(%address, "listening for members");
         }
         tokio::join!(
+            shared.addresses.keep(&shared.disk, shutdown.clone()),
+            watch_seeds(&shared, settings.seeds, shutdown.clone()),
             accept(&shared, listener, shutdown.clone()),
             connect(&shared, shutdown.clone()),
             stream_snapshots(&shared, snapshots, shutdown),
@@ -185,47 +193,6 @@ impl PeerServer {
         drop(shared);
         running.ended().await;
     }
-}
-
-/// Waits until this node has a certificate. Returns `None` if that fails.
-async fn certified(
-    proof: Proof,
-    own: MemberName,
-    mut authority: watch::Receiver<Option<Authority>>,
-    disk: Arc<dyn Disk>,
-) -> Option<Tls> {
-    let credentials = match proof {
-        Proof::Certified(credentials) => Ok(credentials),
-        Proof::Key(key) => {
-            let authority = authority.wait_for(Option::is_some).await;
-            // An error means that the agent has ended.
-            let authority = authority.ok().and_then(|authority| authority.clone())?;
-            certify(*key, authority, own, disk).await
-        }
-    };
-    let tls = credentials.and_then(|credentials| Ok(Tls::new(&credentials, &own)?));
-    tls.inspect_err(|error| {
-        tracing::error!(
-            %error,
-            "no valid certificate for this node, it cannot connect to other members"
-        );
-    })
-    .ok()
-}
-
-/// Creates a certificate for this node, and writes it to its file.
-async fn certify(
-    key: MemberKey,
-    authority: Authority,
-    own: MemberName,
-    disk: Arc<dyn Disk>,
-) -> anyhow::Result<Credentials> {
-    let made = tokio::task::spawn_blocking(move || {
-        let credentials = key.certified_by(&authority, &own)?;
-        write_credentials(&*disk, &credentials)?;
-        Ok(credentials)
-    });
-    made.await?
 }
 
 /// Accepts connections until the shutdown signal.
@@ -241,7 +208,9 @@ async fn accept(shared: &Arc<PeerContext>, listener: Option<TcpListener>, mut sh
             accepted = accept => accepted,
         };
         match accepted {
-            Ok((stream, source)) => {
+            Ok((stream, mut source)) => {
+                // A listener for both families shows IPv4 addresses in the form of IPv6.
+                source.set_ip(source.ip().to_canonical());
                 let Some(place) = shared.admission.enter(Listener::Members, source) else {
                     continue;
                 };
@@ -427,7 +396,7 @@ impl PeerContext {
         } else if protocol == Some(JOIN_PROTOCOL) {
             join::admit(stream, request, &self.agent).await;
         } else if protocol == Some(SEED_PROTOCOL) {
-            super::seeds::serve(stream, request, &self.agent).await;
+            super::seeds::serve(stream, request, self).await;
         } else {
             tracing::debug!(%source, "closing a connection with an unknown protocol");
         }
@@ -450,6 +419,7 @@ impl PeerContext {
         }
         place.member_authenticated();
         let key = shown_key(&stream).unwrap_or_default();
+        self.addresses.learn(from, &greeting.members, stream.get_ref().0.peer_addr()?);
         self.roster.learn(from, greeting.members.clone());
         let answer = Opening::Greeting(self.greeting(from, greeting.purpose));
         match greeting.purpose {

@@ -125,6 +125,7 @@ impl Member {
             listen: address,
             members: MemberList::default(),
             contacts: Vec::new(),
+            seeds: Vec::new(),
             disk,
             schema: schema(),
         };

@@ -9,6 +9,8 @@ pub(crate) enum SeedState {
     Own,
     /// The seed has no data. Its number changes with each start, and with each attempt to join.
     Empty(u64),
+    /// The seed has no data, but knows of a cluster: a learner has called it, or it was a member.
+    Called(u64),
     Member,
     Unknown,
 }
@@ -24,8 +26,12 @@ impl Founding {
     /// Two equal rounds prove that all seeds were without data at the same moment.
     pub(crate) fn is_due(&mut self, round: &[SeedState], rules: Rules) -> bool {
         let is_repeated = std::mem::replace(&mut self.last, round.to_vec()) == round;
-        let empty =
-            round.iter().filter(|it| matches!(it, SeedState::Own | SeedState::Empty(_))).count();
+        let is_empty = |seed: &&SeedState| match seed {
+            SeedState::Own | SeedState::Empty(_) => true,
+            SeedState::Called(_) => !rules.hold(Rule::CallStopsFounding),
+            SeedState::Member | SeedState::Unknown => false,
+        };
+        let empty = round.iter().filter(is_empty).count();
         let needed =
             if rules.hold(Rule::AllSeedsEmpty) { round.len() } else { round.len() / 2 + 1 };
         is_repeated && round.first() == Some(&SeedState::Own) && empty >= needed
@@ -34,7 +40,7 @@ impl Founding {
 
 #[cfg(test)]
 mod tests {
-    use super::SeedState::{Empty, Member, Own, Unknown};
+    use super::SeedState::{Called, Empty, Member, Own, Unknown};
     use super::{Founding, Rules};
 
     #[test]
@@ -45,6 +51,7 @@ mod tests {
             ([Own, Empty(1), Empty(3)], true),
             ([Empty(1), Own, Empty(2)], false),
             ([Own, Empty(1), Unknown], false),
+            ([Own, Empty(1), Called(2)], false),
             ([Own, Empty(1), Member], false),
         ] {
             assert_eq!(

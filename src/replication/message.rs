@@ -498,6 +498,8 @@ pub(crate) enum Verdict {
     Refuses(Box<DetailedRefusal>),
     /// The same with an `error-tag`. Only from the feature level `AMENDMENTS` on.
     RefusesWithTag(Box<DetailedRefusal>, String),
+    /// A yes of a member with required applications. Only from the feature level `SAFE_UPDATES` on.
+    YesWith(super::turnout::Turnout),
 }
 
 /// The refusal of a participant, with the `error-app-tag` and the `error-path` for the client.

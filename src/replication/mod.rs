@@ -16,6 +16,7 @@ pub(crate) mod shared;
 pub(crate) mod snapshot;
 pub(crate) mod state;
 pub(crate) mod takeover;
+pub(crate) mod turnout;
 pub(crate) mod window;
 
 #[cfg(test)]

@@ -19,7 +19,8 @@ pub(crate) enum SharedMessage {
     Holds(Vec<(CopyName, Serial)>),
     /// To a member that holds a newer version: send it.
     Wants(CopyName),
-    /// The answer to `Wants`. The state was pushed `age_ms` ago.
+    /// The answer to `Wants`. The state was pushed `age_ms` ago. From the feature level `SAFE_UPDATES`
+    /// on, state that was adopted has no bytes.
     Copy {
         name: CopyName,
         serial: Serial,

@@ -75,6 +75,13 @@ pub(crate) struct RealDisk {
     _lock: File,
 }
 
+/// Returns whether a directory is the root of a volume with the set-group-ID bit. The `fsGroup` of
+/// Kubernetes leaves such a root open to the whole pod, and only root could change that.
+fn is_group_volume(directory: &Path) -> io::Result<bool> {
+    let own = directory.metadata()?;
+    Ok(own.mode() & 0o2000 != 0 && own.dev() != directory.join("..").metadata()?.dev())
+}
+
 impl RealDisk {
     /// Creates the directory if it does not exist, and locks it.
     pub(crate) fn open(directory: &Path) -> Result<RealDisk, OpenError> {
@@ -85,7 +92,7 @@ impl RealDisk {
         }
         let handle = File::open(directory).map_err(failed)?;
         let mode = handle.metadata().map_err(failed)?.mode() & 0o7777;
-        if mode & 0o002 != 0 {
+        if mode & 0o002 != 0 && !is_group_volume(directory).map_err(failed)? {
             return Err(OpenError::TooOpen { directory: directory.to_owned(), mode });
         }
         let mut lock = OpenOptions::new()

@@ -24,8 +24,8 @@ pub(super) const SUBSCRIPTIONS: [&[Spot]; 3] = [
     &[Spot::Leaf(0), Spot::Leaf(1)],
     &[Spot::Leaf(1), Spot::Leaf(2)],
 ];
-/// The application that is required on the first node, in some runs.
-const REQUIRED: usize = 0;
+/// The application that is required on the first node or on all, in some runs.
+pub(super) const REQUIRED: usize = 0;
 
 /// The values that an application sees.
 pub(super) type SeenValues = Vec<Option<String>>;
@@ -51,6 +51,8 @@ pub(super) struct SimApplications {
     has_fallen_back: bool,
     pub(super) connections: BTreeMap<ParticipantId, SimConnection>,
     count: u32,
+    /// True if the required application has taken part since the start of the process.
+    has_required: bool,
     /// The calls to which the agent has received a yes.
     pub(super) agreed: BTreeSet<CallId>,
 }
@@ -84,6 +86,8 @@ pub(super) enum ApplicationEvent {
 pub(super) struct Votes {
     /// The changes that each application of each member has accepted.
     accepted: BTreeSet<(Incarnation, usize, SeenValues, SeenValues)>,
+    /// The nodes on which the required application does not start yet.
+    pub(super) held_back: BTreeSet<usize>,
     /// The time of the first question of each term to each member.
     pub(super) first_asked: BTreeMap<(Term, Incarnation), u64>,
     /// For each revision that needed a vote: its term, and the members that the leader could ask.
@@ -110,7 +114,9 @@ impl World {
     }
 
     fn is_required(&self, n: usize, application: usize) -> bool {
-        self.habits.cast == Cast::Required && n == 0 && application == REQUIRED
+        self.habits.cast == Cast::Required
+            && (n == 0 || self.has_stand_ins())
+            && application == REQUIRED
     }
 
     fn registration(&self, application: usize, priority: i32) -> Attached {
@@ -160,6 +166,11 @@ impl World {
     /// Lets an application act.
     pub(super) fn application_acts(&mut self, n: usize, event: ApplicationEvent) {
         match event {
+            ApplicationEvent::Comes(REQUIRED)
+                if self.oracle.history.votes.held_back.contains(&n) =>
+            {
+                self.schedule(n, 100 * MS, event);
+            }
             ApplicationEvent::Comes(application) => {
                 let all = self.applications(n);
                 let id = ParticipantId(ParticipantId::FIRST_CONNECTION.0 + all.count);
@@ -213,7 +224,10 @@ impl World {
                 return self.applications_commit(n, revision, &change);
             }
             (_, None) | (Hook::Refused, _) => {}
-            (Hook::Voting, Some(it)) => it.is_voting = true,
+            (Hook::Voting, Some(it)) => {
+                it.is_voting = true;
+                all.has_required |= it.application == REQUIRED;
+            }
             (Hook::Late { .. }, Some(it)) => it.is_voting = false,
             (Hook::Abort { of }, Some(it)) if it.validations.contains(&of) => {}
             (Hook::Abort { of }, Some(it)) => {
@@ -342,6 +356,9 @@ impl World {
                 self.may_edit(n, application, revision);
             }
             let needs_vote = must_agree && was_asked && !self.has_written(n, application, &seen);
+            if application == REQUIRED && self.had_stand_in(n, &seen) {
+                continue;
+            }
             let vote = (member, application, seen.0, seen.1);
             ensure(
                 "S22",
@@ -350,6 +367,18 @@ impl World {
             )?;
         }
         Ok(())
+    }
+
+    /// Returns whether a node is starting, and the required application has accepted a change elsewhere.
+    fn had_stand_in(&mut self, n: usize, seen: &(SeenValues, SeenValues)) -> bool {
+        if self.applications(n).has_required {
+            return false;
+        }
+        (0..self.nodes.len()).filter(|other| self.is_required(*other, REQUIRED)).any(|other| {
+            let vote = (self.nodes[other].incarnation, REQUIRED, seen.0.clone(), seen.1.clone());
+            self.oracle.history.votes.accepted.contains(&vote)
+                || self.has_written(other, REQUIRED, seen)
+        })
     }
 
     /// Returns whether a revision could not be decided without this node. The leader may go on

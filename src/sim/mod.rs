@@ -43,6 +43,7 @@ mod roles;
 mod seeds;
 mod separation;
 mod sharing;
+mod stand_ins;
 mod trace;
 mod upgrade;
 mod views;
@@ -198,6 +199,9 @@ impl World {
         }
         self.probe_all()?;
         self.converge()?;
+        if self.has_stand_ins() {
+            self.restart_without_application()?;
+        }
         self.wait_for_applications()?;
         self.oracle.conclude()?;
         if self.has_seeds() {

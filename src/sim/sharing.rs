@@ -1,5 +1,5 @@
 //! The end of runs with seeds: the members share reports, requests and state, while messages are lost, repeated
-//! and overtaken (PROTOCOL E1 to E3).
+//! and overtaken (PROTOCOL E1 to E4).
 
 use super::node::{Death, NodeInput};
 use super::oracle::{Violation, ensure};
@@ -9,7 +9,7 @@ use crate::agent::sharing::{ShareAnswer, ShareRequest};
 use crate::base::limits::COPY_WANTED_MS;
 use crate::base::report::ReportedAlarm;
 use crate::management::view::ClusterView;
-use crate::replication::shared::{RelayedReply, RelayedRequest};
+use crate::replication::shared::{CopyName, RelayedReply, RelayedRequest, Serial};
 use crate::storage::simulated_disk::Unsynced;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -27,6 +27,8 @@ pub(super) struct SimSharing {
     open: BTreeMap<ReplyTo, Purpose>,
     /// The messages of the relayed requests that a member has carried out, or that were refused for certain.
     ended: BTreeSet<Vec<u8>>,
+    /// The version of the last push.
+    pushed: Option<(CopyName, Serial)>,
 }
 
 enum Purpose {
@@ -34,6 +36,8 @@ enum Purpose {
     Relay(Vec<u8>),
     /// A push of this round, until it is confirmed.
     Push(u8),
+    /// The end of a version that was adopted.
+    Adoption,
 }
 
 impl World {
@@ -96,29 +100,49 @@ impl World {
     fn replicate_state(&mut self, members: &[usize]) -> Result<(), Violation> {
         let [writer, restarted, _, ..] = *members else { return Ok(()) };
         self.network.weather.stray = STRAY;
-        for round in 0..=ROUNDS {
+        for round in 0..ROUNDS {
             let request = ShareRequest::Push(APPLICATION.into(), vec![round]);
             self.ask_to_share(writer, request, Some(Purpose::Push(round)));
             self.run_until(self.time + 5 * MS)?;
         }
         self.network.weather.clear();
         self.run_until(self.time + COPY_WANTED_MS * MS + SETTLE_US)?;
+
+        // The writer was only taken for dead, and goes on.
+        self.end_adopted(restarted, members)?;
+        let request = ShareRequest::Push(APPLICATION.into(), vec![ROUNDS]);
+        self.ask_to_share(writer, request, Some(Purpose::Push(ROUNDS)));
+        self.run_until(self.time + SETTLE_US)?;
+
         self.nodes[writer].is_gone = true;
         for n in [writer, restarted] {
             self.kill(n, Death { unsynced: Unsynced::Lost, power: false, down_us: 100 * MS })?;
         }
         self.run_until(self.time + SETTLE_US)?;
-        let waits = self.sharing.open.values().any(|it| matches!(it, Purpose::Push(_)));
+        let waits =
+            self.sharing.open.values().any(|it| matches!(it, Purpose::Push(_) | Purpose::Adoption));
         ensure("V2", !waits, || "a push has no outcome".to_owned())?;
         members.iter().filter(|n| **n != writer).try_for_each(|n| {
             ensure("V21", self.holds(*n, ROUNDS), || format!("{n} lacks the last state"))
         })
     }
 
+    /// Lets a node declare the last version adopted, and checks that it ends on all members (V23).
+    fn end_adopted(&mut self, adopter: usize, members: &[usize]) -> Result<(), Violation> {
+        let (name, serial) = self.sharing.pushed.clone().expect("a push");
+        self.ask_to_share(adopter, ShareRequest::Adopted(name, serial), Some(Purpose::Adoption));
+        self.run_until(self.time + SETTLE_US)?;
+        members.iter().try_for_each(|n| {
+            ensure("V23", !self.holds(*n, 0), || format!("{n} still shows state that was adopted"))
+        })
+    }
+
     /// Returns whether readers of a node see the state of this round, or of a later one.
     fn holds(&self, n: usize, round: u8) -> bool {
         let shown = self.nodes[n].life.as_ref().and_then(|life| life.shown.as_ref());
-        shown.is_some_and(|it| it.view.copies.values().any(|copy| copy.bytes[0] >= round))
+        shown.is_some_and(|it| {
+            it.view.copies.values().any(|copy| copy.bytes.first() >= Some(&round))
+        })
     }
 
     fn majority_holds(&self, round: u8) -> bool {
@@ -136,7 +160,8 @@ impl World {
         answer: &Answer,
     ) -> Result<bool, Violation> {
         let Some(purpose) = self.sharing.open.remove(&reply) else { return Ok(false) };
-        let property = if let Purpose::Push(_) = purpose { "S41" } else { "S40" };
+        let property =
+            if let Purpose::Push(_) | Purpose::Adoption = purpose { "S41" } else { "S40" };
         let is_right = match (purpose, answer) {
             (Purpose::Take, Answer::Shared(ShareAnswer::Asked(asker, request))) => {
                 let message =
@@ -153,10 +178,13 @@ impl World {
                     || self.sharing.ended.insert(sent)
             }
             (Purpose::Push(round), Answer::Shared(ShareAnswer::Pushed(serial))) => {
+                self.sharing.pushed =
+                    Some(((self.nodes[n].incarnation, APPLICATION.into()), *serial));
                 let request = ShareRequest::Confirm(APPLICATION.into(), *serial);
                 self.ask_to_share(n, request, Some(Purpose::Push(round)));
                 true
             }
+            (Purpose::Adoption, Answer::Ok) => !self.majority_holds(0),
             (Purpose::Push(round), Answer::Ok) => self.majority_holds(round),
             (Purpose::Push(_), Answer::Errors(errors)) => {
                 errors[0].app_tag.as_deref() == Some("quorate:outcome-unknown")

@@ -237,6 +237,12 @@ fn planted_bugs_of_votes_of_applications_are_detected() {
 }
 
 #[test]
+fn a_starting_member_leaves_its_vote_to_a_stand_in() {
+    notices("starters-abstain", 3, (118, 500), &["V22"]);
+    notices("stand-in-votes", 3, (118, 500), &["S22"]);
+}
+
+#[test]
 fn planted_bugs_of_views_are_detected() {
     for (rule, hint, by) in [
         ("view-of-origin", 111, "S25"),
@@ -283,6 +289,7 @@ fn planted_bugs_of_seeds_are_detected() {
     }
     for (rule, by) in [
         ("all-seeds-empty", "S31"),
+        ("call-stops-founding", "S31"),
         ("token-gives-role", "S32"),
         ("voters-stay", "S32"),
         ("settings-again", "V13"),
@@ -328,9 +335,12 @@ fn planted_bugs_of_one_device_and_of_sites_are_detected() {
 #[test]
 fn planted_bugs_of_sharing_are_detected() {
     let model = Model::new();
-    for (rule, by) in
-        [("reports-again", "V20"), ("relayed-once", "S40"), ("copy-on-majority", "S41")]
-    {
+    for (rule, by) in [
+        ("reports-again", "V20"),
+        ("relayed-once", "S40"),
+        ("copy-on-majority", "S41"),
+        ("push-outranks-adoption", "S41"),
+    ] {
         let options = Options::new(3).planted(rule).expect("the rule exists");
         let mut seeds = (1012..1200).step_by(17);
         let found = seeds.find_map(|seed| simulate(seed, options, &model, None).violation);

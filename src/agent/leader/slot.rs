@@ -29,7 +29,8 @@ use crate::management::error::{ErrorTag, RequestError};
 use crate::replication::message::{
     DetailedRefusal, PeerMessage, Prepare, PrepareAsk, Verdict, VoteScope,
 };
-use std::collections::BTreeSet;
+use crate::replication::turnout::without_stand_in;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 impl Slot {
@@ -48,6 +49,7 @@ impl Slot {
             amendments: Vec::new(),
             is_busy: false,
             asked: BTreeSet::new(),
+            turnouts: BTreeMap::new(),
         }
     }
 }
@@ -98,7 +100,7 @@ impl Agent {
                 if self.has_other_voters(changed, &slot.voters, missing) {
                     self.restart_vote(now, number);
                 } else if missing.is_empty() && slots.may_decide(number) {
-                    self.close_slot(now, number);
+                    self.end_vote(now, number);
                 }
             }
             VoteStage::Refused(error) => {
@@ -106,6 +108,21 @@ impl Agent {
                 self.fail_slot(now, number, vec![error]);
             }
         }
+    }
+
+    /// Decides a change that nobody has refused, unless a starting application has no stand-in
+    /// (PROTOCOL M8).
+    fn end_vote(&mut self, now: Now, number: u64) {
+        let slot = self.leader.decisions.slots.open.get(&number);
+        let lacking = slot
+            .zip(self.leader.head.state())
+            .and_then(|(slot, head)| without_stand_in(&slot.turnouts, head))
+            .filter(|_| self.rules.hold(Rule::StandInVotes));
+        let Some((member, name)) = lacking else { return self.close_slot(now, number) };
+
+        let refusal = DetailedRefusal { participant: name.to_owned(), ..fault::AWAY.into() };
+        self.refuse_slot(now, number, member, refusal);
+        self.advance_slot(now, number);
     }
 
     /// Asks the next participant that may amend the change. If none is left, begins the vote.
@@ -242,6 +259,12 @@ impl Agent {
             _ if !expected => return,
             Verdict::Yes if slot.deadline().is_some() || slot.below.is_some() => return,
             Verdict::Yes => {}
+            Verdict::YesWith(turnout) => {
+                slot.turnouts.insert(member, turnout);
+                if slot.deadline().is_some() || slot.below.is_some() {
+                    return;
+                }
+            }
             Verdict::Amend(edit) if matches!(ask, PrepareAsk::Rewrite { .. }) => {
                 self.amend(now, number, member, edit);
             }

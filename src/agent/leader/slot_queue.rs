@@ -11,6 +11,7 @@ use crate::base::time::Timestamp;
 use crate::datastore::edit::Edit;
 use crate::management::error::RequestError;
 use crate::replication::message::Verdict;
+use crate::replication::turnout::Turnout;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
@@ -49,6 +50,8 @@ pub(super) struct Slot {
     pub(super) is_busy: bool,
     /// The members that were asked. They must be told if the vote ends without a decision.
     pub(super) asked: BTreeSet<Incarnation>,
+    /// The required applications of the members that have agreed.
+    pub(super) turnouts: BTreeMap<Incarnation, Turnout>,
 }
 
 /// The stage of a vote.

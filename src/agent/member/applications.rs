@@ -11,7 +11,7 @@ use crate::base::rules::Rule;
 use crate::base::time::{Now, Timestamp};
 use crate::replication::state::FIRST_APPLICATION;
 use crate::yang::schema::NodeId;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// The applications of this member, by their numbers in the log.
 ///
@@ -24,7 +24,7 @@ pub(super) struct Applications {
     pub(super) attached: BTreeMap<u32, Application>,
     next_number: u32,
     /// The required applications that have not taken part in this boot.
-    unseen: Vec<String>,
+    pub(super) unseen: Vec<String>,
 }
 
 /// An application that is connected, or was connected a short time ago.
@@ -113,6 +113,13 @@ impl Applications {
         })
     }
 
+    /// Returns the names of the required applications with these numbers that take part.
+    pub(super) fn present_among(&self, numbers: &[u32]) -> BTreeSet<String> {
+        let required = numbers.iter().filter_map(|number| self.required.get(number));
+        let names = required.map(|(name, _)| name);
+        names.filter(|name| self.missing().all(|(missing, _)| missing != *name)).cloned().collect()
+    }
+
     /// Records the answer to a call, if it was a call to an application. `awaited` is this call if
     /// a question still waits for it.
     pub(super) fn answered(&mut self, now: Now, call: CallId, awaited: Option<CallId>) {
@@ -199,16 +206,9 @@ impl Agent {
             let Some(it) = attached.get_mut(&number) else { continue };
             unseen.retain(|name| *name != it.registration.name);
             it.presence = Attendance::Voting;
+            self.view_is_stale = true;
             self.effects.hooks.push(HookCall { participant: it.connection, call: Hook::Voting });
         }
-    }
-
-    /// Returns the required applications whose absence blocks nothing yet, so that scaling out fails no
-    /// change (PROTOCOL M7).
-    pub(in crate::agent) fn excused_applications(&self) -> &[String] {
-        let is_added = self.parameters.seeds.count > 0
-            && self.state.role_of(self.parameters.incarnation).stays_learner;
-        if is_added { &self.member.participants.applications.unseen } else { &[] }
     }
 
     /// Returns whether the applied log lists this number for this boot.

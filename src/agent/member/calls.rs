@@ -12,6 +12,7 @@ use crate::agent::member::participants::{
 };
 use crate::api::hook::{CallId, Hook, HookAnswer, HookCall, Proposed};
 use crate::base::ids::Revision;
+use crate::base::level::SAFE_UPDATES;
 use crate::base::limits::{PREPARE_LEASE_MS, VOTER_QUICK_MS};
 use crate::base::rules::Rule;
 use crate::base::time::Now;
@@ -104,10 +105,11 @@ impl Agent {
         answering.progress = AskingStage::Agreed;
         answering.until = now.monotonic.plus_ms(PREPARE_LEASE_MS);
         let (leader, question) = (answering.leader, answering.question.id());
+        let verdict = answering.agreement();
         if question.ask != PrepareAsk::Prepare {
             self.member.participants.answering.remove(&slot);
         }
-        self.send_verdict(leader, question, Verdict::Yes);
+        self.send_verdict(leader, question, verdict);
         false
     }
 
@@ -129,6 +131,10 @@ impl Agent {
         let calls = participants.answering.get(&slot).map(|it| participants.calls_for(it));
         if let Some((answering, calls)) = participants.answering.get_mut(&slot).zip(calls) {
             (answering.progress, answering.to_ask) = (AskingStage::Asking, calls);
+            if self.state.level >= SAFE_UPDATES {
+                answering.turnout.present =
+                    participants.applications.present_among(&answering.voters);
+            }
         }
         !self.refuse_for_missing(slot)
     }
@@ -144,14 +150,27 @@ impl Agent {
         if is_first && question.session.is_none() || !self.rules.hold(Rule::RequiredBlocks) {
             return false;
         }
-        let missing = participants
-            .applications
-            .missing()
-            .filter(|(name, _)| !self.excused_applications().contains(name))
-            .find(|(_, data)| data.is_altered(&self.schema, [&question.before, &question.after]));
-        let Some(participant) = missing.map(|(name, _)| name.clone()) else { return false };
-        self.end_question(slot, Verdict::No { participant, reason: AWAY.to_owned() });
-        true
+
+        let mut starting = Vec::new();
+        let missing: Vec<_> = participants.applications.missing().collect();
+        for (name, data) in missing {
+            if self.is_new_learner_without(name)
+                || !data.is_altered(&self.schema, [&question.before, &question.after])
+            {
+                continue;
+            }
+            if !self.may_abstain(name, data, question) {
+                let verdict = Verdict::No { participant: name.clone(), reason: AWAY.to_owned() };
+                self.end_question(slot, verdict);
+                return true;
+            }
+            starting.push(name.clone());
+        }
+
+        if let Some(answering) = self.member.participants.answering.get_mut(&slot) {
+            answering.turnout.starting.extend(starting);
+        }
+        false
     }
 
     /// Calls a participant. Returns false if it is away.

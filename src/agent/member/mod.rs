@@ -3,6 +3,7 @@
 
 mod applications;
 mod applied;
+mod awaited;
 mod calls;
 mod commit_index;
 mod departure;

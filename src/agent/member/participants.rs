@@ -14,6 +14,7 @@ use crate::base::time::{Now, Timestamp};
 use crate::datastore::running::Running;
 use crate::replication::message::{PrepareAsk, Verdict};
 use crate::replication::state::{FIRST_PIPELINED, RegisteredParticipant};
+use crate::replication::turnout::Turnout;
 use crate::yang::path::{InstancePath, InstanceStep, Selector};
 use crate::yang::schema::NodeId;
 use crate::yang::tree::{KeyPath, Tree};
@@ -80,12 +81,24 @@ pub(super) struct Answering {
     /// The numbers of the participants that the change concerns.
     pub(super) voters: Vec<u32>,
     pub(super) progress: AskingStage,
+    pub(super) turnout: Turnout,
     pub(super) to_ask: VecDeque<(CallKind, u32)>,
     pub(super) asked: Option<OpenCall>,
     /// The calls of `Prepare`, including an unanswered one.
     pub(super) prepared: Vec<(ParticipantId, CallId)>,
     /// The time at which the change is released if nothing happens.
     pub(super) until: Timestamp,
+}
+
+impl Answering {
+    /// Returns the answer after all participants have agreed.
+    pub(super) fn agreement(&self) -> Verdict {
+        let is_rewrite = matches!(self.question.ask, PrepareAsk::Rewrite { .. });
+        if is_rewrite || self.turnout == Turnout::default() {
+            return Verdict::Yes;
+        }
+        Verdict::YesWith(self.turnout.clone())
+    }
 }
 
 /// How far the participants have come with a question.

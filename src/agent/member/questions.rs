@@ -13,6 +13,7 @@ use crate::base::rules::Rule;
 use crate::base::time::Now;
 use crate::datastore::running::Running;
 use crate::replication::message::{PeerMessage, Prepare, PrepareAsk, Verdict};
+use crate::replication::turnout::Turnout;
 use crate::yang::tree::decode_diff;
 use std::collections::VecDeque;
 
@@ -135,7 +136,7 @@ impl Agent {
         let answering = &self.member.participants.answering;
         if let Some(known) = answering.get(&slot).filter(|known| known.question.id() == id) {
             if known.progress == AskingStage::Agreed {
-                self.send_verdict(leader, id, Verdict::Yes);
+                self.send_verdict(leader, id, known.agreement());
             }
             return;
         }
@@ -163,6 +164,7 @@ impl Agent {
             question,
             voters,
             progress: AskingStage::NotBegun,
+            turnout: Turnout::default(),
             to_ask: VecDeque::new(),
             asked: None,
             prepared: Vec::new(),
@@ -205,6 +207,7 @@ impl Agent {
                 Verdict::No { participant: refusal.participant, reason: refusal.reason }
             }
             Verdict::Yes
+            | Verdict::YesWith(_)
             | Verdict::Amend(_)
             | Verdict::Stale
             | Verdict::No { .. }

@@ -6,21 +6,20 @@ use crate::base::ids::Incarnation;
 use crate::base::limits::COPY_CONFIRMED_MS;
 use crate::base::rules::Rule;
 use crate::base::time::Timestamp;
-use crate::replication::shared::Serial;
-use smol_str::SmolStr;
+use crate::replication::shared::{CopyName, Serial};
 use std::collections::BTreeMap;
 
 /// The pushes of this member that wait, and the versions of its state that the connected members hold.
 #[derive(Debug, Default)]
 pub(super) struct Confirmations {
     waiting: Vec<WaitingPush>,
-    held: BTreeMap<(Incarnation, SmolStr), Serial>,
+    held: BTreeMap<(Incarnation, CopyName), Serial>,
 }
 
 #[derive(Debug)]
 struct WaitingPush {
     reply: ReplyTo,
-    application: SmolStr,
+    name: CopyName,
     serial: Serial,
     until: Timestamp,
 }
@@ -30,23 +29,27 @@ impl Confirmations {
         &mut self,
         around: &mut Surroundings<'_>,
         reply: ReplyTo,
-        application: SmolStr,
+        name: CopyName,
         serial: Serial,
     ) {
         let until = around.now.plus_ms(COPY_CONFIRMED_MS);
-        self.waiting.push(WaitingPush { reply, application, serial, until });
+        self.waiting.push(WaitingPush { reply, name, serial, until });
         self.settle(around);
     }
 
-    /// Records that a member holds this version of the state of an application of this member.
+    pub(super) fn waits_for(&self, name: &CopyName) -> bool {
+        self.waiting.iter().any(|push| push.name == *name)
+    }
+
+    /// Records that a member holds this version of state that this member has pushed or adopted.
     pub(super) fn heard(
         &mut self,
         around: &mut Surroundings<'_>,
         from: Incarnation,
-        application: SmolStr,
+        name: CopyName,
         serial: Serial,
     ) {
-        let held = self.held.entry((from, application)).or_default();
+        let held = self.held.entry((from, name)).or_default();
         *held = serial.max(*held);
         self.settle(around);
     }
@@ -58,7 +61,9 @@ impl Confirmations {
 
     /// Answers the pushes that a majority holds, and those whose time is over.
     pub(super) fn settle(&mut self, around: &mut Surroundings<'_>) {
-        self.held.retain(|(holder, _), _| around.connected.contains(holder));
+        self.held.retain(|(holder, name), _| {
+            around.connected.contains(holder) && !around.was_removed(name.0)
+        });
         for push in std::mem::take(&mut self.waiting) {
             if self.has_majority(around, &push) || !around.rules.hold(Rule::CopyOnMajority) {
                 around.answer(push.reply, Answer::Ok);
@@ -77,7 +82,7 @@ impl Confirmations {
     fn has_majority(&self, around: &Surroundings<'_>, push: &WaitingPush) -> bool {
         let holds = |voter: &&Incarnation| {
             **voter == around.own
-                || self.held.get(&(**voter, push.application.clone())) >= Some(&push.serial)
+                || self.held.get(&(**voter, push.name.clone())) >= Some(&push.serial)
         };
         let most = |voters: &[Incarnation]| voters.iter().filter(holds).count() > voters.len() / 2;
         most(&around.conf.voters) && (!around.conf.is_joint() || most(&around.conf.voters_outgoing))
@@ -95,12 +100,17 @@ mod tests {
         let of = |voters: &[u64]| voters.iter().copied().map(Incarnation).collect();
         (bench.conf.voters, bench.conf.voters_outgoing) = (of(voters), of(outgoing));
         let serial = |number| Serial { boot: 1, number };
-        confirmations.wait(&mut bench.around(), ReplyTo(1), "leases".into(), serial(5));
+        confirmations.wait(
+            &mut bench.around(),
+            ReplyTo(1),
+            (Incarnation(1), "leases".into()),
+            serial(5),
+        );
         for (from, number) in held {
             confirmations.heard(
                 &mut bench.around(),
                 Incarnation(*from),
-                "leases".into(),
+                (Incarnation(1), "leases".into()),
                 serial(*number),
             );
         }

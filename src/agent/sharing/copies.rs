@@ -1,11 +1,14 @@
 //! Keeps the replicated state of applications on all members (PROTOCOL E3). The agent does not look into it.
 
+mod adoption;
+
 use super::audience::Audience;
 use super::confirmations::Confirmations;
 use super::{ShareAnswer, Surroundings};
 use crate::agent::event::{Answer, ReplyTo};
 use crate::base::ids::Incarnation;
 use crate::base::limits::{COPIES_BYTES_MAX, COPIES_MAX, COPY_ORPHAN_MS, COPY_WANTED_MS};
+use crate::base::rules::Rule;
 use crate::base::time::Timestamp;
 use crate::management::copies::{StateCopies, StateCopy};
 use crate::management::error::{ErrorTag, ErrorType, RequestError};
@@ -88,12 +91,14 @@ impl CopyStore {
         if let Err(error) = self.check(around, &name, bytes.len()) {
             return around.refuse(reply, error);
         }
+        if around.rules.hold(Rule::PushOutranksAdoption) {
+            // The serial after each version is reserved for its adoption (E4).
+            self.last.advance(around.boot);
+        }
         let serial = self.last.advance(around.boot);
         self.store(around, name.clone(), serial, StateCopy::new(bytes, around.now, 0));
         if around.may_send() {
-            for to in around.connected {
-                around.send(*to, SharedMessage::Holds(vec![(name.clone(), serial)]));
-            }
+            announce(around, &name, serial);
         }
         around.answer(reply, Answer::Shared(ShareAnswer::Pushed(serial)));
     }
@@ -131,7 +136,7 @@ impl CopyStore {
         application: SmolStr,
         serial: Serial,
     ) {
-        self.confirmations.wait(around, reply, application, serial);
+        self.confirmations.wait(around, reply, (around.own, application), serial);
     }
 
     fn store(
@@ -161,8 +166,8 @@ impl CopyStore {
         all: Vec<(CopyName, Serial)>,
     ) {
         for (name, serial) in all {
-            if name.0 == around.own {
-                self.confirmations.heard(around, from, name.1.clone(), serial);
+            if name.0 == around.own || self.confirmations.waits_for(&name) {
+                self.confirmations.heard(around, from, name.clone(), serial);
             }
             self.want(around, name, (serial, from));
         }
@@ -204,8 +209,12 @@ impl CopyStore {
         copy: StateCopy,
     ) {
         if self.lacks(around, &name, serial) {
+            let is_adopted = copy.is_adopted();
             self.store(around, name.clone(), serial, copy);
-            if around.connected.contains(&name.0) {
+            if is_adopted {
+                // Any member may be the one that waits for this.
+                announce(around, &name, serial);
+            } else if around.connected.contains(&name.0) {
                 around.send(name.0, SharedMessage::Holds(vec![(name.clone(), serial)]));
             }
         }
@@ -269,6 +278,13 @@ impl CopyStore {
         for to in self.audience.take_untold(around.connected) {
             around.send(to, SharedMessage::Holds(self.serials.clone().into_iter().collect()));
         }
+    }
+}
+
+/// Tells all connected members that this one holds a version.
+fn announce(around: &mut Surroundings<'_>, name: &CopyName, serial: Serial) {
+    for to in around.connected {
+        around.send(*to, SharedMessage::Holds(vec![(name.clone(), serial)]));
     }
 }
 

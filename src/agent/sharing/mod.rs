@@ -34,7 +34,7 @@ use crate::management::copies::{StateCopies, StateCopy};
 use crate::management::error::{ErrorTag, ErrorType, RequestError};
 use crate::raft::ConfState;
 use crate::replication::message::PeerMessage;
-use crate::replication::shared::{RelayedReply, RelayedRequest, Serial, SharedMessage};
+use crate::replication::shared::{CopyName, RelayedReply, RelayedRequest, Serial, SharedMessage};
 use crate::replication::state::State;
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
@@ -66,6 +66,11 @@ pub(crate) enum ShareRequest {
     Push(SmolStr, #[serde(with = "serde_bytes")] Vec<u8>),
     /// The answer is `Ok` when a majority holds the version from `Pushed`, or else `Errors`.
     Confirm(SmolStr, Serial),
+    /// An application wants to adopt its state of a dead member. The answer is `Orphan` or `Errors`.
+    FindOrphan { member: SmolStr, application: SmolStr },
+    /// A majority holds the data from `Orphan` as state of this member, so that version ends. The answer is
+    /// `Ok` when a majority knows that, or else `Errors`.
+    Adopted(CopyName, Serial),
 }
 
 /// An answer to a `ShareRequest`.
@@ -74,6 +79,7 @@ pub(crate) enum ShareAnswer {
     Replied { bytes: Vec<u8>, is_error: bool },
     Asked(Asker, Box<RelayedRequest>),
     Pushed(Serial),
+    Orphan(CopyName, Serial, Arc<Vec<u8>>),
 }
 
 /// The member that has relayed a request, and the serial of the request.
@@ -183,6 +189,13 @@ impl Sharing {
             ShareRequest::Relay(member, request) => self.relay.ask(around, reply, &member, request),
             ShareRequest::Push(name, bytes) => self.copies.push(around, reply, name, bytes),
             ShareRequest::Confirm(name, serial) => self.copies.confirm(around, reply, name, serial),
+            ShareRequest::FindOrphan { member, application } => {
+                match self.copies.orphan(around, &member, application) {
+                    Ok(orphan) => around.answer(reply, Answer::Shared(orphan)),
+                    Err(error) => around.refuse(reply, error),
+                }
+            }
+            ShareRequest::Adopted(name, serial) => self.copies.adopted(around, reply, name, serial),
             ShareRequest::NextRequest => self.relay.take_next(around, reply),
             ShareRequest::Reply(Asker(to, serial), message) => {
                 around.send(to, SharedMessage::Reply(serial, message));

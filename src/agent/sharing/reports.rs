@@ -100,6 +100,18 @@ impl KnownReports {
             .collect()
     }
 
+    /// Returns whether another member reports this alarm.
+    pub(in crate::agent) fn has_alarm(
+        &self,
+        member: Incarnation,
+        id: &str,
+        resource: &str,
+    ) -> bool {
+        self.others.get(&member).is_some_and(|(_, report)| {
+            report.alarms.iter().any(|alarm| alarm.id == id && alarm.resource == resource)
+        })
+    }
+
     /// Returns one wait for each member and step. If the member names an application, that one is returned.
     pub(in crate::agent) fn waits(&self) -> Vec<CommitWait> {
         let others = self.others.values().flat_map(|(_, report)| &report.waits);

@@ -26,3 +26,5 @@ pub(crate) const COPY_CONFIRMED_MS: u64 = 5_000;
 pub(crate) const COPY_WANTED_MS: u64 = 10_000;
 /// Milliseconds for which the replicated state of a removed member waits for a new member of the same name.
 pub(crate) const COPY_ORPHAN_MS: u64 = 10_000;
+/// Milliseconds for which a contact with a member of another cluster is an alarm.
+pub(crate) const FOREIGN_MEMBER_MS: u64 = 10_000;

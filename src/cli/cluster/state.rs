@@ -180,6 +180,16 @@ pub(super) fn read(client: &mut NetconfClient, part: &str) -> anyhow::Result<Opt
     Ok(reply.child("data").and_then(|data| data.all("cluster-state").next()).cloned())
 }
 
+/// Returns the cause of an alarm with this id, if the node has one.
+pub(in crate::cli) fn alarm_cause(
+    client: &mut NetconfClient,
+    id: &str,
+) -> anyhow::Result<Option<String>> {
+    let Some(state) = read(client, "alarm")? else { return Ok(None) };
+    let alarm = state.all("alarm").find(|alarm| alarm.value("id") == Some(id));
+    Ok(alarm.and_then(|alarm| alarm.value("cause")).map(str::to_owned))
+}
+
 /// Reads the whole state.
 pub(in crate::cli) fn status(client: &mut NetconfClient) -> anyhow::Result<ClusterStatus> {
     Ok(ClusterStatus::of(&read(client, "")?.context("the agent has no cluster-state")?))

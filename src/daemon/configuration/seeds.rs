@@ -4,9 +4,10 @@ use super::{Overrides, file, list, read};
 use crate::base::limits::{LEARNER_TIMEOUT_S, MEMBERS_MAX, SEED_SECRET_BYTES_MIN};
 use crate::peer::authority::fingerprint;
 use crate::peer::seeds::ClusterSecret;
+use crate::runtime::host::has_dual_stack;
 use anyhow::Context;
 use std::collections::BTreeSet;
-use std::net::SocketAddr;
+use std::net::{SocketAddr, SocketAddrV4};
 use std::path::PathBuf;
 
 /// `seeds`, and the settings that belong to it.
@@ -44,7 +45,13 @@ impl SeedSettings {
     /// Returns the default for `listen`: all addresses, with the port of the first seed.
     pub(super) fn listen(&self) -> Option<SocketAddr> {
         let (host, port) = self.addresses.first()?.rsplit_once(':')?;
-        let any = if host.starts_with('[') { "[::]" } else { "0.0.0.0" };
+        // A name can stand for an address of either family.
+        let may_be_ipv6 = self.addresses.iter().any(|seed| seed.parse::<SocketAddrV4>().is_err());
+        let any = if host.starts_with('[') || may_be_ipv6 && has_dual_stack() {
+            "[::]"
+        } else {
+            "0.0.0.0"
+        };
         format!("{any}:{port}").parse().ok()
     }
 

@@ -8,6 +8,8 @@ use std::path::Path;
 
 /// The beginnings of the names of the agent's files. Other files are not ours to delete.
 const OWN_FILES: &[&str] = &[
+    "addresses",
+    "called-by",
     "capabilities",
     "committed",
     "discarded-",

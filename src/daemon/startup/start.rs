@@ -235,6 +235,7 @@ pub(crate) fn start(
         listen: settings.cluster.listen_or_default(),
         members,
         contacts: settings.cluster.contacts.clone(),
+        seeds: settings.cluster.seeds.iter().flat_map(|seeds| seeds.addresses.clone()).collect(),
         terms: peer::join::JoinTerms { datastores: settings.datastores.to_string(), secret },
         disk: Arc::clone(&disk),
         schema: Arc::clone(schema),

@@ -1,8 +1,8 @@
 //! Alarms about applications that are away, or that could not apply a change.
 
 use super::AlarmSeverity::{Major, Minor};
-use super::NodeAlarm;
 use super::members::is_this_node;
+use super::{APPLICATION_AWAITED, APPLICATION_MISSING, NodeAlarm};
 use crate::management::view::{ApplicationPresence, ApplicationState, ClusterState, NodePhase};
 
 const SEE: &str = "See: quorate applications";
@@ -14,7 +14,14 @@ pub(super) fn alarms(state: &ClusterState, applications: &[ApplicationState]) ->
     let is_asked = state.leader.is_some() && !is_full && !is_out;
     let is_needed =
         |it: &ApplicationState| is_asked && !state.excused_applications.contains(&it.name);
-    applications.iter().flat_map(|it| [away(it, is_needed(it)), failed(it)]).flatten().collect()
+    let own = applications.iter().flat_map(|it| [away(it, is_needed(it)), failed(it)]).flatten();
+    own.chain(state.awaited_applications.iter().map(|name| awaited(name))).collect()
+}
+
+fn awaited(name: &str) -> NodeAlarm {
+    let cause =
+        format!("This node is not ready until the required application {name} has attached.");
+    Minor.alarm(APPLICATION_AWAITED, name, cause, "Meanwhile, use a member on which it runs.")
 }
 
 /// Reports an application that takes no part. `is_asked` states whether changes need the vote of its member.
@@ -38,7 +45,7 @@ fn away(application: &ApplicationState, is_asked: bool) -> Option<NodeAlarm> {
             let cause = format!(
                 "The application {name} has not been connected since {since}. Its users cannot log in."
             );
-            return Some(Major.alarm("application-missing", name, cause, start));
+            return Some(Major.alarm(APPLICATION_MISSING, name, cause, start));
         }
         (ApplicationPresence::Absent, false) if *revisions_behind > 0 => {
             let cause = format!(
@@ -55,7 +62,7 @@ fn away(application: &ApplicationState, is_asked: bool) -> Option<NodeAlarm> {
     let cause = format!("The required application {name} {away} since {since}.{consequence}");
     Some(NodeAlarm {
         blocks_changes: is_asked,
-        ..Major.alarm("application-missing", name, cause, remedy)
+        ..Major.alarm(APPLICATION_MISSING, name, cause, remedy)
     })
 }
 

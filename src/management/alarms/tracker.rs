@@ -1,7 +1,7 @@
 //! Decides when an alarm is raised and cleared, so that a short or flapping cause does not flood the
 //! log and the notifications (CLUSTER I1).
 
-use super::NodeAlarm;
+use super::{APPLICATION_MISSING, NodeAlarm};
 use crate::base::limits::{ALARM_CLEAR_MS, ALARM_RAISE_MS, ALARM_START_MS, REPORTED_ALARMS_MAX};
 use crate::base::report::ReportedAlarm;
 use crate::base::time::{Now, Timestamp, WallTime};
@@ -88,13 +88,15 @@ impl AlarmTracker {
         let mut all = Vec::new();
         for alarm in alarms {
             let key = (alarm.id, alarm.resource.clone());
-            if alarm.blocks_changes {
+            // Starting members must know at once who cannot vote in their place (PROTOCOL M8).
+            let is_urgent = alarm.blocks_changes || alarm.id == APPLICATION_MISSING;
+            if is_urgent {
                 let due = Some(now.monotonic.plus_ms(self.patience_ms()));
                 let cause =
                     TrackedCause { alarm: alarm.clone(), began: now, due, absent_since: None };
                 self.causes.entry(key.clone()).or_insert(cause);
             }
-            let known = self.causes.get(&key).filter(|it| it.due.is_none() || alarm.blocks_changes);
+            let known = self.causes.get(&key).filter(|it| it.due.is_none() || is_urgent);
             all.extend(known.map(|known| reported(alarm, known.began.wall)));
         }
         all.sort_by_key(|it| !it.blocks_changes);

@@ -38,6 +38,7 @@ async fn a_received_snapshot_is_durable_and_decoded_and_both_sides_know_it() {
         listen,
         members: MemberList::default(),
         contacts: Vec::new(),
+        seeds: Vec::new(),
         disk,
         schema: schema(),
     });

@@ -11,8 +11,9 @@ use crate::management::operational::device::DeviceReport;
 use crate::runtime::clock;
 use crate::runtime::handle::AgentHandle;
 use crate::service::not_ready;
+use crate::yang::path::InstancePath;
 use crate::yang::schema::NodeId;
-use crate::yang::tree::Container;
+use crate::yang::tree::{Container, KeyPath, Tree};
 use std::sync::{Arc, Mutex, Weak};
 use tokio::sync::OnceCell;
 
@@ -35,7 +36,8 @@ struct KnownCopy {
 /// A push that this member holds, but perhaps no other one yet.
 pub(crate) struct UnconfirmedPush {
     agent: AgentHandle,
-    request: ShareRequest,
+    /// Each is sent when the one before has succeeded.
+    requests: Vec<ShareRequest>,
 }
 
 impl ReplicatedState {
@@ -60,11 +62,70 @@ impl ReplicatedState {
         match self.agent.ask(SessionEvent::Share(request)).await {
             Some(Answer::Shared(ShareAnswer::Pushed(serial))) => {
                 let request = ShareRequest::Confirm(application.into(), serial);
-                Ok(UnconfirmedPush { agent: self.agent.clone(), request })
+                Ok(UnconfirmedPush { agent: self.agent.clone(), requests: vec![request] })
             }
             Some(Answer::Refused(why)) => Err(not_ready(why)),
             other => Err(error_of(other)),
         }
+    }
+
+    /// Returns the state of an application on a dead member, and the request that ends it there.
+    ///
+    /// # Errors
+    /// The state cannot be adopted.
+    pub(super) async fn orphan(
+        &self,
+        member: &str,
+        application: &str,
+    ) -> Result<(Arc<Vec<u8>>, ShareRequest), RequestError> {
+        let request =
+            ShareRequest::FindOrphan { member: member.into(), application: application.into() };
+        match self.agent.ask(SessionEvent::Share(request)).await {
+            Some(Answer::Shared(ShareAnswer::Orphan(name, serial, bytes))) => {
+                Ok((bytes, ShareRequest::Adopted(name, serial)))
+            }
+            Some(Answer::Refused(why)) => Err(not_ready(why)),
+            other => Err(error_of(other)),
+        }
+    }
+
+    /// Checks the removals of an application that have not changed its own state.
+    ///
+    /// # Errors
+    /// It has pushed one of these nodes on another member, so readers would still see the node.
+    pub(super) async fn check_removals(
+        &self,
+        application: &str,
+        missed: &[(InstancePath, KeyPath)],
+    ) -> Result<(), RequestError> {
+        if missed.is_empty() {
+            return Ok(());
+        }
+
+        let view = self.agent.view();
+        let known = self.known(view.copies.values().map(|copy| &copy.bytes));
+        for (((writer, name), copy), known) in view.copies.iter().zip(known) {
+            if writer.0 == view.cluster.incarnation || name != application || copy.is_adopted() {
+                continue;
+            }
+            let root = known.root.get_or_init(|| self.decode(name, Arc::clone(&copy.bytes))).await;
+            let tree = Tree { root: root.clone().unwrap_or_default(), seed: self.worker.seed };
+            let Some((path, _)) = missed.iter().find(|(_, keys)| tree.has(keys)) else { continue };
+
+            let message =
+                match view.cluster.members.iter().find(|member| member.incarnation == writer.0) {
+                    Some(member) => format!(
+                        "the node belongs to {}: if that member is dead, adopt its state first",
+                        member.name
+                    ),
+                    None => {
+                        "the node belongs to a removed member, whose state ends soon".to_owned()
+                    }
+                };
+            return Err(RequestError::new(ErrorType::Application, ErrorTag::InUse, message)
+                .at(path.clone()));
+        }
+        Ok(())
     }
 
     /// Adds the copies that have a node which a read `needs`. The newest comes first, so that its values count.
@@ -146,15 +207,24 @@ impl ReplicatedState {
 }
 
 impl UnconfirmedPush {
+    /// Adds a request that must wait until a majority holds the state.
+    pub(super) fn followed_by(mut self, request: ShareRequest) -> Self {
+        self.requests.push(request);
+        self
+    }
+
     /// Waits until a majority holds the state.
     ///
     /// # Errors
     /// That is not known in time. The state may still reach the other members.
     pub(crate) async fn confirmed(self) -> Result<(), RequestError> {
-        match self.agent.ask(SessionEvent::Share(self.request)).await {
-            Some(Answer::Ok) => Ok(()),
-            other => Err(error_of(other)),
+        for request in self.requests {
+            match self.agent.ask(SessionEvent::Share(request)).await {
+                Some(Answer::Ok) => {}
+                other => return Err(error_of(other)),
+            }
         }
+        Ok(())
     }
 }
 

@@ -1,5 +1,6 @@
 //! The table of the state and the operations that applications offer (APPLICATIONS P13 to P17).
 
+mod adoption;
 mod copies;
 pub(crate) mod handler;
 pub(crate) mod logins;
@@ -15,7 +16,9 @@ use super::applications::link::ApplicationLink;
 use super::computations::Computations;
 use crate::application::copy::encode_copy;
 use crate::application::offers::Offers;
-use crate::application::state::{FailedProvider, ProvidedState, PushedTrees, pushed};
+use crate::application::state::{
+    FailedProvider, ProvidedState, PushedTrees, member_to_adopt, pushed,
+};
 use crate::application::state_tree::StateTree;
 use crate::base::limits::PUSH_QUEUE_MAX;
 use crate::base::limits::{OPERATION_CALLS_MAX, PUSHED_STATE_BYTES_MAX, SHORT_MESSAGE_BYTES};
@@ -369,6 +372,10 @@ impl Offered {
         &self,
         params: String,
     ) -> Result<Option<UnconfirmedPush>, RequestError> {
+        if let Some(member) = member_to_adopt(&params) {
+            return self.adopt(&member).await.map(Some);
+        }
+
         let Device { worker, table, copies, .. } = &self.device;
         self.device.remove_expired();
         let own = |table: &DeviceTable| {
@@ -381,7 +388,7 @@ impl Offered {
         let bytes =
             params.len().max(local.bytes() / BYTES_FREED_PER_BYTE_PARSED).max(replicated.bytes());
         let apply = move |schema: &Schema| {
-            let old = PushedTrees { local, replicated, replicates: false };
+            let old = PushedTrees { local, replicated, ..PushedTrees::default() };
             let new = pushed(schema, seed, &offers, old, &params)?;
             let tree = || Tree { root: new.replicated.root.clone(), seed };
             let copy =
@@ -389,6 +396,7 @@ impl Offered {
             copy.transpose().map(|copy| (new, copy))
         };
         let (new, copy) = worker.run(&self.name, bytes, apply).await?;
+        copies.check_removals(&self.name, &new.missed).await?;
         let mut unconfirmed = None;
         if let Some(copy) = copy {
             self.check_room(&lock(table), &new.local)?;

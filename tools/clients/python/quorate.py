@@ -210,6 +210,10 @@ class Application:
         op = "remove" if value is None else "replace"
         self.request("state", edits=[_members(path=path, op=op, value=value)])
 
+    def adopt(self, member: str) -> None:
+        """Takes over the replicated state that this application has pushed on a dead member."""
+        self.request("state", adopt=member)
+
     def request(self, method, **parameters):
         """Sends any request from any thread, also without `run`, and returns the result.
 

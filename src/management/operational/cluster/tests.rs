@@ -106,6 +106,9 @@ fn leader() -> ClusterState {
         served_models: Default::default(),
         learner_timeout_ms: None,
         excused_applications: Vec::new(),
+        awaited_applications: Vec::new(),
+        seed_count: 0,
+        foreign_members: Vec::new(),
         host_keys: Vec::new(),
         schema_id: "5".repeat(64),
         layout: vec![

@@ -1,0 +1,89 @@
+//! The IP addresses at which members with host names were last seen (PROTOCOL M9).
+//!
+//! They outlast a restart, because a node with a new address must call the others itself while DNS
+//! lags. They are only hints: a member must prove its key at any address.
+
+use crate::agent::effects::MemberList;
+use crate::base::ids::Incarnation;
+use crate::base::limits::{MEMBERS_MAX, PEER_OPENING_BYTES_MAX};
+use crate::runtime::shutdown::Shutdown;
+use crate::storage::{Disk, replace_file};
+use std::net::SocketAddr;
+use std::sync::Arc;
+use tokio::sync::watch;
+
+/// The name of the file in the data directory.
+const FILE: &str = "addresses";
+
+/// Each `host:port` that a member advertises, with its IP address. The newest is the last.
+type Sightings = Vec<(String, SocketAddr)>;
+
+/// The addresses that connections of members have had.
+pub(super) struct SeenAddresses(watch::Sender<Sightings>);
+
+impl SeenAddresses {
+    /// Reads the addresses of earlier boots. A missing or damaged file has none.
+    pub(super) fn load(disk: &dyn Disk) -> Self {
+        Self(watch::Sender::new(read(disk).unwrap_or_default()))
+    }
+
+    /// Returns where the member that advertises this address was last seen.
+    pub(super) fn of(&self, advertised: &str) -> Option<SocketAddr> {
+        self.0.borrow().iter().find(|(name, _)| name == advertised).map(|(_, seen)| *seen)
+    }
+
+    /// Records the other end of a connection on which `member` has proved its key, and sent `list`.
+    pub(super) fn learn(&self, member: Incarnation, list: &MemberList, mut seen: SocketAddr) {
+        let own = list.members.iter().find(|listed| listed.incarnation == member);
+        let Some(advertised) = own.map(|own| &own.address) else { return };
+        let Some(port) = port_of_name(advertised) else { return };
+        seen.set_ip(seen.ip().to_canonical());
+        seen.set_port(port);
+        if self.of(advertised) == Some(seen) {
+            return;
+        }
+
+        self.0.send_modify(|all| {
+            all.retain(|(name, _)| name != advertised);
+            if all.len() >= MEMBERS_MAX {
+                let is_former =
+                    |name: &String| list.members.iter().all(|listed| listed.address != *name);
+                all.remove(all.iter().position(|(name, _)| is_former(name)).unwrap_or(0));
+            }
+            all.push((advertised.clone(), seen));
+        });
+    }
+
+    /// Writes the file after each change, until the shutdown signal.
+    pub(super) async fn keep(&self, disk: &Arc<dyn Disk>, mut shutdown: Shutdown) {
+        let mut changes = self.0.subscribe();
+        loop {
+            tokio::select! {
+                biased;
+                _ = changes.changed() => {}
+                () = shutdown.requested() => return,
+            }
+
+            // The type has nothing that JSON cannot express.
+            let bytes = serde_json::to_vec(&*changes.borrow_and_update()).unwrap_or_default();
+            let disk = Arc::clone(disk);
+            let written = tokio::task::spawn_blocking(move || replace_file(&*disk, FILE, &bytes));
+            if let Ok(Err(error)) = written.await {
+                tracing::warn!(%error, "could not save the addresses of the other members");
+            }
+        }
+    }
+}
+
+fn read(disk: &dyn Disk) -> Option<Sightings> {
+    let size = usize::try_from(disk.size(FILE).ok()?).ok()?;
+    serde_json::from_slice(&disk.read(FILE, 0, size.min(PEER_OPENING_BYTES_MAX)).ok()?).ok()
+}
+
+/// Returns the port of `host:port`, unless the host is an IP address.
+fn port_of_name(address: &str) -> Option<u16> {
+    if address.parse::<SocketAddr>().is_ok() {
+        return None;
+    }
+    address.rsplit_once(':')?.1.parse().ok()
+}

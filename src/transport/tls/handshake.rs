@@ -49,7 +49,8 @@ impl TlsIdentity {
             .key_provider
             .load_private_key(key)
             .ok()
-            .ok_or_else(|| format!("the private key must be {OWN_KEY_TYPES}"))?;
+            .ok_or_else(|| format!("the private key must be {OWN_KEY_TYPES}. A curve must be named: to convert explicit \
+                 parameters, use `openssl ec -param_enc named_curve`"))?;
         let is_own = |der: &CertificateDer<'_>| {
             parse(der)
                 .is_ok_and(|it| key.public_key().is_some_and(|own| *own == *it.public_key().raw))

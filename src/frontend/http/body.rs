@@ -123,10 +123,10 @@ impl Body for ReplyBody {
 }
 
 /// Drops the rest of a refused body. Many clients miss a reply that comes while they are sending.
-pub(super) async fn discard(mut body: Incoming) {
+pub(super) async fn discard(body: &mut Incoming) {
     if usize::try_from(body.size_hint().lower()).is_ok_and(|it| it <= MESSAGE_BYTES_MAX) {
         let rest = async {
-            while let Some(Ok(_)) = poll_fn(|it| Pin::new(&mut body).poll_frame(it)).await {}
+            while let Some(Ok(_)) = poll_fn(|it| Pin::new(&mut *body).poll_frame(it)).await {}
         };
         timeout(Duration::from_secs(HTTP_PATIENCE_S) / 2, rest).await.unwrap_or_default();
     }
@@ -188,8 +188,12 @@ pub(super) async fn receive_if(
         };
         let Some(frame) = frame.transpose().map_err(HttpFault::malformed)? else { break };
         bytes.extend_from_slice(&frame.into_data().unwrap_or_default());
-        if let Some(permission) = permission.take_if(|_| bytes.len() > RECEIVED_FREE_BYTES) {
-            Box::pin(permission).await?;
+        if let Some(permission) = permission.take_if(|_| bytes.len() > RECEIVED_FREE_BYTES)
+            && let Err(denial) = Box::pin(permission).await
+        {
+            drop(bytes);
+            discard(body).await;
+            return Err(denial.into());
         }
         memory.hold(counted(bytes.len()), false);
     }

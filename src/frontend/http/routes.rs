@@ -35,7 +35,7 @@ pub(super) async fn respond(client: &WebClient, request: Request<Incoming>) -> R
     let mut reply = route(client, &head, &mut body, &mut session).await.unwrap_or_else(refusal);
     let awaits_continue = session.is_none() && head.headers.contains_key("expect");
     if !body.is_end_stream() && !awaits_continue && reply.status != 408 {
-        discard(body).await;
+        discard(&mut body).await;
     }
     let mut events = None;
     if let Some((source, session)) = reply.events.take().and_then(|it| Some((it, session.take()?)))

@@ -224,3 +224,15 @@ fn a_long_set_is_one_transaction_and_needs_rights_before_its_values_are_parsed()
         set update /ports json:{long} => INVALID_ARGUMENT ~"
     ));
 }
+
+#[test]
+fn an_empty_array_inside_an_update_clears_its_leaf_list() {
+    check(
+        r#"set update /box/numbers list:1 update @a/config/tag list:x update @b/config/tag list:y
+        set update @a json:{"config":{"tag":[]}} update / json:{"box":{"numbers":[]}}
+        get @*/config/tag => @b/config/tag=list:y
+        get /box/numbers => NOT_FOUND ~
+        set update /ports json:{"port":[{"config":{"tag":[]},"name":"b"}]}
+        get @*/config/tag => NOT_FOUND ~"#,
+    );
+}

@@ -208,9 +208,13 @@ impl SetBatch {
             (operation != Operation::Delete).then(|| SetValue::new(schema, value)).transpose()?;
         let Some(mut edit) = PathEdit::at(target.clone(), EditOperation::Merge, None) else {
             let root = value
+                .as_ref()
                 .map(|it| it.root())
                 .transpose()
                 .map_err(|it| status_of(schema, &[it.into()]))?;
+            if let Some(value) = value.filter(|_| operation == Operation::Update) {
+                self.push_removals(schema, value.emptied(&target));
+            }
             self.add_root(schema, operation, path.tops, &root.unwrap_or_default());
             return Ok(());
         };
@@ -232,6 +236,9 @@ impl SetBatch {
         edit.value = value
             .data(&edit.target)
             .map_err(|it| status_of(schema, &[it.below(&edit.parent).into()]))?;
+        if !replaces {
+            self.push_removals(schema, value.emptied(&edit.parent));
+        }
         if node.is_key() {
             let is_same =
                 edit.parent.0.last().is_some_and(|entry| match (&entry.selector, &edit.value) {
@@ -248,6 +255,11 @@ impl SetBatch {
         }
         self.push_edit(schema, edit);
         Ok(())
+    }
+
+    fn push_removals(&mut self, schema: &Schema, paths: Vec<InstancePath>) {
+        let removals = paths.into_iter().filter_map(|path| removal(schema, path));
+        self.steps.extend(removals.map(SetStep::Removal));
     }
 
     /// Adds an edit. Each leaf-list in its value is one value, which a merge replaces too.

@@ -6,7 +6,7 @@ use crate::base::text::decode;
 use crate::yang::build::{ParsedContent, add_entry};
 use crate::yang::error::{DataError, DataErrorKind};
 use crate::yang::json::parse::{JsonParser, canonical};
-use crate::yang::path::{InstanceStep, Selector};
+use crate::yang::path::{InstancePath, InstanceStep, Selector};
 use crate::yang::schema::{NodeId, Schema, Type};
 use crate::yang::tree::{Child, Container, Seed};
 use base64::Engine;
@@ -23,6 +23,7 @@ const PRECISION_MAX: u32 = 18;
 
 pub(super) struct SetValue<'a> {
     schema: &'a Schema,
+    parser: JsonParser<'a>,
     json: String,
     /// True if the client has written `json` itself, and not sent a typed value.
     is_written: bool,
@@ -31,17 +32,20 @@ pub(super) struct SetValue<'a> {
 impl<'a> SetValue<'a> {
     pub(super) fn new(schema: &'a Schema, value: TypedValue) -> Result<Self, Status> {
         let is_written = matches!(value.value, Some(Value::JsonVal(_) | Value::JsonIetfVal(_)));
-        Ok(Self { schema, is_written, json: json_of(value)? })
+        let parser = JsonParser::with_short_values(schema, ParsedContent::Configuration);
+        Ok(Self { schema, parser, is_written, json: json_of(value)? })
     }
 
-    fn parser(&self) -> JsonParser<'a> {
-        JsonParser::with_short_values(self.schema, ParsedContent::Configuration)
+    /// Returns the paths of the empty leaf-lists in the parsed value, whose node is in `parent`.
+    pub(super) fn emptied(&self, parent: &InstancePath) -> Vec<InstancePath> {
+        let paths = self.parser.notes.take().emptied.into_iter();
+        paths.map(|path| InstancePath(parent.0.iter().cloned().chain(path.0).collect())).collect()
     }
 
     /// Returns the value as top-level nodes.
     pub(super) fn root(&self) -> Result<Container, DataError> {
         self.check_syntax()?;
-        self.parser().object(None, &self.json)
+        self.parser.object(None, &self.json)
     }
 
     /// Returns the value as the data of a node, or of one entry.
@@ -60,9 +64,9 @@ impl<'a> SetValue<'a> {
         }
 
         self.check_syntax()?;
-        let Selector::Keys(keys) = selector else { return self.parser().value(node, text) };
+        let Selector::Keys(keys) = selector else { return self.parser.value(node, text) };
         let text = serde_json::from_str(text).map_or(text, |[only]: [&RawValue; 1]| only.get());
-        let entry = self.parser().entry(node, keys, text)?;
+        let entry = self.parser.entry(node, keys, text)?;
         let mut list = None;
         add_entry(self.schema, Seed::default(), node, &mut list, entry)?;
         Ok(list)
@@ -77,14 +81,14 @@ impl<'a> SetValue<'a> {
     fn json_value(&self, node: NodeId, json: &str) -> Result<Option<Child>, DataError> {
         let facts = self.schema.type_of(node).map(|id| self.schema.type_facts(id));
         let is_set = json == "true" && matches!(facts, Some(Type::Empty));
-        self.parser().value(node, if is_set { "[null]" } else { json })
+        self.parser.value(node, if is_set { "[null]" } else { json })
     }
 
     /// Parses the value of a leaf or leaf-list. Some clients send strings without quotes, so a text
     /// that looks like other JSON may still be a string.
     fn bare_value(&self, node: NodeId, trimmed: &str) -> Result<Option<Child>, DataError> {
         let schema = self.schema;
-        let as_string = |text: &str| self.parser().value(node, &json!(text).to_string());
+        let as_string = |text: &str| self.parser.value(node, &json!(text).to_string());
         let is_json = self.check_syntax().is_ok();
         let is_array = trimmed.starts_with('[') && schema.node(node).elements().is_some();
         if is_json && (is_array || trimmed.starts_with('"')) {

@@ -10,6 +10,8 @@ use serde::Deserialize;
 #[derive(Debug, Default)]
 pub(crate) struct StateNotes {
     pub(crate) marks: Vec<(InstancePath, DeviceMark)>,
+    /// The leaf-lists with an empty array, for which a tree has no place.
+    pub(crate) emptied: Vec<InstancePath>,
     /// The number of invalid nodes that are left out, and the fault of the first one.
     pub(crate) dropped: Option<(usize, Box<DataError>)>,
 }
@@ -25,7 +27,7 @@ struct StateMetadata {
 impl StateNotes {
     /// Returns whether there is nothing to note.
     pub(super) fn is_empty(&self) -> bool {
-        self.marks.is_empty() && self.dropped.is_none()
+        self.marks.is_empty() && self.emptied.is_empty() && self.dropped.is_none()
     }
 
     /// Counts nodes that are left out.
@@ -38,6 +40,10 @@ impl StateNotes {
         for (mut own, mark) in inner.marks {
             own.0.splice(..0, path.0.iter().cloned());
             self.marks.push((own, mark));
+        }
+        for mut own in inner.emptied {
+            own.0.splice(..0, path.0.iter().cloned());
+            self.emptied.push(own);
         }
         if let Some((count, fault)) = inner.dropped {
             self.count_dropped(count, fault.below(path));

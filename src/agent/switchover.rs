@@ -183,14 +183,8 @@ impl Switchover {
         state: &State,
         all_are_connected: bool,
     ) -> bool {
-        let Some(prospect) = self.offer.as_ref().and_then(|offer| offer.prospect.as_ref()) else {
+        if self.offer.is_none() {
             return false;
-        };
-
-        // A single node switches as soon as its dry run has ended.
-        let is_alone = state.members.len() == 1;
-        if is_alone && !prospect.is_known && !prospect.is_manual && state.confirmed.is_none() {
-            return true;
         }
 
         let objects = |member: &Member| {

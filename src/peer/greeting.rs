@@ -114,8 +114,8 @@ pub(super) enum PeerMismatch {
     },
     #[error(
         "member {from} has other YANG modules (schema-id {theirs}, version {their_version}) than \
-         member {to} (schema-id {ours}, version {our_version}): start both with the same modules, \
-         features and deviations"
+         member {to} (schema-id {ours}, version {our_version}): if this lasts, start both with \
+         the same modules, features and deviations"
     )]
     Schema {
         from: Incarnation,

@@ -96,7 +96,7 @@ operate_member() {
 }
 
 explain_cluster() {
-    local number
+    local number command=${QUICKSTART_CLUSTER_DIR:+QUICKSTART_CLUSTER_DIR=$data }$root/tools/quickstart
     printf '\nThree members run until Ctrl-C, and each takes writes. User: admin   Password: %s\n\n' \
         "${password:-(it was printed at the first start)}"
     for number in 1 2 3; do
@@ -107,8 +107,8 @@ explain_cluster() {
 NETCONF uses the port of SSH. RESTCONF and gNMI use that of the web page. In a second terminal:
 
   $binary cluster status --socket $data/n1/netconf.sock
-  $root/tools/quickstart --stop n2
-  $root/tools/quickstart --start n2
+  $command --stop n2
+  $command --start n2
 
 The settings, the log and the certificate (data/https.crt) of n1 are in $data/n1.
 HINTS

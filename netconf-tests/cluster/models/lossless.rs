@@ -13,7 +13,7 @@ use std::time::Duration;
 const WITHOUT_A: &str = "leaf b { type string; } leaf renamed { type string; }";
 const A: &str = "<c xmlns='urn:added'><a>precious</a></c>";
 const LOSES_A: &str =
-    "major cluster: * would lose configuration. (/added:c/*a: *)\n*\n* --accept-loss";
+    "major cluster: * would lose configuration. (/added:c/a: *)\n*\n* --accept-loss";
 const SWITCH: &str = "<switch-models xmlns='urn:quorate:cluster'/>";
 
 fn write_converter(agent: &Agent, script: &str) {
@@ -152,7 +152,7 @@ fn a_single_node_with_the_setting_switches_only_to_models_that_fit() {
 
     write_module(&agent.path("models"), NEW);
     agent.crash();
-    assert!(serves_new(&agent.socket()));
+    eventually("the new models", || serves_new(&agent.socket()).then_some(()));
     assert!(agent.session().read("running").contains("precious"));
 }
 
@@ -171,4 +171,39 @@ fn a_switch_does_not_replace_unsaved_changes_by_startup() {
     session.ok(SWITCH);
     eventually("the new models", || serves_new(&agent.socket()).then_some(()));
     assert!(agent.session().read("running").contains("unsaved"));
+}
+
+#[test]
+fn unsaved_changes_whose_loss_is_accepted_are_in_a_file() {
+    let mut agent = single("model-switch = 'manual'\n[datastores]\nstartup = true\n");
+    agent
+        .session()
+        .ok("<copy-config><target><startup/></target><source><running/></source></copy-config>");
+    write_module(&agent.path("models"), NEW);
+    agent.crash();
+
+    let mut session = agent.session();
+    session.edit("running", &A.replace("precious", "fleeting")).ok();
+    session.ok(&SWITCH.replace("/>", "><accept-loss>true</accept-loss></switch-models>"));
+    eventually("the new models", || serves_new(&agent.socket()).then_some(()));
+
+    let mut files = fs::read_dir(agent.path("data")).unwrap().map(|file| file.unwrap().path());
+    let file = files.find(|file| file.to_string_lossy().contains("set-aside-")).unwrap();
+    assert!(fs::read_to_string(file).unwrap().contains("fleeting"));
+}
+
+#[test]
+fn the_setting_netconf_server_lasts_as_long_as_its_modules() {
+    let mut agent = single("model-switch = 'manual'\nnetconf-server = true\n");
+    agent.settings().file = "model-switch = 'manual'\n".to_owned();
+    fs::write(agent.path("quorate.toml"), &agent.settings().file).unwrap();
+    agent.crash();
+    await_alarm(&agent, "models-differ", "*\nThe configuration fits*");
+
+    let key = "<keystore xmlns='urn:ietf:params:xml:ns:yang:ietf-keystore'><asymmetric-keys><asymmetric-key><name>k</name>\
+               <private-key-format xmlns:t='urn:ietf:params:xml:ns:yang:ietf-crypto-types'>t:ec-private-key-format</private-key-format>\
+               <cleartext-private-key>U0VDUkVU</cleartext-private-key></asymmetric-key></asymmetric-keys></keystore>";
+    let mut session = agent.session();
+    let reply = session.edit("running", key);
+    assert!(!session.read("running").contains("U0VDUkVU"), "{}", reply.raw);
 }

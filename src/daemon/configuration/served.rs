@@ -3,6 +3,7 @@
 use super::Settings;
 use crate::application::attach::configuration_path;
 use crate::daemon::startup::served::NodeModels;
+use crate::daemon::startup::server_models;
 use crate::management::streams::EventPattern;
 
 /// The setting `model-switch`. Without it, a single node uses new models at its start, whatever is lost.
@@ -28,6 +29,9 @@ impl Settings {
         let Some(offered) = offered else { return Ok(settings) };
         self.applications.required_in(offered)?;
         self.streams_in(offered)?;
+        // While clients can configure endpoints and keys, these must take effect and be sealed.
+        settings.netconf_server |= server_models::are_in(served)
+            && offered.module_by_name("ietf-netconf-server").is_none();
         settings.applications.required.retain_mut(|required| {
             required.paths.retain(|it| configuration_path(served, it).is_ok());
             !required.paths.is_empty()

@@ -199,11 +199,15 @@ impl ModelChange<'_> {
             "it has other ones in its files"
         );
 
-        let prepared = self.prepared(state, initial, terms.prepared)?;
+        let mut prepared = self.prepared(state, initial, terms.prepared)?;
         anyhow::ensure!(
             terms.switch != Some(OnLoss::Refuse) || prepared.loss().is_none(),
             "configuration would be lost"
         );
+
+        if terms.switch.is_some() {
+            prepared.set_unsaved_aside(state, &state.shared_models(self.schema));
+        }
 
         let of = state.running.digest(state.models(self.schema));
         let PreparedConversion { converted: Some(converted), started, .. } = prepared else {

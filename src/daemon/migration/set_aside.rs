@@ -75,6 +75,13 @@ pub(in crate::daemon) fn short(schema_id: Digest) -> String {
 
 /// Returns a reason for the log. The values that it quotes may be secret, so only the file has them.
 pub(super) fn without_values(reason: &str) -> String {
+    // These quote only the models.
+    if ["Mandatory ", "When condition ", "Must condition "]
+        .iter()
+        .any(|start| reason.starts_with(start))
+    {
+        return reason.to_owned();
+    }
     match reason.split_once('"').zip(reason.rsplit_once('"')) {
         Some(((before, _), (_, after))) => format!("{before}\"...\"{after}"),
         None => reason.to_owned(),

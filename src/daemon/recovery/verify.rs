@@ -459,9 +459,10 @@ impl Verification<'_> {
             let note = |misfit: &String| {
                 let misfit = misfit.trim_end_matches('.');
                 format!(
-                    "{name} does not fit the models: {misfit}. The next start serves the \
-                     configuration without the parts that do not fit. It saves these parts, and \
-                     the whole configuration for the earlier models, to files"
+                    "{name} does not fit the models: {misfit}. In a cluster, or with model-switch, the \
+                     earlier models stay in force. Otherwise, the next start serves the configuration \
+                     without the parts that do not fit. It saves these parts, and the whole \
+                     configuration for the earlier models, to files"
                 )
             };
             self.report.misfit_reasons.extend(misfits.iter().map(|it| format!("{name}: {it}")));

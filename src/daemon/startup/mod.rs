@@ -11,7 +11,7 @@ pub(super) mod replay;
 pub(crate) mod review;
 pub(super) mod seeds;
 pub(super) mod served;
-mod server_models;
+pub(super) mod server_models;
 pub(crate) mod start;
 mod stores;
 pub(crate) mod trial;

@@ -1,6 +1,7 @@
 //! The modules that the settings `netconf-server` and `[http]` add.
 
 use crate::yang::libyang::CompileOptions;
+use crate::yang::schema::Schema;
 
 /// The implemented modules, with the features that the agent has.
 const MODULES: [(&str, &[&str]); 6] = [
@@ -73,6 +74,19 @@ pub(super) fn add(options: &mut CompileOptions) -> anyhow::Result<()> {
         options.features.extend(features.iter().map(|it| (module.to_owned(), (*it).to_owned())));
     }
     Ok(())
+}
+
+/// Returns whether the models have the modules as `add` adds them, with the texts in this program.
+pub(in crate::daemon) fn are_in(schema: &Schema) -> bool {
+    MODULES.iter().all(|(name, features)| {
+        schema.module_by_name(name).map(|id| schema.module(id)).is_some_and(|module| {
+            module.implemented
+                && SOURCES.iter().any(|(_, text)| **text == *module.source)
+                && features
+                    .iter()
+                    .all(|wanted| module.features.iter().any(|found| **found == **wanted))
+        })
+    })
 }
 
 /// Adds the modules of RESTCONF. They have no configuration, so members can differ in them.

@@ -48,7 +48,9 @@ pub(super) fn differ(state: &ClusterState) -> Option<NodeAlarm> {
              To stay with the served modules, install those on {offering}."
         ),
     };
-    Some(Minor.alarm("models-differ", CLUSTER, cause, remedy))
+    // A script must not take firmware for good before the result is known.
+    let severity = if any(|prospect| !prospect.is_known) { Major } else { Minor };
+    Some(severity.alarm("models-differ", CLUSTER, cause, remedy))
 }
 
 /// Returns the alarm about a switch that would lose data, or for which a disk has no space.

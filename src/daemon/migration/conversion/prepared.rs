@@ -8,7 +8,10 @@ use crate::base::limits::{LOSS_PART_CHARS_MAX, LOSS_PARTS_MAX};
 use crate::base::models::{DryRunResult, OnLoss};
 use crate::daemon::migration::set_aside::{set_aside, without_values};
 use crate::datastore::edit::Edit;
+use crate::document::{Misfit, write_document};
 use crate::replication::state::State;
+use crate::yang::schema::Schema;
+use std::sync::Arc;
 
 /// The configuration in the form for other models.
 pub(in crate::daemon) struct PreparedConversion {
@@ -111,6 +114,23 @@ impl PreparedConversion {
         DryRunResult { loss: self.loss(), change_bytes }
     }
 
+    /// Adds running to the parts that are saved to a file, if startup replaces it.
+    pub(super) fn set_unsaved_aside(&mut self, state: &State, from: &Arc<Schema>) {
+        let Some(converted) = self.converted.as_mut().filter(|_| self.source.is_unsaved) else {
+            return;
+        };
+
+        let name = state.members.first().map_or("", |member| &member.name);
+        let document = write_document(from, &state.running.view(name));
+        converted.misfits.push(Misfit {
+            path: "/".to_owned(),
+            reason: "this content of running was not saved to startup".to_owned(),
+            namespace: String::new(),
+            prefixes: Vec::new(),
+            xml: String::from_utf8_lossy(&document).into_owned(),
+        });
+    }
+
     /// Describes everything that the conversion loses.
     pub(super) fn loss(&self) -> Option<String> {
         let converted = self.converted.as_ref()?;
@@ -121,7 +141,7 @@ impl PreparedConversion {
             parts.push(shortened(format!("the data-converter has failed: {reason}")));
         }
         for (applies, text) in [
-            (self.source.is_unsaved, "running has changes that are not saved to startup"),
+            (self.source.is_unsaved, "running has unsaved changes: copy it to startup"),
             (converted.bytes > DATA_BYTES_MAX, "the configuration is too large for a conversion"),
             (
                 converted.merges_views,

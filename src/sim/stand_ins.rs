@@ -12,8 +12,8 @@ use crate::storage::simulated_disk::Unsynced;
 
 /// The time in which a member restarts, or an application attaches.
 const START_US: u64 = 3_000 * MS;
-/// The attempts that a change has, because it may meet an election.
-const ATTEMPTS: usize = 5;
+/// The attempts that a change has, one each second, because it may meet an election or a slow start.
+const ATTEMPTS: usize = 15;
 
 impl World {
     pub(super) fn has_stand_ins(&self) -> bool {

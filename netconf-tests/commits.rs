@@ -5,8 +5,10 @@
 mod front_ends;
 
 use self::front_ends::{Device, FrontEnd};
+use crate::shell::script;
 use crate::support::access::operation;
 use crate::support::eventually;
+use crate::support::restconf::Shop;
 use crate::support::socket::Socket;
 use serde_json::json;
 
@@ -166,4 +168,21 @@ fn the_edit_of_a_client_that_hangs_up_is_saved() {
     curl.wait().unwrap();
 
     eventually("the save", || device.has_change("startup").then_some(()));
+}
+
+#[test]
+fn an_empty_commit_saves_nothing_and_a_confirmed_one_respects_the_lock() {
+    let mut shop = Shop::start("[datastores]\nstartup = true\n");
+    shop.agent.session().edit("running", "<shop xmlns='urn:shop'><tax>1</tax></shop>").ok();
+    script(&shop.agent, "configure; commit").fails_with("nothing to commit");
+
+    shop.check(
+        r#"
+        user ann
+        POST operations/ietf-netconf:commit => 204
+        user boss
+        GET @startup/shop:shop => 200 | lacks tax
+        netconf lock{target{startup}}
+        PUT ~/tax?confirmed=600 {"shop:tax":2} => 409 | in-use"#,
+    );
 }

@@ -191,6 +191,16 @@ impl PrivateCandidate<'_> {
         let schema = Arc::clone(self.session.schema());
 
         let narrow = move || -> Result<Candidate, RequestError> {
+            let nothing = Tree::empty(own.tree().seed);
+            if with_local_data_of(&running, own.tree(), &nothing).root.is_empty() {
+                let message = "the text has no shared data, so nothing was loaded";
+                return Err(RequestError::new(
+                    ErrorType::Application,
+                    ErrorTag::InvalidValue,
+                    message,
+                ));
+            }
+
             let wanted = with_local_data_of(&running, own.tree(), own.base());
             let mut narrowed = Candidate::new(own.base_revision(), own.base());
             narrowed.restore(&schema, &edit_between(&schema, own.base(), &wanted)?)?;
@@ -237,7 +247,11 @@ impl PrivateCandidate<'_> {
         &mut self,
         transaction: Transaction,
     ) -> Result<Accepted, NotAccepted> {
-        self.transact_with(transaction, RequestOptions::new(Save::Yes)).await
+        let has_no_edits = self.bytes == 0 && !self.has_changes();
+        // With nothing to commit or to confirm, it must not save the changes of others.
+        let is_idle = has_no_edits && self.session.service.cluster().confirmed.is_none();
+        let save = if is_idle { Save::No } else { Save::Yes };
+        self.transact_with(transaction, RequestOptions::new(save)).await
     }
 
     /// Returns the request that carries out `transaction` with this candidate.

@@ -1,4 +1,4 @@
-//! Exports name their member, so that its node-local data do not reach another member by accident.
+//! Checks that keep the node-local data of one member from reaching another one by accident.
 
 use super::ClientSession;
 use crate::management::error::{ErrorTag, ErrorType, RequestError};
@@ -11,13 +11,24 @@ impl ClientSession {
         view.members.is_some().then(|| view.cluster.node_name.clone())
     }
 
+    /// Checks that a request for the candidate or for startup is not meant for another view.
+    pub(super) fn check_own_view(&self, scope: &ViewScope) -> Result<(), RequestError> {
+        if !scope.is_local && scope.member.as_ref().is_none_or(|name| self.is_on_member(name)) {
+            return Ok(());
+        }
+        let message =
+            "member and scope are only for running: use running, or connect to that member";
+        Err(RequestError::new(ErrorType::Protocol, ErrorTag::InvalidValue, message))
+    }
+
     /// Checks that this member may load a text that names `member`. A name that the cluster does not
     /// know is accepted, because a new device may replace the exporting one under another name.
     ///
     /// # Errors
     /// The text has the node-local data of another member.
     pub(crate) fn check_import(&self, member: Option<&str>) -> Result<(), RequestError> {
-        let Some((member, own)) = member.zip(self.exporting_member()) else { return Ok(()) };
+        let Some(member) = member else { return Ok(()) };
+        let Some(own) = self.exporting_member() else { return Ok(()) };
         let scope = ViewScope { member: Some(member.into()), is_local: false };
         if member == own || self.service.agent.view().running_in(&scope).is_err() {
             return Ok(());
@@ -25,7 +36,7 @@ impl ClientSession {
 
         let message = format!(
             "this export has the node-local data of {member}, and this is {own}: load it on {member}, \
-             or take only its shared data with `quorate import --shared` or `load override shared`"
+             or take only its shared data by adding `--shared` to the same import, or `shared` to the same `load`"
         );
         Err(RequestError::new(ErrorType::Application, ErrorTag::OperationFailed, message)
             .tagged("quorate:other-member"))

@@ -92,6 +92,7 @@ impl ClientSession {
             view = Arc::new(View { running: view.running_in(&scope)?, ..View::clone(&view) });
         }
         if let Some(datastore @ (Datastore::Candidate | Datastore::Startup)) = read.datastore() {
+            self.check_own_view(&scope)?;
             view = Box::pin(self.completed(view, datastore, private)).await?;
         }
         if web_origin.is_some() {

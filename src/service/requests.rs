@@ -104,6 +104,9 @@ impl ClientSession {
     ) -> Result<Accepted, NotAccepted> {
         self.open().await?;
         let access = self.authorize_request(&request).await?;
+        if request.touches_candidate() || request.names(Datastore::Startup) {
+            self.check_own_view(&options.scope)?;
+        }
         if !self.needs_transfer(&request, None) {
             return self.ask_agent(access, request, options).await;
         }
@@ -182,6 +185,12 @@ impl ClientSession {
         let awaited = self.id().and_then(|id| self.service.applications.begin_request(id));
         let changes_running =
             matches!(&event, SessionEvent::Request { request, .. } if request.changes_running());
+        // The empty commit of a reader must not save the changes of others. But a user may have given up
+        // its rights in the commit that it confirms.
+        let is_reader = access.rights().is_some_and(|rights| rights.are_read_only())
+            && self.service.cluster().confirmed.is_none();
+        let save = if is_reader { Save::No } else { save };
+
         let mut accepted = Accepted::default();
         match self.ask_and_save(event, save, memory).await? {
             Some(Answer::Ok) => {}

@@ -28,6 +28,10 @@ fn an_export_gives_its_node_local_data_to_no_other_member() {
     }
 
     let file = file_with(&cluster.nodes[0], &quorate(first, "cluster local").ok());
+    quorate(second, &format!("import --shared {file}")).fails_with("no shared data");
+    let commands = quorate(first, "export --format set").ok();
+    script(second, &format!("configure\n{commands}commit")).fails_with("data of node-0");
+
     let edit = format!("cluster local --edit {file}");
     quorate(second, &edit).fails_with(&format!("{edit} node-0"));
     quorate(second, &format!("{edit} node-0")).ok();
@@ -65,6 +69,7 @@ fn every_member_shows_a_node_local_change_and_can_roll_it_back() {
     assert!(refusal(node, &["rollback", &before.to_string()]).contains(&advice));
     quorate(&node.agent, &advice).ok();
     cluster.session(2).holds("running", &own(2));
+    assert!(quorate(&node.agent, &advice).ok().starts_with("Nothing has changed"));
 }
 
 #[test]
@@ -85,6 +90,12 @@ fn a_commit_for_another_member_compares_and_changes_the_view_of_that_member() {
             |name| client.request("PUT", &path, &[], &format!(r#"{{"site:hostname":"{name}"}}"#));
         assert_eq!(put("new").status, 204);
         assert!(put("later").body.contains("quorate:conflict"));
+
+        let staged =
+            format!("/restconf/ds/ietf-datastores:candidate{HOSTNAME}?member=node-{owner}");
+        for method in ["GET", "DELETE"] {
+            assert!(client.request(method, &staged, &[], "").body.contains("only for running"));
+        }
 
         cluster.session(owner).holds("running", &hostname("new"));
         cluster.session(asked).holds("running", &hostname("new"));

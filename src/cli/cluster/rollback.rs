@@ -19,6 +19,8 @@ pub(super) struct RollbackArguments {
 impl RollbackArguments {
     pub(super) fn run(&self, client: &mut NetconfClient) -> anyhow::Result<String> {
         let revision = self.revision.to_string();
+        // A user who may not read the revision gets 0.
+        let before = state::status(client).ok().filter(|status| status.revision > 0);
         let reply = client.request(|writer| {
             if let Some(member) = &self.member {
                 writer.declare("qc", NAMESPACE).attribute("qc:member", member);
@@ -28,8 +30,15 @@ impl RollbackArguments {
             writer.end("rollback-to-revision");
         })?;
 
+        let after = state::status(client).ok();
+        if let (Some(before), Some(after)) = (&before, &after)
+            && before.revision == after.revision
+        {
+            return Ok(format!("Nothing has changed: running equals revision {revision} already."));
+        }
+
         let mut text = format!("Restored the configuration of revision {revision}.");
-        if state::status(client).is_ok_and(|status| !status.node_local.local.is_empty()) {
+        if after.is_some_and(|status| !status.node_local.local.is_empty()) {
             let member = self.member.as_deref().unwrap_or("this member");
             text += &format!("\nOf the node-local data, only those of {member} were restored.");
         }

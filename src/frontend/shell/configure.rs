@@ -145,7 +145,7 @@ impl<'a> ShellSession<'a> {
             && cluster.confirmed.is_none()
             && self.awaited.take().is_some()
         {
-            return Err(ShellFault::new(TOO_LATE).into());
+            return Err(self.too_late().into());
         }
         let (has_edits, has_changes) =
             (self.candidate()?.bytes() > 0, self.candidate.has_changes());
@@ -211,6 +211,14 @@ impl<'a> ShellSession<'a> {
         Ok(())
     }
 
+    fn too_late(&self) -> ShellFault {
+        let mut message = TOO_LATE.to_owned();
+        if self.candidate.has_changes() {
+            message += ". To commit what `compare` shows, repeat the command";
+        }
+        ShellFault::new(message)
+    }
+
     /// Replaces advice for NETCONF clients by advice for this command line.
     fn reworded(&mut self, error: RequestError) -> RequestError {
         let base = self.candidate.base();
@@ -222,7 +230,7 @@ impl<'a> ShellSession<'a> {
             (Some("quorate:confirmed-commit-pending"), Some(pending)) => pending_text(&pending),
             _ if error.message.starts_with(NOT_SAVED) => {
                 self.awaited = None;
-                format!("{}. The next `commit` saves it", error.message)
+                format!("{}. The next commit of a change saves it too", error.message)
             }
             (Some("quorate:outcome-unknown"), _) => format!(
                 "{} (`run request get-outcome transaction-id ID`). If it was, `discard` the changes here before you go on",

@@ -12,6 +12,7 @@ use super::ending::Ending;
 use crate::agent::event::EndCause;
 use crate::base::limits::SHELL_EDITS_BYTES_MAX;
 use crate::management::error::RequestError;
+use crate::management::export_mark::marked_member;
 use crate::management::request::Request;
 use crate::runtime::connection::{Connection, SessionRefusal, ShellEnd, ShellRequest};
 use crate::service::candidate::PrivateCandidate;
@@ -270,6 +271,8 @@ impl<'a> ShellSession<'a> {
     /// Carries out commands, up to the first one that fails.
     async fn run_lines(&mut self, text: &str) -> ShellResult {
         for line in text.lines() {
+            // An export can be pasted as commands, without `load`.
+            self.session.check_import(marked_member(line).as_deref())?;
             for words in split(line)?.split(|word| word.is(";")).filter(|words| !words.is_empty()) {
                 let command = command::parse(self.schema, self.level(), words)?;
                 let held = self.candidate.bytes();

@@ -61,7 +61,16 @@ impl ClientSession {
         save: Save,
         memory: Option<Arc<MemoryReservation>>,
     ) -> Result<Option<Answer>, RequestError> {
-        match (&self.service.startup, StartupEffect::of(&event, save)) {
+        let effect = StartupEffect::of(&event, save);
+        // The confirmation of such a commit would be refused.
+        if effect == StartupEffect::BlocksSaves
+            && save == Save::Yes
+            && matches!(&event, SessionEvent::Request { request, .. } if request.changes_running())
+        {
+            self.startup_is_free(&self.service.agent.view())?;
+        }
+
+        match (&self.service.startup, effect) {
             (Startup::Distinct(file), StartupEffect::Saves) => {
                 return Box::pin(self.commit_and_save(Arc::clone(file), event, memory)).await;
             }

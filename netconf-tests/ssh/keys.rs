@@ -108,7 +108,7 @@ fn a_damaged_or_shared_host_key_is_refused() {
     check(": line 2: not a private key");
     fs::write(path, "-----BEGIN ENCRYPTED PRIVATE KEY-----\nAAAA\n").unwrap();
     check(" is encrypted");
-    fs::set_permissions(path, Permissions::from_mode(0o460)).unwrap();
+    fs::set_permissions(path, Permissions::from_mode(0o604)).unwrap();
     check(" can be read by others");
     if rustix::process::geteuid().is_root() {
         fs::set_permissions(path, Permissions::from_mode(0o440)).unwrap();

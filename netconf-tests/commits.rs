@@ -186,3 +186,13 @@ fn an_empty_commit_saves_nothing_and_a_confirmed_one_respects_the_lock() {
         PUT ~/tax?confirmed=600 {"shop:tax":2} => 409 | in-use"#,
     );
 }
+
+#[test]
+fn a_confirmed_edit_of_restconf_is_saved_when_netconf_confirms_it() {
+    let mut shop = Shop::start("[datastores]\nstartup = true\n");
+    shop.check(r#"PUT ~/tax?confirmed=600&persist=x {"shop:tax":2} => 201"#);
+    shop.agent.session().ok("<commit><persist-id>x</persist-id></commit>");
+
+    shop.agent.crash();
+    assert!(shop.agent.session().read("running").contains("tax"));
+}

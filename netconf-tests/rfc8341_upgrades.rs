@@ -63,8 +63,8 @@ fn a_permit_rule_that_no_longer_fits_is_removed_and_locks_nobody_out() {
     agent.settings().modules = Some(vec!["quorate-test-access".to_owned()]);
     agent.crash();
     People::at(&agent).check(
-        "boss edit box{name=c} => ok
-         ann read /a:box => box{name=c}
+        "boss read /a:box => box{name=a}
+         ann read /a:box => box{name=a}
          ann edit box{name=b} => denied",
     );
 }

@@ -9,6 +9,9 @@ const ANNOTATION: &str = "\"quorate-cluster:member\"";
 /// The number of lines at the beginning of a text among which the mark counts.
 const HEAD_LINES: usize = 10;
 
+/// The same in bytes, for the message of a request.
+const HEAD_BYTES: usize = 2048;
+
 /// Returns the mark for commands and for text with braces.
 pub(crate) fn text_mark(member: &str) -> String {
     format!("# {PHRASE}{}", json!(member))
@@ -40,6 +43,14 @@ pub(crate) fn marked_member(text: &str) -> Option<String> {
         }
     })?;
     serde_json::Deserializer::from_str(rest).into_iter().next()?.ok()
+}
+
+/// Does the same for a request that contains an export.
+pub(crate) fn marked_in_request(message: &[u8]) -> Option<String> {
+    let head = message.get(..HEAD_BYTES).unwrap_or(message);
+    // Few requests have a mark, and each edit comes here.
+    memchr::memchr2(b'!', b'@', head)?;
+    marked_member(&String::from_utf8_lossy(head))
 }
 
 #[cfg(test)]

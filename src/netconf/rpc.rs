@@ -16,6 +16,7 @@ use crate::management::access::{PARTIAL_LOCK_MODULE, PRIVATE_CANDIDATE_MODULE};
 use crate::management::call::Call;
 use crate::management::compare::{self, Compare};
 use crate::management::error::{ErrorInfo, ErrorTag, ErrorType, RequestError};
+use crate::management::export_mark::marked_in_request;
 use crate::management::input::cluster::ClusterInput;
 use crate::management::input::{missing_element, unknown_element};
 use crate::management::notification::{self, Subscribe};
@@ -103,6 +104,8 @@ pub(crate) struct RpcAttributes {
     request: RequestDigest,
     /// The whole message, if it is for the state or an operation of the member in `member`.
     pub(super) for_member: Option<Vec<u8>>,
+    /// The member whose export the request contains, unless the request names the member that gets it.
+    pub(super) exported_by: Option<String>,
     pub(super) txid: TxidWishes,
     /// The transaction id for `<ok>` or `<data>` in the reply.
     pub(super) etag: Option<String>,
@@ -364,6 +367,9 @@ pub(crate) fn parse(message: &[u8], schema: &Schema, features: Features) -> Resu
         Ok(operation) => {
             if attributes.transaction.is_some() {
                 attributes.request = request_digest(message, attributes.member.as_deref());
+            }
+            if attributes.member.is_none() && matches!(operation, Operation::Request(_)) {
+                attributes.exported_by = marked_in_request(message);
             }
             if attributes.member.is_some() && operation.needs_member() {
                 if message.len() > RELAYED_REQUEST_BYTES_MAX {

@@ -294,6 +294,11 @@ impl Session {
         self.has_private_candidate
     }
 
+    /// Returns the member whose export the open request contains.
+    pub(crate) fn exported_by(&self) -> Option<&str> {
+        self.asked.as_ref()?.attributes.exported_by.as_deref()
+    }
+
     /// Takes the transaction ids of the open request.
     pub(crate) fn take_txid(&mut self) -> TxidWishes {
         self.asked

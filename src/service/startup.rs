@@ -44,6 +44,8 @@ pub(crate) struct StartupFile {
     turn: Arc<tokio::sync::Mutex<()>>,
     /// Each commit that will be saved holds it for reading until it is saved. Take it before `turn`.
     pub(super) open_commits: Arc<RwLock<()>>,
+    /// True if the last confirmed commit came from a front end that saves. Then any confirmation saves it.
+    pub(super) saves_confirmation: Arc<std::sync::atomic::AtomicBool>,
 }
 
 impl StartupFile {
@@ -53,6 +55,7 @@ impl StartupFile {
             content: Mutex::default(),
             turn: Arc::default(),
             open_commits: Arc::default(),
+            saves_confirmation: Arc::default(),
         }
     }
 

@@ -32,6 +32,13 @@ fn an_export_gives_its_node_local_data_to_no_other_member() {
     let commands = quorate(first, "export --format set").ok();
     script(second, &format!("configure\n{commands}commit")).fails_with("data of node-0");
 
+    let export = quorate(first, "export --format xml").ok();
+    let config = &export[export.find("<config").unwrap()..];
+    let reply = cluster
+        .session(1)
+        .request(&format!("<edit-config><target><running/></target>{config}</edit-config>"));
+    assert_eq!(reply.error().app_tag.as_deref(), Some("quorate:other-member"));
+
     let edit = format!("cluster local --edit {file}");
     quorate(second, &edit).fails_with(&format!("{edit} node-0"));
     quorate(second, &format!("{edit} node-0")).ok();
@@ -90,6 +97,14 @@ fn a_commit_for_another_member_compares_and_changes_the_view_of_that_member() {
             |name| client.request("PUT", &path, &[], &format!(r#"{{"site:hostname":"{name}"}}"#));
         assert_eq!(put("new").status, 204);
         assert!(put("later").body.contains("quorate:conflict"));
+
+        let export = quorate(&cluster.nodes[owner].agent, "export --format json").ok();
+        assert!(
+            client
+                .request("PUT", "/restconf/data", &[], &export)
+                .body
+                .contains("quorate:other-member")
+        );
 
         let staged =
             format!("/restconf/ds/ietf-datastores:candidate{HOSTNAME}?member=node-{owner}");

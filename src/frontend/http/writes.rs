@@ -7,6 +7,7 @@ use crate::datastore::apply::tree_of;
 use crate::datastore::edit::{Edit, EditOperation};
 use crate::document::patch::resource_path;
 use crate::management::error::{ErrorTag, ErrorType, RequestError};
+use crate::management::export_mark::marked_in_request;
 use crate::management::path_edit::key_path;
 use crate::management::read::{Read, ReadOutput};
 use crate::management::request::{ConfigSource, Datastore, Request};
@@ -47,6 +48,9 @@ impl Exchange<'_> {
         let options = RequestOptions { scope: query.scope()?, ..self.options().await? };
         let wishes = CommitWishes::parse(&mut query, || self.persist_id(&options))?;
         query.finish()?;
+        if options.scope.member.is_none() {
+            self.session.check_import(marked_in_request(&self.body).as_deref())?;
+        }
         let (persist, head) = (wishes.persist.clone(), EditHead { resource, wishes, options });
         let reply = if self.body_type()?.is_patch {
             Box::pin(self.patch(head)).await

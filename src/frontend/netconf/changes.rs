@@ -71,6 +71,8 @@ impl<'a> Conversation<'a> {
         request: Request,
         mut options: RequestOptions,
     ) -> Result<Accepted, NotAccepted> {
+        self.session.check_import(self.machine.exported_by())?;
+
         let (TxidWishes { etags, with_etag }, staging) =
             (self.machine.take_txid(), Staging::of(&request));
         let changes_running = request.changes_running();

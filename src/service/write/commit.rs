@@ -7,6 +7,7 @@ use crate::runtime::admission::MemoryReservation;
 use crate::service::startup::{Startup, StartupFile};
 use crate::service::{ClientSession, SessionService};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 /// The beginning of the error for a commit that is in running, but not in startup.
 pub(crate) const NOT_SAVED: &str = "the change is in running, but is lost at a restart";
@@ -61,6 +62,7 @@ impl ClientSession {
         save: Save,
         memory: Option<Arc<MemoryReservation>>,
     ) -> Result<Option<Answer>, RequestError> {
+        let save = if self.owes_save(&event) { Save::Yes } else { save };
         let effect = StartupEffect::of(&event, save);
         // The confirmation of such a commit would be refused.
         if effect == StartupEffect::BlocksSaves
@@ -75,7 +77,7 @@ impl ClientSession {
                 return Box::pin(self.commit_and_save(Arc::clone(file), event, memory)).await;
             }
             (Startup::Distinct(file), StartupEffect::BlocksSaves) => {
-                return Ok(Box::pin(self.ask_after_saves(file, event, memory)).await);
+                return Ok(Box::pin(self.ask_after_saves(file, event, save, memory)).await);
             }
             (Startup::Mirror, StartupEffect::Saves) => {
                 let view = self.service.agent.view();
@@ -90,6 +92,16 @@ impl ClientSession {
             _ => {}
         }
         Ok(self.service.agent.ask_counted(event, memory).await)
+    }
+
+    /// Returns whether this continues a confirmed commit whose client expects it to be saved.
+    fn owes_save(&self, event: &SessionEvent) -> bool {
+        let Startup::Distinct(file) = &self.service.startup else { return false };
+        matches!(
+            event,
+            SessionEvent::Request { request: Request::Commit(_) | Request::Transact(_), .. }
+        ) && file.saves_confirmation.load(Ordering::SeqCst)
+            && self.service.agent.view().cluster.confirmed.is_some()
     }
 
     async fn commit_and_save(
@@ -123,16 +135,25 @@ impl ClientSession {
         &self,
         file: &StartupFile,
         event: SessionEvent,
+        save: Save,
         memory: Option<Arc<MemoryReservation>>,
     ) -> Option<Answer> {
         let no_commits = Arc::clone(&file.open_commits).write_owned().await;
         let turn = file.turn().await;
 
         let agent = self.service.agent.clone();
+        let saves_confirmation = Arc::clone(&file.saves_confirmation);
+        let is_commit =
+            matches!(&event, SessionEvent::Request { request, .. } if request.changes_running());
         let task = tokio::spawn(async move {
             // Keep both until the request is decided, even if the client leaves.
             let _held = (no_commits, turn);
-            agent.ask_counted(event, memory).await
+            let answer = agent.ask_counted(event, memory).await;
+
+            if is_commit && matches!(answer, Some(Answer::Ok | Answer::Committed { .. })) {
+                saves_confirmation.store(save == Save::Yes, Ordering::SeqCst);
+            }
+            answer
         });
         task.await.ok().flatten()
     }

@@ -309,8 +309,8 @@ fn planted_bugs_of_a_switch_to_new_models_are_detected() {
     for (rule, hint, by) in [
         ("all-offer", 31, &["S33"][..]),
         ("loss-blocks-switch", 17, &["S33"]),
-        ("last-data-are-tried", 17, &["S33"]),
-        ("switch-drains", 164, &["S2", "S8", "S12"]),
+        ("last-data-are-tried", 80, &["S33"]),
+        ("switch-drains", 94, &["S2", "S8", "S12"]),
         ("switch-is-followed", 59, &["V2", "V14"]),
     ] {
         notices(rule, 3, (hint, 1000), by);

@@ -22,6 +22,7 @@ use std::sync::Arc;
 
 /// The time for a member to be ready after its start, and for a switch.
 const STEP_US: u64 = 8_000 * MS;
+const COMMANDS_MAX: usize = 6;
 const CLOSING_US: u64 = 40 * MS;
 const REBOOT_US: u64 = 1_500 * MS;
 
@@ -194,7 +195,11 @@ impl World {
         self.run_until(self.time + REBOOT_US + 1_000 * MS)?;
         self.come_to_rest()?;
         if self.has_strict_models() {
-            self.accept_loss(first)?;
+            // If the order of the leader is lost, the switch is taken back (K4), and the operator tries again.
+            for _ in 0..COMMANDS_MAX {
+                self.accept_loss(first)?;
+                self.run_until(self.time + REBOOT_US)?;
+            }
         }
         self.await_models(&members, true)?;
         self.probe_all()?;

@@ -3,6 +3,8 @@
 use super::lossless::roll_out;
 use super::{NEW, OLD, add, await_new, install, start};
 use crate::cluster::restored::copy;
+use crate::support::agent::instead;
+use crate::support::alarms::await_alarm;
 use crate::support::routes::read_ids;
 use std::fs;
 
@@ -35,4 +37,23 @@ fn a_member_with_its_earlier_data_directory_and_a_spare_card_come_back() {
     for node in [2, spare] {
         assert_eq!(read_ids(&mut cluster.session(node)), [8_000_000].into());
     }
+}
+
+/// A firmware brings a new program and new models together. The earlier program would switch whatever is lost.
+#[test]
+#[ignore = "tools/check --long builds the earlier program, and names it in QUORATE_TEST_EARLIER"]
+fn the_update_from_an_earlier_program_loses_nothing() {
+    let earlier = std::env::var("QUORATE_TEST_EARLIER").unwrap();
+    let mut cluster = start(|_, agent| agent.settings().runner = instead(&earlier));
+    cluster.session(0).edit("running", "<c xmlns='urn:added'><a>precious</a></c>").ok();
+
+    for node in &mut cluster.nodes {
+        node.agent.settings().runner.clear();
+    }
+    roll_out(&mut cluster, "leaf b { type string; }");
+    await_alarm(&cluster.nodes[0].agent, "models-blocked", "*and node-2 would lose*\n*\n*");
+
+    roll_out(&mut cluster, NEW);
+    await_new(&cluster);
+    assert!(cluster.session(0).read("running").contains("precious"));
 }

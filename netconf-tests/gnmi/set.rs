@@ -186,6 +186,7 @@ fn a_text_without_quotes_is_stored_as_it_was_sent() {
     client.check(
         r#"set update /box/text json:{"text":"w"} update /box/small json:1e2 update @a/config/tag json:[x]y
         get /box/text /box/small @a/config/tag => /box/text=w /box/small=100 @a/config/tag=list:[x]y
+        set update /box/text bytes:abc => INVALID_ARGUMENT ~string_val~
         set update /box/either string:007 => INVALID_ARGUMENT ~another text~
         set update / json:{"box":{"flag":{},"numbers":1},"ports":{"port":{"name":"c","config":{"name":"c"}}}}
         get /box/flag /box/numbers @c/name => /box/flag= /box/numbers=list:1 @c/name=c"#,

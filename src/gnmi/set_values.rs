@@ -27,13 +27,16 @@ pub(super) struct SetValue<'a> {
     json: String,
     /// True if the client has written `json` itself, and not sent a typed value.
     is_written: bool,
+    /// True if `json` is the base64 of a `bytes_val`.
+    is_bytes: bool,
 }
 
 impl<'a> SetValue<'a> {
     pub(super) fn new(schema: &'a Schema, value: TypedValue) -> Result<Self, Status> {
         let is_written = matches!(value.value, Some(Value::JsonVal(_) | Value::JsonIetfVal(_)));
         let parser = JsonParser::with_short_values(schema, ParsedContent::Configuration);
-        Ok(Self { schema, parser, is_written, json: json_of(value)? })
+        let is_bytes = matches!(value.value, Some(Value::BytesVal(_)));
+        Ok(Self { schema, parser, is_written, is_bytes, json: json_of(value)? })
     }
 
     /// Returns the paths of the empty leaf-lists in the parsed value, whose node is in `parent`.
@@ -80,6 +83,11 @@ impl<'a> SetValue<'a> {
 
     fn json_value(&self, node: NodeId, json: &str) -> Result<Option<Child>, DataError> {
         let facts = self.schema.type_of(node).map(|id| self.schema.type_facts(id));
+        if self.is_bytes && matches!(facts, Some(Type::String { .. })) {
+            let message = "bytes_val is for the type binary: send a text as string_val";
+            return Err(DataError::new(DataErrorKind::InvalidValue, message.to_owned()));
+        }
+
         let is_set = json == "true" && matches!(facts, Some(Type::Empty));
         self.parser.value(node, if is_set { "[null]" } else { json })
     }

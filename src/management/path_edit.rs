@@ -73,12 +73,13 @@ pub(crate) fn combined(schema: &Schema, edits: Vec<PathEdit>) -> Result<Edit, Re
 /// A node contradicts an earlier one.
 pub(crate) fn in_sequence(
     schema: &Schema,
-    nodes: &[EditNode],
+    nodes: impl IntoIterator<Item = impl std::borrow::Borrow<EditNode>>,
     inherited: EditOperation,
 ) -> Result<Vec<EditNode>, DataError> {
     let is_new = matches!(inherited, EditOperation::Replace | EditOperation::Create);
     let mut all = EditDrafts::default();
     for node in nodes {
+        let node: &EditNode = node.borrow();
         let is_repeated = all.by_node.contains_key(&(node.node, node.key().cloned()));
         let mut next = EditDrafts::default();
         next.add_node(schema, node, (is_new && is_repeated).then_some(inherited));

@@ -244,7 +244,7 @@ impl ClientSession {
             let last = std::mem::take(&mut whole.nodes);
             let combine = move || {
                 let earlier = edits.into_iter().flat_map(|edit| edit.into_inner().nodes);
-                in_sequence(&schema, &Vec::from_iter(earlier.chain(last)), EditOperation::Merge)
+                in_sequence(&schema, earlier.chain(last), EditOperation::Merge)
             };
             whole.nodes = self.work(combine).await.map_err(RequestError::from)?;
         }

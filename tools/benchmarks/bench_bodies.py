@@ -124,6 +124,8 @@ def writes(shape: Shape, rows: list[dict[str, object]], xml: str) -> Iterator[tu
     yield "Set, an update for each entry", set_of(updates)
     patch = json_of({"yang-patch": {"patch-id": "load", "edit": edits}})
     yield "YANG Patch, an edit for each entry", Write("PATCH", path, "application/yang-patch+json", patch)
+    staged = path.replace("data/", "ds/ietf-datastores:candidate/", 1)
+    yield "YANG Patch of the candidate", Write("PATCH", staged, "application/yang-patch+json", patch)
 
 
 def send(http: RestconfClient, write: Write) -> None:

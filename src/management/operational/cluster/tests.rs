@@ -72,6 +72,7 @@ fn three_members() -> Vec<MemberState> {
 }
 
 /// Returns the state of the leader of these members.
+#[expect(clippy::too_many_lines, reason = "one list of fields")]
 fn leader() -> ClusterState {
     ClusterState {
         feature_level: 4,

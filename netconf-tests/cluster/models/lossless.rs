@@ -75,7 +75,7 @@ fn the_data_of_the_switch_are_tried_again_and_their_repair_lets_it_go_on() {
     session.ok("<unlock><target><running/></target></unlock>");
     await_alarm(&cluster.nodes[0].agent, "models-blocked", LOSES_A);
 
-    session.edit("running", "<c xmlns='urn:added' nc:operation='delete'/>").ok();
+    session.edit("running", "<c xmlns='urn:added' xmlns:nc='urn:ietf:params:xml:ns:netconf:base:1.0' nc:operation='delete'/>").ok();
     await_new(&cluster);
 }
 

@@ -7,7 +7,7 @@
 use super::error::RequestError;
 use crate::datastore::edit::{
     DefaultOperation, Edit, EditEntry, EditItem, EditNode, EditOperation, EditValue, Insert,
-    push_data,
+    push_data, push_packing,
 };
 use crate::yang::build::{add_entry, add_value, order};
 use crate::yang::error::{DataError, DataErrorKind};
@@ -80,7 +80,8 @@ pub(crate) fn in_sequence(
     let mut all = EditDrafts::default();
     for node in nodes {
         let node: &EditNode = node.borrow();
-        let is_repeated = all.by_node.contains_key(&(node.node, node.key().cloned()));
+        let place = (node.node, node.key().cloned());
+        let is_repeated = all.by_node.contains_key(&place) || all.finished.contains_key(&place);
         let mut next = EditDrafts::default();
         next.add_node(schema, node, (is_new && is_repeated).then_some(inherited));
         all.combine(schema, next, Base::Datastore)?;
@@ -111,6 +112,9 @@ struct EditDrafts {
     /// The lists and leaf-lists that only one edit sets. A draft takes many times the memory of its
     /// data, so their entries get none until another edit touches them.
     whole_lists: BTreeMap<NodeId, (Child, EditOperation)>,
+    /// The list entries that only one edit sets, with their positions. They are finished at once, for
+    /// the same reason.
+    finished: BTreeMap<(NodeId, Option<Key>), (usize, EditNode)>,
     added: usize,
     /// The entries that are the `point` of a draft, with the position of the last such draft.
     points: BTreeMap<(NodeId, Option<Key>), usize>,
@@ -195,6 +199,18 @@ impl EditDraft {
     /// Returns whether the node or a descendant must exist, to be deleted.
     fn deletes(&self) -> bool {
         self.operation == EditOperation::Delete || self.children.by_node.values().any(Self::deletes)
+    }
+
+    /// Returns whether this is a list entry whose draft can be made again from its finished form.
+    fn can_finish_early(&self) -> bool {
+        matches!(self.step.selector, Selector::Keys(_))
+            && self.insert.is_none()
+            && !self.has_whole_lists()
+    }
+
+    fn has_whole_lists(&self) -> bool {
+        !self.children.whole_lists.is_empty()
+            || self.children.by_node.values().any(Self::has_whole_lists)
     }
 
     /// Makes the node and its descendants independent of what the datastore has.
@@ -286,7 +302,35 @@ impl EditDrafts {
     }
 
     fn has_drafts_of(&self, node: NodeId) -> bool {
-        self.by_node.range((node, None)..).next().is_some_and(|((next, _), _)| *next == node)
+        let open = self.by_node.range((node, None)..).next().map(|(place, _)| place.0);
+        let finished = self.finished.range((node, None)..).next().map(|(place, _)| place.0);
+        open == Some(node) || finished == Some(node)
+    }
+
+    /// Adds the first draft of a node.
+    fn put_first(&mut self, schema: &Schema, node: NodeId, key: Option<Key>, draft: EditDraft) {
+        if draft.can_finish_early() {
+            self.added += 1;
+            let entry = draft.finish(schema, key.clone());
+            self.finished.insert((node, key), (self.added, entry));
+        } else {
+            self.put(node, key, draft);
+        }
+    }
+
+    /// Gives the finished entry at `place` a draft again. A place without a key means the whole list.
+    fn reopen(&mut self, schema: &Schema, place: &(NodeId, Option<Key>)) {
+        let following = self.finished.range(place..).map(|(other, _)| other);
+        let concerned: Vec<_> = following
+            .take_while(|other| *other == place || (place.1.is_none() && other.0 == place.0))
+            .cloned()
+            .collect();
+
+        for place in concerned {
+            let Some((position, entry)) = self.finished.remove(&place) else { continue };
+            self.add_node(schema, &entry, None);
+            self.by_node.entry(place).and_modify(|draft| draft.position = position);
+        }
     }
 
     /// Takes over the whole lists of a later edit, but splits those that meet other edits.
@@ -343,6 +387,8 @@ impl EditDrafts {
         self.combine_lists(schema, &mut later, base);
 
         for (place, mut new) in later.in_order() {
+            self.reopen(schema, &place);
+
             let states_data = new.states_data();
             let mut had_entries = false;
             if removes(new.operation) && place.1.is_none() {
@@ -374,7 +420,7 @@ impl EditDrafts {
                     if had_entries {
                         new.operation = EditOperation::Remove;
                     }
-                    self.put(place.0, place.1, new);
+                    self.put_first(schema, place.0, place.1, new);
                 }
                 deleted if states_data => {
                     new.was_deleted = deleted.is_some();
@@ -397,12 +443,18 @@ impl EditDrafts {
         drafts
     }
 
-    fn finish(mut self, schema: &Schema) -> Vec<EditNode> {
-        let mut nodes = Vec::with_capacity(self.by_node.len());
-        let whole_lists = std::mem::take(&mut self.whole_lists);
-        nodes
-            .extend(self.in_order().into_iter().map(|((_, key), draft)| draft.finish(schema, key)));
-        for (node, (entries, operation)) in whole_lists {
+    fn finish(self, schema: &Schema) -> Vec<EditNode> {
+        let mut placed: Vec<_> = self.finished.into_values().collect();
+        for ((_, key), draft) in self.by_node {
+            placed.push((draft.position, draft.finish(schema, key)));
+        }
+        placed.sort_unstable_by_key(|(position, edit)| (edit.node, *position));
+
+        let mut nodes = Vec::with_capacity(placed.len());
+        for (_, edit) in placed {
+            push_packing(schema, &mut nodes, edit);
+        }
+        for (node, (entries, operation)) in self.whole_lists {
             push_data(schema, &mut nodes, node, entries.as_ref(), operation);
         }
 
@@ -488,62 +540,4 @@ pub(crate) fn creation(
 }
 
 #[cfg(test)]
-mod tests {
-    use super::{PathEdit, combined};
-    use crate::datastore::apply::apply_edit;
-    use crate::datastore::edit::EditOperation::{self, Merge, Remove, Replace};
-    use crate::yang::build::ParsedContent;
-    use crate::yang::json::parse::{JsonParser, parse_path};
-    use crate::yang::libyang::compile_for_test;
-    use crate::yang::schema::Schema;
-    use crate::yang::tree::{Seed, Tree};
-
-    const MODEL: &str = "module m { yang-version 1.1; namespace m; prefix m; container c {
-        list l { key k; leaf k { type uint16; } leaf v { type uint8; } } leaf-list n { type uint8; } } }";
-
-    fn edit(schema: &Schema, (operation, path, json): (EditOperation, &str, &str)) -> PathEdit {
-        let mut edit = PathEdit::at(parse_path(schema, path).unwrap(), operation, None).unwrap();
-        if !json.is_empty() {
-            let parser = JsonParser::new(schema, Seed::default(), ParsedContent::Configuration);
-            edit.value = parser.value(edit.target.node, json).unwrap();
-        }
-        edit
-    }
-
-    #[test]
-    fn combined_edits_of_whole_lists_equal_the_single_ones() {
-        let schema = compile_for_test(&[("m", MODEL)]);
-        let edits = [
-            (Merge, "/m:c", r#"{"l":[{"k":1,"v":1},{"k":2,"v":1}],"n":[1,2]}"#),
-            (Replace, "/m:c", r#"{"l":[{"k":2},{"k":3,"v":2}]}"#),
-            (Merge, "/m:c/l", r#"[{"k":1},{"k":3}]"#),
-            (Merge, "/m:c/l[k='2']/v", "3"),
-            (Replace, "/m:c/n", "[2,3]"),
-            (Remove, "/m:c/l[k='1']", ""),
-            (Remove, "/m:c/n", ""),
-            (Remove, "/m:c", ""),
-        ];
-        let apply = |tree: Tree, edits: &[(EditOperation, &str, &str)]| {
-            let edits = edits.iter().map(|one| edit(&schema, *one)).collect();
-            apply_edit(&schema, &tree, &combined(&schema, edits).unwrap()).unwrap().tree
-        };
-
-        let start = apply(Tree::default(), &edits[..1]);
-        for number in 0..8 * 8 * 8 {
-            let three = [number / 64, number / 8 % 8, number % 8].map(|index| edits[index]);
-            let expected = three.chunks(1).fold(start.clone(), apply);
-            assert_eq!(apply(start.clone(), &three), expected, "{three:?}");
-        }
-    }
-
-    #[test]
-    fn the_entries_of_a_long_list_are_packed() {
-        let schema = compile_for_test(&[("m", MODEL)]);
-        let entries = Vec::from_iter((0..512).map(|key| format!(r#"{{"k":{key}}}"#))).join(",");
-        let list = edit(&schema, (Merge, "/m:c/l", &format!("[{entries}]")));
-
-        let whole = combined(&schema, vec![list]).unwrap();
-        let packed = whole.nodes[0].children().iter().filter(|entry| entry.packed().is_some());
-        assert_eq!(packed.count(), 512);
-    }
-}
+mod tests;

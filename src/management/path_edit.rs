@@ -5,6 +5,7 @@
 //! exist, as with the default operation `none` of NETCONF.
 
 use super::error::RequestError;
+use crate::base::compact::Compact;
 use crate::datastore::edit::{
     DefaultOperation, Edit, EditEntry, EditItem, EditNode, EditOperation, EditValue, Insert,
     push_data, push_packing,
@@ -114,7 +115,7 @@ struct EditDrafts {
     whole_lists: BTreeMap<NodeId, (Child, EditOperation)>,
     /// The list entries that only one edit sets, with their positions. They are finished at once, for
     /// the same reason.
-    finished: BTreeMap<(NodeId, Option<Key>), (usize, EditNode)>,
+    finished: BTreeMap<(NodeId, Option<Key>), (usize, Compact<EditNode>)>,
     added: usize,
     /// The entries that are the `point` of a draft, with the position of the last such draft.
     points: BTreeMap<(NodeId, Option<Key>), usize>,
@@ -311,7 +312,7 @@ impl EditDrafts {
     fn put_first(&mut self, schema: &Schema, node: NodeId, key: Option<Key>, draft: EditDraft) {
         if draft.can_finish_early() {
             self.added += 1;
-            let entry = draft.finish(schema, key.clone());
+            let entry = Compact::new(draft.finish(schema, key.clone()));
             self.finished.insert((node, key), (self.added, entry));
         } else {
             self.put(node, key, draft);
@@ -328,7 +329,7 @@ impl EditDrafts {
 
         for place in concerned {
             let Some((position, entry)) = self.finished.remove(&place) else { continue };
-            self.add_node(schema, &entry, None);
+            self.add_node(schema, &entry.into_inner(), None);
             self.by_node.entry(place).and_modify(|draft| draft.position = position);
         }
     }
@@ -444,15 +445,19 @@ impl EditDrafts {
     }
 
     fn finish(self, schema: &Schema) -> Vec<EditNode> {
-        let mut placed: Vec<_> = self.finished.into_values().collect();
-        for ((_, key), draft) in self.by_node {
-            placed.push((draft.position, draft.finish(schema, key)));
+        let mut placed = Vec::with_capacity(self.finished.len() + self.by_node.len());
+        for ((node, _), (position, entry)) in self.finished {
+            placed.push(((node, position), entry));
         }
-        placed.sort_unstable_by_key(|(position, edit)| (edit.node, *position));
+        for ((node, key), draft) in self.by_node {
+            let place = (node, draft.position);
+            placed.push((place, Compact::Plain(Box::new(draft.finish(schema, key)))));
+        }
+        placed.sort_unstable_by_key(|(place, _)| *place);
 
         let mut nodes = Vec::with_capacity(placed.len());
         for (_, edit) in placed {
-            push_packing(schema, &mut nodes, edit);
+            push_packing(schema, &mut nodes, edit.into_inner());
         }
         for (node, (entries, operation)) in self.whole_lists {
             push_data(schema, &mut nodes, node, entries.as_ref(), operation);

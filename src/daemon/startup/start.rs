@@ -167,8 +167,10 @@ pub(crate) fn start(
     {
         super::models::warn_of_requirements(schema, &state.running.shared);
     }
+    // Clients wait during a switch, so the reserve grows later, as it does after any snapshot.
+    let keeps_reserve = ended.is_some() && Reserve::held_bytes(&*disk)? > 0;
     // Only after the conversion, which may need the space of the old reserve.
-    let room = hold_reserve(&*disk, space)?;
+    let room = if keeps_reserve { Room::ENOUGH } else { hold_reserve(&*disk, space)? };
     let base = raft.base();
     let logged = raft.entries.iter().map(|entry| entry.data.len()).sum();
     let usage = Usage::measure(&*disk, base.index, logged)?;

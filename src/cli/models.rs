@@ -15,6 +15,7 @@ If no modules are named, it checks all that are in the directories. Each finding
   warning  a fault that is tolerated, or something that the agent lacks
   cost     a constraint whose cost grows with the configuration
   ignored  an extension that has no effect
+  secret   a leaf whose name suggests a secret, and that every user may read
   misfit   data that do not fit the modules
 
 The exit status is 1 if there is an error or a misfit, and otherwise 0.
@@ -29,7 +30,7 @@ pub(super) enum ModelsCommand {
     Check(ModelCheckArguments),
 }
 
-/// List errors, costly constraints and ignored extensions, and data that would not fit.
+/// List errors, costly constraints, ignored extensions, readable secrets, and data that would not fit.
 #[derive(Debug, Args)]
 #[command(after_long_help = AFTER_HELP)]
 pub(super) struct ModelCheckArguments {
@@ -52,6 +53,7 @@ impl ModelsCommand {
             (FindingKind::Warning, "warning", "warnings"),
             (FindingKind::Cost, "cost", "costly constraints"),
             (FindingKind::Ignored, "ignored", "ignored extensions"),
+            (FindingKind::Secret, "secret", "readable secrets"),
             (FindingKind::Misfit, "misfit", "misfits"),
         ] {
             let Some(lines) = findings.get(&kind) else { continue };

@@ -33,8 +33,8 @@ impl Rights {
         let ruling = named.map_or(otherwise, |named| otherwise.min(*named));
         let hides = move |inner: NodeId| {
             let (own, facts) = (place.ruling(Access::Read, inner), schema.node(inner));
-            let is_protected = facts.nacm == NacmExtension::DefaultDenyAll
-                || facts.type_id().is_some_and(|id| schema.may_hold_passwords(id));
+            let is_protected =
+                facts.nacm == NacmExtension::DefaultDenyAll || schema.is_secret(inner);
             !own.permits() && (is_protected || own != as_data)
         };
         self.always.unwrap_or(ruling.permits()).then_some(hides)

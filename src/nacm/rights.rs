@@ -6,7 +6,9 @@ use super::rule::{Access, AccessRule, Permission, Ruling};
 use crate::base::identity::Identity;
 use crate::base::steps::{Steps, Stopped};
 use crate::yang::path::InstancePath;
-use crate::yang::schema::{ModuleId, NacmExtension, NodeId, NodeKind, Schema, SchemaNode};
+use crate::yang::schema::{
+    ModuleId, NacmExtension, NodeId, NodeKind, SUBSCRIPTIONS, Schema, SchemaNode,
+};
 use crate::yang::tree::{Container, Text};
 use crate::yang::xpath::ReadSet;
 use std::collections::{BTreeMap, BTreeSet};
@@ -147,6 +149,10 @@ impl Rights {
         rights.nodes = Access::ALL.map(|access| {
             let mut nodes = own_rights(nacm, access, &first);
             rights.summarize(access, &mut nodes);
+            if access == Access::Read && !permit_all_data(schema, &nodes) {
+                deny_listed_filters(schema, &mut nodes);
+                rights.summarize(access, &mut nodes);
+            }
             nodes
         });
         rights.bytes += count.saturating_mul(size_of::<NodeRights>());
@@ -223,6 +229,13 @@ impl Rights {
         self.always == Some(true)
     }
 
+    /// Returns whether no data are hidden.
+    pub(crate) fn may_read_everything(&self) -> bool {
+        self.always.unwrap_or_else(|| {
+            permit_all_data(&self.schema, Access::Read.among(&self.nodes).as_slice())
+        })
+    }
+
     /// Returns true if all data may be read that decide whether a `when` removes a node. Such data can
     /// depend on a `when` themselves, and a list entry is hidden if one of its keys is.
     pub(crate) fn reads_whens_of(&self, node: NodeId) -> bool {
@@ -285,6 +298,25 @@ fn index(node: NodeId) -> usize {
     usize::try_from(node.0).unwrap_or(usize::MAX)
 }
 
+fn permit_all_data(schema: &Schema, nodes: &[NodeRights]) -> bool {
+    schema.top.iter().all(|top| nodes.get(index(*top)).is_some_and(|node| node.whole == Some(true)))
+}
+
+/// Denies the filters in `/subscriptions`, because they can contain any keys and values.
+fn deny_listed_filters(schema: &Schema, nodes: &mut [NodeRights]) {
+    let child = |parent, name| schema.child_in_module(parent, SUBSCRIPTIONS, name).found();
+    let list = child(None, "subscriptions").and_then(|top| child(Some(top), "subscription"));
+    let Some(list) = list else { return };
+
+    for id in schema.children(Some(list)) {
+        if schema.node(*id).name.ends_with("-filter")
+            && let Some(node) = nodes.get_mut(index(*id))
+        {
+            node.own = Ruling::last(Permission::Denied);
+        }
+    }
+}
+
 /// Returns the result of the rules without keys for each schema node (RFC 8341, 3.4.5).
 fn own_rights(nacm: Nacm<'_>, access: Access, first: &FirstRules) -> Vec<NodeRights> {
     let schema = nacm.schema;
@@ -314,9 +346,8 @@ fn own_rights(nacm: Nacm<'_>, access: Access, first: &FirstRules) -> Vec<NodeRig
             NacmExtension::DefaultDenyWrite => access != Access::Read,
             NacmExtension::DefaultDenyAll => true,
         };
-        // The models let everybody read the hashes, which would allow to guess passwords at leisure.
-        let is_secret = access == Access::Read
-            && node.type_id().is_some_and(|id| schema.may_hold_passwords(id));
+        // The models let everybody read keys, and hashes from which passwords could be guessed.
+        let is_secret = access == Access::Read && schema.is_secret(id);
         found.push((at(Some(id)).chain(inherited).min(), is_protected || protects || is_secret));
     }
     let rights = |(rule, is_protected): (Option<Ruling>, bool)| {

@@ -94,7 +94,7 @@ fn subscriptions(
     for (id, it) in all {
         let mut entry = Parameters::empty(schema, list).merged(&it.terms).with("id", id);
         let state = if it.is_suspended { "suspended" } else { "active" };
-        let receiver = json!({ "name": it.receiver, "sent-event-records": it.sent, "excluded-event-records": it.excluded, "state": state });
+        let receiver = json!({ "name": without_keys(&it.receiver), "sent-event-records": it.sent, "excluded-event-records": it.excluded, "state": state });
         let receivers = entry.child("receivers")?;
         entry
             .content
@@ -104,6 +104,14 @@ fn subscriptions(
     let mut content = Container::default();
     content.set(list, entries?);
     Some(Child::Container(content))
+}
+
+/// Cuts the path in the name of a receiver before its first key, because every reader sees this name.
+fn without_keys(receiver: &str) -> String {
+    match receiver.split_once(": ").map(|(client, path)| (client, path.split_once('['))) {
+        Some((client, Some((list, _)))) => format!("{client}: {list}[...]"),
+        Some(_) | None => receiver.to_owned(),
+    }
 }
 
 fn capabilities(server: &Server, sources: &StateSources) -> Value {

@@ -1,7 +1,7 @@
 //! Describes schema nodes in JSON, for the forms of the web page. Its file `schema.js` has the same structure as types.
 
 use crate::yang::schema::{
-    CaseOf, IdentityId, NodeId, NodeKind, OrderedBy, Schema, SchemaNode, StringForm, Type, TypeId,
+    CaseOf, IdentityId, NodeId, NodeKind, OrderedBy, Schema, SchemaNode, Type, TypeId,
 };
 use crate::yang::types::words::type_text;
 use serde_json::{Value, json};
@@ -55,7 +55,7 @@ fn node_facts(schema: &Schema, id: NodeId) -> Value {
         "orderedByUser": node.elements().is_some_and(|it| it.order == OrderedBy::User),
         "cases": node.cases.iter().map(|case| case_facts(schema, *case)).collect::<Value>(),
         "defaults": node.defaults(),
-        "type": node.type_id().map(|it| type_facts(schema, it)),
+        "type": node.type_id().map(|type_id| type_facts(schema, id, type_id)),
     })
 }
 
@@ -78,14 +78,14 @@ fn case_facts(schema: &Schema, place: CaseOf) -> Value {
     json!({ "choice": choice.name, "case": choice.cases.get(usize::from(place.case)) })
 }
 
-fn type_facts(schema: &Schema, id: TypeId) -> Value {
+fn type_facts(schema: &Schema, node: NodeId, id: TypeId) -> Value {
     let facts = schema.type_facts(id);
     let leafref = if let Type::Leafref { path, .. } = facts { Some(path) } else { None };
     json!({
         "name": schema.type_names.get(&id),
         "text": type_text(schema, id),
         "leafref": leafref,
-        "secret": matches!(facts, Type::String { form: Some(StringForm::Secret), .. }),
+        "secret": schema.takes_secret_text(node),
         "members": members(schema, id),
     })
 }

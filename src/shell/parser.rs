@@ -295,8 +295,8 @@ impl<'a> WordParser<'a> {
             })?
         {
             let schema_node = self.schema.node(node);
-            follows_password =
-                schema_node.type_id().is_some_and(|it| self.schema.may_hold_passwords(it));
+            follows_password = self.schema.takes_secret_text(node)
+                || schema_node.type_id().is_some_and(|it| self.schema.may_hold_passwords(it));
             ends_with_value = schema_node.list().is_none()
                 && !matches!(schema_node.kind, NodeKind::Container { .. });
             if ends_with_value {

@@ -17,6 +17,7 @@ pub(crate) mod prefixes;
 pub(crate) mod print;
 mod rows;
 pub(crate) mod schema;
+pub(crate) mod secrets;
 pub(crate) mod tree;
 pub(crate) mod types;
 pub(crate) mod validate;

@@ -49,6 +49,8 @@ pub(crate) struct Schema {
     pub(crate) type_names: BTreeMap<TypeId, Box<str>>,
     /// The nodes that the modules define, but a feature or a deviation removes.
     pub(crate) removed: RemovedNodes,
+    /// The nodes whose values are secrets.
+    pub(crate) secrets: super::secrets::SecretNodes,
     /// The mounted schemas.
     pub(crate) mounts: super::mounts::Mounts,
     /// The faults of the modules that are tolerated, and the statements that have no effect.
@@ -164,6 +166,8 @@ pub(crate) struct SchemaNode {
     pub(crate) nacm: NacmExtension,
     /// True if the node itself has the extension `node-local` of the module quorate-extensions.
     pub(crate) is_node_local: bool,
+    /// True if the node itself has the extension `openconfig-hashed-value`.
+    pub(crate) is_hashed_value: bool,
     /// The actions below this data node.
     pub(crate) actions: Vec<NodeId>,
     /// The notifications below this data node.
@@ -451,6 +455,8 @@ pub(crate) enum Type {
 pub(crate) enum StringForm {
     /// ConfD would encrypt or hash it.
     Secret,
+    /// A key or password of OpenConfig. Unlike a `Secret`, it needs no rule to be written.
+    Hidden,
     /// This and the following ones have the canonical forms of RFC 9911.
     Lowercase,
     Email,

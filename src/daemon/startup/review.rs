@@ -20,6 +20,7 @@ pub(crate) enum FindingKind {
     Warning,
     Cost,
     Ignored,
+    Secret,
     Misfit,
 }
 
@@ -55,8 +56,9 @@ pub(crate) fn review(
             return Ok(BTreeMap::from([(FindingKind::Error, lines(errors))]));
         }
     };
+    let checks = [models::check_layout(&schema), models::check_secret_paths(&schema)];
     let mut findings = BTreeMap::from([
-        (FindingKind::Error, lines(models::check_layout(&schema).err())),
+        (FindingKind::Error, lines(checks.into_iter().filter_map(Result::err))),
         (
             FindingKind::Warning,
             [lines(&schema.warnings), lines(models::lacking(&settings, &schema))].concat(),
@@ -64,10 +66,16 @@ pub(crate) fn review(
         (FindingKind::Cost, lines(growing)),
         (FindingKind::Ignored, lines(ignored)),
     ]);
+    for leaf in schema.readable_secrets() {
+        let path = schema.path_names(leaf);
+        let line =
+            format!("{path}: every user may read it: add it to secret-paths if it is a secret");
+        findings.entry(FindingKind::Secret).or_default().push(line);
+    }
     if let Some(data) = data {
         findings.insert(
             FindingKind::Misfit,
-            misfits_in(data, &Arc::new(schema))
+            misfits_in(&settings, data, &Arc::new(schema))
                 .with_context(|| format!("cannot check {}", data.display()))?,
         );
     }
@@ -78,14 +86,20 @@ fn lines(findings: impl IntoIterator<Item = impl ToString>) -> Vec<String> {
     findings.into_iter().map(|it| it.to_string()).collect()
 }
 
-fn misfits_in(data: &Path, schema: &Arc<Schema>) -> anyhow::Result<Vec<String>> {
-    let bytes = (!data.is_dir()).then(|| std::fs::read(data)).transpose()?;
+fn misfits_in(
+    settings: &Settings,
+    data: &Path,
+    schema: &Arc<Schema>,
+) -> anyhow::Result<Vec<String>> {
+    let bytes = (!data.is_dir())
+        .then(|| settings.storage_keys.decrypted(std::fs::read(data)?))
+        .transpose()?;
     let text = bytes
         .as_deref()
         .and_then(|it| crate::base::text::decode(it).ok())
         .filter(|it| !it.contains('\0'));
     let Some(text) = text else {
-        let report = check::stored(data, schema)?;
+        let report = check::stored(data, schema, &settings.storage_keys)?;
         ensure!(
             report.revision.is_some() || !report.findings.is_empty(),
             "it has no data of an agent; for a directory with modules, use --yang-dir"

@@ -13,7 +13,6 @@ use crate::daemon::migration::former::{self, replace_file_with_reserve};
 use crate::daemon::migration::handover::Handover;
 use crate::replication::entry::{Body, Entry};
 use crate::replication::snapshot::schema_id_of;
-use crate::runtime::disk::RealDisk;
 use crate::storage::{Disk, DiskError, MemberIdentity, SnapshotReader, verify};
 use crate::yang::schema::{Module, Schema};
 use crate::yang::validate::rules::ValidationRules;
@@ -120,7 +119,7 @@ fn wanted(
     if !files.any(|it| it.file_name().to_str().is_some_and(is_other)) {
         return Ok(None);
     }
-    let disk: Arc<dyn Disk> = Arc::new(RealDisk::open(&settings.data_dir)?);
+    let disk: Arc<dyn Disk> = Arc::new(settings.storage_keys.open_directory()?);
     let noted = read_note(&*disk).map(|it| it.models);
     let models = match has_switched {
         true => noted,
@@ -171,6 +170,7 @@ fn compile_stored(disk: &dyn Disk, schema_id: Digest, own: &Schema) -> anyhow::R
     anyhow::ensure!(texts.schema_id == schema_id, "the stored texts are those of other modules");
     texts.refresh(&OF_PROGRAM, own);
     super::push_models::refresh(&mut texts, own);
+    texts.add_secret_paths(own);
     let schema = texts.compile()?;
     // The first change must not wait for this analysis.
     ValidationRules::of(&schema);

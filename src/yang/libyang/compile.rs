@@ -22,6 +22,7 @@ use crate::yang::schema::{
     ACCESS_CONTROL, Choice, Module, ModuleId, NodeId, RemovedNodes, Schema, SchemaIdentity,
     SchemaNode, Submodule, Type, TypeId,
 };
+use crate::yang::secrets::{HASHED_VALUE, SecretNodes};
 use sha2::{Digest as _, Sha256};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -52,6 +53,7 @@ pub(super) fn schema(
         types: draft.types,
         type_names: draft.type_names,
         removed: draft.removed,
+        secrets: SecretNodes::default(),
         mounts: draft.mounts,
         warnings: Vec::from_iter(confd::warning(sources)),
         with_rules_for_new: std::sync::OnceLock::new(),
@@ -79,6 +81,7 @@ pub(super) fn schema(
     set_digest_ranks(&mut schema);
     set_defaults(&mut schema);
     mark_nodes_with_defaults(&mut schema);
+    mark_secrets(&mut schema, options);
     let index = std::cell::LazyCell::new(|| StatementIndex::new(sources));
     schema.warnings.extend(draft.unapplied.iter().map(|path| {
         index.note("annotate", path, "tailf:annotate has no effect: there is no such node")
@@ -98,6 +101,18 @@ pub(super) fn schema(
     }
     schema.mounts.check(&schema).map_err(|reason| CompileError::without_location(&reason))?;
     Ok(schema)
+}
+
+fn mark_secrets(schema: &mut Schema, options: &CompileOptions) {
+    let secrets = SecretNodes::of(schema, &options.secret_paths);
+    for node in &secrets.unhashable {
+        let reason = format!(
+            "{} is stored in clear text: {HASHED_VALUE} needs a leaf that is no key, and whose type allows a hash",
+            schema.path_names(*node)
+        );
+        schema.warnings.push(CompileError::without_location(&reason));
+    }
+    schema.secrets = secrets;
 }
 
 /// The parts of a schema. They do not borrow from the context.

@@ -13,6 +13,7 @@ use crate::yang::schema::{
     ACCESS_CONTROL, CaseOf, Choice, ChoiceId, Leaf, LeafList, List, ModuleId, Must, NacmExtension,
     NodeId, NodeKind, OrderedBy, SchemaNode, When,
 };
+use crate::yang::secrets::{HASHED_VALUE, OPENCONFIG_EXTENSIONS};
 use smol_str::SmolStr;
 use std::collections::BTreeMap;
 use yang2::ffi;
@@ -162,6 +163,7 @@ impl<'c> SchemaConverter<'_, 'c> {
             whens: self.whens(view, above),
             nacm: self.protection(view, above).unwrap_or(NacmExtension::None),
             is_node_local: view.extension("quorate-extensions", "node-local").is_some(),
+            is_hashed_value: view.extension(OPENCONFIG_EXTENSIONS, HASHED_VALUE).is_some(),
             actions: Vec::new(),
             notifications: Vec::new(),
         });

@@ -8,6 +8,7 @@ use super::{CompileError, CompileOptions, confd, modules};
 use crate::base::text::line_at;
 use crate::yang::mounts;
 use crate::yang::schema::{ACCESS_CONTROL, Schema};
+use crate::yang::secrets::{HASHED_VALUE, OPENCONFIG_EXTENSIONS};
 use crate::yang::validate::growth::{NotedConstraint, growing_constraints, misspelt_constraints};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -113,6 +114,7 @@ fn ignored(sources: &Sources, options: &CompileOptions) -> Vec<CompileError> {
                 (module.module_of(&statement.keyword), local_name(&statement.keyword));
             let name = match owner {
                 ACCESS_CONTROL | "quorate-extensions" => continue,
+                OPENCONFIG_EXTENSIONS if name == HASHED_VALUE => continue,
                 confd::MODULE if confd::HONOURED.contains(&name) => continue,
                 mounts::MODULE
                     if options.mounts.iter().any(|it| it.label == statement.argument) =>

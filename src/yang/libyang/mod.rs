@@ -43,7 +43,7 @@ use super::mounts::MountChoice;
 use super::schema::Schema;
 use crate::base::ids::Digest;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -94,6 +94,9 @@ pub(crate) struct CompileOptions {
     /// not import.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) not_at_top: Option<Vec<String>>,
+    /// The paths of further secrets. They have no influence on the `schema-id`.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) secret_paths: BTreeSet<String>,
 }
 
 /// An error in the YANG modules, or another finding. `Display` gives one line.

@@ -42,6 +42,7 @@ impl ModelTexts {
             features: features.collect(),
             modules: implemented.map(named).collect(),
             sources: sources.collect(),
+            secret_paths: schema.secrets.paths.clone(),
             ..CompileOptions::default()
         };
         Self { schema_id: schema.schema_id, options }
@@ -65,6 +66,11 @@ impl ModelTexts {
         sources.retain(|it| !is_named(&it.0));
         let stored: Vec<String> = sources.iter().map(|it| it.0.clone()).collect();
         sources.extend(current.sources.into_iter().filter(|it| !stored.contains(&it.0)));
+    }
+
+    /// Adds the secret paths of `current`. The stored ones stay, because `current` may lack their nodes.
+    pub(crate) fn add_secret_paths(&mut self, current: &Schema) {
+        self.options.secret_paths.extend(current.secrets.paths.iter().cloned());
     }
 
     /// Compiles the modules without any files. The schema keeps its earlier `schema_id`.

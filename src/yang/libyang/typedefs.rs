@@ -1,4 +1,4 @@
-//! The typedefs of RFC 9911 and of `tailf-common` whose meaning is only in their description.
+//! The typedefs of RFC 9911, OpenConfig and `tailf-common` whose meaning is only in their description.
 //!
 //! A compiled type does not say from which typedefs it is derived, but it inherits their patterns. So these
 //! typedefs get a pattern that accepts every value, and serves as a mark.
@@ -11,6 +11,8 @@ use crate::yang::schema::StringForm;
 pub(super) const REVISION: &std::ffi::CStr = c"2025-12-22";
 const INET: &str = "ietf-inet-types";
 const YANG: &str = "ietf-yang-types";
+const OPENCONFIG: &str = "openconfig-types";
+const OPENCONFIG_AAA: &str = "openconfig-aaa-types";
 
 /// Each name that RFC 9911 adds has one of these endings, and none of RFC 6991 has.
 const NEW_ENDINGS: [&str; 14] = [
@@ -30,7 +32,9 @@ const NEW_ENDINGS: [&str; 14] = [
     ":language-tag",
 ];
 
-const MARKED: [(&str, &str, StringForm); 11] = [
+const MARKED: [(&str, &str, StringForm); 13] = [
+    (OPENCONFIG, "routing-password", StringForm::Hidden),
+    (OPENCONFIG_AAA, "crypt-password-type", StringForm::Hidden),
     (INET, "ipv6-address-and-prefix", StringForm::Ipv6AndLength),
     (INET, "email-address", StringForm::Email),
     (YANG, "language-tag", StringForm::Lowercase),
@@ -44,11 +48,11 @@ const MARKED: [(&str, &str, StringForm); 11] = [
     (confd::MODULE, "ipv6-address-and-length", StringForm::Ipv6AndLength),
 ];
 
-/// Returns false if `adapt` has certainly nothing to do for RFC 9911.
+/// Returns false if `adapt` has certainly nothing to do for RFC 9911 and OpenConfig.
 pub(super) fn may_concern(name: &str, text: &str) -> bool {
     let mut statements =
         memchr::memchr2_iter(b';', b'{', text.as_bytes()).filter_map(|end| text.get(..end));
-    matches!(name, INET | YANG)
+    matches!(name, INET | YANG | OPENCONFIG | OPENCONFIG_AAA)
         || statements.any(|it| is_new(it.trim_ascii_end().trim_end_matches(['"', '\''])))
 }
 
@@ -60,7 +64,7 @@ fn is_new(name: &str) -> bool {
 /// RFC 6991, which it has built in.
 pub(super) fn adapt(text: &str, module: &OutlineStatement, patches: &mut Vec<TextPatch>) {
     let revision = REVISION.to_string_lossy();
-    let is_current = module.argument == confd::MODULE
+    let is_current = matches!(&*module.argument, confd::MODULE | OPENCONFIG | OPENCONFIG_AAA)
         || module.all("revision").any(|it| *it.argument == *revision);
     for typedef in module.all("typedef").filter(|_| is_current) {
         if MARKED.iter().any(|(of, name, _)| module.argument == *of && typedef.argument == *name) {

@@ -10,7 +10,7 @@ impl StringForm {
     /// Returns the canonical form of a text that matches the patterns of the typedef.
     pub(super) fn canonical(self, text: &str) -> Result<String, ValueError> {
         let (value, what) = match self {
-            Self::Secret => return Ok(text.to_owned()),
+            Self::Secret | Self::Hidden => return Ok(text.to_owned()),
             Self::Lowercase => return Ok(text.to_ascii_lowercase()),
             Self::Email => (
                 text.rsplit_once('@')

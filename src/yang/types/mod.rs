@@ -140,19 +140,30 @@ impl Schema {
         let strictness = if is_final { Strictness::New } else { Strictness::Written };
         let scope = ValueScope { prefixes, module: facts.module, strictness };
         self.possibly_stored(type_id, text, scope).or_else(|error| {
+            let error = self.without_secret(node, text, error);
             let trimmed = text.trim_ascii();
             let is_string =
                 |id| matches!(self.type_facts(id), Type::String { .. } | Type::Foreign { .. });
             if trimmed == text || prefixes.names_inherit() || is_string(type_id) {
                 return Err(error);
             }
-            let value = self.possibly_stored(type_id, trimmed, scope)?;
+            let value = self
+                .possibly_stored(type_id, trimmed, scope)
+                .map_err(|error| self.without_secret(node, trimmed, error))?;
             if self.value_type(node, &value).is_some_and(is_string) {
                 Err(error)
             } else {
                 Ok(value)
             }
         })
+    }
+
+    /// Removes the value of a secret from an error, because clients write errors to their logs.
+    fn without_secret(&self, node: NodeId, value: &str, mut error: ValueError) -> ValueError {
+        if self.is_secret(node) {
+            error.message = error.message.replace(&format!("\"{value}\""), "the value");
+        }
+        error
     }
 
     /// Reads a value. Unless it must be a new one, it may also be one that only stored data can have.

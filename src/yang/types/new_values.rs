@@ -59,6 +59,7 @@ impl Schema {
             )));
         }
         self.read_as(node, type_id, value, Strictness::New)
+            .map_err(|error| self.without_secret(node, value, error))
     }
 
     /// Returns a text that is the same for all spellings of a value.

@@ -10,7 +10,7 @@ use crate::management::error::RequestError;
 use crate::management::filter::Filter;
 use crate::management::filter::xpath::by_module_names;
 use crate::management::input::decoded::request_of_json;
-use crate::management::passwords::CLEAR;
+use crate::management::passwords::{CLEAR, with_prefixes};
 use crate::management::read::{Consistency, DataSource, Read};
 use crate::management::request::{ClientName, ConfigSource, Datastore, Request, TestOption};
 use crate::management::server::Server;
@@ -176,7 +176,12 @@ pub(crate) fn edit(
         return Err(invalid(format!("transaction must have 1 to {limit} printable characters")));
     }
     let edit = super::edits::edit_of(&server.schema, edits.get())?;
-    let name = |name| ClientName { name, age_s, came, request: digest(edits.get()) };
+    let name = |name| ClientName {
+        name,
+        age_s,
+        came,
+        request: digest(&with_prefixes(&server.schema, edits.get())),
+    };
     let request = Request::EditConfig { target, test_option: TestOption::Unstated, edit };
     Ok((request, transaction.map(name)))
 }

@@ -8,10 +8,13 @@ use crate::api::hook::{CallId, Hook, HookAnswer, HookCall, ParticipantId, Propos
 use crate::api::participant::{Alarm, Participant, Refusal};
 use crate::base::ids::Revision;
 use crate::base::limits::{PARTICIPANT_CALLS_MAX, PARTICIPANT_STOP_TIMEOUT_S};
+use crate::datastore::edit::Edit;
 use crate::document::read_fragment;
+use crate::management::passwords::PasswordLeafs;
 use crate::runtime::clock;
 use crate::service::applications::record::{ApplicationRecord, CommitOutcome};
 use crate::service::applications::registry::Registry;
+use crate::service::auth::password::PasswordHash;
 use crate::yang::schema::Schema;
 use crate::yang::tree::Tree;
 use std::collections::{BTreeMap, VecDeque};
@@ -64,6 +67,7 @@ struct Worker {
     name: String,
     participant: SharedParticipant,
     schema: Arc<Schema>,
+    passwords: PasswordLeafs,
     answers: mpsc::Sender<Input>,
     record: Arc<ApplicationRecord>,
     /// The calls of `prepare` in its pipeline that have not ended, oldest first.
@@ -94,6 +98,7 @@ impl ParticipantThreads {
             let record = applications.link(id, &name, deadline);
             let (prepared, is_decided) = (VecDeque::new(), false);
             let mut worker = Worker {
+                passwords: PasswordLeafs::of(&schema),
                 name,
                 participant,
                 schema,
@@ -312,13 +317,20 @@ impl Worker {
     fn amendment(&self, answer: Option<Result<Option<String>, Refusal>>) -> HookAnswer {
         match answer {
             Some(Ok(None)) => HookAnswer::Yes,
-            Some(Ok(Some(xml))) => match read_fragment(&xml, &self.schema) {
+            Some(Ok(Some(xml))) => match self.edit_of(&xml) {
                 Ok(edit) => HookAnswer::Amend(edit),
                 Err(error) => HookAnswer::No(format!("its additional edit is not valid: {error}")),
             },
             Some(Err(refusal)) => HookAnswer::No(refusal.0),
             None => HookAnswer::No(PANICKED.to_owned()),
         }
+    }
+
+    /// Parses an amendment, and hashes its passwords.
+    fn edit_of(&self, xml: &str) -> Result<Edit, String> {
+        let mut edit = read_fragment(xml, &self.schema).map_err(|error| error.to_string())?;
+        self.passwords.hash_edit(&mut edit, &PasswordHash::text_of)?;
+        Ok(edit)
     }
 
     fn answer(&self, id: CallId, answer: HookAnswer) {

@@ -21,6 +21,7 @@ use crate::management::input::cluster::ClusterInput;
 use crate::management::input::{missing_element, unknown_element};
 use crate::management::notification::{self, Subscribe};
 use crate::management::operational::{cluster, monitoring};
+use crate::management::passwords::with_prefixes;
 use crate::management::read::{Consistency, Read};
 use crate::management::request::{ClientName, ClusterRequest, Request, Resolution};
 use crate::management::request::{ConfigSource, Datastore, UrlRequest, ViewScope};
@@ -366,7 +367,9 @@ pub(crate) fn parse(message: &[u8], schema: &Schema, features: Features) -> Resu
     let reason = match operation {
         Ok(operation) => {
             if attributes.transaction.is_some() {
-                attributes.request = request_digest(message, attributes.member.as_deref());
+                let text = String::from_utf8_lossy(message);
+                let text = with_prefixes(schema, &text);
+                attributes.request = request_digest(text.as_bytes(), attributes.member.as_deref());
             }
             if attributes.member.is_none() && matches!(operation, Operation::Request(_)) {
                 attributes.exported_by = marked_in_request(message);

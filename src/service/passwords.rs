@@ -1,0 +1,289 @@
+//! Checks and hashes the passwords of an edit, and seals its private keys, before anything stores it.
+
+use super::auth::accounts::DefinedIn;
+use super::auth::password::PasswordHash;
+use super::{ClientSession, SessionService};
+use crate::base::limits::CLEAR_PASSWORDS_MAX;
+use crate::datastore::edit::{Edit, EditNode, EditOperation, EditValue};
+use crate::management::error::{ErrorTag, ErrorType, RequestError};
+use crate::management::passwords::{WrittenPassword, is_set};
+use crate::management::request::{Datastore, Request};
+use crate::management::view::View;
+use crate::yang::path::Selector;
+use crate::yang::path_text::parse_schema_path;
+use crate::yang::schema::NodeId;
+use crate::yang::tree::Tree;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// The leafs with the passwords of users who can log in.
+const SYSTEM_PASSWORD: &str = "/ietf-system:system/authentication/user/password";
+const OPENCONFIG_PASSWORDS: [&str; 2] = [
+    "/openconfig-system:system/aaa/authentication/users/user/config/password",
+    "/openconfig-system:system/aaa/authentication/users/user/config/password-hashed",
+];
+
+/// Whether a password is refused if it is too short, or if the configuration file overrides it.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum PasswordChecks {
+    On,
+    Off,
+}
+
+impl ClientSession {
+    /// Returns an edit with hashes in place of its passwords in clear text.
+    pub(super) async fn hashed(&self, edit: Edit) -> Result<Edit, RequestError> {
+        self.protect_edit(edit, PasswordChecks::On).await
+    }
+
+    /// Does the same for a file or the first configuration, in which no user sets a password.
+    pub(super) async fn hashed_unchecked(&self, edit: Edit) -> Result<Edit, RequestError> {
+        self.protect_edit(edit, PasswordChecks::Off).await
+    }
+
+    /// Replaces the passwords in clear text by their hashes, and seals the private keys.
+    ///
+    /// # Errors
+    /// A password is too short, would have no effect, or cannot be hashed. Or a key is not valid.
+    pub(super) async fn hash_passwords(&self, request: Request) -> Result<Request, RequestError> {
+        self.protect(request, PasswordChecks::On).await
+    }
+
+    async fn protect_edit(&self, edit: Edit, checks: PasswordChecks) -> Result<Edit, RequestError> {
+        let request = Request::EditData { target: Datastore::Running, edit };
+        let mut request = self.protect(request, checks).await?;
+        Ok(request.edit_mut().map(std::mem::take).unwrap_or_default())
+    }
+
+    async fn protect(
+        &self,
+        mut request: Request,
+        checks: PasswordChecks,
+    ) -> Result<Request, RequestError> {
+        let may_have_clear_text = self.service.passwords.may_be_in(&mut request);
+        let Some(edit) = request.edit_mut() else { return Ok(request) };
+
+        if self.service.key_leafs.may_be_in(edit) {
+            *edit = Box::pin(self.with_sealed_keys(std::mem::take(edit))).await?;
+        }
+        if may_have_clear_text || !self.service.login_leafs(edit).is_empty() {
+            *edit = Box::pin(self.with_hashes(std::mem::take(edit), checks)).await?;
+        }
+        Ok(request)
+    }
+
+    async fn with_sealed_keys(&self, mut edit: Edit) -> Result<Edit, RequestError> {
+        let leafs = Arc::clone(&self.service.key_leafs);
+        let schema = Arc::clone(self.schema());
+        let seed = self.seed();
+        self.work(move || leafs.seal(&schema, seed, &mut edit).map(|()| edit)).await
+    }
+
+    async fn with_hashes(&self, edit: Edit, checks: PasswordChecks) -> Result<Edit, RequestError> {
+        let service = self.service.clone();
+        let find = move || {
+            let clear = service.passwords.passwords_in(&edit)?;
+            let overridden = service.overridden_passwords(&edit);
+            Ok((edit, clear, overridden))
+        };
+        let (edit, clear, mut overridden) = self.work(find).await.map_err(not_stored)?;
+        let mut edit = self.service.computations.with_deferred_drop(edit);
+        if checks == PasswordChecks::On {
+            clear.iter().try_for_each(|password| self.check_password_length(password))?;
+        }
+
+        // Each password takes a turn of its own, so that other users wait for one of them at most.
+        let mut hashes = Vec::new();
+        for password in clear {
+            if let Some(stored) = self.stored_hash_of(&password).await {
+                overridden.retain(|other| *other != password);
+                hashes.push(stored);
+            } else {
+                let hash = self.work(move || PasswordHash::text_of(password.without_prefix()));
+                hashes.push(hash.await.map_err(not_stored)?);
+            }
+        }
+        if checks == PasswordChecks::On {
+            self.refuse_overridden(overridden).await?;
+        }
+
+        let service = self.service.clone();
+        let replace = move || {
+            service.passwords.put_hashes(edit.get_mut(), hashes);
+            service.remove_replaced_passwords(edit.get_mut());
+            edit.into_inner()
+        };
+        Ok(self.work(replace).await)
+    }
+
+    fn check_password_length(&self, password: &WrittenPassword) -> Result<(), RequestError> {
+        let length_min = self.service.accounts.policy().password_length_min;
+        let length = password.without_prefix().chars().take(length_min).count();
+        // An empty password gets its error when it is hashed.
+        if password.is_set && (1..length_min).contains(&length) {
+            return Err(refusal(
+                password,
+                format!("a password must have at least {length_min} characters"),
+            ));
+        }
+        Ok(())
+    }
+
+    /// Returns the hash in running, if it is one of this password. With a new salt, each push of the same
+    /// configuration would be a change of the password.
+    async fn stored_hash_of(&self, password: &WrittenPassword) -> Option<String> {
+        let running = self.service.agent.view().running.clone();
+        let stored = PasswordHash::from_running(password.stored_in(&running)?)?;
+
+        // A user who may not read the hash must not be able to test guesses against it.
+        let rights = self.current_rights().await;
+        if rights
+            .is_some_and(|rights| rights.readable_steps(&password.path) < password.path.0.len())
+        {
+            return None;
+        }
+
+        let text = password.without_prefix().to_owned();
+        self.work(move || stored.matches(&text).then(|| stored.as_str().to_owned())).await
+    }
+
+    async fn refuse_overridden(
+        &self,
+        mut overridden: Vec<WrittenPassword>,
+    ) -> Result<(), RequestError> {
+        // A user who may not write there is denied later, and learns nothing about the file.
+        if let Some(rights) = self.current_rights().await {
+            overridden.retain(|password| !rights.are_read_only_at(&password.path));
+        }
+
+        let Some(password) = overridden.first() else { return Ok(()) };
+        let message = "this password would have no effect, because the configuration file defines the same user: \
+            change password-hash there, with the output of `quorate hash-password`";
+        Err(refusal(password, message.to_owned()))
+    }
+}
+
+impl SessionService {
+    /// Warns once if an earlier version has left passwords in clear text in running.
+    pub(crate) async fn warn_of_clear_passwords(self) {
+        if self.server.schema.secrets.hashed.is_empty() {
+            return;
+        }
+
+        let mut shutdown = self.shutdown();
+        let opened =
+            self.agent.seen(Duration::MAX, |view| view.is_open.then(|| view.running.clone()));
+        let running = tokio::select! {
+            running = opened => running.unwrap_or_default(),
+            () = shutdown.requested() => return,
+        };
+
+        let leafs = Arc::clone(&self.passwords);
+        if self.computations.work(&Arc::from(""), move || leafs.are_in(&running.root)).await {
+            tracing::warn!(
+                "running has passwords in clear text, which users could read with an earlier version: set new ones"
+            );
+        }
+    }
+
+    /// Returns the leafs with passwords for logins whose lists of users are in this edit.
+    fn login_leafs(&self, edit: &Edit) -> Vec<NodeId> {
+        let has_openconfig_users = self.accounts.policy().openconfig_users;
+        let of_openconfig = OPENCONFIG_PASSWORDS.into_iter().filter(|_| has_openconfig_users);
+        of_openconfig
+            .chain([SYSTEM_PASSWORD])
+            .filter_map(|path| parse_schema_path(&self.server.schema, path))
+            .filter(|path| reaches_list(&edit.nodes, path))
+            .filter_map(|path| path.last().copied())
+            .collect()
+    }
+
+    /// A user of OpenConfig has two leafs for its password. An edit that sets only one of them removes the
+    /// other, or else the old password could stay valid.
+    fn remove_replaced_passwords(&self, edit: &mut Edit) {
+        let paths = OPENCONFIG_PASSWORDS.map(|path| parse_schema_path(&self.server.schema, path));
+        if self.accounts.policy().openconfig_users
+            && let [Some(one), Some(other)] = &paths
+            && let Some((one, parent)) = one.split_last()
+            && let Some(other) = other.last()
+        {
+            keep_one_leaf(&mut edit.nodes, parent, [*one, *other]);
+        }
+    }
+
+    /// Returns the new values that an edit has for the passwords of users in the configuration file.
+    fn overridden_passwords(&self, edit: &Edit) -> Vec<WrittenPassword> {
+        let leafs = self.login_leafs(edit);
+        if leafs.is_empty() {
+            return Vec::new();
+        }
+
+        let view = self.agent.view();
+        let is_in_file = |user: &str| self.accounts.defined_in(user) == DefinedIn::File;
+        WrittenPassword::all_in(edit, |leaf, _| leafs.contains(&leaf))
+            .filter(|password| password.is_set && user_of(password).is_some_and(is_in_file))
+            .filter(|password| !is_stored(&view, password))
+            // One is left even if all those in clear text turn out to be unchanged.
+            .take(CLEAR_PASSWORDS_MAX + 1)
+            .collect()
+    }
+}
+
+/// Returns whether an edit has an entry of the first list on this path.
+fn reaches_list(edits: &[EditNode], path: &[NodeId]) -> bool {
+    let Some((first, rest)) = path.split_first() else { return false };
+    let mut named = edits.iter().filter(|edit| edit.node == *first);
+    named.any(|edit| edit.key().is_some() || reaches_list(edit.children(), rest))
+}
+
+/// Where the container at `path` gets one of two leafs, adds the removal of the other.
+fn keep_one_leaf(edits: &mut [EditNode], path: &[NodeId], leafs: [NodeId; 2]) {
+    let Some((first, rest)) = path.split_first() else { return };
+    for edit in edits.iter_mut().filter(|edit| edit.node == *first) {
+        // No other operation keeps old content.
+        if !matches!(edit.operation, EditOperation::Merge | EditOperation::None) {
+            continue;
+        }
+        let children = match &mut edit.value {
+            EditValue::Container(children) => children,
+            EditValue::Entry(entry) => entry.children_mut(),
+            _ => continue,
+        };
+        keep_one_leaf(children, rest, leafs);
+
+        let sets_one = children.iter().any(|child| leafs.contains(&child.node) && is_set(child));
+        let unnamed =
+            leafs.into_iter().find(|leaf| children.iter().all(|child| child.node != *leaf));
+        if sets_one && let Some(node) = unnamed {
+            let removal =
+                EditNode { node, operation: EditOperation::Remove, value: EditValue::Absent };
+            *children = children.iter().cloned().chain([removal]).collect();
+        }
+    }
+}
+
+fn user_of(password: &WrittenPassword) -> Option<&str> {
+    password.path.0.iter().find_map(|step| match &step.selector {
+        Selector::Keys(values) => values.first().map(|name| name.as_str()),
+        Selector::None | Selector::Value(_) | Selector::Position(_) => None,
+    })
+}
+
+/// Returns whether running has this very value. Users can be node-local, so each member counts.
+fn is_stored(view: &View, password: &WrittenPassword) -> bool {
+    let has_value = |tree: &Tree| password.stored_in(tree) == Some(password.text.as_str());
+    has_value(&view.running)
+        || view.members.as_ref().is_some_and(|all| {
+            view.cluster.members.iter().any(|member| has_value(&all.view(&member.name)))
+        })
+}
+
+fn refusal(password: &WrittenPassword, message: String) -> RequestError {
+    RequestError::new(ErrorType::Application, ErrorTag::InvalidValue, message)
+        .at(password.path.clone())
+}
+
+fn not_stored(why: String) -> RequestError {
+    let message = format!("cannot store a password: {why}");
+    RequestError::new(ErrorType::Application, ErrorTag::OperationFailed, message)
+}

@@ -4,7 +4,7 @@
 use super::ClientSession;
 use super::access::Authorized;
 use super::reads::ReadOptions;
-use super::requests::{NotAccepted, RequestOptions};
+use super::requests::{Accepted, NotAccepted, RequestOptions};
 use super::startup::Startup;
 use super::write::commit::Save;
 use crate::base::BASE_NAMESPACE;
@@ -14,7 +14,7 @@ use crate::base::text::decode;
 use crate::datastore::apply::tree_of;
 use crate::datastore::candidate::Candidate;
 use crate::datastore::edit::{DefaultOperation, Edit};
-use crate::document::{Operations, read_text};
+use crate::document::{DocumentError, Operations, read_text};
 use crate::management::access::{BASE_MODULE, check_operation, conceal};
 use crate::management::editing::edited;
 use crate::management::error::{ErrorTag, ErrorType, RequestError};
@@ -35,9 +35,48 @@ impl ClientSession {
     /// Returns whether `transfer` has something to do. `private` is the private candidate, if there is one.
     pub(super) fn needs_transfer(&self, request: &Request, private: Option<&Tree>) -> bool {
         let source = request.source();
-        matches!((request, source), (Request::Url(_), _) | (_, Some(ConfigSource::Url(_))))
+        names_file(request)
             || private.is_some() && source == Some(&ConfigSource::Datastore(Datastore::Candidate))
             || !matches!(self.service.startup, Startup::Absent) && request.names(Datastore::Startup)
+    }
+
+    /// Carries out a request for which `needs_transfer` is true.
+    pub(super) async fn request_with_transfer(
+        &self,
+        access: Authorized,
+        request: Request,
+        options: RequestOptions,
+    ) -> Result<Accepted, NotAccepted> {
+        let has_file = names_file(&request);
+        let result = match Box::pin(self.transfer(&access, request, None)).await {
+            Ok(Some(request)) => Box::pin(self.ask_agent(access, request, options)).await,
+            Ok(None) => Ok(Accepted::default()),
+            Err(refusal) => Err(refusal),
+        };
+        if has_file { self.conceal_file(result).await } else { result }
+    }
+
+    /// Removes hidden data from the errors of a request with a file. Other errors may repeat what the
+    /// request says, but somebody else may have written the file.
+    pub(super) async fn conceal_file(
+        &self,
+        mut result: Result<Accepted, NotAccepted>,
+    ) -> Result<Accepted, NotAccepted> {
+        if let Err(NotAccepted::Errors(errors)) = &mut result
+            && let Some(rights) = self.current_rights().await
+        {
+            for error in errors {
+                if error.tag != ErrorTag::AccessDenied {
+                    conceal(error, &rights);
+                } else if error.error_type == ErrorType::Application
+                    && let Some(mut path) = error.path.take()
+                {
+                    path.0.truncate(rights.readable_steps(&path));
+                    error.path = Some(path).filter(|path| !path.0.is_empty());
+                }
+            }
+        }
+        result
     }
 
     /// Returns the request with its source in it, or `None` if it has been carried out here.
@@ -206,6 +245,8 @@ impl ClientSession {
 
     async fn import(&self, file: String, operations: Operations) -> Result<Edit, RequestError> {
         let (files, schema) = (self.files()?, Arc::clone(self.schema()));
+        let sees_all =
+            self.current_rights().await.is_none_or(|rights| rights.may_read_everything());
         let read = move || {
             let bytes = files
                 .read(&file, MESSAGE_BYTES_MAX)
@@ -222,8 +263,11 @@ impl ClientSession {
             if text.trim().is_empty() {
                 return Err(invalid("the file is empty".to_owned()));
             }
-            let edit = read_text(&text, &schema, operations);
-            Ok((edit.map_err(|error| invalid(error.to_string()))?, marked_member(&text)))
+            match read_text(&text, &schema, operations) {
+                Ok(edit) => Ok((edit, marked_member(&text))),
+                Err(error) if sees_all => Err(invalid(error.to_string())),
+                Err(error) => Err(invalid(without_reason(&error))),
+            }
         };
 
         let (edit, member) = self.work(read).await?;
@@ -256,7 +300,7 @@ impl ClientSession {
                 };
             }
         };
-        let edit = self.hashed(edit).await?;
+        let edit = self.hashed_unchecked(edit).await?;
         self.work(move || Ok(Printer::new(Arc::clone(&schema), &tree_of(&schema, seed, &edit)?)))
             .await
     }
@@ -304,6 +348,18 @@ impl ClientSession {
         };
         self.work(write).await.map_err(|error| self.noted(access, error))
     }
+}
+
+/// Returns whether a request has a `<url>`.
+pub(super) fn names_file(request: &Request) -> bool {
+    matches!((request, request.source()), (Request::Url(_), _) | (_, Some(ConfigSource::Url(_))))
+}
+
+/// Returns only the line of an error in a file, because the reason can quote any of its data.
+fn without_reason(error: &DocumentError) -> String {
+    let text = error.to_string();
+    let (line, _) = text.split_once(':').unwrap_or_default();
+    format!("{line}: this is not valid. Only a user who may read all data gets the reason")
 }
 
 /// Writes a `<config>` element.

@@ -6,6 +6,7 @@
 mod format2;
 
 use crate::support::agent::{Agent, Settings, program, root};
+use crate::support::http;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -69,13 +70,24 @@ fn data_of_earlier_versions_can_be_opened() {
     assert!(opened > 0, "there are no directories");
 }
 
+fn sign_in_and_out(agent: &Agent) {
+    let page = http::Client::at(agent).with(&["-H", "Sec-Fetch-Site: same-origin"]);
+    let login = page.request("POST", "/session", &[], "");
+    let cookie = format!("Cookie: {}", login.header("Set-Cookie").expect("a cookie"));
+    assert_eq!(page.user("").request("DELETE", "/session", &[&cookie], "").status, 204);
+}
+
 #[test]
 #[ignore = "writes into the source tree"]
 fn write_data() {
     let mut agent = agent();
     agent.settings().file += "[datastores]\ncandidate-scope = 'cluster'\n";
+    agent.settings().file += &http::settings().file;
     agent.run();
     let mut session = agent.session();
+    session.ok("<replace-cookie-key xmlns='urn:quorate:cluster'/>");
+    session.ok("<end-logins xmlns='urn:quorate:cluster'><user>ann</user></end-logins>");
+    sign_in_and_out(&agent);
     session.edit("running", &CONTENT.replace("<user><name>jane</name></user>", "")).ok();
     session.edit("candidate", CONTENT).ok();
     session.ok("<commit/>");
@@ -85,6 +97,9 @@ fn write_data() {
                   </cluster-state></filter></get>";
     let state = session.request(filter).data().child("cluster-state").value("feature-level");
     agent.kill();
+    for name in ["data/https.pem", "data/https.crt"] {
+        fs::remove_file(agent.path(name)).expect("a file");
+    }
     let level = state.expect("a feature level");
     copy(&agent.path("data"), &directories().join(format!("level-{level}")));
 }

@@ -3,6 +3,7 @@
 mod cluster;
 mod compare;
 mod connections;
+mod cookies;
 mod counter;
 mod limits;
 mod logins;

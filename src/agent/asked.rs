@@ -20,6 +20,7 @@ use crate::replication::message::{
     Age, CandidateChange, Control, RequestBody, StatedNodes, TxRequest,
 };
 use crate::replication::state::{LockTarget, State};
+use crate::replication::web_logins::WebLoginChange;
 use crate::yang::schema::Schema;
 use crate::yang::tree::{
     Seed, Tree, TreeDecoder, decode_diff, diff_within, encode_diff_within, encode_tree_within,
@@ -81,6 +82,11 @@ impl RequestContent {
     pub(super) fn locks(&self) -> bool {
         matches!(self, Self::Lock(_))
             || matches!(self, Self::Control(body) if matches!(**body, Control::Partial(_)))
+    }
+
+    /// Returns whether this is the end of logins, or a new key for cookies.
+    pub(super) fn changes_logins(&self) -> bool {
+        matches!(self, Self::Control(body) if matches!(**body, Control::Logins(_)))
     }
 
     /// Returns the requested change of running, if there is one.
@@ -213,10 +219,13 @@ impl LeaderRequest {
             RequestContent::Shared(request) => {
                 !matches!(request, SharedRequest::Discard | SharedRequest::Unlock)
             }
-            RequestContent::Unlock(_)
-            | RequestContent::SessionEnd(_)
-            | RequestContent::Control(_)
-            | RequestContent::Logged => false,
+            // Every user can sign out, so that must not use up the reserve of the disk.
+            RequestContent::Control(body) => {
+                matches!(**body, Control::Logins(WebLoginChange::SignOut(_)))
+            }
+            RequestContent::Unlock(_) | RequestContent::SessionEnd(_) | RequestContent::Logged => {
+                false
+            }
         };
         is_needed && !self.test_only && self.head.transaction.is_none()
     }

@@ -16,6 +16,7 @@ use crate::management::request::{ClientName, ClusterRequest, Request, RevisionNa
 use crate::management::view::{Counters, Transport};
 use crate::replication::message::Invitee;
 use crate::replication::state::Authority;
+use crate::replication::web_logins::WebLoginChange;
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 use std::sync::Arc;
@@ -33,7 +34,7 @@ pub(crate) struct Client {
     /// The address of the client, for display, if there is one.
     pub(crate) source_host: Option<String>,
     pub(crate) login_time: WallTime,
-    /// True if the client may use the operations of the cluster module.
+    /// True for a user with `admin = true`, and for a recovery session.
     pub(crate) admin: bool,
     /// Only for display.
     #[serde(skip)]
@@ -93,6 +94,8 @@ pub(crate) enum EndCause {
     Failed,
     /// The node stops.
     Shutdown,
+    /// The user, or the proof with which it has logged in, is no longer accepted.
+    Revoked,
 }
 
 impl EndCause {
@@ -104,7 +107,7 @@ impl EndCause {
             Self::Dropped => "dropped",
             Self::Timeout => "timeout",
             Self::BadHello => "bad-hello",
-            Self::Failed | Self::Shutdown => "other",
+            Self::Failed | Self::Shutdown | Self::Revoked => "other",
         }
     }
 
@@ -206,6 +209,8 @@ pub(crate) enum SessionEvent {
     Invite([u8; 16], Invitee),
     /// A request about what members share outside the log. A quarantined node answers with `Refused`.
     Share(ShareRequest),
+    /// A sign-out, or the offer of a key for cookies. It needs no session. The answer is `Ok` or `Errors`.
+    Logins(WebLoginChange),
 }
 
 /// A session that the agent ends. Its connection must be closed without another reply.

@@ -173,10 +173,11 @@ pub(super) fn majority_needed(member: &str, missing: &str) -> RequestError {
     resource_denied("quorate:majority-needed", message)
 }
 
-pub(super) fn access_denied(rpc: Option<NodeId>) -> RequestError {
-    let message = "only users with `admin = true`, and root on the local socket, may use \
-                   operations on the cluster";
-    operation_denied(rpc, message)
+pub(super) fn too_many_ended_logins() -> RequestError {
+    operation_failed(
+        "the logins of too many users were ended in the last hours: use kill-session and \
+         `quorate cluster replace-cookie-key` instead",
+    )
 }
 
 pub(super) fn needs_console(rpc: Option<NodeId>) -> RequestError {

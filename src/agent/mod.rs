@@ -229,6 +229,7 @@ impl Agent {
             }
             SessionEvent::Attend(report) => self.attend(now, reply, report),
             SessionEvent::Share(request) => self.share(now, ShareEvent::Request(reply, request)),
+            SessionEvent::Logins(change) => self.change_logins(now, reply, change),
             SessionEvent::Earlier(name) => self.tell_earlier(reply, name),
             SessionEvent::Ended(session) => self.connection_ended(now, session, reply),
         }

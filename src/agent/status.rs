@@ -107,6 +107,7 @@ impl Agent {
             },
             shares_candidate,
             host_keys: self.state.shared_host_keys(),
+            web_logins: self.state.web_logins.clone(),
             startup: None,
             web_origin: None,
             is_open: self.is_open,

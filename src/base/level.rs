@@ -44,9 +44,11 @@ pub(crate) const ONE_DEVICE: FeatureLevel = FeatureLevel(15);
 pub(crate) const PARTIAL_LOCKS: FeatureLevel = FeatureLevel(16);
 /// From this level on, members say what new models would lose, and whether they are still starting.
 pub(crate) const SAFE_UPDATES: FeatureLevel = FeatureLevel(17);
+/// From this level on, the state has the key for cookies, and the logins that have signed out.
+pub(crate) const WEB_LOGINS: FeatureLevel = FeatureLevel(18);
 
 /// The newest level that this program supports.
-pub(crate) const NEWEST: FeatureLevel = SAFE_UPDATES;
+pub(crate) const NEWEST: FeatureLevel = WEB_LOGINS;
 
 impl FeatureLevel {
     pub(crate) const fn next(self) -> Self {

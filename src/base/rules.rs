@@ -219,6 +219,10 @@ pub(crate) enum Rule {
     PushOutranksAdoption,
     /// The changes of a stack are aborted from the top (M1).
     NewestAbortsFirst,
+    /// A takeover withdraws the key for cookies (H2).
+    CookieKeyEnds,
+    /// The ok for the end of a login waits for the members, like that for a change (H3).
+    SignOutEverywhere,
 }
 
 /// The rules of the protocol that are in force. A released program always obeys all of them.
@@ -357,5 +361,7 @@ impl Rule {
         (Rule::CopyOnMajority, "copy-on-majority"),
         (Rule::PushOutranksAdoption, "push-outranks-adoption"),
         (Rule::NewestAbortsFirst, "newest-aborts-first"),
+        (Rule::CookieKeyEnds, "cookie-key-ends"),
+        (Rule::SignOutEverywhere, "sign-out-everywhere"),
     ];
 }

@@ -342,6 +342,10 @@ pub(crate) enum ClusterRequest {
     TakeSnapshot,
     /// Removes this member from its cluster, and deletes all its data.
     FactoryReset,
+    /// Replaces the key for cookies, which ends all logins of the web page.
+    ReplaceCookieKey,
+    /// Ends the remote sessions and the cookies of a user, on all members.
+    EndLogins { user: String },
 }
 
 impl ClusterRequest {
@@ -374,6 +378,8 @@ impl ClusterRequest {
             Self::TakeOver { .. } => "take-over",
             Self::TakeSnapshot => "take-snapshot",
             Self::FactoryReset => "factory-reset",
+            Self::ReplaceCookieKey => "replace-cookie-key",
+            Self::EndLogins { .. } => "end-logins",
         }
     }
 }

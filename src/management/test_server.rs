@@ -114,6 +114,7 @@ pub(crate) fn view() -> View {
         members: None,
         shares_candidate: false,
         host_keys: None,
+        web_logins: Default::default(),
         startup: None,
         web_origin: None,
         versions: None,

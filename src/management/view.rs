@@ -8,6 +8,7 @@ use crate::base::ids::{Digest, SessionId};
 use crate::base::models::{ModelOffer, ServedModels};
 use crate::base::report::{CommitWait, ReportedAlarm};
 use crate::base::time::WallTime;
+use crate::base::web_logins::WebLogins;
 use crate::datastore::ages::Versions;
 use crate::datastore::layout::{DataClass, LayoutPaths};
 use crate::datastore::partial_locks::PartialLocks;
@@ -35,6 +36,7 @@ pub(crate) struct View {
     pub(crate) shares_candidate: bool,
     /// The SSH host keys that the members share.
     pub(crate) host_keys: Option<Arc<HostKeys>>,
+    pub(crate) web_logins: WebLogins,
     /// A session puts it here, because the agent does not know it.
     pub(crate) startup: Option<Tree>,
     /// The scheme and the host that a client of RESTCONF has used. Its session puts them here.
@@ -62,6 +64,11 @@ impl View {
         self.running.root.same(&other.running.root)
             && self.has_access_control == other.has_access_control
             && Arc::ptr_eq(&self.copies, &other.copies)
+    }
+
+    /// Returns a number that `end-logins` raises for this user. A login with a lower one has ended.
+    pub(crate) fn login_epoch(&self, user: &str) -> u64 {
+        self.web_logins.epochs.get(user).map_or(0, |epoch| epoch.number)
     }
 
     /// Returns the part of running that a request is for.

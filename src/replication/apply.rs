@@ -10,6 +10,7 @@ use super::candidate::edit_candidate;
 use super::entry::{Author, Body, Decision, Entry, RequestHead};
 use super::models::change_models;
 use super::state::{Committed, FIRST_EARLY_ID, LockTarget, Member, State};
+use super::web_logins::change_logins;
 use crate::base::ids::{
     Digest, Incarnation, LogIndex, Revision, SessionId, SessionKey, Term, TxId,
 };
@@ -170,6 +171,7 @@ fn apply_body(
             edit_candidate(state, request, step.as_deref(), knowledge.schema)
         }
         Body::HostKeys { request, keys } => set_host_keys(state, request, keys),
+        Body::Logins { request, change } => change_logins(state, request, change),
         Body::Partial { request, step } => partial_step(state, request, step, knowledge.schema),
     }
 }

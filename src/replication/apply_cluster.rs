@@ -8,9 +8,10 @@ use super::apply::{
 use super::apply_sessions::release;
 use super::entry::{RequestHead, Seat, Switch};
 use super::state::{ClusterIdentity, Member, State, Token};
+use super::web_logins::withdraw_cookie_key;
 use crate::base::host_keys::HostKeys;
 use crate::base::ids::{Incarnation, SessionKey, TxId};
-use crate::base::level::{FeatureLevel, HOLDERS};
+use crate::base::level::{FeatureLevel, HOLDERS, WEB_LOGINS};
 use crate::base::policy::Policy;
 use crate::base::rules::{Rule, Rules};
 use crate::replication::limits::TOKENS_MAX;
@@ -124,7 +125,10 @@ pub(super) fn raise_level(
     if let Some(tree) = first_rules(state, level, schema) {
         effect.revision = Some(state.next_revision(tree.into(), 0));
     }
-    state.level = level;
+    // Members that were removed at an earlier level know the seed, and so the key for cookies.
+    if std::mem::replace(&mut state.level, level) < WEB_LOGINS {
+        withdraw_cookie_key(state);
+    }
     state.applied_requests.insert(request.txid);
     note(state, request, format!("feature level {level}"));
     Applied::Done(effect)
@@ -221,6 +225,7 @@ fn remove_member(
         let is_needed =
             |token: &Token| token.replaces.is_some_and(|it| it != incarnation && !waits(it));
         state.tokens = tokens.into_iter().filter(is_needed).collect();
+        withdraw_cookie_key(state);
     }
     if let Some(pending) = &mut state.confirmed {
         pending.alive.retain(|(alive, _)| *alive != incarnation);

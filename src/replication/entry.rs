@@ -2,6 +2,7 @@
 
 use super::candidate::CandidateStep;
 use super::state::{ClusterIdentity, LockTarget, RegisteredParticipant, Token};
+use super::web_logins::WebLoginChange;
 use crate::base::host_keys::HostKeys;
 use crate::base::ids::{
     Boot, Digest, Incarnation, LogIndex, RequestDigest, Revision, SessionId, SessionKey, Term, TxId,
@@ -147,6 +148,11 @@ pub(crate) enum Body {
         request: RequestHead,
         step: PartialStep<NamedPath>,
     },
+    /// The end of logins, or a new key for cookies. From the feature level `WEB_LOGINS` on.
+    Logins {
+        request: RequestHead,
+        change: WebLoginChange,
+    },
 }
 
 /// Something that is switched on or off.
@@ -217,6 +223,7 @@ impl Body {
             | Self::LearnerToken { request, .. }
             | Self::Candidate { request, .. }
             | Self::HostKeys { request, .. }
+            | Self::Logins { request, .. }
             | Self::Partial { request, .. }
             | Self::Policy { request, .. }
             | Self::Level { request, .. }

@@ -1,6 +1,8 @@
 //! Limits on which the result of `apply` depends. All members must have the same values, so a change
 //! of a value needs a new feature level (`base/level.rs`).
 
+use crate::base::web_logins::SignOutLimits;
+
 /// Commits in the history.
 pub(crate) const HISTORY_MAX: usize = 1000;
 /// At a takeover, the revision rises by a random multiple of this number, up to its square.
@@ -21,6 +23,12 @@ pub(crate) const NAME_BYTES: usize = 96;
 pub(crate) const FOLLOWER_TOKEN_S: u64 = 86_400;
 /// Unused join tokens. Beyond this, the oldest one is deleted.
 pub(crate) const TOKENS_MAX: usize = 64;
+/// Sign-outs of the web page that are known one by one. Older ones end all logins that began before them.
+pub(crate) const SIGN_OUTS: SignOutLimits = SignOutLimits { users_max: 1024, per_user_max: 32 };
+/// Users whose last `end-logins` is known.
+pub(crate) const LOGIN_EPOCHS_MAX: usize = 1024;
+/// Hours for which it is known at least. No login of the web page lasts longer.
+pub(crate) const LOGIN_EPOCH_KEPT_H: u64 = 12;
 /// NETCONF session-ids in one block. Each boot of a member gets one block at a time.
 pub(crate) const SESSION_ID_BLOCK: u32 = 1 << 10;
 /// Bytes of changes between the revisions of running that are kept. The limit is low in tests, so

@@ -22,6 +22,7 @@ use crate::replication::entry::Switch;
 use crate::replication::entry::{LayoutChange, RequestHead};
 use crate::replication::shared::SharedMessage;
 use crate::replication::state::{ClusterIdentity, LockTarget, RegisteredParticipant, Token};
+use crate::replication::web_logins::WebLoginChange;
 use crate::yang::path::InstancePath;
 use crate::yang::tree::KeyPath;
 use serde::{Deserialize, Serialize};
@@ -337,6 +338,8 @@ pub(crate) enum Control {
     Partial(PartialStep<KeyPath>),
     /// Only for programs that support the feature level `SAFE_UPDATES`.
     SwitchModels(OnLoss),
+    /// From the feature level `WEB_LOGINS` on.
+    Logins(WebLoginChange),
 }
 
 impl Control {

@@ -18,6 +18,7 @@ pub(crate) mod snapshot;
 pub(crate) mod state;
 pub(crate) mod takeover;
 pub(crate) mod turnout;
+pub(crate) mod web_logins;
 pub(crate) mod window;
 
 #[cfg(test)]

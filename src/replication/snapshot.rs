@@ -16,6 +16,7 @@ use crate::base::ids::{Digest, Incarnation, LogIndex, Revision, SessionKey, TxId
 use crate::base::level::{self, FeatureLevel, HOLDERS, LOCAL_DATA, ROLES};
 use crate::base::policy::Policy;
 use crate::base::time::{EventTime, LogTime, WallTime};
+use crate::base::web_logins::WebLogins;
 use crate::datastore::ages::{Ages, NamedAges};
 use crate::datastore::partial_locks::NamedLocks;
 use crate::datastore::running::LocalDifference;
@@ -226,6 +227,9 @@ fn with_later_parts(
         let parts = (state.partial_locks.named(schema), state.ages.named(schema));
         head = postcard::to_extend(&parts, head).map_err(error)?;
     }
+    if state.level >= level::WEB_LOGINS {
+        head = postcard::to_extend(&state.web_logins, head).map_err(error)?;
+    }
     // Earlier programs ignore the end of the head, so this needs no feature level.
     postcard::to_extend(&state.event_time, head).map_err(error)
 }
@@ -299,6 +303,7 @@ pub(crate) struct SnapshotDecoder<'a> {
     device: DeviceHead,
     /// The part of the head that the feature level `PARTIAL_LOCKS` has added.
     partial: Option<(NamedLocks, NamedAges)>,
+    web_logins: WebLogins,
     event_time: EventTime,
     is_read_only: bool,
     part: Part<'a>,
@@ -346,6 +351,7 @@ impl<'a> SnapshotDecoder<'a> {
             local,
             device,
             partial: None,
+            web_logins: WebLogins::default(),
             event_time,
             is_read_only: false,
             part,
@@ -419,6 +425,7 @@ impl<'a> SnapshotDecoder<'a> {
             ages: ages.map_or(Ages::since(head.revision), |it| it.resolve(self.schema)),
             candidate: candidate.transpose().map_err(error)?.map(Arc::new),
             host_keys: self.device.host_keys,
+            web_logins: self.web_logins,
             level: head.level,
             schema_id: head.schema_id,
             former: self.former,
@@ -521,6 +528,9 @@ impl<'a> SnapshotDecoder<'a> {
             let parts;
             (parts, rest) = postcard::take_from_bytes(rest).map_err(error)?;
             self.partial = Some(parts);
+        }
+        if level >= level::WEB_LOGINS {
+            (self.web_logins, rest) = postcard::take_from_bytes(rest).map_err(error)?;
         }
         let times = head.history.iter().map(|line| line.at);
         self.event_time = postcard::from_bytes(rest)

@@ -10,6 +10,7 @@ use crate::base::ids::{
 use crate::base::level::{FeatureLevel, HOLDERS};
 use crate::base::policy::Policy;
 use crate::base::time::{EventTime, LogTime, WallTime};
+use crate::base::web_logins::WebLogins;
 use crate::datastore::ages::Ages;
 use crate::datastore::partial_locks::PartialLocks;
 use crate::datastore::running::{MemberNames, Running};
@@ -289,6 +290,7 @@ pub(crate) struct State {
     pub(crate) candidate: Option<Arc<SharedCandidate>>,
     /// The SSH host keys of all members.
     pub(crate) host_keys: Option<Arc<HostKeys>>,
+    pub(crate) web_logins: WebLogins,
 }
 
 /// The first of the reserved session-ids, which the log does not assign (`early_session_ids`).
@@ -400,6 +402,7 @@ impl State {
             is_read_only: false,
             candidate: None,
             host_keys: None,
+            web_logins: WebLogins::default(),
         }
     }
 

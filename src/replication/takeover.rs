@@ -2,6 +2,7 @@
 
 use super::limits::{FOLLOWER_TOKEN_S, REVISION_JUMP};
 use super::state::{Committed, Member, State, Token};
+use super::web_logins::withdraw_cookie_key;
 use crate::base::ids::{Digest, Incarnation, Revision};
 use crate::base::rules::{Rule, Rules};
 use crate::base::time::WallTime;
@@ -49,6 +50,9 @@ impl Takeover {
             .collect();
         state.release_sessions(|_| true);
         state.host_keys = state.host_keys.filter(|_| rules.hold(Rule::HostKeysStay));
+        if rules.hold(Rule::CookieKeyEnds) {
+            withdraw_cookie_key(&mut state);
+        }
         // The lost members know the digests of the earlier tokens.
         let expires = WallTime(self.at.0.saturating_add(FOLLOWER_TOKEN_S * 1000));
         let token =

@@ -13,8 +13,9 @@ use super::world::{MS, World};
 use crate::agent::effects::NextStart;
 use crate::agent::takeover::first_snapshot;
 use crate::base::ids::{LogIndex, Revision};
-use crate::base::level::ONE_DEVICE;
+use crate::base::level::{ONE_DEVICE, WEB_LOGINS};
 use crate::base::limits::{PEER_SILENCE_MS, TAKEOVER_WAIT_MS};
+use crate::base::web_logins::CookieKeyState;
 use crate::management::request::ClusterRequest;
 use crate::raft::LogPosition;
 use crate::replication::takeover::Takeover;
@@ -133,6 +134,10 @@ impl World {
         })?;
         ensure("S29", first.host_keys == expected.host_keys, || {
             format!("{n} loses the host keys")
+        })?;
+        let is_withdrawn = first.web_logins.key == CookieKeyState::Withdrawn;
+        ensure("S44", is_withdrawn == (first.level >= WEB_LOGINS), || {
+            format!("{n} has the wrong key for cookies after its takeover")
         })?;
         let is_alone = first.members.iter().map(|it| it.incarnation).eq([takeover.survivor]);
         ensure("S29", is_alone && first.holders().next().is_none(), || {

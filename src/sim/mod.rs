@@ -47,6 +47,7 @@ mod stand_ins;
 mod trace;
 mod upgrade;
 mod views;
+mod web_logins;
 mod world;
 
 #[cfg(test)]
@@ -218,6 +219,8 @@ impl World {
         // This comes last, because a member stays dead.
         if self.has_seeds() {
             self.share()?;
+        } else if self.is_one_device() {
+            self.end_web_logins()?;
         }
         if self.has_disaster() { self.disaster() } else { Ok(()) }
     }

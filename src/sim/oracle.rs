@@ -534,6 +534,7 @@ fn difference(a: &State, b: &State, whole: bool) -> Option<&'static str> {
         ("read-only", a.is_read_only == b.is_read_only),
         ("candidate", a.candidate == b.candidate),
         ("host keys", a.host_keys == b.host_keys),
+        ("web logins", a.web_logins == b.web_logins),
         ("tokens", a.tokens == b.tokens),
         ("cluster identity", a.cluster_identity == b.cluster_identity),
     ];

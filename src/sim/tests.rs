@@ -326,6 +326,8 @@ fn planted_bugs_of_one_device_and_of_sites_are_detected() {
         ("partial-locks-hold", 26, "S42"),
         ("conditions-hold", 26, "S43"),
         ("host-keys-stay", 1013, "S29"),
+        ("cookie-key-ends", 1013, "S44"),
+        ("sign-out-everywhere", 26, "S44"),
     ] {
         notices(rule, 3, (hint, 2000), &[by]);
     }

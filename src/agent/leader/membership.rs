@@ -13,13 +13,14 @@ use crate::base::level::FeatureLevel;
 use crate::base::limits::{LEADER_STAYS_MS, MEMBERS_MAX, NODE_NAME_BYTES_MAX};
 use crate::base::models::OnLoss;
 use crate::base::rules::Rule;
-use crate::base::time::Now;
+use crate::base::time::{Now, WallTime};
 use crate::management::error::RequestError;
 use crate::raft::{MembershipChange, RoleChange};
 use crate::replication::apply::first_rules;
 use crate::replication::entry::{Body, Seat, Switch};
 use crate::replication::message::{Applicant, Control, Invitee};
 use crate::replication::state::{LockTarget, Member, RegisteredParticipant};
+use crate::replication::web_logins::WebLoginChange;
 
 /// The content of a `NodeUp` request.
 struct StartedMember {
@@ -34,7 +35,6 @@ struct StartedMember {
 impl Agent {
     pub(super) fn evaluate_control(&mut self, now: Now, asked: LeaderRequest) {
         let RequestContent::Control(body) = &asked.content else { return };
-        let asks_ids = matches!(**body, Control::SessionIds { .. });
         let request = asked.head.clone();
         let keys = self.leader.head().and_then(|it| it.host_keys.as_ref());
         let body = match (**body).clone() {
@@ -61,6 +61,10 @@ impl Agent {
             }
             Control::HostKeys(it) if keys == Some(&it) => return self.unchanged(now, request.txid),
             Control::HostKeys(keys) => Body::HostKeys { request, keys },
+            Control::Logins(change) if !self.leader.has_room_for(&change, request.at) => {
+                return self.abort(now, request.txid, vec![fault::too_many_ended_logins()]);
+            }
+            Control::Logins(change) => Body::Logins { request, change },
             Control::Token(token) => Body::Token { request, token },
             Control::LearnerToken(token) => Body::LearnerToken { request, token },
             Control::Invite(_, invitee) if !self.has_place(now, request.txid, &invitee) => return,
@@ -95,6 +99,11 @@ impl Agent {
             Control::Remove(member) => return self.evaluate_remove(now, &asked, member),
             Control::Transfer(to) => return self.evaluate_transfer(now, &asked, to),
         };
+        self.propose_control(now, &asked, body);
+    }
+
+    fn propose_control(&mut self, now: Now, asked: &LeaderRequest, body: Body) {
+        let asks_ids = asked.content.asks_session_ids();
         match self.propose(body) {
             // Forget the request now, because its entry does not contain its id. A repeated request
             // only assigns one more block of session-ids.
@@ -393,6 +402,10 @@ impl LeaderRole {
             (Switch::ReadOnly(is_on), _) => Ok(head.is_read_only != is_on),
             (Switch::Leads(leads), _) => Ok(head.role_of(txid.incarnation).is_witness == leads),
         }
+    }
+
+    fn has_room_for(&self, change: &WebLoginChange, at: WallTime) -> bool {
+        self.head.state().is_none_or(|head| change.fits(&head.web_logins, at))
     }
 
     fn has_member(&self, member: Incarnation) -> bool {

@@ -359,6 +359,7 @@ impl Agent {
             | Body::LearnerToken { .. }
             | Body::Candidate { .. }
             | Body::HostKeys { .. }
+            | Body::Logins { .. }
             | Body::Partial { .. }
             | Body::Policy { .. }
             | Body::Level { .. }
@@ -456,6 +457,7 @@ fn author(body: &Body) -> (String, Option<crate::base::ids::SessionId>) {
         | Body::LearnerToken { .. }
         | Body::Candidate { .. }
         | Body::HostKeys { .. }
+        | Body::Logins { .. }
         | Body::Partial { .. }
         | Body::Policy { .. }
         | Body::Level { .. }

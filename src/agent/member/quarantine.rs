@@ -191,6 +191,7 @@ impl Agent {
             SessionEvent::Request { .. }
             | SessionEvent::Cluster { .. }
             | SessionEvent::Earlier(_)
+            | SessionEvent::Logins(_)
             | SessionEvent::Initial { .. } => Answer::Errors(vec![fault::not_ready()]),
             SessionEvent::Read { .. }
             | SessionEvent::Share(_)

@@ -272,6 +272,7 @@ impl Agent {
             | Body::LearnerToken { .. }
             | Body::Candidate { .. }
             | Body::HostKeys { .. }
+            | Body::Logins { .. }
             | Body::Partial { .. }
             | Body::Policy { .. }
             | Body::Level { .. }

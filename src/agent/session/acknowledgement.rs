@@ -14,7 +14,7 @@ use crate::management::error::RequestError;
 use crate::replication::message::PeerMessage;
 
 impl Agent {
-    /// Finishes a committed request of this node. If it is about data or a lock, the answer waits
+    /// Finishes a committed request of this node. If it is about data, a lock or logins, the answer waits
     /// until the members that the policy names have applied it (PROTOCOL N3).
     pub(in crate::agent) fn committed(
         &mut self,
@@ -31,7 +31,9 @@ impl Agent {
         let is_lock = pending.asked.content.locks();
         let is_shared =
             matches!(pending.asked.content, RequestContent::Shared(_)) && !pending.asked.test_only;
-        if !waits || !about_data && !is_lock && !is_shared {
+        let about_logins =
+            pending.asked.content.changes_logins() && self.rules.hold(Rule::SignOutEverywhere);
+        if !waits || !about_data && !is_lock && !is_shared && !about_logins {
             return self.succeed(txid);
         }
         let until = now.monotonic.plus_ms(ACK_TIMEOUT_MS);

@@ -9,11 +9,12 @@ use crate::agent::session::SessionRole;
 use crate::agent::session::pending::Order;
 use crate::agent::{Agent, Phase, fault};
 use crate::base::ids::{Digest, Incarnation, Revision, SessionId, TxId};
-use crate::base::level::{LOCAL_DATA, ONE_DEVICE, ROLES, SAFE_UPDATES, SEEDS};
+use crate::base::level::{LOCAL_DATA, ONE_DEVICE, ROLES, SAFE_UPDATES, SEEDS, WEB_LOGINS};
 use crate::base::limits::JOIN_TOKEN_DEFAULT_S;
 use crate::base::models::OnLoss;
 use crate::base::time::{Now, WallTime};
 use crate::base::token::{JoinToken, secret_digest};
+use crate::base::web_logins::CookieSecret;
 use crate::management::error::RequestError;
 use crate::management::operational::cluster::NAMESPACE;
 use crate::management::request::{ClusterRequest, TransactionName};
@@ -21,6 +22,7 @@ use crate::replication::entry::Task;
 use crate::replication::entry::{Author, LayoutChange, Switch};
 use crate::replication::message::{Applicant, Control, Invitee};
 use crate::replication::state::{ClusterIdentity, Token};
+use crate::replication::web_logins::WebLoginChange;
 use sha2::Digest as _;
 use std::sync::Arc;
 
@@ -31,6 +33,14 @@ impl Agent {
             self.session.leaving.get_or_insert(Leaving::ForGood);
         }
         Ok(Control::Remove(member))
+    }
+
+    fn transfer_request(&self, to: Option<String>) -> Result<Control, RequestError> {
+        let named = to.map(|name| self.known_member(&name)).transpose()?;
+        match named.or_else(|| self.next_leader()) {
+            Some(member) => Ok(Control::Transfer(member)),
+            None => Err(fault::operation_failed("no other voter can become the leader")),
+        }
     }
 
     /// Returns the request for a switch to new models, if every member that may get it can read it.
@@ -84,12 +94,7 @@ impl Agent {
                 Control::token(self.session.new_token(now, fresh.random, valid_for_s), is_learner)
             }
             ClusterRequest::Remove { member } => self.removal_of(member)?,
-            ClusterRequest::TransferLeadership { to } => {
-                let named = to.map(|name| self.known_member(&name)).transpose()?;
-                Control::Transfer(named.or_else(|| self.next_leader()).ok_or_else(|| {
-                    fault::operation_failed("no other voter can become the leader")
-                })?)
-            }
+            ClusterRequest::TransferLeadership { to } => self.transfer_request(to)?,
             ClusterRequest::SetPolicy { policy } => Control::Policy(policy),
             ClusterRequest::SetLayout { paths } => Control::Layout(LayoutChange::Paths(paths)),
             ClusterRequest::Forget { member } => {
@@ -107,6 +112,10 @@ impl Agent {
             ClusterRequest::SetHostKeys { .. } => Control::HostKeys(
                 fresh.host_keys.unwrap_or_else(|| Arc::clone(&self.parameters.host_keys)),
             ),
+            ClusterRequest::EndLogins { user } => Control::Logins(WebLoginChange::EndAllOf(user)),
+            ClusterRequest::ReplaceCookieKey => {
+                Control::Logins(WebLoginChange::ReplaceKey(CookieSecret(fresh.random)))
+            }
             ClusterRequest::FactoryReset if self.peers.alone => {
                 self.reset_to_factory();
                 return Ok(Some(Answer::Ok));
@@ -139,6 +148,25 @@ impl Agent {
         Ok(None)
     }
 
+    /// Requests a sign-out, or offers a key for cookies.
+    pub(in crate::agent) fn change_logins(
+        &mut self,
+        now: Now,
+        reply: ReplyTo,
+        change: WebLoginChange,
+    ) {
+        let error = if !self.is_open || !self.takes_part() {
+            self.not_ready()
+        } else if self.state.level < WEB_LOGINS {
+            fault::not_upgraded("lasting sign-out")
+        } else {
+            let content = RequestContent::Control(Box::new(Control::Logins(change)));
+            let order = Order::of_agent(now, Task::SessionEnd, content);
+            return self.order(now, Order { reply: Some(reply), ..order });
+        };
+        self.answer(reply, Answer::Errors(vec![error]));
+    }
+
     /// Requests that a cluster which is about to be founded gets the host keys of this node.
     pub(in crate::agent) fn order_first_host_keys(&mut self, now: Now) {
         let keys = &self.parameters.host_keys;
@@ -168,18 +196,14 @@ impl Agent {
         ]))
     }
 
-    /// Checks that this session may use the operation now.
+    /// Checks that this session may use the operation now. The session has checked the access rules.
     fn may_operate(&self, from: Sender, request: &ClusterRequest) -> Result<(), RequestError> {
         let session = self.session.open.get(&from.session.id);
         let session = session.ok_or_else(|| fault::operation_failed("the session is over"))?;
-        // Every user may ask for an outcome, because every client can lose a reply.
         let asks = matches!(request, ClusterRequest::Outcome { .. });
         let rpc = || self.schema.rpc(Some(NAMESPACE), request.name()).found();
         if request.needs_console() && !session.client.identity.recovery {
             return Err(fault::needs_console(rpc()));
-        }
-        if !session.client.admin && !asks {
-            return Err(fault::access_denied(rpc()));
         }
         // These operations can change the data. A node that waits for `cluster-init` refuses that.
         if matches!(
@@ -202,6 +226,8 @@ impl Agent {
             ClusterRequest::SetRole { .. } => (ROLES, "choice of roles"),
             ClusterRequest::SetReadOnly { .. } => (ROLES, "read-only"),
             ClusterRequest::SetHostKeys { .. } => (ONE_DEVICE, "shared host keys"),
+            ClusterRequest::EndLogins { .. } => (WEB_LOGINS, "end-logins"),
+            ClusterRequest::ReplaceCookieKey => (WEB_LOGINS, "new key for cookies"),
             ClusterRequest::Token { is_learner: true, .. } => (SEEDS, "token for learners"),
             ClusterRequest::Init { .. }
             | ClusterRequest::Token { .. }
@@ -377,6 +403,7 @@ impl Agent {
             | Control::Init { .. }
             | Control::Policy(_)
             | Control::HostKeys(_)
+            | Control::Logins(_)
             | Control::FinishUpgrade
             | Control::SwitchModels(_)
             | Control::Remove(_)

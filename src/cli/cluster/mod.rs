@@ -179,6 +179,18 @@ enum ClusterCommand {
     },
     /// Show the SSH host keys of the cluster, or give all members the same ones.
     HostKeys(host_keys::HostKeyArguments),
+    /// Replace the key that signs the cookies of the web page. All its users must sign in again.
+    ///
+    /// Use it if a backup or a copy of a data directory is in the wrong hands. It also works on a
+    /// single node.
+    ReplaceCookieKey,
+    /// End the remote sessions, streams and cookies of a user, on all members.
+    ///
+    /// Use it after you have deleted a user in RADIUS or in an application. It prevents no new login.
+    EndLogins {
+        /// The name with which the user has logged in.
+        user: String,
+    },
     /// Set the role of members.
     ///
     /// A learner has all data, answers reads and accepts changes, but never votes or leads. So it does
@@ -346,6 +358,14 @@ fn carry_out(
             upgrade::switch_models(client, socket, accept_loss)?
         }
         ClusterCommand::HostKeys(arguments) => arguments.run(client)?,
+        ClusterCommand::EndLogins { user } => {
+            call(client, "end-logins", vec![("user", &user)])?;
+            format!("Ended the logins of {user}, if there were any.")
+        }
+        ClusterCommand::ReplaceCookieKey => {
+            call(client, "replace-cookie-key", Vec::new())?;
+            "Replaced the key for cookies. All users of the web page must sign in again.".to_owned()
+        }
         ClusterCommand::Set { members, role } => set_roles(client, &members, &role)?,
         ClusterCommand::ReadOnly { switch } => set_read_only(client, switch == "on")?,
         ClusterCommand::Takeover(arguments) => return arguments.run(client, socket),

@@ -21,6 +21,9 @@ use crate::management::request::{ClusterRequest, TransactionName};
 use std::ops::RangeInclusive;
 use std::str::FromStr;
 
+/// The length of `user` in `end-logins`.
+const USER_CHARS: RangeInclusive<usize> = 1..=256;
+
 const BOOLEAN: [(&str, bool); 2] = [("true", true), ("false", false)];
 
 impl<T: OperationInput> ClusterInput for T {}
@@ -45,6 +48,8 @@ pub(crate) trait ClusterInput: OperationInput {
             "set-role" => self.set_role()?,
             "set-read-only" => self.set_read_only()?,
             "set-host-keys" => self.set_host_keys()?,
+            "replace-cookie-key" => self.without_parameters(ClusterRequest::ReplaceCookieKey)?,
+            "end-logins" => self.end_logins()?,
             "take-over" => self.take_over()?,
             "fall-back" => ClusterRequest::FallBack { revision: self.only_revision(name)? },
             "set-layout" => self.set_layout()?,
@@ -172,6 +177,18 @@ pub(crate) trait ClusterInput: OperationInput {
             _ => Err(unknown_element(name).into()),
         })?;
         Ok(ClusterRequest::SetHostKeys { are_new: required(are_new, "source")? })
+    }
+
+    fn end_logins(&mut self) -> Result<ClusterRequest, Self::Fault> {
+        let mut user = None;
+        self.parameters("end-logins", NAMESPACE, &mut |input, name| match name {
+            "user" => {
+                user = Some(input.chars(name, USER_CHARS)?);
+                Ok(())
+            }
+            _ => Err(unknown_element(name).into()),
+        })?;
+        Ok(ClusterRequest::EndLogins { user: required(user, "user")? })
     }
 
     fn take_over(&mut self) -> Result<ClusterRequest, Self::Fault> {

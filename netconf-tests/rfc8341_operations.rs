@@ -54,7 +54,9 @@ fn kill_session_and_delete_config_need_a_rule() {
 fn operations_of_the_cluster_need_an_administrator_and_no_denying_rule() {
     check(
         "with for admin; permit *; groups{group{name=admin user-name=ann}}
-         ann c:remove-member{name=nobody} => forbidden /nc:rpc/c:remove-member
+         ann c:remove-member{name=nobody} => invalid-value
+         ann c:take-snapshot => forbidden
+         bob c:remove-member{name=nobody} => forbidden /nc:rpc/c:remove-member
          boss c:remove-member{name=nobody} => invalid-value
          with enable-nacm=false
          ann c:remove-member{name=nobody} => forbidden
@@ -70,6 +72,46 @@ fn operations_of_the_cluster_need_an_administrator_and_no_denying_rule() {
          boss c:finish-upgrade => forbidden
          boss c:rollback-to-revision{revision=1} => forbidden
          root c:remove-member{name=nobody} => invalid-value",
+    );
+}
+
+#[test]
+fn only_a_rule_that_names_it_or_its_module_grants_an_operation_of_the_cluster() {
+    check(
+        "with permit *
+         ann c:create-join-token => forbidden
+         ann c:replace-cookie-key => forbidden
+         with permit exec rpc-name=*; permit read module-name=quorate-cluster; permit * /
+         ann c:create-join-token => forbidden
+         with permit exec module-name=ietf-netconf rpc-name=create-join-token
+         ann c:create-join-token => forbidden
+         with permit *; permit exec rpc-name=replace-cookie-key
+         ann c:replace-cookie-key => ok
+         ann c:create-join-token => forbidden
+         guest c:replace-cookie-key => forbidden
+         with deny exec rpc-name=create-join-token; permit exec module-name=quorate-cluster
+         ann c:replace-cookie-key => ok
+         ann c:create-join-token => forbidden
+         ann c:take-snapshot => forbidden
+         with deny exec; permit exec module-name=quorate-cluster
+         ann c:replace-cookie-key => forbidden
+         with enable-nacm=false; permit exec module-name=quorate-cluster
+         ann c:replace-cookie-key => forbidden",
+    );
+}
+
+#[test]
+fn rules_grant_history_and_rollback() {
+    check(
+        "with permit exec rpc-name=get-changes; permit *
+         ann edit box{name=a} => ok
+         ann c:get-changes{revision=2} => ok
+         ann c:rollback-to-revision{revision=1} => forbidden
+         with permit exec rpc-name=rollback-to-revision; permit * /a:box
+         ann edit box{name=b} => ok
+         ann c:get-changes{revision=4} => ok
+         ann c:rollback-to-revision{revision=3} => ok
+         ann c:rollback-to-revision{revision=1} => denied",
     );
 }
 

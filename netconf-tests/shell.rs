@@ -4,6 +4,7 @@ mod chores;
 mod files;
 mod hints;
 mod limits;
+mod rights;
 mod scripts;
 mod terminal;
 mod together;

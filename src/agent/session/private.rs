@@ -9,6 +9,7 @@ use crate::agent::{Agent, fault};
 use crate::base::ids::{Revision, SessionKey};
 use crate::base::time::Now;
 use crate::management::request::{MayEnd, RevisionName, Transaction, TransactionKind, family_of};
+use crate::nacm::configuration::Nacm;
 use crate::replication::confirmed::{CommitParameters, NotYours};
 use crate::replication::entry::Body;
 
@@ -82,7 +83,10 @@ impl Agent {
             (self.state.confirmed.as_ref()?, &self.session.open.get(&session.id)?.client);
         let is_own = pending.holder.as_ref().is_some_and(|(user, _)| *user == client.identity.user);
         let id = pending.persist_id.clone().filter(|id| family_of(id) == Some(family));
-        id.filter(|_| is_own || client.admin && !has_edits)
+        let nacm = Nacm::of(self.state.models(&self.schema), &self.state.running.shared);
+        let is_admin =
+            client.admin || nacm.is_some_and(|nacm| nacm.has_in_admin_group(&client.identity));
+        id.filter(|_| is_own || is_admin && !has_edits)
     }
 
     /// Returns the answer to a successful change of a session, if there is more to say than ok.

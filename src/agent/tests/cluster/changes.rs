@@ -117,13 +117,3 @@ fn a_rollback_restores_running_as_it_was_at_a_revision() {
     assert_eq!(errors[0].tag, ErrorTag::InvalidValue);
 }
 
-#[test]
-fn only_an_administrator_changes_the_cluster() {
-    let mut cluster = Cluster::new(1);
-    let reply = cluster.send(1, SessionEvent::Open(Client { admin: false, ..client() }));
-    let Some(Answer::Opened(session)) = cluster.answer(1, reply) else { panic!("no session") };
-    let reply = cluster
-        .cluster((1, session), ClusterRequest::Token { valid_for_s: 600, is_learner: false });
-    let Some(Answer::Errors(errors)) = cluster.answer(1, reply) else { panic!("no errors") };
-    assert_eq!(errors[0].tag, ErrorTag::AccessDenied);
-}

@@ -1,0 +1,137 @@
+//! The content of a file of revoked keys, arranged for lookups.
+
+use super::krl;
+use crate::base::text;
+use ring::digest::{SHA1_FOR_LEGACY_USE_ONLY, SHA256, digest};
+use russh::keys::ssh_key::public::KeyData;
+use russh::keys::{Certificate, PublicKey};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The empty key, which stands for every authority.
+const ANY_AUTHORITY: &[u8] = &[];
+
+/// Revoked keys and certificates. A *blob* is a key in the encoding of RFC 4253, 6.6.
+#[derive(Default)]
+pub(super) struct KeyRevocations {
+    /// The SHA-1 or SHA-256 of the blob of each revoked key.
+    pub(super) hashes: BTreeSet<Vec<u8>>,
+    /// By the blob of the authority.
+    pub(super) certificates: BTreeMap<Vec<u8>, AuthorityRevocations>,
+}
+
+/// The revoked certificates of one authority.
+#[derive(Default)]
+pub(super) struct AuthorityRevocations {
+    pub(super) ids: BTreeSet<Vec<u8>>,
+    /// One bit for each serial, by the serial divided by 64.
+    serials: BTreeMap<u64, u64>,
+    /// The last serial of each range, by its first. Invariant: ranges do not overlap.
+    ranges: BTreeMap<u64, u64>,
+}
+
+impl KeyRevocations {
+    /// Parses a KRL or a text. Any mistake is an error, because a skipped entry would admit its key.
+    pub(super) fn parse(bytes: &[u8]) -> Result<Self, String> {
+        if let Some(content) = bytes.strip_prefix(krl::MAGIC) {
+            return krl::parse(content).map_err(|reason| format!("invalid KRL: {reason}"));
+        }
+
+        let text = text::decode(bytes).map_err(|error| error.to_string())?;
+        let mut list = Self::default();
+        for (index, line) in text.lines().enumerate() {
+            // Files that were joined have byte order marks in the middle.
+            let line = line.trim_start_matches('\u{feff}').trim();
+            if line.is_empty() || line.starts_with('#') {
+                continue;
+            }
+            let blob = blob_in(line).ok_or_else(|| {
+                format!("line {}: not a public key; serials, ids and hashes need a KRL of ssh-keygen -k", index + 1)
+            })?;
+            list.add_key(&blob);
+        }
+        Ok(list)
+    }
+
+    pub(super) fn add_key(&mut self, blob: &[u8]) {
+        self.hashes.insert(digest(&SHA256, blob).as_ref().to_vec());
+    }
+
+    pub(super) fn has_key(&self, key: &KeyData) -> bool {
+        if let Some(certificate) = key.certificate() {
+            return self.has_certificate(certificate);
+        }
+
+        let Some(blob) = blob_of(key) else { return true };
+        [&SHA256, &SHA1_FOR_LEGACY_USE_ONLY]
+            .into_iter()
+            .any(|algorithm| self.hashes.contains(digest(algorithm, &blob).as_ref()))
+    }
+
+    pub(super) fn has_certificate(&self, certificate: &Certificate) -> bool {
+        if self.has_key(certificate.public_key()) || self.has_key(certificate.signature_key()) {
+            return true;
+        }
+
+        let Some(authority) = blob_of(certificate.signature_key()) else { return true };
+        let id = certificate.key_id().as_bytes();
+        [authority.as_slice(), ANY_AUTHORITY]
+            .into_iter()
+            .filter_map(|blob| self.certificates.get(blob))
+            .any(|revoked| revoked.ids.contains(id) || revoked.has_serial(certificate.serial()))
+    }
+}
+
+impl AuthorityRevocations {
+    pub(super) fn add_serial(&mut self, serial: u64) {
+        *self.serials.entry(serial / 64).or_default() |= 1 << (serial % 64);
+    }
+
+    pub(super) fn add_range(&mut self, mut first: u64, mut last: u64) {
+        while let Some((&other_first, &other_last)) = self.ranges.range(..=last).next_back()
+            && other_last >= first
+        {
+            self.ranges.remove(&other_first);
+            first = first.min(other_first);
+            last = last.max(other_last);
+        }
+        self.ranges.insert(first, last);
+    }
+
+    fn has_serial(&self, serial: u64) -> bool {
+        self.serials.get(&(serial / 64)).is_some_and(|bits| bits & (1 << (serial % 64)) != 0)
+            || self.ranges.range(..=serial).next_back().is_some_and(|(_, last)| serial <= *last)
+    }
+}
+
+/// Returns the key of a line. As in sshd, a certificate stands for its key.
+fn blob_in(line: &str) -> Option<Vec<u8>> {
+    let text = line.split_whitespace().take(2).collect::<Vec<_>>().join(" ");
+    if text.contains("-cert-") {
+        blob_of(Certificate::from_openssh(&text).ok()?.public_key())
+    } else {
+        PublicKey::from_openssh(&text).ok()?.to_bytes().ok()
+    }
+}
+
+fn blob_of(key: &KeyData) -> Option<Vec<u8>> {
+    PublicKey::from(key.clone()).to_bytes().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::AuthorityRevocations;
+
+    #[test]
+    fn ranges_can_overlap_in_any_order() {
+        let ranges = [(5, 6), (9, 10), (3, 12), (4, 4), (20, 22), (22, 25), (18, 20), (14, 14)];
+        let mut revoked = AuthorityRevocations::default();
+        for (first, last) in ranges {
+            revoked.add_range(first, last);
+        }
+
+        for serial in 0..30 {
+            let expected = ranges.iter().any(|&(first, last)| (first..=last).contains(&serial));
+            assert_eq!(revoked.has_serial(serial), expected, "{serial}");
+        }
+    }
+}

@@ -4,6 +4,8 @@
 
 #[path = "../linux/arguments.rs"]
 mod linux;
+#[path = "../../src/bin/quorate-pam/arguments.rs"]
+mod pam;
 
 use anyhow::Context;
 use clap::CommandFactory;
@@ -20,6 +22,7 @@ fn main() -> anyhow::Result<()> {
     let definition = quorate::cli::definition();
     clap_mangen::generate_to(definition.clone(), &directory)?;
     clap_mangen::generate_to(linux::Arguments::command(), &directory)?;
+    clap_mangen::generate_to(pam::PamArguments::command(), &directory)?;
     for shell in [Shell::Bash, Shell::Zsh, Shell::Fish] {
         clap_complete::generate_to(shell, &mut definition.clone(), "quorate", &directory)?;
     }

@@ -8,7 +8,10 @@ use crate::base::ids::{Incarnation, LogIndex, Revision, TxId};
 use crate::base::limits::{KNOWN_RIGHTS_BYTES_MAX, UNLOGGED_CHANGES_MAX, USER_CLASSES_MAX};
 use crate::base::steps::{Steps, Stopped};
 use crate::datastore::edit::DefaultOperation;
+use crate::datastore::running::Running;
 use crate::management::access::{BASE_MODULE, Enforcement, check_operation};
+use crate::management::audit::AUDIT;
+use crate::management::audit::paths::changed_paths;
 use crate::management::error::RequestError;
 use crate::management::operational::cluster;
 use crate::nacm::configuration::{Nacm, changed_rules, has_rules};
@@ -149,7 +152,7 @@ impl Agent {
             self.unlogged_by(txid.incarnation).push_back(UnloggedChange { index, revision, txid });
             return self.audit_for(txid.incarnation, UNLOGGED_CHANGES_MAX);
         }
-        self.log_commit(revision, txid);
+        self.log_commit_after(matches!(body, Body::Decision(_)).then_some(before), revision, txid);
         if let Body::Level { .. } = body {
             tracing::warn!(
                 "access control is in force now: users without `admin = true` can read, but cannot \
@@ -189,12 +192,28 @@ impl Agent {
         changes
     }
 
-    /// Writes the line for a committed change. It never contains values.
+    /// Writes the line for a committed change. It contains no values other than keys.
     pub(super) fn log_commit(&self, revision: Revision, txid: Option<TxId>) {
+        self.log_commit_after(None, revision, txid);
+    }
+
+    /// `before` has the shared data before the change. The history lacks them after a very large one.
+    fn log_commit_after(&self, before: Option<&Tree>, revision: Revision, txid: Option<TxId>) {
+        let paths = || {
+            let schema = self.state.models(&self.schema);
+            let after = self.state.running_at(revision)?;
+            if let Some(before) = self.state.running_at(Revision(revision.0.checked_sub(1)?)) {
+                return Some(changed_paths(schema, before, after));
+            }
+            let [before, after] = [before?, &after.shared].map(|tree| Running::from(tree.clone()));
+            Some(changed_paths(schema, &before, &after))
+        };
+
         let line = self.state.history.iter().rev().find(|line| line.revision == revision);
         let source = txid.and_then(|txid| self.session.source_of(txid));
         let comment = line.and_then(|line| line.comment.as_deref());
         tracing::info!(
+            target: AUDIT,
             user = line.map(|line| line.user.as_str()).filter(|user| !user.is_empty()),
             source = source.map(|source| source.host.as_str()),
             transport = source.map(|source| source.transport),
@@ -202,6 +221,8 @@ impl Agent {
             revision = revision.0,
             operation = source.map(|source| source.operation),
             comment,
+            result = "ok",
+            paths = paths(),
             "change committed"
         );
     }

@@ -65,6 +65,12 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} needs {{ humanizeDuration $value }} for each write to its disk"
           action: "Look for other programs that use the disk: iostat -x 1"
+      - alert: QuorateLosesLogLines
+        expr: increase(quorate_log_lines_lost_total[10m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "The audit trail of {{ $labels.instance }} has gaps, caused by {{ $labels.cause }}"
+          action: "Look at its warnings: journalctl -u quorate"
       - alert: QuorateDiverged
         expr: quorate_diverged == 1
         labels: {severity: critical}

@@ -1,10 +1,14 @@
 //! Log output: lines of text or JSON on standard error.
 
 mod repeated;
+mod syslog;
 
 use super::configuration::LogSettings;
+use super::configuration::audit::AuditSettings;
 use super::configuration::value::{LogFormat, LogLevel};
 use crate::base::limits::{LOG_READER_WAIT_MS, REPEATED_LINES_MAX};
+use crate::management::audit::{AUDIT, TRACE};
+use crate::runtime::audit::{LOST_BY_STDERR, trace_users};
 use crate::runtime::clock;
 use anyhow::Context;
 use repeated::{LeftOut, RepeatedLines, Repetition};
@@ -12,6 +16,7 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use std::cell::Cell;
 use std::io::{self, IsTerminal, Write};
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+use syslog::SyslogLayer;
 use tracing::callsite::Identifier;
 use tracing::{Level, Metadata};
 use tracing_subscriber::filter::{LevelFilter, Targets};
@@ -48,8 +53,19 @@ pub(super) fn together<T>(work: impl FnOnce() -> T) -> T {
     work()
 }
 
-/// Changes the log level while the process runs.
-pub(crate) struct LogControl(Box<dyn Fn(LogLevel) -> Result<(), reload::Error> + Send>);
+/// Changes the log level while the process runs. When it is dropped, syslog gets its last lines.
+pub(crate) struct LogControl {
+    reload: Box<dyn Fn(LogLevel) -> Result<(), reload::Error> + Send>,
+    syslog: Option<SyslogLayer>,
+}
+
+impl Drop for LogControl {
+    fn drop(&mut self) {
+        if let Some(syslog) = &self.syslog {
+            syslog.flush();
+        }
+    }
+}
 
 impl LogControl {
     /// Changes the log level.
@@ -57,7 +73,7 @@ impl LogControl {
     /// # Errors
     /// If the log output has ended.
     pub(crate) fn set_level(&self, level: LogLevel) -> anyhow::Result<()> {
-        (self.0)(level).context("cannot change the log level")
+        (self.reload)(level).context("cannot change the log level")
     }
 }
 
@@ -66,6 +82,8 @@ impl LogControl {
 struct LogOutput {
     format: LogFormat,
     lost: u64,
+    /// True if the reader has got only the beginning of the last line.
+    is_inside_line: bool,
     repeated: RepeatedLines<Identifier>,
     /// Lines that `together` has held back.
     held: Vec<u8>,
@@ -92,18 +110,41 @@ impl LogOutput {
     }
 
     fn write_now(&mut self, lines: &[u8]) -> io::Result<()> {
+        let mut rest = lines;
+        let written = self.write_while_read(&mut rest);
+
+        let count = memchr::memchr_iter(b'\n', rest).map(|_| 1).sum::<u64>();
+        self.lost += count;
+        LOST_BY_STDERR.add(count);
+        written
+    }
+
+    /// Leaves in `rest` the bytes that the reader does not take in time.
+    fn write_while_read(&mut self, rest: &mut &[u8]) -> io::Result<()> {
         let mut stderr = io::stderr();
-        let wait_ms = if self.lost == 0 { LOG_READER_WAIT_MS } else { 0 };
-        let wait = Timespec { tv_sec: 0, tv_nsec: (wait_ms * 1_000_000).into() };
-        if poll(&mut [PollFd::new(&stderr, PollFlags::OUT)], Some(&wait)) == Ok(0) {
-            self.lost += memchr::memchr_iter(b'\n', lines).map(|_| 1).sum::<u64>();
-            return Ok(());
+        while !rest.is_empty() {
+            let wait_ms = if self.lost == 0 { LOG_READER_WAIT_MS } else { 0 };
+            let wait = Timespec { tv_sec: 0, tv_nsec: (wait_ms * 1_000_000).into() };
+            if poll(&mut [PollFd::new(&stderr, PollFlags::OUT)], Some(&wait)) == Ok(0) {
+                break;
+            }
+
+            if self.lost > 0 {
+                if std::mem::take(&mut self.is_inside_line) {
+                    stderr.write_all(b"\n")?;
+                }
+                let message = "log lines were lost, because the reader of the log was too slow";
+                stderr.write_all(&self.note(message, self.lost))?;
+                self.lost = 0;
+                continue;
+            }
+
+            let (piece, later) = rest.split_at(rest.len().min(HELD_BYTES_MAX));
+            stderr.write_all(piece)?;
+            self.is_inside_line = !piece.ends_with(b"\n");
+            *rest = later;
         }
-        if let count @ 1.. = std::mem::take(&mut self.lost) {
-            let message = "log lines were lost, because the reader of the log was too slow";
-            stderr.write_all(&self.note(message, count))?;
-        }
-        stderr.write_all(lines)
+        Ok(())
     }
 
     /// Writes a line, unless it is a warning or an error from a `place` that has written too many.
@@ -182,8 +223,31 @@ impl Write for LineWriter<'_> {
 /// # Errors
 /// If the process has a `tracing` subscriber already.
 pub(crate) fn start(log: LogSettings) -> anyhow::Result<LogControl> {
-    let output =
-        LogOutput { format: log.format, lost: 0, repeated: RepeatedLines::new(), held: Vec::new() };
+    install(log, None)
+}
+
+/// Starts the log output of an agent, with its syslog receivers and traces.
+///
+/// # Errors
+/// As `start`, or if the files for TLS cannot be used.
+pub(super) fn start_with_audit(
+    log: LogSettings,
+    audit: &AuditSettings,
+) -> anyhow::Result<LogControl> {
+    let control = install(log, SyslogLayer::start(audit)?)?;
+    audit.check()?;
+    trace_users(&audit.trace_users);
+    Ok(control)
+}
+
+fn install(log: LogSettings, syslog: Option<SyslogLayer>) -> anyhow::Result<LogControl> {
+    let output = LogOutput {
+        format: log.format,
+        lost: 0,
+        is_inside_line: false,
+        repeated: RepeatedLines::new(),
+        held: Vec::new(),
+    };
     let lines = tracing_subscriber::fmt::layer()
         // A failed write must not end the process, for example when the terminal is closed.
         .log_internal_errors(false)
@@ -197,10 +261,17 @@ pub(crate) fn start(log: LogSettings) -> anyhow::Result<LogControl> {
             lines.json().with_target(true).with_current_span(false).with_span_list(false).boxed()
         }
     };
-    let (targets, handle) = reload::Layer::new(filter(log.level));
-    let started = tracing_subscriber::registry().with(lines).with(targets).try_init();
+
+    // The log level must not switch off what other settings ask for.
+    let wanted = [Some(TRACE), syslog.is_some().then_some(AUDIT)];
+    let targets_at = move |level| {
+        filter(level).with_targets(wanted.into_iter().flatten().map(|name| (name, Level::INFO)))
+    };
+    let (targets, handle) = reload::Layer::new(targets_at(log.level));
+    let started =
+        tracing_subscriber::registry().with(lines).with(syslog.clone()).with(targets).try_init();
     started.map_err(|error| anyhow::anyhow!("cannot start the log output: {error}"))?;
-    Ok(LogControl(Box::new(move |level| handle.reload(filter(level)))))
+    Ok(LogControl { reload: Box::new(move |level| handle.reload(targets_at(level))), syslog })
 }
 
 /// Returns a filter that shows the agent's own events from `level` on, and fewer events of

@@ -1,0 +1,199 @@
+//! Passes audit lines to syslog. Each receiver has a queue and a thread, so nobody waits for it.
+
+use crate::base::limits::{
+    SYSLOG_FLUSH_MS, SYSLOG_LINE_BYTES_MAX, SYSLOG_QUEUE_MAX, SYSLOG_RETRY_MS,
+};
+use crate::daemon::configuration::audit::AuditSettings;
+use crate::management::audit::{AUDIT, beginning};
+use crate::runtime::audit::LOST_BY_SYSLOG;
+use crate::runtime::{clock, host, lock};
+use crate::transport::syslog::{SyslogAddress, SyslogConnection};
+use std::fmt::{self, Write};
+use std::io;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::mpsc::{self, Receiver, SyncSender};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+use tracing::field::Field;
+use tracing::{Event, Level, Subscriber};
+use tracing_subscriber::layer::{Context, Layer};
+
+/// The severities of RFC 5424, 6.2.1.
+const WARNING: u8 = 4;
+const INFORMATIONAL: u8 = 6;
+
+/// The last `sequenceId` before it begins again with 1 (RFC 5424, 7.3.1).
+const SEQUENCE_MAX: u32 = 2_147_483_647;
+
+/// The queues of all receivers.
+#[derive(Clone)]
+pub(super) struct SyslogLayer {
+    queues: Vec<(SyncSender<Arc<SyslogLine>>, Arc<SyslogReceiver>)>,
+    /// The number of the last line. It stays locked until that line is in all queues.
+    sequence: Arc<Mutex<u32>>,
+}
+
+struct SyslogLine {
+    severity: u8,
+    time: String,
+    /// A line about lost lines has none, because only one receiver gets it.
+    sequence: Option<u32>,
+    text: String,
+}
+
+struct SyslogReceiver {
+    address: SyslogAddress,
+    facility: u8,
+    unsent: AtomicU64,
+    /// The lost lines of which the receiver has not been told.
+    lost: AtomicU64,
+    is_failing: AtomicBool,
+}
+
+impl SyslogLayer {
+    /// Starts the threads. Returns `None` if there is no receiver.
+    pub(super) fn start(settings: &AuditSettings) -> io::Result<Option<Self>> {
+        let mut queues = Vec::new();
+        for address in &settings.receivers {
+            let (queue, lines) = mpsc::sync_channel(SYSLOG_QUEUE_MAX);
+            let receiver = Arc::new(SyslogReceiver {
+                address: address.clone(),
+                facility: settings.facility,
+                unsent: AtomicU64::new(0),
+                lost: AtomicU64::new(0),
+                is_failing: AtomicBool::new(false),
+            });
+            queues.push((queue, Arc::clone(&receiver)));
+            std::thread::Builder::new()
+                .name("syslog".to_owned())
+                .spawn(move || receiver.serve(lines))?;
+        }
+        Ok((!queues.is_empty()).then(|| Self { queues, sequence: Arc::default() }))
+    }
+
+    /// Gives the receivers that work a moment for the last lines, and logs how many remain.
+    pub(super) fn flush(&self) {
+        let deadline = clock::now().plus_ms(SYSLOG_FLUSH_MS);
+        for (_, receiver) in &self.queues {
+            let unsent = || receiver.unsent.load(Ordering::SeqCst);
+            while unsent() > 0
+                && !receiver.is_failing.load(Ordering::SeqCst)
+                && clock::now() < deadline
+            {
+                std::thread::park_timeout(Duration::from_millis(2));
+            }
+            receiver.log_loss(unsent() + receiver.lost.swap(0, Ordering::SeqCst));
+        }
+    }
+}
+
+impl<S: Subscriber> Layer<S> for SyslogLayer {
+    fn on_event(&self, event: &Event<'_>, _: Context<'_, S>) {
+        if event.metadata().target() != AUDIT {
+            return;
+        }
+        let is_warning = *event.metadata().level() <= Level::WARN;
+        let severity = if is_warning { WARNING } else { INFORMATIONAL };
+        let line = SyslogLine::new(severity, text_of(event));
+
+        let mut sequence = lock(&self.sequence);
+        *sequence = *sequence % SEQUENCE_MAX + 1;
+        let line = Arc::new(SyslogLine { sequence: Some(*sequence), ..line });
+        for (queue, receiver) in &self.queues {
+            receiver.unsent.fetch_add(1, Ordering::SeqCst);
+            if queue.try_send(Arc::clone(&line)).is_err() {
+                receiver.unsent.fetch_sub(1, Ordering::SeqCst);
+                receiver.lost.fetch_add(1, Ordering::SeqCst);
+                LOST_BY_SYSLOG.add(1);
+            }
+        }
+    }
+}
+
+/// Returns the message and the fields as the log has them. `Debug` escapes the text of users.
+fn text_of(event: &Event<'_>) -> String {
+    let mut text = String::new();
+    event.record(&mut |field: &Field, value: &dyn fmt::Debug| {
+        let written = match field.name() {
+            "message" => write!(text, "{value:?}"),
+            name => write!(text, " {name}={value:?}"),
+        };
+        // Writing to a string cannot fail.
+        written.unwrap_or_default();
+    });
+    beginning(&text, SYSLOG_LINE_BYTES_MAX).to_owned()
+}
+
+impl SyslogLine {
+    fn new(severity: u8, text: String) -> Self {
+        Self { severity, time: clock::event_time().date_and_time(), sequence: None, text }
+    }
+}
+
+impl SyslogReceiver {
+    fn serve(&self, lines: Receiver<Arc<SyslogLine>>) {
+        let mut connection = None;
+        for line in lines {
+            self.deliver(&mut connection, &line);
+
+            // A report for each loss would take the place of further lines.
+            if self.unsent.fetch_sub(1, Ordering::SeqCst) == 1
+                && let count @ 1.. = self.lost.swap(0, Ordering::SeqCst)
+            {
+                self.log_loss(count);
+                let text = format!("audit lines were lost count={count}");
+                self.deliver(&mut connection, &SyslogLine::new(WARNING, text));
+            }
+        }
+    }
+
+    /// Sends a line, however long that takes.
+    fn deliver(&self, connection: &mut Option<SyslogConnection>, line: &SyslogLine) {
+        let message = self.message(line);
+        match connection.as_mut().map(|open| open.send(&message)) {
+            Some(Ok(())) => return,
+            // This is the answer to the datagram before.
+            Some(Err(error)) if error.kind() == io::ErrorKind::ConnectionRefused => {
+                LOST_BY_SYSLOG.add(matches!(self.address, SyslogAddress::Udp(_)).into());
+            }
+            Some(Err(_)) | None => {}
+        }
+
+        *connection = None;
+        while let Err(error) = SyslogConnection::open(&self.address)
+            .and_then(|open| connection.insert(open).send(&message))
+        {
+            if !self.is_failing.swap(true, Ordering::SeqCst) {
+                tracing::warn!(receiver = %self.address, %error, "could not send to syslog, trying again");
+            }
+            std::thread::park_timeout(Duration::from_millis(SYSLOG_RETRY_MS));
+        }
+        if self.is_failing.swap(false, Ordering::SeqCst) {
+            tracing::info!(receiver = %self.address, "sending to syslog again");
+        }
+    }
+
+    fn message(&self, SyslogLine { severity, time, sequence, text }: &SyslogLine) -> String {
+        let priority = self.facility * 8 + severity;
+        let process = std::process::id();
+        // The journal and BusyBox do not understand RFC 5424.
+        if let SyslogAddress::Local(_) = self.address {
+            return format!("<{priority}>quorate[{process}]: {text}");
+        }
+
+        let name = host::name();
+        let is_valid = !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_graphic());
+        let host = if is_valid { name.as_str() } else { "-" };
+        let data = match sequence {
+            Some(number) => format!("[meta sequenceId=\"{number}\"]"),
+            None => "-".to_owned(),
+        };
+        format!("<{priority}>1 {time} {host} quorate {process} audit {data} {text}")
+    }
+
+    fn log_loss(&self, count: u64) {
+        if count > 0 {
+            tracing::warn!(receiver = %self.address, count, "audit lines have not reached syslog");
+        }
+    }
+}

@@ -1,0 +1,97 @@
+//! The parts of the audit trail that belong to the process, as its log does: the lines of logins,
+//! the counts of lost lines, and the users whose requests are traced.
+
+use super::rare_line::RareLine;
+use super::{clock, lock};
+use crate::base::limits::{FAILED_LOGINS_LOGGED, STRANGER_NAME_CHARS_MAX};
+use crate::management::audit::AUDIT;
+use crate::management::view::Transport;
+use std::net::SocketAddr;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{LazyLock, Mutex};
+
+/// Lines that standard error has not taken.
+pub(crate) static LOST_BY_STDERR: LostLines = LostLines(AtomicU64::new(0));
+/// Audit lines that syslog receivers have not taken. Each receiver counts.
+pub(crate) static LOST_BY_SYSLOG: LostLines = LostLines(AtomicU64::new(0));
+/// Failed logins and denials above their limits.
+pub(crate) static LOST_BY_LIMIT: LostLines = LostLines(AtomicU64::new(0));
+
+/// A flood at one port must not hide the failures at the other.
+static SSH_FAILURES: LazyLock<RareLine> = LazyLock::new(|| RareLine::up_to(FAILED_LOGINS_LOGGED));
+static WEB_FAILURES: LazyLock<RareLine> = LazyLock::new(|| RareLine::up_to(FAILED_LOGINS_LOGGED));
+
+static TRACED_USERS: Mutex<Vec<String>> = Mutex::new(Vec::new());
+/// Spares each request the lock while nobody is traced.
+static HAS_TRACED_USERS: AtomicBool = AtomicBool::new(false);
+
+/// The audit line of a login over the network.
+pub(crate) struct LoginLine<'a> {
+    pub(crate) user: &'a str,
+    pub(crate) source: SocketAddr,
+    pub(crate) transport: Transport,
+    pub(crate) method: &'a str,
+}
+
+impl LoginLine<'_> {
+    /// Logs that the user has logged in.
+    pub(crate) fn succeeded(&self) {
+        let Self { user, source, method, .. } = *self;
+        let transport = self.transport.name();
+        tracing::info!(target: AUDIT, user, %source, method, transport, result = "ok", "authenticated");
+    }
+
+    /// Logs that the login has failed, unless too many have.
+    pub(crate) fn failed(&self, reason: &str) {
+        let failures = match self.transport {
+            Transport::Restconf | Transport::Gnmi => &WEB_FAILURES,
+            _ => &SSH_FAILURES,
+        };
+        let Some(suppressed) = failures.admit(clock::now()) else { return LOST_BY_LIMIT.add(1) };
+
+        tracing::warn!(
+            target: AUDIT,
+            user = String::from_iter(self.user.chars().take(STRANGER_NAME_CHARS_MAX)),
+            source = %self.source,
+            method = self.method,
+            suppressed,
+            transport = self.transport.name(),
+            result = "failed",
+            reason,
+            "authentication failed"
+        );
+    }
+
+    /// Logs that the user has signed out of the web page.
+    pub(crate) fn signed_out(&self) {
+        let Self { user, source, .. } = *self;
+        let transport = self.transport.name();
+        tracing::info!(target: AUDIT, user, %source, transport, result = "signed-out", "logged out");
+    }
+}
+
+/// The lines that were lost in one way since the process has started.
+pub(crate) struct LostLines(AtomicU64);
+
+impl LostLines {
+    /// Counts more lines.
+    pub(crate) fn add(&self, count: u64) {
+        self.0.fetch_add(count, Ordering::Relaxed);
+    }
+
+    /// Returns the number of lines.
+    pub(crate) fn count(&self) -> u64 {
+        self.0.load(Ordering::Relaxed)
+    }
+}
+
+/// Replaces the users whose requests are traced. This also concerns their open sessions.
+pub(crate) fn trace_users(users: &[String]) {
+    *lock(&TRACED_USERS) = users.to_vec();
+    HAS_TRACED_USERS.store(!users.is_empty(), Ordering::Relaxed);
+}
+
+/// Returns whether the requests of a user are traced.
+pub(crate) fn is_traced(user: &str) -> bool {
+    HAS_TRACED_USERS.load(Ordering::Relaxed) && lock(&TRACED_USERS).iter().any(|name| name == user)
+}

@@ -1,0 +1,189 @@
+//! Connections to syslog receivers: a local socket, UDP (RFC 5426), TCP (RFC 6587) and TLS
+//! (RFC 5425). All functions block.
+
+use crate::base::limits::{CERTIFICATE_FILE_BYTES_MAX, SYSLOG_PATIENCE_MS};
+use crate::service::auth::certificates::{certificates, private_key};
+use rustix::net::sockopt;
+use rustls::pki_types::ServerName;
+use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
+use std::fmt;
+use std::fs::File;
+use std::io::{self, Read, Write};
+use std::net::{SocketAddr, TcpStream, ToSocketAddrs, UdpSocket};
+use std::os::unix::net::UnixDatagram;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// In TLS 1.3, a server refuses a certificate when its client has finished the handshake. Lines that
+/// are sent before that would be lost unnoticed.
+const REFUSAL_WAIT: Duration = Duration::from_millis(300);
+
+/// An open connection to a receiver.
+pub(crate) enum SyslogConnection {
+    Local(UnixDatagram),
+    Udp(UdpSocket),
+    Tcp(TcpStream),
+    Tls(Box<StreamOwned<ClientConnection, TcpStream>>),
+}
+
+/// The path of a receiver, or its `HOST:PORT`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum SyslogAddress {
+    Local(PathBuf),
+    Udp(String),
+    Tcp(String),
+    Tls(String, SyslogTlsFiles),
+}
+
+/// The files for TLS. They are read for each connection.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct SyslogTlsFiles {
+    pub(crate) authorities: PathBuf,
+    pub(crate) certificate: Option<PathBuf>,
+    pub(crate) key: Option<PathBuf>,
+}
+
+impl SyslogConnection {
+    /// Connects to a receiver.
+    pub(crate) fn open(address: &SyslogAddress) -> io::Result<Self> {
+        match address {
+            SyslogAddress::Local(path) => {
+                let socket = UnixDatagram::unbound()?;
+                socket.connect(path)?;
+                socket.set_write_timeout(Some(patience()))?;
+                Ok(Self::Local(socket))
+            }
+            SyslogAddress::Udp(name) => first_reached(name, open_udp).map(Self::Udp),
+            SyslogAddress::Tcp(name) => first_reached(name, open_tcp).map(Self::Tcp),
+            SyslogAddress::Tls(name, files) => open_tls(name, files),
+        }
+    }
+
+    /// Sends a message. After an error, it is not sent, and the connection is useless.
+    pub(crate) fn send(&mut self, message: &str) -> io::Result<()> {
+        match self {
+            Self::Local(socket) => socket.send(message.as_bytes()).map(drop),
+            Self::Udp(socket) => socket.send(message.as_bytes()).map(drop),
+            Self::Tcp(stream) => send_framed(stream, |stream| stream, message),
+            Self::Tls(stream) => send_framed(&mut **stream, |stream| &stream.sock, message),
+        }
+    }
+}
+
+fn patience() -> Duration {
+    Duration::from_millis(SYSLOG_PATIENCE_MS.into())
+}
+
+fn first_reached<T>(name: &str, open: fn(SocketAddr) -> io::Result<T>) -> io::Result<T> {
+    let mut opened = Err(io::Error::other("the name has no address"));
+    for address in name.to_socket_addrs()? {
+        opened = opened.or_else(|_| open(address));
+    }
+    opened
+}
+
+fn open_udp(address: SocketAddr) -> io::Result<UdpSocket> {
+    let socket = UdpSocket::bind(if address.is_ipv4() { "0.0.0.0:0" } else { "[::]:0" })?;
+    socket.connect(address)?;
+    Ok(socket)
+}
+
+fn open_tcp(address: SocketAddr) -> io::Result<TcpStream> {
+    let stream = TcpStream::connect_timeout(&address, patience())?;
+    stream.set_read_timeout(Some(patience()))?;
+    stream.set_write_timeout(Some(patience()))?;
+    // Otherwise, the kernel would take lines for a vanished receiver for many minutes.
+    sockopt::set_tcp_user_timeout(&stream, SYSLOG_PATIENCE_MS)?;
+    sockopt::set_socket_keepalive(&stream, true)?;
+    sockopt::set_tcp_keepidle(&stream, patience())?;
+    Ok(stream)
+}
+
+fn open_tls(name: &str, files: &SyslogTlsFiles) -> io::Result<SyslogConnection> {
+    let host = name.rsplit_once(':').map_or(name, |(host, _)| host).trim_matches(['[', ']']);
+    let host = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
+    let client = ClientConnection::new(Arc::new(files.read()?), host).map_err(io::Error::other)?;
+
+    let mut stream = StreamOwned::new(client, first_reached(name, open_tcp)?);
+    while stream.conn.is_handshaking() {
+        stream.conn.complete_io(&mut stream.sock)?;
+    }
+
+    stream.sock.set_read_timeout(Some(REFUSAL_WAIT))?;
+    check_is_open(&mut stream)?;
+    Ok(SyslogConnection::Tls(Box::new(stream)))
+}
+
+fn send_framed<S: Read + Write>(
+    stream: &mut S,
+    socket: fn(&S) -> &TcpStream,
+    message: &str,
+) -> io::Result<()> {
+    // The first write to a connection that the receiver has closed would succeed.
+    socket(stream).set_nonblocking(true)?;
+    check_is_open(stream)?;
+    socket(stream).set_nonblocking(false)?;
+
+    stream.write_all(format!("{} {message}", message.len()).as_bytes())?;
+    stream.flush()
+}
+
+fn check_is_open(stream: &mut impl Read) -> io::Result<()> {
+    match stream.read(&mut [0]) {
+        Ok(0) => Err(io::Error::other("the receiver has closed the connection")),
+        Ok(_count) => Err(io::Error::other("the receiver speaks another protocol")),
+        Err(error) if error.kind() == io::ErrorKind::WouldBlock => Ok(()),
+        Err(error) => Err(error),
+    }
+}
+
+impl SyslogAddress {
+    /// Checks that the files for TLS can be used.
+    pub(crate) fn check(&self) -> io::Result<()> {
+        if let Self::Tls(_, files) = self { files.read().map(drop) } else { Ok(()) }
+    }
+}
+
+impl fmt::Display for SyslogAddress {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Local(path) => write!(f, "{}", path.display()),
+            Self::Udp(name) => write!(f, "udp://{name}"),
+            Self::Tcp(name) => write!(f, "tcp://{name}"),
+            Self::Tls(name, _) => write!(f, "tls://{name}"),
+        }
+    }
+}
+
+impl SyslogTlsFiles {
+    fn read(&self) -> io::Result<ClientConfig> {
+        let mut roots = RootCertStore::empty();
+        for authority in read_file(&self.authorities, certificates)? {
+            roots.add(authority).map_err(|error| unusable(&self.authorities, error))?;
+        }
+
+        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let builder = ClientConfig::builder_with_provider(provider)
+            .with_safe_default_protocol_versions()
+            .map_err(io::Error::other)?
+            .with_root_certificates(roots);
+        let Some(certificate) = &self.certificate else { return Ok(builder.with_no_client_auth()) };
+
+        let chain = read_file(certificate, certificates)?;
+        let key = read_file(self.key.as_ref().unwrap_or(certificate), private_key)?;
+        builder.with_client_auth_cert(chain, key).map_err(|error| unusable(certificate, error))
+    }
+}
+
+fn read_file<T>(path: &Path, parse: fn(&[u8]) -> Result<T, String>) -> io::Result<T> {
+    let mut bytes = Vec::new();
+    File::open(path)
+        .and_then(|file| file.take(CERTIFICATE_FILE_BYTES_MAX).read_to_end(&mut bytes))
+        .map_err(|error| unusable(path, error))?;
+    parse(&bytes).map_err(|reason| unusable(path, reason))
+}
+
+fn unusable(path: &Path, reason: impl fmt::Display) -> io::Error {
+    io::Error::other(format!("cannot use the file {} of [audit]: {reason}", path.display()))
+}

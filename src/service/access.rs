@@ -12,10 +12,10 @@ use crate::management::access::{
     BASE_MODULE, NMDA_MODULE, PARTIAL_LOCK_MODULE, check_operation, operation_denied,
     operation_node,
 };
+use crate::management::audit::AUDIT;
 use crate::management::call::Call;
 use crate::management::error::{ErrorTag, ErrorType, RequestError};
 use crate::management::input::invalid_value;
-use crate::management::operational::cluster;
 use crate::management::request::{ConfigSource, Datastore, Request};
 use crate::management::view::{View, count};
 use crate::nacm::classes::UserClasses;
@@ -23,6 +23,7 @@ use crate::nacm::configuration::Nacm;
 use crate::nacm::readable::Readable;
 use crate::nacm::rights::{Rights, UserClass};
 use crate::nacm::write::WriteDenied;
+use crate::runtime::audit::LOST_BY_LIMIT;
 use crate::runtime::clock;
 use crate::runtime::lock;
 use crate::runtime::rare_line::RareLine;
@@ -32,6 +33,7 @@ use crate::yang::schema::NodeId;
 use crate::yang::tree::{Container, Tree};
 use smol_str::SmolStr;
 use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -71,11 +73,9 @@ impl ClientSession {
         module: &'static str,
         operation: &'static str,
     ) -> Result<Authorized, RequestError> {
-        self.also_permits(
-            Authorized { rights: self.rights(view).await, module, operation },
-            module,
-            operation,
-        )
+        let access = Authorized { rights: self.rights(view).await, module, operation };
+        self.check_login(operation).await.map_err(|error| self.noted(&access, error))?;
+        self.also_permits(access, module, operation)
     }
 
     pub(super) fn also_permits(
@@ -91,17 +91,6 @@ impl ClientSession {
             Some(Err(error)) => Err(self.noted(&access, error)),
             _ => Ok(access),
         }
-    }
-
-    /// Checks that the user may see earlier revisions. They can contain data that were deleted for a
-    /// good reason, so only users who may return to them get them.
-    pub(super) async fn authorize_history(&self, view: &View) -> Result<Authorized, RequestError> {
-        let (module, operation) = (cluster::MODULE, "rollback-to-revision");
-        if self.client.admin {
-            return self.authorize(view, module, operation).await;
-        }
-        let error = operation_denied(None, "only administrators may use earlier revisions");
-        Err(self.noted(&Authorized { rights: None, module, operation }, error))
     }
 
     /// Checks that an application has the open question `id`, and returns running before and after its
@@ -192,6 +181,7 @@ impl ClientSession {
         let is_rpc = call.instance.0.is_empty();
         let operation = if is_rpc { "rpc" } else { "action" };
         let access = Authorized { rights: self.rights(view).await, module: "", operation };
+        self.check_login("").await.map_err(|error| self.noted(&access, error))?;
         let permits = |rights: &Rights| {
             if is_rpc {
                 rights.may_execute(call.operation)
@@ -211,7 +201,7 @@ impl ClientSession {
         self.rights(&self.service.agent.view()).await
     }
 
-    /// Returns the rights for an update of a subscription. Its operation was checked when it began.
+    /// Returns the rights for an update of a subscription. Each receiver checks its `StreamPermit`.
     pub(super) async fn authorize_update(&self, view: &View) -> Authorized {
         Authorized { rights: self.rights(view).await, module: BASE_MODULE, operation: "get" }
     }
@@ -264,17 +254,15 @@ impl ClientSession {
         result.unwrap_or_else(|Stopped| unreachable!("no task takes that many steps"))
     }
 
-    /// Logs who has requested an operation of the cluster. Others than administrators are denied.
+    /// Logs who has requested an operation of the cluster.
     pub(super) fn note_cluster_operation(&self, access: &Authorized) {
-        if self.client.admin {
-            tracing::info!(
-                user = self.client.identity.user.as_str(),
-                source = self.client.source_host.as_deref().unwrap_or("local"),
-                transport = self.client.transport.name(),
-                operation = access.operation,
-                "cluster operation requested"
-            );
-        }
+        tracing::info!(
+            user = self.client.identity.user.as_str(),
+            source = self.client.source_host.as_deref().unwrap_or("local"),
+            transport = self.client.transport.name(),
+            operation = access.operation,
+            "cluster operation requested"
+        );
     }
 
     /// Lets each denial of an operation name the current one. The leader cannot do that, because another
@@ -298,7 +286,7 @@ impl ClientSession {
     /// Counts and logs a failed request if access was denied. The line never contains values.
     pub(super) fn note(&self, access: &Authorized, errors: &[RequestError]) {
         let Some(error) = errors.iter().find(|it| it.tag == ErrorTag::AccessDenied) else { return };
-        let (server, user) = (&self.service.server, &self.client.identity.user);
+        let server = &self.service.server;
         let is_write = error.error_type == ErrorType::Application;
         let statistics = &server.statistics;
         count(if is_write {
@@ -306,21 +294,33 @@ impl ClientSession {
         } else {
             &statistics.denied_operations
         });
+
+        let has_node = is_write || access.module.is_empty();
+        let step = error.path.as_ref().and_then(|path| path.0.last()).filter(|_| has_node);
+        self.note_denial(access.operation, step.map(|step| step.node));
+    }
+
+    /// Writes the audit line of a denial, unless this user has had too many.
+    pub(crate) fn note_denial(&self, operation: &str, node: Option<NodeId>) {
+        self.denials.fetch_add(1, Ordering::Relaxed);
+
+        let user = &self.client.identity.user;
         let lines = || RareLine::up_to(DENIALS_LOGGED);
         let admitted = lock(&self.service.access.denials)
             .entry(user.clone())
             .or_insert_with(lines)
             .admit(clock::now());
-        let Some(suppressed) = admitted else { return };
+        let Some(suppressed) = admitted else { return LOST_BY_LIMIT.add(1) };
         log_suppressed(user, suppressed);
-        let has_node = is_write || access.module.is_empty();
-        let node = error.path.as_ref().and_then(|path| path.0.last()).filter(|_| has_node);
+
         tracing::info!(
+            target: AUDIT,
             user = user.as_str(),
-            source = self.client.source_host.as_deref().unwrap_or("local"),
-            transport = self.client.transport.name(),
-            operation = access.operation,
-            node = node.map(|step| server.schema.path_names(step.node)),
+            source = self.source_name(),
+            transport = self.transport_name(),
+            operation,
+            node = node.map(|node| self.schema().path_names(node)),
+            result = "access-denied",
             "access denied"
         );
     }
@@ -328,7 +328,7 @@ impl ClientSession {
 
 fn log_suppressed(user: &str, count: u64) {
     if count > 0 {
-        tracing::info!(user, count, "more requests of this user were denied, and not logged");
+        tracing::info!(target: AUDIT, user, count, "more requests of this user were denied, and not logged");
     }
 }
 

@@ -32,6 +32,9 @@ use crate::yang::tree::Tree;
 use crate::yang::validate::preview;
 use std::sync::Arc;
 
+/// The name of a private candidate in a trace.
+const TRACED_NAME: &str = "private-candidate";
+
 /// A private candidate. It follows running until it has changes. After an error, it is as it was.
 pub(crate) struct PrivateCandidate<'a> {
     session: &'a ClientSession,
@@ -114,7 +117,11 @@ impl PrivateCandidate<'_> {
     /// Returns the content that the user may read.
     pub(crate) async fn read(&mut self) -> Result<Tree, RequestError> {
         let (_, access) = self.begin("get-config").await?;
-        self.readable(&access, self.candidate.tree()).await
+        let record = self.session.record("get-config").on(TRACED_NAME);
+
+        let result = self.readable(&access, self.candidate.tree()).await;
+        record.finish_with(&result, |text, tree| text.data(&tree.root));
+        result
     }
 
     /// Returns the readable changes against its base, or against an earlier revision.
@@ -227,6 +234,7 @@ impl PrivateCandidate<'_> {
     pub(crate) async fn roll_back(&mut self, name: RevisionName) -> Result<u64, RequestError> {
         let (revision, earlier) = self.session.earlier(name).await?;
         let (view, access) = self.begin("edit-config").await?;
+        self.session.authorize_rollback(&view).await?;
         let (newest, schema) = (unedited(&view, &self.scope)?, Arc::clone(self.session.schema()));
         let revision = revision.0;
 
@@ -321,13 +329,22 @@ impl PrivateCandidate<'_> {
         make: fn(&mut Candidate, &Schema, &Edit) -> Result<(), DataError>,
     ) -> Result<(), RequestError> {
         let rights = access.rights().cloned();
+        let session = self.session;
+        let record =
+            session.record("edit-config").on(TRACED_NAME).with_request(|text| text.edit(&edit));
         let done = self.session.compute(move |service, steps| {
             let make = |it: &mut Candidate| make(it, &service.server.schema, &edit);
             let result = edited(make, &before, &edit, rights.as_deref(), steps)?;
             Ok(result.map(|candidate| (candidate, earlier_bytes + edit.bytes())))
         });
-        let (candidate, bytes) =
-            done.await.map_err(|error| shown(self.session.noted(&access, error), &access))?;
+        let result = done.await.map_err(|error| shown(self.session.noted(&access, error), &access));
+        if result.as_ref().is_ok_and(|(_, bytes)| *bytes > self.bytes_max) {
+            record.end(ErrorTag::TooBig.as_str());
+        } else {
+            record.finish(&result);
+        }
+
+        let (candidate, bytes) = result?;
         if bytes > self.bytes_max {
             let limit = self.bytes_max >> 20;
             let message = format!(

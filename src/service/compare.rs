@@ -15,6 +15,17 @@ impl ClientSession {
         compare: &Compare,
         private: Option<Tree>,
     ) -> Result<([ComparedSide; 2], Vec<String>), RequestError> {
+        let record = self.record("compare");
+        let result = self.read_sides(compare, private).await;
+        record.finish(&result);
+        result
+    }
+
+    async fn read_sides(
+        &self,
+        compare: &Compare,
+        private: Option<Tree>,
+    ) -> Result<([ComparedSide; 2], Vec<String>), RequestError> {
         let view = self.service.newest(Some(self.service.limits.reads.consistency)).await?;
         let access = self.authorize(&view, compare::MODULE, "compare").await?;
         let access = self.also_permits(access, NMDA_MODULE, "get-data")?;

@@ -15,7 +15,7 @@ use crate::management::view::View;
 use crate::nacm::rights::Rights;
 use crate::push::terms::{Parameters, operation_of};
 use crate::service::device::handler::no_handler;
-use crate::service::get_changes;
+use crate::service::{get_changes, own_password};
 use crate::yang::schema::Schema;
 use crate::yang::tree::{Container, Tree};
 use crate::yang::validate::operation::parameter_reads;
@@ -27,6 +27,17 @@ impl ClientSession {
     /// # Errors
     /// The operation was not executed, unless the error says otherwise or is that of the application.
     pub(crate) async fn call(&self, call: Call) -> Result<Container, RequestError> {
+        let record = self.record_call(&call);
+        // Its output has values in plain strings, where secrets cannot be recognized.
+        let is_opaque = get_changes::is_called(self.schema(), &call);
+
+        let result = Box::pin(self.execute(call)).await;
+        record
+            .finish_with(&result, |text, output| if is_opaque { None } else { text.data(output) });
+        result
+    }
+
+    async fn execute(&self, call: Call) -> Result<Container, RequestError> {
         // No rules apply to a recovery session, so it can also act on a node without a majority.
         let view =
             self.service.newest((!self.is_recovery()).then_some(Consistency::Leased)).await?;
@@ -34,6 +45,9 @@ impl ClientSession {
         let (rights, session) = (access.rights(), self.id().map(|id| id.0));
         if get_changes::is_called(&self.service.server.schema, &call) {
             return Box::pin(self.get_changes(call)).await;
+        }
+        if own_password::is_called(self.schema(), &call) {
+            return Box::pin(self.call_change_password(&call)).await.map(|()| Container::default());
         }
         if let Some((_, "kill-subscription")) = operation_of(self.schema(), &call) {
             let id = Parameters::of(self.schema(), &call)?.id()?;

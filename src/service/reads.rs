@@ -61,6 +61,21 @@ impl ClientSession {
         read: Read,
         options: ReadOptions,
     ) -> Result<Answered, RequestError> {
+        let record = self.record_read(&read);
+        let result = self.read_newest(read, options).await;
+
+        record.finish_with(&result, |text, answered| match &answered.output {
+            ReadOutput::Tree(tree, _) | ReadOutput::Data(tree, ..) => text.data(&tree.root),
+            ReadOutput::Schema(_) => None,
+        });
+        result
+    }
+
+    async fn read_newest(
+        &self,
+        read: Read,
+        options: ReadOptions,
+    ) -> Result<Answered, RequestError> {
         let ReadOptions { consistency: stated, scope, private, etags, web_origin, resource } =
             options;
         let wanted = stated.unwrap_or(self.service.limits.reads.consistency);

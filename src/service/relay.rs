@@ -52,6 +52,24 @@ impl ClientSession {
         message: Vec<u8>,
         is_read: bool,
     ) -> Result<RelayedMessage, RequestError> {
+        let record = self.record("relay").on(member.to_owned());
+        let record = if is_read { record } else { record.audited() };
+
+        let result = self.ask_member(member, message, is_read).await;
+        match &result {
+            Ok(reply) if reply.is_error => record.end("failed"),
+            _ => record.finish(&result),
+        }
+        result
+    }
+
+    async fn ask_member(
+        &self,
+        member: &str,
+        message: Vec<u8>,
+        is_read: bool,
+    ) -> Result<RelayedMessage, RequestError> {
+        self.check_login("").await?;
         let admit = || self.service.device.admit_call(&self.user);
         let _place = (!self.is_recovery()).then(admit).transpose()?;
         let AuthenticatedClient { identity, source_host, admin, .. } = self.client.clone();
@@ -83,9 +101,16 @@ impl SessionService {
         let Answer::Shared(ShareAnswer::Asked(asker, request)) = answer else { return None };
         let RelayedRequest { identity, admin, source_host, session: id, message, .. } = *request;
         let transport = if source_host.is_some() { Transport::Ssh } else { Transport::Unix };
-        let client = AuthenticatedClient { identity, transport, source_host, admin };
+        let client = AuthenticatedClient {
+            identity,
+            transport,
+            source_host,
+            admin,
+            login: Default::default(),
+        };
         let mut session = ClientSession::new(self, client);
         session.id_elsewhere = id;
+        session.is_relayed = true;
         Some(ArrivedRequest {
             session,
             message,

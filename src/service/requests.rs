@@ -8,16 +8,13 @@ use crate::agent::event::{Answer, Fresh, SessionEvent};
 use crate::base::ids::Revision;
 use crate::datastore::ages::{ClientEtags, Versions};
 use crate::datastore::conditions::ChangeConditions;
-use crate::datastore::edit::Edit;
 use crate::management::access::concealed;
 use crate::management::error::{ErrorTag, ErrorType, RequestError};
 use crate::management::etags::check_etags;
-use crate::management::operational::cluster;
 use crate::management::request::{ClientName, ClusterRequest, Datastore, Request, ViewScope};
 use crate::peer::authority;
 use crate::runtime::admission::MemoryReservation;
 use crate::runtime::random;
-use crate::service::auth::password::PasswordHash;
 use std::sync::Arc;
 
 /// The properties of a request beside its content.
@@ -99,6 +96,17 @@ impl ClientSession {
     /// Carries out a request. The next `request` or `cluster` of this session must wait for the result.
     pub(crate) async fn request(
         &self,
+        mut request: Request,
+        options: RequestOptions,
+    ) -> Result<Accepted, NotAccepted> {
+        let record = self.record_request(&mut request);
+        let result = self.carry_out(request, options).await;
+        record.finish_request(&result);
+        result
+    }
+
+    async fn carry_out(
+        &self,
         request: Request,
         options: RequestOptions,
     ) -> Result<Accepted, NotAccepted> {
@@ -110,10 +118,7 @@ impl ClientSession {
         if !self.needs_transfer(&request, None) {
             return self.ask_agent(access, request, options).await;
         }
-        let Some(request) = Box::pin(self.transfer(&access, request, None)).await? else {
-            return Ok(Accepted::default());
-        };
-        Box::pin(self.ask_agent(access, request, options)).await
+        Box::pin(self.request_with_transfer(access, request, options)).await
     }
 
     /// Carries out a request that the agent understands as it is.
@@ -153,9 +158,19 @@ impl ClientSession {
         request: ClusterRequest,
         options: RequestOptions,
     ) -> Result<Accepted, NotAccepted> {
+        let record = self.record_cluster(&request);
+        let result = self.carry_out_in_cluster(request, options).await;
+        record.finish_request(&result);
+        result
+    }
+
+    async fn carry_out_in_cluster(
+        &self,
+        request: ClusterRequest,
+        options: RequestOptions,
+    ) -> Result<Accepted, NotAccepted> {
         let session = self.open().await?;
-        let access =
-            self.authorize(&self.service.agent.view(), cluster::MODULE, request.name()).await?;
+        let access = self.authorize_cluster(&request).await?;
         if let (ClusterRequest::Token { .. }, Startup::Distinct(_)) =
             (&request, &self.service.startup)
         {
@@ -191,6 +206,9 @@ impl ClientSession {
             && self.service.cluster().confirmed.is_none();
         let save = if is_reader { Save::No } else { save };
 
+        let may_end_login = changes_running || matches!(event, SessionEvent::Cluster { .. });
+        let _answer = may_end_login.then(|| self.guard_answer());
+
         let mut accepted = Accepted::default();
         match self.ask_and_save(event, save, memory).await? {
             Some(Answer::Ok) => {}
@@ -210,60 +228,11 @@ impl ClientSession {
             }
             _ => return Err(NotAccepted::Unanswered),
         }
+        self.follow_own_password(accepted.revision).await;
         if let Some(awaited) = awaited {
             accepted.unapplied = awaited.unapplied(changes_running).await;
         }
         Ok(accepted)
-    }
-
-    /// Returns an edit with hashes in place of its passwords in clear text.
-    pub(super) async fn hashed(&self, edit: Edit) -> Result<Edit, RequestError> {
-        let mut request =
-            self.hash_passwords(Request::EditData { target: Datastore::Running, edit }).await?;
-        Ok(request.edit_mut().map(std::mem::take).unwrap_or_default())
-    }
-
-    /// Replaces the passwords in clear text by their hashes, and seals the private keys.
-    async fn hash_passwords(&self, mut request: Request) -> Result<Request, RequestError> {
-        if request.edit_mut().is_some_and(|edit| self.service.key_leafs.may_be_in(edit)) {
-            let (leafs, schema, seed) =
-                (Arc::clone(&self.service.key_leafs), Arc::clone(self.schema()), self.seed());
-            let seal = move || {
-                request
-                    .edit_mut()
-                    .map_or(Ok(()), |edit| leafs.seal(&schema, seed, edit))
-                    .map(|()| request)
-            };
-            request = self.work(seal).await?;
-        }
-        if !self.service.passwords.may_be_in(&mut request) {
-            return Ok(request);
-        }
-        let failed = |why| {
-            let message = format!("cannot store a password: {why}");
-            RequestError::new(ErrorType::Application, ErrorTag::OperationFailed, message)
-        };
-        let leafs = Arc::clone(&self.service.passwords);
-        let find = move || {
-            let passwords = request.edit_mut().map(|edit| leafs.passwords_in(edit)).transpose()?;
-            Ok((request, passwords.unwrap_or_default()))
-        };
-        let (request, passwords) = self.work(find).await.map_err(failed)?;
-        let (mut request, mut hashes) =
-            (self.service.computations.with_deferred_drop(request), Vec::new());
-        // Each password takes a turn of its own, so that other users wait for one of them at most.
-        for password in passwords {
-            let hash = self.work(move || PasswordHash::text_of(&password));
-            hashes.push(hash.await.map_err(failed)?);
-        }
-        let leafs = Arc::clone(&self.service.passwords);
-        let replace = move || {
-            if let Some(edit) = request.get_mut().edit_mut() {
-                leafs.put_hashes(edit, hashes);
-            }
-            request.into_inner()
-        };
-        Ok(self.work(replace).await)
     }
 }
 

@@ -176,7 +176,12 @@ impl ClientSession {
                 }
                 // The client may know more than this member.
                 Err(_) if attempts.is_first() && may_repeat => continue,
-                Err(refusal) if options.transaction.is_none() => return Err(refusal),
+                Err(refusal) if options.transaction.is_none() => {
+                    if let Some(error) = refusal.1.first() {
+                        self.note_refusal("edit-config", error.tag);
+                    }
+                    return Err(refusal);
+                }
                 Err(refusal) => Ok(self
                     .repetition(options.clone())
                     .await

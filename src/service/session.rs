@@ -1,5 +1,6 @@
 //! The session of one client, from its opening to its end.
 
+use super::revocation::AccessWatch;
 use super::{SessionService, not_ready};
 use crate::agent::event::{Answer, Client, EndCause, SessionEvent};
 use crate::base::ids::{SessionId, SessionKey};
@@ -17,6 +18,7 @@ use crate::yang::tree::Seed;
 use std::future::poll_fn;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::pin;
+use std::sync::atomic::{AtomicBool, AtomicU32};
 use std::sync::{Arc, Mutex, Weak};
 use std::task::Poll;
 use std::time::Duration;
@@ -35,6 +37,13 @@ pub(crate) struct ClientSession {
     pub(super) known_rights: Mutex<Weak<Rights>>,
     /// The id of the session on another member that has relayed a request to this one.
     pub(super) id_elsewhere: Option<SessionId>,
+    pub(super) access_watch: Mutex<AccessWatch>,
+    /// True if the client is connected to another member.
+    pub(super) is_relayed: bool,
+    /// False for the sessions of HTTP, which come and go with its requests, and for internal ones.
+    pub(super) ends_with_logout: AtomicBool,
+    /// Counts the requests that were denied.
+    pub(super) denials: AtomicU32,
     counters: Arc<Counters>,
     stage: watch::Sender<Stage>,
 }
@@ -56,6 +65,10 @@ impl ClientSession {
             client,
             known_rights: Mutex::default(),
             id_elsewhere: None,
+            is_relayed: false,
+            ends_with_logout: AtomicBool::new(false),
+            denials: AtomicU32::new(0),
+            access_watch: Mutex::default(),
             counters: Arc::default(),
             stage: watch::Sender::new(Stage::Unneeded),
         }
@@ -140,6 +153,7 @@ impl ClientSession {
         let id = self.open().await.map_err(|error| SessionRefusal(error.message))?.id;
         let (session, user) = (id.0, &*self.user);
         tracing::debug!(session, user, source = self.client.source_host, "session opened");
+        self.note_login();
         let drained = async {
             self.service.shutdown().requested().await;
             tokio::time::sleep(Duration::from_secs(DRAIN_TIMEOUT_S)).await;
@@ -148,6 +162,7 @@ impl ClientSession {
             biased;
             cause = ends.wait_for(id) => cause,
             () = gone => EndCause::Dropped,
+            () = Box::pin(self.revoked()) => EndCause::Revoked,
             () = drained => EndCause::Shutdown,
             cause = caught(Box::pin(conversation(id))) => cause.unwrap_or_else(|| {
                 tracing::error!(session, "closed a session because of a panic, the node continues");
@@ -191,8 +206,15 @@ impl ClientSession {
         self.stage.subscribe().wait_for(is_wanted).await.map_or(Stage::Unneeded, |it| it.clone())
     }
 
-    /// Waits until the agent ends the session, for example for `<kill-session>`.
+    /// Waits until the login ends, or the agent ends the session, for example for `<kill-session>`.
     pub(crate) async fn ended(&self) -> EndCause {
+        tokio::select! {
+            cause = self.ended_by_agent() => cause,
+            () = Box::pin(self.revoked()) => EndCause::Revoked,
+        }
+    }
+
+    async fn ended_by_agent(&self) -> EndCause {
         match self.stage_when(|stage| matches!(stage, Stage::Open(_))).await {
             Stage::Open(key) => self.service.agent.ends().wait_for(key.id).await,
             _ => std::future::pending().await,
@@ -203,6 +225,7 @@ impl ClientSession {
     /// unconfirmed commit is rolled back.
     pub(crate) async fn end(&self, cause: EndCause) {
         let stage = self.stage_when(|stage| !matches!(stage, Stage::Opening)).await;
+        self.note_logout(cause);
         let Stage::Open(session) = stage else { return };
         let killed_by = if let EndCause::Killed(by) = cause { by } else { None };
         self.service.events.tell(self.client.session(session.id).end(cause.reason(), killed_by));

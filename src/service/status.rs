@@ -4,8 +4,9 @@ use super::SessionService;
 use crate::agent::event::{Answer, SessionEvent};
 use crate::attend::AttendReport;
 use crate::management::error::RequestError;
-use crate::management::metrics::{MetricsPage, add_state};
+use crate::management::metrics::{MetricKind, MetricsPage, add_state};
 use crate::management::view::ClusterView;
+use crate::runtime::audit::{LOST_BY_LIMIT, LOST_BY_STDERR, LOST_BY_SYSLOG};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -40,7 +41,17 @@ impl SessionService {
     pub(crate) async fn metrics(&self, within: Duration) -> MetricsPage {
         self.agent.renew_view(within).await;
         let mut page = MetricsPage::default();
-        add_state(&mut page, &self.agent.view(), &self.server);
+        add_state(&mut page, &self.agent.view(), &self.server, &self.web_requests);
+        page.add_family(
+            MetricKind::Counter,
+            "quorate_log_lines_lost_total",
+            "Lines that the log or a syslog receiver has not got.",
+            [
+                ([("cause", "stderr")], LOST_BY_STDERR.count()),
+                ([("cause", "syslog")], LOST_BY_SYSLOG.count()),
+                ([("cause", "limit")], LOST_BY_LIMIT.count()),
+            ],
+        );
         let help = "The time of a durable write to the log.";
         page.add_durations("quorate_storage_flush_duration_seconds", help, &self.agent.flushes());
         page

@@ -18,6 +18,7 @@ use crate::service::ClientSession;
 use crate::service::computations::filter_failed;
 use crate::service::events::StreamBusy;
 use crate::service::events::reader::{EventReader, EventsLost, ReplayStart, SharedRecord};
+use crate::service::revocation::StreamPermit;
 use crate::yang::schema::Schema;
 use crate::yang::xpath::EvaluationError;
 use std::ops::Range;
@@ -33,7 +34,7 @@ pub(crate) enum Notice {
     /// A replay has a gap after this time.
     Missing(EventTime),
     ReplayComplete(EventTime),
-    /// The stop time has come. The subscription must be dropped.
+    /// The stop time has come, or the user may no longer subscribe. The subscription must be dropped.
     Complete(EventTime),
 }
 
@@ -49,6 +50,7 @@ pub(crate) struct SubscriptionStart(u64);
 /// A subscription. A session can have several.
 pub(crate) struct Subscription<'a> {
     session: &'a ClientSession,
+    permit: StreamPermit,
     reader: EventReader,
     events: EventSelection,
     filter: Option<Arc<EventFilter>>,
@@ -84,7 +86,10 @@ impl ClientSession {
         &self,
         request: Subscribe,
     ) -> Result<Subscription<'_>, RequestError> {
-        self.subscribe_by((MODULE, OPERATION), request).await
+        let record = self.record(OPERATION);
+        let result = self.subscribe_by((MODULE, OPERATION), request).await;
+        record.finish(&result);
+        result
     }
 
     /// Does the same for the operation with this module and name.
@@ -135,7 +140,7 @@ impl ClientSession {
             has_gap,
             stop,
             replay_end,
-            ..Subscription::new(self, reader, events)
+            ..Subscription::new(self, self.stream_permit((module, operation)), reader, events)
         })
     }
 
@@ -156,6 +161,7 @@ impl ClientSession {
     ) -> Subscription<'_> {
         Subscription::new(
             self,
+            self.stream_permit((MODULE, OPERATION)),
             EventReader::new(&self.service.events, events.tops(self.schema()), start.0),
             events,
         )
@@ -163,10 +169,16 @@ impl ClientSession {
 }
 
 impl<'a> Subscription<'a> {
-    fn new(session: &'a ClientSession, reader: EventReader, events: EventSelection) -> Self {
+    fn new(
+        session: &'a ClientSession,
+        permit: StreamPermit,
+        reader: EventReader,
+        events: EventSelection,
+    ) -> Self {
         let (filter, start, stop, replay_end, end) = Default::default();
         Self {
             session,
+            permit,
             reader,
             events,
             filter,
@@ -198,6 +210,15 @@ impl<'a> Subscription<'a> {
 
     /// Waits until there is something to send. Nothing is lost if this is cancelled.
     pub(crate) async fn ready(&mut self) {
+        let permit = self.permit.clone();
+        tokio::select! {
+            biased;
+            () = self.has_notices() => {}
+            () = permit.withdrawn() => {}
+        }
+    }
+
+    async fn has_notices(&mut self) {
         while self.replay_end.is_none() && self.end.is_none() {
             let Some(stop) = self.stop else { return self.reader.ready().await };
             let left = Duration::from_micros(stop.0.saturating_sub(clock::event_time().0));
@@ -224,7 +245,18 @@ impl<'a> Subscription<'a> {
             let end = self.session.service.events.caught_up().await;
             self.end = Some(end.map_err(|busy| SubscriptionFailed(busy.to_string()))?);
         }
+        // The last notice has the time from which a replay would miss nothing.
+        let reached = self.reached;
         let mut notices = self.next_events().await?;
+        if !self.session.may_go_on(&self.permit).await {
+            let has_time = reached != EventTime::default();
+            return Ok(vec![Notice::Complete(if has_time {
+                reached
+            } else {
+                clock::event_time()
+            })]);
+        }
+
         let next = self.reader.next();
         if self.replay_end.take_if(|end| *end <= next).is_some() {
             notices.push(Notice::ReplayComplete(self.reached));

@@ -34,6 +34,7 @@ impl ClientSession {
         if rules.trusts(&self.client.identity) {
             return Ok(Trusted(self));
         }
+        self.note_denial(action, None);
         let message =
             format!("this account may not {action}: add it to accounts in [applications]");
         Err(RequestError::new(ErrorType::Protocol, ErrorTag::AccessDenied, message))
@@ -47,7 +48,7 @@ impl Trusted<'_> {
     /// # Errors
     /// The configuration is not valid.
     pub(crate) async fn initialize(&self, edit: Edit) -> Result<bool, RequestError> {
-        let (user, edit) = (&self.0.client.identity.user, self.0.hashed(edit).await?);
+        let (user, edit) = (&self.0.client.identity.user, self.0.hashed_unchecked(edit).await?);
         loop {
             match self
                 .0

@@ -197,6 +197,9 @@ impl ApplicationConnection<'_> {
         let (mut enrolment, mut offers) = (None, None);
         let takes_part = rules.admit(&attach, &self.client.identity).inspect_err(|error| {
             sessions.applications().note_refused_attach(&name, &error.message);
+            if error.tag == ErrorTag::AccessDenied {
+                session.note_denial("attach", None);
+            }
         })?;
         let listening = Listening::begin(&session, &attach.notifications).await?;
         check_level(sessions, &attach)?;
@@ -231,6 +234,7 @@ impl ApplicationConnection<'_> {
             let (account, process) = (account.as_str(), self.process);
             tracing::info!(application = name, account, process, "application attached");
         }
+        user.session.note_login();
         Ok(AttachedApplication { user: Arc::new(user), offered, enrolment, listening })
     }
 

@@ -167,7 +167,7 @@ impl Conversation<'_> {
                 },
                 SessionStep::Subscribe(request) => Box::pin(self.subscribe(request)).await?,
                 SessionStep::Prepare(operation) => Box::pin(self.prepare(operation)).await?,
-                SessionStep::Send(bytes) => self.write(&bytes).await?,
+                SessionStep::Send(bytes) => self.refuse_unparsed(&bytes).await?,
                 SessionStep::Close(closing) => return Ok(ending_of(&closing)),
                 SessionStep::Wait => {
                     if let InputOutcome::End = input {
@@ -219,6 +219,11 @@ impl Conversation<'_> {
     async fn refuse(&mut self, error: RequestError) -> Result<(), Ending> {
         let reply = self.machine.answered(Err(vec![error]));
         self.write(&reply).await
+    }
+
+    async fn refuse_unparsed(&mut self, reply: &[u8]) -> Result<(), Ending> {
+        self.session.record("message").end("failed");
+        self.write(reply).await
     }
 
     async fn reply(&mut self, result: Result<Accepted, NotAccepted>) -> Result<(), Ending> {

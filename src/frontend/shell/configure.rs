@@ -5,7 +5,7 @@ use super::{ShellResult, ShellSession, ShellStop};
 use crate::base::limits::SHELL_EDITS_BYTES_MAX;
 use crate::base::time::WallTime;
 use crate::frontend::ending::Ending;
-use crate::management::error::RequestError;
+use crate::management::error::{ErrorTag, RequestError};
 use crate::management::request::{
     Datastore, MayEnd, Request, RevisionName, Transaction, TransactionKind, UNKNOWN_PERSIST_ID,
 };
@@ -45,6 +45,7 @@ impl<'a> ShellSession<'a> {
             let pending = cluster.confirmed.as_ref();
             if let Some(pending) = pending.filter(|it| Some(it.owner.session) != self.session.id())
             {
+                self.session.note_refusal("lock", ErrorTag::LockDenied);
                 return Err(ShellFault::new(pending_text(pending)).into());
             }
             self.request(Request::Lock { target: Datastore::Running }).await?;
@@ -145,6 +146,7 @@ impl<'a> ShellSession<'a> {
             && cluster.confirmed.is_none()
             && self.awaited.take().is_some()
         {
+            self.session.note_refusal(kind.operation(), ErrorTag::OperationFailed);
             return Err(self.too_late().into());
         }
         let (has_edits, has_changes) =

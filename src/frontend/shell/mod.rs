@@ -172,6 +172,7 @@ impl<'a> ShellSession<'a> {
     }
 
     fn report(&mut self, stop: ShellStop) {
+        self.session.record("command").end("failed");
         for message in self.fault_of(stop).map(|fault| fault.messages).unwrap_or_default() {
             self.complain(format!("error: {message}"));
         }
@@ -193,6 +194,7 @@ impl<'a> ShellSession<'a> {
                     .for_each(|message| message.insert_str(0, &format!("line {number}: ")));
                 return Err(fault.into());
             }
+            self.session.record("command").end("failed");
             self.show_fault(&prompt, &line, fault);
             if self.console.skip_paste().await? {
                 self.console.print("The rest of the pasted text was not carried out.");

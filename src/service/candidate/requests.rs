@@ -9,6 +9,7 @@ use crate::management::request::{
 };
 use crate::service::access::Authorized;
 use crate::service::requests::{Accepted, NotAccepted, RequestOptions};
+use crate::service::transfers::names_file;
 use crate::yang::tree::Tree;
 use std::sync::Arc;
 
@@ -30,6 +31,28 @@ impl PrivateCandidate<'_> {
 
     /// Carries out a request in which `candidate` means this one.
     pub(crate) async fn request(
+        &mut self,
+        mut request: Request,
+        options: RequestOptions,
+    ) -> Result<Accepted, NotAccepted> {
+        let session = self.session;
+        let has_file = names_file(&request);
+        // These get their records where the other front ends arrive too.
+        let is_recorded_later =
+            matches!(request.name(), "commit" | "edit-config" | "edit-data" | "validate");
+        let record = (has_file || !is_recorded_later).then(|| session.record_request(&mut request));
+
+        let mut result = self.carry_out(request, options).await;
+        if has_file {
+            result = session.conceal_file(result).await;
+        }
+        if let Some(record) = record {
+            record.finish_request(&result);
+        }
+        result
+    }
+
+    async fn carry_out(
         &mut self,
         mut request: Request,
         options: RequestOptions,

@@ -3,7 +3,7 @@
 use super::alarms::tracker::DatedAlarm;
 use super::health::why_closed;
 use super::server::Server;
-use super::view::{ClusterState, NodePhase, View};
+use super::view::{ClusterState, NodePhase, Transport, View};
 use std::fmt::{self, Display, Write as _};
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -38,6 +38,32 @@ impl Durations {
             count.fetch_add(1, Ordering::Relaxed);
         }
         self.sum_us.fetch_add(us, Ordering::Relaxed);
+    }
+}
+
+/// The requests over HTTPS. The counters of RFC 6022 have only those of NETCONF.
+#[derive(Debug, Default)]
+pub(crate) struct WebRequests {
+    pub(crate) restconf: RequestCounts,
+    pub(crate) gnmi: RequestCounts,
+}
+
+/// The requests of one protocol.
+#[derive(Debug, Default)]
+pub(crate) struct RequestCounts {
+    all: AtomicU64,
+    failed: AtomicU64,
+}
+
+impl RequestCounts {
+    /// Counts a request that has arrived.
+    pub(crate) fn add_request(&self) {
+        self.all.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// Counts a request that is answered with an error.
+    pub(crate) fn add_error(&self) {
+        self.failed.fetch_add(1, Ordering::Relaxed);
     }
 }
 
@@ -125,12 +151,13 @@ impl Display for LabelText<'_> {
 }
 
 /// Adds the metrics that follow from the published state of the agent.
-pub(crate) fn add_state(page: &mut MetricsPage, view: &View, server: &Server) {
+pub(crate) fn add_state(page: &mut MetricsPage, view: &View, server: &Server, web: &WebRequests) {
     let cluster = &*view.cluster;
     add_identity(page, cluster);
     add_standing(page, cluster);
     add_members(page, cluster);
-    add_sessions(page, view, server);
+    add_sessions(page, view);
+    add_requests(page, server, web);
     add_alarms(page, &server.alarms(cluster, &server.application_states()));
 }
 
@@ -261,28 +288,52 @@ fn add_alarms(page: &mut MetricsPage, alarms: &[DatedAlarm]) {
     );
 }
 
-fn add_sessions(page: &mut MetricsPage, view: &View, server: &Server) {
-    let open =
-        |is_local| view.sessions.iter().filter(|one| one.transport.is_local() == is_local).count();
+fn add_sessions(page: &mut MetricsPage, view: &View) {
+    let label = |transport| match transport {
+        Transport::SshShell => "ssh",
+        Transport::UnixShell => "unix",
+        other => other.name(),
+    };
+    let open = |name: &str| view.sessions.iter().filter(|one| label(one.transport) == name).count();
     page.add_family(
         MetricKind::Gauge,
         "quorate_sessions",
         "Open sessions of this node.",
-        [([("transport", "ssh")], open(false)), ([("transport", "unix")], open(true))],
+        ["ssh", "unix", "tls", "restconf", "gnmi"].map(|name| ([("transport", name)], open(name))),
     );
+}
+
+fn add_requests(page: &mut MetricsPage, server: &Server, web: &WebRequests) {
+    let all = [&web.restconf, &web.gnmi].map(|counts| counts.all.load(Ordering::Relaxed));
+    let failed = [&web.restconf, &web.gnmi].map(|counts| counts.failed.load(Ordering::Relaxed));
+    for (name, help, [restconf, gnmi]) in [
+        ("quorate_http_requests_total", "Requests of RESTCONF, and calls of gNMI.", all),
+        ("quorate_http_request_errors_total", "Those of them that ended with an error.", failed),
+    ] {
+        let values = [([("transport", "restconf")], restconf), ([("transport", "gnmi")], gnmi)];
+        page.add_family(MetricKind::Counter, name, help, values);
+    }
+
     let statistics = &server.statistics;
     let counters = &statistics.counters;
-    for (name, help, counter) in [
-        ("quorate_requests_total", "Requests of clients.", &counters.in_rpcs),
-        ("quorate_bad_requests_total", "Malformed requests of clients.", &counters.in_bad_rpcs),
+    for (name, help, netconf, [restconf, gnmi]) in [
+        ("quorate_requests_total", "Requests of clients.", &counters.in_rpcs, all),
+        (
+            "quorate_bad_requests_total",
+            "Malformed requests of NETCONF.",
+            &counters.in_bad_rpcs,
+            [0; 2],
+        ),
         (
             "quorate_request_errors_total",
             "Requests that were answered with an error.",
             &counters.out_rpc_errors,
+            failed,
         ),
-        ("quorate_sessions_total", "Sessions since the start.", &statistics.in_sessions),
+        ("quorate_sessions_total", "Sessions since the start.", &statistics.in_sessions, [0; 2]),
     ] {
-        page.add(MetricKind::Counter, name, help, counter.load(Ordering::Relaxed));
+        let sum = u64::from(netconf.load(Ordering::Relaxed)) + restconf + gnmi;
+        page.add(MetricKind::Counter, name, help, sum);
     }
 }
 

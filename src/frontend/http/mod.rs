@@ -7,6 +7,7 @@ mod grpc;
 mod login;
 mod page;
 mod preconditions;
+mod proxies;
 mod reads;
 pub(super) mod relayed;
 mod restconf;
@@ -26,6 +27,7 @@ use crate::base::limits::{
 use crate::base::time::Timestamp;
 use crate::runtime::admission::{AdmissionControl, ConnectionPlace, InSession};
 use crate::runtime::connection::{WebConnection, WebService};
+use crate::runtime::login::CertifiedUser;
 use crate::runtime::{clock, lock};
 use crate::service::SessionService;
 use crate::service::auth::accounts::Accounts;
@@ -50,7 +52,7 @@ struct WebClient {
     subscriptions: WebSubscriptions,
     source: SocketAddr,
     /// The user that the certificate of the client names.
-    certified: Option<String>,
+    certified: Option<CertifiedUser>,
     place: Arc<ConnectionPlace>,
     /// Set at the first login. Strangers cannot displace the connection after it, until it is idle.
     admitted: OnceLock<Mutex<Option<InSession>>>,

@@ -15,7 +15,7 @@ use bytes::Bytes;
 use hyper::body::{Body, Incoming};
 use hyper::header::{CACHE_CONTROL, CONTENT_LENGTH, HeaderValue, X_CONTENT_TYPE_OPTIONS};
 use hyper::http::request::Parts;
-use hyper::{Method, Request, Response};
+use hyper::{Method, Request, Response, StatusCode};
 
 const PAGE_POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src 'self' data:; \
                            frame-ancestors 'none'; base-uri 'none'; form-action 'none'";
@@ -52,6 +52,7 @@ pub(super) async fn respond(client: &WebClient, request: Request<Incoming>) -> R
         }
     }
     let HttpReply { status, mut headers, content, .. } = reply;
+    note_reply(client, &head, status, session.as_deref());
     let mut body = events.unwrap_or_else(|| ReplyBody::of(content, session));
     if head.method == Method::HEAD {
         headers.extend(
@@ -67,6 +68,30 @@ pub(super) async fn respond(client: &WebClient, request: Request<Incoming>) -> R
     let mut response = Response::new(body);
     (*response.status_mut(), *response.headers_mut()) = (status, headers);
     response
+}
+
+/// Counts a request of RESTCONF. A trace gets its failure, because it may not have reached the session.
+fn note_reply(
+    client: &WebClient,
+    head: &Parts,
+    status: StatusCode,
+    session: Option<&ClientSession>,
+) {
+    if !head.uri.path().starts_with(ROOT) {
+        return;
+    }
+    let counts = &client.service.web_requests.restconf;
+    counts.add_request();
+    if status.as_u16() < 400 {
+        return;
+    }
+
+    counts.add_error();
+    if let Some(session) = session {
+        let record =
+            session.record("http").with_request(|text| text.plain(&[head.method.as_str()]));
+        record.end(status.canonical_reason().unwrap_or("failed"));
+    }
 }
 
 async fn route(
@@ -100,7 +125,8 @@ async fn route(
     }
     match (&head.method, path) {
         (&Method::POST, "/session") => client.log_in(head).await,
-        (&Method::DELETE, "/session") => Ok(login::log_out()),
+        (&Method::DELETE, "/session") => client.log_out(head).await,
+        (&Method::GET, "/banner") => Ok(client.banner()),
         (_, "/session") => Ok(HttpReply::empty(405).with("allow", "POST, DELETE")),
         (&Method::GET | &Method::HEAD, _) => public_file(head),
         (method, _) => public_file(head).map(|_| {

@@ -11,7 +11,7 @@ use crate::runtime::tasks::boxed;
 use crate::service::{ClientSession, SessionService};
 use std::ops::Deref;
 use std::sync::{Arc, Mutex, OnceLock};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 
 /// The sessions that wait for the next request of their user.
 pub(super) struct SessionPool {
@@ -24,7 +24,7 @@ pub(super) struct SessionPool {
 struct PooledSession {
     session: Arc<ClientSession>,
     /// The session ends when this is dropped. It is closed if the agent has ended the session.
-    alive: oneshot::Sender<()>,
+    alive: mpsc::Sender<()>,
 }
 
 /// A session in use. It ends unless it is given back, because the request of a client that has left may still be open.
@@ -60,7 +60,12 @@ impl SessionPool {
         client: AuthenticatedClient,
     ) -> Result<SessionLease, HttpFault> {
         let mut idle = lock(&self.idle);
-        idle.retain(|it| !it.alive.is_closed() && it.session.client().identity == client.identity);
+        idle.retain(|it| !it.alive.is_closed() && *it.session.client() == client);
+        // A proxy sends the requests of many clients over one connection.
+        idle.retain(|pooled| {
+            let known = pooled.session.client();
+            known.source_host == client.source_host && known.transport == client.transport
+        });
         if let Some(known) = idle.pop() {
             return Ok(SessionLease::new(known, self));
         }
@@ -68,14 +73,15 @@ impl SessionPool {
             .admission
             .begin_session(&client)
             .map_err(|why| HttpFault::new(ErrorTag::ResourceDenied, why.0).with_status(503))?;
-        let (session, (alive, dropped)) =
-            (Arc::new(ClientSession::new(&self.service, client)), oneshot::channel());
+        let (session, (alive, mut dropped)) =
+            (Arc::new(ClientSession::new(&self.service, client)), mpsc::channel(1));
         let owned = Arc::clone(&session);
         tokio::spawn(boxed(async move {
             let cause = tokio::select! {
                 cause = owned.ended() => cause,
-                _ = dropped => EndCause::Closed,
+                _ = dropped.recv() => EndCause::Closed,
             };
+            drop(dropped);
             drop(place);
             owned.end(cause).await;
         }));
@@ -88,15 +94,20 @@ impl SessionLease {
         Self { pooled, pool: Arc::clone(pool), stream: OnceLock::new() }
     }
 
-    /// Counts the request among those that have no end.
-    pub(super) fn begin_stream(&self) -> Result<(), RequestError> {
+    /// Counts the request among those that have no end. Its session is listed from now on, and can be killed.
+    pub(super) async fn begin_stream(&self) -> Result<(), RequestError> {
         let permit = Arc::clone(&self.pool.streams).try_acquire_owned().map_err(|_none| {
             let message =
                 format!("a connection has at most {HTTP_STREAMS_MAX} streams: open another one");
             RequestError::new(ErrorType::Protocol, ErrorTag::ResourceDenied, message)
         })?;
         self.stream.get_or_init(|| permit);
-        Ok(())
+        self.open().await.map(drop)
+    }
+
+    /// Waits until the session has been killed, or its login has ended.
+    pub(super) async fn closed(&self) {
+        self.pooled.alive.closed().await;
     }
 
     pub(super) fn give_back(self) {

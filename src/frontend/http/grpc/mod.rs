@@ -38,6 +38,11 @@ pub(super) fn is_call(request: &Request<Incoming>) -> bool {
 
 /// Answers a call.
 pub(super) async fn respond(client: &WebClient, request: Request<Incoming>) -> Response<Body> {
+    let counts = &client.service.web_requests.gnmi;
+    if request.uri().path().starts_with("/gnmi.gNMI/") {
+        counts.add_request();
+    }
+
     let response = match request.uri().path() {
         "/gnmi.gNMI/Capabilities" => begin(client, Method::Capabilities, request).await,
         "/gnmi.gNMI/Get" => begin(client, Method::Get, request).await,
@@ -46,7 +51,8 @@ pub(super) async fn respond(client: &WebClient, request: Request<Incoming>) -> R
         _ => reflect(request).await.map_err(|error| Status::internal(error.to_string())),
     };
 
-    let mut response = response.unwrap_or_else(Status::into_http);
+    let mut response =
+        response.inspect_err(|_| counts.add_error()).unwrap_or_else(Status::into_http);
     response
         .headers_mut()
         .insert("grpc-accept-encoding", HeaderValue::from_static("identity,gzip"));
@@ -114,6 +120,10 @@ async fn begin(
 
     tokio::spawn(boxed(async move {
         let result = call.run(method, input).await;
+        if let Err(status) = &result {
+            call.session.service().web_requests.gnmi.add_error();
+            call.session.record("grpc").end(status.code().description());
+        }
         call.session.give_back();
         call.responses.finish(result.map_or_else(|status| shortened(&status), |()| Status::ok("")));
     }));
@@ -152,7 +162,7 @@ impl GnmiCall {
         tokio::select! {
             result = answer => result,
             () = self.responses.closed(), if method != Method::Set => Ok(()),
-            _ = self.session.ended(), if method != Method::Set => Err(Status::unavailable("the session was ended")),
+            () = self.session.closed(), if method != Method::Set => Err(Status::unavailable("the session was ended")),
             () = shutdown.requested(), if method == Method::Subscribe => Err(Status::unavailable("this node stops: subscribe at another member, or later")),
         }
     }

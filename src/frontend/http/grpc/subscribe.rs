@@ -12,6 +12,7 @@ use crate::service::publisher::places::{Place, PlaceEnd};
 use crate::service::publisher::ready_ones;
 use crate::service::publisher::sample::PermittedSelection;
 use crate::service::publisher::watch::{DataWatch, Pace, SharedUpdate};
+use crate::service::revocation::StreamPermit;
 use bytes::Bytes;
 use std::sync::Arc;
 use std::time::Duration;
@@ -32,9 +33,8 @@ struct StreamedPath<'a> {
 
 impl GnmiCall {
     async fn permit(&self, query: &Query) -> Result<PermittedSelection, Status> {
-        let operation = if query.selection.read.has_state() { "get" } else { "get-config" };
         self.session
-            .permit((BASE_MODULE, operation), Arc::clone(&query.selection))
+            .permit(operation_for(query), Arc::clone(&query.selection))
             .await
             .map_err(|it| self.status(it))
     }
@@ -46,7 +46,14 @@ impl GnmiCall {
     }
 
     pub(super) async fn sample_to_send(&self, query: &Query) -> Result<Arc<SharedUpdate>, Status> {
-        let sample = self.sample(query).await?;
+        let record = self.session.record_read(&query.selection.read);
+        let sample = self.sample(query).await;
+        match &sample {
+            Ok(data) => record.with_reply(|text| text.data(&data.after.root)).end("ok"),
+            Err(_) => record.end("failed"),
+        }
+
+        let sample = sample?;
         Ok(self.session.deduplicated(&query.selection, sample).await)
     }
 
@@ -71,6 +78,10 @@ impl GnmiCall {
         update: Arc<SharedUpdate>,
         extent: Extent,
     ) -> Result<(), Status> {
+        if !self.session.may_go_on(&self.session.stream_permit(operation_for(query))).await {
+            return Err(no_longer_permitted());
+        }
+
         let mut responses = self.encoded(query, &update, extent).await?;
         // A slow client must not keep the other encodings.
         drop(update);
@@ -88,16 +99,38 @@ impl GnmiCall {
         let first = super::requests::first(&mut requests).await?;
         let list = self.parse(first, Subscriptions::parse).await?;
         for (query, _) in &list.all {
+            let read = &query.selection.read;
+            self.session
+                .record("subscribe")
+                .with_request(|text| text.selection(read))
+                .end("requested");
             self.check_quotes(query.quoted_keys(self.session.schema())).await?;
         }
         if list.mode != Mode::Once {
-            self.session.begin_stream().map_err(|error| self.status(error))?;
+            self.session.begin_stream().await.map_err(|error| self.status(error))?;
         }
 
+        let permits: Vec<_> = list
+            .all
+            .iter()
+            .map(|(query, _)| self.session.stream_permit(operation_for(query)))
+            .collect();
+        let withdrawals = Vec::from_iter(permits.iter().map(StreamPermit::withdrawn));
+        tokio::select! {
+            result = self.answer_in_mode(&list, requests) => result,
+            _ = ready_ones(withdrawals.into_iter().enumerate()) => Err(no_longer_permitted()),
+        }
+    }
+
+    async fn answer_in_mode(
+        &self,
+        list: &Subscriptions,
+        mut requests: tonic::Streaming<Bytes>,
+    ) -> Result<(), Status> {
         if list.mode == Mode::Stream {
             let refuse_more =
                 async { requests.message().await?.map_or(Ok(()), |it| list.check_poll(&it)) };
-            return tokio::try_join!(Box::pin(self.stream(&list)), refuse_more).map(drop);
+            return tokio::try_join!(Box::pin(self.stream(list)), refuse_more).map(drop);
         }
         loop {
             for (query, _) in &list.all {
@@ -183,6 +216,15 @@ impl GnmiCall {
         let duplicates = if repeats { skipped.try_into().unwrap_or(u32::MAX) } else { 0 };
         self.notify(path.query, update, Extent::Everything { duplicates }).await
     }
+}
+
+/// Returns the operation of NETCONF whose right a query needs.
+fn operation_for(query: &Query) -> (&'static str, &'static str) {
+    (BASE_MODULE, if query.selection.read.has_state() { "get" } else { "get-config" })
+}
+
+fn no_longer_permitted() -> Status {
+    Status::permission_denied("this user may no longer subscribe")
 }
 
 impl StreamedPath<'_> {

@@ -54,10 +54,25 @@ impl GnmiCall {
             attempts.begin().await.map_err(|error| self.status(error))?;
             match self.commit(&plan, is_short).await {
                 Err(status) if status.code() == Code::Aborted => {}
+                Err(status) if status.code() == Code::PermissionDenied && is_short => {
+                    let changed = Box::pin(self.set_own_password(&plan)).await.ok_or(status)?;
+                    break changed.map_err(|error| self.status(error))?;
+                }
                 result => break result?,
             }
         }
         Ok(plan.response(clock::event_time()))
+    }
+
+    /// Returns `None` unless the Set does nothing but change the password of its user.
+    async fn set_own_password(&self, plan: &SetPlan) -> Option<Result<(), RequestError>> {
+        let batch = plan.batch(self.session.schema(), BatchStart::default()).ok()?;
+        match batch.steps.as_slice() {
+            [SetStep::Edit(edit)] if batch.next.is_none() && plan.commit == Default::default() => {
+                self.session.edit_own_password(edit).await
+            }
+            _ => None,
+        }
     }
 
     async fn parse_set<T: Send + 'static>(
@@ -73,11 +88,13 @@ impl GnmiCall {
         let cluster = session.check("commit").await.map_err(|it| self.status(for_writer(it)))?;
         match (&cluster.confirmed, &plan.commit.persist_id) {
             (Some(_), None) => {
+                session.note_refusal("commit", ErrorTag::InUse);
                 return Err(Status::failed_precondition(
                     "a confirmed commit is pending: confirm it, cancel it, or wait for its rollback",
                 ));
             }
             (None, Some(_)) => {
+                session.note_refusal("commit", ErrorTag::InvalidValue);
                 return Err(Status::failed_precondition(
                     "no confirmed commit is pending: it may have been rolled back",
                 ));
@@ -101,7 +118,10 @@ impl GnmiCall {
             return Ok(Request::CancelCommit { persist_id: plan.commit.persist_id.clone() });
         }
         let mut candidate = self.session.candidate(PRIVATE_CANDIDATE_BYTES_MAX);
-        let refusal = |error| self.status(for_writer(error));
+        let refusal = |error: RequestError| {
+            self.session.note_refusal("commit", error.tag);
+            self.status(for_writer(error))
+        };
         let mut next = Some(BatchStart::default());
         while let Some(start) = next {
             let plan = Arc::clone(plan);

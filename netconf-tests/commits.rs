@@ -2,9 +2,11 @@
 //!
 //! A new rule for commits gets a row in `CASES`, and a new front end a variant of `FrontEnd`.
 
+mod access;
 mod front_ends;
 
 use self::front_ends::{Device, FrontEnd};
+use crate::audit::count;
 use crate::shell::script;
 use crate::support::access::operation;
 use crate::support::eventually;
@@ -67,7 +69,9 @@ fn every_front_end_commits_in_the_same_way() {
 fn check(device: &Device, front_end: FrontEnd, situation: Situation, effect: Effect) {
     eprintln!("{front_end:?}, {situation:?}");
     device.reset();
+    let earlier_lines = device.settled_log().len();
     let answer = commit_in(device, front_end, situation);
+    check_audit(&device.settled_log()[earlier_lines..], front_end, effect);
 
     match effect {
         Saved | OnlyInRunning => answer.unwrap(),
@@ -78,6 +82,22 @@ fn check(device: &Device, front_end: FrontEnd, situation: Situation, effect: Eff
     }
     assert_eq!(device.has_change("running"), !matches!(effect, Refused(_)));
     assert_eq!(device.has_change("startup"), matches!(effect, Saved));
+}
+
+/// Checks the audit lines of one attempt.
+fn check_audit(log: &str, front_end: FrontEnd, effect: Effect) {
+    let client = front_end.client();
+    let commits = count(
+        log,
+        &format!("change committed {client} transaction= | result=ok paths= | /shop:shop/name"),
+    );
+    let operations = format!("operation finished {client}");
+    let failures = count(log, &operations) - count(log, &format!("{operations} | result=ok"));
+
+    assert_eq!(commits, usize::from(!matches!(effect, Refused(_))), "{log}");
+    if let Refused(_) | NotSaved(_) = effect {
+        assert_eq!(failures, 1, "{log}");
+    }
 }
 
 fn commit_in(device: &Device, front_end: FrontEnd, situation: Situation) -> Result<(), String> {

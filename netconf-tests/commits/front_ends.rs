@@ -5,9 +5,10 @@ use crate::private_candidates::private;
 use crate::shell::{quorate, script};
 use crate::support::access::operation;
 use crate::support::agent::{Agent, Settings};
+use crate::support::eventually;
 use crate::support::http::{self, JSON};
 use crate::support::session::{Session, edit_config};
-use crate::support::socket::Socket;
+use crate::support::socket::{Socket, account};
 use serde_json::{Value, json};
 use std::process::{Child, Stdio};
 use std::sync::Mutex;
@@ -39,6 +40,21 @@ pub(super) enum FrontEnd {
 }
 
 impl FrontEnd {
+    /// Returns the user, the source and the interface in audit lines.
+    pub(super) fn client(self) -> String {
+        let local = |transport| format!("user={} source=local transport={transport}", account());
+        let remote = |transport| format!("user=boss source=127.0.0.1 transport={transport}");
+        match self {
+            Self::RestconfEdit
+            | Self::RestconfTransaction
+            | Self::RestconfCommit
+            | Self::RestconfRollback => remote("restconf"),
+            Self::Gnmi => remote("gnmi"),
+            Self::CommandLine | Self::CommandLineRollback | Self::Import => local("unix-cli"),
+            _ => local("unix"),
+        }
+    }
+
     pub(super) fn saves(self) -> bool {
         !matches!(self, Self::NetconfEdit | Self::NetconfCommit | Self::NetconfPrivateCommit)
     }
@@ -90,6 +106,14 @@ impl Device {
         ];
         all.retain(|front_end| *front_end != FrontEnd::Gnmi || self.gnmi.is_some());
         all
+    }
+
+    /// Returns the log as soon as it has the lines of all earlier requests.
+    pub(super) fn settled_log(&self) -> String {
+        let session = self.agent.session();
+        let logout = format!(" session={} result=", session.id);
+        session.close();
+        eventually("the logout", || Some(self.agent.log()).filter(|log| log.contains(&logout)))
     }
 
     /// Removes the change from all datastores.

@@ -1,0 +1,140 @@
+//! Audit lines at rsyslog, and at receivers that do not work.
+
+use super::{await_line, count, metric, start, vault};
+use crate::support::agent::Agent;
+use crate::support::eventually;
+use crate::support::tls::Certificates;
+use std::fs;
+use std::net::TcpListener;
+use std::os::unix::net::UnixDatagram;
+use std::process::{Child, Command, Stdio};
+
+/// The limit of lines that wait for a receiver.
+const SYSLOG_QUEUE_MAX: usize = 4096;
+
+/// No other test uses this address, so its ports stay free while rsyslog is stopped.
+const HOST: &str = "127.0.5.14";
+
+const SETTINGS: &str = r#"
+global(processInternalMessages="on" defaultNetstreamDriverCAFile="DIR/ca.crt"
+    defaultNetstreamDriverCertFile="DIR/logs.crt" defaultNetstreamDriverKeyFile="DIR/logs.key")
+module(load="imuxsock" SysSock.Use="off")
+module(load="imudp")
+module(load="imptcp")
+module(load="imtcp" StreamDriver.Name="ossl" StreamDriver.Mode="1" StreamDriver.AuthMode="x509/certvalid")
+input(type="imuxsock" socket="DIR/socket")
+input(type="imudp" address="HOST" port="PLAIN")
+input(type="imptcp" address="HOST" port="PLAIN")
+input(type="imtcp" address="HOST" port="SECURE")
+template(name="all" type="string"
+    string="%inputname% %pri-text% %programname% %protocol-version% %msgid% %structured-data% %msg%\n")
+action(type="omfile" file="DIR/lines" template="all")
+"#;
+
+struct Rsyslog<'a> {
+    process: Child,
+    files: &'a Certificates,
+}
+
+impl<'a> Rsyslog<'a> {
+    fn start(files: &'a Certificates) -> Self {
+        fs::write(files.path("lines"), "").unwrap();
+        let mut command = Command::new("/usr/sbin/rsyslogd");
+        command.args(["-n", "-iNONE", "-f"]).arg(files.path("rsyslog.conf")).stderr(Stdio::null());
+
+        let rsyslog = Self { process: command.spawn().expect("rsyslog"), files };
+        rsyslog.await_line("rsyslogd | ] start");
+        rsyslog
+    }
+
+    fn lines(&self) -> String {
+        fs::read_to_string(self.files.path("lines")).unwrap()
+    }
+
+    fn await_line(&self, pattern: &str) {
+        eventually(pattern, || (count(&self.lines(), pattern) > 0).then_some(()));
+    }
+}
+
+impl Drop for Rsyslog<'_> {
+    fn drop(&mut self) {
+        self.process.kill().unwrap();
+        self.process.wait().unwrap();
+    }
+}
+
+fn commit(agent: &Agent, door: &str) {
+    agent.session().edit("running", &vault(&format!("<door><id>{door}</id></door>"))).ok();
+}
+
+#[test]
+fn rsyslog_gets_the_lines_in_every_way_and_after_its_restart() {
+    let files = Certificates::new();
+    files.issue("logs", "ca", &format!("subjectAltName=IP:{HOST}"), "");
+    files.root("other", "other");
+    let directory = files.path("").display().to_string();
+    let listeners = [(); 2].map(|()| TcpListener::bind((HOST, 0)).unwrap());
+    let [plain, secure] = listeners.map(|socket| socket.local_addr().unwrap().port().to_string());
+    let settings =
+        SETTINGS.replace("HOST", HOST).replace("PLAIN", &plain).replace("SECURE", &secure);
+    fs::write(files.path("rsyslog.conf"), settings.replace("DIR/", &directory)).unwrap();
+
+    let rsyslog = Rsyslog::start(&files);
+    let mut agent = start(&format!(
+        "syslog = ['{directory}socket', 'udp://{HOST}:{plain}', 'tcp://{HOST}:{plain}', 'tls://{HOST}:{secure}']
+         facility = 'local3'\nauthorities = '{directory}ca.crt'\ncertificate = '{directory}boss.pem'"
+    ));
+    commit(&agent, "ü\n");
+    rsyslog.await_line(r"imuxsock local3.info quorate | change committed | id='ü\n'");
+    for input in ["imudp", "imptcp", "imtcp"] {
+        let header = format!("{input} local3.info quorate 1 audit [meta sequenceId=");
+        rsyslog.await_line(&format!(r"{header} | ] change committed user= | id='ü\n'"));
+    }
+
+    drop(rsyslog);
+    commit(&agent, "meanwhile");
+    await_line(&agent, "could not send to syslog | tls://");
+    let rsyslog = Rsyslog::start(&files);
+    for input in ["imuxsock", "imptcp", "imtcp"] {
+        rsyslog.await_line(&format!("{input} | meanwhile"));
+    }
+
+    let _open = agent.session();
+    assert!(agent.terminate().success());
+    rsyslog.await_line("imtcp | logged out | result=shutdown");
+
+    let mut doubter =
+        start(&format!("syslog = ['tls://{HOST}:{secure}']\nauthorities = '{directory}other.crt'"));
+    commit(&doubter, "private");
+    await_line(&doubter, "could not send to syslog | UnknownIssuer");
+    assert!(doubter.terminate().success());
+    await_line(&doubter, "audit lines have not reached syslog | count=3");
+    assert!(!rsyslog.lines().contains("private"));
+}
+
+#[test]
+fn a_receiver_that_hangs_stops_nobody_and_learns_what_it_has_lost() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("socket");
+    let receiver = UnixDatagram::bind(&path).unwrap();
+    receiver.set_read_timeout(Some(crate::support::wire::PATIENCE)).unwrap();
+    let agent = start(&format!("syslog = [{path:?}]"));
+
+    let mut session = agent.session();
+    // The socket takes some lines too.
+    let requests = SYSLOG_QUEUE_MAX + 600;
+    for _ in 0..requests {
+        session.request("<delete-config><target><url>file:///a</url></target></delete-config>");
+    }
+    session.edit("running", &vault("<label>a</label>")).ok();
+    let lost = metric(&agent, "quorate_log_lines_lost_total{cause=syslog}");
+    assert!(lost > 0);
+
+    let mut buffer = [0; 1024];
+    let mut lines = std::iter::repeat_with(|| {
+        let length = receiver.recv(&mut buffer).unwrap();
+        String::from_utf8_lossy(&buffer[..length]).into_owned()
+    });
+    let received = lines.position(|line| line.ends_with(&format!("were lost count={lost}")));
+    assert_eq!(received.unwrap() + lost, requests + 2, "with the login and the commit");
+}

@@ -5,7 +5,7 @@ pub(crate) mod read_only;
 
 use crate::base::advice::shell_operand;
 use crate::runtime::pace;
-use crate::storage::{Disk, DiskError};
+use crate::storage::{Cipher, Disk, DiskError};
 use rustix::fs::{Advice, FallocateFlags, FlockOperation, OFlags};
 use std::collections::BTreeMap;
 use std::fs::{DirBuilder, File, OpenOptions};
@@ -73,6 +73,7 @@ pub(crate) struct RealDisk {
     files: Mutex<BTreeMap<String, Arc<File>>>,
     /// The open lock file. The lock is released when it is dropped.
     _lock: File,
+    cipher: Cipher,
 }
 
 /// Returns whether a directory is the root of a volume with the set-group-ID bit. The `fsGroup` of
@@ -109,7 +110,18 @@ impl RealDisk {
         // The ID only serves an error message. On flash, a full disk has no space even to overwrite it.
         write_holder(&mut lock).unwrap_or_default();
         let files = Mutex::new(BTreeMap::new());
-        Ok(RealDisk { directory: directory.to_owned(), handle, files, _lock: lock })
+        Ok(RealDisk {
+            directory: directory.to_owned(),
+            handle,
+            files,
+            _lock: lock,
+            cipher: Cipher::default(),
+        })
+    }
+
+    /// Sets the keys for the records.
+    pub(crate) fn with_cipher(self, cipher: Cipher) -> Self {
+        Self { cipher, ..self }
     }
 
     /// Returns the size of the file system in bytes, or `u64::MAX` if the system does not report
@@ -188,6 +200,10 @@ fn begin_writeback(file: &File, offset: u64, length: usize) {
 }
 
 impl Disk for RealDisk {
+    fn cipher(&self) -> &Cipher {
+        &self.cipher
+    }
+
     fn list(&self) -> Result<Vec<String>, DiskError> {
         names(&self.directory).map_err(|error| DiskError::of("listing", ".", error))
     }

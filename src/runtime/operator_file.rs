@@ -10,11 +10,21 @@ use std::io::{self, Read};
 /// # Errors
 /// If the file cannot be read, is not text, or is longer than `OPERATOR_FILE_BYTES_MAX`.
 pub(crate) fn read(file: File) -> io::Result<String> {
+    decode(&read_bytes(file)?)
+}
+
+/// Returns the bytes of a file that is not longer than `OPERATOR_FILE_BYTES_MAX`.
+pub(crate) fn read_bytes(file: File) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     file.take(OPERATOR_FILE_BYTES_MAX + 1).read_to_end(&mut bytes)?;
     if u64::try_from(bytes.len()).is_ok_and(|len| len > OPERATOR_FILE_BYTES_MAX) {
         let message = format!("the file is longer than {OPERATOR_FILE_BYTES_MAX} bytes");
         return Err(io::Error::new(io::ErrorKind::FileTooLarge, message));
     }
-    Ok(text::decode(&bytes).map_err(io::Error::other)?.into_owned())
+    Ok(bytes)
+}
+
+/// Returns the text in the bytes of a file.
+pub(crate) fn decode(bytes: &[u8]) -> io::Result<String> {
+    Ok(text::decode(bytes).map_err(io::Error::other)?.into_owned())
 }

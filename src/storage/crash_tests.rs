@@ -409,9 +409,9 @@ fn a_damaged_identity_or_another_format_is_rejected() {
         });
         MemberIdentity::start(&disk, 1).unwrap_err()
     };
-    let error = of_format(6);
-    assert!(matches!(error, IdentityError::Newer { found: 6 }));
-    assert!(error.to_string().contains("only supports formats up to 5"));
+    let error = of_format(7);
+    assert!(matches!(error, IdentityError::Newer { found: 7 }));
+    assert!(error.to_string().contains("only supports formats up to 6"));
     let error = of_format(1);
     assert!(matches!(error, IdentityError::Older { found: 1 }));
     assert!(error.to_string().contains("only reads formats 2 and 5"));

@@ -1,5 +1,7 @@
 //! The interface between the storage module and the disk.
 
+use super::cipher::Cipher;
+use super::secret_files::{is_secret, stored_file};
 use std::io;
 
 /// One directory of files. The real one is `runtime::disk::RealDisk`. Tests and the simulator use
@@ -44,11 +46,24 @@ pub(crate) trait Disk: Send + Sync {
 
     /// Returns how many bytes can still be written.
     fn free_bytes(&self) -> Result<u64, DiskError>;
+
+    /// Returns the keys for the records in the files. `read` and `write` do not apply them.
+    fn cipher(&self) -> &Cipher;
 }
 
 /// Replaces the content of a file with `bytes`, atomically and durably: after a crash, the file has
 /// either the old content or the new one. If the disk is full, the file keeps its old content.
+///
+/// The files that `secret_files` lists may be encrypted, so read them with `read_file`.
 pub(crate) fn replace_file(disk: &dyn Disk, file: &str, bytes: &[u8]) -> Result<(), DiskError> {
+    if disk.cipher().key.is_some() && is_secret(file) {
+        return replace_stored(disk, file, &stored_file(disk, file, bytes)?);
+    }
+    replace_stored(disk, file, bytes)
+}
+
+/// Does the same with bytes that have the form for the disk.
+pub(super) fn replace_stored(disk: &dyn Disk, file: &str, bytes: &[u8]) -> Result<(), DiskError> {
     let temporary = super::temporary(file);
     disk.create(&temporary, 0)?;
     disk.write(&temporary, 0, bytes).inspect_err(|error| {
@@ -85,6 +100,9 @@ pub(crate) enum DiskError {
         /// The error of the operating system.
         source: io::Error,
     },
+    /// The file is damaged, or needs another key.
+    #[error("cannot read {file}: {source}")]
+    Undecryptable { file: String, source: io::Error },
     /// Any other failure.
     #[error("{operation} of {file} failed: {source}")]
     Failed {
@@ -111,6 +129,11 @@ impl DiskError {
         } else {
             DiskError::Failed { operation, file, source }
         }
+    }
+
+    /// Returns a function that converts an error of the encryption for this file.
+    pub(super) fn of_encryption(file: &str) -> impl Fn(io::Error) -> DiskError {
+        move |source| DiskError::of("encryption", file, source)
     }
 
     /// Returns whether the disk is full.

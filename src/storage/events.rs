@@ -7,6 +7,8 @@
 //! short, it deletes its oldest records. If it cannot write, the records wait in memory, up to a limit. A reader
 //! sees from the numbers whether records are missing.
 
+use super::cipher::{Cipher, RecordPlace};
+use super::disk::replace_stored;
 use super::reserve::Reserve;
 use super::{Disk, DiskError, is_zero, take_u32, take_u64, u64_of, usize_of};
 use crate::base::limits::{
@@ -17,7 +19,7 @@ use crate::base::time::EventTime;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-const PREFIX: &str = "events-";
+pub(super) const PREFIX: &str = "events-";
 /// Bytes of the length and of the checksum of a record.
 const FRAME_BYTES: usize = 8;
 /// Bytes of the number and of the two times of a record.
@@ -162,15 +164,18 @@ impl EventLog {
 
     fn write_all(&mut self) -> Result<(), DiskError> {
         while let Some(first) = self.unwritten.front() {
+            let cipher = self.files.disk.cipher();
             let mut end = self.used;
             let segment = self.files.segments.last();
             let fits = |record: &&EventRecord| {
-                end = end.saturating_add(record.length());
+                end = end.saturating_add(record.stored_length(cipher));
                 segment.is_some_and(|segment| end <= segment.size)
             };
             let mut bytes = Vec::new();
-            let count =
-                self.unwritten.iter().take_while(fits).inspect(|it| it.encode(&mut bytes)).count();
+            let count = self.unwritten.iter().take_while(fits).count();
+            for record in self.unwritten.iter().take(count) {
+                record.encode(cipher, &mut bytes)?;
+            }
             match segment.filter(|_| count > 0) {
                 Some(segment) => {
                     self.files.disk.write(&segment.file, self.used, &bytes)?;
@@ -194,7 +199,7 @@ impl EventLog {
             bytes_max = bytes_max.min(stored(segments));
         }
         let size = stored(segments).min(bytes_max / EVENT_SEGMENTS);
-        let size = size.max(EVENT_SEGMENT_BYTES_MIN).max(first.length());
+        let size = size.max(EVENT_SEGMENT_BYTES_MIN).max(first.stored_length(disk.cipher()));
         while !segments.is_empty() && stored(segments).saturating_add(size) > bytes_max {
             disk.remove(&segments.remove(0).file)?;
         }
@@ -265,7 +270,7 @@ impl EventSegment {
             bytes = disk.read(&self.file, offset, length + FRAME_BYTES)?;
         }
         let (mut rest, mut records) = (bytes.as_slice(), Vec::new());
-        while let Some((record, after)) = EventRecord::decode(rest) {
+        while let Some((record, after)) = EventRecord::decode(disk.cipher(), rest) {
             records.push(record);
             rest = after;
         }
@@ -301,19 +306,26 @@ impl EventRecord {
         u64_of(FRAME_BYTES + HEAD_BYTES + self.content.len())
     }
 
-    fn encode(&self, out: &mut Vec<u8>) {
+    fn stored_length(&self, cipher: &Cipher) -> u64 {
+        u64_of(FRAME_BYTES + HEAD_BYTES + cipher.stored_len(self.content.len()))
+    }
+
+    fn encode(&self, cipher: &Cipher, out: &mut Vec<u8>) -> Result<(), DiskError> {
+        let content = cipher.stored(RecordPlace::Event { number: self.number }, &self.content);
+        let content = content.map_err(DiskError::of_encryption("an event"))?;
         let head = [self.number, self.time.0, self.latest_before.0].map(u64::to_le_bytes);
         let mut checksum = crc32fast::Hasher::new();
         checksum.update(head.as_flattened());
-        checksum.update(&self.content);
-        let length = u32::try_from(HEAD_BYTES + self.content.len()).unwrap_or(u32::MAX);
+        checksum.update(&content);
+        let length = u32::try_from(HEAD_BYTES + content.len()).unwrap_or(u32::MAX);
         out.extend_from_slice([length, checksum.finalize()].map(u32::to_le_bytes).as_flattened());
         out.extend_from_slice(head.as_flattened());
-        out.extend_from_slice(&self.content);
+        out.extend_from_slice(&content);
+        Ok(())
     }
 
     /// Returns the record at the beginning of `bytes`, and the bytes after it.
-    fn decode(mut bytes: &[u8]) -> Option<(Self, &[u8])> {
+    fn decode<'a>(cipher: &Cipher, mut bytes: &'a [u8]) -> Option<(Self, &'a [u8])> {
         let (length, checksum) = (take_u32(&mut bytes)?, take_u32(&mut bytes)?);
         let (mut body, rest) = bytes.split_at_checked(usize_of(length.into()))?;
         if crc32fast::hash(body) != checksum {
@@ -322,7 +334,8 @@ impl EventRecord {
         let number = take_u64(&mut body)?;
         let (time, latest_before) = (take_u64(&mut body)?, take_u64(&mut body)?);
         let (time, latest_before) = (EventTime(time), EventTime(latest_before));
-        Some((Self { number, time, latest_before, content: body.to_vec() }, rest))
+        let content = cipher.clear(RecordPlace::Event { number }, body.into())?.into_owned();
+        Some((Self { number, time, latest_before, content }, rest))
     }
 }
 
@@ -342,6 +355,24 @@ fn segments_on(disk: &dyn Disk) -> Result<Vec<(EventSegment, u64, EventTime)>, D
         }
     }
     Ok(segments)
+}
+
+/// Writes the valid records of each segment again, with the present key.
+pub(super) fn rewrite_events(disk: &dyn Disk) -> Result<(), DiskError> {
+    for (segment, ..) in segments_on(disk)? {
+        let old = disk.read(&segment.file, 0, usize_of(segment.size))?;
+        let mut rest = old.as_slice();
+        let mut new = Vec::new();
+        while let Some((record, after)) = EventRecord::decode(disk.cipher(), rest) {
+            record.encode(disk.cipher(), &mut new)?;
+            rest = after;
+        }
+
+        // On a full disk, a new segment would replace this one, so it keeps its unused space.
+        new.resize(new.len().max(old.len()), 0);
+        replace_stored(disk, &segment.file, &new)?;
+    }
+    Ok(())
 }
 
 /// Reads the event log, and returns the files at whose end records are missing.

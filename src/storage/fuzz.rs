@@ -1,11 +1,12 @@
 //! Fuzzes the recovery of damaged logs. Recovery must return the state after one of the writes to
 //! the log, or an error.
 
-use super::Disk;
+use super::cipher::{RecordPlace, StorageKey};
 use super::log_tests::{entries, hard_state, model, open, sample};
 use super::recovery::verify;
 use super::segment::segment_number;
 use super::simulated_disk::SimulatedDisk;
+use super::{Cipher, Disk};
 use crate::fuzz::{Chance, FuzzTarget, run};
 use crate::raft::RecoveredLog;
 
@@ -71,4 +72,29 @@ fn log() {
     let check = |input: &[u8], chance: &mut Chance| check(&disk, &segments, &models, input, chance);
     let tokens = ["QREC", "QUORLOG\n", "\0\0\0\0\0\0\0\0", "\u{1}\0\0\0"];
     run(&FuzzTarget { name: "log", corpus, tokens: &tokens, cpu_ms_max: 2_000, check: &check });
+}
+
+/// No changed record can be decrypted, and any input can be the content of a record.
+#[test]
+fn encrypted() {
+    let cipher = Cipher::new(Some(StorageKey::new(b"key", || Ok([1; 16]))), None);
+    let record =
+        |length: usize| cipher.stored(RecordPlace::File, &vec![7; length]).unwrap().into_owned();
+    let records = [0, 1, 300, 65_536].map(record);
+    let check = |input: &[u8], _: &mut Chance| {
+        let is_valid = cipher.decrypt(RecordPlace::File, input).is_some();
+        assert_eq!(is_valid, records.iter().any(|record| record == input));
+
+        let stored = cipher.stored(RecordPlace::File, input).unwrap();
+        assert_eq!(cipher.decrypt(RecordPlace::File, &stored).unwrap(), input);
+        true
+    };
+    let corpus = records.to_vec();
+    run(&FuzzTarget {
+        name: "encrypted",
+        corpus,
+        tokens: &["\0"],
+        cpu_ms_max: 2_000,
+        check: &check,
+    });
 }

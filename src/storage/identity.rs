@@ -9,6 +9,7 @@
 //! Each start writes the identity. The file is not replaced, because that would need space, and the
 //! disk may be full.
 
+use super::cipher::{Cipher, RecordPlace};
 use super::disk::{Disk, DiskError};
 use super::recovery::{begin_log, has_data, remove_unfinished};
 use super::reserve::Reserve;
@@ -22,6 +23,8 @@ pub(crate) const FILE: &str = "identity";
 const MAGIC: [u8; 8] = *b"QUORATE\n";
 /// The version of the format of the whole data directory. `daemon::migration` converts format 2.
 const FORMAT: u32 = 5;
+/// The same format with encrypted records.
+const ENCRYPTED_FORMAT: u32 = 6;
 const SLOT_BYTES: u64 = 4096;
 
 /// The identity of a member (PROTOCOL, IDS).
@@ -45,7 +48,7 @@ pub(crate) enum IdentityError {
     /// A later version of the program wrote it.
     #[error(
         "the data directory has format {found}, but this program only supports formats up to \
-         {FORMAT}: start the version that wrote it, or a later one"
+         {ENCRYPTED_FORMAT}: start the version that wrote it, or a later one"
     )]
     Newer {
         /// The format of the data directory.
@@ -61,6 +64,9 @@ pub(crate) enum IdentityError {
         /// The format of the data directory.
         found: u32,
     },
+    /// Its checksum is valid, but no key opens it.
+    #[error("the file identity is encrypted: name its key as key-file in [storage]")]
+    Encrypted,
     /// The file is damaged.
     #[error(
         "the file identity is damaged: {what}. This node must not start from this data. {DAMAGED}"
@@ -132,7 +138,7 @@ impl MemberIdentity {
         if let Some(IdentitySlot { number, offset, .. }) = read_newest(disk)? {
             // The newest slot stays, so that a torn write does not damage it.
             let other = SLOT_BYTES.saturating_sub(offset);
-            disk.write(FILE, other, &self.encode(number.saturating_add(1)))?;
+            disk.write(FILE, other, &self.encode(disk.cipher(), number.saturating_add(1))?)?;
             return Ok(disk.sync(FILE)?);
         }
         self.write_new_file(disk)
@@ -145,27 +151,30 @@ impl MemberIdentity {
         self.write_new_file(disk)
     }
 
-    fn write_new_file(&self, disk: &dyn Disk) -> Result<(), IdentityError> {
+    pub(super) fn write_new_file(&self, disk: &dyn Disk) -> Result<(), IdentityError> {
         let file = temporary(FILE);
         disk.create(&file, 2 * SLOT_BYTES)?;
-        disk.write(&file, 0, &self.encode(1))?;
+        disk.write(&file, 0, &self.encode(disk.cipher(), 1)?)?;
         disk.sync(&file)?;
         disk.rename(&file, FILE)?;
         disk.sync_directory()?;
         Ok(())
     }
 
-    fn encode(&self, number: u64) -> Vec<u8> {
+    fn encode(&self, cipher: &Cipher, number: u64) -> Result<Vec<u8>, DiskError> {
         // Postcard only fails for sequences of unknown length, and there are none here.
         let body = postcard::to_stdvec(&(number, self)).unwrap_or_default();
+        let body =
+            cipher.stored(RecordPlace::Identity, &body).map_err(DiskError::of_encryption(FILE))?;
+        let format = if cipher.key.is_some() { ENCRYPTED_FORMAT } else { FORMAT };
         let mut bytes = MAGIC.to_vec();
-        bytes.extend_from_slice(&FORMAT.to_le_bytes());
+        bytes.extend_from_slice(&format.to_le_bytes());
         let crc = crc32fast::hash(&bytes);
         bytes.extend_from_slice(&crc.to_le_bytes());
         bytes.extend_from_slice(&u32::try_from(body.len()).unwrap_or(u32::MAX).to_le_bytes());
         bytes.extend_from_slice(&crc32fast::hash(&body).to_le_bytes());
         bytes.extend_from_slice(&body);
-        bytes
+        Ok(bytes)
     }
 }
 
@@ -188,12 +197,13 @@ fn read_newest(disk: &dyn Disk) -> Result<Option<IdentitySlot>, IdentityError> {
     let (mut newest, mut unreadable) = (None, None);
     for offset in [0, SLOT_BYTES] {
         let length = size.saturating_sub(offset).min(SLOT_BYTES);
-        match decode(&disk.read(FILE, offset.min(size), usize_of(length))?) {
+        match decode(disk.cipher(), &disk.read(FILE, offset.min(size), usize_of(length))?) {
             Ok((number, identity)) => {
                 newest = newest.max(Some(IdentitySlot { number, offset, identity }))
             }
             // A later version has used this directory, so the other slot is out of date.
             Err(error @ IdentityError::Newer { .. }) => return Err(error),
+            Err(IdentityError::Encrypted) => return Err(IdentityError::Encrypted),
             Err(error) => unreadable = unreadable.or(Some(error)),
         }
     }
@@ -204,7 +214,7 @@ fn read_newest(disk: &dyn Disk) -> Result<Option<IdentitySlot>, IdentityError> {
 }
 
 /// Returns the number of the write and the identity in a slot.
-fn decode(bytes: &[u8]) -> Result<(u64, MemberIdentity), IdentityError> {
+fn decode(cipher: &Cipher, bytes: &[u8]) -> Result<(u64, MemberIdentity), IdentityError> {
     let corrupt = |what| IdentityError::Corrupt { what };
     let mut input = bytes;
     let magic = take::<8>(&mut input).filter(|magic| *magic == MAGIC);
@@ -214,7 +224,7 @@ fn decode(bytes: &[u8]) -> Result<(u64, MemberIdentity), IdentityError> {
     let Some(format) = format.filter(|_| crc.is_some() && crc == head) else {
         return Err(corrupt("the checksum of its header does not match"));
     };
-    if format > FORMAT {
+    if format > ENCRYPTED_FORMAT {
         return Err(IdentityError::Newer { found: format });
     }
     if format < FORMAT {
@@ -226,5 +236,11 @@ fn decode(bytes: &[u8]) -> Result<(u64, MemberIdentity), IdentityError> {
     if body.is_empty() || crc != Some(crc32fast::hash(body)) {
         return Err(corrupt("its checksum does not match"));
     }
-    postcard::from_bytes(body).or(Err(corrupt("its content cannot be decoded")))
+    let body = match format {
+        ENCRYPTED_FORMAT => {
+            cipher.decrypt(RecordPlace::Identity, body).ok_or(IdentityError::Encrypted)?
+        }
+        _ => body.to_vec(),
+    };
+    postcard::from_bytes(&body).or(Err(corrupt("its content cannot be decoded")))
 }

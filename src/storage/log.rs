@@ -1,5 +1,6 @@
 //! The append-only log. Each flush makes all pending writes durable with one record and one sync.
 
+use super::cipher::{RecordPlace, encrypted_len};
 use super::codec::{encode, encoded_len_max};
 use super::disk::{Disk, DiskError};
 use super::long_record::{LongRecord, WrittenLongRecord, write_segment};
@@ -183,6 +184,7 @@ impl Log {
         if !self.has_pending() {
             return Ok(());
         }
+        let clear = self.encrypt_buffer().inspect_err(|_| self.failed = true)?;
         let payload = self.buffer.len().saturating_sub(HEADER_BYTES);
         let needed = u64_of(record_len(payload));
         let segment =
@@ -193,6 +195,9 @@ impl Log {
             Some(segment) => self.write_record(segment),
             None => self.begin_segment(needed),
         };
+        if let Some(clear) = clear {
+            self.buffer = clear;
+        }
         match outcome {
             Ok(()) => {
                 self.record_is_durable(needed);
@@ -204,6 +209,20 @@ impl Log {
                 Err(LogError::Fatal(error))
             }
         }
+    }
+
+    /// Encrypts the buffer if there is a key. Then it returns the earlier buffer, to which more writes
+    /// are appended if the disk is full.
+    fn encrypt_buffer(&mut self) -> Result<Option<Vec<u8>>, LogError> {
+        let Some(key) = &self.disk.cipher().key else { return Ok(None) };
+        let payload = self.buffer.get(HEADER_BYTES..).unwrap_or_default();
+        let mut record = Vec::with_capacity(record_len(encrypted_len(payload.len())));
+        record.resize(HEADER_BYTES, 0);
+
+        let record = key.encrypt(RecordPlace::Log { sequence: self.sequence }, payload, record);
+        let record =
+            record.map_err(DiskError::of_encryption("the log")).map_err(LogError::Fatal)?;
+        Ok(Some(std::mem::replace(&mut self.buffer, record)))
     }
 
     /// Begins a long write. Another thread carries it out (`LongRecord::write`), together with all

@@ -1,6 +1,7 @@
 //! A record that another thread writes, because it is so long. It begins a segment of its own, which
 //! gets its name when it is durable. So a crash leaves all of the record or nothing.
 
+use super::cipher::RecordPlace;
 use super::codec::{encode_entry_head, encode_head};
 use super::disk::{Disk, DiskError};
 use super::record::{
@@ -11,6 +12,7 @@ use super::segment::{SEGMENT_HEAD_BYTES, SegmentHead, segment_file};
 use super::{temporary, u64_of};
 use crate::raft::LogWrite;
 use std::collections::BTreeSet;
+use std::io::Write;
 use std::sync::Arc;
 
 /// The record is encoded in pieces of about this size, so that it needs no copy of its entries.
@@ -48,7 +50,7 @@ impl LongRecord {
         disk.create(&file, 0)?;
         write_segment(disk, &file, &self.head, || {
             let mut crc = crc32fast::Hasher::new();
-            self.for_each_piece(|offset, piece| {
+            self.for_each_stored_piece(|offset, piece| {
                 combine(piece, header.mask);
                 crc.update(piece);
                 disk.write(&file, u64_of(offset), piece)
@@ -70,7 +72,31 @@ impl LongRecord {
             Ok(())
         })?;
         let id = RecordId { segment: self.head.number, sequence: self.head.first_sequence };
+        let length = self.disk.cipher().stored_len(length);
+        // Any mask suits an encrypted payload, because its sectors look random.
         Ok(Header { id, length, crc: 0, mask: choose_mask(&excluded) })
+    }
+
+    /// Passes the payload to `take` in the form for the disk. No word is split.
+    fn for_each_stored_piece(
+        &self,
+        mut take: impl FnMut(usize, &mut [u8]) -> Result<(), DiskError>,
+    ) -> Result<(), DiskError> {
+        let Some(key) = &self.disk.cipher().key else { return self.for_each_piece(take) };
+        let failed = DiskError::of_encryption("the log");
+        let place = RecordPlace::Log { sequence: self.head.first_sequence };
+        let mut encryptor = key.encryptor(place, Vec::<u8>::new()).map_err(&failed)?;
+
+        let mut offset = PAYLOAD_AT;
+        self.for_each_piece(|_, piece| {
+            encryptor.write_all(piece).map_err(&failed)?;
+            take(offset, &mut encryptor.out)?;
+            offset += encryptor.out.len();
+            encryptor.out.clear();
+            Ok(())
+        })?;
+        let mut last = encryptor.finish().map_err(failed)?;
+        take(offset, &mut last)
     }
 
     /// Passes the payload to `take` in pieces, each with its offset in the file. All pieces but the

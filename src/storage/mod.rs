@@ -6,6 +6,7 @@
 //! | `log-<number>` | a segment of the log; the numbers rise and are never used again |
 //! | `snapshot-<index>` | the replicated state after the entry with this index was applied |
 //! | `committed` | the commit index, if it is higher than the one in the log |
+//! | `encryption` | the fingerprint of the key, if the records are encrypted |
 //! | `spare` | zeros, to become the next segment |
 //! | `reserve` | space that is released when the disk is full, for votes and a snapshot |
 //! | `*.tmp` | unfinished files, removed at the next start |
@@ -13,20 +14,25 @@
 //! After a crash at any point, `recover` returns everything that was durable. If durable data is
 //! damaged, it returns an error, and never a shorter log.
 
+mod cipher;
 mod codec;
 mod commit_index;
 mod disk;
+mod encryption;
 mod identity;
 mod log;
 mod long_record;
 mod record;
 mod recovery;
 mod reserve;
+mod secret_files;
 mod segment;
 mod snapshot;
 
 #[cfg(test)]
 mod crash_tests;
+#[cfg(test)]
+mod encryption_tests;
 mod events;
 #[cfg(test)]
 mod fuzz;
@@ -39,8 +45,10 @@ mod log_tests;
 )]
 pub(crate) mod simulated_disk;
 
+pub(crate) use cipher::{Cipher, StorageKey};
 pub(crate) use commit_index::write_commit_index;
 pub(crate) use disk::{Disk, DiskError, replace_file};
+pub(crate) use encryption::{FILE as ENCRYPTION_FILE, apply_key};
 pub(crate) use events::{EventCursor, EventFiles, EventLog, EventRecord, verify_events};
 pub(crate) use identity::{FILE as IDENTITY_FILE, IdentityError, MemberIdentity};
 pub(crate) use log::{Log, LogError, LogOptions, prepare_spare};
@@ -49,6 +57,7 @@ pub(crate) use long_record::{LongRecord, WrittenLongRecord};
 pub(crate) use recovery::RecoveryError;
 pub(crate) use recovery::{Recovered, Verified, empty_log, erase, recover, verify};
 pub(crate) use reserve::Reserve;
+pub(crate) use secret_files::read_file;
 #[cfg(any(test, feature = "sim"))]
 pub(crate) use snapshot::SnapshotFileError;
 pub(crate) use snapshot::{

@@ -1,5 +1,6 @@
 //! Recovery at the start of a member: returns everything that was durable, or an error.
 
+use super::cipher::{Cipher, RecordPlace};
 use super::codec::decode;
 use super::commit_index::{self, read_commit_index};
 use super::disk::{Disk, DiskError, replace_file};
@@ -16,6 +17,9 @@ use crate::raft::{HardState, LogEntry, LogPosition, LogWrite, RecoveredLog, Snap
 use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::Arc;
+
+/// The kind of damage in a record whose checksum is valid.
+pub(super) const NOT_AUTHENTIC: &str = "a record was changed, or is not encrypted with this key";
 
 /// The reason why a member cannot start from its disk. No durable data was changed.
 #[derive(Debug, thiserror::Error)]
@@ -243,7 +247,7 @@ impl Scan {
         while let Some((head, bytes)) = segment {
             let next = later.next().map(|number| read_segment(disk, *number)).transpose()?;
             let until = next.as_ref().map(|(head, _)| head.first_sequence);
-            scan.take_segment(&head, &bytes, until)?;
+            scan.take_segment(&head, &bytes, until, disk.cipher())?;
             segment = next;
         }
         Ok(scan)
@@ -256,6 +260,7 @@ impl Scan {
         head: &SegmentHead,
         bytes: &[u8],
         until: Option<u64>,
+        cipher: &Cipher,
     ) -> Result<(), RecoveryError> {
         let corrupt = |at, what: &str| Err(corrupt(&segment_file(head.number), at, what));
         if self.segments.is_empty() {
@@ -274,6 +279,10 @@ impl Scan {
         while until.is_none_or(|until| self.sequence < until) {
             match find(bytes, at, RecordId { segment: number, sequence: self.sequence }) {
                 FoundRecord::Record { payload, next } => {
+                    let place = RecordPlace::Log { sequence: self.sequence };
+                    let Some(payload) = cipher.clear(place, payload) else {
+                        return corrupt(at, NOT_AUTHENTIC);
+                    };
                     if let Err(what) = self.take_record(&payload) {
                         return corrupt(at, &what);
                     }
@@ -407,7 +416,10 @@ fn contiguous_end(numbers: &[u64]) -> &[u64] {
     numbers.get(gap.map_or(0, |gap| gap.saturating_add(1))..).unwrap_or_default()
 }
 
-fn read_segment(disk: &dyn Disk, number: u64) -> Result<(SegmentHead, Vec<u8>), RecoveryError> {
+pub(super) fn read_segment(
+    disk: &dyn Disk,
+    number: u64,
+) -> Result<(SegmentHead, Vec<u8>), RecoveryError> {
     let file = segment_file(number);
     let size = disk.size(&file)?;
     let bytes = disk.read(&file, 0, usize_of(size))?;
@@ -418,7 +430,7 @@ fn read_segment(disk: &dyn Disk, number: u64) -> Result<(SegmentHead, Vec<u8>), 
     }
 }
 
-fn corrupt(file: &str, at: usize, what: &str) -> RecoveryError {
+pub(super) fn corrupt(file: &str, at: usize, what: &str) -> RecoveryError {
     RecoveryError::Corrupt { file: file.to_owned(), offset: u64_of(at), what: what.to_owned() }
 }
 

@@ -3,6 +3,7 @@
 //! A clone refers to the same disk. Tests request faults at numbered operations, so that a run can
 //! be repeated. After a crash, every operation fails until `restart`.
 
+use super::cipher::Cipher;
 use super::disk::{Disk, DiskError};
 use crate::raft::SplitMix64;
 use std::collections::{BTreeMap, BTreeSet};
@@ -31,6 +32,7 @@ pub(crate) enum Unsynced {
 #[derive(Debug, Clone, Default)]
 pub(crate) struct SimulatedDisk {
     state: Arc<Mutex<DiskState>>,
+    pub(super) cipher: Arc<Cipher>,
 }
 
 #[derive(Debug, Clone, Default)]
@@ -79,7 +81,10 @@ impl SimulatedDisk {
 
     /// Returns an independent copy of the disk, including its unsynced changes.
     pub(crate) fn copy(&self) -> SimulatedDisk {
-        SimulatedDisk { state: Arc::new(Mutex::new(self.state().clone())) }
+        SimulatedDisk {
+            state: Arc::new(Mutex::new(self.state().clone())),
+            cipher: Arc::clone(&self.cipher),
+        }
     }
 
     /// Returns how many operations have been called so far. Only those that change or sync
@@ -304,6 +309,10 @@ impl NameChange {
 }
 
 impl Disk for SimulatedDisk {
+    fn cipher(&self) -> &Cipher {
+        &self.cipher
+    }
+
     fn list(&self) -> Result<Vec<String>, DiskError> {
         Ok(self.state().names.keys().cloned().collect())
     }

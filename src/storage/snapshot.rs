@@ -18,8 +18,13 @@
 //!             u64      number of chunks
 //!             u64      number of data bytes in all chunks
 //! ```
+//!
+//! With a key, the data of each chunk are encrypted. Lengths and checksums are those of the stored
+//! bytes, so `quorate backup` can check its copy without the key.
 
+use super::cipher::{PIECE_BYTES, RecordPlace, encrypted_len};
 use super::disk::{Disk, DiskError};
+use super::recovery::NOT_AUTHENTIC;
 use super::{take_u32, temporary, u64_of, usize_of};
 use crate::base::ids::LogIndex;
 use crate::raft::SnapshotMeta;
@@ -66,6 +71,8 @@ pub(crate) struct SnapshotWriter {
     synced: u64,
     chunks: u64,
     bytes: u64,
+    /// Short parts wait here if there is a key, because each encrypted chunk takes extra space.
+    collected: Vec<u8>,
     finished: bool,
 }
 
@@ -82,6 +89,7 @@ impl SnapshotWriter {
             synced: 0,
             chunks: 0,
             bytes: 0,
+            collected: Vec::new(),
             finished: false,
         };
         // Postcard only fails for sequences of unknown length, and there are none here.
@@ -97,7 +105,25 @@ impl SnapshotWriter {
 
     /// Appends a part of the state. The reader does not see how the state was divided into parts.
     pub(crate) fn write(&mut self, bytes: &[u8]) -> Result<(), SnapshotFileError> {
+        if self.disk.cipher().key.is_none() {
+            return self.write_chunks(bytes);
+        }
+        self.collected.extend_from_slice(bytes);
+        if self.collected.len() < PIECE_BYTES { Ok(()) } else { self.write_collected() }
+    }
+
+    fn write_collected(&mut self) -> Result<(), SnapshotFileError> {
+        let collected = std::mem::take(&mut self.collected);
+        self.write_chunks(&collected)
+    }
+
+    fn write_chunks(&mut self, bytes: &[u8]) -> Result<(), SnapshotFileError> {
         for chunk in bytes.chunks(CHUNK_BYTES_MAX) {
+            let place =
+                RecordPlace::Snapshot { index: self.meta.position.index.0, chunk: self.chunks };
+            let stored = self.disk.cipher().stored(place, chunk);
+            let stored = stored.map_err(DiskError::of_encryption("a snapshot"))?;
+            let chunk: &[u8] = &stored;
             let mut framed = Vec::with_capacity(CHUNK_HEAD_BYTES.saturating_add(chunk.len()));
             framed.extend_from_slice(&u32_of(chunk.len()).to_le_bytes());
             framed.extend_from_slice(&chunk_crc(self.chunks, chunk).to_le_bytes());
@@ -115,6 +141,7 @@ impl SnapshotWriter {
 
     /// Completes the snapshot and makes it durable under its final name.
     pub(crate) fn finish(mut self) -> Result<SnapshotMeta, SnapshotFileError> {
+        self.write_collected()?;
         let (temporary, file) = (self.temporary(), snapshot_file(self.meta.position.index));
         let end = end_record(self.chunks, self.bytes);
         self.put(&end)?;
@@ -181,6 +208,7 @@ impl SnapshotReader {
 
 /// The progress of reading a snapshot file.
 struct ReadPosition {
+    index: LogIndex,
     file: String,
     size: u64,
     offset: u64,
@@ -197,7 +225,7 @@ impl ReadPosition {
         let file = snapshot_file(index);
         let size = disk.size(&file)?;
         let mut position =
-            ReadPosition { file, size, offset: 0, chunks: 0, bytes: 0, ended: false };
+            ReadPosition { index, file, size, offset: 0, chunks: 0, bytes: 0, ended: false };
         if position.take(disk, MAGIC.len())? != MAGIC {
             return Err(position.corrupt("it is not a snapshot"));
         }
@@ -219,7 +247,7 @@ impl ReadPosition {
             return Ok(None);
         }
         let (length, crc) = self.take_head(disk)?;
-        if length > CHUNK_BYTES_MAX {
+        if length > encrypted_len(CHUNK_BYTES_MAX) {
             return Err(self.corrupt("a chunk is too long"));
         }
         if length == 0 {
@@ -235,9 +263,13 @@ impl ReadPosition {
         if chunk_crc(self.chunks, &chunk) != crc {
             return Err(self.corrupt("the checksum of a chunk does not match"));
         }
+        let place = RecordPlace::Snapshot { index: self.index.0, chunk: self.chunks };
         self.chunks = self.chunks.saturating_add(1);
         self.bytes = self.bytes.saturating_add(u64_of(chunk.len()));
-        Ok(Some(chunk))
+        match disk.cipher().clear(place, chunk.into()) {
+            Some(clear) => Ok(Some(clear.into_owned())),
+            None => Err(self.corrupt(NOT_AUTHENTIC)),
+        }
     }
 
     fn take_head(&mut self, disk: &dyn Disk) -> Result<(usize, u32), SnapshotFileError> {

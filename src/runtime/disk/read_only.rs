@@ -4,7 +4,7 @@
 use super::backup::{BackupContents, contents};
 use super::{LOCK, OpenError, names, take_lock};
 use crate::runtime::pace;
-use crate::storage::{Disk, DiskError};
+use crate::storage::{Cipher, Disk, DiskError};
 use rustix::fs::FlockOperation;
 use std::fs::File;
 use std::io;
@@ -22,6 +22,7 @@ pub(crate) struct ReadOnlyDisk {
     _lock: Option<File>,
     /// The open file with its contents, if `directory` is a backup.
     backup: Option<(File, BackupContents)>,
+    cipher: Cipher,
 }
 
 impl ReadOnlyDisk {
@@ -36,6 +37,7 @@ impl ReadOnlyDisk {
                 directory: directory.to_owned(),
                 _lock: None,
                 backup: Some((file, contents)),
+                cipher: Cipher::default(),
             });
         }
         names(directory).map_err(failed)?;
@@ -47,14 +49,29 @@ impl ReadOnlyDisk {
             Err(error) if error.kind() == io::ErrorKind::NotFound => None,
             Err(error) => return Err(failed(error)),
         };
-        Ok(ReadOnlyDisk { directory: directory.to_owned(), _lock: lock, backup: None })
+        Ok(ReadOnlyDisk {
+            directory: directory.to_owned(),
+            _lock: lock,
+            backup: None,
+            cipher: Cipher::default(),
+        })
     }
 
     /// Opens a directory that an agent may be changing.
     pub(crate) fn without_lock(directory: &Path) -> Result<ReadOnlyDisk, OpenError> {
         names(directory)
             .map_err(|source| OpenError::Failed { directory: directory.to_owned(), source })?;
-        Ok(ReadOnlyDisk { directory: directory.to_owned(), _lock: None, backup: None })
+        Ok(ReadOnlyDisk {
+            directory: directory.to_owned(),
+            _lock: None,
+            backup: None,
+            cipher: Cipher::default(),
+        })
+    }
+
+    /// Sets the keys for the records.
+    pub(crate) fn with_cipher(self, cipher: Cipher) -> Self {
+        Self { cipher, ..self }
     }
 
     /// Opens a file. Returns the place of its content.
@@ -77,6 +94,10 @@ fn refused(operation: &'static str, file: &str) -> DiskError {
 }
 
 impl Disk for ReadOnlyDisk {
+    fn cipher(&self) -> &Cipher {
+        &self.cipher
+    }
+
     fn list(&self) -> Result<Vec<String>, DiskError> {
         match &self.backup {
             Some((_, contents)) => Ok(contents.keys().cloned().collect()),

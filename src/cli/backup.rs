@@ -6,7 +6,7 @@ use super::cluster::{call, wait_for};
 use super::run::ModelArguments;
 use crate::daemon::configuration::value::NodeName;
 use crate::daemon::configuration::{DEFAULT_SOCKET, Overrides, Settings};
-use crate::daemon::recovery::backup::write_backup;
+use crate::daemon::recovery::backup::{is_encrypted, write_backup};
 use crate::daemon::recovery::takeover::{RestoredNode, restore};
 use crate::runtime::pace::Pace;
 use anyhow::Context;
@@ -80,7 +80,8 @@ impl BackupArguments {
         let pace = Pace::default();
         pace.slow_down();
         pace.apply();
-        write_backup(Path::new(reply.value("data-directory").unwrap_or_default()), &self.file)?;
+        let directory = Path::new(reply.value("data-directory").unwrap_or_default());
+        write_backup(directory, &self.file)?;
         let revision = reply.value("revision").unwrap_or_default();
         let authority = match state.cluster_name {
             Some(_) => {
@@ -93,6 +94,9 @@ impl BackupArguments {
              Keep it secret: it contains all keys and password hashes of the configuration, also those of earlier revisions{authority}.\n\
              It does not contain the configuration file, or SSH host keys of this node alone.\n"
         );
+        if is_encrypted(directory) {
+            text += "It is encrypted. A restore needs the present key-file of this node, so keep a copy of that elsewhere.\n";
+        }
         if state.confirmed_commit.is_some() {
             text += "A confirmed commit is pending. A restore leaves it out.\n";
         }

@@ -4,6 +4,7 @@ mod attend;
 mod backup;
 mod client;
 mod cluster;
+mod decrypt;
 mod export;
 mod factory_reset;
 mod file;
@@ -79,6 +80,7 @@ enum Command {
     Import(import::ImportArguments),
     Backup(backup::BackupArguments),
     Restore(backup::RestoreArguments),
+    Decrypt(decrypt::DecryptArguments),
     FactoryReset(factory_reset::FactoryResetArguments),
     HashPassword(hash_password::HashPasswordArguments),
     /// Compile the models on standard input. `run` and `verify` start this command themselves.
@@ -110,6 +112,7 @@ pub fn main() -> ExitCode {
         Command::Import(arguments) => arguments.run(),
         Command::Backup(arguments) => arguments.run(),
         Command::Restore(arguments) => arguments.run(),
+        Command::Decrypt(arguments) => arguments.run(),
         Command::FactoryReset(arguments) => arguments.run(),
         Command::HashPassword(arguments) => arguments.run(),
         Command::TryModels => daemon::startup::trial::run_child().map(|()| ExitCode::SUCCESS),

@@ -50,7 +50,7 @@ Examples:
   Start a second node of a cluster, with a token that was created on a member:
     quorate run --peer 192.0.2.2:8830 --join 192.0.2.1:8830 --token Q1-...";
 
-/// The flags that select the YANG models.
+/// The flags that select the YANG models, and the keys for stored data.
 #[derive(Debug, Args)]
 pub(super) struct ModelArguments {
     /// The configuration file.
@@ -93,6 +93,14 @@ pub(super) struct ModelArguments {
     /// A file with the YANG library of another server, whose modules and features are implemented.
     #[arg(long, value_name = "FILE", env = "QUORATE_YANG_LIBRARY", hide_env_values = true)]
     yang_library: Option<PathBuf>,
+
+    /// The file with the key that encrypts the data directory and its backups.
+    #[arg(long, value_name = "FILE", env = "QUORATE_KEY_FILE", hide_env_values = true)]
+    key_file: Option<PathBuf>,
+
+    /// The file with the key that the data had before. Without a key-file, a start decrypts them.
+    #[arg(long, value_name = "FILE", env = "QUORATE_PREVIOUS_KEY_FILE", hide_env_values = true)]
+    previous_key_file: Option<PathBuf>,
 }
 
 impl ModelArguments {
@@ -104,6 +112,8 @@ impl ModelArguments {
             modules: self.module,
             features: self.feature,
             yang_library: self.yang_library,
+            key_file: self.key_file,
+            previous_key_file: self.previous_key_file,
             ..others
         }
     }

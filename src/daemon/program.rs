@@ -38,7 +38,8 @@ impl Program {
     pub(crate) fn start(&mut self) -> anyhow::Result<RunningNode> {
         self.has_linked_code |= !self.participants.is_empty() || !self.applications.is_empty();
         // This comes first, because it also deletes the host key.
-        super::recovery::factory_reset::complete(&self.settings.data_dir)?;
+        super::recovery::factory_reset::complete(&self.settings)?;
+        super::migration::encryption::convert_directory(&self.settings)?;
         let models = NodeModels::choose(&self.settings, self.models.take())?;
         let node = RunningNode::start(self, &models)?;
         self.models = Some(models);

@@ -1,6 +1,6 @@
 //! The file `provisional`, with the change of node-local data that this member has made without a leader.
 
-use crate::storage::{Disk, DiskError, replace_file};
+use crate::storage::{Disk, DiskError, read_file, replace_file};
 
 /// The name of the file in the data directory.
 const FILE: &str = "provisional";
@@ -20,6 +20,6 @@ pub(super) fn write(disk: &dyn Disk, record: &[u8]) -> Result<(), DiskError> {
 pub(super) fn read(disk: &dyn Disk) -> Result<Vec<u8>, DiskError> {
     match disk.size(FILE) {
         Err(DiskError::Missing { .. }) => Ok(Vec::new()),
-        size => disk.read(FILE, 0, usize::try_from(size?).unwrap_or_default()),
+        size => read_file(disk, FILE, usize::try_from(size?).unwrap_or_default()),
     }
 }

@@ -7,7 +7,7 @@ use crate::agent::effects::MemberList;
 use crate::base::ids::Incarnation;
 use crate::base::limits::{MEMBERS_MAX, PEER_OPENING_BYTES_MAX};
 use crate::runtime::shutdown::Shutdown;
-use crate::storage::{Disk, replace_file};
+use crate::storage::{Disk, read_file, replace_file};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use tokio::sync::watch;
@@ -77,7 +77,7 @@ impl SeenAddresses {
 
 fn read(disk: &dyn Disk) -> Option<Sightings> {
     let size = usize::try_from(disk.size(FILE).ok()?).ok()?;
-    serde_json::from_slice(&disk.read(FILE, 0, size.min(PEER_OPENING_BYTES_MAX)).ok()?).ok()
+    serde_json::from_slice(&read_file(disk, FILE, size.min(PEER_OPENING_BYTES_MAX)).ok()?).ok()
 }
 
 /// Returns the port of `host:port`, unless the host is an IP address.

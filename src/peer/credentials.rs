@@ -3,7 +3,7 @@
 use super::authority::{AuthorityError, Credentials, MemberKey, MemberName, Proof};
 use super::tls::Tls;
 use crate::replication::state::Authority;
-use crate::storage::{Disk, DiskError, replace_file};
+use crate::storage::{Disk, DiskError, read_file, replace_file};
 use std::sync::Arc;
 use tokio::sync::watch;
 
@@ -35,7 +35,7 @@ pub(crate) fn read_credentials(disk: &dyn Disk) -> Result<Option<Credentials>, C
         return Err(AuthorityError::File("it is too long").into());
     }
     let length = usize::try_from(size).unwrap_or(usize::MAX);
-    Ok(Some(Credentials::from_pem(&disk.read(FILE, 0, length)?)?))
+    Ok(Some(Credentials::from_pem(&read_file(disk, FILE, length)?)?))
 }
 
 /// Writes the file durably. Replaces an existing file.

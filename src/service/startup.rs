@@ -11,6 +11,7 @@ use crate::management::request::Datastore;
 use crate::management::view::View;
 use crate::runtime::lock;
 use crate::runtime::plain_files::PlainFiles;
+use crate::runtime::storage_keys::StorageKeys;
 use crate::yang::print::Printer;
 use crate::yang::schema::Schema;
 use crate::yang::tree::Tree;
@@ -38,6 +39,7 @@ pub(crate) enum Startup {
 /// The file, and its content.
 pub(crate) struct StartupFile {
     directory: PlainFiles,
+    keys: StorageKeys,
     /// `None` until it is first needed.
     content: Mutex<Option<Tree>>,
     /// Held while the file is written, or a lock on it is requested.
@@ -49,9 +51,10 @@ pub(crate) struct StartupFile {
 }
 
 impl StartupFile {
-    pub(crate) fn new(data_directory: &Path) -> Self {
+    pub(crate) fn new(data_directory: &Path, keys: &StorageKeys) -> Self {
         Self {
             directory: PlainFiles(data_directory.to_owned()),
+            keys: keys.clone(),
             content: Mutex::default(),
             turn: Arc::default(),
             open_commits: Arc::default(),
@@ -63,15 +66,19 @@ impl StartupFile {
     pub(crate) fn read(&self, schema: &Schema) -> io::Result<Option<Edit>> {
         match self.directory.read(STARTUP_FILE, MESSAGE_BYTES_MAX) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-            text => read_document(&text?, schema).map(Some).map_err(io::Error::other),
+            text => read_document(&self.keys.decrypted(text?)?, schema)
+                .map(Some)
+                .map_err(io::Error::other),
         }
     }
 
     /// Replaces the content, durably. This blocks.
     pub(crate) fn write(&self, schema: &Arc<Schema>, tree: Tree) -> io::Result<()> {
         let names = [STARTUP_FILE, &format!("{STARTUP_FILE}.tmp")];
+        let cipher = self.keys.cipher()?;
+        let printer = Printer::new(Arc::clone(schema), &tree);
         self.directory
-            .replace(names, |file| write_config(Printer::new(Arc::clone(schema), &tree), file))?;
+            .replace(names, |file| cipher.write_file(file, |out| write_config(printer, out)))?;
         *lock(&self.content) = Some(tree);
         Ok(())
     }

@@ -53,7 +53,7 @@ use crate::replication::entry::{Body, Entry};
 use crate::replication::models::renumbered;
 use crate::replication::state::State;
 use crate::service::auth::password::PasswordHash;
-use crate::storage::{Disk, DiskError, Reserve, replace_file};
+use crate::storage::{Disk, DiskError, Reserve, read_file, replace_file};
 use crate::yang::path::InstancePath;
 use crate::yang::path_text;
 use crate::yang::print::print_all;
@@ -318,7 +318,7 @@ impl ModelChange<'_> {
         files.retain(|file| file.ends_with(&suffix));
         for file in files.iter().rev() {
             let length = usize::try_from(self.disk.size(file)?)?;
-            match self.disk.read(file, 0, length) {
+            match read_file(&**self.disk, file, length) {
                 Ok(text) => {
                     if let Some(content) = content_of_backup(&text, first_line) {
                         return Ok(Some((file.clone(), content.to_vec())));
@@ -518,8 +518,8 @@ fn write(
     for_log: u64,
 ) -> anyhow::Result<bool> {
     // An earlier start may have saved it.
-    if disk.size(file).is_ok_and(|bytes| usize::try_from(bytes).is_ok_and(|it| it == text.len()))
-        && disk.read(file, 0, text.len())? == text
+    if let Ok(size) = disk.size(file)
+        && read_file(disk, file, usize::try_from(size)?).is_ok_and(|saved| saved == text)
     {
         return Ok(true);
     }

@@ -55,7 +55,8 @@ impl DryRunner {
             return Ok(DryRunResult::default());
         }
 
-        let disk: Arc<dyn Disk> = Arc::new(ReadOnlyDisk::without_lock(&self.settings.data_dir)?);
+        let disk = ReadOnlyDisk::without_lock(&self.settings.data_dir)?;
+        let disk: Arc<dyn Disk> = Arc::new(self.settings.storage_keys.unlock(disk)?);
         let change = ModelChange {
             settings: &self.settings,
             disk: &disk,

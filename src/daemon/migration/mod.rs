@@ -4,6 +4,7 @@ pub(super) mod conversion;
 pub(super) mod converter;
 pub(super) mod directory;
 pub(super) mod dry_run;
+pub(super) mod encryption;
 pub(super) mod former;
 pub(super) mod handover;
 pub(crate) mod misfits;

@@ -4,7 +4,7 @@ use crate::base::ids::Digest;
 use crate::daemon::kept_files::kept_files;
 use crate::datastore::running::Running;
 use crate::document::Misfit;
-use crate::storage::{Disk, DiskError};
+use crate::storage::{Disk, DiskError, read_file};
 use crate::yang::schema::Schema;
 use std::sync::Arc;
 
@@ -55,8 +55,8 @@ pub(in crate::daemon) fn forget_set_aside(
 ) -> Result<(), DiskError> {
     let head = first_line_for(data, models);
     for file in set_aside_files(disk) {
-        let length = usize::try_from(disk.size(&file)?).unwrap_or(usize::MAX).min(head.len());
-        if disk.read(&file, 0, length)? == head.as_bytes() {
+        let length = usize::try_from(disk.size(&file)?).unwrap_or(usize::MAX);
+        if read_file(disk, &file, length).is_ok_and(|text| text.starts_with(head.as_bytes())) {
             disk.remove(&file)?;
         }
     }

@@ -4,7 +4,10 @@ use crate::daemon::migration::former;
 use crate::runtime::disk::backup::BackupWriter;
 use crate::runtime::disk::read_only::ReadOnlyDisk;
 use crate::runtime::random;
-use crate::storage::{IDENTITY_FILE, MemberIdentity, empty_log, snapshot_index, verify};
+use crate::storage::{
+    ENCRYPTION_FILE, IDENTITY_FILE, IdentityError, MemberIdentity, empty_log, snapshot_index,
+    verify,
+};
 use anyhow::Context;
 use rustix::fs::{CWD, RenameFlags, renameat_with};
 use rustix::io::Errno;
@@ -38,6 +41,11 @@ pub(crate) fn write_backup(directory: &Path, target: &Path) -> anyhow::Result<()
     written.with_context(cannot_write)
 }
 
+/// Returns whether the backups of this data directory are encrypted.
+pub(crate) fn is_encrypted(directory: &Path) -> bool {
+    directory.join(ENCRYPTION_FILE).exists()
+}
+
 /// Opens the files of the backup. They can be read even after the agent has deleted them.
 fn open_files(directory: &Path) -> io::Result<Vec<(String, File)>> {
     let names =
@@ -45,8 +53,11 @@ fn open_files(directory: &Path) -> io::Result<Vec<(String, File)>> {
     let names: Vec<String> = names.collect();
     let snapshots = names.iter().filter_map(|name| Some((snapshot_index(name)?, name)));
     let (_, snapshot) = snapshots.max().ok_or(io::ErrorKind::NotFound)?;
-    let is_needed =
-        |name: &&String| *name == IDENTITY_FILE || *name == snapshot || former::is_file(name);
+    let is_needed = |name: &&String| {
+        [IDENTITY_FILE, ENCRYPTION_FILE].contains(&name.as_str())
+            || *name == snapshot
+            || former::is_file(name)
+    };
     names
         .iter()
         .filter(is_needed)
@@ -63,7 +74,11 @@ fn copy(files: Vec<(String, File)>, out: File, path: &Path) -> anyhow::Result<()
     writer.add(&name, u64::try_from(log.len())?, log.as_slice())?;
     writer.finish()?;
     let backup = ReadOnlyDisk::open(path)?;
-    MemberIdentity::read(&backup)?;
+    // Encrypted files are copied as they are, and their checksums need no key.
+    match MemberIdentity::read(&backup) {
+        Ok(_) | Err(IdentityError::Encrypted) => {}
+        Err(error) => return Err(error.into()),
+    }
     anyhow::ensure!(
         verify(&backup)?.raft.snapshot.is_some(),
         "the snapshot of the agent is damaged"

@@ -2,6 +2,7 @@
 
 use super::next_start;
 use crate::agent::effects::NextStart;
+use crate::daemon::configuration::Settings;
 use crate::runtime::disk::RealDisk;
 use crate::storage::{Disk, Reserve};
 use std::path::Path;
@@ -14,6 +15,7 @@ const OWN_FILES: &[&str] = &[
     "committed",
     "discarded-",
     "diverged-",
+    "encryption",
     "events-",
     "former-",
     "https.crt",
@@ -22,6 +24,7 @@ const OWN_FILES: &[&str] = &[
     "host-name",
     "introduction",
     "joined-with",
+    "last-time",
     "log-",
     "member.pem",
     "models-",
@@ -51,11 +54,13 @@ pub(crate) fn reset(directory: &Path) -> anyhow::Result<Vec<String>> {
 }
 
 /// Deletes the data if an earlier process has promised that.
-pub(in crate::daemon) fn complete(directory: &Path) -> anyhow::Result<()> {
+pub(in crate::daemon) fn complete(settings: &Settings) -> anyhow::Result<()> {
+    let directory = &settings.data_dir;
     if !directory.join(next_start::FILE).exists() {
         return Ok(());
     }
-    let disk = RealDisk::open(directory)?;
+    // The key need not fit the data: a reset is the way out after its loss.
+    let disk = RealDisk::open(directory)?.with_cipher(settings.storage_keys.cipher()?.clone());
     if next_start::read(&disk)? == Some(NextStart::FactoryReset) {
         let left = erase(&disk)?.join(" ");
         tracing::warn!(left, "factory reset: deleted all files of the agent in the data directory");

@@ -4,7 +4,7 @@
 
 use crate::agent::effects::NextStart;
 use crate::daemon::migration::former::replace_file_with_reserve;
-use crate::storage::{Disk, DiskError};
+use crate::storage::{Disk, DiskError, read_file};
 use anyhow::Context;
 
 /// The name of the file in the data directory.
@@ -22,7 +22,7 @@ pub(in crate::daemon) fn read(disk: &dyn Disk) -> anyhow::Result<Option<NextStar
         Err(DiskError::Missing { .. }) => return Ok(None),
         size => usize::try_from(size?)?,
     };
-    serde_json::from_slice(&disk.read(FILE, 0, size)?).map(Some).context(
+    serde_json::from_slice(&read_file(disk, FILE, size)?).map(Some).context(
         "the file next-start in the data directory is damaged, so this node does not know whether it \
          may serve: see `man quorate-lost-disk`",
     )

@@ -7,7 +7,7 @@
 use crate::agent::effects::Rejoin;
 use crate::base::ids::Incarnation;
 use crate::base::limits::OPERATOR_FILE_BYTES_MAX;
-use crate::storage::{Disk, DiskError, replace_file};
+use crate::storage::{Disk, DiskError, read_file, replace_file};
 
 /// The name of the file in the data directory.
 const FILE: &str = "rejoin";
@@ -32,7 +32,7 @@ pub(in crate::daemon) fn read(
         Err(DiskError::Missing { .. }) => return Ok(None),
         Err(error) => return Err(error),
     };
-    let bytes = disk.read(FILE, 0, usize::try_from(size).unwrap_or_default())?;
+    let bytes = read_file(disk, FILE, usize::try_from(size).unwrap_or_default())?;
     let text = String::from_utf8(bytes).unwrap_or_default();
     let mut lines = text.lines();
     let former = lines.next().and_then(|former| former.parse().ok()).map(Incarnation);

@@ -25,11 +25,11 @@ use crate::peer::{read_credentials, write_credentials};
 use crate::raft::{RecoveredLog, SnapshotMeta};
 use crate::replication::state::State;
 use crate::replication::takeover::Takeover;
-use crate::runtime::disk::RealDisk;
 use crate::runtime::disk::read_only::ReadOnlyDisk;
 use crate::runtime::{clock, random};
 use crate::storage::{
-    Disk, LogOptions, MemberIdentity, erase, recover, snapshot_index, verify, verify_snapshot,
+    Disk, LogOptions, MemberIdentity, apply_key, erase, recover, snapshot_index, verify,
+    verify_snapshot,
 };
 use crate::yang::schema::Schema;
 use anyhow::Context;
@@ -106,7 +106,7 @@ pub(crate) struct RestoredNode {
 pub(crate) fn restore(source: &Path, settings: &Settings) -> anyhow::Result<RestoredNode> {
     trial::try_models(settings, Remember::No)?;
     let schema = models::load(settings, datastores(settings)?)?;
-    let from: Arc<dyn Disk> = Arc::new(ReadOnlyDisk::open(source)?);
+    let from: Arc<dyn Disk> = Arc::new(settings.storage_keys.unlock(ReadOnlyDisk::open(source)?)?);
     schema.set_earlier_models(former::load(&*from, schema.schema_id)?);
     let (former, state, log) = read_source(&from, &schema)?;
     let last = replay(state.clone(), &log.entries, &schema).map_err(anyhow::Error::msg)?;
@@ -131,7 +131,7 @@ pub(crate) fn restore(source: &Path, settings: &Settings) -> anyhow::Result<Rest
     let boot = Boot { counter, nonce: 0 };
     let identity =
         MemberIdentity { lineage: new_lineage()?, incarnation: takeover.survivor, boot, ..former };
-    let written = fill(&settings.data_dir, &identity, &first, &schema);
+    let written = fill(settings, &identity, &first, &schema);
     give_to_owner(&settings.data_dir)?;
     let before_unconfirmed = last.confirmed.as_ref().map(|pending| pending.base_revision);
     let (name, revision) = (takeover.name.to_string(), first.state.revision);
@@ -156,12 +156,13 @@ fn read_source(
 }
 
 fn fill(
-    directory: &Path,
+    settings: &Settings,
     identity: &MemberIdentity,
     first: &SnapshotContent,
     schema: &Schema,
 ) -> anyhow::Result<()> {
-    let disk: Arc<dyn Disk> = Arc::new(RealDisk::open(directory)?);
+    let directory = &settings.data_dir;
+    let disk: Arc<dyn Disk> = Arc::new(settings.storage_keys.open_directory()?);
     anyhow::ensure!(
         matches!(MemberIdentity::read(&*disk), Ok(None)),
         "the data directory {} belongs to a node, or has data: move it away, or empty it with `quorate factory-reset`",
@@ -170,6 +171,7 @@ fn fill(
     next_start::forget(&*disk)?;
     crate::daemon::startup::served::forget_note(&*disk)?;
     erase(&*disk)?;
+    apply_key(&disk, &[])?;
     former::save_texts(&*disk, first.state.models(schema))?;
     write_first(&disk, first, schema)?;
     if let Some(cluster) = &first.state.cluster_identity {

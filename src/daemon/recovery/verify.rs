@@ -143,7 +143,7 @@ pub(crate) fn verify(
         Err(OpenError::Backup { source, .. }) if source.kind() == ErrorKind::InvalidData => {
             return Ok(VerificationReport { findings: vec![source.to_string()], ..report });
         }
-        disk => Arc::new(disk?),
+        disk => Arc::new(settings.storage_keys.unlock(disk?)?),
     };
     schema.set_earlier_models(former::load(&*disk, schema.schema_id)?);
     let mut verification = Verification { directory, disk, schema, save, report };

@@ -11,6 +11,7 @@ use crate::daemon::migration::misfits::misfits;
 use crate::daemon::recovery::verify::{VerificationReport, verify_disk};
 use crate::datastore::apply::apply_edit;
 use crate::runtime::disk::read_only::ReadOnlyDisk;
+use crate::runtime::storage_keys::StorageKeys;
 use crate::storage::{Disk, IDENTITY_FILE};
 use crate::yang::schema::Schema;
 use crate::yang::tree::Tree;
@@ -31,14 +32,16 @@ pub(crate) fn problems(settings: &Settings) -> anyhow::Result<Vec<anyhow::Error>
     let schema = models::load(settings, start::datastores(settings)?)?;
     let mut problems = Vec::from_iter(start::check_first_configuration(settings).err());
     problems.extend(settings.applications.required_in(&schema).err());
+    problems.extend(settings.audit.check().err());
     problems.extend(settings.streams_in(&schema).err());
     problems.extend(listeners::check_ssh(settings).err());
     problems.extend(listeners::check_tls(settings).err());
     problems.extend(settings.cluster.seeds.as_ref().and_then(|it| it.secret().err()));
-    let report = stored(&settings.data_dir, &schema).unwrap_or_else(|error| {
-        problems.push(error);
-        VerificationReport::default()
-    });
+    let report =
+        stored(&settings.data_dir, &schema, &settings.storage_keys).unwrap_or_else(|error| {
+            problems.push(error);
+            VerificationReport::default()
+        });
     match check_initial(settings, &schema) {
         Err(error) if report.revision > Some(0) => {
             tracing::warn!("not using the initial configuration: {error:#}")
@@ -62,14 +65,24 @@ pub(crate) fn problems(settings: &Settings) -> anyhow::Result<Vec<anyhow::Error>
 }
 
 /// Checks a data directory, which may be in use, or a backup.
-pub(super) fn stored(directory: &Path, schema: &Arc<Schema>) -> anyhow::Result<VerificationReport> {
+pub(super) fn stored(
+    directory: &Path,
+    schema: &Arc<Schema>,
+    keys: &StorageKeys,
+) -> anyhow::Result<VerificationReport> {
+    // A new node needs its key, too.
+    keys.cipher()?;
     let sound = (1..ATTEMPTS)
-        .map(|_| read_once(directory, schema))
+        .map(|_| read_once(directory, schema, keys))
         .find(|it| it.as_ref().is_ok_and(|it| it.findings.is_empty()));
-    sound.unwrap_or_else(|| read_once(directory, schema))
+    sound.unwrap_or_else(|| read_once(directory, schema, keys))
 }
 
-fn read_once(directory: &Path, schema: &Arc<Schema>) -> anyhow::Result<VerificationReport> {
+fn read_once(
+    directory: &Path,
+    schema: &Arc<Schema>,
+    keys: &StorageKeys,
+) -> anyhow::Result<VerificationReport> {
     let report = VerificationReport::default();
     if matches!(directory.try_exists(), Ok(false)) {
         return Ok(report);
@@ -79,6 +92,7 @@ fn read_once(directory: &Path, schema: &Arc<Schema>) -> anyhow::Result<Verificat
     } else {
         ReadOnlyDisk::without_lock(directory)?
     };
+    let disk = keys.unlock(disk)?;
     if !disk.list()?.iter().any(|file| file == IDENTITY_FILE || file.starts_with("log-")) {
         return Ok(report);
     }

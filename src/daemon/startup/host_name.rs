@@ -3,7 +3,7 @@
 
 use crate::daemon::configuration::Settings;
 use crate::peer::read_credentials;
-use crate::storage::{Disk, replace_file};
+use crate::storage::{Disk, read_file, replace_file};
 use crate::yang::path_text::parse_schema_path;
 use crate::yang::schema::Schema;
 
@@ -20,8 +20,7 @@ pub(super) fn settle(
     if settings.cluster.listen.is_some()
         && parse_schema_path(schema, "/ietf-system:system/hostname").is_some()
     {
-        let kept = std::fs::read_to_string(settings.data_dir.join(FILE)).ok();
-        settings.cluster.host_name = read_credentials(disk)?.and(kept);
+        settings.cluster.host_name = read_credentials(disk)?.and(kept_name(disk));
         if settings.cluster.host_name.is_none()
             && let Err(error) = replace_file(disk, FILE, crate::runtime::host::name().as_bytes())
         {
@@ -29,4 +28,9 @@ pub(super) fn settle(
         }
     }
     Ok(settings)
+}
+
+fn kept_name(disk: &dyn Disk) -> Option<String> {
+    let size = usize::try_from(disk.size(FILE).ok()?).ok()?;
+    String::from_utf8(read_file(disk, FILE, size).ok()?).ok()
 }

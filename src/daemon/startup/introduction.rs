@@ -4,7 +4,7 @@
 
 use crate::agent::effects::MemberList;
 use crate::base::limits::PEER_OPENING_BYTES_MAX;
-use crate::storage::{Disk, DiskError, replace_file};
+use crate::storage::{Disk, DiskError, read_file, replace_file};
 
 /// The name of the file in the data directory.
 const FILE: &str = "introduction";
@@ -26,7 +26,11 @@ pub(in crate::daemon) fn read(disk: &dyn Disk) -> Result<MemberList, DiskError> 
         Err(DiskError::Missing { .. }) => return Ok(MemberList::default()),
         Err(error) => return Err(error),
     };
-    let bytes = disk.read(FILE, 0, size)?;
+    let bytes = match read_file(disk, FILE, size) {
+        // This is reported below, like any other damage.
+        Err(DiskError::Undecryptable { .. }) => Vec::new(),
+        bytes => bytes?,
+    };
     let with_learners = |(list, rest): (MemberList, &[u8])| MemberList {
         learners: postcard::from_bytes(rest).unwrap_or_default(),
         ..list

@@ -21,7 +21,7 @@ use crate::peer::{read_credentials, write_credentials};
 use crate::replication::state::State;
 use crate::runtime::{clock, random};
 use crate::storage::{
-    Disk, DiskError, IdentityError, LogOptions, MemberIdentity, Reserve, erase, recover,
+    Disk, DiskError, IdentityError, LogOptions, MemberIdentity, Reserve, erase, read_file, recover,
     replace_file,
 };
 use crate::yang::schema::Schema;
@@ -361,7 +361,7 @@ fn is_joined(disk: &dyn Disk, credentials: &Credentials, join: &Join) -> anyhow:
         return Ok(true);
     }
     let known = match disk.size(JOINED_WITH) {
-        Ok(size) => disk.read(JOINED_WITH, 0, usize::try_from(size)?)?,
+        Ok(size) => read_file(disk, JOINED_WITH, usize::try_from(size)?)?,
         Err(DiskError::Missing { .. }) => Vec::new(),
         Err(error) => return Err(error.into()),
     };
@@ -379,7 +379,8 @@ fn export(disk: &dyn Disk, revision: u64, text: &[u8]) -> Result<String, DiskErr
     let mut file = format!("{DISCARDED}{revision}.xml");
     let mut number: u64 = 2;
     while files.contains(&file) {
-        if disk.read(&file, 0, usize::try_from(disk.size(&file)?).unwrap_or(usize::MAX))? == text {
+        let size = usize::try_from(disk.size(&file)?).unwrap_or(usize::MAX);
+        if read_file(disk, &file, size).is_ok_and(|saved| saved == text) {
             return Ok(file);
         }
         file = format!("{DISCARDED}{revision}-{number}.xml");

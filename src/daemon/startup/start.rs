@@ -45,7 +45,6 @@ use crate::raft::{EntryKind, RaftConfig, RecoveredLog};
 use crate::replication::message::Room;
 use crate::replication::state::State;
 use crate::runtime::clock;
-use crate::runtime::disk::RealDisk;
 use crate::runtime::random;
 use crate::service::applications::registry::Registry;
 use crate::service::auth::password::PasswordHash;
@@ -110,7 +109,7 @@ pub(crate) fn start(
     let secret = settings.cluster.seeds.as_ref().map(|it| it.secret()).transpose()?;
     let registrations = register(schema, &participants)?;
     let required = settings.applications.required_in(schema)?;
-    let disk = RealDisk::open(&settings.data_dir)?;
+    let disk = settings.storage_keys.open_directory()?;
     let total_bytes = disk.total_bytes();
     let disk: Arc<dyn Disk> = Arc::new(disk);
     former::save_and_load(&*disk, schema, models.earlier.clone())?;
@@ -453,6 +452,7 @@ fn view_of(state: &State, own: Incarnation, datastores: Datastores) -> View {
         members: None,
         shares_candidate: false,
         host_keys: None,
+        web_logins: state.web_logins.clone(),
         startup: None,
         web_origin: None,
         versions: None,
@@ -483,6 +483,7 @@ pub(in crate::daemon) fn read_initial(
 ) -> anyhow::Result<Option<Edit>> {
     let Some(path) = &settings.initial_config else { return Ok(None) };
     let text = std::fs::read(path)
+        .and_then(|stored| settings.storage_keys.decrypted(stored))
         .with_context(|| format!("cannot read the initial configuration {}", path.display()))?;
     let mut edit = crate::document::read_document(&text, schema).map_err(|error| {
         anyhow::anyhow!("the initial configuration {} is not valid: {error}", path.display())

@@ -18,9 +18,10 @@ pub(super) fn startup(settings: &Settings) -> Startup {
     match settings.datastores.startup {
         StartupChoice::Off => Startup::Absent,
         StartupChoice::Mirror => Startup::Mirror,
-        StartupChoice::Distinct => {
-            Startup::Distinct(Arc::new(StartupFile::new(&settings.data_dir)))
-        }
+        StartupChoice::Distinct => Startup::Distinct(Arc::new(StartupFile::new(
+            &settings.data_dir,
+            &settings.storage_keys,
+        ))),
     }
 }
 

@@ -3,6 +3,7 @@
 use super::host_algorithms;
 use crate::base::limits::SSH_RSA_BITS_MIN;
 use crate::runtime::operator_file;
+use crate::runtime::storage_keys::StorageKeys;
 use crate::service::auth::certificates::host_key;
 use crate::service::auth::host_keys::new_key;
 use russh::keys::ssh_key::LineEnding;
@@ -66,14 +67,17 @@ pub(crate) enum HostKeyError {
 /// # Errors
 /// If a file cannot be used, if a file other than the first one is missing, or if the first one
 /// cannot be created.
-pub(crate) fn load_all(paths: &[PathBuf]) -> Result<Vec<PrivateKey>, HostKeyError> {
+pub(crate) fn load_all(
+    paths: &[PathBuf],
+    storage: &StorageKeys,
+) -> Result<Vec<PrivateKey>, HostKeyError> {
     let mut keys: Vec<PrivateKey> = Vec::new();
     for path in paths {
         let key = if keys.is_empty() {
-            load_or_make(path)?
+            load_or_make(path, storage)?
         } else {
             let unreadable = |source| HostKeyError::Unreadable { path: path.clone(), source };
-            load(path, File::open(path).map_err(unreadable)?)?
+            load(path, File::open(path).map_err(unreadable)?, storage)?
         };
         let kind = key.algorithm();
         let same = keys.iter().zip(paths).find(|(other, _)| other.algorithm() == kind);
@@ -87,11 +91,11 @@ pub(crate) fn load_all(paths: &[PathBuf]) -> Result<Vec<PrivateKey>, HostKeyErro
 }
 
 /// Returns the host key at `path`. If there is none, creates an ed25519 key with mode 0600.
-fn load_or_make(path: &Path) -> Result<PrivateKey, HostKeyError> {
+fn load_or_make(path: &Path, storage: &StorageKeys) -> Result<PrivateKey, HostKeyError> {
     match File::open(path) {
-        Ok(file) => load(path, file),
+        Ok(file) => load(path, file, storage),
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
-            let key = make(path)
+            let key = make(path, storage)
                 .map_err(|source| HostKeyError::Unwritable { path: path.to_owned(), source })?;
             let fingerprint = key.fingerprint(HashAlg::Sha256);
             tracing::info!(path = %path.display(), %fingerprint, "created a new host key");
@@ -101,7 +105,7 @@ fn load_or_make(path: &Path) -> Result<PrivateKey, HostKeyError> {
     }
 }
 
-fn load(path: &Path, file: File) -> Result<PrivateKey, HostKeyError> {
+fn load(path: &Path, file: File, storage: &StorageKeys) -> Result<PrivateKey, HostKeyError> {
     let unreadable = |source| HostKeyError::Unreadable { path: path.to_owned(), source };
     let metadata = file.metadata().map_err(unreadable)?;
     let mode = metadata.mode() & 0o7777;
@@ -120,7 +124,8 @@ fn load(path: &Path, file: File) -> Result<PrivateKey, HostKeyError> {
         tracing::warn!(path = %path.display(), "others can read the host key: mount it with mode 0440");
     }
 
-    let text = operator_file::read(file).map_err(unreadable)?;
+    let bytes = operator_file::read_bytes(file).and_then(|stored| storage.decrypted(stored));
+    let text = bytes.and_then(|bytes| operator_file::decode(&bytes)).map_err(unreadable)?;
     // The library would skip lines with white space around them.
     let lines: Vec<_> = text.lines().map(str::trim).collect();
     let key = decode_secret_key(&lines.join("\n"), None);
@@ -158,7 +163,7 @@ fn check(path: &Path, key: &PrivateKey) -> Result<(), HostKeyError> {
 }
 
 /// Creates a key. After a crash, the file is either complete or missing.
-fn make(path: &Path) -> io::Result<PrivateKey> {
+fn make(path: &Path, storage: &StorageKeys) -> io::Result<PrivateKey> {
     let key = new_key()?;
     let text = key.to_openssh(LineEnding::LF).map_err(io::Error::other)?;
     let directory = match path.parent() {
@@ -166,8 +171,10 @@ fn make(path: &Path) -> io::Result<PrivateKey> {
         _ => Path::new("."),
     };
     DirBuilder::new().recursive(true).mode(0o700).create(directory)?;
+    let mut stored = Vec::<u8>::new();
+    storage.write(path, &mut stored, |out| out.write_all(text.as_bytes()))?;
     let temporary = temporary_path(path);
-    let written = write_new(&temporary, text.as_bytes())
+    let written = write_new(&temporary, &stored)
         // Create a link instead of renaming the file, so that the key of another process that was
         // faster is kept.
         .and_then(|()| std::fs::hard_link(&temporary, path))
@@ -193,7 +200,7 @@ fn write_new(path: &Path, content: &[u8]) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::super::tests::TestRng;
-    use super::{HostKeyError, load_all, load_or_make};
+    use super::{HostKeyError, StorageKeys, load_all, load_or_make};
     use russh::keys::ssh_key::LineEnding;
     use russh::keys::{Algorithm, EcdsaCurve, PrivateKey};
     use std::fs::{self, Permissions};
@@ -216,20 +223,21 @@ mod tests {
         let made = directory.path().join("ed25519");
         let p256 = write(directory.path(), "p256", ecdsa(EcdsaCurve::NistP256), 1);
         let p521 = write(directory.path(), "p521", ecdsa(EcdsaCurve::NistP521), 2);
-        let keys = load_all(&[made.clone(), p256.clone(), p521]).unwrap();
+        let keys = load_all(&[made.clone(), p256.clone(), p521], &StorageKeys::default()).unwrap();
         let kinds: Vec<_> = keys.iter().map(PrivateKey::algorithm).collect();
         let expected =
             [Algorithm::Ed25519, ecdsa(EcdsaCurve::NistP256), ecdsa(EcdsaCurve::NistP521)];
         assert_eq!(kinds, expected);
 
         let again = write(directory.path(), "again", ecdsa(EcdsaCurve::NistP256), 3);
-        let error = load_all(&[made.clone(), p256.clone(), again.clone()]).unwrap_err();
+        let error = load_all(&[made.clone(), p256.clone(), again.clone()], &StorageKeys::default())
+            .unwrap_err();
         assert!(error.to_string().contains("are both ecdsa-sha2-nistp256"), "{error}");
         let HostKeyError::Twice { first, second, .. } = error else { panic!("{error}") };
         assert_eq!((first, second), (p256, again));
 
         let missing = directory.path().join("missing");
-        let error = load_all(&[made, missing.clone()]).unwrap_err();
+        let error = load_all(&[made, missing.clone()], &StorageKeys::default()).unwrap_err();
         assert!(matches!(error, HostKeyError::Unreadable { .. }), "{error}");
         assert!(!missing.exists(), "only the first key is created");
     }
@@ -238,10 +246,10 @@ mod tests {
     fn the_first_start_creates_an_ed25519_key_and_the_second_uses_it() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("sub").join("host_key");
-        let made = load_or_make(&path).unwrap();
+        let made = load_or_make(&path, &StorageKeys::default()).unwrap();
         assert_eq!(made.algorithm(), Algorithm::Ed25519);
         assert_eq!(fs::metadata(&path).unwrap().permissions().mode() & 0o7777, 0o600);
-        let found = load_or_make(&path).unwrap();
+        let found = load_or_make(&path, &StorageKeys::default()).unwrap();
         assert_eq!(made.public_key().key_data(), found.public_key().key_data());
         assert_eq!(
             fs::read_dir(path.parent().unwrap()).unwrap().count(),
@@ -253,8 +261,8 @@ mod tests {
     #[test]
     fn two_nodes_have_different_keys() {
         let directory = tempfile::tempdir().unwrap();
-        let one = load_or_make(&directory.path().join("one")).unwrap();
-        let two = load_or_make(&directory.path().join("two")).unwrap();
+        let one = load_or_make(&directory.path().join("one"), &StorageKeys::default()).unwrap();
+        let two = load_or_make(&directory.path().join("two"), &StorageKeys::default()).unwrap();
         assert_ne!(one.public_key().key_data(), two.public_key().key_data());
     }
 
@@ -262,9 +270,9 @@ mod tests {
     fn a_key_that_others_can_read_is_refused() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("key");
-        load_or_make(&path).unwrap();
+        load_or_make(&path, &StorageKeys::default()).unwrap();
         fs::set_permissions(&path, Permissions::from_mode(0o644)).unwrap();
-        let error = load_or_make(&path).unwrap_err();
+        let error = load_or_make(&path, &StorageKeys::default()).unwrap_err();
         assert!(matches!(error, HostKeyError::TooOpen { mode: 0o644, .. }), "{error}");
     }
 
@@ -274,10 +282,10 @@ mod tests {
         let path = directory.path().join("key");
         fs::write(&path, "not a key").unwrap();
         fs::set_permissions(&path, Permissions::from_mode(0o600)).unwrap();
-        let error = load_or_make(&path).unwrap_err();
+        let error = load_or_make(&path, &StorageKeys::default()).unwrap_err();
         assert!(matches!(error, HostKeyError::NotAKey { .. }), "{error}");
         assert_eq!(fs::read_to_string(&path).unwrap(), "not a key");
-        let error = load_or_make(directory.path()).unwrap_err();
+        let error = load_or_make(directory.path(), &StorageKeys::default()).unwrap_err();
         assert!(!error.to_string().contains('\n'), "{error}");
     }
 }

@@ -13,7 +13,7 @@ impl ModelChange<'_> {
     pub(super) fn with_startup(&self, state: &State) -> Option<State> {
         let (from, [member]) = (state.models(self.schema), &*state.members) else { return None };
         let file = (self.settings.datastores.startup == StartupChoice::Distinct)
-            .then(|| StartupFile::new(&self.settings.data_dir))?;
+            .then(|| StartupFile::new(&self.settings.data_dir, &self.settings.storage_keys))?;
         let edit = file.read(from).ok()?.filter(|edit| !edit.nodes.is_empty())?;
         let tree = tree_of(from, state.running.shared.seed, &edit).ok()?;
         Some(State {
@@ -26,6 +26,7 @@ impl ModelChange<'_> {
     /// Stores the converted content of startup.
     pub(super) fn save_startup(&self, state: &State, converted: &Running) -> std::io::Result<()> {
         let name = state.members.first().map_or("", |member| &member.name);
-        StartupFile::new(&self.settings.data_dir).write(self.schema, converted.view(name))
+        StartupFile::new(&self.settings.data_dir, &self.settings.storage_keys)
+            .write(self.schema, converted.view(name))
     }
 }

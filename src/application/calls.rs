@@ -6,11 +6,13 @@ use super::offers::{is_own, operation_at};
 use super::state::{describe, from_json, key_path, keys_text};
 use crate::base::limits::EVENT_BYTES_MAX;
 use crate::base::steps::Steps;
+use crate::management::access::operation_node;
 use crate::management::call::Call;
 use crate::management::error::{ErrorTag, ErrorType, RequestError};
 use crate::management::filter::demand::Demand;
 use crate::management::keyed_path::KeyedPath;
 use crate::management::notification::notification_at;
+use crate::management::operational::cluster;
 use crate::notification::event::StreamEvent;
 use crate::yang::build::ParsedContent;
 use crate::yang::build::rooted;
@@ -38,7 +40,7 @@ pub(crate) struct Caller {
 /// Returns the call that an application requests. `input` is a JSON object.
 ///
 /// # Errors
-/// The path does not name an operation of the device.
+/// The path does not name an operation of the device or of the cluster.
 pub(crate) fn call_of(
     schema: &Schema,
     seed: Seed,
@@ -52,7 +54,11 @@ pub(crate) fn call_of(
         (last.selector != Selector::None || schema.node(last.node).list().is_none())
             .then_some(last.node)
     };
-    let operation = operation_at(schema, path, parent).ok_or_else(|| {
+    let operation = match path.strip_prefix("/quorate-cluster:") {
+        Some(name) => operation_node(schema, cluster::MODULE, name),
+        None => operation_at(schema, path, parent),
+    };
+    let operation = operation.ok_or_else(|| {
         let path = printable(path);
         RequestError::not_supported(format!("{path} is not an rpc, or an action with all its keys"))
     })?;

@@ -95,7 +95,7 @@ fn each_refused_handshake_logs_its_reason() {
     let server = Server::start(&files, "revocation-lists = './ca.crl'");
     let cases = "=> the client has sent no certificate
         -cert stranger.pem => the issuer CN=other is no trusted authority
-        -cert other.pem => no trusted authority has signed it directly
+        -cert other.pem => the issuer CN=other is no trusted authority
         -cert forged.pem => another key has signed the certificate
         -cert old.pem => CN=old has expired at 2020-01-02
         -cert early.pem => CN=early is not valid before 2099-01-01
@@ -159,7 +159,7 @@ fn each_encoding_of_a_common_name_gives_the_same_user() {
 }
 
 #[test]
-fn a_name_constraint_is_checked_or_reported_as_not_supported() {
+fn a_name_constraint_holds_unless_the_client_itself_is_trusted() {
     let files = Certificates::new();
     for (name, form) in [("hosts", "DNS"), ("mail", "email")] {
         let extensions =
@@ -174,10 +174,10 @@ fn a_name_constraint_is_checked_or_reported_as_not_supported() {
     server.check(
         "-cert inside.pem -cert_chain hosts.crt => user inside
          -cert outside.pem -cert_chain hosts.crt => is outside the name constraints
-         -cert desk.pem -cert_chain mail.crt => has some that are not supported",
+         -cert desk.pem -cert_chain mail.crt => user desk",
     );
-    files.run("cat desk.crt >> ca.crt");
-    server.check("-cert desk.pem => user desk");
+    files.run("cat outside.crt >> ca.crt");
+    server.check("-cert outside.pem => user outside");
 }
 
 #[test]
@@ -319,9 +319,9 @@ fn changed_files_count_at_once_unless_they_are_damaged() {
     files.issue("server", "ca", &format!("{SERVER},DNS:renamed"), "");
     server.check("-cert boss.pem -verify_hostname renamed => user boss");
     await_no_alarm(&server.agent, "transport-failed");
+    earlier.close();
     files.revoke("boss");
     server.check("-cert boss.pem => is revoked");
-    earlier.close();
 }
 
 #[test]

@@ -103,6 +103,8 @@ pub(crate) const ALARM_IDS: &[&str] = &[
     "unattended",
     "transport-failed",
     "certificate-expires",
+    "revocation-list-invalid",
+    "revocation-list-expired",
     "disk-slow",
     "thread-slow",
     "clock-jumped",

@@ -179,8 +179,12 @@ fn every_situation_has_exactly_these_alarms() {
 fn the_situations_produce_all_alarms_and_only_details_contain_data() {
     let all: Vec<NodeAlarm> = all_situations().into_iter().flat_map(|(_, alarms)| alarms).collect();
     let secret = || "SECRET".to_owned();
-    let transport =
-        TransportState { first_end: Some((WallTime(1), secret())), faults: vec![secret()] };
+    let transport = TransportState {
+        first_end: Some((WallTime(1), secret())),
+        faults: vec![secret()],
+        first_list_end: Some((WallTime(0), secret())),
+        list_faults: BTreeSet::from([secret()]),
+    };
     let all = Vec::from_iter(
         all.into_iter().chain(transport.alarms(TransportSource::Configuration, WallTime(0))),
     );

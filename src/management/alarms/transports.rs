@@ -4,6 +4,7 @@ use super::AlarmSeverity::{Major, Minor};
 use super::NodeAlarm;
 use crate::base::limits::CERTIFICATE_ALARM_DAYS;
 use crate::base::time::WallTime;
+use std::collections::BTreeSet;
 
 const DAY_MS: u64 = 86_400_000;
 
@@ -14,6 +15,10 @@ pub(crate) struct TransportState {
     pub(crate) first_end: Option<(WallTime, String)>,
     /// The reasons why a part cannot be used.
     pub(crate) faults: Vec<String>,
+    /// The end and the issuer of the revocation list that expires first.
+    pub(crate) first_list_end: Option<(WallTime, String)>,
+    /// The reasons why revocation lists are not valid.
+    pub(crate) list_faults: BTreeSet<String>,
 }
 
 /// The source of a `TransportState`.
@@ -25,6 +30,15 @@ pub(crate) enum TransportSource {
 }
 
 impl TransportState {
+    /// Adds the state of another endpoint.
+    pub(crate) fn include(&mut self, other: Self) {
+        self.first_end = self.first_end.take().into_iter().chain(other.first_end).min();
+        self.first_list_end =
+            self.first_list_end.take().into_iter().chain(other.first_list_end).min();
+        self.faults.extend(other.faults);
+        self.list_faults.extend(other.list_faults);
+    }
+
     /// Returns the alarms at the time `now`.
     pub(crate) fn alarms(
         &self,
@@ -60,6 +74,30 @@ impl TransportState {
             detail: Some(self.faults.join("; ")),
             ..Major.alarm("transport-failed", resource, fault, remedy)
         });
-        failed.into_iter().chain(expires)
+        failed.into_iter().chain(expires).chain(self.list_alarms(resource, &place, now))
+    }
+
+    fn list_alarms(&self, resource: &str, place: &str, now: WallTime) -> Vec<NodeAlarm> {
+        let remedy = "Replace it with a new list of its authority. No restart is needed.";
+        let mut alarms = Vec::new();
+
+        if !self.list_faults.is_empty() {
+            let cause = format!(
+                "A revocation list in {place} is not valid. The clients of its authority are refused."
+            );
+            let alarm = Major.alarm("revocation-list-invalid", resource, cause, remedy);
+            let detail = Vec::from_iter(self.list_faults.iter().cloned()).join("; ");
+            alarms.push(NodeAlarm { detail: Some(detail), ..alarm });
+        }
+        if let Some((end, issuer)) = self.first_list_end.as_ref().filter(|(end, _)| *end <= now) {
+            let cause = format!(
+                "A revocation list in {place} has expired at {}. It still counts, but later \
+                 revocations are not known.",
+                end.date_and_time()
+            );
+            let alarm = Major.alarm("revocation-list-expired", resource, cause, remedy);
+            alarms.push(NodeAlarm { detail: Some(issuer.clone()), ..alarm });
+        }
+        alarms
     }
 }

@@ -10,8 +10,9 @@ use x509_parser::asn1_rs::{Any, Class, FromDer};
 use x509_parser::pem::Pem;
 use x509_parser::prelude::{CertificateRevocationList, X509Certificate};
 
-/// The issuer and the serial number of a certificate, as they are encoded.
-pub(crate) type IssuedSerial = (Vec<u8>, Vec<u8>);
+/// The tags of the fields `certificates` and `crls` in a `SignedData` (RFC 5652, 5.1).
+const CERTIFICATES_TAG: u32 = 0;
+const LISTS_TAG: u32 = 1;
 
 /// Returns the blocks of PEM whose label has one of these endings. Other data count as one block of DER.
 fn blocks(bytes: &[u8], endings: &[&str]) -> Result<Vec<Vec<u8>>, String> {
@@ -55,7 +56,7 @@ pub(crate) fn parse(der: &[u8]) -> Result<X509Certificate<'_>, String> {
 pub(crate) fn certificates(bytes: &[u8]) -> Result<Vec<CertificateDer<'static>>, String> {
     let mut all = Vec::new();
     for block in blocks(bytes, &["CERTIFICATE", "PKCS7", "CMS"])? {
-        let joined = signed_certificates(&block).unwrap_or(&block);
+        let joined = signed_field(&block, CERTIFICATES_TAG).unwrap_or(&block);
         let (mut rest, first) = (joined, all.len());
         // A block with a trusted certificate has further data after it.
         while let Ok((after, _)) = X509Certificate::from_der(rest) {
@@ -76,22 +77,23 @@ pub(crate) fn check_public(bytes: &[u8]) -> Result<(), String> {
     if decode(bytes).is_ok_and(|text| text.contains("PRIVATE KEY-----")) {
         return Err("it contains a private key, which others could read here".to_owned());
     }
-    certificates(bytes).map(drop)
+    certificates(bytes)?;
+    enclosed_lists(bytes).map(drop)
 }
 
-/// Returns the content of the field `certificates` in the `SignedData` of a `ContentInfo` (RFC 5652, 5.1).
-fn signed_certificates(der: &[u8]) -> Option<&[u8]> {
+/// Returns the content of a field in the `SignedData` of a `ContentInfo` (RFC 5652, 5.1).
+fn signed_field(der: &[u8], tag: u32) -> Option<&[u8]> {
     fn elements(mut der: &[u8]) -> impl Iterator<Item = Any<'_>> {
         std::iter::from_fn(move || Any::from_der(der).ok().map(|(rest, it)| (der = rest, it).1))
     }
-    let tagged = |der| {
+    let tagged = |der, tag: u32| {
         let content = elements(elements(der).next()?.data);
         content
             .into_iter()
-            .find(|it| it.class() == Class::ContextSpecific && it.tag().0 == 0)
+            .find(|it| it.class() == Class::ContextSpecific && it.tag().0 == tag)
             .map(|it| it.data)
     };
-    tagged(tagged(der)?)
+    tagged(tagged(der, 0)?, tag)
 }
 
 /// Returns the private key in PEM or DER: PKCS #8, PKCS #1 or SEC 1.
@@ -147,18 +149,44 @@ pub(crate) fn host_key(bytes: &[u8]) -> Result<russh::keys::PrivateKey, String> 
         .map_err(|error| format!("it is no private key for SSH: {error}"))
 }
 
-/// Returns the certificates that the revocation lists in PEM or DER name.
-pub(crate) fn revoked(bytes: &[u8]) -> Result<Vec<IssuedSerial>, String> {
-    let (lists, mut all) = (blocks(bytes, &["CRL"])?, Vec::new());
-    for der in &lists {
-        let (_, list) = CertificateRevocationList::from_der(der)
-            .map_err(|error| format!("it is no revocation list: {error}"))?;
-        all.extend(
-            list.iter_revoked_certificates()
-                .map(|it| (list.issuer().as_raw().to_vec(), it.serial().to_bytes_be())),
-        );
+/// Returns the revocation lists in PEM, DER or CMS, each in DER.
+///
+/// # Errors
+/// There are none, or one is damaged.
+pub(crate) fn revocation_lists(bytes: &[u8]) -> Result<Vec<Vec<u8>>, String> {
+    let lists = enclosed_lists(bytes)?;
+    if lists.is_empty() { Err("it contains no revocation list".to_owned()) } else { Ok(lists) }
+}
+
+/// Does the same for data that may have only certificates.
+pub(crate) fn enclosed_lists(bytes: &[u8]) -> Result<Vec<Vec<u8>>, String> {
+    let mut lists = Vec::new();
+    for block in blocks(bytes, &["CRL", "PKCS7", "CMS"])? {
+        let mut rest = match signed_field(&block, LISTS_TAG) {
+            Some(field) => field,
+            None if signed_field(&block, CERTIFICATES_TAG).is_some() => continue,
+            None => block.as_slice(),
+        };
+        while !rest.trim_ascii().is_empty() {
+            rest = rest.trim_ascii_start();
+            if let Ok((after, _)) = X509Certificate::from_der(rest) {
+                rest = after;
+                continue;
+            }
+            rest = match (CertificateRevocationList::from_der(rest), Any::from_der(rest)) {
+                (Ok((after, list)), _) => {
+                    lists.push(list.as_raw().to_vec());
+                    after
+                }
+                // CMS can also have other kinds of revocation data, such as OCSP responses.
+                (_, Ok((after, other))) if other.class() == Class::ContextSpecific => after,
+                // A trusted certificate of OpenSSL has further data after it.
+                _ if parse(&block).is_ok() => break,
+                (Err(error), _) => return Err(format!("it is no revocation list: {error}")),
+            };
+        }
     }
-    if lists.is_empty() { Err("it contains no revocation list".to_owned()) } else { Ok(all) }
+    Ok(lists)
 }
 
 /// Checks that one of the certificates has the public part of `key`. Keys that TLS cannot use may be for applications.

@@ -1,14 +1,19 @@
 //! One connection of NETCONF over TLS (RFC 7589), from the handshake to its closure.
 
-use super::TlsUse;
+use super::clients::CertifiedClients;
 use super::files::TlsFiles;
 use super::handshake::{Handshake, TlsIdentity};
+use super::known_time::LastKnownTime;
+use super::{TlsUse, TlsVersion};
 use crate::admission::connections::Listener;
 use crate::base::limits::FAILED_LOGINS_LOGGED;
+use crate::management::audit::AUDIT;
 use crate::runtime::admission::{AdmissionControl, ConnectionPlace, InSession};
+use crate::runtime::audit::LOST_BY_LIMIT;
 use crate::runtime::connection::{
     AuthenticatedClient, Connection, Service, WebConnection, WebService,
 };
+use crate::runtime::login::CertifiedUser;
 use crate::runtime::moving::{AddressUser, MovingAddresses};
 use crate::runtime::rare_line::RareLine;
 use crate::runtime::shutdown::Shutdown;
@@ -41,6 +46,8 @@ pub(crate) struct TlsContext<S> {
     pub(crate) admission: AdmissionControl,
     pub(crate) addresses: MovingAddresses,
     pub(crate) handshake_timeout: Duration,
+    pub(crate) version_min: TlsVersion,
+    pub(crate) time: Arc<LastKnownTime>,
     /// If this is set, the endpoints speak HTTP instead of NETCONF.
     pub(crate) web: Option<WebService>,
 }
@@ -49,7 +56,7 @@ pub(crate) struct TlsContext<S> {
 #[derive(Clone)]
 pub(in crate::transport) enum IdentitySource {
     Files(Arc<TlsFiles>),
-    Fixed(Arc<TlsIdentity>),
+    Fixed(Arc<TlsIdentity>, Arc<CertifiedClients>),
 }
 
 #[derive(Clone)]
@@ -57,6 +64,7 @@ struct TlsEndpoint<S> {
     context: TlsContext<S>,
     identity: IdentitySource,
     refusals: Arc<RareLine>,
+    ignored_certificates: Arc<RareLine>,
 }
 
 impl<S: Service> TlsContext<S> {
@@ -71,6 +79,7 @@ impl<S: Service> TlsContext<S> {
         Arc::new(TlsEndpoint {
             context,
             identity,
+            ignored_certificates: Arc::new(RareLine::up_to(FAILED_LOGINS_LOGGED)),
             refusals: Arc::new(RareLine::up_to(FAILED_LOGINS_LOGGED)),
         })
     }
@@ -117,7 +126,7 @@ impl<S: Service> TlsEndpoint<S> {
     async fn serve(
         &self,
         tls: SharedTls,
-        (certified, source): (Option<String>, SocketAddr),
+        (certified, source): (Option<CertifiedUser>, SocketAddr),
         place: &Arc<ConnectionPlace>,
         address: AddressUser,
     ) {
@@ -136,12 +145,13 @@ impl<S: Service> TlsEndpoint<S> {
                 () = place.closed() => {}
                 () = address.moved() => {}
             }
-        } else if let Some(user) = certified {
-            place.user_authenticated(&user);
+        } else if let Some(certified) = certified {
+            let user = certified.user.as_str();
+            place.user_authenticated(user);
             let _in_session = InSession::new(place);
             let source_host = Some(source.ip().to_canonical().to_string());
             let peer =
-                AuthenticatedClient { source_host, ..self.context.accounts.certified(&user) };
+                AuthenticatedClient { source_host, ..self.context.accounts.certified(&certified) };
             let connection =
                 Connection::new(peer, tls.clone(), tls, async move { address.moved().await });
             if let Err(refusal) = Box::pin(self.context.service.serve(connection)).await {
@@ -156,16 +166,19 @@ impl<S: Service> TlsEndpoint<S> {
         stream: &Stream,
         source: SocketAddr,
         place: &ConnectionPlace,
-    ) -> Option<(TlsStream<Stream>, Option<String>)> {
-        let identity = match self.identity.clone() {
+    ) -> Option<(TlsStream<Stream>, Option<CertifiedUser>)> {
+        let (identity, clients) = match self.identity.clone() {
             IdentitySource::Files(files) => {
-                tokio::task::spawn_blocking(move || files.current().0).await.ok()?
+                let clients = Arc::clone(&files.clients);
+                (tokio::task::spawn_blocking(move || files.current().0).await.ok()?, clients)
             }
-            IdentitySource::Fixed(identity) => identity,
+            IdentitySource::Fixed(identity, clients) => (identity, clients),
         };
         let handshake = Handshake::new(
             identity,
             self.context.web.as_ref().map_or(TlsUse::Netconf, |_| TlsUse::Http),
+            self.context.version_min,
+            self.context.time.now(),
         );
         let accept = async {
             // A request begins with its method, and TLS with a control character.
@@ -186,25 +199,57 @@ impl<S: Service> TlsEndpoint<S> {
             accepted = timeout(self.context.handshake_timeout, accept) => accepted.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())),
             never = speaking => never,
         };
+        let failure = accepted.as_ref().err();
+        // A check of the port sends nothing, and is no failure.
+        if stream.has_input() || failure.is_none_or(|error| error.kind() == io::ErrorKind::TimedOut)
+        {
+            self.log(&handshake, source, failure);
+        }
+
+        let tls = accepted.ok()?;
+        let Some(Ok(acceptance)) = handshake.verdict.get() else { return Some((tls, None)) };
+        let chain = tls.get_ref().1.peer_certificates()?;
+        let trust = Arc::clone(&handshake.identity.trust);
+        let certified = clients.watch(chain, acceptance.clone(), trust, self.context.time.now());
+        (certified.is_trusted)().then_some((tls, Some(certified)))
+    }
+
+    fn log(&self, handshake: &Handshake, source: SocketAddr, failure: Option<&io::Error>) {
+        let transport = if self.context.web.is_some() { "https" } else { "tls" };
         let short = |text: &str| String::from_iter(text.chars().take(LOGGED_CHARS_MAX));
         let (subject, fingerprint) =
             handshake.certificate.get().map(|(subject, digest)| (short(subject), digest)).unzip();
-        match (accepted, handshake.verdict.get()) {
-            (Ok(tls), Some(Ok(user))) => {
-                tracing::info!(user, %source, method = "certificate", subject, "authenticated");
-                return Some((tls, Some(user.clone())));
+
+        match (failure, handshake.verdict.get()) {
+            (None, None) => {}
+            (None, Some(Ok(accepted))) => {
+                let user = &accepted.user;
+                tracing::info!(target: AUDIT, user, %source, method = "certificate", subject, transport, result = "ok", "authenticated");
             }
-            (Ok(tls), None) => return Some((tls, None)),
-            // A check of the port sends nothing, and is no failure.
-            (Err(error), _) if stream.has_input() || error.kind() == io::ErrorKind::TimedOut => {
-                if let Some(suppressed) = self.refusals.admit(clock::now()) {
-                    let reason = short(&handshake.reason(&error));
-                    tracing::warn!(%source, reason, subject, fingerprint, suppressed, "refused a TLS handshake");
-                }
+            (None, Some(Err(reason))) => {
+                let Some(suppressed) = self.ignored_certificates.admit(clock::now()) else {
+                    LOST_BY_LIMIT.add(1);
+                    return;
+                };
+                tracing::info!(
+                    target: AUDIT,
+                    %source, reason = short(reason), subject, fingerprint, suppressed, transport, result = "failed",
+                    "ignored the certificate of a client"
+                );
             }
-            _ => {}
+            (Some(error), _) => {
+                let Some(suppressed) = self.refusals.admit(clock::now()) else {
+                    LOST_BY_LIMIT.add(1);
+                    return;
+                };
+                let reason = short(&handshake.reason(error));
+                tracing::warn!(
+                    target: AUDIT,
+                    %source, reason, subject, fingerprint, suppressed, transport, result = "failed",
+                    "refused a TLS handshake"
+                );
+            }
         }
-        None
     }
 }
 

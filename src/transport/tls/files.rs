@@ -1,13 +1,16 @@
 //! The files of the table `[tls]` or `[http]`. They are read again when they change.
 
 use super::TlsUse;
+use super::clients::CertifiedClients;
 use super::handshake::TlsIdentity;
 use super::names::CertToName;
+use super::revocation::RevocationList;
 use super::trust::ClientTrust;
 use crate::base::limits::CERTIFICATE_FILE_BYTES_MAX;
 use crate::management::alarms::transports::TransportState;
 use crate::runtime::lock;
-use crate::service::auth::certificates::{certificates, private_key, revoked};
+use crate::runtime::storage_keys::StorageKeys;
+use crate::service::auth::certificates::{certificates, private_key, revocation_lists};
 use std::fs::{self, File};
 use std::io::Read;
 use std::os::unix::fs::MetadataExt;
@@ -23,6 +26,7 @@ pub(crate) struct TlsFileNames {
     pub(crate) authorities: Vec<PathBuf>,
     pub(crate) revocation_lists: Vec<PathBuf>,
     pub(crate) map: Vec<CertToName>,
+    pub(crate) storage_keys: StorageKeys,
 }
 
 /// The properties of a file that change with its content or its permissions.
@@ -31,6 +35,7 @@ type Stamp = Option<(u64, u64, i64, i64)>;
 /// The content of the files. All functions block.
 pub(crate) struct TlsFiles {
     pub(super) names: TlsFileNames,
+    pub(super) clients: Arc<CertifiedClients>,
     known: Mutex<KnownFiles>,
 }
 
@@ -64,35 +69,41 @@ impl TlsFileNames {
         let table = self.usage.table();
         let mut trust = ClientTrust { map: self.map.clone(), ..ClientTrust::default() };
         for path in &self.authorities {
-            trust.authorities.extend(read(table, "client-authorities", path, certificates)?);
+            trust.authorities.extend(read(self, "client-authorities", path, certificates)?);
         }
         for path in &self.revocation_lists {
-            trust.revoked.extend(read(table, "revocation-lists", path, revoked)?);
+            let parse = |bytes: &[u8]| RevocationList::parse_all(revocation_lists(bytes)?);
+            trust.lists.extend(read(self, "revocation-lists", path, parse)?);
         }
-        let chain = read(table, "certificate", &self.certificate, certificates)?;
-        let key = read(table, "key", &self.key, private_key).map_err(|why| {
+        let chain = read(self, "certificate", &self.certificate, certificates)?;
+        let key = read(self, "key", &self.key, private_key).map_err(|why| {
             match self.key == self.certificate {
                 true => format!("{why}. Append the key to that file, or set key in [{table}]"),
                 false => why,
             }
         })?;
-        TlsIdentity::new(chain, key, trust)
+        TlsIdentity::new(chain, key, Arc::new(trust))
             .map_err(|why| format!("cannot use the key {} of [{table}]: {why}", self.key.display()))
     }
 }
 
 fn read<T>(
-    table: &str,
+    names: &TlsFileNames,
     setting: &str,
     path: &Path,
     parse: fn(&[u8]) -> Result<T, String>,
 ) -> Result<T, String> {
+    let table = names.usage.table();
     let mut bytes = Vec::new();
     let read = File::open(path)
         .and_then(|file| file.take(CERTIFICATE_FILE_BYTES_MAX + 1).read_to_end(&mut bytes));
     let parsed = match read {
         Ok(length) if u64::try_from(length).is_ok_and(|it| it <= CERTIFICATE_FILE_BYTES_MAX) => {
-            parse(&bytes)
+            names
+                .storage_keys
+                .decrypted(bytes)
+                .map_err(|error| error.to_string())
+                .and_then(|clear| parse(&clear))
         }
         Ok(_) => Err(format!("it has more than {CERTIFICATE_FILE_BYTES_MAX} bytes")),
         Err(error) => Err(error.to_string()),
@@ -104,8 +115,9 @@ impl TlsFiles {
     /// Reads the files for the first time.
     pub(crate) fn open(names: TlsFileNames) -> Result<Self, String> {
         let (stamps, identity) = (names.stamps(), Arc::new(names.read()?));
-        let state = TransportState { first_end: identity.first_end(), faults: Vec::new() };
-        Ok(Self { names, known: Mutex::new(KnownFiles { stamps, identity, state }) })
+        let state = identity.state();
+        let clients = CertifiedClients::new(Arc::clone(&identity.trust));
+        Ok(Self { names, clients, known: Mutex::new(KnownFiles { stamps, identity, state }) })
     }
 
     /// Returns the newest content that could be used, and the state for the alarms.
@@ -117,8 +129,8 @@ impl TlsFiles {
             match self.names.read() {
                 Ok(identity) => {
                     tracing::info!("read the files of [{table}] again");
-                    known.state =
-                        TransportState { first_end: identity.first_end(), faults: Vec::new() };
+                    known.state = identity.state();
+                    self.clients.set_trust(Arc::clone(&identity.trust));
                     known.identity = Arc::new(identity);
                 }
                 Err(reason) => {

@@ -1,12 +1,21 @@
 //! Fuzzes the certificates and keys of users and of clients. A damaged certificate never names a user.
 
-use super::trust::{ClientTrust, Presented};
+use super::constraints;
+use super::known_time::CheckTime;
+use super::path::ChainLink;
+use super::revocation::RevocationList;
+use super::trust::ClientTrust;
+use crate::base::time::WallTime;
 use crate::fuzz::{Chance, FuzzTarget, run};
-use crate::service::auth::certificates::{certificates, host_key, parse, private_key, revoked};
+use crate::service::auth::certificates::{
+    certificates, host_key, parse, private_key, revocation_lists,
+};
 use base64::Engine;
-use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
-use rustls::pki_types::{CertificateDer, UnixTime};
-use std::time::Duration;
+use rcgen::{
+    BasicConstraints, CertificateParams, DnType, GeneralSubtree, IsCa, Issuer, KeyPair,
+    NameConstraints,
+};
+use rustls::pki_types::CertificateDer;
 
 #[test]
 fn certificate() {
@@ -17,6 +26,10 @@ fn certificate() {
             parameters.distinguished_name.push(DnType::CommonName, name);
             parameters.is_ca =
                 if is_ca { IsCa::Ca(BasicConstraints::Unconstrained) } else { IsCa::NoCa };
+            parameters.name_constraints = is_ca.then(|| NameConstraints {
+                permitted_subtrees: vec![GeneralSubtree::DnsName("example".to_owned())],
+                excluded_subtrees: vec![GeneralSubtree::Rfc822Name(".example".to_owned())],
+            });
             parameters
         });
     let trust = ClientTrust {
@@ -29,20 +42,30 @@ fn certificate() {
     let pem = format!(
         "Bag Attributes\r\n-----BEGIN CERTIFICATE-----\r\n{text}\r\n-----END CERTIFICATE-----"
     );
-    let algorithms = rustls::crypto::ring::default_provider().signature_verification_algorithms.all;
+    let list = rcgen::CertificateRevocationListParams {
+        this_update: rcgen::date_time_ymd(2026, 1, 1),
+        next_update: rcgen::date_time_ymd(2027, 1, 1),
+        crl_number: 1_u64.into(),
+        issuing_distribution_point: None,
+        revoked_certs: Vec::new(),
+        key_identifier_method: rcgen::KeyIdMethod::Sha256,
+    };
+    let list = list.signed_by(&issuer).unwrap();
+    let now = CheckTime { at: WallTime(1_800_000_000_000), is_last_known: false };
     let check = |input: &[u8], _: &mut Chance| {
-        let (client, now) = (
-            &CertificateDer::from(input),
-            UnixTime::since_unix_epoch(Duration::from_secs(1_800_000_000)),
-        );
-        if trust.user_of(&Presented { client, intermediates: &[], algorithms, now }).is_ok() {
+        if trust.accept(&[CertificateDer::from(input)], now).is_ok() {
             let signed = |der| parse(der).unwrap().tbs_certificate.as_ref().to_vec();
             assert!(clients.iter().any(|it| signed(it) == signed(input)));
         }
-        drop((revoked(input), host_key(input)));
+        if let Ok(link) = ChainLink::parse(input) {
+            drop(constraints::check(&link, &[&link]));
+        }
+        drop(revocation_lists(input).and_then(RevocationList::parse_all));
+        drop(host_key(input));
         certificates(input).is_ok() || private_key(input).is_ok()
     };
-    let corpus = [&clients[..], &[pem.into_bytes(), key.serialize_der()]].concat();
+    let corpus =
+        [&clients[..], &[pem.into_bytes(), key.serialize_der(), list.der().repeat(2)]].concat();
     let tokens = ["-----BEGIN ", "-----END ", "PRIVATE KEY-----", "X509 CRL-----", "\n", "\0"];
     run(&FuzzTarget {
         name: "certificate",

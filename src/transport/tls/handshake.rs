@@ -1,10 +1,14 @@
 //! The certificate of the server, and one handshake with it.
 
-use super::TlsUse;
+use super::known_time::CheckTime;
 use super::names::fingerprint;
-use super::trust::{ClientTrust, Presented, wall_time};
+use super::signatures::verify_ecdsa;
+use super::trust::{Acceptance, ClientTrust, wall_time};
+use super::{TlsUse, TlsVersion};
 use crate::base::time::WallTime;
+use crate::management::alarms::transports::TransportState;
 use crate::service::auth::certificates::parse;
+use ring::digest::{self, SHA256, SHA384, SHA512};
 use rustls::client::danger::HandshakeSignatureValid;
 use rustls::crypto::{CryptoProvider, verify_tls13_signature_with_raw_key};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, SubjectPublicKeyInfoDer, UnixTime};
@@ -24,14 +28,14 @@ const RECORD_BYTES_MAX: usize = 4096;
 /// The library signs with shorter keys of RSA than it verifies.
 const OWN_KEY_TYPES: &str =
     "RSA with 2048, 3072 or 4096 bits, ECDSA with P-256 or P-384, or Ed25519";
-const KEY_TYPES: &str = "RSA with 2048 to 8192 bits, ECDSA with P-256 or P-384, or Ed25519";
+const KEY_TYPES: &str = "RSA with 2048 to 8192 bits, ECDSA with P-256, P-384 or P-521, or Ed25519";
 
 /// The certificate and the key of an endpoint, and the clients that it trusts.
 #[derive(Debug)]
 pub(in crate::transport) struct TlsIdentity {
     provider: Arc<CryptoProvider>,
     key: Arc<CertifiedKey>,
-    trust: ClientTrust,
+    pub(super) trust: Arc<ClientTrust>,
 }
 
 impl TlsIdentity {
@@ -42,7 +46,7 @@ impl TlsIdentity {
     pub(in crate::transport) fn new(
         mut chain: Vec<CertificateDer<'static>>,
         key: PrivateKeyDer<'static>,
-        trust: ClientTrust,
+        trust: Arc<ClientTrust>,
     ) -> Result<Self, String> {
         let provider = Arc::new(rustls::crypto::ring::default_provider());
         let key = provider
@@ -73,8 +77,18 @@ impl TlsIdentity {
         Ok(Self { provider, key: Arc::new(CertifiedKey::new(chain, key)), trust })
     }
 
+    /// Returns the state for the alarms. This verifies the revocation lists.
+    pub(in crate::transport) fn state(&self) -> TransportState {
+        TransportState {
+            first_end: self.first_end(),
+            faults: Vec::new(),
+            first_list_end: self.trust.first_list_end(),
+            list_faults: self.trust.list_faults(),
+        }
+    }
+
     /// Returns the end and the subject of the certificate that expires first. One that has been renewed does not count.
-    pub(in crate::transport) fn first_end(&self) -> Option<(WallTime, String)> {
+    fn first_end(&self) -> Option<(WallTime, String)> {
         let ends = |all: &[CertificateDer<'_>]| {
             let ends = all
                 .iter()
@@ -97,22 +111,41 @@ impl TlsIdentity {
 #[derive(Debug)]
 pub(super) struct Handshake {
     usage: TlsUse,
-    identity: Arc<TlsIdentity>,
+    version_min: TlsVersion,
+    now: CheckTime,
+    pub(super) identity: Arc<TlsIdentity>,
     /// The subject and the fingerprint of its certificate.
     pub(super) certificate: OnceLock<(String, String)>,
     /// The user, or the reason why the certificate is refused. The user counts only after the whole handshake.
-    pub(super) verdict: OnceLock<Result<String, String>>,
+    pub(super) verdict: OnceLock<Result<Acceptance, String>>,
 }
 
 impl Handshake {
-    pub(super) fn new(identity: Arc<TlsIdentity>, usage: TlsUse) -> Arc<Self> {
-        Arc::new(Self { usage, identity, certificate: OnceLock::new(), verdict: OnceLock::new() })
+    pub(super) fn new(
+        identity: Arc<TlsIdentity>,
+        usage: TlsUse,
+        version_min: TlsVersion,
+        now: CheckTime,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            usage,
+            version_min,
+            now,
+            identity,
+            certificate: OnceLock::new(),
+            verdict: OnceLock::new(),
+        })
     }
 
-    /// Returns the settings for TLS 1.3 and 1.2. There is no resumption, so that each connection is checked, and no early data.
+    /// Returns the settings of the library. There is no resumption, so that each connection is checked, and no early data.
     pub(super) fn config(self: &Arc<Self>) -> Result<Arc<ServerConfig>, Error> {
+        let only_newest = [&rustls::version::TLS13];
+        let versions = match self.version_min {
+            TlsVersion::Tls12 => rustls::ALL_VERSIONS,
+            TlsVersion::Tls13 => only_newest.as_slice(),
+        };
         let mut config = ServerConfig::builder_with_provider(Arc::clone(&self.identity.provider))
-            .with_safe_default_protocol_versions()?
+            .with_protocol_versions(versions)?
             .with_client_cert_verifier(Arc::<Self>::clone(self))
             .with_cert_resolver(Arc::new(SingleCertAndKey::from(Arc::clone(&self.identity.key))));
         (config.session_storage, config.send_tls13_tickets) =
@@ -124,6 +157,11 @@ impl Handshake {
             }
         }
         Ok(Arc::new(config))
+    }
+
+    /// Returns whether the handshake goes on as if the client had sent no certificate.
+    fn ignores_certificate(&self) -> bool {
+        matches!(self.verdict.get(), Some(Err(_)))
     }
 
     /// Returns the reason for a failure in words.
@@ -148,6 +186,9 @@ impl Handshake {
                 "the client has ended the handshake, probably because it refuses this server's certificate".to_owned()
             }
             Some(Error::InvalidMessage(why)) => format!("the client does not speak TLS: it may expect SSH or plain HTTP on this port ({why:?})"),
+            Some(Error::PeerIncompatible(why)) if self.version_min == TlsVersion::Tls13 => {
+                format!("the client needs TLS 1.3 because of tls-version-min, and must support this server's type of key ({why:?})")
+            }
             Some(Error::PeerIncompatible(why)) => {
                 format!("the client needs TLS 1.2 or 1.3, with ECDHE and AES-GCM or ChaCha20, and must support this server's type of key ({why:?})")
             }
@@ -171,9 +212,22 @@ fn public_key<'a>(
         .into())
 }
 
+/// Checks a signature of ECDSA in the handshake. The library lacks P-521 and SHA-512.
+fn check_ecdsa(
+    client: &[u8],
+    hash: &'static digest::Algorithm,
+    message: &[u8],
+    signed: &DigitallySignedStruct,
+) -> Result<HandshakeSignatureValid, Error> {
+    let client = parse(client).or(Err(CertificateError::BadEncoding))?;
+    verify_ecdsa(client.public_key(), hash, message, signed.signature())
+        .or(Err(CertificateError::BadSignature))?;
+    Ok(HandshakeSignatureValid::assertion())
+}
+
 impl ClientCertVerifier for Handshake {
     fn offer_client_auth(&self) -> bool {
-        let ClientTrust { authorities, pinned, .. } = &self.identity.trust;
+        let ClientTrust { authorities, pinned, .. } = &*self.identity.trust;
         self.client_auth_mandatory() || !authorities.is_empty() || !pinned.is_empty()
     }
 
@@ -190,7 +244,7 @@ impl ClientCertVerifier for Handshake {
         &self,
         client: &CertificateDer<'_>,
         intermediates: &[CertificateDer<'_>],
-        now: UnixTime,
+        _: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
         self.certificate.get_or_init(|| {
             (
@@ -198,11 +252,20 @@ impl ClientCertVerifier for Handshake {
                 fingerprint(client),
             )
         });
-        let algorithms = self.identity.provider.signature_verification_algorithms.all;
-        let user =
-            self.identity.trust.user_of(&Presented { client, intermediates, algorithms, now });
-        self.verdict.get_or_init(|| user.clone().map_err(|(_, reason)| reason));
-        user.map(|_| ClientCertVerified::assertion()).map_err(|(error, _)| error.into())
+        let mut chain = vec![client.clone()];
+        chain.extend(intermediates.iter().cloned());
+        let verdict = self.identity.trust.accept(&chain, self.now);
+        self.verdict.get_or_init(|| verdict.clone().map_err(|(_, reason)| reason));
+
+        match verdict {
+            Err((error, _))
+                if self.client_auth_mandatory() || error == CertificateError::Revoked =>
+            {
+                Err(error.into())
+            }
+            // A browser may send a certificate that is meant for other servers. It names no user, but a password can.
+            _ => Ok(ClientCertVerified::assertion()),
+        }
     }
 
     fn verify_tls12_signature(
@@ -211,6 +274,21 @@ impl ClientCertVerifier for Handshake {
         client: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
+        // In TLS 1.2, these schemes name only the digest, and not the curve.
+        match signed.scheme {
+            _ if self.ignores_certificate() => return Ok(HandshakeSignatureValid::assertion()),
+            SignatureScheme::ECDSA_NISTP256_SHA256 => {
+                return check_ecdsa(client, &SHA256, message, signed);
+            }
+            SignatureScheme::ECDSA_NISTP384_SHA384 => {
+                return check_ecdsa(client, &SHA384, message, signed);
+            }
+            SignatureScheme::ECDSA_NISTP521_SHA512 => {
+                return check_ecdsa(client, &SHA512, message, signed);
+            }
+            _ => {}
+        }
+
         let key = public_key(client)?;
         let key =
             webpki::RawPublicKeyEntity::try_from(&key).or(Err(CertificateError::BadEncoding))?;
@@ -232,6 +310,12 @@ impl ClientCertVerifier for Handshake {
         client: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
+        if self.ignores_certificate() {
+            return Ok(HandshakeSignatureValid::assertion());
+        }
+        if signed.scheme == SignatureScheme::ECDSA_NISTP521_SHA512 {
+            return check_ecdsa(client, &SHA512, message, signed);
+        }
         verify_tls13_signature_with_raw_key(
             message,
             &public_key(client)?,
@@ -241,6 +325,9 @@ impl ClientCertVerifier for Handshake {
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.identity.provider.signature_verification_algorithms.supported_schemes()
+        let mut schemes =
+            self.identity.provider.signature_verification_algorithms.supported_schemes();
+        schemes.push(SignatureScheme::ECDSA_NISTP521_SHA512);
+        schemes
     }
 }

@@ -1,17 +1,24 @@
 //! TLS for NETCONF (RFC 7589) and for HTTP: the listeners and calls of the settings.
 
+pub(super) mod clients;
 pub(crate) mod connection;
+mod constraints;
 pub(crate) mod files;
 #[cfg(test)]
 mod fuzz;
 pub(super) mod handshake;
+pub(crate) mod known_time;
 pub(crate) mod names;
+mod path;
+pub(super) mod revocation;
 mod self_signed;
+mod signatures;
 pub(super) mod trust;
 
 use self::connection::{IdentitySource, TlsContext};
 use self::files::{TlsFileNames, TlsFiles};
-use super::call_home::{HomeCall, IsCaller};
+use super::call_home::{HomeCall, HomeCaller};
+use super::device::NetworkDevice;
 use super::listener::{BACKLOG, Surroundings, bind};
 use crate::management::alarms::transports::TransportSource;
 use crate::runtime::connection::Service;
@@ -19,14 +26,25 @@ use crate::runtime::shutdown::Shutdown;
 use crate::runtime::tasks;
 use crate::service::SessionService;
 use anyhow::Context;
+use serde::Deserialize;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpSocket;
 use tokio::time::timeout;
 
-/// The time between two looks at the files, for the alarms. Each handshake looks too.
-const LOOK_PAUSE: Duration = Duration::from_secs(1);
+/// The time between two looks at the files, for the alarms and open sessions. Each handshake looks too.
+const LOOK_PAUSE: Duration = Duration::from_millis(500);
+
+/// A version of TLS.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
+pub(crate) enum TlsVersion {
+    #[default]
+    #[serde(rename = "1.2")]
+    Tls12,
+    #[serde(rename = "1.3")]
+    Tls13,
+}
 
 /// The protocol inside of TLS.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -57,16 +75,20 @@ impl ReservedTls {
     ///
     /// # Errors
     /// If a file cannot be used, or an address is in use.
-    pub(crate) fn reserve(names: TlsFileNames, listen: &[SocketAddr]) -> anyhow::Result<Self> {
+    pub(crate) fn reserve(
+        names: TlsFileNames,
+        listen: &[SocketAddr],
+        device: &NetworkDevice,
+    ) -> anyhow::Result<Self> {
         let name = names.usage.name();
         if names.is_created() {
-            self_signed::create(&names.certificate, listen)
+            self_signed::create(&names.certificate, listen, &names.storage_keys)
                 .with_context(|| format!("cannot create {}", names.certificate.display()))?;
         }
         let files = Arc::new(TlsFiles::open(names).map_err(anyhow::Error::msg)?);
         let reserve = |&address| {
             Ok((
-                bind(address, listen)
+                bind(address, listen, device)
                     .with_context(|| format!("cannot listen for {name} on {address}"))?,
                 address,
             ))
@@ -83,7 +105,7 @@ impl ReservedTls {
         self,
         context: TlsContext<S>,
         sessions: SessionService,
-        (managers, is_caller): (Vec<String>, IsCaller),
+        (managers, caller): (Vec<String>, HomeCaller),
         mut shutdown: Shutdown,
     ) -> anyhow::Result<impl Future<Output = ()> + use<S>> {
         let (Self { files, sockets }, mut listeners) = (self, Vec::new());
@@ -104,13 +126,19 @@ impl ReservedTls {
             };
             let protocol = context.for_endpoint(IdentitySource::Files(Arc::clone(&files)), None);
             listeners.into_iter().for_each(|it| around.spawn_listener(it, Arc::clone(&protocol)));
-            managers.into_iter().for_each(|it| {
-                HomeCall::spawn(it, Arc::clone(&protocol), Arc::clone(&is_caller), &around)
-            });
+            managers
+                .into_iter()
+                .for_each(|it| HomeCall::spawn(it, Arc::clone(&protocol), caller.clone(), &around));
             drop(around);
             while !shutdown.is_requested() {
                 let files = Arc::clone(&files);
-                if let Ok((_, state)) = tokio::task::spawn_blocking(move || files.current()).await {
+                let now = context.time.now();
+                let look = move || {
+                    let (_, state) = files.current();
+                    files.clients.review(now);
+                    state
+                };
+                if let Ok(state) = tokio::task::spawn_blocking(look).await {
                     sessions.report_transport(TransportSource::Files(table), state);
                 }
                 timeout(LOOK_PAUSE, shutdown.requested()).await.unwrap_or_default();

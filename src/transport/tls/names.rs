@@ -2,10 +2,11 @@
 
 use serde::Deserialize;
 use sha2::Digest;
+use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
 use std::str::FromStr;
 use x509_parser::asn1_rs::{Any, Tag};
-use x509_parser::prelude::{GeneralName, X509Certificate};
+use x509_parser::prelude::{GeneralName, X509Certificate, X509Name};
 
 /// Bytes of the name of a user.
 const NAME_BYTES_MAX: usize = 256;
@@ -145,7 +146,7 @@ fn name_in(certificate: &X509Certificate<'_>, map_type: MapType) -> Option<Strin
 }
 
 /// Converts each form of a `DirectoryString` (RFC 5280, 4.1.2.4) to UTF-8 (RFC 7407, 4.1).
-fn directory_string(value: &Any<'_>) -> Option<String> {
+pub(super) fn directory_string(value: &Any<'_>) -> Option<String> {
     let bytes_per_character = match value.tag() {
         Tag::Utf8String | Tag::PrintableString | Tag::Ia5String | Tag::NumericString => {
             return String::from_utf8(value.data.to_vec()).ok();
@@ -162,4 +163,32 @@ fn directory_string(value: &Any<'_>) -> Option<String> {
         char::from_u32(number).filter(|_| bytes.len() == bytes_per_character)
     };
     value.data.chunks(bytes_per_character).map(character).collect()
+}
+
+/// A distinguished name without the differences that do not count: the types of its strings, the case of
+/// ASCII letters, and extra spaces (RFC 5280, 7.1).
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct ComparableName(Vec<BTreeSet<[Vec<u8>; 2]>>);
+
+impl ComparableName {
+    pub(super) fn of(name: &X509Name<'_>) -> Self {
+        let comparable = |value: &Any<'_>| match directory_string(value) {
+            Some(text) => Vec::from_iter(text.split_ascii_whitespace())
+                .join(" ")
+                .to_ascii_lowercase()
+                .into_bytes(),
+            None => value.data.to_vec(),
+        };
+        let parts = name.iter_rdn().map(|part| {
+            BTreeSet::from_iter(part.iter().map(|attribute| {
+                [attribute.attr_type().as_bytes().to_vec(), comparable(attribute.attr_value())]
+            }))
+        });
+        Self(parts.collect())
+    }
+
+    /// Returns whether this name is `base`, or below it.
+    pub(super) fn is_within(&self, base: &Self) -> bool {
+        self.0.starts_with(&base.0)
+    }
 }

@@ -3,21 +3,31 @@
 use super::names::fingerprint;
 use crate::runtime::host;
 use crate::runtime::plain_files::PlainFiles;
+use crate::runtime::storage_keys::StorageKeys;
 use anyhow::Context;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use nix::ifaddrs::getifaddrs;
 use rcgen::{CertificateParams, DnType, ExtendedKeyUsagePurpose, KeyPair};
 use std::collections::BTreeSet;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
 
+/// A router can have thousands of addresses, and clients refuse a very long certificate.
+const ADDRESSES_MAX: usize = 256;
+
 /// Writes a key and its certificate to `path`, and the certificate alone beside it. It never expires, because the clock of
 /// a new device is often wrong.
-pub(super) fn create(path: &Path, listen: &[SocketAddr]) -> anyhow::Result<()> {
+pub(super) fn create(
+    path: &Path,
+    listen: &[SocketAddr],
+    storage_keys: &StorageKeys,
+) -> anyhow::Result<()> {
     let addresses = listen
         .iter()
         .map(SocketAddr::ip)
+        .chain(own_addresses())
         .filter(|it| !it.is_unspecified())
         .map(|it| it.to_string());
     let names = BTreeSet::from_iter(
@@ -50,10 +60,26 @@ pub(super) fn create(path: &Path, listen: &[SocketAddr]) -> anyhow::Result<()> {
     }
     std::fs::write(beside, &public)?;
     let both = public + &pem("PRIVATE KEY", key.serialized_der());
-    PlainFiles(directory.to_owned())
-        .replace([name, &format!("{name}.tmp")], |file| file.write_all(both.as_bytes()))?;
+    PlainFiles(directory.to_owned()).replace([name, &format!("{name}.tmp")], |file| {
+        storage_keys.write(&path, file, |out| out.write_all(both.as_bytes()))
+    })?;
     tracing::info!(path = %path.display(), fingerprint = fingerprint(certificate.der()), "created a self-signed certificate");
     Ok(())
+}
+
+/// Returns the addresses of all interfaces of this machine.
+fn own_addresses() -> impl Iterator<Item = IpAddr> {
+    let interfaces = getifaddrs().inspect_err(|error| {
+        tracing::warn!(%error, "the certificate cannot name the addresses of this machine");
+    });
+    let addresses = interfaces.into_iter().flatten().filter_map(|interface| {
+        let address = interface.address?;
+        match address.as_sockaddr_in() {
+            Some(ipv4) => Some(IpAddr::V4(ipv4.ip())),
+            None => Some(IpAddr::V6(address.as_sockaddr_in6()?.ip())),
+        }
+    });
+    addresses.take(ADDRESSES_MAX)
 }
 
 fn is_ours(der: &rustls::pki_types::CertificateDer<'_>) -> bool {

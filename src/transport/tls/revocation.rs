@@ -1,0 +1,138 @@
+//! Lists of revoked certificates (RFC 5280, 5).
+
+use super::names::ComparableName;
+use super::signatures::{SignatureFault, oid_name, verify};
+use super::trust::wall_time;
+use crate::base::time::WallTime;
+use std::collections::BTreeSet;
+use std::sync::OnceLock;
+use x509_parser::oid_registry::OID_X509_EXT_DELTA_CRL_INDICATOR;
+use x509_parser::prelude::{
+    CertificateRevocationList, FromDer, ParsedExtension, ReasonCode, X509Certificate, X509Extension,
+};
+
+/// One list of one authority.
+#[derive(Debug)]
+pub(in crate::transport) struct RevocationList {
+    der: Vec<u8>,
+    pub(super) issuer: ComparableName,
+    pub(super) issuer_text: String,
+    /// The time by which its issuer makes the next list.
+    pub(super) end: WallTime,
+    /// The identifier of the key that it claims to be signed with.
+    key_id: Option<Vec<u8>>,
+    serials: BTreeSet<Vec<u8>>,
+    /// A critical extension that may change its meaning.
+    unknown_extension: Option<String>,
+    /// The key that has proved to have signed it. A list can be too long to verify for each client.
+    signer: OnceLock<Vec<u8>>,
+}
+
+impl RevocationList {
+    /// Parses lists in DER.
+    pub(in crate::transport) fn parse_all(lists: Vec<Vec<u8>>) -> Result<Vec<Self>, String> {
+        lists.iter().map(|der| Self::parse(der)).collect()
+    }
+
+    fn parse(der: &[u8]) -> Result<Self, String> {
+        let (_, list) = CertificateRevocationList::from_der(der)
+            .map_err(|error| format!("it is no revocation list: {error}"))?;
+        let revoked = list.iter_revoked_certificates().filter(|entry| {
+            entry.reason_code().is_none_or(|(_, reason)| reason != ReasonCode::RemoveFromCRL)
+        });
+        let of_entries = list.iter_revoked_certificates().flat_map(|entry| entry.extensions());
+        let unknown = list
+            .extensions()
+            .iter()
+            .chain(of_entries)
+            .find(|extension| extension.critical && !is_known(extension));
+
+        Ok(Self {
+            der: der.to_vec(),
+            issuer: ComparableName::of(list.issuer()),
+            issuer_text: list.issuer().to_string(),
+            end: list.next_update().map_or(WallTime(u64::MAX), wall_time),
+            key_id: signing_key_id(list.extensions()).map(<[u8]>::to_vec),
+            serials: revoked.map(|entry| entry.serial().to_bytes_be()).collect(),
+            unknown_extension: unknown.map(|extension| oid_name(&extension.oid)),
+            signer: OnceLock::new(),
+        })
+    }
+
+    /// Returns whether the list has the serial number of a certificate of its issuer.
+    pub(super) fn names(&self, certificate: &X509Certificate<'_>) -> bool {
+        self.serials.contains(&certificate.serial.to_bytes_be())
+    }
+
+    /// Returns whether the list claims to come from this authority, and not from another key with its name.
+    pub(super) fn claims(&self, authority: &X509Certificate<'_>) -> bool {
+        self.issuer == ComparableName::of(authority.subject())
+            && may_have_key(authority, self.key_id.as_deref())
+    }
+
+    /// Checks that one of these authorities has signed the list. Without any, there is nothing to check.
+    pub(super) fn check(&self, authorities: &[&X509Certificate<'_>]) -> Result<(), String> {
+        let mut authorities = authorities.to_vec();
+        authorities.sort_by_key(|authority| !self.is_known_signer(authority));
+
+        let mut result = Ok(());
+        for authority in authorities {
+            let Err(why) = self.check_signer(authority) else { return Ok(()) };
+            result = result.and(Err(why));
+        }
+        result.map_err(|why| format!("the revocation list of {} {why}", self.issuer_text))
+    }
+
+    fn is_known_signer(&self, authority: &X509Certificate<'_>) -> bool {
+        self.signer.get().is_some_and(|key| key.as_slice() == authority.public_key().raw)
+    }
+
+    fn check_signer(&self, authority: &X509Certificate<'_>) -> Result<(), String> {
+        if !self.is_known_signer(authority) {
+            verify(&self.der, authority.public_key()).map_err(|fault| match fault {
+                SignatureFault::Wrong => "has a wrong signature".to_owned(),
+                SignatureFault::Unsupported(what) => {
+                    format!("is signed with {what}, which is not supported")
+                }
+            })?;
+            self.signer.get_or_init(|| authority.public_key().raw.to_vec());
+        }
+
+        if !authority
+            .key_usage()
+            .is_ok_and(|usage| usage.is_none_or(|usage| usage.value.crl_sign()))
+        {
+            return Err("is signed by an authority whose key usage lacks cRLSign".to_owned());
+        }
+        match &self.unknown_extension {
+            Some(name) => Err(format!("has the critical extension {name}, which is not supported")),
+            None => Ok(()),
+        }
+    }
+}
+
+/// Lists for a part of the certificates and delta lists need no special care, because all lists count together.
+fn is_known(extension: &X509Extension<'_>) -> bool {
+    extension.oid == OID_X509_EXT_DELTA_CRL_INDICATOR
+        || matches!(
+            extension.parsed_extension(),
+            ParsedExtension::IssuingDistributionPoint(_)
+                | ParsedExtension::AuthorityKeyIdentifier(_)
+        )
+}
+
+/// Returns the identifier of the key that a certificate or a list claims to be signed with.
+pub(super) fn signing_key_id<'a>(extensions: &'a [X509Extension<'_>]) -> Option<&'a [u8]> {
+    extensions.iter().find_map(|extension| match extension.parsed_extension() {
+        ParsedExtension::AuthorityKeyIdentifier(id) => Some(id.key_identifier.as_ref()?.0),
+        _ => None,
+    })
+}
+
+/// Returns false if an authority states that its key has another identifier.
+pub(super) fn may_have_key(authority: &X509Certificate<'_>, key_id: Option<&[u8]>) -> bool {
+    authority.extensions().iter().all(|extension| match extension.parsed_extension() {
+        ParsedExtension::SubjectKeyIdentifier(own) => key_id.is_none_or(|wanted| wanted == own.0),
+        _ => true,
+    })
+}

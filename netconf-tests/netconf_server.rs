@@ -407,3 +407,80 @@ fn a_call_leaves_a_manager_that_stays_silent_or_hangs_up() {
     }
     assert!(agent.log().contains("stays silent"));
 }
+
+/// Returns the truststore with the output of a command as its anchor.
+fn anchor(files: &Certificates, command: &str) -> String {
+    let data = files.run(&format!("{command} | base64 -w0"));
+    top(&format!(
+        "truststore{{certificate-bags{{certificate-bag{{name=managers certificate{{name=ca cert-data={data}}}}}}}}}"
+    ))
+}
+
+#[test]
+fn a_list_beside_its_anchor_ends_sessions_also_without_their_listener() {
+    let (agent, files) = start();
+    let address = free_address();
+    // The data after this certificate are no list.
+    set(
+        &agent,
+        &anchor(&files, "openssl x509 -in ca.crt -addtrust clientAuth | grep -v - | base64 -d"),
+    );
+    set(&agent, &listener(&address, TLS));
+    await_listener(&address);
+    let [mut ann, mut bob] = ["ann", "bob"].map(|name| {
+        files.issue(name, "ca", "", "");
+        files.session(&address, name)
+    });
+    let boss = files.session(&address, "boss");
+
+    files.revoke("ann");
+    agent
+        .session()
+        .edit("running", &anchor(&files, "(cat ca.crt; head -2 ca.crl)"))
+        .fails_with("invalid-value");
+    set(&agent, &anchor(&files, "openssl crl2pkcs7 -in ca.crl -certfile ca.crt -outform DER"));
+    ann.wire.closes();
+    files.check(&agent, &address, "-cert ann.pem => is revoked");
+
+    set(&agent, &top("netconf-server@delete"));
+    eventually("the listener closes", || TcpStream::connect(&address).err());
+    bob.read("running");
+    files.revoke("bob");
+    set(&agent, &anchor(&files, "cat ca.crt ca.crl"));
+    bob.wire.closes();
+    boss.close();
+}
+
+#[test]
+fn a_session_ends_when_its_certificate_names_another_user_but_can_confirm_its_own_change() {
+    let (agent, files) = start();
+    let address = free_address();
+    set(&agent, &listener(&address, TLS));
+    await_listener(&address);
+    let mut other = files.session(&address, "boss");
+    let mut author = files.session(&address, "boss");
+
+    let renamed = TLS.replace("map:common-name", "map:specified name=ann");
+    author.edit("candidate", &listener(&address, &renamed)).ok();
+    author.ok("<commit><confirmed/></commit>");
+    other.wire.closes();
+    author.ok("<commit/>");
+}
+
+#[test]
+fn endpoints_have_the_algorithms_and_the_device_of_the_settings() {
+    let mut settings = configurable();
+    settings.file += "[ssh]\nhost-key-algorithms = ['ssh-ed25519']\n[tls]\ntls-version-min = '1.3'\ndevice = 'lo'\n";
+    let agent = Agent::start_with(settings);
+    let files = Certificates::new();
+    let address = free_address();
+    set(&agent, &stores(&files, KEY, CERTIFICATE));
+
+    set(&agent, &listener(&address, TLS));
+    await_listener(&address);
+    files.check(&agent, &address, "-cert boss.pem -tls1_2 => needs TLS 1.3");
+    assert!(files.run(&format!("ss -Htln src {address}")).contains("%lo"));
+
+    set(&agent, &listener(&free_address(), SSH));
+    await_alarm(&agent, "transport-failed", "*no host key has one of*\n*");
+}

@@ -1,5 +1,6 @@
 //! Call home (RFC 8071): this node opens the TCP connection, and then is the server of SSH or TLS as usual.
 
+use super::device::NetworkDevice;
 use super::listener::{Protocol, Surroundings};
 use super::stream::Stream;
 use crate::base::limits::{CALL_HOME_CONNECT_S, CALL_HOME_PAUSE_S_MAX};
@@ -9,7 +10,6 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
@@ -23,6 +23,13 @@ const FIRST_PAUSE: Duration = Duration::from_secs(1);
 
 /// Returns whether this node is the one that calls. A manager must see a cluster as one device.
 pub(crate) type IsCaller = Arc<dyn Fn() -> bool + Send + Sync>;
+
+/// The conditions of all calls of this node.
+#[derive(Clone)]
+pub(crate) struct HomeCaller {
+    pub(crate) has_turn: IsCaller,
+    pub(crate) device: NetworkDevice,
+}
 
 /// The way to one manager.
 pub(super) struct CallPlan {
@@ -69,7 +76,7 @@ impl CallPlan {
 /// The calls to one manager. They end when `plan` has no sender.
 pub(super) struct HomeCall {
     pub(super) plan: watch::Receiver<Arc<CallPlan>>,
-    pub(super) is_caller: IsCaller,
+    pub(super) caller: HomeCaller,
     pub(super) around: Surroundings,
 }
 
@@ -78,7 +85,7 @@ impl HomeCall {
     pub(super) fn spawn(
         manager: String,
         protocol: Arc<dyn Protocol>,
-        is_caller: IsCaller,
+        caller: HomeCaller,
         around: &Surroundings,
     ) {
         let (endpoints, connect_timeout) =
@@ -91,7 +98,7 @@ impl HomeCall {
             attempts_max: 1,
         };
         let (constant, plan) = watch::channel(Arc::new(plan));
-        let calls = Self { plan, is_caller, around: around.clone() }.run();
+        let calls = Self { plan, caller, around: around.clone() }.run();
         around.tasks.spawn(async move { (calls.await, constant).0 });
     }
 
@@ -110,11 +117,11 @@ impl HomeCall {
             let dial = async {
                 sleep(wait.unwrap_or_default()).await;
                 // A new leader calls at once.
-                if timeout(pause, becomes_caller(&self.is_caller, false)).await.is_ok() {
+                if timeout(pause, becomes_caller(&self.caller.has_turn, false)).await.is_ok() {
                     pause = Duration::ZERO;
                 }
-                becomes_caller(&self.is_caller, true).await;
-                timeout(plan.connect_timeout, TcpStream::connect(manager)).await?
+                becomes_caller(&self.caller.has_turn, true).await;
+                timeout(plan.connect_timeout, self.caller.device.connect(manager)).await?
             };
             let dialled = tokio::select! {
                 biased;
@@ -163,8 +170,8 @@ impl HomeCall {
             served.ok_or_else(|| io::Error::other("there are too many connections"))?;
         tracing::info!(manager, "called home");
         let loses_turn = async {
-            while (self.is_caller)() {
-                becomes_caller(&self.is_caller, false).await;
+            while (self.caller.has_turn)() {
+                becomes_caller(&self.caller.has_turn, false).await;
                 // The request that has moved the leadership still gets its reply.
                 sleep(FIRST_PAUSE).await;
             }

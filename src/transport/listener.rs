@@ -1,5 +1,6 @@
 //! Listens for TCP connections, and gives them to SSH or TLS.
 
+use super::device::NetworkDevice;
 use super::stream::Stream;
 use crate::admission::connections::Listener;
 use crate::runtime::admission::AdmissionControl;
@@ -31,17 +32,18 @@ pub(super) trait Protocol: Send + Sync {
 }
 
 /// Reserves one of `all` addresses.
-pub(super) fn bind(address: SocketAddr, all: &[SocketAddr]) -> io::Result<TcpSocket> {
+pub(crate) fn bind(
+    address: SocketAddr,
+    all: &[SocketAddr],
+    device: &NetworkDevice,
+) -> io::Result<TcpSocket> {
+    let socket = device.socket(address)?;
     let shares_port = |other: &SocketAddr| other.is_ipv4() && other.port() == address.port();
-    if address.is_ipv4() || !all.iter().any(shares_port) {
-        return crate::runtime::connection::bind(address);
+    if address.is_ipv6() && all.iter().any(shares_port) {
+        // `[::]` would also occupy the port for IPv4.
+        rustix::net::sockopt::set_ipv6_v6only(&socket, true)?;
     }
-    // `[::]` would also occupy the port for IPv4.
-    let socket = TcpSocket::new_v6()?;
-    rustix::net::sockopt::set_ipv6_v6only(&socket, true)?;
-    socket.set_reuseaddr(true)?;
-    socket.bind(address)?;
-    Ok(socket)
+    crate::runtime::connection::bind_socket(socket, address)
 }
 
 /// The things that all listeners and calls of a server need.

@@ -2,8 +2,10 @@
 
 pub(crate) mod call_home;
 pub(crate) mod configured;
+pub(crate) mod device;
 pub(crate) mod listener;
 pub(crate) mod ssh;
 mod stream;
+pub(crate) mod syslog;
 pub(crate) mod tls;
 pub(crate) mod unix;

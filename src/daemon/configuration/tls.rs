@@ -1,9 +1,11 @@
 //! The settings under `[tls]` and `[http]`.
 
 use super::value::ListenList;
-use crate::transport::tls::TlsUse;
+use crate::runtime::storage_keys::StorageKeys;
+use crate::transport::device::NetworkDevice;
 use crate::transport::tls::files::TlsFileNames;
 use crate::transport::tls::names::{CertToName, MapType};
+use crate::transport::tls::{TlsUse, TlsVersion};
 use serde::Deserialize;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
@@ -30,6 +32,10 @@ pub(super) struct TlsTable {
     revocation_lists: Option<Paths>,
     #[serde(default)]
     cert_to_name: Vec<CertToName>,
+    #[serde(default)]
+    pub(super) tls_version_min: TlsVersion,
+    #[serde(default)]
+    pub(super) device: NetworkDevice,
 }
 
 #[derive(Debug, Deserialize)]
@@ -111,6 +117,7 @@ impl TlsTable {
             authorities,
             revocation_lists: list(self.revocation_lists),
             map: self.cert_to_name,
+            storage_keys: StorageKeys::default(),
         };
         let listen =
             self.listen.map_or(vec![(Ipv4Addr::UNSPECIFIED, DEFAULT_PORT).into()], |it| it.0);

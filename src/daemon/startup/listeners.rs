@@ -17,16 +17,16 @@ use crate::runtime::handle::AgentHandle;
 use crate::runtime::shutdown::Shutdown;
 use crate::service::auth::accounts::Accounts;
 use crate::service::auth::host_keys;
-use crate::service::auth::system_users::SystemUsers;
 use crate::service::computations::Computations;
 use crate::service::device::logins::DeviceLogins;
 use crate::service::{ReadPolicy, SessionLimits, SessionService};
-use crate::transport::call_home::IsCaller;
+use crate::transport::call_home::HomeCaller;
 use crate::transport::configured::ConfiguredEndpoints;
 use crate::transport::ssh::{ReservedSsh, SshServer, SshSettings};
 use crate::transport::tls::ReservedTls;
 use crate::transport::tls::connection::TlsContext;
 use crate::transport::tls::files::TlsFiles;
+use crate::transport::tls::known_time::LastKnownTime;
 use crate::transport::unix::UnixServer;
 use anyhow::Context;
 use std::net::{SocketAddr, TcpListener};
@@ -67,6 +67,7 @@ pub(crate) fn sessions(
     let service = SessionService::new(agent, server, limits, computations, shutdown);
     Ok(service
         .with_stores(stores::startup(settings), stores::url_files(settings)?)
+        .with_trusted_proxies(&settings.audit.trusted_proxies)
         .with_key_leafs(key_leafs))
 }
 
@@ -123,14 +124,24 @@ pub(crate) fn reserve_remote(settings: &Settings) -> anyhow::Result<ReservedRemo
     } else {
         Vec::new()
     };
-    let [tls, http] = [&settings.tls, &settings.http].map(|it| {
-        it.as_ref().map(|it| ReservedTls::reserve(it.files.clone(), &it.listen)).transpose()
-    });
+    let devices = &settings.transports.devices;
+    let [tls, http] =
+        [(&settings.tls, &devices.tls), (&settings.http, &devices.http)].map(|(table, device)| {
+            table
+                .as_ref()
+                .map(|it| ReservedTls::reserve(it.files.clone(), &it.listen, device))
+                .transpose()
+        });
+    let ssh = ssh.map(ReservedSsh::reserve).transpose()?;
+    // The keys of a cluster are not known yet.
+    if settings.ssh.has_own_keys || settings.cluster.listen.is_none() {
+        ssh.iter().try_for_each(ReservedSsh::check_algorithms)?;
+    }
     Ok(ReservedRemote {
-        ssh: ssh.map(ReservedSsh::reserve).transpose()?,
+        ssh,
         tls: tls?,
         http: http?,
-        accounts: Arc::new(Accounts::new(users)),
+        accounts: Arc::new(Accounts::new(users).with_policy(settings.logins.clone())?),
     })
 }
 
@@ -156,7 +167,14 @@ pub(crate) fn open_remote(
     admission: AdmissionControl,
 ) -> anyhow::Result<(Option<SocketAddr>, impl Future<Output = ()> + use<>)> {
     let (service, may_lead) = (sessions.clone(), settings.cluster.leads);
-    let leads: IsCaller = Arc::new(move || may_lead && service.cluster().role == "leader");
+    let choices = &settings.transports;
+    let caller = HomeCaller {
+        has_turn: Arc::new(move || may_lead && service.cluster().role == "leader"),
+        device: choices.devices.call_home.clone(),
+    };
+    let time = Arc::new(LastKnownTime::read(&settings.data_dir));
+    let has_tls = tls.is_some() || http.is_some() || settings.netconf_server;
+    let timekeeper = has_tls.then(|| Arc::clone(&time).keep(sessions.clone()));
     if ssh.is_some() || http.is_some() {
         include_users(settings, &sessions, &accounts);
     }
@@ -166,34 +184,40 @@ pub(crate) fn open_remote(
         admission,
         addresses: sessions.addresses.clone(),
         web: None,
+        time,
+        version_min: choices.tls_version_min,
         handshake_timeout: Duration::from_secs(settings.ssh.auth_timeout_s),
     };
-    let ssh = ssh.map(|ssh| open_ssh(settings, ssh, &sessions, &context, &leads)).transpose()?;
+    let ssh = ssh.map(|ssh| open_ssh(settings, ssh, &sessions, &context, &caller)).transpose()?;
     let (shutdown, managers) = (
         sessions.shutdown(),
-        (Vec::from_iter(settings.tls_call_home.iter().cloned()), Arc::clone(&leads)),
+        (Vec::from_iter(settings.tls_call_home.iter().cloned()), caller.clone()),
     );
     let tls = tls
         .map(|tls| tls.open(context.clone(), sessions.clone(), managers, shutdown.clone()))
         .transpose()?;
     let web = TlsContext {
         web: crate::frontend::web_service(&sessions, &context.accounts, &context.admission)?,
+        version_min: choices.http_version_min,
         ..context.clone()
     };
     let http = http
-        .map(|it| {
-            it.open(web, sessions.clone(), (Vec::new(), Arc::clone(&leads)), shutdown.clone())
-        })
+        .map(|it| it.open(web, sessions.clone(), (Vec::new(), caller.clone()), shutdown.clone()))
         .transpose()?;
-    let configured = ssh
-        .as_ref()
-        .filter(|_| settings.netconf_server)
-        .map(|ssh| ConfiguredEndpoints::new(sessions, ssh, context, leads));
+    let configured = ssh.as_ref().filter(|_| settings.netconf_server).map(|ssh| {
+        ConfiguredEndpoints::new(sessions, ssh, context, caller, choices.devices.clone())
+    });
     let address = ssh.as_ref().and_then(SshServer::address);
     let (ssh, configured) =
         (ssh.map(|it| it.serve(shutdown.clone())), configured.map(|it| it.serve(shutdown)));
     Ok((address, async move {
-        _ = tokio::join!(if_any(ssh), if_any(tls), if_any(http), if_any(configured))
+        _ = tokio::join!(
+            if_any(ssh),
+            if_any(tls),
+            if_any(http),
+            if_any(configured),
+            if_any(timekeeper)
+        )
     }))
 }
 
@@ -206,26 +230,30 @@ async fn if_any(server: Option<impl Future<Output = ()>>) {
 /// Reads the keys that SSH needs, without reserving an address or creating a host key.
 pub(in crate::daemon) fn check_ssh(settings: &Settings) -> anyhow::Result<()> {
     let Some(ssh) = ssh_settings(settings) else { return Ok(()) };
-    users::accounts(&settings.users)?;
+    Accounts::new(users::accounts(&settings.users)?).with_policy(settings.logins.clone())?;
     // A start creates the first key.
     let is_new = ssh.host_keys.first().is_some_and(|first| matches!(first.try_exists(), Ok(false)));
     let stored = ssh.host_keys.get(usize::from(is_new)..).unwrap_or_default();
     if let Some(missing) = stored.iter().find(|key| !key.exists()) {
         anyhow::bail!("cannot read the host key {}", missing.display());
     }
-    crate::transport::ssh::host_key::load_all(stored)?;
+    let keys = crate::transport::ssh::host_key::load_all(stored, &settings.storage_keys)?;
+    if settings.ssh.has_own_keys && !is_new {
+        ssh.algorithms.check_keys(&keys)?;
+    }
     Ok(())
 }
 
-/// Adds the users of running and of an application to those of the file.
+/// Adds the users of an application to the others.
 fn include_users(settings: &Settings, sessions: &SessionService, accounts: &Accounts) {
     if let Some(name) = &settings.applications.logins {
         sessions.applications().expect_logins(name);
         accounts.include_device(DeviceLogins::new(sessions.device().clone()));
     }
-    if let Some(system_users) = SystemUsers::of(sessions) {
-        accounts.include(system_users);
-    } else if settings.users.is_empty() && settings.applications.logins.is_none() {
+    if accounts.system_users().is_none()
+        && settings.users.is_empty()
+        && settings.applications.logins.is_none()
+    {
         tracing::warn!("no users are configured, so all SSH logins will be refused");
     }
 }
@@ -237,7 +265,7 @@ fn open_ssh(
     TlsContext { service: limited, accounts, admission, .. }: &TlsContext<
         LimitedService<NetconfOrShell>,
     >,
-    leads: &IsCaller,
+    caller: &HomeCaller,
 ) -> anyhow::Result<SshServer<LimitedService<NetconfOrShell>>> {
     let service = sessions.clone();
     ssh.addresses = sessions.addresses.clone();
@@ -247,7 +275,7 @@ fn open_ssh(
     let mut server =
         SshServer::open(ssh, Arc::clone(accounts), limited.clone(), admission.clone())?;
     for manager in settings.call_home.iter().filter(|_| settings.cluster.leads) {
-        server.call_home(manager.clone(), Arc::clone(leads));
+        server.call_home(manager.clone(), caller.clone());
     }
     Ok(server)
 }
@@ -328,7 +356,8 @@ pub(crate) async fn open_applications(
 /// If the address cannot be used.
 pub(crate) fn reserve_monitor(settings: &Settings) -> anyhow::Result<Option<TcpListener>> {
     let ListenChoice::At(address) = settings.monitor else { return Ok(None) };
-    let listener = crate::runtime::connection::bind(address).and_then(|socket| {
+    let device = &settings.transports.devices.monitor;
+    let listener = crate::transport::listener::bind(address, &[], device).and_then(|socket| {
         rustix::net::listen(&socket, MONITOR_BACKLOG)?;
         socket.as_fd().try_clone_to_owned().map(TcpListener::from)
     });
@@ -347,6 +376,9 @@ fn ssh_settings(settings: &Settings) -> Option<SshSettings> {
             host_keys: ssh.host_keys.clone(),
             auth_attempts_max: ssh.auth_attempts_max,
             auth_timeout: Duration::from_secs(ssh.auth_timeout_s),
+            algorithms: settings.transports.ssh_algorithms.clone(),
+            device: settings.transports.devices.ssh.clone(),
+            storage_keys: settings.storage_keys.clone(),
         },
     )
 }

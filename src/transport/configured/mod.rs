@@ -3,8 +3,9 @@
 
 mod plan;
 
-use self::plan::{Plan, Planner};
-use super::call_home::{CallPlan, HomeCall, IsCaller};
+use self::plan::{Plan, Planner, ProtocolKind};
+use super::call_home::{CallPlan, HomeCall, HomeCaller};
+use super::device::{NetworkDevice, NetworkDevices};
 use super::listener::{BACKLOG, Protocol, Surroundings, bind};
 use super::ssh::{Acceptor, SshServer};
 use super::tls::connection::TlsContext;
@@ -21,17 +22,23 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 
-/// The time after which an address that was in use is tried again.
-const RETRY_PAUSE: Duration = Duration::from_secs(2);
+/// The time after which an address that was in use is tried again, and expired certificates are noticed.
+const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
 /// The endpoints of the configuration.
 pub(crate) struct ConfiguredEndpoints<S> {
     sessions: SessionService,
     protocols: Arc<(Acceptor<S>, TlsContext<S>)>,
-    is_caller: IsCaller,
+    caller: HomeCaller,
+    devices: NetworkDevices,
     /// Each listener and each call ends when its sender is dropped.
-    listeners: BTreeMap<SocketAddr, watch::Sender<Arc<dyn Protocol>>>,
+    listeners: BTreeMap<SocketAddr, OpenListener>,
     calls: BTreeMap<String, watch::Sender<Arc<CallPlan>>>,
+}
+
+struct OpenListener {
+    device: NetworkDevice,
+    protocol: watch::Sender<Arc<dyn Protocol>>,
 }
 
 impl<S: Service> ConfiguredEndpoints<S> {
@@ -40,12 +47,14 @@ impl<S: Service> ConfiguredEndpoints<S> {
         sessions: SessionService,
         ssh: &SshServer<S>,
         tls: TlsContext<S>,
-        is_caller: IsCaller,
+        caller: HomeCaller,
+        devices: NetworkDevices,
     ) -> Self {
         Self {
             sessions,
             protocols: Arc::new((ssh.acceptor(), tls)),
-            is_caller,
+            caller,
+            devices,
             listeners: BTreeMap::new(),
             calls: BTreeMap::new(),
         }
@@ -88,8 +97,9 @@ impl<S: Service> ConfiguredEndpoints<S> {
                     .for_each(|(top, it)| planned.root.set(top, it.to_owned()));
                 let (schema, tree, protocols) =
                     (Arc::clone(&schema), planned.clone(), Arc::clone(&self.protocols));
+                let watched = std::mem::take(&mut plan.watched);
                 let next = tokio::task::spawn_blocking(move || {
-                    Planner::plan(&schema, &tree, &protocols.0, &protocols.1)
+                    Planner::plan(&schema, &tree, &protocols.0, &protocols.1, watched)
                 });
                 plan = next.await.unwrap_or_default();
                 plan.state.faults.iter().for_each(|reason| {
@@ -98,9 +108,20 @@ impl<S: Service> ConfiguredEndpoints<S> {
                 self.follow_calls(&plan, &around);
             }
             drop(running);
+            self.review_clients(&plan).await;
             let mut state = plan.state.clone();
             state.faults.extend(self.follow_listeners(&plan, &around).await);
             self.sessions.report_transport(TransportSource::Configuration, state);
+        }
+    }
+
+    async fn review_clients(&self, plan: &Plan) {
+        let now = self.protocols.1.time.now();
+        for endpoint in plan.watched.values() {
+            if endpoint.clients.has_any() {
+                let clients = Arc::clone(&endpoint.clients);
+                tokio::task::spawn_blocking(move || clients.review(now)).await.unwrap_or_default();
+            }
         }
     }
 
@@ -113,8 +134,7 @@ impl<S: Service> ConfiguredEndpoints<S> {
             }
             let (sender, plan) = watch::channel(Arc::clone(call));
             around.tasks.spawn(
-                HomeCall { plan, is_caller: Arc::clone(&self.is_caller), around: around.clone() }
-                    .run(),
+                HomeCall { plan, caller: self.caller.clone(), around: around.clone() }.run(),
             );
             self.calls.insert(name.clone(), sender);
         }
@@ -123,27 +143,35 @@ impl<S: Service> ConfiguredEndpoints<S> {
     /// Returns the reasons why addresses cannot be used.
     async fn follow_listeners(&mut self, plan: &Plan, around: &Surroundings) -> Vec<String> {
         let (mut faults, count) = (Vec::new(), self.listeners.len());
-        self.listeners.retain(|address, _| plan.listeners.contains_key(address));
+        let devices = &self.devices;
+        let device_of = |kind: ProtocolKind| match kind {
+            ProtocolKind::Ssh => &devices.ssh,
+            ProtocolKind::Tls => &devices.tls,
+        };
+        self.listeners.retain(|address, open| {
+            plan.listeners.get(address).is_some_and(|(_, kind)| *device_of(*kind) == open.device)
+        });
         if self.listeners.len() < count {
             tracing::info!(
                 count = count - self.listeners.len(),
                 "closed listeners that /netconf-server no longer has"
             );
             // They close their sockets meanwhile. If that takes longer, a new one on the same port is tried again.
-            tokio::time::sleep(RETRY_PAUSE / 100).await;
+            tokio::time::sleep(RETRY_PAUSE / 25).await;
         }
         let all = Vec::from_iter(plan.listeners.keys().copied());
-        for (address, protocol) in &plan.listeners {
+        for (address, (protocol, kind)) in &plan.listeners {
             if let Some(known) = self.listeners.get(address) {
-                known.send_replace(Arc::clone(protocol));
+                known.protocol.send_replace(Arc::clone(protocol));
                 continue;
             }
-            match bind(*address, &all).and_then(|socket| socket.listen(BACKLOG)) {
+            let device = device_of(*kind).clone();
+            match bind(*address, &all, &device).and_then(|socket| socket.listen(BACKLOG)) {
                 Ok(listener) => {
                     tracing::info!(%address, "listening as /netconf-server says");
                     let (sender, protocol) = watch::channel(Arc::clone(protocol));
                     around.tasks.spawn(around.clone().listen(listener, protocol));
-                    self.listeners.insert(*address, sender);
+                    self.listeners.insert(*address, OpenListener { device, protocol: sender });
                 }
                 Err(error) => faults.push(format!("cannot listen on {address}: {error}")),
             }

@@ -4,18 +4,19 @@ use crate::base::limits::CONFIGURED_ENDPOINTS_MAX;
 use crate::base::time::WallTime;
 use crate::management::alarms::transports::TransportState;
 use crate::runtime::connection::Service;
-use crate::service::auth::certificates::{certificates, host_key, private_key};
+use crate::service::auth::certificates::{certificates, enclosed_lists, host_key, private_key};
 use crate::service::auth::private_keys::{Seal, binary};
 use crate::transport::call_home::{CallPlan, StartWith};
 use crate::transport::listener::Protocol;
 use crate::transport::ssh::Acceptor;
+use crate::transport::tls::clients::CertifiedClients;
 use crate::transport::tls::connection::{IdentitySource, TlsContext};
 use crate::transport::tls::handshake::TlsIdentity;
 use crate::transport::tls::names::{CertToName, MapType};
+use crate::transport::tls::revocation::RevocationList;
 use crate::transport::tls::trust::ClientTrust;
 use crate::yang::schema::{NodeId, Schema};
 use crate::yang::tree::{Container, Tree};
-use rustls::pki_types::CertificateDer;
 use serde::Deserialize;
 use serde::de::IntoDeserializer;
 use std::collections::BTreeMap;
@@ -28,11 +29,30 @@ use time::format_description::well_known::Rfc3339;
 /// The listeners and the managers that the configuration asks for.
 #[derive(Default)]
 pub(super) struct Plan {
-    pub(super) listeners: BTreeMap<SocketAddr, Arc<dyn Protocol>>,
+    pub(super) listeners: BTreeMap<SocketAddr, (Arc<dyn Protocol>, ProtocolKind)>,
     /// The managers by their names.
     pub(super) calls: BTreeMap<String, Arc<CallPlan>>,
     /// Its faults name the endpoints that are left out.
     pub(super) state: TransportState,
+    pub(super) watched: WatchedEndpoints,
+}
+
+/// The protocol of a listener.
+#[derive(Clone, Copy)]
+pub(super) enum ProtocolKind {
+    Ssh,
+    Tls,
+}
+
+/// The endpoints for TLS, by the name of their manager, if any, and their own. A removed one stays while it
+/// has clients, so that changes of the truststore still reach them.
+type WatchedEndpoints = BTreeMap<(Option<String>, String), WatchedEndpoint>;
+
+/// The clients of an endpoint, and its container `tls` as it was configured last.
+pub(super) struct WatchedEndpoint {
+    pub(super) clients: Arc<CertifiedClients>,
+    node: Option<NodeId>,
+    content: Container,
 }
 
 /// A container or list entry, or the root.
@@ -99,6 +119,8 @@ pub(super) struct Planner<'a, S> {
     ssh: &'a Acceptor<S>,
     tls: &'a TlsContext<S>,
     plan: Plan,
+    /// The endpoints of the last plan that this one does not have so far.
+    earlier: WatchedEndpoints,
 }
 
 impl<'a, S: Service> Planner<'a, S> {
@@ -108,10 +130,11 @@ impl<'a, S: Service> Planner<'a, S> {
         running: &'a Tree,
         ssh: &'a Acceptor<S>,
         tls: &'a TlsContext<S>,
+        earlier: WatchedEndpoints,
     ) -> Plan {
         let root = Place { schema, node: None, content: &running.root };
         let mut planner =
-            Self { root, seal: Seal::of(running.seed), ssh, tls, plan: Plan::default() };
+            Self { root, seal: Seal::of(running.seed), ssh, tls, plan: Plan::default(), earlier };
         for endpoint in root.entries("netconf-server/listen/endpoints/endpoint") {
             let added = planner
                 .add_listeners(endpoint, root.number("netconf-server/listen/idle-timeout", 180));
@@ -121,6 +144,14 @@ impl<'a, S: Service> Planner<'a, S> {
             let added = planner.add_manager(client);
             planner.note(client, added);
         }
+        for (name, removed) in std::mem::take(&mut planner.earlier) {
+            // Clients and handshakes in progress have the other references.
+            if Arc::strong_count(&removed.clients) > 1 {
+                let tls = Place { schema, node: removed.node, content: &removed.content };
+                removed.clients.set_trust(trust_of(root, tls).unwrap_or_default());
+                planner.plan.watched.insert(name, removed);
+            }
+        }
         planner.plan
     }
 
@@ -129,7 +160,8 @@ impl<'a, S: Service> Planner<'a, S> {
     }
 
     fn add_listeners(&mut self, endpoint: Place<'a>, idle_s: u16) -> Result<(), String> {
-        let (transport, protocol, [port, _]) = self.protocol_of(endpoint, idle_s)?;
+        let (transport, protocol, [port, _]) = self.protocol_of(None, endpoint, idle_s)?;
+        let kind = if endpoint.at("ssh").is_some() { ProtocolKind::Ssh } else { ProtocolKind::Tls };
         for bind in transport.entries("tcp-server-parameters/local-bind") {
             let address = bind
                 .leaf("local-address")
@@ -143,7 +175,7 @@ impl<'a, S: Service> Planner<'a, S> {
                     "another endpoint has {address}, or there are more than {CONFIGURED_ENDPOINTS_MAX} addresses"
                 ));
             }
-            self.plan.listeners.insert(address, Arc::clone(&protocol));
+            self.plan.listeners.insert(address, (Arc::clone(&protocol), kind));
         }
         Ok(())
     }
@@ -154,8 +186,11 @@ impl<'a, S: Service> Planner<'a, S> {
         }
         let (periodic, mut endpoints) = (client.at("connection-type/periodic"), Vec::new());
         for endpoint in client.entries("endpoints/endpoint") {
-            let found =
-                self.protocol_of(endpoint, periodic.map_or(0, |it| it.number("idle-timeout", 180)));
+            let found = self.protocol_of(
+                Some(client.name()),
+                endpoint,
+                periodic.map_or(0, |it| it.number("idle-timeout", 180)),
+            );
             let added = found.map(|(transport, protocol, [_, port])| {
                 let host =
                     transport.leaf("tcp-client-parameters/remote-address").unwrap_or_default();
@@ -197,6 +232,7 @@ impl<'a, S: Service> Planner<'a, S> {
 
     fn protocol_of(
         &mut self,
+        manager: Option<&str>,
         endpoint: Place<'a>,
         idle_s: u16,
     ) -> Result<PlannedEndpoint<'a>, String> {
@@ -218,19 +254,44 @@ impl<'a, S: Service> Planner<'a, S> {
             });
             return Ok((
                 ssh,
-                self.ssh.for_endpoint(keys.collect::<Result<_, _>>()?, idle_timeout),
+                self.ssh.for_endpoint(keys.collect::<Result<_, _>>()?, idle_timeout)?,
                 [830, 4334],
             ));
         }
         let tls = endpoint.at("tls").ok_or("its transport is not supported")?;
-        let identity = self.identity_of(tls)?;
-        self.plan.state.first_end =
-            self.plan.state.first_end.take().into_iter().chain(identity.first_end()).min();
+        let trust = trust_of(self.root, tls);
+        let name = (manager.map(str::to_owned), endpoint.name().to_owned());
+        let clients = self.watch(name, tls, trust.clone().unwrap_or_default());
+        let identity = self.identity_of(tls, trust?)?;
+        self.plan.state.include(identity.state());
         Ok((
             tls,
-            self.tls.for_endpoint(IdentitySource::Fixed(Arc::new(identity)), idle_timeout),
+            self.tls.for_endpoint(IdentitySource::Fixed(Arc::new(identity), clients), idle_timeout),
             [6513, 4335],
         ))
+    }
+
+    /// Gives the clients of an endpoint its new trust, even if the endpoint turns out to be unusable.
+    fn watch(
+        &mut self,
+        name: (Option<String>, String),
+        tls: Place<'_>,
+        trust: Arc<ClientTrust>,
+    ) -> Arc<CertifiedClients> {
+        let clients = match self.earlier.remove(&name) {
+            Some(earlier) => {
+                earlier.clients.set_trust(trust);
+                earlier.clients
+            }
+            None => CertifiedClients::new(trust),
+        };
+        let endpoint = WatchedEndpoint {
+            clients: Arc::clone(&clients),
+            node: tls.node,
+            content: tls.content.clone(),
+        };
+        self.plan.watched.insert(name, endpoint);
+        clients
     }
 
     fn stored_key(&self, name: Option<&str>) -> Option<Place<'a>> {
@@ -244,7 +305,7 @@ impl<'a, S: Service> Planner<'a, S> {
         self.seal.open(value).map_err(|why| format!("cannot use its private key: {why}"))
     }
 
-    fn identity_of(&self, tls: Place<'a>) -> Result<TlsIdentity, String> {
+    fn identity_of(&self, tls: Place<'a>, trust: Arc<ClientTrust>) -> Result<TlsIdentity, String> {
         let own = tls
             .at("tls-server-parameters/server-identity/certificate")
             .ok_or("it has no certificate")?;
@@ -261,18 +322,6 @@ impl<'a, S: Service> Planner<'a, S> {
         let chain = certificates(&binary(
             certificate.and_then(|it| it.leaf("cert-data")).ok_or("it has no cert-data")?,
         ))?;
-        let [authorities, pinned] = ["ca-certs", "ee-certs"].map(|it| {
-            self.bag(tls.at(&format!("tls-server-parameters/client-authentication/{it}")))
-        });
-        let map = tls
-            .entries("netconf-server-parameters/client-identity-mappings/cert-to-name")
-            .map(map_entry);
-        let trust = ClientTrust {
-            authorities: authorities?,
-            pinned: pinned?,
-            map: map.collect::<Result<_, _>>()?,
-            ..ClientTrust::default()
-        };
         if trust.authorities.is_empty() && trust.pinned.is_empty() {
             return Err(
                 "it trusts no client: set ca-certs or ee-certs in client-authentication".to_owned()
@@ -280,21 +329,32 @@ impl<'a, S: Service> Planner<'a, S> {
         }
         TlsIdentity::new(chain, private_key(&self.key_in(inline.or(stored))?)?, trust)
     }
+}
 
-    fn bag(&self, place: Option<Place<'a>>) -> Result<Vec<CertificateDer<'static>>, String> {
-        let stored = |it: Place<'_>| {
-            self.root.named(
-                "truststore/certificate-bags/certificate-bag",
-                it.leaf("central-truststore-reference"),
-            )
-        };
-        let entries = place
-            .and_then(|it| it.at("inline-definition").or_else(|| stored(it)))
-            .into_iter()
-            .flat_map(|it| it.entries("certificate"));
-        let all = entries.filter_map(|it| it.leaf("cert-data")).map(|it| certificates(&binary(it)));
-        Ok(all.collect::<Result<Vec<_>, _>>()?.concat())
+fn trust_of<'a>(root: Place<'a>, tls: Place<'a>) -> Result<Arc<ClientTrust>, String> {
+    let map = tls
+        .entries("netconf-server-parameters/client-identity-mappings/cert-to-name")
+        .map(map_entry);
+    let mut trust = ClientTrust { map: map.collect::<Result<_, _>>()?, ..ClientTrust::default() };
+
+    for (kind, trusted) in [("ca-certs", &mut trust.authorities), ("ee-certs", &mut trust.pinned)] {
+        let Some(bag) = bag(root, tls, kind) else { continue };
+        for value in bag.entries("certificate").filter_map(|entry| entry.leaf("cert-data")) {
+            let bytes = binary(value);
+            trusted.extend(certificates(&bytes)?);
+            trust.lists.extend(RevocationList::parse_all(enclosed_lists(&bytes)?)?);
+        }
     }
+    Ok(Arc::new(trust))
+}
+
+/// Returns the parent of the certificates of `ca-certs` or `ee-certs`.
+fn bag<'a>(root: Place<'a>, tls: Place<'a>, kind: &str) -> Option<Place<'a>> {
+    let choice = tls.at("tls-server-parameters/client-authentication")?.at(kind)?;
+    let reference = choice.leaf("central-truststore-reference");
+    choice
+        .at("inline-definition")
+        .or_else(|| root.named("truststore/certificate-bags/certificate-bag", reference))
 }
 
 fn map_entry(entry: Place<'_>) -> Result<CertToName, String> {

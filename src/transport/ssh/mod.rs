@@ -1,5 +1,6 @@
 //! SSH for NETCONF (RFC 6242) and for the command line: the server, its users and its host keys.
 
+pub(crate) mod algorithms;
 mod certificate;
 mod channel;
 mod connection;
@@ -10,11 +11,13 @@ pub(crate) mod presented;
 #[cfg(test)]
 mod tests;
 
+use self::algorithms::SshAlgorithms;
 use self::connection::{METHODS, SshConnection};
 use self::greeting::SshGreeting;
 use self::host_key::HostKeyError;
 use self::presented::{PresentedKeys, SharedKeys};
-use super::call_home::{HomeCall, IsCaller};
+use super::call_home::{HomeCall, HomeCaller};
+use super::device::NetworkDevice;
 use super::listener::{BACKLOG, Protocol, Served, Surroundings, bind};
 use super::stream::{READ_AHEAD_BYTES, Stream};
 use crate::admission::connections::Listener;
@@ -29,6 +32,7 @@ use crate::runtime::connection::Service;
 use crate::runtime::moving::{AddressUser, MovingAddresses};
 use crate::runtime::rare_line::RareLine;
 use crate::runtime::shutdown::Shutdown;
+use crate::runtime::storage_keys::StorageKeys;
 use crate::runtime::tasks;
 use crate::runtime::tasks::Tasks;
 use crate::service::auth::accounts::Accounts;
@@ -60,6 +64,9 @@ pub(crate) struct SshSettings {
     /// Wrong passwords of one connection, at least 1.
     pub(crate) auth_attempts_max: usize,
     pub(crate) auth_timeout: Duration,
+    pub(crate) algorithms: SshAlgorithms,
+    pub(crate) device: NetworkDevice,
+    pub(crate) storage_keys: StorageKeys,
 }
 
 /// The reason why the SSH server does not start.
@@ -90,8 +97,8 @@ impl ReservedSsh {
     /// # Errors
     /// If a host key cannot be used, or if the address is in use. A new host key is kept.
     pub(crate) fn reserve(settings: SshSettings) -> Result<Self, SshError> {
-        let host_keys = host_key::load_all(&settings.host_keys)?;
-        let reserve = |&address| match bind(address, &settings.listen) {
+        let host_keys = host_key::load_all(&settings.host_keys, &settings.storage_keys)?;
+        let reserve = |&address| match bind(address, &settings.listen, &settings.device) {
             Ok(socket) => Ok((socket, address)),
             Err(source) => Err(SshError::Listen { address, source }),
         };
@@ -105,6 +112,11 @@ impl ReservedSsh {
         })
     }
 
+    /// Checks that the chosen algorithms leave one of the keys in the files.
+    pub(crate) fn check_algorithms(&self) -> anyhow::Result<()> {
+        self.settings.algorithms.check_keys(&self.host_keys)
+    }
+
     /// Returns the keys in the files, in the form for a cluster.
     pub(crate) fn host_keys(&self) -> io::Result<HostKeys> {
         crate::service::auth::host_keys::encode(&self.host_keys)
@@ -115,7 +127,7 @@ impl ReservedSsh {
 pub(crate) struct SshServer<S> {
     listeners: Vec<(TcpListener, SocketAddr)>,
     /// The managers that this node calls, each with the test whether it is its turn.
-    managers: Vec<(String, IsCaller)>,
+    managers: Vec<(String, HomeCaller)>,
     acceptor: Acceptor<S>,
 }
 
@@ -161,7 +173,12 @@ impl<S: Service> SshServer<S> {
             }
             listeners.push((listener, address));
         }
-        let keys = PresentedKeys::new(host_keys, shared_keys, settings.auth_attempts_max);
+        let keys = PresentedKeys::new(
+            host_keys,
+            shared_keys,
+            settings.auth_attempts_max,
+            settings.algorithms.clone(),
+        );
         let shared =
             SshContext::new(keys, addresses, accounts, settings.auth_attempts_max, service);
         let auth_timeout = settings.auth_timeout;
@@ -169,9 +186,9 @@ impl<S: Service> SshServer<S> {
         Ok(Self { listeners, managers: Vec::new(), acceptor })
     }
 
-    /// Lets the server call the manager at `host:port` whenever `is_caller` says so.
-    pub(crate) fn call_home(&mut self, manager: String, is_caller: IsCaller) {
-        self.managers.push((manager, is_caller));
+    /// Lets the server call the manager at `host:port` whenever it is the turn of this node.
+    pub(crate) fn call_home(&mut self, manager: String, caller: HomeCaller) {
+        self.managers.push((manager, caller));
     }
 
     /// Returns the first address on which the server listens. If port 0 is configured, the system has
@@ -187,8 +204,8 @@ impl<S: Service> SshServer<S> {
         let Self { listeners, managers, acceptor } = self;
         let around = Surroundings { admission: acceptor.admission.clone(), tasks, shutdown };
         let protocol: Arc<dyn Protocol> = Arc::new(acceptor);
-        for (manager, is_caller) in managers {
-            HomeCall::spawn(manager, Arc::clone(&protocol), is_caller, &around);
+        for (manager, caller) in managers {
+            HomeCall::spawn(manager, Arc::clone(&protocol), caller, &around);
         }
         for (listener, _) in listeners {
             around.spawn_listener(listener, Arc::clone(&protocol));
@@ -209,9 +226,12 @@ impl<S: Service> Acceptor<S> {
         &self,
         host_keys: Vec<PrivateKey>,
         idle_timeout: Option<Duration>,
-    ) -> Arc<dyn Protocol> {
+    ) -> Result<Arc<dyn Protocol>, String> {
+        let algorithms = self.shared.keys.algorithms.clone();
+        algorithms.check_keys(&host_keys).map_err(|error| error.to_string())?;
+
         let SshContext { addresses, accounts, attempts_max, service, .. } = &*self.shared;
-        let keys = PresentedKeys::new(host_keys, None, *attempts_max);
+        let keys = PresentedKeys::new(host_keys, None, *attempts_max, algorithms);
         let shared = SshContext::new(
             keys,
             addresses.clone(),
@@ -219,7 +239,7 @@ impl<S: Service> Acceptor<S> {
             *attempts_max,
             service.with_idle_timeout(idle_timeout),
         );
-        Arc::new(Self { shared: Arc::new(shared), ..self.clone() })
+        Ok(Arc::new(Self { shared: Arc::new(shared), ..self.clone() }))
     }
 }
 
@@ -386,7 +406,11 @@ fn report(source: SocketAddr, result: Result<(), russh::Error>) {
 
 /// Returns the settings of the SSH library. A comment gives the reason for each setting that
 /// differs from the default.
-fn config(host_keys: Vec<PrivateKey>, attempts_max: usize) -> server::Config {
+fn config(
+    host_keys: Vec<PrivateKey>,
+    attempts_max: usize,
+    algorithms: &SshAlgorithms,
+) -> server::Config {
     let mut config = server::Config::default();
     config.server_id = SshId::Standard(Cow::Borrowed(SOFTWARE));
     // The default also offers `hostbased`.
@@ -397,8 +421,8 @@ fn config(host_keys: Vec<PrivateKey>, attempts_max: usize) -> server::Config {
     config.auth_rejection_time_initial = Some(Duration::ZERO);
     // The library also counts refused keys, and the request with the method `none`.
     config.max_auth_attempts = attempts_max.saturating_add(SSH_REFUSED_KEYS_MAX + 1);
+    config.preferred = algorithms.offered(&host_keys);
     config.keys = host_keys;
-    config.preferred = preferred();
     // Clients on libssh or libssh2 read nothing between two calls, so they answer neither a
     // keep-alive nor a key exchange. TCP detects dead peers, and keys are renewed by volume.
     config.inactivity_timeout = None;

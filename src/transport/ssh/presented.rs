@@ -1,5 +1,6 @@
 //! The host keys that the server presents: those of its cluster, or else those in its files.
 
+use super::algorithms::SshAlgorithms;
 use super::config;
 use crate::base::host_keys::HostKeys;
 use crate::runtime::lock;
@@ -13,6 +14,7 @@ pub(crate) type SharedKeys = Box<dyn Fn() -> Option<Arc<HostKeys>> + Send + Sync
 
 /// The settings of the SSH library for new connections. Open connections keep their keys.
 pub(super) struct PresentedKeys {
+    pub(super) algorithms: SshAlgorithms,
     attempts_max: usize,
     shared: Option<SharedKeys>,
     /// The settings, and the keys of the cluster from which they are made.
@@ -28,14 +30,19 @@ pub(super) struct KeyedConfigs {
 }
 
 impl KeyedConfigs {
-    fn of(stored: Vec<PrivateKey>, attempts_max: usize) -> Self {
-        let derived = derive(&stored).inspect(|key| {
+    fn of(mut stored: Vec<PrivateKey>, attempts_max: usize, algorithms: &SshAlgorithms) -> Self {
+        let derived = derive(&stored).filter(|key| algorithms.permits(key)).inspect(|key| {
             tracing::info!(fingerprint = %key.fingerprint(HashAlg::Sha256), "derived the ECDSA host key");
         });
-        let all = stored.iter().cloned().chain(derived).collect();
+        stored.retain(|key| algorithms.permits(key));
+        let all = Vec::from_iter(stored.iter().cloned().chain(derived));
+        if stored.is_empty() {
+            stored.clone_from(&all);
+        }
+
         Self {
-            with_all: Arc::new(config(all, attempts_max)),
-            with_stored: Arc::new(config(stored, attempts_max)),
+            with_all: Arc::new(config(all, attempts_max, algorithms)),
+            with_stored: Arc::new(config(stored, attempts_max, algorithms)),
         }
     }
 }
@@ -46,11 +53,13 @@ impl PresentedKeys {
         own: Vec<PrivateKey>,
         shared: Option<SharedKeys>,
         attempts_max: usize,
+        algorithms: SshAlgorithms,
     ) -> Self {
         let keys = Self {
             attempts_max,
             shared,
-            current: Mutex::new((KeyedConfigs::of(own, attempts_max), None)),
+            current: Mutex::new((KeyedConfigs::of(own, attempts_max, &algorithms), None)),
+            algorithms,
         };
         keys.now();
         keys
@@ -70,7 +79,10 @@ impl PresentedKeys {
                         fingerprints = fingerprints.join(" "),
                         "using the host keys of the cluster"
                     );
-                    *configs = KeyedConfigs::of(stored, self.attempts_max);
+                    if let Err(error) = self.algorithms.check_keys(&stored) {
+                        tracing::error!(%error, "no client can connect by SSH");
+                    }
+                    *configs = KeyedConfigs::of(stored, self.attempts_max, &self.algorithms);
                 }
                 Err(error) => {
                     tracing::error!(%error, "cannot use the host keys of the cluster, keeping the present ones")

@@ -86,6 +86,9 @@ fn settings(directory: &TempDir) -> SshSettings {
         host_keys: vec![directory.path().join("host_key")],
         auth_attempts_max: 2,
         auth_timeout: Duration::from_secs(60),
+        algorithms: Default::default(),
+        device: Default::default(),
+        storage_keys: Default::default(),
     }
 }
 
@@ -276,6 +279,7 @@ async fn a_session_gets_the_identity_of_the_client_and_ends_with_a_status() {
             transport: Transport::Ssh,
             admin: true,
             source_host: Some("127.0.0.1".to_owned()),
+            login: server.service.peers.lock().unwrap()[0].login.clone(),
         };
         assert_eq!(*server.service.peers.lock().unwrap(), [expected]);
     }

@@ -42,7 +42,11 @@ impl ClientSession {
         if self.has_rule_naming(view, get_changes::NAME).await {
             return self.authorize(view, MODULE, get_changes::NAME).await;
         }
-        self.authorize_rollback(view).await
+        if self.is_administrator_in(view) || self.has_rule_naming(view, ROLLBACK).await {
+            return self.authorize_rollback(view).await;
+        }
+        // The denial names what the user has asked for.
+        Box::pin(self.authorize_granted(view, get_changes::NAME)).await
     }
 
     async fn authorize_granted(
@@ -51,7 +55,7 @@ impl ClientSession {
         operation: &'static str,
     ) -> Result<Authorized, RequestError> {
         let access = self.authorize(view, MODULE, operation).await?;
-        if self.is_administrator_in(view) || self.has_rule_naming(view, operation).await {
+        if self.has_grant(view, operation).await {
             return Ok(access);
         }
 
@@ -59,6 +63,10 @@ impl ClientSession {
                        cluster, unless an access rule names the operation or the module quorate-cluster";
         let rpc = operation_node(self.schema(), MODULE, operation);
         Err(self.noted(&access, operation_denied(rpc, message)))
+    }
+
+    async fn has_grant(&self, view: &View, operation: &str) -> bool {
+        self.is_administrator_in(view) || self.has_rule_naming(view, operation).await
     }
 
     fn is_administrator_in(&self, view: &View) -> bool {

@@ -11,6 +11,7 @@ mod node;
 #[cfg(test)]
 pub(crate) mod samples;
 mod seeds;
+pub(crate) mod syslog;
 #[cfg(test)]
 mod tests;
 pub(crate) mod tracker;
@@ -105,6 +106,7 @@ pub(crate) const ALARM_IDS: &[&str] = &[
     "certificate-expires",
     "revocation-list-invalid",
     "revocation-list-expired",
+    "syslog-failed",
     "disk-slow",
     "thread-slow",
     "clock-jumped",

@@ -185,9 +185,10 @@ fn the_situations_produce_all_alarms_and_only_details_contain_data() {
         first_list_end: Some((WallTime(0), secret())),
         list_faults: BTreeSet::from([secret()]),
     };
-    let all = Vec::from_iter(
+    let mut all = Vec::from_iter(
         all.into_iter().chain(transport.alarms(TransportSource::Configuration, WallTime(0))),
     );
+    all.push(super::syslog::syslog_failed("/dev/log", "SECRET"));
     let ids: BTreeSet<&str> = all.iter().map(|alarm| alarm.id).collect();
     assert_eq!(ids, ALARM_IDS.iter().copied().collect());
     for alarm in all {

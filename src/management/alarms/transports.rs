@@ -27,6 +27,8 @@ pub(crate) enum TransportSource {
     /// The files that this table of the settings names.
     Files(&'static str),
     Configuration,
+    /// The file of `[ssh] revoked-keys`.
+    RevokedKeys,
 }
 
 impl TransportState {
@@ -53,6 +55,12 @@ impl TransportState {
                     "The files of [{table}] have changed, and cannot be used. New connections still get their earlier content."
                 ),
                 "Correct the files. They are read again without a restart.",
+            ),
+            TransportSource::RevokedKeys => (
+                "ssh",
+                "revoked-keys".to_owned(),
+                "The file of revoked-keys in [ssh] cannot be used, so all new logins with keys are refused.".to_owned(),
+                "Correct the file. It is read again without a restart.",
             ),
             TransportSource::Configuration => (
                 "netconf-server",

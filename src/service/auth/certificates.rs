@@ -6,13 +6,16 @@ use base64::engine::general_purpose::STANDARD;
 use p256::pkcs8::{AssociatedOid, PrivateKeyInfoRef};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use sec1::EcPrivateKey;
-use x509_parser::asn1_rs::{Any, Class, FromDer};
+use x509_parser::asn1_rs::{Any, Class, FromDer, Tag};
 use x509_parser::pem::Pem;
 use x509_parser::prelude::{CertificateRevocationList, X509Certificate};
 
 /// The tags of the fields `certificates` and `crls` in a `SignedData` (RFC 5652, 5.1).
 const CERTIFICATES_TAG: u32 = 0;
 const LISTS_TAG: u32 = 1;
+
+/// The encoded identifiers `clientAuth` and `anyExtendedKeyUsage` (RFC 5280, 4.2.1.12).
+const CLIENT_USAGES: [&[u8]; 2] = [&[0x2b, 6, 1, 5, 5, 7, 3, 2], &[0x55, 0x1d, 0x25, 0]];
 
 /// Returns the blocks of PEM whose label has one of these endings. Other data count as one block of DER.
 fn blocks(bytes: &[u8], endings: &[&str]) -> Result<Vec<Vec<u8>>, String> {
@@ -39,6 +42,28 @@ fn blocks(bytes: &[u8], endings: &[&str]) -> Result<Vec<Vec<u8>>, String> {
         found
             .push(pem.ok_or_else(|| format!("a block {label} is damaged or incomplete"))?.contents);
     }
+    Ok(found)
+}
+
+/// Does the same for data in which files of PEM and of DER may have been joined.
+fn mixed_blocks(bytes: &[u8], endings: &[&str]) -> Result<Vec<Vec<u8>>, String> {
+    if memchr::memmem::find(bytes, b"-----BEGIN ").is_none() {
+        return blocks(bytes, endings);
+    }
+
+    let mut found = Vec::new();
+    let mut text = Vec::new();
+    let mut rest = bytes;
+    // A long sequence of DER begins with two bytes that UTF-8 never has.
+    while let Some(at) = rest.windows(2).position(|pair| matches!(pair, [0x30, 0x81..=0x84])) {
+        let (before, der) = rest.split_at(at);
+        let (after, _) = Any::from_der(der).or(Err("a part in DER is damaged or incomplete"))?;
+        text.extend_from_slice(before);
+        found.extend(der.strip_suffix(after).map(<[u8]>::to_vec));
+        rest = after;
+    }
+    text.extend_from_slice(rest);
+    found.extend(blocks(&text, endings)?);
     Ok(found)
 }
 
@@ -81,11 +106,35 @@ pub(crate) fn check_public(bytes: &[u8]) -> Result<(), String> {
     enclosed_lists(bytes).map(drop)
 }
 
+/// Returns the certificates whose trust settings of OpenSSL (`x509 -trustout`) exclude clients.
+pub(crate) fn rejected_for_clients(bytes: &[u8]) -> Result<Vec<Vec<u8>>, String> {
+    let has_clients =
+        |field: &Any<'_>| elements(field.data).any(|usage| CLIENT_USAGES.contains(&usage.data));
+    // The trusted usages are a sequence, and the rejected ones have the tag 0.
+    let rejects = |field: Any<'_>| match field.class() {
+        Class::ContextSpecific => field.tag().0 == 0 && has_clients(&field),
+        _ => field.tag() == Tag::Sequence && !has_clients(&field),
+    };
+
+    let mut rejected = Vec::new();
+    for block in blocks(bytes, &["TRUSTED CERTIFICATE"])? {
+        let Ok((after, certificate)) = X509Certificate::from_der(&block) else { continue };
+        let is_joined = parse(after).is_ok() || CertificateRevocationList::from_der(after).is_ok();
+        if !is_joined
+            && elements(after).take(1).flat_map(|settings| elements(settings.data)).any(rejects)
+        {
+            rejected.push(certificate.as_raw().to_vec());
+        }
+    }
+    Ok(rejected)
+}
+
+fn elements(mut der: &[u8]) -> impl Iterator<Item = Any<'_>> {
+    std::iter::from_fn(move || Any::from_der(der).ok().map(|(rest, it)| (der = rest, it).1))
+}
+
 /// Returns the content of a field in the `SignedData` of a `ContentInfo` (RFC 5652, 5.1).
 fn signed_field(der: &[u8], tag: u32) -> Option<&[u8]> {
-    fn elements(mut der: &[u8]) -> impl Iterator<Item = Any<'_>> {
-        std::iter::from_fn(move || Any::from_der(der).ok().map(|(rest, it)| (der = rest, it).1))
-    }
     let tagged = |der, tag: u32| {
         let content = elements(elements(der).next()?.data);
         content
@@ -161,7 +210,7 @@ pub(crate) fn revocation_lists(bytes: &[u8]) -> Result<Vec<Vec<u8>>, String> {
 /// Does the same for data that may have only certificates.
 pub(crate) fn enclosed_lists(bytes: &[u8]) -> Result<Vec<Vec<u8>>, String> {
     let mut lists = Vec::new();
-    for block in blocks(bytes, &["CRL", "PKCS7", "CMS"])? {
+    for block in mixed_blocks(bytes, &["CRL", "PKCS7", "CMS"])? {
         let mut rest = match signed_field(&block, LISTS_TAG) {
             Some(field) => field,
             None if signed_field(&block, CERTIFICATES_TAG).is_some() => continue,

@@ -4,7 +4,7 @@ use crate::base::limits::CONFIGURED_ENDPOINTS_MAX;
 use crate::base::time::WallTime;
 use crate::management::alarms::transports::TransportState;
 use crate::runtime::connection::Service;
-use crate::service::auth::certificates::{certificates, enclosed_lists, host_key, private_key};
+use crate::service::auth::certificates::{certificates, host_key, private_key};
 use crate::service::auth::private_keys::{Seal, binary};
 use crate::transport::call_home::{CallPlan, StartWith};
 use crate::transport::listener::Protocol;
@@ -13,7 +13,6 @@ use crate::transport::tls::clients::CertifiedClients;
 use crate::transport::tls::connection::{IdentitySource, TlsContext};
 use crate::transport::tls::handshake::TlsIdentity;
 use crate::transport::tls::names::{CertToName, MapType};
-use crate::transport::tls::revocation::RevocationList;
 use crate::transport::tls::trust::ClientTrust;
 use crate::yang::schema::{NodeId, Schema};
 use crate::yang::tree::{Container, Tree};
@@ -337,12 +336,12 @@ fn trust_of<'a>(root: Place<'a>, tls: Place<'a>) -> Result<Arc<ClientTrust>, Str
         .map(map_entry);
     let mut trust = ClientTrust { map: map.collect::<Result<_, _>>()?, ..ClientTrust::default() };
 
-    for (kind, trusted) in [("ca-certs", &mut trust.authorities), ("ee-certs", &mut trust.pinned)] {
+    for (kind, is_pinned) in [("ca-certs", false), ("ee-certs", true)] {
         let Some(bag) = bag(root, tls, kind) else { continue };
         for value in bag.entries("certificate").filter_map(|entry| entry.leaf("cert-data")) {
-            let bytes = binary(value);
-            trusted.extend(certificates(&bytes)?);
-            trust.lists.extend(RevocationList::parse_all(enclosed_lists(&bytes)?)?);
+            let anchors = trust.read_anchors(&binary(value))?;
+            let trusted = if is_pinned { &mut trust.pinned } else { &mut trust.authorities };
+            trusted.extend(anchors);
         }
     }
     Ok(Arc::new(trust))

@@ -69,7 +69,9 @@ impl TlsFileNames {
         let table = self.usage.table();
         let mut trust = ClientTrust { map: self.map.clone(), ..ClientTrust::default() };
         for path in &self.authorities {
-            trust.authorities.extend(read(self, "client-authorities", path, certificates)?);
+            let anchors =
+                read(self, "client-authorities", path, |bytes| trust.read_anchors(bytes))?;
+            trust.authorities.extend(anchors);
         }
         for path in &self.revocation_lists {
             let parse = |bytes: &[u8]| RevocationList::parse_all(revocation_lists(bytes)?);
@@ -91,7 +93,7 @@ fn read<T>(
     names: &TlsFileNames,
     setting: &str,
     path: &Path,
-    parse: fn(&[u8]) -> Result<T, String>,
+    parse: impl FnOnce(&[u8]) -> Result<T, String>,
 ) -> Result<T, String> {
     let table = names.usage.table();
     let mut bytes = Vec::new();

@@ -61,6 +61,7 @@ fn certificate() {
             drop(constraints::check(&link, &[&link]));
         }
         drop(revocation_lists(input).and_then(RevocationList::parse_all));
+        drop(ClientTrust::default().read_anchors(input));
         drop(host_key(input));
         certificates(input).is_ok() || private_key(input).is_ok()
     };

@@ -26,9 +26,8 @@ use std::sync::{Arc, OnceLock};
 const RECORD_BYTES_MAX: usize = 4096;
 
 /// The library signs with shorter keys of RSA than it verifies.
-const OWN_KEY_TYPES: &str =
-    "RSA with 2048, 3072 or 4096 bits, ECDSA with P-256 or P-384, or Ed25519";
-const KEY_TYPES: &str = "RSA with 2048 to 8192 bits, ECDSA with P-256, P-384 or P-521, or Ed25519";
+const OWN_KEY_TYPES: &str = "RSA with 2048, 3072 or 4096 bits (the key type RSA-PSS is not supported), ECDSA with P-256 or P-384, or Ed25519";
+const KEY_TYPES: &str = "RSA with 2048 to 8192 bits (the key type RSA-PSS is not supported), ECDSA with P-256, P-384 or P-521, or Ed25519";
 
 /// The certificate and the key of an endpoint, and the clients that it trusts.
 #[derive(Debug)]
@@ -201,7 +200,7 @@ impl Handshake {
 }
 
 /// Returns the public key in a certificate. The functions of the library would refuse version 1.
-fn public_key<'a>(
+pub(super) fn public_key<'a>(
     certificate: &'a CertificateDer<'_>,
 ) -> Result<SubjectPublicKeyInfoDer<'a>, Error> {
     Ok(parse(certificate)
@@ -213,7 +212,7 @@ fn public_key<'a>(
 }
 
 /// Checks a signature of ECDSA in the handshake. The library lacks P-521 and SHA-512.
-fn check_ecdsa(
+pub(super) fn check_ecdsa(
     client: &[u8],
     hash: &'static digest::Algorithm,
     message: &[u8],

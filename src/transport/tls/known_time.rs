@@ -35,6 +35,14 @@ pub(in crate::transport) struct CheckTime {
     pub(super) is_last_known: bool,
 }
 
+impl CheckTime {
+    /// Returns the time for a part of the process that has no data directory.
+    pub(super) fn of_clock() -> Self {
+        let at = clock::wall();
+        Self { at: at.max(EARLIEST), is_last_known: at < EARLIEST }
+    }
+}
+
 impl LastKnownTime {
     /// Reads the time that an earlier process has stored, if any.
     pub(crate) fn read(data_dir: &Path) -> Self {

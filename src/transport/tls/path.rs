@@ -32,6 +32,13 @@ const WITHOUT_EFFECT: [Oid<'static>; 5] = [
     oids::OID_X509_EXT_CRL_DISTRIBUTION_POINTS,
 ];
 
+/// The end of a connection that a chain certifies.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum ChainPurpose {
+    Client,
+    Server,
+}
+
 /// One certificate of a chain.
 pub(super) struct ChainLink<'a> {
     pub(super) der: &'a [u8],
@@ -87,14 +94,28 @@ impl<'a> ChainLink<'a> {
     }
 
     /// Checks that the extensions permit the place above `below` in the chain of a client.
-    fn check_place(&self, below: &[&ChainLink<'_>]) -> Result<(), Distrust> {
+    fn check_place(&self, below: &[&ChainLink<'_>], purpose: ChainPurpose) -> Result<(), Distrust> {
         let is_client = below.is_empty();
+        let is_for_server = purpose == ChainPurpose::Server;
         // A certificate for a new key of the same authority does not count.
         let depth = below.iter().skip(1).filter(|link| !link.is_self_issued()).count();
         let depth = u32::try_from(depth).unwrap_or(u32::MAX);
 
         for extension in self.certificate.extensions() {
             let fault = match extension.parsed_extension() {
+                ParsedExtension::ExtendedKeyUsage(usage) if is_for_server && !usage.server_auth => {
+                    "lacks serverAuth in its extended key usage"
+                }
+                ParsedExtension::ExtendedKeyUsage(_) | ParsedExtension::NSCertType(_)
+                    if is_for_server =>
+                {
+                    continue;
+                }
+                ParsedExtension::KeyUsage(usage)
+                    if is_for_server && below.is_empty() && usage.key_encipherment() =>
+                {
+                    continue;
+                }
                 ParsedExtension::ExtendedKeyUsage(usage) if !usage.client_auth => {
                     "lacks clientAuth in its extended key usage"
                 }
@@ -150,7 +171,10 @@ pub(super) fn check_signatures(chain: &[&ChainLink<'_>]) -> Result<(), Distrust>
 }
 
 /// Checks the extensions of all certificates, also those of the trusted ones.
-pub(super) fn check_extensions(chain: &[&ChainLink<'_>]) -> Result<(), Distrust> {
+pub(super) fn check_extensions(
+    chain: &[&ChainLink<'_>],
+    purpose: ChainPurpose,
+) -> Result<(), Distrust> {
     for (at, link) in chain.iter().enumerate() {
         let below = chain.get(..at).unwrap_or_default();
         link.check_form()?;
@@ -160,7 +184,7 @@ pub(super) fn check_extensions(chain: &[&ChainLink<'_>]) -> Result<(), Distrust>
             let fault = "lacks CA:TRUE, so the chain of certificates is not valid";
             return Err(link.refusal(CertificateError::InvalidPurpose, fault));
         }
-        link.check_place(below)?;
+        link.check_place(below, purpose)?;
         constraints::check(link, below)
             .map_err(|why| (CertificateError::ApplicationVerificationFailure, why))?;
     }

@@ -4,9 +4,12 @@ use super::names::ComparableName;
 use super::signatures::{SignatureFault, oid_name, verify};
 use super::trust::wall_time;
 use crate::base::time::WallTime;
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::sync::OnceLock;
-use x509_parser::oid_registry::OID_X509_EXT_DELTA_CRL_INDICATOR;
+use x509_parser::num_bigint::BigUint;
+use x509_parser::oid_registry::{
+    OID_X509_EXT_DELTA_CRL_INDICATOR, OID_X509_EXT_ISSUER_DISTRIBUTION_POINT,
+};
 use x509_parser::prelude::{
     CertificateRevocationList, FromDer, ParsedExtension, ReasonCode, X509Certificate, X509Extension,
 };
@@ -17,11 +20,18 @@ pub(in crate::transport) struct RevocationList {
     der: Vec<u8>,
     pub(super) issuer: ComparableName,
     pub(super) issuer_text: String,
+    pub(super) begin: WallTime,
+    number: Option<BigUint>,
+    /// True if it has only the changes since a full list.
+    is_delta: bool,
+    /// The encoded description of the certificates that it covers, unless it covers all.
+    scope: Option<Vec<u8>>,
     /// The time by which its issuer makes the next list.
     pub(super) end: WallTime,
     /// The identifier of the key that it claims to be signed with.
     key_id: Option<Vec<u8>>,
-    serials: BTreeSet<Vec<u8>>,
+    /// The reason for each serial number.
+    entries: BTreeMap<Vec<u8>, ReasonCode>,
     /// A critical extension that may change its meaning.
     unknown_extension: Option<String>,
     /// The key that has proved to have signed it. A list can be too long to verify for each client.
@@ -37,9 +47,11 @@ impl RevocationList {
     fn parse(der: &[u8]) -> Result<Self, String> {
         let (_, list) = CertificateRevocationList::from_der(der)
             .map_err(|error| format!("it is no revocation list: {error}"))?;
-        let revoked = list.iter_revoked_certificates().filter(|entry| {
-            entry.reason_code().is_none_or(|(_, reason)| reason != ReasonCode::RemoveFromCRL)
+        let entries = list.iter_revoked_certificates().map(|entry| {
+            let reason = entry.reason_code().map_or(ReasonCode::Unspecified, |(_, reason)| reason);
+            (entry.serial().to_bytes_be(), reason)
         });
+        let scope = list.tbs_cert_list.find_extension(&OID_X509_EXT_ISSUER_DISTRIBUTION_POINT);
         let of_entries = list.iter_revoked_certificates().flat_map(|entry| entry.extensions());
         let unknown = list
             .extensions()
@@ -53,15 +65,43 @@ impl RevocationList {
             issuer_text: list.issuer().to_string(),
             end: list.next_update().map_or(WallTime(u64::MAX), wall_time),
             key_id: signing_key_id(list.extensions()).map(<[u8]>::to_vec),
-            serials: revoked.map(|entry| entry.serial().to_bytes_be()).collect(),
+            begin: wall_time(list.last_update()),
+            number: list.crl_number().cloned(),
+            is_delta: list
+                .tbs_cert_list
+                .find_extension(&OID_X509_EXT_DELTA_CRL_INDICATOR)
+                .is_some(),
+            scope: scope.map(|extension| extension.value.to_vec()),
+            entries: entries.collect(),
             unknown_extension: unknown.map(|extension| oid_name(&extension.oid)),
             signer: OnceLock::new(),
         })
     }
 
-    /// Returns whether the list has the serial number of a certificate of its issuer.
-    pub(super) fn names(&self, certificate: &X509Certificate<'_>) -> bool {
-        self.serials.contains(&certificate.serial.to_bytes_be())
+    /// Returns whether the list revokes a certificate of its issuer. One of the `verified` lists can end a hold.
+    pub(super) fn revokes(&self, certificate: &X509Certificate<'_>, verified: &[&Self]) -> bool {
+        let serial = certificate.serial.to_bytes_be();
+        let Some(reason) = self.entries.get(&serial) else { return false };
+        if *reason == ReasonCode::CertificateHold {
+            return !verified.iter().any(|other| other.follows(self) && other.releases(&serial));
+        }
+        *reason != ReasonCode::RemoveFromCRL
+    }
+
+    fn follows(&self, earlier: &Self) -> bool {
+        self.scope == earlier.scope && (self.begin, &self.number) > (earlier.begin, &earlier.number)
+    }
+
+    fn releases(&self, serial: &[u8]) -> bool {
+        match self.entries.get(serial) {
+            Some(reason) => *reason == ReasonCode::RemoveFromCRL,
+            None => !self.is_delta,
+        }
+    }
+
+    /// Returns whether only its name ties the list to an authority, after a `check` has failed.
+    pub(super) fn may_be_of_namesake(&self, authority: &X509Certificate<'_>) -> bool {
+        self.key_id.is_none() && !self.is_known_signer(authority)
     }
 
     /// Returns whether the list claims to come from this authority, and not from another key with its name.
@@ -111,7 +151,6 @@ impl RevocationList {
     }
 }
 
-/// Lists for a part of the certificates and delta lists need no special care, because all lists count together.
 fn is_known(extension: &X509Extension<'_>) -> bool {
     extension.oid == OID_X509_EXT_DELTA_CRL_INDICATOR
         || matches!(

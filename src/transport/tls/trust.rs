@@ -2,10 +2,11 @@
 
 use super::known_time::CheckTime;
 use super::names::{CertToName, user_of};
-use super::path::{self, ChainLink};
+use super::path::{self, ChainLink, ChainPurpose};
 use super::revocation::{RevocationList, may_have_key, signing_key_id};
 use super::signatures::verify;
 use crate::base::time::WallTime;
+use crate::service::auth::certificates::{certificates, enclosed_lists, rejected_for_clients};
 use rustls::CertificateError;
 use rustls::pki_types::CertificateDer;
 use std::collections::BTreeSet;
@@ -20,6 +21,8 @@ pub(in crate::transport) struct ClientTrust {
     pub(in crate::transport) authorities: Vec<CertificateDer<'static>>,
     /// Certificates of clients that are trusted by themselves.
     pub(in crate::transport) pinned: Vec<CertificateDer<'static>>,
+    /// Certificates that must not be in the chain of a client.
+    pub(in crate::transport) rejected: Vec<Vec<u8>>,
     pub(in crate::transport) lists: Vec<RevocationList>,
     pub(in crate::transport) map: Vec<CertToName>,
 }
@@ -40,9 +43,30 @@ pub(super) fn wall_time(time: ASN1Time) -> WallTime {
 }
 
 impl ClientTrust {
+    /// Returns the certificates in a file or a leaf, and takes the lists and trust settings beside them.
+    pub(in crate::transport) fn read_anchors(
+        &mut self,
+        bytes: &[u8],
+    ) -> Result<Vec<CertificateDer<'static>>, String> {
+        let anchors = certificates(bytes)?;
+        self.lists.extend(RevocationList::parse_all(enclosed_lists(bytes)?)?);
+        self.rejected.extend(rejected_for_clients(bytes)?);
+        Ok(anchors)
+    }
+
     /// Judges the certificates that a client has sent. Its own is the first.
     pub(super) fn accept(
         &self,
+        sent: &[CertificateDer<'_>],
+        now: CheckTime,
+    ) -> Result<Acceptance, Distrust> {
+        self.accept_for(ChainPurpose::Client, sent, now)
+    }
+
+    /// Does the same for either end of a connection. A server has no user.
+    pub(super) fn accept_for(
+        &self,
+        purpose: ChainPurpose,
         sent: &[CertificateDer<'_>],
         now: CheckTime,
     ) -> Result<Acceptance, Distrust> {
@@ -53,6 +77,7 @@ impl ClientTrust {
             Vec::from_iter(sent.iter().skip(1).filter_map(|der| ChainLink::parse(der).ok()));
         let mut search = IssuerSearch {
             trust: self,
+            purpose,
             authorities: &authorities,
             intermediates: &intermediates,
             now,
@@ -98,6 +123,7 @@ impl ClientTrust {
 /// The search for a valid chain from a client to a trusted authority. Each chain begins with the client.
 struct IssuerSearch<'a> {
     trust: &'a ClientTrust,
+    purpose: ChainPurpose,
     authorities: &'a [ChainLink<'a>],
     intermediates: &'a [ChainLink<'a>],
     now: CheckTime,
@@ -143,8 +169,9 @@ impl<'a> IssuerSearch<'a> {
             matches!(error, CertificateError::UnknownIssuer | CertificateError::BadSignature)
         });
         Err(best.unwrap_or_else(|| {
+            let sender = if self.purpose == ChainPurpose::Server { "server" } else { "client" };
             let reason = format!(
-                "the issuer {} is no trusted authority: add it to them, or let the client send its \
+                "the issuer {} is no trusted authority: add it to them, or let the {sender} send its \
                  intermediate certificates",
                 last.certificate.issuer()
             );
@@ -176,7 +203,7 @@ impl<'a> IssuerSearch<'a> {
     fn judge(&self, chain: &[&'a ChainLink<'a>]) -> Result<Acceptance, Distrust> {
         path::check_signatures(chain)?;
         let chain = self.with_higher_authorities(chain);
-        path::check_extensions(&chain)?;
+        path::check_extensions(&chain, self.purpose)?;
         self.conclude(&chain)
     }
 
@@ -198,7 +225,16 @@ impl<'a> IssuerSearch<'a> {
     fn conclude(&self, chain: &[&ChainLink<'_>]) -> Result<Acceptance, Distrust> {
         let until = path::check_dates(chain, self.now)?;
         for (at, link) in chain.iter().enumerate() {
+            if self.trust.rejected.iter().any(|der| der.as_slice() == link.der) {
+                let subject = link.certificate.subject();
+                let reason = format!("the trust settings of {subject} exclude clientAuth");
+                return Err((CertificateError::InvalidPurpose, reason));
+            }
             self.check_lists(link, chain.get(at + 1).copied())?;
+        }
+
+        if self.purpose == ChainPurpose::Server {
+            return Ok(Acceptance { user: String::new(), until });
         }
 
         let refusal = |why: String| (CertificateError::ApplicationVerificationFailure, why);
@@ -208,6 +244,32 @@ impl<'a> IssuerSearch<'a> {
         Ok(Acceptance { user, until })
     }
 
+    /// Returns the lists that an issuer has signed, or the fault of one that claims so.
+    fn verified_lists(&self, issuer: &ChainLink<'_>) -> Result<Vec<&'a RevocationList>, String> {
+        // An authority that has changed its key can sign a list with either one.
+        let namesakes = self.authorities.iter().filter(|other| other.subject == issuer.subject);
+        let mut signers = vec![&issuer.certificate];
+        signers.extend(namesakes.map(|other| &other.certificate));
+        let is_only_sent = signers.len() == 1;
+
+        let mut verified = Vec::new();
+        let mut doubt = None;
+        for list in self.trust.lists.iter().filter(|list| list.claims(&issuer.certificate)) {
+            match list.check(&signers) {
+                Ok(()) => verified.push(list),
+                // Other clients may send an authority with the same name and the right key.
+                Err(why) if is_only_sent && list.may_be_of_namesake(&issuer.certificate) => {
+                    doubt = Some(why)
+                }
+                Err(why) => return Err(why),
+            }
+        }
+        match doubt {
+            Some(why) if verified.is_empty() => Err(why),
+            _ => Ok(verified),
+        }
+    }
+
     /// Checks that the lists of an issuer are valid, and that they do not revoke its certificate.
     fn check_lists(
         &self,
@@ -215,17 +277,16 @@ impl<'a> IssuerSearch<'a> {
         issuer: Option<&ChainLink<'_>>,
     ) -> Result<(), Distrust> {
         let certificate = &link.certificate;
+        let mut verified = match issuer {
+            Some(issuer) => self
+                .verified_lists(issuer)
+                .map_err(|why| (CertificateError::UnknownRevocationStatus, why))?,
+            None => Vec::new(),
+        };
+        verified.retain(|list| list.begin <= self.now.at || self.now.is_last_known);
+
         for list in self.trust.lists.iter().filter(|list| list.issuer == link.issuer) {
-            if let Some(issuer) = issuer.filter(|issuer| list.claims(&issuer.certificate)) {
-                // An authority that has changed its key can sign the list with either one.
-                let namesakes =
-                    self.authorities.iter().filter(|other| other.subject == list.issuer);
-                let mut signers = vec![&issuer.certificate];
-                signers.extend(namesakes.map(|other| &other.certificate));
-                list.check(&signers)
-                    .map_err(|why| (CertificateError::UnknownRevocationStatus, why))?;
-            }
-            if list.names(certificate) {
+            if list.revokes(certificate, &verified) {
                 let reason = format!(
                     "the certificate {} with the serial number {:X} is revoked",
                     certificate.subject(),

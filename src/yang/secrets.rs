@@ -50,7 +50,7 @@ pub(crate) struct SecretNodes {
     /// The setting `secret-paths`.
     pub(super) paths: BTreeSet<String>,
     /// The paths that name no node.
-    pub(crate) unknown_paths: Vec<String>,
+    pub(super) unknown_paths: Vec<String>,
     /// The leafs with `HASHED_VALUE` that can store a hash.
     pub(crate) hashed: BTreeSet<NodeId>,
     /// The other configuration with `HASHED_VALUE`.

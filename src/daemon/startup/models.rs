@@ -117,7 +117,6 @@ pub(crate) fn load(settings: &Settings, datastores: Datastores) -> anyhow::Resul
     tracing::info!(modules = names.join(" "), "compiling the models");
     let schema = push_models::compile_with_push(&options, settings.http.is_some())?;
     check_layout(&schema)?;
-    check_secret_paths(&schema)?;
     schema
         .warnings
         .iter()
@@ -134,16 +133,6 @@ pub(super) fn check_layout(schema: &Schema) -> anyhow::Result<()> {
     Layout::changed(schema, None, &Vec::new()).map(drop).map_err(|why| {
         anyhow::anyhow!("the extension node-local is used where it cannot be: {why}")
     })
-}
-
-/// Checks the setting `secret-paths`. A misspelt path must not leave a secret readable.
-pub(super) fn check_secret_paths(schema: &Schema) -> anyhow::Result<()> {
-    let unknown = &schema.secrets.unknown_paths;
-    anyhow::ensure!(
-        unknown.is_empty(),
-        "secret-paths: the YANG modules have no node at {unknown:?}. Write paths without keys, as in /module:container/list/leaf"
-    );
-    Ok(())
 }
 
 /// Returns a warning if the settings ask for parts of the protocol that the agent does not have.

@@ -56,9 +56,8 @@ pub(crate) fn review(
             return Ok(BTreeMap::from([(FindingKind::Error, lines(errors))]));
         }
     };
-    let checks = [models::check_layout(&schema), models::check_secret_paths(&schema)];
     let mut findings = BTreeMap::from([
-        (FindingKind::Error, lines(checks.into_iter().filter_map(Result::err))),
+        (FindingKind::Error, lines(models::check_layout(&schema).err())),
         (
             FindingKind::Warning,
             [lines(&schema.warnings), lines(models::lacking(&settings, &schema))].concat(),

@@ -112,6 +112,13 @@ fn mark_secrets(schema: &mut Schema, options: &CompileOptions) {
         );
         schema.warnings.push(CompileError::without_location(&reason));
     }
+    // This is no error, because the same settings must work with earlier and later models.
+    for path in &secrets.unknown_paths {
+        let reason = format!(
+            "secret-paths: {path:?} hides nothing, because there is no such node. Write paths without keys, as in /module:list/leaf"
+        );
+        schema.warnings.push(CompileError::without_location(&reason));
+    }
     schema.secrets = secrets;
 }
 

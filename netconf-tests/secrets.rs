@@ -5,6 +5,9 @@ use crate::private_candidates::private;
 use crate::shell::{quorate, script};
 use crate::support::access::{People, operation, xml};
 use crate::support::agent::{Agent, PASSWORD, PASSWORD_HASH, Settings, Ssh, root};
+use crate::support::alarms::await_alarm;
+use crate::support::cluster::Cluster;
+use crate::support::eventually;
 use crate::support::http;
 use crate::support::push::{Subscriber, content, terms};
 use crate::support::socket::Socket;
@@ -235,6 +238,56 @@ fn a_new_password_of_openconfig_replaces_that_in_the_other_leaf() {
 }
 
 #[test]
+fn credentials_of_openconfig_with_which_nobody_could_log_in_are_refused() {
+    let agent = Agent::start_with(settings());
+    let mut session = agent.session();
+    for config in [
+        "password=",
+        "password=$1$salt$uXdHrfCd.CnHQasvSgrAO0",
+        &format!("password=$2b$10${}", "x".repeat(53)),
+        "password-hashed=$0$long-enough",
+        "password-hashed=long-enough",
+        "ssh-key=garbage",
+    ] {
+        let reply = session.edit("running", &openconfig_user("olga", config));
+        assert!(reply.raw.contains("nobody could log in"), "{config}: {}", reply.raw);
+    }
+
+    let system = "<system xmlns='urn:ietf:params:xml:ns:yang:ietf-system' xmlns:nc='urn:ietf:params:xml:ns:netconf:base:1.0'>\
+        <authentication><user nc:operation='create'><name>olga</name></user></authentication></system>";
+    let user = openconfig_user("olga", "password=long-enough");
+    session.edit("running", system).ok();
+    assert!(
+        session.edit("running", &user).error().message.contains("ietf-system has the same user")
+    );
+    session.edit("running", &(system.replace("create", "delete") + &user)).ok();
+}
+
+#[test]
+fn clear_text_in_the_startup_of_an_earlier_version_is_no_unsaved_change() {
+    let file = settings().file.replace("[datastores]", "[datastores]\nstartup = true");
+    let mut agent = Agent::start_with(Settings { file, ..settings() });
+    assert!(agent.terminate().success());
+    fs::write(agent.path("data/startup.xml"), xml("b:console{phrase=sesame}")).unwrap();
+
+    agent.run();
+    assert_eq!(stored_phrase(&agent), "sesame");
+    People::at(&agent).check("guest read /b:console => nothing");
+    eventually("a warning", || agent.log().find("running has passwords in clear text"));
+}
+
+#[test]
+fn members_with_other_secret_paths_raise_an_alarm() {
+    let mut cluster = Cluster::start(2);
+    let other = &mut cluster.nodes[1].agent;
+    other.settings().file.insert_str(0, "secret-paths = ['/quorate-test:top/name']\n");
+    other.crash();
+
+    let text = "major node-1: node-1 has other settings than this node: secret-paths (*\nMake them equal, *";
+    await_alarm(&cluster.nodes[0].agent, "settings-differ", text);
+}
+
+#[test]
 fn errors_about_a_file_have_no_hidden_data() {
     let agent = Agent::start_with(settings());
     let mut people = People::at(&agent);
@@ -254,11 +307,8 @@ fn errors_about_a_file_have_no_hidden_data() {
         ] {
             for user in ["ann", "bob"] {
                 let reply = people.ask(user, request);
-                assert!(
-                    !reply.is_ok() && !reply.raw.contains("MARKER"),
-                    "{user} {request}: {}",
-                    reply.raw
-                );
+                assert!(!reply.is_ok() || request.starts_with("validate"), "{user} {request}");
+                assert!(!reply.raw.contains("MARKER"), "{user} {request}: {}", reply.raw);
             }
         }
     }
@@ -291,8 +341,8 @@ fn the_list_of_subscriptions_has_no_hidden_keys() {
 fn readable_secrets_and_wrong_paths_are_reported() {
     let mut agent = Agent::stopped(settings());
     agent.settings().file = settings().file.replace("box/pair", "box/typo");
-    let refusal = agent.try_run().unwrap_err().log;
-    assert!(refusal.contains("secret-paths") && refusal.contains("box/typo"), "{refusal}");
+    agent.run();
+    assert!(agent.log().contains("box/typo\" hides nothing"));
 
     let check = |paths: &str| {
         let file = settings().file.replace(SECRET_PATHS, &format!("secret-paths = [{paths}]\n"));
@@ -308,5 +358,5 @@ fn readable_secrets_and_wrong_paths_are_reported() {
         assert!(output.contains(part), "{part}: {output}");
     }
     assert!(!check("'/openconfig-system:console'").ok().contains("secret"));
-    assert!(check("'/openconfig-system:typo'").result().is_err());
+    assert!(check("'/openconfig-system:typo'").ok().contains("warning: secret-paths: "));
 }

@@ -43,8 +43,8 @@ pub(crate) struct WrittenPassword {
     pub(crate) is_set: bool,
     /// The value as it is written.
     pub(crate) text: Text,
+    pub(crate) leaf: NodeId,
     parent: KeyPath,
-    leaf: NodeId,
 }
 
 /// Returns the hash of a password, or the reason why there is none.
@@ -52,6 +52,13 @@ pub(crate) type Hash<'a> = dyn Fn(&str) -> Result<String, String> + 'a;
 
 impl PasswordLeafs {
     pub(crate) fn of(schema: &Schema) -> Self {
+        let Self(mut places) = Self::prefixed(schema);
+        places.extend(schema.secrets.hashed.iter().map(|leaf| (*leaf, PasswordPlace::Unprefixed)));
+        Self(places)
+    }
+
+    /// Returns only those of the type `crypt-hash`. Earlier versions have stored clear text in the others.
+    pub(crate) fn prefixed(schema: &Schema) -> Self {
         let is_password = |(_, node): &(u32, &SchemaNode)| {
             node.type_id().is_some_and(|id| schema.may_hold_passwords(id))
         };
@@ -60,10 +67,7 @@ impl PasswordLeafs {
             if is_plain { PasswordPlace::Leaf } else { PasswordPlace::Key }
         };
         let leafs = (0..).zip(&schema.nodes).filter(is_password);
-        let mut places: BTreeMap<_, _> =
-            leafs.map(|(id, node)| (NodeId(id), place(node))).collect();
-        places.extend(schema.secrets.hashed.iter().map(|leaf| (*leaf, PasswordPlace::Unprefixed)));
-        Self(places)
+        Self(leafs.map(|(id, node)| (NodeId(id), place(node))).collect())
     }
 
     /// Returns whether a request can contain passwords in clear text. A long request always counts
@@ -151,7 +155,8 @@ impl PasswordLeafs {
         Some((*self.0.get(&node)?, text))
     }
 
-    fn is_clear(&self, node: NodeId, text: &str) -> bool {
+    /// Returns whether this value of a node is a password that is to be hashed.
+    pub(crate) fn is_clear(&self, node: NodeId, text: &str) -> bool {
         match self.0.get(&node) {
             Some(PasswordPlace::Leaf | PasswordPlace::Key) => text.starts_with(CLEAR),
             // An export has hashes in these leafs, and must not change when it is imported.

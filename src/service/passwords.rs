@@ -1,9 +1,11 @@
 //! Checks and hashes the passwords of an edit, and seals its private keys, before anything stores it.
 
 use super::auth::accounts::DefinedIn;
+use super::auth::authorized_keys::AuthorizedKeys;
 use super::auth::password::PasswordHash;
 use super::{ClientSession, SessionService};
-use crate::base::limits::CLEAR_PASSWORDS_MAX;
+use crate::base::limits::{CLEAR_PASSWORDS_MAX, PASSWORD_ROUNDS_MAX};
+use crate::datastore::apply::apply_edit;
 use crate::datastore::edit::{Edit, EditNode, EditOperation, EditValue};
 use crate::management::error::{ErrorTag, ErrorType, RequestError};
 use crate::management::passwords::{WrittenPassword, is_set};
@@ -12,7 +14,7 @@ use crate::management::view::View;
 use crate::yang::path::Selector;
 use crate::yang::path_text::parse_schema_path;
 use crate::yang::schema::NodeId;
-use crate::yang::tree::Tree;
+use crate::yang::tree::{Container, Tree};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -22,8 +24,22 @@ const OPENCONFIG_PASSWORDS: [&str; 2] = [
     "/openconfig-system:system/aaa/authentication/users/user/config/password",
     "/openconfig-system:system/aaa/authentication/users/user/config/password-hashed",
 ];
+const OPENCONFIG_KEY: &str =
+    "/openconfig-system:system/aaa/authentication/users/user/config/ssh-key";
+const SYSTEM_USERS: &str = "/ietf-system:system/authentication/user";
 
-/// Whether a password is refused if it is too short, or if the configuration file overrides it.
+const OVERRIDDEN_BY_FILE: &str = "this password would have no effect, because the configuration file defines the same user: \
+    change password-hash there, with the output of `quorate hash-password`";
+const OVERRIDDEN_BY_SYSTEM: &str = "this password would have no effect, because ietf-system has the same user: \
+    set it there, or commit the deletion of that user first";
+
+/// A new password, hash or public key with which nobody could log in.
+struct UselessCredential {
+    value: WrittenPassword,
+    reason: String,
+}
+
+/// Whether a password is refused if it is too short, or if nobody could log in with it.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum PasswordChecks {
     On,
@@ -83,10 +99,10 @@ impl ClientSession {
         let service = self.service.clone();
         let find = move || {
             let clear = service.passwords.passwords_in(&edit)?;
-            let overridden = service.overridden_passwords(&edit);
-            Ok((edit, clear, overridden))
+            let useless = service.useless_credentials(&edit);
+            Ok((edit, clear, useless))
         };
-        let (edit, clear, mut overridden) = self.work(find).await.map_err(not_stored)?;
+        let (edit, clear, mut useless) = self.work(find).await.map_err(not_stored)?;
         let mut edit = self.service.computations.with_deferred_drop(edit);
         if checks == PasswordChecks::On {
             clear.iter().try_for_each(|password| self.check_password_length(password))?;
@@ -96,7 +112,7 @@ impl ClientSession {
         let mut hashes = Vec::new();
         for password in clear {
             if let Some(stored) = self.stored_hash_of(&password).await {
-                overridden.retain(|other| *other != password);
+                useless.retain(|other| other.value != password);
                 hashes.push(stored);
             } else {
                 let hash = self.work(move || PasswordHash::text_of(password.without_prefix()));
@@ -104,7 +120,7 @@ impl ClientSession {
             }
         }
         if checks == PasswordChecks::On {
-            self.refuse_overridden(overridden).await?;
+            self.refuse_useless(useless).await?;
         }
 
         let service = self.service.clone();
@@ -147,19 +163,19 @@ impl ClientSession {
         self.work(move || stored.matches(&text).then(|| stored.as_str().to_owned())).await
     }
 
-    async fn refuse_overridden(
+    async fn refuse_useless(
         &self,
-        mut overridden: Vec<WrittenPassword>,
+        mut useless: Vec<UselessCredential>,
     ) -> Result<(), RequestError> {
         // A user who may not write there is denied later, and learns nothing about the file.
         if let Some(rights) = self.current_rights().await {
-            overridden.retain(|password| !rights.are_read_only_at(&password.path));
+            useless.retain(|credential| !rights.are_read_only_at(&credential.value.path));
         }
 
-        let Some(password) = overridden.first() else { return Ok(()) };
-        let message = "this password would have no effect, because the configuration file defines the same user: \
-            change password-hash there, with the output of `quorate hash-password`";
-        Err(refusal(password, message.to_owned()))
+        match useless.into_iter().next() {
+            Some(UselessCredential { value, reason }) => Err(refusal(&value, reason)),
+            None => Ok(()),
+        }
     }
 }
 
@@ -186,10 +202,13 @@ impl SessionService {
         }
     }
 
-    /// Returns the leafs with passwords for logins whose lists of users are in this edit.
+    /// Returns the leafs with credentials for logins whose lists of users are in this edit.
     fn login_leafs(&self, edit: &Edit) -> Vec<NodeId> {
         let has_openconfig_users = self.accounts.policy().openconfig_users;
-        let of_openconfig = OPENCONFIG_PASSWORDS.into_iter().filter(|_| has_openconfig_users);
+        let of_openconfig = OPENCONFIG_PASSWORDS
+            .into_iter()
+            .chain([OPENCONFIG_KEY])
+            .filter(|_| has_openconfig_users);
         of_openconfig
             .chain([SYSTEM_PASSWORD])
             .filter_map(|path| parse_schema_path(&self.server.schema, path))
@@ -211,21 +230,81 @@ impl SessionService {
         }
     }
 
-    /// Returns the new values that an edit has for the passwords of users in the configuration file.
-    fn overridden_passwords(&self, edit: &Edit) -> Vec<WrittenPassword> {
+    /// Returns the credentials in an edit that running does not have, and that could not be used.
+    fn useless_credentials(&self, edit: &Edit) -> Vec<UselessCredential> {
         let leafs = self.login_leafs(edit);
         if leafs.is_empty() {
             return Vec::new();
         }
 
         let view = self.agent.view();
-        let is_in_file = |user: &str| self.accounts.defined_in(user) == DefinedIn::File;
+        let system_users = self.system_users_after(&view.running, edit);
         WrittenPassword::all_in(edit, |leaf, _| leafs.contains(&leaf))
-            .filter(|password| password.is_set && user_of(password).is_some_and(is_in_file))
-            .filter(|password| !is_stored(&view, password))
+            .filter(|value| value.is_set)
+            .filter_map(|value| {
+                let reason = self.why_useless(&value, system_users.as_ref())?;
+                Some(UselessCredential { value, reason })
+            })
+            .filter(|credential| !is_stored(&view, &credential.value))
             // One is left even if all those in clear text turn out to be unchanged.
             .take(CLEAR_PASSWORDS_MAX + 1)
             .collect()
+    }
+
+    fn why_useless(
+        &self,
+        value: &WrittenPassword,
+        system_users: Option<&(NodeId, Container)>,
+    ) -> Option<String> {
+        let schema = &self.server.schema;
+        if *schema.node(value.leaf).name == *"ssh-key" {
+            let refused = AuthorizedKeys::parse(&value.text).refused;
+            return refused
+                .first()
+                .map(|line| format!("nobody could log in with this key: {}", line.reason));
+        }
+
+        let user = user_of(value)?;
+        if self.accounts.defined_in(user) == DefinedIn::File {
+            return Some(OVERRIDDEN_BY_FILE.to_owned());
+        }
+        // Its type and the rules for new values check the rest.
+        if *schema.module_of(value.leaf).name == *"ietf-system" {
+            return None;
+        }
+
+        if let Some((list, parent)) = system_users
+            && let Some(users) = parent.list(*list)
+            && users.get(&schema.list_key(*list, &[user.into()])).is_some()
+        {
+            return Some(OVERRIDDEN_BY_SYSTEM.to_owned());
+        }
+
+        if self.passwords.is_clear(value.leaf, &value.text)
+            || PasswordHash::from_running(&value.text).is_some()
+        {
+            return None;
+        }
+        Some(format!(
+            "nobody could log in with this value: send a password in the leaf password, or a hash $5$ or $6$ \
+             with at most {PASSWORD_ROUNDS_MAX} rounds"
+        ))
+    }
+
+    /// Returns the list of users of ietf-system and the content of its parent after an edit, if these users
+    /// can override those of OpenConfig.
+    fn system_users_after(&self, running: &Tree, edit: &Edit) -> Option<(NodeId, Container)> {
+        if !self.accounts.policy().openconfig_users {
+            return None;
+        }
+        let schema = &self.server.schema;
+        let path = parse_schema_path(schema, SYSTEM_USERS)?;
+        let &[system, authentication, list] = path.as_slice() else { return None };
+
+        let nodes = edit.nodes.iter().filter(|top| top.node == system).cloned().collect();
+        let part = Edit { default_operation: edit.default_operation, nodes };
+        let after = apply_edit(schema, running, &part).ok()?.tree;
+        Some((list, after.root.container(system)?.container(authentication)?.clone()))
     }
 }
 

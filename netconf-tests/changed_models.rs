@@ -122,7 +122,8 @@ fn data_that_do_not_fit_new_modules_are_saved() {
         let text = format!(
             "major {file}: Parts of the configuration did not fit the YANG models with which this \
              node was started. They are in the file {file} in its data directory.\n\
-             Configure again what you need and running does not contain, then delete the file."
+             Configure again what you need and running does not contain, then delete the file \
+             (if it is encrypted, `quorate decrypt FILE` prints it)."
         );
         await_alarm(&device.agent, "set-aside", &text);
         std::fs::remove_file(device.agent.path("data").join(file)).expect("removed");

@@ -10,6 +10,7 @@ use crate::support::socket::command;
 use crate::support::{eventually, http};
 use std::collections::BTreeMap;
 use std::fs;
+use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::{Command, Output};
 
@@ -194,6 +195,34 @@ fn a_wrong_or_missing_key_changes_nothing() {
     set_keys(&mut agent, "");
     let key = agent.path("a").display().to_string();
     let mut agent = agent.with_variables(&[("QUORATE_KEY_FILE", key)]);
+    check_filled(&mut agent);
+}
+
+#[test]
+fn damaged_files_and_a_public_key_file_are_reported() {
+    let mut agent = stopped(STARTUP, KEY_A);
+    fill(&mut agent);
+    let startup = agent.path("data/startup.xml");
+    let mut import = Command::new(program());
+    import.arg("import").arg(&startup).arg("--socket").arg(agent.socket());
+    check(&import.output().unwrap(), 1, "`quorate decrypt FILE`");
+
+    let mut damaged = fs::read(&startup).unwrap();
+    damaged[100] ^= 1;
+    fs::write(agent.path("data/discarded-1.xml"), &damaged).unwrap();
+    check(&agent.verify(&agent.path("data"), &[]), 0, "discarded-1.xml is damaged");
+    fs::write(&startup, &damaged).unwrap();
+    check(&agent.verify(&agent.path("data"), &[]), 1, "startup.xml is damaged");
+
+    set_keys(&mut agent, FROM_A_TO_B);
+    for (key, mode) in [("a", 0o640), ("b", 0o644)] {
+        fs::set_permissions(agent.path(key), fs::Permissions::from_mode(mode)).unwrap();
+    }
+    let log = agent.try_run().unwrap_err().log;
+    assert_eq!(log.matches("all users can read the key file").count(), 1, "{log}");
+    assert!(log.contains("could not convert this file") && log.contains("or delete it"), "{log}");
+
+    fs::remove_file(startup).unwrap();
     check_filled(&mut agent);
 }
 

@@ -4,11 +4,14 @@ use std::borrow::Cow;
 
 /// The reason why the bytes of a file are no text.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("line {line}: {reason}; save the file as UTF-8")]
+#[error("line {line}: {reason}")]
 pub(crate) struct NotText {
     pub(crate) line: usize,
     reason: &'static str,
 }
+
+/// The first line of a file that the agent has encrypted.
+pub(crate) const ENCRYPTED_LINE: &[u8] = b"Encrypted by Quorate: see `quorate decrypt`\n";
 
 /// The characters that Windows-1252 has in the place of the control characters of Latin-1.
 const WINDOWS: &str = "€\u{81}‚ƒ„…†‡ˆ‰Š‹Œ\u{8d}Ž\u{8f}\u{90}‘’“”•–—˜™š›œ\u{9d}žŸ";
@@ -16,6 +19,11 @@ const WINDOWS: &str = "€\u{81}‚ƒ„…†‡ˆ‰Š‹Œ\u{8d}Ž\u{8f}\u{90
 /// Returns the text of a file, without a byte order mark. The file is UTF-8 or UTF-16. Bytes that
 /// are not valid UTF-8 count as Latin-1, with the additions of Windows.
 pub(crate) fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, NotText> {
+    if bytes.starts_with(ENCRYPTED_LINE) {
+        let reason = "the file is encrypted; `quorate decrypt FILE` prints its content";
+        return Err(NotText { line: 1, reason });
+    }
+
     let text = match bytes {
         [0xff, 0xfe, rest @ ..] | rest @ [1..=255, 0, ..] => {
             utf16(rest, u16::from_le_bytes)?.into()
@@ -26,7 +34,10 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, NotText> {
         [0xef, 0xbb, 0xbf, rest @ ..] | rest => utf8_or_latin1(rest),
     };
     match text.find('\0') {
-        Some(at) => Err(NotText { line: line_at(&text, at), reason: "a zero byte is not text" }),
+        Some(at) => Err(NotText {
+            line: line_at(&text, at),
+            reason: "a zero byte is not text; save the file as UTF-8",
+        }),
         None => Ok(text),
     }
 }
@@ -60,7 +71,7 @@ fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, NotText> {
     let (pairs, rest) = bytes.as_chunks();
     let broken = |text: &str| NotText {
         line: line_at(text, text.len()),
-        reason: "this is not valid UTF-16",
+        reason: "this is not valid UTF-16; save the file as UTF-8",
     };
     let mut text = String::with_capacity(pairs.len());
     for character in char::decode_utf16(pairs.iter().copied().map(unit)) {

@@ -7,6 +7,7 @@ use crate::storage::{Cipher, StorageKey};
 use anyhow::Context;
 use std::fs::File;
 use std::io::{self, Write};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
@@ -51,6 +52,15 @@ impl StorageKeys {
         let previous = self.key_in("previous-key-file", previous)?;
         let key = self.key_in("key-file", self.key_file.as_deref())?;
         Ok(self.cipher.get_or_init(|| Cipher::new(key, previous)))
+    }
+
+    /// Warns of key files that all users can read. It is no error, because mounted secrets have such a mode.
+    pub(crate) fn warn_if_public(&self) {
+        for path in self.key_file.iter().chain(&self.previous_key_file) {
+            if path.metadata().is_ok_and(|metadata| metadata.mode() & 0o004 != 0) {
+                tracing::warn!(path = %path.display(), "all users can read the key file: give it the mode 0640");
+            }
+        }
     }
 
     /// Opens and locks the data directory. Fails if its data need another key.

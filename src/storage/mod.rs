@@ -57,7 +57,7 @@ pub(crate) use long_record::{LongRecord, WrittenLongRecord};
 pub(crate) use recovery::RecoveryError;
 pub(crate) use recovery::{Recovered, Verified, empty_log, erase, recover, verify};
 pub(crate) use reserve::Reserve;
-pub(crate) use secret_files::read_file;
+pub(crate) use secret_files::{read_file, undecryptable_files};
 #[cfg(any(test, feature = "sim"))]
 pub(crate) use snapshot::SnapshotFileError;
 pub(crate) use snapshot::{

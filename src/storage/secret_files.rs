@@ -5,9 +5,9 @@
 
 use super::cipher::{Cipher, RecordPlace};
 use super::disk::{Disk, DiskError};
+use super::usize_of;
+use crate::base::text::ENCRYPTED_LINE;
 use std::io::{self, Write};
-
-const FIRST_LINE: &[u8] = b"Encrypted by Quorate: see `quorate decrypt`\n";
 
 const NAMES: &[&str] = &[
     "addresses",
@@ -34,7 +34,7 @@ impl Cipher {
         write: impl FnOnce(&mut dyn Write) -> io::Result<()>,
     ) -> io::Result<()> {
         let Some(key) = &self.key else { return write(out) };
-        out.write_all(FIRST_LINE)?;
+        out.write_all(ENCRYPTED_LINE)?;
         let mut encryptor = key.encryptor(RecordPlace::File, out)?;
         write(&mut encryptor)?;
         encryptor.finish()?.flush()
@@ -42,7 +42,7 @@ impl Cipher {
 
     /// Returns the content of a file. Fails with `InvalidData` if it cannot be decrypted.
     pub(crate) fn file_content(&self, stored: Vec<u8>) -> io::Result<Vec<u8>> {
-        let Some(record) = stored.strip_prefix(FIRST_LINE) else { return Ok(stored) };
+        let Some(record) = stored.strip_prefix(ENCRYPTED_LINE) else { return Ok(stored) };
         let reason = match self.keys().next() {
             Some(_) => "it is encrypted with another key than that of key-file, or damaged",
             None => "it is encrypted, and key-file in [storage] is not set",
@@ -56,6 +56,17 @@ impl Cipher {
 pub(crate) fn read_file(disk: &dyn Disk, file: &str, size: usize) -> Result<Vec<u8>, DiskError> {
     let content = disk.cipher().file_content(disk.read(file, 0, size)?);
     content.map_err(|source| DiskError::Undecryptable { file: file.to_owned(), source })
+}
+
+/// Returns the encrypted files that are damaged, or need another key.
+pub(crate) fn undecryptable_files(disk: &dyn Disk) -> Result<Vec<String>, DiskError> {
+    let mut files = disk.list()?;
+    files.retain(|file| !file.ends_with(".tmp") && is_encrypted(disk, file));
+    files.retain(|file| {
+        let content = disk.size(file).and_then(|size| read_file(disk, file, usize_of(size)));
+        matches!(content, Err(DiskError::Undecryptable { .. }))
+    });
+    Ok(files)
 }
 
 /// Returns a content in the form for the disk.
@@ -80,5 +91,5 @@ pub(super) fn is_secret(file: &str) -> bool {
 
 /// Returns whether a file is encrypted as a whole.
 pub(super) fn is_encrypted(disk: &dyn Disk, file: &str) -> bool {
-    disk.read(file, 0, FIRST_LINE.len()).is_ok_and(|line| line == FIRST_LINE)
+    disk.read(file, 0, ENCRYPTED_LINE.len()).is_ok_and(|line| line == ENCRYPTED_LINE)
 }

@@ -1,7 +1,7 @@
 //! Converts the data directory to the key in the settings, before anything else reads it.
 
 use crate::daemon::configuration::Settings;
-use crate::storage::{Disk, ENCRYPTION_FILE, apply_key};
+use crate::storage::{Disk, ENCRYPTION_FILE, apply_key, undecryptable_files};
 use anyhow::Context;
 use std::sync::Arc;
 
@@ -16,12 +16,20 @@ pub(in crate::daemon) fn convert_directory(settings: &Settings) -> anyhow::Resul
     }
 
     let disk: Arc<dyn Disk> = Arc::new(keys.open_directory()?);
+    keys.warn_if_public();
     let converted = apply_key(&disk, &private_keys(settings, &*disk)?).with_context(|| {
         format!("cannot change the encryption of {}", settings.data_dir.display())
     })?;
-    if converted && keys.encrypts() {
+    if !converted {
+        return Ok(());
+    }
+
+    for file in undecryptable_files(&*disk)? {
+        tracing::warn!(file, "could not convert this file: it is damaged, or has another key");
+    }
+    if keys.encrypts() {
         tracing::info!("encrypted the data directory with the key of key-file");
-    } else if converted {
+    } else {
         tracing::warn!("decrypted the data directory, because only previous-key-file is set");
     }
     Ok(())

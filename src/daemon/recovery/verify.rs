@@ -26,8 +26,10 @@ use crate::replication::models::renumbered;
 use crate::replication::state::State;
 use crate::runtime::disk::OpenError;
 use crate::runtime::disk::read_only::ReadOnlyDisk;
+use crate::service::startup::STARTUP_FILE;
 use crate::storage::{
-    Disk, MemberIdentity, SnapshotReader, Verified, verify as verify_storage, verify_events,
+    Disk, MemberIdentity, SnapshotReader, Verified, undecryptable_files, verify as verify_storage,
+    verify_events,
 };
 use crate::yang::schema::Schema;
 use crate::yang::tree::{ChildRef, Container, Tree};
@@ -208,6 +210,7 @@ impl Verification<'_> {
             })),
             Err(error) => self.add_finding(format!("{error}. {EVENTS_UNREADABLE}")),
         }
+        self.encrypted_files()?;
         let identity = self.identity();
         let Some(stored) = self.storage() else { return Ok(()) };
         let Some(identity) = identity else { return Ok(()) };
@@ -224,6 +227,22 @@ impl Verification<'_> {
                 self.state(&state);
             }
             Err(error) => self.add_finding(error),
+        }
+        Ok(())
+    }
+
+    fn encrypted_files(&mut self) -> anyhow::Result<()> {
+        for file in undecryptable_files(&*self.disk)? {
+            let fault = format!("{file} is damaged, or encrypted with another key");
+            if file == STARTUP_FILE {
+                self.add_finding(format!("{fault}. Delete it to keep running as it was"));
+            } else if file.ends_with(".xml") {
+                self.report.notes.push(format!("{fault}. A start does not need it"));
+            } else {
+                self.add_finding(format!(
+                    "{fault}. Replace it with a copy, or see `man quorate-lost-disk`"
+                ));
+            }
         }
         Ok(())
     }

@@ -44,14 +44,17 @@ pub(super) fn to_load(
         return Ok(None);
     };
     ensure!(members <= 1, "this node is a member of a cluster, and {STARTUP_NEEDS_SINGLE}");
+    let repair = if settings.storage_keys.encrypts() {
+        "Replace it with a correct one in clear text (see `quorate decrypt`)"
+    } else {
+        "Correct it"
+    };
     let advice = || {
-        format!(
-            "cannot load {}. Correct it, or delete it to keep running as it was",
-            path.display()
-        )
+        format!("cannot load {}. {repair}, or delete it to keep running as it was", path.display())
     };
     let Some(mut edit) = file.read(schema).with_context(advice)? else { return Ok(None) };
-    PasswordLeafs::of(schema).hash_stored(&mut edit, &PasswordHash::text_of);
+    // Values that an earlier version has saved must stay, or running would differ from startup.
+    PasswordLeafs::prefixed(schema).hash_stored(&mut edit, &PasswordHash::text_of);
     Ok(Some(initial.filter(|_| edit.nodes.is_empty()).cloned().unwrap_or(edit)))
 }
 

@@ -112,7 +112,8 @@ fn set_aside(state: &ClusterState) -> impl Iterator<Item = NodeAlarm> {
              started. They are in the file {file} in its data directory."
         );
         let remedy =
-            "Configure again what you need and running does not contain, then delete the file.";
+            "Configure again what you need and running does not contain, then delete the file \
+             (if it is encrypted, `quorate decrypt FILE` prints it).";
         Major.alarm("set-aside", file, cause, remedy)
     })
 }

@@ -2,6 +2,7 @@
 
 use super::{await_line, count, metric, start, vault};
 use crate::support::agent::Agent;
+use crate::support::alarms::{await_alarm, await_no_alarm};
 use crate::support::eventually;
 use crate::support::tls::Certificates;
 use std::fs;
@@ -12,7 +13,7 @@ use std::process::{Child, Command, Stdio};
 /// The limit of lines that wait for a receiver.
 const SYSLOG_QUEUE_MAX: usize = 4096;
 
-/// No other test uses this address, so its ports stay free while rsyslog is stopped.
+/// No other file of tests uses this address, so its ports stay free while rsyslog is stopped.
 const HOST: &str = "127.0.5.14";
 
 const SETTINGS: &str = r#"
@@ -63,6 +64,17 @@ impl Drop for Rsyslog<'_> {
     }
 }
 
+/// Returns the ports without and with TLS.
+fn write_settings(files: &Certificates) -> [String; 2] {
+    let directory = files.path("").display().to_string();
+    let listeners = [(); 2].map(|()| TcpListener::bind((HOST, 0)).unwrap());
+    let [plain, secure] = listeners.map(|socket| socket.local_addr().unwrap().port().to_string());
+    let settings =
+        SETTINGS.replace("HOST", HOST).replace("PLAIN", &plain).replace("SECURE", &secure);
+    fs::write(files.path("rsyslog.conf"), settings.replace("DIR/", &directory)).unwrap();
+    [plain, secure]
+}
+
 fn commit(agent: &Agent, door: &str) {
     agent.session().edit("running", &vault(&format!("<door><id>{door}</id></door>"))).ok();
 }
@@ -70,14 +82,11 @@ fn commit(agent: &Agent, door: &str) {
 #[test]
 fn rsyslog_gets_the_lines_in_every_way_and_after_its_restart() {
     let files = Certificates::new();
-    files.issue("logs", "ca", &format!("subjectAltName=IP:{HOST}"), "");
+    let extensions = format!("subjectAltName=IP:{HOST}\nextendedKeyUsage=serverAuth");
+    files.issue("logs", "ca", &extensions, "-md sha512");
     files.root("other", "other");
     let directory = files.path("").display().to_string();
-    let listeners = [(); 2].map(|()| TcpListener::bind((HOST, 0)).unwrap());
-    let [plain, secure] = listeners.map(|socket| socket.local_addr().unwrap().port().to_string());
-    let settings =
-        SETTINGS.replace("HOST", HOST).replace("PLAIN", &plain).replace("SECURE", &secure);
-    fs::write(files.path("rsyslog.conf"), settings.replace("DIR/", &directory)).unwrap();
+    let [plain, secure] = write_settings(&files);
 
     let rsyslog = Rsyslog::start(&files);
     let mut agent = start(&format!(
@@ -94,10 +103,12 @@ fn rsyslog_gets_the_lines_in_every_way_and_after_its_restart() {
     drop(rsyslog);
     commit(&agent, "meanwhile");
     await_line(&agent, "could not send to syslog | tls://");
+    await_alarm(&agent, "syslog-failed", "major tls://*: A syslog receiver takes no *\nCheck *");
     let rsyslog = Rsyslog::start(&files);
     for input in ["imuxsock", "imptcp", "imtcp"] {
         rsyslog.await_line(&format!("{input} | meanwhile"));
     }
+    await_no_alarm(&agent, "syslog-failed");
 
     let _open = agent.session();
     assert!(agent.terminate().success());
@@ -106,10 +117,36 @@ fn rsyslog_gets_the_lines_in_every_way_and_after_its_restart() {
     let mut doubter =
         start(&format!("syslog = ['tls://{HOST}:{secure}']\nauthorities = '{directory}other.crt'"));
     commit(&doubter, "private");
-    await_line(&doubter, "could not send to syslog | UnknownIssuer");
+    await_line(&doubter, "could not send to syslog | is no trusted authority");
     assert!(doubter.terminate().success());
     await_line(&doubter, "audit lines have not reached syslog | count=3");
     assert!(!rsyslog.lines().contains("private"));
+}
+
+#[test]
+fn a_receiver_needs_a_listed_certificate_or_one_for_its_name() {
+    let files = Certificates::new();
+    files.root("listed", "listed");
+    files.run("cat ca.crt listed.crt > trusted");
+    let ports = write_settings(&files);
+
+    for (name, refusal) in
+        [("listed", ""), ("server", "does not name"), ("boss", "lacks serverAuth")]
+    {
+        files.run(&format!("cp {name}.crt logs.crt; cp {name}.key logs.key"));
+        let rsyslog = Rsyslog::start(&files);
+        let [trusted, own] = ["trusted", "boss.pem"].map(|file| files.path(file));
+        let agent = start(&format!(
+            "syslog = ['tls://{HOST}:{}']\nauthorities = {trusted:?}\ncertificate = {own:?}",
+            ports[1]
+        ));
+
+        commit(&agent, name);
+        match refusal {
+            "" => rsyslog.await_line("imtcp | change committed"),
+            _ => await_line(&agent, &format!("could not send to syslog | {refusal}")),
+        }
+    }
 }
 
 #[test]

@@ -1,11 +1,14 @@
 //! The parts of the audit trail that belong to the process, as its log does: the lines of logins,
-//! the counts of lost lines, and the users whose requests are traced.
+//! the counts of lost lines, the receivers that fail, and the users whose requests are traced.
 
 use super::rare_line::RareLine;
 use super::{clock, lock};
 use crate::base::limits::{FAILED_LOGINS_LOGGED, STRANGER_NAME_CHARS_MAX};
+use crate::management::alarms::NodeAlarm;
+use crate::management::alarms::syslog::syslog_failed;
 use crate::management::audit::AUDIT;
 use crate::management::view::Transport;
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{LazyLock, Mutex};
@@ -16,6 +19,9 @@ pub(crate) static LOST_BY_STDERR: LostLines = LostLines(AtomicU64::new(0));
 pub(crate) static LOST_BY_SYSLOG: LostLines = LostLines(AtomicU64::new(0));
 /// Failed logins and denials above their limits.
 pub(crate) static LOST_BY_LIMIT: LostLines = LostLines(AtomicU64::new(0));
+
+/// The last error of each syslog receiver that does not work.
+pub(crate) static SYSLOG_FAULTS: Mutex<BTreeMap<String, String>> = Mutex::new(BTreeMap::new());
 
 /// A flood at one port must not hide the failures at the other.
 static SSH_FAILURES: LazyLock<RareLine> = LazyLock::new(|| RareLine::up_to(FAILED_LOGINS_LOGGED));
@@ -36,7 +42,8 @@ pub(crate) struct LoginLine<'a> {
 impl LoginLine<'_> {
     /// Logs that the user has logged in.
     pub(crate) fn succeeded(&self) {
-        let Self { user, source, method, .. } = *self;
+        let Self { user, method, .. } = *self;
+        let source = self.source_text();
         let transport = self.transport.name();
         tracing::info!(target: AUDIT, user, %source, method, transport, result = "ok", "authenticated");
     }
@@ -52,7 +59,7 @@ impl LoginLine<'_> {
         tracing::warn!(
             target: AUDIT,
             user = String::from_iter(self.user.chars().take(STRANGER_NAME_CHARS_MAX)),
-            source = %self.source,
+            source = %self.source_text(),
             method = self.method,
             suppressed,
             transport = self.transport.name(),
@@ -64,9 +71,15 @@ impl LoginLine<'_> {
 
     /// Logs that the user has signed out of the web page.
     pub(crate) fn signed_out(&self) {
-        let Self { user, source, .. } = *self;
+        let user = self.user;
+        let source = self.source_text();
         let transport = self.transport.name();
         tracing::info!(target: AUDIT, user, %source, transport, result = "signed-out", "logged out");
+    }
+
+    /// Leaves out the port if a proxy has named none.
+    fn source_text(&self) -> String {
+        if self.source.port() == 0 { self.source.ip().to_string() } else { self.source.to_string() }
     }
 }
 
@@ -83,6 +96,11 @@ impl LostLines {
     pub(crate) fn count(&self) -> u64 {
         self.0.load(Ordering::Relaxed)
     }
+}
+
+/// Returns an alarm for each syslog receiver that does not work.
+pub(crate) fn syslog_alarms() -> Vec<NodeAlarm> {
+    lock(&SYSLOG_FAULTS).iter().map(|(receiver, reason)| syslog_failed(receiver, reason)).collect()
 }
 
 /// Replaces the users whose requests are traced. This also concerns their open sessions.

@@ -1,11 +1,13 @@
 //! Connections to syslog receivers: a local socket, UDP (RFC 5426), TCP (RFC 6587) and TLS
 //! (RFC 5425). All functions block.
 
+use super::tls::receiver::ReceiverVerifier;
+use super::tls::trust::ClientTrust;
 use crate::base::limits::{CERTIFICATE_FILE_BYTES_MAX, SYSLOG_PATIENCE_MS};
 use crate::service::auth::certificates::{certificates, private_key};
 use rustix::net::sockopt;
 use rustls::pki_types::ServerName;
-use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
+use rustls::{ClientConfig, ClientConnection, StreamOwned};
 use std::fmt;
 use std::fs::File;
 use std::io::{self, Read, Write};
@@ -56,7 +58,7 @@ impl SyslogConnection {
             }
             SyslogAddress::Udp(name) => first_reached(name, open_udp).map(Self::Udp),
             SyslogAddress::Tcp(name) => first_reached(name, open_tcp).map(Self::Tcp),
-            SyslogAddress::Tls(name, files) => open_tls(name, files),
+            SyslogAddress::Tls(name, files) => open_tls(name, files).map_err(explained),
         }
     }
 
@@ -115,6 +117,17 @@ fn open_tls(name: &str, files: &SyslogTlsFiles) -> io::Result<SyslogConnection> 
     Ok(SyslogConnection::Tls(Box::new(stream)))
 }
 
+/// Returns the error of a handshake in plain words.
+fn explained(error: io::Error) -> io::Error {
+    match error.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>()) {
+        Some(rustls::Error::General(reason)) => io::Error::other(reason.clone()),
+        Some(rustls::Error::AlertReceived(alert)) => io::Error::other(format!(
+            "the receiver has sent the alert {alert:?}: it may want another certificate in [audit]"
+        )),
+        _ => error,
+    }
+}
+
 fn send_framed<S: Read + Write>(
     stream: &mut S,
     socket: fn(&S) -> &TcpStream,
@@ -158,16 +171,18 @@ impl fmt::Display for SyslogAddress {
 
 impl SyslogTlsFiles {
     fn read(&self) -> io::Result<ClientConfig> {
-        let mut roots = RootCertStore::empty();
-        for authority in read_file(&self.authorities, certificates)? {
-            roots.add(authority).map_err(|error| unusable(&self.authorities, error))?;
-        }
-
+        let authorities = read_file(&self.authorities, certificates)?;
         let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let verifier = ReceiverVerifier {
+            trust: ClientTrust { authorities, ..ClientTrust::default() },
+            algorithms: provider.signature_verification_algorithms,
+        };
+
         let builder = ClientConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()
             .map_err(io::Error::other)?
-            .with_root_certificates(roots);
+            .dangerous()
+            .with_custom_certificate_verifier(Arc::new(verifier));
         let Some(certificate) = &self.certificate else { return Ok(builder.with_no_client_auth()) };
 
         let chain = read_file(certificate, certificates)?;

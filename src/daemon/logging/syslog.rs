@@ -5,12 +5,12 @@ use crate::base::limits::{
 };
 use crate::daemon::configuration::audit::AuditSettings;
 use crate::management::audit::{AUDIT, beginning};
-use crate::runtime::audit::LOST_BY_SYSLOG;
+use crate::runtime::audit::{LOST_BY_SYSLOG, SYSLOG_FAULTS};
 use crate::runtime::{clock, host, lock};
 use crate::transport::syslog::{SyslogAddress, SyslogConnection};
 use std::fmt::{self, Write};
 use std::io;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{self, Receiver, SyncSender};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -47,7 +47,6 @@ struct SyslogReceiver {
     unsent: AtomicU64,
     /// The lost lines of which the receiver has not been told.
     lost: AtomicU64,
-    is_failing: AtomicBool,
 }
 
 impl SyslogLayer {
@@ -61,7 +60,6 @@ impl SyslogLayer {
                 facility: settings.facility,
                 unsent: AtomicU64::new(0),
                 lost: AtomicU64::new(0),
-                is_failing: AtomicBool::new(false),
             });
             queues.push((queue, Arc::clone(&receiver)));
             std::thread::Builder::new()
@@ -77,7 +75,7 @@ impl SyslogLayer {
         for (_, receiver) in &self.queues {
             let unsent = || receiver.unsent.load(Ordering::SeqCst);
             while unsent() > 0
-                && !receiver.is_failing.load(Ordering::SeqCst)
+                && !lock(&SYSLOG_FAULTS).contains_key(&receiver.address.to_string())
                 && clock::now() < deadline
             {
                 std::thread::park_timeout(Duration::from_millis(2));
@@ -163,12 +161,13 @@ impl SyslogReceiver {
         while let Err(error) = SyslogConnection::open(&self.address)
             .and_then(|open| connection.insert(open).send(&message))
         {
-            if !self.is_failing.swap(true, Ordering::SeqCst) {
-                tracing::warn!(receiver = %self.address, %error, "could not send to syslog, trying again");
+            let error = error.to_string();
+            if lock(&SYSLOG_FAULTS).insert(self.address.to_string(), error.clone()).is_none() {
+                tracing::warn!(receiver = %self.address, error, "could not send to syslog, trying again");
             }
             std::thread::park_timeout(Duration::from_millis(SYSLOG_RETRY_MS));
         }
-        if self.is_failing.swap(false, Ordering::SeqCst) {
+        if lock(&SYSLOG_FAULTS).remove(&self.address.to_string()).is_some() {
             tracing::info!(receiver = %self.address, "sending to syslog again");
         }
     }

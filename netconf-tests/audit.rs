@@ -3,7 +3,7 @@
 
 mod syslog;
 
-use crate::shell::script;
+use crate::shell::{quorate, script};
 use crate::support::access::People;
 use crate::support::agent::{Agent, PASSWORD, Settings, Ssh};
 use crate::support::cluster::Cluster;
@@ -19,6 +19,7 @@ const VAULT: &str = "module vault { yang-version 1.1; namespace urn:vault; prefi
     import ietf-netconf-acm { prefix nacm; }
     container vault {
         leaf label { type string; }
+        leaf size { type uint8; }
         leaf pin { nacm:default-deny-all; type string; }
         list code { nacm:default-deny-all; key id; leaf id { type string; } }
         list door { key id; leaf id { type string; }
@@ -143,11 +144,58 @@ fn logins_denials_operations_files_and_killed_sessions_have_one_line_each() {
          user=boss | operation=lock result=ok object=running
          user=boss | operation=copy-config result=ok object=file:///a from=running
          user=boss | operation=validate result=data-missing from=file:///b
-         user=boss | operation=set-policy result=ok
+         user=boss | operation=set-policy result=ok object=majority
          user=boss | operation=kill-session result=ok object=
          logged out user=ann source=127.0.0.1 transport=ssh | result=killed killed_by=
          logged out user=boss source=127.0.0.1 transport=tls | result=closed
          logged out | transport=unix-cli",
+    );
+}
+
+#[test]
+fn invalid_requests_and_confirmed_commits_are_told_apart() {
+    let mut agent = start("trace-users = ['boss']");
+    let https = http::Client::at(&agent);
+    let invalid = vault("<pin>SECRET</pin><size>999</size>");
+
+    let mut people = People::at(&agent);
+    let boss = people.session("boss");
+    boss.edit("running", &invalid).fails_with("invalid-value");
+    boss.ok("<commit><confirmed/><persist>SECRET</persist></commit>");
+    boss.ok("<commit><persist-id>SECRET</persist-id></commit>");
+    people
+        .ask("boss", "copy-config{target{running} source{url=file:///../x}}")
+        .fails_with("invalid-value");
+    people.ask("ann", "c:get-changes{revision=1}").fails_with("access-denied");
+    drop(people);
+
+    assert_eq!(https.request("PUT", DATA, &[], &invalid).status, 400);
+    assert_eq!(
+        https.user("").request("GET", DATA, &["Authorization: Bearer SECRET"], "").status,
+        401
+    );
+    let edits = json!({ "edits": [{ "path": "/vault:vault/size", "value": 999 }] });
+    Socket::attach(&agent, "editor", json!({})).request("edit", edits).unwrap_err();
+    quorate(&agent, "cluster end-logins bob").result().unwrap();
+    if let Some(mut client) = gnmi::Client::at(&agent) {
+        assert_ne!(client.ask("set update /vault:vault/size 999"), "ok");
+        await_line(&agent, "operation finished | transport=gnmi");
+    }
+
+    check(
+        &mut agent,
+        "operation finished | operation=edit-config result=invalid-value object=/vault:vault/size
+         request traced | operation=edit-config | reply=invalid-value | at /vault:vault/size
+         operation finished | operation=PUT result=invalid-value object=/vault:vault/size
+         request traced | operation=PUT | reply=invalid-value | at /vault:vault/size
+         operation finished | transport=unix | operation=edit result=invalid-value
+         operation finished | operation=copy-config result=invalid-value
+         operation finished | operation=commit result=ok confirm_timeout_s=600
+         request traced | operation=commit result=ok confirm_timeout_s=600
+         operation finished | operation=commit result=ok confirms=true
+         operation finished | operation=end-logins result=ok object=bob
+         access denied user=ann | get-changes
+         authentication failed | method=other",
     );
 }
 
@@ -178,7 +226,7 @@ fn a_commit_names_its_paths_without_secrets_however_large_it_is() {
 #[test]
 fn only_trusted_proxies_name_the_client() {
     let mut agent = start("trusted-proxies = ['127.0.0.1', '198.51.100.0/24']");
-    let mut expected = vec!["authenticated user=boss source=192.0.2.1:".to_owned()];
+    let mut expected = vec!["authenticated user=boss source=192.0.2.1 method".to_owned()];
     for (proxy, header, source) in [
         ("127.0.0.1", "192.0.2.1", "192.0.2.1"),
         ("127.0.0.1", "192.0.2.9, 192.0.2.2:80,198.51.100.7", "192.0.2.2"),
@@ -232,7 +280,7 @@ fn a_trace_begins_at_a_reload_and_masks_secrets() {
         "transport=ssh | result=ok object=running request=vault { label='one' pin=*** code { id=*** } extra=*** }
          transport=ssh | operation=get-config
          transport=ssh | request=/ reply= | label='one' pin=*** code { id=*** } door { id='a' }
-         transport=ssh | operation=message result=failed
+         request traced | transport=ssh | operation=message
          object=candidate | ü... reply=
          transport=restconf | request=/vault:vault/code[id='***']
          transport=restconf | code(create) | reply=data-exists at /vault:vault/code[id='***']

@@ -55,6 +55,8 @@ pub(crate) struct Session {
     /// The arrival times of the next message.
     arrival: Arrival,
     closing: Option<Closing>,
+    /// The operation and the error of the last `SessionStep::Send`.
+    refused: Option<Box<(smol_str::SmolStr, RequestError)>>,
 }
 
 /// The request that waits for its answer.
@@ -147,6 +149,7 @@ impl Session {
             asked: None,
             arrival: Arrival::default(),
             closing: None,
+            refused: None,
         }
     }
 
@@ -259,7 +262,7 @@ impl Session {
             Closing::Framing(error @ FramingError::TooBig { .. }) if self.hello_done() => {
                 let error =
                     RequestError::new(ErrorType::Transport, ErrorTag::TooBig, error.to_string());
-                SessionStep::Send(self.errors(&RpcAttributes::default(), &[error]))
+                self.refusal(&RpcAttributes::default(), error)
             }
             Closing::CloseSession
             | Closing::Hello(_)
@@ -479,7 +482,7 @@ impl Session {
                 self.asked = Some(OpenRpc { attributes, closes: false });
                 SessionStep::Prepare(operation)
             }
-            Err(error) => SessionStep::Send(self.errors(&attributes, &[error])),
+            Err(error) => self.refusal(&attributes, error),
         }
     }
 
@@ -489,7 +492,7 @@ impl Session {
             Some(Framing::Chunked) => {
                 let error =
                     RequestError::new(ErrorType::Rpc, ErrorTag::MalformedMessage, message.reason);
-                SessionStep::Send(self.errors(&message.attributes, &[error]))
+                self.refusal(&message.attributes, error)
             }
             Some(Framing::EndOfMessage) | None => {
                 let closing = Closing::Malformed(message.reason);
@@ -497,6 +500,17 @@ impl Session {
                 SessionStep::Close(closing)
             }
         }
+    }
+
+    fn refusal(&mut self, attributes: &RpcAttributes, error: RequestError) -> SessionStep {
+        let reply = self.errors(attributes, std::slice::from_ref(&error));
+        self.refused = Some(Box::new((attributes.refused_operation.clone(), error)));
+        SessionStep::Send(reply)
+    }
+
+    /// Returns the operation, as the client has written it, and the error of a `SessionStep::Send`.
+    pub(crate) fn take_refused(&mut self) -> Option<(smol_str::SmolStr, RequestError)> {
+        self.refused.take().map(|refused| *refused)
     }
 
     fn errors(&mut self, attributes: &RpcAttributes, errors: &[RequestError]) -> Vec<u8> {

@@ -302,7 +302,7 @@ impl ClientSession {
 
     /// Writes the audit line of a denial, unless this user has had too many.
     pub(crate) fn note_denial(&self, operation: &str, node: Option<NodeId>) {
-        self.denials.fetch_add(1, Ordering::Relaxed);
+        self.logged_failures.fetch_add(1, Ordering::Relaxed);
 
         let user = &self.client.identity.user;
         let lines = || RareLine::up_to(DENIALS_LOGGED);

@@ -5,12 +5,16 @@ use super::ClientSession;
 use super::requests::{Accepted, NotAccepted};
 use crate::agent::event::EndCause;
 use crate::base::limits::AUDIT_TEXT_BYTES_MAX;
+use crate::base::models::OnLoss;
+use crate::datastore::layout::DataClass;
 use crate::management::audit::trace::TraceText;
 use crate::management::audit::{AUDIT, MASK, TRACE, beginning, masked_path};
 use crate::management::call::Call;
 use crate::management::error::{ErrorTag, RequestError};
 use crate::management::read::Read;
-use crate::management::request::{ClusterRequest, ConfigSource, Datastore, Request, UrlRequest};
+use crate::management::request::{
+    ClusterRequest, ConfigSource, Datastore, Request, TransactionKind, UrlRequest,
+};
 use crate::runtime::audit::is_traced;
 use std::borrow::Cow;
 use std::sync::atomic::Ordering;
@@ -22,13 +26,15 @@ const UNKNOWN: &str = "unknown";
 /// client leaves has them too.
 pub(crate) struct RequestRecord<'a> {
     session: &'a ClientSession,
-    operation: &'static str,
+    operation: &'a str,
     object: Option<Cow<'static, str>>,
     from: Option<Cow<'static, str>>,
     result: &'static str,
     auditing: Auditing,
-    /// The denials of the session before this request.
-    earlier_denials: u32,
+    confirm_timeout_s: Option<u32>,
+    confirms: bool,
+    /// The value of `failure_mark` before this request.
+    mark: u32,
     /// The request and the reply, if the user is traced.
     trace: Option<Box<(String, String)>>,
 }
@@ -44,7 +50,7 @@ enum Auditing {
 
 impl ClientSession {
     /// Begins the record of a request that only a trace shows.
-    pub(crate) fn record(&self, operation: &'static str) -> RequestRecord<'_> {
+    pub(crate) fn record<'a>(&'a self, operation: &'a str) -> RequestRecord<'a> {
         RequestRecord {
             session: self,
             operation,
@@ -52,7 +58,9 @@ impl ClientSession {
             from: None,
             result: UNKNOWN,
             auditing: Auditing::Never,
-            earlier_denials: self.denials.load(Ordering::Relaxed),
+            confirm_timeout_s: None,
+            confirms: false,
+            mark: self.failure_mark(),
             trace: is_traced(&self.user).then(Box::default),
         }
     }
@@ -87,8 +95,10 @@ impl ClientSession {
             (_, Some(ConfigSource::Datastore(source))) => Some(datastore_name(*source)),
             _ => None,
         };
+        record.confirm_timeout_s = confirm_timeout_s(request);
         record.auditing = match (request, request.source()) {
             (Request::Url(_), _) | (_, Some(ConfigSource::Url(_))) => Auditing::Always,
+            _ if record.confirm_timeout_s.is_some() => Auditing::Always,
             _ if request.changes_running() => self.unless_committed(),
             _ if matches!(request.name(), "validate" | "close-session") => Auditing::Never,
             _ => Auditing::Always,
@@ -98,16 +108,7 @@ impl ClientSession {
 
     pub(super) fn record_cluster(&self, request: &ClusterRequest) -> RequestRecord<'_> {
         let mut record = self.record(request.name());
-        record.object = match request {
-            ClusterRequest::Remove { member: Some(member) }
-            | ClusterRequest::TransferLeadership { to: Some(member) }
-            | ClusterRequest::Forget { member }
-            | ClusterRequest::SetRole { member, .. } => Some(member.clone().into()),
-            ClusterRequest::Rollback { revision } | ClusterRequest::FallBack { revision } => {
-                Some(revision.to_string().into())
-            }
-            _ => None,
-        };
+        record.object = cluster_object(request).map(Cow::Owned);
         record.auditing = match request {
             ClusterRequest::Outcome { .. } => Auditing::Never,
             ClusterRequest::Rollback { .. } => self.unless_committed(),
@@ -132,6 +133,25 @@ impl ClientSession {
         if tag != ErrorTag::AccessDenied {
             self.record(operation).audited().end(tag.as_str());
         }
+    }
+
+    /// Returns a number that changes whenever a failure gets an audit line.
+    pub(crate) fn failure_mark(&self) -> u32 {
+        self.logged_failures.load(Ordering::Relaxed)
+    }
+
+    /// Logs a failure that a front end has answered, unless one was logged since `mark`. Without a
+    /// mark, only a trace shows it. That is for reads.
+    pub(crate) fn note_failure(&self, mark: Option<u32>, operation: &str, errors: &[RequestError]) {
+        let mut record = match mark {
+            Some(mark) if mark != self.failure_mark() => return,
+            Some(_) => self.record(operation).audited(),
+            None => self.record(operation),
+        };
+
+        let step = errors.first().and_then(|error| error.path.as_ref()?.0.last());
+        record.object = step.map(|step| self.schema().path_names(step.node).into());
+        record.fail(errors);
     }
 
     /// Notes that a login has begun this session. The transports log logins over the network.
@@ -233,6 +253,7 @@ impl RequestRecord<'_> {
             Err(NotAccepted::Errors(errors)) => return self.fail(errors),
             Err(NotAccepted::Unanswered) => return,
         };
+        self.confirms = accepted.confirms && self.confirm_timeout_s.is_none();
         if let Auditing::UnlessCommitted(before) = self.auditing
             && accepted.revision.is_some_and(|revision| revision.0 > before)
             && !accepted.confirms
@@ -250,11 +271,9 @@ impl RequestRecord<'_> {
     }
 
     fn fail(mut self, errors: &[RequestError]) {
-        let Some(first) = errors.first() else { return };
+        let Some(first) = errors.first() else { return self.end("failed") };
         // A denial by the rules has its line already. One by an application has none.
-        if first.tag == ErrorTag::AccessDenied
-            && self.session.denials.load(Ordering::Relaxed) != self.earlier_denials
-        {
+        if first.tag == ErrorTag::AccessDenied && self.session.failure_mark() != self.mark {
             self.auditing = Auditing::Never;
         }
 
@@ -282,6 +301,9 @@ impl Drop for RequestRecord<'_> {
         let from = self.from.as_deref().map(|text| beginning(text, AUDIT_TEXT_BYTES_MAX));
 
         if self.auditing != Auditing::Never {
+            if self.result != "ok" {
+                session.logged_failures.fetch_add(1, Ordering::Relaxed);
+            }
             tracing::info!(
                 target: AUDIT,
                 user = &*session.user,
@@ -292,6 +314,8 @@ impl Drop for RequestRecord<'_> {
                 result = self.result,
                 object,
                 from,
+                confirm_timeout_s = self.confirm_timeout_s,
+                confirms = self.confirms.then_some(true),
                 "operation finished"
             );
         }
@@ -306,11 +330,68 @@ impl Drop for RequestRecord<'_> {
                 result = self.result,
                 object,
                 from,
+                confirm_timeout_s = self.confirm_timeout_s,
+                confirms = self.confirms.then_some(true),
                 request,
                 reply,
                 "request traced"
             );
         }
+    }
+}
+
+fn confirm_timeout_s(request: &Request) -> Option<u32> {
+    let commit = match request {
+        Request::Commit(commit) => commit,
+        Request::Transact(transaction) => match transaction.kind {
+            TransactionKind::Confirmed { timeout_s } => return Some(timeout_s),
+            TransactionKind::Commit => transaction.commit.as_ref()?,
+            _ => return None,
+        },
+        _ => return None,
+    };
+    commit.confirmed.as_ref().map(|confirmed| confirmed.timeout_s)
+}
+
+/// Returns the parameters that say what an operation of the cluster does. None of them is a secret.
+fn cluster_object(request: &ClusterRequest) -> Option<String> {
+    let role = |is_learner: bool| if is_learner { "learner" } else { "voter" };
+    match request {
+        ClusterRequest::Remove { member: name }
+        | ClusterRequest::TransferLeadership { to: name } => name.clone(),
+        ClusterRequest::Init { name, .. }
+        | ClusterRequest::Forget { member: name }
+        | ClusterRequest::EndLogins { user: name } => Some(name.clone()),
+        ClusterRequest::Rollback { revision } | ClusterRequest::FallBack { revision } => {
+            Some(revision.to_string())
+        }
+        ClusterRequest::SetRole { member, stays_learner } => {
+            Some(format!("{member} {}", role(*stays_learner)))
+        }
+        ClusterRequest::Token { valid_for_s, is_learner } => {
+            Some(format!("{} for {valid_for_s} s", role(*is_learner)))
+        }
+        ClusterRequest::SetPolicy { policy } => Some(policy.name().to_owned()),
+        ClusterRequest::SetReadOnly { is_on } => Some(is_on.to_string()),
+        ClusterRequest::SetHostKeys { are_new } => are_new.then(|| "new".to_owned()),
+        ClusterRequest::SwitchModels { on_loss } => {
+            (*on_loss == OnLoss::Accept).then(|| "accept-loss".to_owned())
+        }
+        ClusterRequest::TakeOver { lost, is_test } => {
+            Some(lost.join(" ") + if *is_test { " (test)" } else { "" })
+        }
+        ClusterRequest::SetLayout { paths } => {
+            let parts = paths.iter().map(|(path, class)| match class {
+                DataClass::Shared => format!("shared {path}"),
+                DataClass::Local => format!("local {path}"),
+            });
+            Some(Vec::from_iter(parts).join(", "))
+        }
+        ClusterRequest::FinishUpgrade
+        | ClusterRequest::Outcome { .. }
+        | ClusterRequest::TakeSnapshot
+        | ClusterRequest::FactoryReset
+        | ClusterRequest::ReplaceCookieKey => None,
     }
 }
 

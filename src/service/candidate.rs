@@ -232,9 +232,9 @@ impl PrivateCandidate<'_> {
 
     /// Replaces the changes by those that lead back to an earlier revision, and returns its number.
     pub(crate) async fn roll_back(&mut self, name: RevisionName) -> Result<u64, RequestError> {
-        let (revision, earlier) = self.session.earlier(name).await?;
         let (view, access) = self.begin("edit-config").await?;
         self.session.authorize_rollback(&view).await?;
+        let (revision, earlier) = self.session.earlier(name).await?;
         let (newest, schema) = (unedited(&view, &self.scope)?, Arc::clone(self.session.schema()));
         let revision = revision.0;
 

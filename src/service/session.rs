@@ -42,8 +42,8 @@ pub(crate) struct ClientSession {
     pub(super) is_relayed: bool,
     /// False for the sessions of HTTP, which come and go with its requests, and for internal ones.
     pub(super) ends_with_logout: AtomicBool,
-    /// Counts the requests that were denied.
-    pub(super) denials: AtomicU32,
+    /// Counts the denials and other failures that have an audit line.
+    pub(super) logged_failures: AtomicU32,
     counters: Arc<Counters>,
     stage: watch::Sender<Stage>,
 }
@@ -67,7 +67,7 @@ impl ClientSession {
             id_elsewhere: None,
             is_relayed: false,
             ends_with_logout: AtomicBool::new(false),
-            denials: AtomicU32::new(0),
+            logged_failures: AtomicU32::new(0),
             access_watch: Mutex::default(),
             counters: Arc::default(),
             stage: watch::Sender::new(Stage::Unneeded),

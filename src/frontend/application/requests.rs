@@ -9,8 +9,9 @@ use crate::application::requests::{CallParameters, Get};
 use crate::base::limits::{APPLICATION_PART_BYTES, OWN_QUESTION_WAIT_MS, SHORT_MESSAGE_BYTES};
 use crate::base::steps::Steps;
 use crate::management::error::{ErrorTag, ErrorType, RequestError};
+use crate::management::input::decoded::Invocation;
 use crate::management::read::ReadOutput;
-use crate::management::request::{ClientName, Datastore, Request};
+use crate::management::request::{ClientName, ClusterRequest, Datastore, Request};
 use crate::management::server::Server;
 use crate::runtime::clock;
 use crate::service::ClientSession;
@@ -31,6 +32,8 @@ use tokio::time::timeout;
 
 /// The beginning of the paths of NETCONF's own operations.
 const NETCONF: &str = "/ietf-netconf:";
+/// The same for the operations of the cluster.
+const CLUSTER: &str = "/quorate-cluster:";
 
 /// An application as a user.
 pub(super) struct ApplicationUser {
@@ -46,9 +49,10 @@ pub(super) struct ApplicationUser {
 
 /// Returns whether a request goes to the agent. Those are carried out one after the other.
 pub(super) fn is_for_agent(request: &ApplicationRequest) -> bool {
-    let is_of_netconf = |call: CallParameters<'_>| call.path.starts_with(NETCONF);
+    let is_of_agent =
+        |call: CallParameters<'_>| call.path.starts_with(NETCONF) || call.path.starts_with(CLUSTER);
     matches!(&*request.method, "edit" | "initialize")
-        || request.method == "call" && parameters(&request.params).is_ok_and(is_of_netconf)
+        || request.method == "call" && parameters(&request.params).is_ok_and(is_of_agent)
 }
 
 impl ApplicationUser {
@@ -56,6 +60,7 @@ impl ApplicationUser {
     pub(super) async fn answer(&self, request: ApplicationRequest) -> QueuedMessage {
         let ApplicationRequest { id, method, params } = request;
         let response = |result: String| QueuedMessage::Line(message::response(&id, &result));
+        let mark = (method != "get").then(|| self.session.failure_mark());
         let answer = match &*method {
             "get" => self.get(&id, params).await,
             "edit" => self.edit(params).await.map(response),
@@ -65,6 +70,10 @@ impl ApplicationUser {
             "attach" => Err(invalid("this connection is already attached")),
             _ => Ok(QueuedMessage::Line(message::unknown_method(&id))),
         };
+        if let Err(error) = &answer {
+            self.session.note_failure(mark, &method, std::slice::from_ref(error));
+        }
+
         let schema = self.session.schema();
         answer.unwrap_or_else(|error| QueuedMessage::Line(message::refusal(&id, &error, schema)))
     }
@@ -173,13 +182,44 @@ impl ApplicationUser {
     async fn call_device(&self, path: String, input: String) -> Result<String, RequestError> {
         let seed = self.session.seed();
         let call = self.parse(input, move |it, input| call_of(&it.schema, seed, &path, input));
-        let call = call.await?;
+        let call = match Invocation::of(self.session.service().server(), call.await?)? {
+            Invocation::Call(call) => call,
+            Invocation::Cluster(request) => return Box::pin(self.call_cluster(request)).await,
+            Invocation::Request(_) => {
+                return Err(invalid("this is not an operation of the device"));
+            }
+        };
         let operation = call.operation;
         let output = Box::pin(self.session.call(call)).await?;
         let schema = Arc::clone(self.session.schema());
         let print =
             move || format!("{{\"output\":{}}}", object_text(&schema, Some(operation), &output));
         Ok(self.session.work(print).await)
+    }
+
+    async fn call_cluster(&self, request: ClusterRequest) -> Result<String, RequestError> {
+        if request.needs_console() {
+            return Err(RequestError::not_supported("this operation needs the local socket"));
+        }
+        let waits_for_votes = matches!(request, ClusterRequest::Rollback { .. });
+        if waits_for_votes {
+            self.wait_for_own_vote().await?;
+        }
+
+        let outcome = tokio::select! {
+            biased;
+            outcome = self.session.cluster(request, RequestOptions::new(Save::Yes)) => outcome,
+            never = self.refuse_stuck_votes(), if waits_for_votes => match never {},
+        };
+        let accepted = outcome.map_err(NotAccepted::into_first)?;
+
+        // All these leafs are strings in JSON (RFC 7951, 6.1).
+        let output = serde_json::Value::from_iter(accepted.output.unwrap_or_default());
+        let result = match accepted.unapplied {
+            Some(names) => json!({ "output": output, "applied": false, "application": names }),
+            None => json!({ "output": output }),
+        };
+        Ok(result.to_string())
     }
 
     async fn ask_agent(

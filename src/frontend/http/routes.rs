@@ -52,7 +52,7 @@ pub(super) async fn respond(client: &WebClient, request: Request<Incoming>) -> R
         }
     }
     let HttpReply { status, mut headers, content, .. } = reply;
-    note_reply(client, &head, status, session.as_deref());
+    count_request(client, &head, status);
     let mut body = events.unwrap_or_else(|| ReplyBody::of(content, session));
     if head.method == Method::HEAD {
         headers.extend(
@@ -70,27 +70,15 @@ pub(super) async fn respond(client: &WebClient, request: Request<Incoming>) -> R
     response
 }
 
-/// Counts a request of RESTCONF. A trace gets its failure, because it may not have reached the session.
-fn note_reply(
-    client: &WebClient,
-    head: &Parts,
-    status: StatusCode,
-    session: Option<&ClientSession>,
-) {
+fn count_request(client: &WebClient, head: &Parts, status: StatusCode) {
     if !head.uri.path().starts_with(ROOT) {
         return;
     }
+
     let counts = &client.service.web_requests.restconf;
     counts.add_request();
-    if status.as_u16() < 400 {
-        return;
-    }
-
-    counts.add_error();
-    if let Some(session) = session {
-        let record =
-            session.record("http").with_request(|text| text.plain(&[head.method.as_str()]));
-        record.end(status.canonical_reason().unwrap_or("failed"));
+    if status.as_u16() >= 400 {
+        counts.add_error();
     }
 }
 
@@ -113,7 +101,9 @@ async fn route(
             MESSAGE_BYTES_MAX
         };
         let body = receive_if(body, &mut memory, bytes_max, may_send(session, path)).await?.into();
-        return Exchange {
+
+        let mark = (!head.method.is_safe()).then(|| session.failure_mark());
+        let result = Exchange {
             session,
             head,
             body,
@@ -122,6 +112,14 @@ async fn route(
         }
         .answer()
         .await;
+
+        let method = head.method.as_str();
+        match &result {
+            Err(fault) => session.note_failure(mark, method, &fault.errors),
+            Ok(reply) if reply.status.as_u16() >= 400 => session.note_failure(mark, method, &[]),
+            Ok(_) => {}
+        }
+        return result;
     }
     match (&head.method, path) {
         (&Method::POST, "/session") => client.log_in(head).await,

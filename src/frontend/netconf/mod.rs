@@ -222,7 +222,16 @@ impl Conversation<'_> {
     }
 
     async fn refuse_unparsed(&mut self, reply: &[u8]) -> Result<(), Ending> {
-        self.session.record("message").end("failed");
+        if let Some((name, error)) = self.machine.take_refused() {
+            let schema = self.session.schema();
+            let name = name.as_str();
+            let is_known = name == "action"
+                || schema.names.rpcs.iter().any(|rpc| *schema.node(*rpc).name == *name);
+            let is_read = matches!(name, "get" | "get-config" | "get-data" | "get-schema");
+
+            let mark = (!is_read).then(|| self.session.failure_mark());
+            self.session.note_failure(mark, if is_known { name } else { "message" }, &[error]);
+        }
         self.write(reply).await
     }
 

@@ -119,9 +119,13 @@ async fn begin(
     };
 
     tokio::spawn(boxed(async move {
+        let mark = call.session.failure_mark();
         let result = call.run(method, input).await;
         if let Err(status) = &result {
             call.session.service().web_requests.gnmi.add_error();
+            if method == Method::Set {
+                call.session.note_failure(Some(mark), "set", &[]);
+            }
             call.session.record("grpc").end(status.code().description());
         }
         call.session.give_back();

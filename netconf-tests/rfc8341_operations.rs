@@ -80,6 +80,7 @@ fn only_a_rule_that_names_it_or_its_module_grants_an_operation_of_the_cluster() 
     check(
         "with permit *
          ann c:create-join-token => forbidden
+         ann c:get-changes{revision=1} => forbidden /nc:rpc/c:get-changes
          ann c:replace-cookie-key => forbidden
          with permit exec rpc-name=*; permit read module-name=quorate-cluster; permit * /
          ann c:create-join-token => forbidden

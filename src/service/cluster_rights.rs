@@ -42,7 +42,7 @@ impl ClientSession {
         if self.has_rule_naming(view, get_changes::NAME).await {
             return self.authorize(view, MODULE, get_changes::NAME).await;
         }
-        if self.is_administrator_in(view) || self.has_rule_naming(view, ROLLBACK).await {
+        if self.has_grant(view, ROLLBACK).await {
             return self.authorize_rollback(view).await;
         }
         // The denial names what the user has asked for.

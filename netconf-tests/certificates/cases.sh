@@ -15,6 +15,7 @@ root key:rsa2048; client -sha1 => SHA-1, which is not supported
 root; client -sha1 => SHA-1, which is not supported
 root; client -sha224 => ecdsa-with-SHA224, which is not supported
 root key:rsa1024; client => an RSA key of 1024 bits, which is not supported
+root; client key:rsa-pss => RSA-PSS is not supported
 root key:ed448; client => ed448, which is not supported
 root key:secp256k1; client => the curve 1.3.132.0.10, which is not supported
 root; twin key:other; client => another key has signed
@@ -40,6 +41,9 @@ root basicConstraints=CA:TRUE,pathlen:0; middle /O=Lab/CN=level0 authorityKeyIde
 root; middle basicConstraints=CA:TRUE,pathlen:0; middle; client => path length
 root extendedKeyUsage=serverAuth; client => lacks clientAuth
 root; middle extendedKeyUsage=serverAuth; cp sent.crt ca.crt; client => lacks clientAuth
+root; client; openssl x509 -in 0.crt -addreject clientAuth -out ca.crt => exclude clientAuth
+root; client; openssl x509 -in 0.crt -addtrust serverAuth -out ca.crt => exclude clientAuth
+root; client; openssl x509 -in 0.crt -addtrust clientAuth -addreject serverAuth -out ca.crt => ok
 root; client keyUsage=keyEncipherment => lacks digitalSignature
 root; middle certificatePolicies=critical,1.2.3; client certificatePolicies=critical,1.2.3 => ok
 root; client 1.2.3.4=critical,ASN1:NULL => critical extension 1.2.3.4
@@ -70,6 +74,7 @@ END
 }
 
 lists() {
+    hold='list 0 1:certificateHold -crlexts base -crl_lastupdate 20200101000000Z'
     cat <<END
 root; client; list 0 none => ok
 root; client; list 0 1 -crlexts id => is revoked
@@ -79,6 +84,14 @@ root; middle; client; list 0 none; list 1 none => ok
 root; middle; client; list 0 none; list 1 2 => is revoked
 root; middle; client; list 1 none; list 0 1 => CN=level1 with the serial number
 root; middle; client; list 0 2; list 1 none => ok
+root; client; list 0 1; cat lists.pem >>ca.crt; cp ca.crl lists.crl => is revoked
+root; client; list 0 1; cat ca.crl lists.crl ca.crl >new; mv new lists.crl => is revoked
+root; client; $hold; list 0 none => ok
+root; client; $hold; list 0 none -crl_lastupdate 20190101000000Z => is revoked
+root; client; $hold; list 0 none -crl_lastupdate 20900101000000Z => is revoked
+root; client; $hold; list 0 none -crlexts delta => is revoked
+root; client; $hold; list 0 1:removeFromCRL -crlexts delta => ok
+root; middle; client; list 0 none; list 1 none; (depth=1; make_certificate key:other); list 1 none -crl_lastupdate 20200101000000Z => ok
 root key:P-521; client; list 0 none -md sha512 => ok
 root; client; list 0 none -md sha1 => ok
 root; client; twin key:other; list 0 none => has a wrong signature

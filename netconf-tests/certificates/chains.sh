@@ -14,6 +14,7 @@ rm -f lists.pem
 make_key() {
     key=$1-$depth.key
     [ -e "$key" ] || case $1 in
+    rsa-pss) openssl genpkey -algorithm rsa-pss -out "$key" ;;
     rsa*) openssl genrsa -out "$key" "${1#rsa}" ;;
     ed*) openssl genpkey -algorithm "$1" -out "$key" ;;
     other) openssl ecparam -name P-256 -genkey -out "$key" ;;
@@ -72,16 +73,22 @@ twin() {
     depth=$reached
 }
 
-# list DEPTH REVOKED-DEPTH|none [OPTION...]: appends a revocation list in DER.
+# list DEPTH REVOKED-DEPTH[:REASON]|none [OPTION...]: appends a revocation list in DER.
 list() {
     authority="openssl ca -config list.cnf -cert $1.crt -keyfile $1.key"
     printf '[odd]\n1.2.3.4=critical,ASN1:NULL\n[id]\nauthorityKeyIdentifier=keyid\n' | cat ca.cnf - >list.cnf
+    printf '[base]\n2.5.29.20=ASN1:INT:1\nfreshestCRL=URI:file:a\n' >>list.cnf
+    printf '[delta]\n2.5.29.20=ASN1:INT:2\n2.5.29.27=critical,ASN1:INT:1\n' >>list.cnf
     : >index
-    [ "$2" = none ] || $authority -revoke "$2.crt"
+    case $2 in
+    none) ;;
+    *:*) $authority -revoke "${2%:*}.crt" -crl_reason "${2#*:}" ;;
+    *) $authority -revoke "$2.crt" ;;
+    esac
     shift 2
     [ -e lists.pem ] || : >lists.crl
     $authority -gencrl "$@" | tee -a lists.pem | openssl crl -outform DER >>lists.crl
-    checks="-crl_check_all -CRLfile lists.pem"
+    checks="-crl_check_all -use_deltas -extended_crl -CRLfile lists.pem"
 }
 
 # Prints the verdict of OpenSSL.

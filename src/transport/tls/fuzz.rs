@@ -60,10 +60,10 @@ fn certificate() {
         if let Ok(link) = ChainLink::parse(input) {
             drop(constraints::check(&link, &[&link]));
         }
-        drop(revocation_lists(input).and_then(RevocationList::parse_all));
+        let lists = revocation_lists(input).and_then(RevocationList::parse_all);
         drop(ClientTrust::default().read_anchors(input));
         drop(host_key(input));
-        certificates(input).is_ok() || private_key(input).is_ok()
+        certificates(input).is_ok() || private_key(input).is_ok() || lists.is_ok()
     };
     let corpus =
         [&clients[..], &[pem.into_bytes(), key.serialize_der(), list.der().repeat(2)]].concat();

@@ -3,6 +3,7 @@
 
 mod keys;
 mod network;
+mod revoked_keys;
 
 use crate::support::agent::{Agent, PASSWORD, PASSWORD_HASH, Settings, Ssh};
 use crate::support::eventually;
@@ -157,7 +158,7 @@ fn a_user_logs_in_with_a_password() {
 }
 
 /// A source with wrong passwords has to wait, on all its connections. Keys and other sources are
-/// not delayed. The right password resets the delay.
+/// not delayed. The right password does not reset the delay.
 #[test]
 fn a_source_with_wrong_passwords_is_delayed() {
     const GUESSES: u32 = 6;
@@ -169,11 +170,12 @@ fn a_source_with_wrong_passwords_is_delayed() {
     let port = agent.ssh_port();
     let source = Ipv4Addr::LOCALHOST;
     let other_source = Ipv4Addr::new(127, 0, 0, 2);
-    let guess = || Client::connect(port, source).password("pass", "wrong");
+    let guess = |number: u32| Client::connect(port, source).password("pass", &number.to_string());
     let began = Instant::now();
     // The guesses run in parallel, so that the test takes less time.
     std::thread::scope(|scope| {
-        let guesses: Vec<_> = (0..GUESSES).map(|_| scope.spawn(guess)).collect();
+        let guesses: Vec<_> =
+            (0..GUESSES).map(|number| scope.spawn(move || guess(number))).collect();
         assert!(guesses.into_iter().all(|guess| !guess.join().expect("a guess")));
     });
     std::thread::scope(|scope| {
@@ -187,14 +189,9 @@ fn a_source_with_wrong_passwords_is_delayed() {
     });
     assert!(began.elapsed() >= DELAY, "{:?}", began.elapsed());
     let again = Instant::now();
-    assert!(!guess());
+    assert!(!guess(GUESSES));
     assert!(Client::connect(port, source).password("pass", PASSWORD));
-    // If the server still counted the earlier failures, the delay would be twice as long.
-    assert!(
-        again.elapsed() < 2 * DELAY,
-        "the delay was not reset, the login took {:?}",
-        again.elapsed()
-    );
+    assert!(again.elapsed() >= 2 * DELAY, "the delay was reset: {:?}", again.elapsed());
 }
 
 /// These guesses would get their turns within minutes.
@@ -205,8 +202,8 @@ fn guesses_that_wait_for_their_turn_do_not_delay_the_end() {
         (0..30).map(|_| Client::connect(agent.ssh_port(), Ipv4Addr::LOCALHOST)).collect();
     let failures = |agent: &Agent| agent.log().matches("authentication failed").count();
     std::thread::scope(|scope| {
-        for mut client in clients {
-            scope.spawn(move || client.password("nobody", "wrong"));
+        for (number, mut client) in clients.into_iter().enumerate() {
+            scope.spawn(move || client.password("nobody", &number.to_string()));
         }
         eventually("a delayed guess", || (failures(&agent) > 3).then_some(()));
         assert!(agent.terminate().success());

@@ -38,8 +38,6 @@ pub(crate) struct Backoff {
 #[derive(Debug, Clone)]
 struct Failures {
     count: u32,
-    /// The user of all these attempts, or `None` if there were several users.
-    user: Option<Box<str>>,
     last: Timestamp,
     /// The time from which the next attempt may be checked.
     not_before: Timestamp,
@@ -48,7 +46,7 @@ struct Failures {
 impl Backoff {
     /// Returns the milliseconds that an attempt of `user` from `source` must wait. Then ask again,
     /// because another attempt may have come first. 0 means that the attempt may be checked now.
-    /// Its result must then be reported with `failed` or `succeeded`.
+    /// Its result must then be reported with `failed` or `release`.
     pub(crate) fn turn(&mut self, now: Timestamp, source: IpAddr, user: &str) -> u64 {
         let source = attempts(source, user);
         let is_old = |failures: &Failures| now.ms_since(failures.last) >= FORGOTTEN_AFTER_MS;
@@ -82,27 +80,20 @@ impl Backoff {
         if !self.sources.contains_key(&source) && self.sources.len() >= SSH_BACKOFF_SOURCES_MAX {
             self.make_room(now);
         }
-        let first = || Failures { count: 0, user: Some(user.into()), last: now, not_before: now };
+        let first = || Failures { count: 0, last: now, not_before: now };
         let failures = self.sources.entry(source).or_insert_with(first);
         if now.ms_since(failures.last) >= FORGOTTEN_AFTER_MS {
             *failures = first();
         }
-        failures.user.take_if(|known| **known != *user);
         failures.count = failures.count.saturating_add(1);
         failures.last = now;
         failures.not_before = now.plus_ms(delay_after(failures.count));
     }
 
-    /// Records a successful attempt of `user` from `source`. The failures are forgotten if all of
-    /// them were attempts of this user. Otherwise, somebody with an account could guess the
-    /// passwords of others without delays.
-    pub(crate) fn succeeded(&mut self, source: IpAddr, user: &str) {
-        let source = attempts(source, user);
-        self.close(source);
-        if self.sources.get(&source).is_some_and(|failures| failures.user.as_deref() == Some(user))
-        {
-            self.sources.remove(&source);
-        }
+    /// Ends an attempt that was no wrong guess. Earlier failures still count: otherwise, a poller with the
+    /// right password would let others behind its address guess without delays.
+    pub(crate) fn release(&mut self, source: IpAddr, user: &str) {
+        self.close(attempts(source, user));
     }
 
     /// Forgets all sources whose time is over. If there is none, forgets the source with the oldest
@@ -181,7 +172,7 @@ mod tests {
             [backoff.turn(later, source, "ann"), backoff.turn(later, source, "ann")],
             [0, RESULT_WAIT_MS]
         );
-        backoff.succeeded(source, "ann");
+        backoff.release(source, "ann");
         assert_eq!(backoff.turn(later, source, "ann"), 0, "the last attempt has succeeded");
     }
 
@@ -196,25 +187,13 @@ mod tests {
     }
 
     #[test]
-    fn other_sources_do_not_wait_and_a_success_ends_the_delay() {
+    fn other_sources_do_not_wait_and_a_success_keeps_the_delay() {
         let mut backoff = Backoff::default();
         (0..5).for_each(|_| backoff.failed(NOW, address("192.0.2.1"), "ann"));
         assert_eq!(backoff.turn(NOW, address("192.0.2.2"), "ann"), 0);
         assert_eq!(backoff.turn(NOW, address("192.0.2.1"), OTHER), 0);
-        backoff.succeeded(address("192.0.2.1"), "ann");
-        assert_eq!(backoff.turn(NOW, address("192.0.2.1"), "ann"), 0);
-    }
-
-    #[test]
-    fn a_success_does_not_end_the_delay_after_failures_of_other_users() {
-        let (mut backoff, source) = (Backoff::default(), address("192.0.2.1"));
-        for user in ["ann", "tom", "ann"] {
-            backoff.failed(NOW, source, user);
-        }
-        for user in ["ann", "tom"] {
-            backoff.succeeded(source, user);
-            assert_eq!(backoff.turn(NOW, source, "ann"), 250);
-        }
+        backoff.release(address("192.0.2.1"), "ann");
+        assert_eq!(backoff.turn(NOW, address("192.0.2.1"), "ann"), 1000);
     }
 
     #[test]

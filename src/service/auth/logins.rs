@@ -1,72 +1,199 @@
 //! Checks passwords for all transports, with one delay after failures.
 
+use super::account_login::LoginProof;
 use super::accounts::{Accounts, DefinedIn};
 use super::backoff::Backoff;
-use crate::base::limits::{REMEMBERED_LOGIN_MS, REMEMBERED_LOGINS_MAX, STRANGER_NAME_CHARS_MAX};
+use crate::base::limits::{
+    KNOWN_REFUSAL_MS, REMEMBERED_LOGIN_MS, REMEMBERED_LOGINS_MAX, STRANGER_NAME_CHARS_MAX,
+};
 use crate::base::time::Timestamp;
 use crate::runtime::{clock, lock, random};
-use crate::service::device::logins::Credential;
+use crate::service::device::logins::{Credential, DeviceLogins};
 use ring::hmac;
 use std::collections::BTreeMap;
+use std::hash::BuildHasher;
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
+use tokio::time::sleep;
 
 /// One attempt to log in with a password.
+#[derive(Clone)]
 pub(crate) struct PasswordAttempt {
     accounts: Arc<Accounts>,
-    backoff: Arc<Mutex<Backoff>>,
+    /// The application, if it decides about this user.
+    device: Option<Arc<DeviceLogins>>,
     source: IpAddr,
     user: String,
-    /// The beginning of the user's name, for counting and for the log.
-    pub(crate) short: String,
+    /// The beginning of the user's name, for counting.
+    short: String,
+    password: String,
+    /// The stored hash when the attempt began. It is empty if there is none.
+    pub(crate) hash: String,
+    /// Identifies the user, the password and the hash.
+    digest: u64,
+    /// True if the password from before the user's own pending commit is accepted, too.
+    may_confirm: bool,
+}
+
+/// The permission to make an attempt. It must be passed to `check`.
+#[derive(Clone, Copy, PartialEq, Eq)]
+#[must_use]
+pub(crate) enum PasswordTurn {
+    /// Other attempts of the source may wait for its result.
+    Counted,
+    /// The same password has failed before.
+    Repeated,
+    LockedOut,
+}
+
+/// The reason for a refusal. It is for the log: clients must not learn which users exist.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum PasswordRefusal {
+    #[error("the user or the password is wrong")]
+    Wrong,
+    #[error("the user is locked out")]
+    LockedOut,
+    #[error("the application for logins has refused it")]
+    ByApplication,
+    #[error("the application for logins is absent, late or faulty")]
+    ApplicationFailed,
 }
 
 impl PasswordAttempt {
-    pub(crate) fn new(accounts: &Arc<Accounts>, user: &str, source: IpAddr) -> Self {
-        let backoff = Arc::clone(
-            accounts.device_logins(user).as_ref().map_or(&accounts.backoff, |it| &it.backoff),
-        );
+    /// Prepares an attempt.
+    pub(crate) fn new(
+        accounts: &Arc<Accounts>,
+        user: &str,
+        password: &str,
+        source: IpAddr,
+    ) -> Self {
+        let hash = accounts.password_stamp(user);
         Self {
             accounts: Arc::clone(accounts),
-            backoff,
+            device: accounts.device_logins(user),
             source,
             user: user.to_owned(),
             short: user.chars().take(STRANGER_NAME_CHARS_MAX).collect(),
+            password: password.to_owned(),
+            digest: accounts.digests.hash_one((user, password, &hash)),
+            hash,
+            may_confirm: false,
         }
     }
 
-    /// Waits until the attempt may be made. If this completes, `check` must follow.
-    pub(crate) async fn turn(&self) {
-        let delay_ms = || lock(&self.backoff).turn(clock::now(), self.source, &self.short);
-        while let delay_ms @ 1.. = delay_ms() {
-            tokio::time::sleep(Duration::from_millis(delay_ms)).await;
+    /// Waits until the attempt may be made.
+    pub(crate) async fn turn(&self) -> PasswordTurn {
+        loop {
+            if let Some(turn) = self.known_refusal() {
+                sleep(Duration::from_millis(KNOWN_REFUSAL_MS)).await;
+                return turn;
+            }
+
+            let delay_ms = lock(self.backoff()).turn(clock::now(), self.source, &self.short);
+            if delay_ms == 0 {
+                return PasswordTurn::Counted;
+            }
+            sleep(Duration::from_millis(delay_ms)).await;
         }
     }
 
-    /// Returns where the user is defined, if the password is right.
-    pub(crate) async fn check(self, password: &str) -> Option<DefinedIn> {
-        let (Self { accounts, backoff, source, user, short }, password) =
-            (self, password.to_owned());
-        let (logins, name, credential) =
-            (accounts.device_logins(&user), user.clone(), Credential::Password(password.clone()));
-        let local = move || {
-            Some(accounts.defined_in(&name)).filter(|_| accounts.is_password(&name, &password))
-        };
+    /// Returns where the user is defined and the proof, if the password is right.
+    pub(crate) async fn check(
+        &self,
+        turn: PasswordTurn,
+    ) -> Result<(DefinedIn, LoginProof), PasswordRefusal> {
+        if turn == PasswordTurn::LockedOut {
+            return Err(PasswordRefusal::LockedOut);
+        }
+
         // This task reports the result even if the connection ends in the meantime.
+        let attempt = self.clone();
         let check = tokio::spawn(async move {
-            let mut defined_in = tokio::task::spawn_blocking(local).await.unwrap_or_default();
-            if let Some(logins) = logins.filter(|_| defined_in.is_none()) {
-                defined_in =
-                    logins.check(&user, credential, source).await.map(DefinedIn::Application);
+            let admitted = attempt.decide(turn).await;
+            match admitted {
+                Ok(_) => attempt.succeeded(turn),
+                Err(_) => attempt.failed(turn),
             }
-            match defined_in {
-                Some(_) => lock(&backoff).succeeded(source, &short),
-                None => lock(&backoff).failed(clock::now(), source, &short),
-            }
-            defined_in
+            admitted
         });
-        check.await.unwrap_or_default()
+        check.await.unwrap_or(Err(PasswordRefusal::Wrong))
+    }
+
+    async fn decide(&self, turn: PasswordTurn) -> Result<(DefinedIn, LoginProof), PasswordRefusal> {
+        let defined_in = self.accounts.defined_in(&self.user);
+        if turn == PasswordTurn::Counted {
+            let Self { accounts, user, password, .. } = self.clone();
+            let check = tokio::task::spawn_blocking(move || accounts.is_password(&user, &password));
+            if check.await.unwrap_or_default() {
+                return Ok((defined_in, self.proof(&self.hash)));
+            }
+        }
+
+        // Such a login has ended already, so it can only confirm or cancel the commit.
+        if self.may_confirm
+            && defined_in == DefinedIn::Running
+            && let Some(users) = self.accounts.system_users()
+            && let Some(former) = users.hash_before_own_commit(&self.user).await
+            && self.accounts.has_hash(&self.password, former.clone()).await
+        {
+            return Ok((defined_in, self.proof(&former.text)));
+        }
+
+        // An application can accept a password that it has refused, so it is always asked.
+        let credential = Credential::Password(self.password.clone());
+        let device = self.device.as_ref().ok_or(PasswordRefusal::Wrong)?;
+        let groups = device.check(&self.user, credential, self.source).await?;
+        Ok((DefinedIn::Application(groups), self.proof("")))
+    }
+
+    fn proof(&self, hash: &str) -> LoginProof {
+        LoginProof::Password { password: self.password.clone(), hash: hash.to_owned() }
+    }
+
+    fn known_refusal(&self) -> Option<PasswordTurn> {
+        let wrong = lock(&self.accounts.wrong_passwords);
+        if wrong.locks_out(clock::now(), self.accounts.policy(), &self.user, &self.hash) {
+            return Some(PasswordTurn::LockedOut);
+        }
+        wrong.knows(self.digest).then_some(PasswordTurn::Repeated)
+    }
+
+    fn succeeded(&self, turn: PasswordTurn) {
+        match turn {
+            PasswordTurn::Counted => lock(self.backoff()).release(self.source, &self.short),
+            _ => lock(&self.accounts.wrong_passwords).remove(self.digest),
+        }
+    }
+
+    fn failed(&self, turn: PasswordTurn) {
+        if turn != PasswordTurn::Counted {
+            return;
+        }
+        let now = clock::now();
+        // After a change of the password, the result says nothing about the hash in the digest.
+        let has_changed = self.accounts.password_stamp(&self.user) != self.hash;
+        let mut wrong = lock(&self.accounts.wrong_passwords);
+        if !has_changed && !wrong.add(self.digest) {
+            return lock(self.backoff()).release(self.source, &self.short);
+        }
+        lock(self.backoff()).failed(now, self.source, &self.short);
+
+        let policy = self.accounts.policy();
+        if policy.lockout_failures > 0 && !self.hash.is_empty() {
+            wrong.count(now, policy, &self.user, &self.hash);
+            if wrong.locks_out(now, policy, &self.user, &self.hash) {
+                tracing::warn!(
+                    user = self.short,
+                    seconds = policy.lockout_ms / 1000,
+                    "locked a user out"
+                );
+            }
+        }
+    }
+
+    fn backoff(&self) -> &Mutex<Backoff> {
+        self.device.as_ref().map_or(&self.accounts.backoff, |device| &device.backoff)
     }
 }
 
@@ -85,35 +212,40 @@ impl RememberedLogins {
         })
     }
 
-    /// Does what `PasswordAttempt::check` does. It needs a turn too, or else its speed would tell of a right guess.
+    /// Does what `PasswordAttempt::check` does, and calls `on_new` for a login that was not remembered.
+    /// It needs a turn too, or else its speed would tell of a right guess.
     pub(crate) async fn check(
         &self,
-        attempt: PasswordAttempt,
-        password: &str,
-    ) -> Option<DefinedIn> {
-        let PasswordAttempt { source, user, .. } = &attempt;
+        mut attempt: PasswordAttempt,
+        turn: PasswordTurn,
+        on_new: impl FnOnce(),
+    ) -> Result<(DefinedIn, LoginProof), PasswordRefusal> {
+        // These clients have no session that could wait for the confirmation.
+        attempt.may_confirm = true;
+
+        let PasswordAttempt { accounts, source, user, password, hash, .. } = &attempt;
         let facts =
-            postcard::to_stdvec(&(source, user, password, attempt.accounts.password_stamp(user)));
-        let Ok(facts) = facts else { return attempt.check(password).await };
-        let (id, now) = (hmac::sign(&self.key, &facts).as_ref().to_vec(), clock::now());
-        if let Some((defined_in, _)) = lock(&self.known).get(&id).filter(|(_, end)| now < *end) {
-            lock(&attempt.backoff).succeeded(*source, &attempt.short);
-            return Some(defined_in.clone());
+            (source, user, password, hash, accounts.defined_in(user), accounts.login_epoch(user));
+        let id = hmac::sign(&self.key, format!("{facts:?}").as_bytes()).as_ref().to_vec();
+        let now = clock::now();
+        let remembered = lock(&self.known).get(&id).filter(|(_, end)| now < *end).cloned();
+        if let Some((defined_in, _)) = remembered.filter(|_| turn == PasswordTurn::Counted) {
+            attempt.succeeded(turn);
+            return Ok((defined_in, attempt.proof(hash)));
         }
-        let (source, user) = (*source, user.clone());
-        let (defined_in, [own_ms, foreign_ms]) =
-            (attempt.check(password).await?, REMEMBERED_LOGIN_MS);
-        tracing::info!(user, %source, method = "password", "authenticated");
+
+        let (defined_in, proof) = attempt.check(turn).await?;
+        on_new();
+
+        let is_current = matches!(&proof, LoginProof::Password { hash: proven, .. } if proven == hash)
+            && accounts.password_stamp(user) == *hash;
         let mut known = lock(&self.known);
         known.retain(|_, (_, end)| now < *end);
-        if known.len() < REMEMBERED_LOGINS_MAX {
-            let end = now.plus_ms(if matches!(defined_in, DefinedIn::Application(_)) {
-                foreign_ms
-            } else {
-                own_ms
-            });
-            known.insert(id, (defined_in.clone(), end));
+        if is_current && known.len() < REMEMBERED_LOGINS_MAX {
+            let [own_ms, foreign_ms] = REMEMBERED_LOGIN_MS;
+            let lifetime_ms = if attempt.device.is_some() { foreign_ms } else { own_ms };
+            known.insert(id, (defined_in.clone(), now.plus_ms(lifetime_ms)));
         }
-        Some(defined_in)
+        Ok((defined_in, proof))
     }
 }

@@ -7,6 +7,7 @@ use crate::runtime::clock;
 use crate::runtime::rare_line::RareLine;
 use crate::service::applications::link::ApplicationLink;
 use crate::service::auth::backoff::Backoff;
+use crate::service::auth::logins::PasswordRefusal;
 use crate::service::fair_queue::FairQueue;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -51,15 +52,15 @@ impl DeviceLogins {
         Self { device, backoff: Arc::default(), failures: RareLine::default() }
     }
 
-    /// Returns the groups of the user, or `None` if the login is refused.
+    /// Returns the groups of the user, or the reason why the login is refused.
     pub(crate) async fn check(
         &self,
         user: &str,
         credential: Credential,
         source: IpAddr,
-    ) -> Option<Vec<SmolStr>> {
+    ) -> Result<Vec<SmolStr>, PasswordRefusal> {
         let answer = match self.device.login_checker() {
-            _ if !is_name(user) => return None,
+            _ if !is_name(user) => Ok(None),
             None => Err("it is not connected".to_owned()),
             Some(checker) => {
                 let answer =
@@ -69,15 +70,17 @@ impl DeviceLogins {
                 })
             }
         };
-        answer.unwrap_or_else(|reason| {
-            let suppressed = self.failures.admit(clock::now())?;
-            tracing::warn!(
-                reason,
-                suppressed,
-                "refused a login, because its application has failed"
-            );
-            None
-        })
+        let groups = answer.map_err(|reason| {
+            if let Some(suppressed) = self.failures.admit(clock::now()) {
+                tracing::warn!(
+                    reason,
+                    suppressed,
+                    "refused a login, because its application has failed"
+                );
+            }
+            PasswordRefusal::ApplicationFailed
+        })?;
+        groups.ok_or(PasswordRefusal::ByApplication)
     }
 }
 

@@ -16,6 +16,16 @@ async function editLabel(text) {
 }
 
 const scenarios = {
+  async "a user of the file learns where its password is"(page) {
+    await operator.press("Password");
+    await page.getByLabel("Old password").fill("old");
+    await page.getByLabel("New password").fill("new");
+    await page.getByLabel("Repeat the new one").fill("new");
+    await operator.checkAccessibility();
+    await operator.press("Change");
+    await operator.sees("the configuration file defines this user");
+  },
+
   async "a wrong password is refused after signing out"(page) {
     await operator.press("Sign out");
     await operator.sees("Sign in to Quorate");

@@ -1,132 +1,138 @@
-//! The users in `/system/authentication` of running (RFC 7317, 3.5).
+//! The users in running, as this node has published it.
 
 use super::accounts::{Account, Users};
-use super::authorized_keys::AuthorizedKey;
-use crate::base::limits::{PASSWORD_ROUNDS_MAX, STRANGER_NAME_CHARS_MAX};
-use crate::runtime::clock;
+use super::password::PasswordHash;
+use super::policy::LoginPolicy;
+use super::user_list::{UserList, UserModel};
+use crate::agent::event::{Answer, SessionEvent};
+use crate::base::limits::STRANGER_NAME_CHARS_MAX;
+use crate::management::request::RevisionName;
+use crate::runtime::handle::AgentHandle;
 use crate::runtime::rare_line::RareLine;
+use crate::runtime::{clock, lock};
 use crate::service::SessionService;
-use crate::service::auth::password::PasswordHash;
-use crate::yang::schema::{NodeId, Schema};
-use crate::yang::tree::{ChildRef, Container};
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
-use russh::keys::{Algorithm, PublicKey};
-use std::sync::{Arc, Mutex, PoisonError};
+use crate::service::consistency::without_data;
+use crate::yang::path::InstancePath;
+use crate::yang::tree::{Container, Tree};
+use std::sync::{Arc, Mutex};
 
-const MODULE: &str = "ietf-system";
-
-/// The users of the published view. They are not administrators, and only `/nacm` gives them groups.
+/// The users of the published view. None of them counts as `admin = true`.
 pub(crate) struct SystemUsers {
-    sessions: SessionService,
-    system: NodeId,
-    authentication: NodeId,
-    user: NodeId,
-    /// The content of `authentication` at the last login, and the users in it.
-    known: Mutex<(Container, Arc<Users>)>,
+    pub(super) agent: AgentHandle,
+    /// If several lists have a name, the first one counts.
+    lists: Vec<UserList>,
+    /// The parents of the lists at the last login, and the users in them.
+    known: Mutex<(Vec<Container>, Arc<Users>)>,
     unusable: RareLine,
 }
 
 impl SystemUsers {
-    /// Returns `None` unless the node serves ietf-system with the feature `local-users`.
-    pub(crate) fn of(sessions: &SessionService) -> Option<Self> {
+    /// Finds the lists of users in the models of a node.
+    pub(in crate::service) fn of(sessions: &SessionService, policy: &LoginPolicy) -> Self {
         let schema = &sessions.server().schema;
-        let child = |parent, name| schema.child_in_module(parent, MODULE, name).found();
-        let system = child(None, "system")?;
-        let authentication = child(Some(system), "authentication")?;
-        let user = child(Some(authentication), "user")?;
-        let (known, unusable) = Default::default();
-        Some(Self { sessions: sessions.clone(), system, authentication, user, known, unusable })
+        let mut lists = Vec::from_iter(UserList::find(schema, UserModel::Ietf));
+        if policy.openconfig_users {
+            match UserList::find(schema, UserModel::OpenConfig) {
+                Some(list) => lists.push(list),
+                None => tracing::warn!(
+                    "logins.openconfig-users has no effect: the served models lack the users of openconfig-system"
+                ),
+            }
+        }
+        Self {
+            agent: sessions.agent.clone(),
+            lists,
+            known: Mutex::default(),
+            unusable: RareLine::default(),
+        }
     }
 
-    /// Returns whether running has this user. This takes little time.
-    pub(crate) fn has(&self, name: &str) -> bool {
-        let key = self.schema().list_key(self.user, &[name.into()]);
-        let content = self.published().unwrap_or_default();
-        matches!(content.get(self.user), Some(ChildRef::List(users)) if users.get(&key).is_some())
+    pub(super) fn are_modelled(&self) -> bool {
+        !self.lists.is_empty()
+    }
+
+    /// Returns one user. This takes little time.
+    pub(super) fn account(&self, name: &str) -> Option<Account> {
+        self.account_in(&self.published()?, name)
     }
 
     /// Returns all users. This reads them again after a change, so it must not run on an async thread.
-    pub(crate) fn all(&self) -> Arc<Users> {
-        let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
-        let content = self.published().unwrap_or_default();
-        if !known.0.known_equal(&content) {
-            let users = entries(&content, self.user).filter_map(|user| self.account(user));
-            let mut accounts: Vec<Account> = users.collect();
-            if !self.allows_passwords(&content) {
-                accounts.iter_mut().for_each(|account| account.password = None);
+    pub(super) fn all(&self) -> Arc<Users> {
+        let (known_parents, users) = &mut *lock(&self.known);
+        let running = self.published().unwrap_or_default();
+        let parent_of = |list: &UserList| list.parent_in(&running).cloned().unwrap_or_default();
+        let parents: Vec<_> = self.lists.iter().map(parent_of).collect();
+
+        let is_known = known_parents.len() == parents.len()
+            && known_parents.iter().zip(&parents).all(|(known, parent)| known.known_equal(parent));
+        if !is_known {
+            let mut accounts = Vec::new();
+            // In `Users`, the later account of a name counts.
+            for (list, parent) in self.lists.iter().zip(&parents).rev() {
+                accounts.extend(
+                    list.accounts(parent, &|name, reason| self.ignore(list.model, name, reason)),
+                );
             }
-            *known = (content, Arc::new(Users::new(accounts)));
+            *users = Arc::new(Users::new(accounts));
+            *known_parents = parents;
         }
-        Arc::clone(&known.1)
+        Arc::clone(users)
     }
 
-    /// Returns the content of `authentication`.
-    fn published(&self) -> Option<Container> {
-        let view = self.sessions.usable_view()?;
-        let ChildRef::Container(system) = view.running.root.get(self.system)? else { return None };
-        let ChildRef::Container(content) = system.get(self.authentication)? else { return None };
-        Some(content.clone())
+    /// Returns the leaf for the password of a user that `running` has.
+    pub(in crate::service) fn password_leaf(
+        &self,
+        running: &Tree,
+        name: &str,
+    ) -> Option<InstancePath> {
+        let list = self.lists.iter().find(|list| list.account(running, name).is_some())?;
+        list.password_path(name)
     }
 
-    /// Returns false if `user-authentication-order` lists only other methods. Without any method, a
-    /// password is accepted, because an operator who sets one expects it to work.
-    fn allows_passwords(&self, content: &Container) -> bool {
-        let order = self.child(self.authentication, "user-authentication-order");
-        let Some(ChildRef::LeafList(methods)) = order.and_then(|order| content.get(order)) else {
-            return true;
-        };
-        methods.iter().any(|(_, method)| method == "ietf-system:local-users")
+    /// Returns the hash of a user's password, if exactly this revision has changed it.
+    pub(in crate::service) async fn hash_set_by(
+        &self,
+        revision: u64,
+        name: &str,
+    ) -> Option<String> {
+        let before = self.hash_at(revision.checked_sub(1)?, name).await?;
+        let after = self.hash_at(revision, name).await?;
+        (before != after).then_some(after.text)
     }
 
-    fn account(&self, user: &Container) -> Option<Account> {
-        let leaf = |name| user.leaf(self.child(self.user, name)?);
-        let name = leaf("name")?;
-        // Such a name could forge lines in the log.
-        if name.is_empty() || name.chars().any(char::is_control) {
-            return self.ignore(name, "the name is empty or contains control characters");
-        }
-        let password = leaf("password").and_then(|text| {
-            PasswordHash::from_running(text).or_else(|| {
-                let rounds = format!("1000 to {PASSWORD_ROUNDS_MAX} rounds");
-                self.ignore(name, &format!("the password hash is not $5$ or $6$ with {rounds}"))
-            })
-        });
-        let (name, keys) = (name.to_owned(), self.keys(name, user).unwrap_or_default());
-        Some(Account { name, password, keys, keys_file: None, admin: false, groups: Vec::new() })
+    /// Returns the hash from before a confirmed commit of this user, while that commit is pending.
+    pub(super) async fn hash_before_own_commit(&self, name: &str) -> Option<PasswordHash> {
+        let cluster = Arc::clone(&self.agent.view().cluster);
+        cluster.confirmed.as_ref().filter(|pending| pending.owner.user == name)?;
+        // The revision that ends a login is the last one that this login makes.
+        self.hash_at(cluster.revision.checked_sub(1)?, name).await
     }
 
-    /// Returns the keys of a user. The leaf `algorithm` is not needed, because `key-data` repeats it.
-    fn keys(&self, name: &str, user: &Container) -> Option<Vec<AuthorizedKey>> {
-        let list = self.child(self.user, "authorized-key")?;
-        let key_data = self.child(list, "key-data")?;
-        let key = |entry: &Container| {
-            let key = PublicKey::from_bytes(&STANDARD.decode(entry.leaf(key_data)?).ok()?).ok();
-            key.filter(|key| key.algorithm() != Algorithm::Dsa)
-                .or_else(|| self.ignore(name, "key-data is not a supported public key"))
-        };
-        Some(entries(user, list).filter_map(key).map(AuthorizedKey::from).collect())
+    async fn hash_at(&self, revision: u64, name: &str) -> Option<PasswordHash> {
+        let answer = self.agent.ask(SessionEvent::Earlier(RevisionName::Number(revision))).await?;
+        let Answer::Earlier(_, running) = answer else { return None };
+        self.account_in(&running.view(&self.agent.view().cluster.node_name), name)?.password
     }
 
-    /// Logs why a part of a user cannot be used, and returns `None`.
-    fn ignore<T>(&self, name: &str, reason: &str) -> Option<T> {
-        let suppressed = self.unusable.admit(clock::now())?;
+    fn account_in(&self, running: &Tree, name: &str) -> Option<Account> {
+        self.lists.iter().find_map(|list| list.account(running, name))
+    }
+
+    fn published(&self) -> Option<Tree> {
+        let view = self.agent.view();
+        without_data(&view).is_none().then(|| view.running.clone())
+    }
+
+    /// Logs why a part of a user cannot be used.
+    fn ignore(&self, model: UserModel, name: &str, reason: &str) {
+        let Some(suppressed) = self.unusable.admit(clock::now()) else { return };
         let user: String = name.chars().take(STRANGER_NAME_CHARS_MAX).collect();
-        tracing::warn!(user, reason, suppressed, "ignored credentials of a user of ietf-system");
-        None
+        tracing::warn!(
+            user,
+            reason,
+            suppressed,
+            "ignored credentials of a user of {}",
+            model.module()
+        );
     }
-
-    fn child(&self, parent: NodeId, name: &str) -> Option<NodeId> {
-        self.schema().child_in_module(Some(parent), MODULE, name).found()
-    }
-
-    fn schema(&self) -> &Schema {
-        &self.sessions.server().schema
-    }
-}
-
-fn entries(parent: &Container, list: NodeId) -> impl Iterator<Item = &Container> {
-    let all =
-        if let Some(ChildRef::List(all)) = parent.get(list) { Some(all.iter()) } else { None };
-    all.into_iter().flatten().map(|(_, entry)| entry)
 }

@@ -17,7 +17,7 @@ function show() {
   session.abort();
   session = new AbortController();
   if (user.value === null) {
-    fill(document.body, loginView());
+    fill(document.body, loginView(), toasts);
     return;
   }
   const { signal } = session;

@@ -11,6 +11,7 @@ import { historyView } from "./history-view.js";
 import { icon } from "./icons.js";
 import { cluster, failure } from "./live.js";
 import { ask } from "./overlays.js";
+import { askForNewPassword } from "./password-dialog.js";
 import { signOut } from "./session.js";
 import { switchTheme } from "./theme.js";
 import { badge, button, notice } from "./widgets.js";
@@ -52,6 +53,7 @@ function topBar(links, signal) {
       "row end grow",
       place,
       button(icon("theme"), switchTheme, { "aria-label": "Switch between light and dark" }),
+      button("Password", askForNewPassword),
       button("Sign out", leave),
     ),
   );

@@ -1,6 +1,6 @@
 // The form for the name and the password.
 
-import { ApiError } from "./api.js";
+import { ApiError, request } from "./api.js";
 import { div, fill, html } from "./dom.js";
 import { signIn } from "./session.js";
 import { errorNotice, exclusive, heading, labelled } from "./widgets.js";
@@ -9,6 +9,12 @@ export function loginView() {
   const name = html("input", { autocomplete: "username", autocapitalize: "none", required: true, autofocus: true });
   const password = html("input", { type: "password", autocomplete: "current-password", required: true });
   const outcome = div("outcome");
+  const banner = div("outcome login-banner");
+  request("/banner").then(
+    ({ body }) => fill(banner, body.banner),
+    (error) => fill(outcome, errorNotice(error)),
+  );
+
   async function submit() {
     try {
       await signIn(`${name.value}:${password.value}`);
@@ -25,6 +31,7 @@ export function loginView() {
       { class: "card stack", onsubmit: exclusive(submit) },
       html("img", { src: "/page/logo.svg", alt: "", width: 44, height: 44 }),
       heading("Sign in to Quorate", location.host),
+      banner,
       labelled("User name", name),
       labelled("Password", password),
       outcome,

@@ -31,6 +31,7 @@ pub(super) const FILES: &[(&str, &str, &str)] = &[
     ("/page/logo.svg", "image/svg+xml", include_str!("logo.svg")),
     ("/page/node-panel.js", SCRIPT, include_str!("node-panel.js")),
     ("/page/overlays.js", SCRIPT, include_str!("overlays.js")),
+    ("/page/password-dialog.js", SCRIPT, include_str!("password-dialog.js")),
     ("/page/path.js", SCRIPT, include_str!("path.js")),
     ("/page/schema.js", SCRIPT, include_str!("schema.js")),
     ("/page/session.js", SCRIPT, include_str!("session.js")),

@@ -1,6 +1,8 @@
 // Begins, renews and ends the session. Its cookie is not visible to scripts.
 
-import { member, request, user } from "./api.js";
+import { ApiError, member, request, user } from "./api.js";
+import { toast } from "./overlays.js";
+import { errorNotice } from "./widgets.js";
 
 const RENEWAL_MS = 60_000;
 
@@ -17,7 +19,13 @@ export async function signIn(credentials) {
 }
 
 export async function signOut() {
-  await request("/session", {}, { method: "DELETE" });
+  try {
+    await request("/session", {}, { method: "DELETE" });
+  } catch (error) {
+    // With any answer of the agent, this browser has lost its cookie, although other members may accept a copy.
+    if (!(error instanceof ApiError) || error.problems.length === 0) throw error;
+    toast(errorNotice(error));
+  }
   user.set(null);
   sessionStorage.clear();
 }

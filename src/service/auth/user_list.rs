@@ -1,0 +1,188 @@
+//! Reads accounts from a list of users in running: that of RFC 7317, 3.5, or that of OpenConfig.
+
+use super::accounts::{ADMIN_GROUP, Account};
+use super::authorized_keys::{AuthorizedKey, AuthorizedKeys};
+use super::password::PasswordHash;
+use crate::yang::path::{InstancePath, Selector};
+use crate::yang::schema::{NodeId, Schema};
+use crate::yang::tree::{Container, Tree};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use russh::keys::{Algorithm, PublicKey};
+use std::sync::Arc;
+
+/// The place of such a list in the models.
+pub(super) struct UserList {
+    schema: Arc<Schema>,
+    pub(super) model: UserModel,
+    /// The containers above the list.
+    parents: Vec<NodeId>,
+    list: NodeId,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum UserModel {
+    Ietf,
+    OpenConfig,
+}
+
+/// Gets the name of a user, and the reason why a part of its entry cannot be used.
+pub(super) type UserComplaint<'a> = &'a dyn Fn(&str, &str);
+
+impl UserModel {
+    pub(super) fn module(self) -> &'static str {
+        match self {
+            Self::Ietf => "ietf-system",
+            Self::OpenConfig => "openconfig-system",
+        }
+    }
+}
+
+impl UserList {
+    /// Returns `None` unless the node serves the list.
+    pub(super) fn find(schema: &Arc<Schema>, model: UserModel) -> Option<Self> {
+        let names: &[&str] = match model {
+            UserModel::Ietf => &["system", "authentication", "user"],
+            UserModel::OpenConfig => &["system", "aaa", "authentication", "users", "user"],
+        };
+        let mut parents = Vec::new();
+        for name in names {
+            let parent = parents.last().copied();
+            parents.push(schema.child_in_module(parent, model.module(), name).found()?);
+        }
+
+        let list = parents.pop()?;
+        Some(Self { schema: Arc::clone(schema), model, parents, list })
+    }
+
+    /// Returns the content of the container that has the list.
+    pub(super) fn parent_in<'a>(&self, running: &'a Tree) -> Option<&'a Container> {
+        self.parents.iter().try_fold(&running.root, |content, node| content.container(*node))
+    }
+
+    pub(super) fn account(&self, running: &Tree, name: &str) -> Option<Account> {
+        let parent = self.parent_in(running)?;
+        let key = self.schema.list_key(self.list, &[name.into()]);
+        self.read(parent, parent.list(self.list)?.get(&key)?, &|_, _| {})
+    }
+
+    pub(super) fn accounts(&self, parent: &Container, complain: UserComplaint<'_>) -> Vec<Account> {
+        entries(parent, self.list).filter_map(|user| self.read(parent, user, complain)).collect()
+    }
+
+    /// Returns the path of the leaf that takes a new password of this user.
+    pub(super) fn password_path(&self, name: &str) -> Option<InstancePath> {
+        let mut path = InstancePath::default();
+        for parent in &self.parents {
+            path = path.child(*parent, Selector::None);
+        }
+        path = path.child(self.list, Selector::Keys(vec![name.into()]));
+
+        let mut parent = self.list;
+        if self.model == UserModel::OpenConfig {
+            parent = self.child(parent, "config")?;
+            path = path.child(parent, Selector::None);
+        }
+        Some(path.child(self.child(parent, "password")?, Selector::None))
+    }
+
+    fn read(
+        &self,
+        parent: &Container,
+        user: &Container,
+        complain: UserComplaint<'_>,
+    ) -> Option<Account> {
+        let name = user.leaf(*self.schema.keys(self.list).first()?)?;
+        // Such a name could forge lines in the log.
+        if name.is_empty() || name.chars().any(char::is_control) {
+            complain(name, "the name is empty or contains control characters");
+            return None;
+        }
+
+        let mut account = Account {
+            name: name.to_owned(),
+            password: None,
+            keys: Vec::new(),
+            keys_file: None,
+            admin: false,
+            groups: Vec::new(),
+        };
+        let hashes = match self.model {
+            UserModel::Ietf => {
+                account.keys = self.ietf_keys(name, user, complain).unwrap_or_default();
+                let hash = self.child(self.list, "password").and_then(|leaf| user.leaf(leaf));
+                [hash.filter(|_| self.allows_passwords(parent)), None]
+            }
+            UserModel::OpenConfig => {
+                let keys =
+                    AuthorizedKeys::parse(self.configured(user, "ssh-key").unwrap_or_default());
+                keys.refused.iter().for_each(|line| complain(name, &line.reason));
+                account.keys = keys.keys;
+                account.groups.extend(self.configured(user, "role").and_then(group_of_role));
+                ["password", "password-hashed"].map(|leaf| self.configured(user, leaf))
+            }
+        };
+
+        account.password = hashes.into_iter().flatten().find_map(PasswordHash::from_running);
+        if account.password.is_none() && hashes != [None, None] {
+            complain(name, "the password hash is not $5$ or $6$ with a supported number of rounds");
+        }
+        Some(account)
+    }
+
+    /// Returns false if `user-authentication-order` lists only other methods. Without any method, a
+    /// password is accepted, because an operator who sets one expects it to work.
+    fn allows_passwords(&self, parent: &Container) -> bool {
+        let order =
+            self.parents.last().and_then(|node| self.child(*node, "user-authentication-order"));
+        let methods = order.and_then(|order| parent.leaf_list(order));
+        methods.is_none_or(|methods| {
+            methods.iter().any(|(_, method)| method == "ietf-system:local-users")
+        })
+    }
+
+    /// Returns the keys of a user. The leaf `algorithm` is not needed, because `key-data` repeats it.
+    fn ietf_keys(
+        &self,
+        name: &str,
+        user: &Container,
+        complain: UserComplaint<'_>,
+    ) -> Option<Vec<AuthorizedKey>> {
+        let list = self.child(self.list, "authorized-key")?;
+        let key_data = self.child(list, "key-data")?;
+
+        let mut keys = Vec::new();
+        for text in entries(user, list).filter_map(|entry| entry.leaf(key_data)) {
+            match PublicKey::from_bytes(&STANDARD.decode(text).unwrap_or_default()) {
+                Ok(key) if key.algorithm() != Algorithm::Dsa => keys.push(key.into()),
+                _ => complain(name, "key-data is not a supported public key"),
+            }
+        }
+        Some(keys)
+    }
+
+    /// Returns a leaf in the container `config` of a user.
+    fn configured<'a>(&self, user: &'a Container, leaf: &str) -> Option<&'a str> {
+        let config = self.child(self.list, "config")?;
+        user.container(config)?.leaf(self.child(config, leaf)?)
+    }
+
+    fn child(&self, parent: NodeId, name: &str) -> Option<NodeId> {
+        self.schema.child_in_module(Some(parent), self.model.module(), name).found()
+    }
+}
+
+/// Returns the group for a role of OpenConfig. That is a union which begins with a string, so an identity
+/// can come with any prefix.
+fn group_of_role(role: &str) -> Option<String> {
+    match role.rsplit(':').next() {
+        Some("SYSTEM_ROLE_ADMIN") => Some(ADMIN_GROUP.to_owned()),
+        // A name with `*` could pass for the mark of `admin = true`.
+        _ if role.is_empty() || role.starts_with('*') => None,
+        _ => Some(role.to_owned()),
+    }
+}
+
+fn entries(parent: &Container, list: NodeId) -> impl Iterator<Item = &Container> {
+    parent.list(list).into_iter().flat_map(|all| all.iter().map(|(_, entry)| entry))
+}

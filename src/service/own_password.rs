@@ -1,0 +1,188 @@
+//! Lets a user of the datastore change its own password, without any right to write.
+
+use super::ClientSession;
+use super::access::Authorized;
+use super::auth::accounts::DefinedIn;
+use super::auth::logins::PasswordAttempt;
+use super::requests::{Accepted, NotAccepted, RequestOptions};
+use super::write::commit::Save;
+use crate::agent::event::EndCause;
+use crate::base::limits::{HTTP_PATIENCE_S, PRIVATE_CANDIDATE_BYTES_MAX};
+use crate::datastore::conditions::digest_at;
+use crate::datastore::edit::EditOperation;
+use crate::management::access::{conceal, operation_denied, operation_node};
+use crate::management::call::Call;
+use crate::management::error::{ErrorInfo, ErrorTag, ErrorType, RequestError};
+use crate::management::path_edit::{PathEdit, key_path};
+use crate::management::request::{Commit, Transaction};
+use crate::management::view::View;
+use crate::runtime::login::Login;
+use crate::yang::path::InstancePath;
+use crate::yang::schema::Schema;
+use crate::yang::tree::Child;
+use std::net::Ipv4Addr;
+use std::time::Duration;
+use tokio::time::timeout;
+
+const MODULE: &str = "quorate-netconf";
+const OPERATION: &str = "change-password";
+/// The mark of a password that is no hash (RFC 7317). The leafs of OpenConfig accept it, too.
+const CLEAR_TEXT: &str = "$0$";
+
+/// Returns whether a call is the operation `change-password`.
+pub(super) fn is_called(schema: &Schema, call: &Call) -> bool {
+    operation_node(schema, MODULE, OPERATION) == Some(call.operation)
+}
+
+impl ClientSession {
+    /// Carries out the operation `change-password`.
+    pub(super) async fn call_change_password(&self, call: &Call) -> Result<(), RequestError> {
+        let input = call.input.as_ref().map_err(|error| RequestError::clone(error))?;
+        let parameter = |name: &str| {
+            let mut leafs = input.own_leafs();
+            let found = leafs.find(|(leaf, _)| *self.schema().node(*leaf).name == *name);
+            found.map(|(_, text)| text).ok_or_else(|| {
+                RequestError::new(
+                    ErrorType::Protocol,
+                    ErrorTag::MissingElement,
+                    format!("{name} is missing"),
+                )
+                .with(ErrorInfo::BadElement(name.to_owned()))
+            })
+        };
+
+        let old = parameter("old-password")?;
+        let new = parameter("new-password")?;
+        self.change_password(old, new).await
+    }
+
+    /// Does the same for a protocol without operations. Returns `None` unless the edit gives the user's own
+    /// password in clear text, and the user has logged in with the old one.
+    #[cfg(feature = "gnmi")]
+    pub(crate) async fn edit_own_password(
+        &self,
+        edit: &PathEdit,
+    ) -> Option<Result<(), RequestError>> {
+        let leaf = self.own_password_leaf(&self.service.agent.view()).ok()?;
+        let Some(Child::Leaf(value)) = &edit.value else { return None };
+        if edit.parent.child(edit.target.node, edit.target.selector.clone()) != leaf {
+            return None;
+        }
+
+        let old = self.client.login.password()?;
+        let new = match value.strip_prefix(CLEAR_TEXT) {
+            Some(password) => password,
+            // A hash would get around the shortest length.
+            None if super::auth::password::PasswordHash::from_running(value).is_some() => {
+                return None;
+            }
+            None => value.as_str(),
+        };
+        Some(self.change_password(old, new).await)
+    }
+
+    async fn change_password(&self, old: &str, new: &str) -> Result<(), RequestError> {
+        let view = self.service.leased().await?;
+        let access = self.authorize(&view, MODULE, OPERATION).await?;
+        let leaf = self.own_password_leaf(&view)?;
+        self.check_old_password(&access, old).await?;
+        if new == old {
+            return Err(failed("the new password is the same as the old one"));
+        }
+
+        let value = Child::Leaf(format!("{CLEAR_TEXT}{new}").into());
+        let Some(edit) = PathEdit::at(leaf, EditOperation::Merge, Some(value)) else {
+            unreachable!("the path of a leaf is not empty")
+        };
+        // The commit must not undo the deletion of the user, or a password that an administrator sets meanwhile.
+        let account = key_path(self.schema(), &edit.parent);
+        let digest = digest_at(self.schema(), &view.running, &account);
+        let mut options = RequestOptions::new(Save::Yes);
+        options.conditions.contents.push((account, digest));
+
+        let _answer = self.guard_answer();
+        let accepted = self.commit_without_rules(edit, options).await.map_err(|refusal| {
+            let mut error = refusal.into_first();
+            // An error about the password itself tells the user nothing that is hidden.
+            if let Some(rights) = access.rights().filter(|_| error.tag != ErrorTag::InvalidValue) {
+                conceal(&mut error, rights);
+            }
+            RequestError { path: None, ..error }
+        })?;
+        self.follow_own_password(accepted.revision).await;
+        Ok(())
+    }
+
+    fn own_password_leaf(&self, view: &View) -> Result<InstancePath, RequestError> {
+        let accounts = &self.service.accounts;
+        if accounts.defined_in(&self.user) == DefinedIn::File {
+            return Err(failed(
+                "the configuration file defines this user: an administrator must change password-hash there",
+            ));
+        }
+
+        let leaf = accounts
+            .system_users()
+            .and_then(|users| users.password_leaf(&view.running, &self.user));
+        leaf.ok_or_else(|| {
+            failed("the datastore does not define this user, so change the password where it is kept, such as on the central server")
+        })
+    }
+
+    /// Checks the password with the delays and the lockout of a login, so that an open session is no way to guess it.
+    async fn check_old_password(
+        &self,
+        access: &Authorized,
+        password: &str,
+    ) -> Result<(), RequestError> {
+        let address = self.client.source_host.as_ref().and_then(|host| host.parse().ok());
+        let source = address.unwrap_or(Ipv4Addr::UNSPECIFIED.into());
+        let attempt = PasswordAttempt::new(&self.service.accounts, &self.user, password, source);
+
+        let turn = timeout(Duration::from_secs(HTTP_PATIENCE_S), attempt.turn()).await;
+        let turn =
+            turn.map_err(|_elapsed| failed("too many logins have failed: try again later"))?;
+        attempt.check(turn).await.map(drop).map_err(|refusal| {
+            self.noted(
+                access,
+                operation_denied(None, &format!("the old password is not accepted: {refusal}")),
+            )
+        })
+    }
+
+    /// Commits an edit in the name of the user, but in a session to which no access rules apply.
+    async fn commit_without_rules(
+        &self,
+        edit: PathEdit,
+        options: RequestOptions,
+    ) -> Result<Accepted, NotAccepted> {
+        let mut client = self.client.clone();
+        client.identity.recovery = true;
+        client.login = Login::default();
+        let session = Self::new(&self.service, client);
+
+        // The task ends that session even if the client leaves.
+        let task = tokio::spawn(async move {
+            let result = Box::pin(commit(&session, edit, options)).await;
+            session.end(EndCause::Closed).await;
+            result
+        });
+        task.await.unwrap_or(Err(NotAccepted::Unanswered))
+    }
+}
+
+async fn commit(
+    session: &ClientSession,
+    edit: PathEdit,
+    options: RequestOptions,
+) -> Result<Accepted, NotAccepted> {
+    let mut candidate = session.candidate(PRIVATE_CANDIDATE_BYTES_MAX);
+    candidate.change(vec![edit]).await?;
+
+    let transaction = Transaction { commit: Some(Commit::default()), ..Transaction::default() };
+    session.request(candidate.request_for(transaction).await?, options).await
+}
+
+fn failed(message: &str) -> RequestError {
+    RequestError::new(ErrorType::Application, ErrorTag::OperationFailed, message)
+}

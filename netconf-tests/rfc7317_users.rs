@@ -107,8 +107,9 @@ fn a_reader_with_many_passwords_does_not_delay_an_administrator() {
 fn strangers_write_few_and_short_lines_to_the_log() {
     let mut agent = Agent::start_with(settings());
     // Such a password is rejected without the time for a hash.
-    let (name, password) = ("n".repeat(20_000), "p".repeat(2000));
+    let name = "n".repeat(20_000);
     for host in 1..=110 {
+        let password = format!("{host:2000}");
         let mut client = Client::connect(agent.ssh_port(), Ipv4Addr::new(127, 0, 2, host));
         assert!(!client.password(&name, &password));
     }
@@ -139,7 +140,8 @@ fn users_are_known_on_every_member_at_once_and_the_file_wins() {
         )
     };
     let both = key("AAAA") + &key(public.split(' ').nth(1).expect("a key"));
-    let users = user("admin", PASSWORD_HASH, &both) + &user("boss", "$0$other", &both);
+    let users =
+        user("admin", PASSWORD_HASH, &both) + &format!("<user><name>boss</name>{both}</user>");
     for (writer, other) in [(0, 1), (1, 0)] {
         let (writer, agent) = (&cluster.nodes[writer].agent, &cluster.nodes[other].agent);
         set(writer, &users);
@@ -151,7 +153,7 @@ fn users_are_known_on_every_member_at_once_and_the_file_wins() {
         token.fails_with("access-denied");
 
         assert!(connect(agent).password("boss", PASSWORD));
-        assert!(!connect(agent).password("boss", "other") && !connect(agent).key("boss", &private));
+        assert!(!connect(agent).key("boss", &private));
         let warning = "the configuration file defines the same name";
         eventually("a warning", || agent.log().find(warning));
         assert_eq!(agent.log().matches(warning).count(), 1);
@@ -161,7 +163,7 @@ fn users_are_known_on_every_member_at_once_and_the_file_wins() {
         assert!(!connect(agent).password("admin", PASSWORD));
         let _refused = client.netconf();
         eventually("no further session", || agent.log().find("the user was removed"));
-        session.close();
+        assert_eq!(session.read_message_unless_closed(), None);
     }
     assert!(cluster.nodes[1].agent.terminate().success());
 }

@@ -95,10 +95,13 @@ fn new_rules_apply_to_an_open_subscription_and_denials_are_counted() {
     send(json!({ "box:overheated": { "celsius": 50 } }));
     assert_eq!(people.session("ann").notification().number("celsius"), 50);
     let rules = "deny read notification-name=overheated; permit read notification-name=opened";
-    set_rules(&mut people, &format!("{rules}; deny exec rpc-name=create-subscription"));
+    set_rules(&mut people, rules);
     send(json!({ "box:overheated": { "celsius": 60 } }));
     send(json!({ "box:opened": {} }));
     assert_eq!(people.session("ann").notification().text(), "opened");
     people.check("root get /n:nacm/n:denied-notifications => n:nacm{denied-notifications=1}");
+
+    set_rules(&mut people, "deny exec rpc-name=create-subscription");
+    assert_eq!(people.session("ann").notification().text(), "notificationComplete");
     people.session("bob").request(&subscription("")).fails_with("access-denied");
 }

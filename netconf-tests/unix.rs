@@ -80,6 +80,31 @@ fn the_name_service_identifies_all_accounts_except_those_for_recovery() {
     assert!(has_user(ACCOUNT));
 }
 
+#[test]
+fn a_session_ends_when_its_account_loses_the_group_admin() {
+    if !may_use_accounts() || std::env::var("QUORATE_NAMESPACES").is_ok_and(|value| value == "skip")
+    {
+        return;
+    }
+    let mut agent = Agent::stopped(Settings {
+        file: "[unix]\nmode = '0666'\n".to_owned(),
+        ..Settings::default()
+    });
+    std::fs::set_permissions(agent.path(""), PermissionsExt::from_mode(0o755)).unwrap();
+    let groups = agent.path("group").display().to_string();
+    std::fs::write(&groups, format!("admin:x:{ACCOUNT}:\n")).unwrap();
+    // Only the agent sees this file as /etc/group.
+    let script = r#"mount --bind "$0" /etc/group && exec "$@""#;
+    agent.settings().runner =
+        ["unshare", "--mount", "sh", "-c", script, &groups].map(str::to_owned).into();
+    agent.run();
+
+    let mut session = Session::open(connect_as_account(&agent), Speaks::Base11);
+    session.ok("<replace-cookie-key xmlns='urn:quorate:cluster'/>");
+    std::fs::write(&groups, "").unwrap();
+    session.wire.closes();
+}
+
 /// The user of a session is the account of the client.
 #[test]
 fn the_account_of_the_client_is_the_user() {

@@ -2,6 +2,7 @@
 
 use super::{logs, netconf, run, ssh};
 use crate::support::agent::{Agent, PASSWORD, PASSWORD_HASH, Settings, Ssh};
+use crate::support::alarms::{await_alarm, await_no_alarm};
 use crate::support::session::{Session, Speaks};
 use crate::support::ssh::Client;
 use std::fs;
@@ -168,6 +169,7 @@ fn an_unusable_list_refuses_keys_and_a_start_but_keeps_sessions_and_passwords() 
         assert!(!ring.enters(&agent, "spare") && !ring.enters(&agent, "a7"), "{script}");
         logs(&agent, &["could not read the revoked SSH keys", &list, reason]);
     }
+    await_alarm(&agent, "transport-failed", "*revoked-keys*\n*");
     let log = Agent::try_start(ring.settings()).err().expect("a refusal").log;
     assert!(log.contains(&list) && log.contains("not a regular file"), "{log}");
     assert!(Client::connect(agent.ssh_port(), Ipv4Addr::LOCALHOST).password("ann", PASSWORD));
@@ -175,4 +177,5 @@ fn an_unusable_list_refuses_keys_and_a_start_but_keeps_sessions_and_passwords() 
 
     ring.shell("rm list; touch list");
     assert!(ring.enters(&agent, "spare"));
+    await_no_alarm(&agent, "transport-failed");
 }

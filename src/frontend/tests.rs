@@ -29,7 +29,13 @@ fn log_in(service: &SessionService, user: &str) -> ClientSession {
     let (transport, admin) = (Transport::Unix, identity.recovery);
     ClientSession::new(
         service,
-        AuthenticatedClient { identity, transport, source_host: None, admin },
+        AuthenticatedClient {
+            identity,
+            transport,
+            source_host: None,
+            admin,
+            login: Default::default(),
+        },
     )
 }
 

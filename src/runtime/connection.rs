@@ -1,5 +1,6 @@
 //! The interface between the transports and the sessions that they carry.
 
+use super::login::{CertifiedUser, Login};
 use crate::admission::memory::Owner;
 use crate::agent::event::EndCause;
 use crate::base::identity::Identity;
@@ -26,6 +27,7 @@ pub(crate) struct AuthenticatedClient {
     pub(crate) source_host: Option<String>,
     /// True if the client may use the operations of the module `quorate-cluster`.
     pub(crate) admin: bool,
+    pub(crate) login: Login,
 }
 
 impl AuthenticatedClient {
@@ -136,6 +138,11 @@ pub(crate) trait Service: Clone + Send + Sync + 'static {
 /// If the address is in use.
 pub(crate) fn bind(address: SocketAddr) -> io::Result<TcpSocket> {
     let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
+    bind_socket(socket, address)
+}
+
+/// Does the same with a socket that has further options.
+pub(crate) fn bind_socket(socket: TcpSocket, address: SocketAddr) -> io::Result<TcpSocket> {
     // Old connections of an earlier process must not block the address.
     socket.set_reuseaddr(true)?;
     match socket.bind(address) {
@@ -156,7 +163,7 @@ pub(crate) struct WebConnection {
     pub(crate) source: SocketAddr,
     pub(crate) is_http2: bool,
     /// The user that the certificate of the client names.
-    pub(crate) certified: Option<String>,
+    pub(crate) certified: Option<CertifiedUser>,
     pub(crate) place: std::sync::Arc<super::admission::ConnectionPlace>,
 }
 

@@ -1,12 +1,14 @@
 //! Clocks, random numbers, files, tasks, and the way to the thread of the agent.
 
 pub(crate) mod admission;
+pub(crate) mod audit;
 pub(crate) mod clock;
 pub(crate) mod connection;
 pub(crate) mod descriptors;
 pub(crate) mod disk;
 pub(crate) mod handle;
 pub(crate) mod host;
+pub(crate) mod login;
 pub(crate) mod moving;
 pub(crate) mod operator_file;
 pub(crate) mod pace;
@@ -14,6 +16,7 @@ pub(crate) mod plain_files;
 pub(crate) mod random;
 pub(crate) mod rare_line;
 pub(crate) mod shutdown;
+pub(crate) mod storage_keys;
 pub(crate) mod tasks;
 
 use std::sync::{Mutex, MutexGuard, PoisonError};

@@ -66,7 +66,7 @@ impl SessionService {
 }
 
 /// Returns why the node has no data that it may show, or `None` if its data were right at some time.
-fn without_data(view: &View) -> Option<&'static str> {
+pub(super) fn without_data(view: &View) -> Option<&'static str> {
     match view.cluster.phase {
         NodePhase::Recovering => Some("this node is starting"),
         NodePhase::Joining => Some("this node is joining a cluster, and has no configuration yet"),

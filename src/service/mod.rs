@@ -6,8 +6,10 @@
 mod access;
 mod alarms;
 pub(crate) mod applications;
+pub(crate) mod audit;
 pub(crate) mod auth;
 pub(crate) mod candidate;
+mod cluster_rights;
 mod compare;
 pub(crate) mod computations;
 mod consistency;
@@ -18,37 +20,46 @@ mod fair_queue;
 mod get_changes;
 mod history;
 mod operations;
+mod own_password;
 mod partial_lock;
+mod passwords;
 pub(crate) mod publisher;
 pub(crate) mod reads;
 pub(crate) mod relay;
 pub(crate) mod requests;
 pub(crate) mod resources;
+pub(crate) mod revocation;
 mod session;
 pub(crate) mod startup;
 mod status;
 pub(crate) mod subscription;
 mod transfers;
 pub(crate) mod trusted;
+mod web_logins;
 pub(crate) mod write;
 
 pub(crate) use self::session::ClientSession;
 
 use self::access::SharedAccess;
 use self::applications::registry::Registry;
+use self::auth::accounts::Accounts;
 use self::auth::private_keys::KeyLeafs;
+use self::auth::system_users::SystemUsers;
 use self::computations::Computations;
 use self::device::Device;
 use self::events::EventStream;
 use self::publisher::Publisher;
 use self::startup::Startup;
 use crate::base::limits::WRITE_STALL_TIMEOUT_S;
+use crate::base::web_logins::SignOutTable;
 use crate::management::alarms::transports::{TransportSource, TransportState};
 use crate::management::error::{ErrorTag, ErrorType, RequestError};
+use crate::management::metrics::WebRequests;
 use crate::management::passwords::PasswordLeafs;
 use crate::management::read::Consistency;
 use crate::management::server::Server;
 use crate::runtime::admission::AdmissionControl;
+use crate::runtime::audit::syslog_alarms;
 use crate::runtime::handle::{AgentHandle, report_hangs};
 use crate::runtime::moving::MovingAddresses;
 use crate::runtime::plain_files::PlainFiles;
@@ -56,7 +67,9 @@ use crate::runtime::shutdown::Shutdown;
 use crate::runtime::tasks::boxed;
 use crate::runtime::{clock, lock};
 use crate::yang::tree::Tree;
+use ipnet::IpNet;
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::runtime::Runtime;
@@ -117,15 +130,20 @@ pub(crate) struct SessionService {
     admission: AdmissionControl,
     passwords: Arc<PasswordLeafs>,
     key_leafs: Arc<KeyLeafs>,
+    accounts: Arc<Accounts>,
     startup: Startup,
     /// The directory for `<url>`.
     files: Option<Arc<PlainFiles>>,
     transports: Arc<Mutex<BTreeMap<TransportSource, TransportState>>>,
     access: Arc<SharedAccess>,
+    /// The sign-outs through this member. They hold here even if they could not be replicated.
+    own_sign_outs: Arc<Mutex<SignOutTable>>,
     applications: Registry,
     device: Device,
     publisher: Arc<Publisher>,
     events: EventStream,
+    trusted_proxies: Arc<[IpNet]>,
+    pub(crate) web_requests: Arc<WebRequests>,
     /// The connections of clients, by the address at which they have arrived.
     pub(crate) addresses: MovingAddresses,
 }
@@ -143,18 +161,26 @@ impl SessionService {
         let transports = Arc::<Mutex<BTreeMap<_, TransportState>>>::default();
         let shown = Arc::clone(&transports);
         let alarms = move || {
-            lock(&shown).iter().flat_map(|(source, it)| it.alarms(*source, clock::wall())).collect()
+            lock(&shown)
+                .iter()
+                .flat_map(|(source, it)| it.alarms(*source, clock::wall()))
+                .chain(syslog_alarms())
+                .collect()
         };
         server.transport_alarms.get_or_init(|| Box::new(alarms));
         let device = Device::new(Arc::clone(&server.schema), computations.clone(), agent.clone());
         Self {
             key_leafs: Arc::default(),
+            accounts: Arc::default(),
             startup: Startup::Absent,
             files: None,
             transports,
             passwords: Arc::new(PasswordLeafs::of(&server.schema)),
             access: Arc::default(),
+            own_sign_outs: Arc::default(),
             events: EventStream::default(),
+            trusted_proxies: Arc::default(),
+            web_requests: Arc::default(),
             addresses: MovingAddresses::default(),
             publisher: Publisher::new(&server, device.clone()),
             device,
@@ -184,6 +210,22 @@ impl SessionService {
         let shown = applications.clone();
         self.server.applications.get_or_init(|| Box::new(move || shown.shown()));
         Self { applications, ..self }
+    }
+
+    /// Returns the service with the users of the file, to which it adds those of running.
+    pub(crate) fn with_accounts(self, accounts: Arc<Accounts>) -> Self {
+        accounts.include(SystemUsers::of(&self, accounts.policy()));
+        Self { accounts, ..self }
+    }
+
+    /// Returns the service that lets proxies in these networks name the address of their client.
+    pub(crate) fn with_trusted_proxies(self, networks: &[IpNet]) -> Self {
+        Self { trusted_proxies: networks.into(), ..self }
+    }
+
+    /// Returns whether a proxy at this address may name the address of its client.
+    pub(crate) fn is_trusted_proxy(&self, address: IpAddr) -> bool {
+        self.trusted_proxies.iter().any(|network| network.contains(&address.to_canonical()))
     }
 
     /// Returns the service with the event stream of this node.
@@ -227,13 +269,15 @@ impl SessionService {
     }
 
     /// Starts the tasks that run beside the sessions until the shutdown signal.
-    pub(crate) fn spawn_chores(&self, runtime: &Runtime) -> [JoinHandle<()>; 5] {
-        [
+    pub(crate) fn spawn_chores(&self, runtime: &Runtime) -> Vec<JoinHandle<()>> {
+        vec![
             runtime.spawn(boxed(publisher::run(self.clone()))),
             runtime.spawn(boxed(report_hangs(self.agent.clone(), self.shutdown()))),
             runtime.spawn(boxed(alarms::report_alarms(self.clone(), self.shutdown()))),
             runtime.spawn(boxed(self.events.clone().keep_durable(self.shutdown()))),
             runtime.spawn(boxed(self.clone().clean_up_access())),
+            runtime.spawn(boxed(self.clone().keep_cookie_key())),
+            runtime.spawn(boxed(self.clone().watch_revoked_keys())),
         ]
     }
 

@@ -122,11 +122,17 @@ impl<S: Service> UnixServer<S> {
 async fn serve_one<S: Service>(service: S, accounts: Arc<LocalAccounts>, stream: UnixStream) {
     let Some(identity) = accounts.identify(&stream).await else { return };
     let admin = identity.recovery;
+    let login = accounts.login(&stream).await;
     if let Err(error) = set_socket_send_buffer_size(&stream, SEND_BUFFER_BYTES) {
         tracing::debug!(%error, "could not enlarge the send buffer of a local connection");
     }
-    let peer =
-        AuthenticatedClient { identity, transport: Transport::Unix, source_host: None, admin };
+    let peer = AuthenticatedClient {
+        identity,
+        transport: Transport::Unix,
+        source_host: None,
+        admin,
+        login,
+    };
     let watched = match watch(&stream) {
         Ok(watched) => watched,
         Err(error) => {
@@ -260,6 +266,7 @@ mod tests {
             transport: Transport::Unix,
             source_host: None,
             admin: true,
+            login: Default::default(),
         };
         assert_eq!(*echo.0.lock().unwrap(), [expected]);
 

@@ -53,6 +53,7 @@ async fn serve(service: ApplicationService, stream: UnixStream) -> std::io::Resu
         tokio::task::spawn_blocking(|| identity_of(geteuid().as_raw(), getegid().as_raw(), true))
             .await?;
     let peer = AuthenticatedClient {
+        login: Default::default(),
         identity,
         transport: Transport::Unix,
         source_host: None,

@@ -70,7 +70,12 @@ impl Listening {
                             "it would miss events that could not be stored".to_owned().into(),
                         ));
                     }
-                    Notice::ReplayComplete(_) | Notice::Complete(_) => continue,
+                    Notice::Complete(_) => {
+                        return Ok(Parting::Fault(
+                            "it may no longer subscribe to events".to_owned().into(),
+                        ));
+                    }
+                    Notice::ReplayComplete(_) => continue,
                 };
                 let matching = self
                     .wanted

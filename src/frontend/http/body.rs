@@ -55,7 +55,11 @@ impl ReplyBody {
                 let (sender, body) = Self::channel(&session);
                 tokio::spawn(async move {
                     for piece in pieces.chain([Vec::new()]) {
-                        sender.send(piece.into()).await?;
+                        tokio::select! {
+                            biased;
+                            () = session.closed() => return None,
+                            sent = sender.send(piece.into()) => sent?,
+                        }
                     }
                     session.give_back();
                     Some(())

@@ -5,7 +5,7 @@ use crate::base::ids::RequestDigest;
 use crate::base::limits::{SHORT_MESSAGE_BYTES, TRANSACTION_ID_CHARS_MAX};
 use crate::base::text::decode;
 use crate::management::notification::Subscribe;
-use crate::management::passwords::CLEAR;
+use crate::management::passwords::{CLEAR, with_prefixes};
 use crate::management::request::ClientName;
 use crate::restconf::body::{DataBody, advised};
 use crate::restconf::fault::HttpFault;
@@ -127,7 +127,11 @@ impl Exchange<'_> {
         let target = self.head.uri.path_and_query().map_or("", |it| it.as_str());
         let (line, body, came) =
             (format!("{} {target}\n", self.head.method), self.body.clone(), clock::now());
-        let digest = move || request_digest(&line, &body);
+        let schema = Arc::clone(self.session.schema());
+        let digest = move || {
+            let text = decode(&body).unwrap_or_default();
+            request_digest(&line, &with_prefixes(&schema, &text))
+        };
         let request = if self.body.len() <= SHORT_MESSAGE_BYTES {
             digest()
         } else {
@@ -141,10 +145,10 @@ impl Exchange<'_> {
 }
 
 /// Returns a digest that omits passwords in clear text, because it would let guesses be tested fast.
-fn request_digest(line: &str, body: &[u8]) -> RequestDigest {
-    let (mut hash, text) = (Sha256::new().chain_update(line), decode(body).unwrap_or_default());
+fn request_digest(line: &str, text: &str) -> RequestDigest {
+    let mut hash = Sha256::new().chain_update(line);
     let is_xml = text.trim_start().starts_with('<');
-    let mut rest = &*text;
+    let mut rest = text;
     while let Some((before, password)) = rest.split_once(CLEAR) {
         hash.update(before);
         hash.update(CLEAR);

@@ -25,7 +25,7 @@ pub(super) async fn open(
     request: Subscribe,
     encoding: Encoding,
 ) -> Result<ReplyBody, RequestError> {
-    session.begin_stream()?;
+    session.begin_stream().await?;
     let ((sender, body), (tell, begun)) = (ReplyBody::channel(&session), oneshot::channel());
     tokio::spawn(boxed(async move {
         let subscribed = session.subscribe(request).await;
@@ -35,7 +35,7 @@ pub(super) async fn open(
         };
         tokio::select! {
             _ = send_all(&session, subscription, encoding, &sender) => {}
-            _ = session.ended() => {}
+            () = session.closed() => {}
             () = sender.closed() => {}
             () = shutdown.requested() => {}
         }

@@ -86,6 +86,7 @@ impl Exchange<'_> {
             let mut task = SubscriptionTask { own, table, entry, id: None, stream: None };
             tokio::select! {
                 _ = Box::pin(task.run(receiver)) => {}
+                _ = session.ended() => {}
                 () = shutdown.requested() => {}
             }
             task.id.and_then(|id| lock(&task.table).remove(&id));
@@ -114,7 +115,7 @@ impl Exchange<'_> {
 impl WebSubscription {
     /// Returns the body with the notifications.
     pub(super) async fn open(&self, session: SessionLease) -> Result<ReplyBody, HttpFault> {
-        session.begin_stream()?;
+        session.begin_stream().await?;
         let (sender, body) = ReplyBody::channel(&session);
         self.order("", |outcome| Order::Receive(sender, session, outcome)).await.map(|_| body)
     }
@@ -148,6 +149,7 @@ impl SubscriptionTask<'_> {
                 order = orders.recv() => self.obey(order?).await,
                 ids = self.own.ready(), if self.stream.is_some() => self.own.take(*ids.first()?).await,
                 Some(()) = async { self.stream.as_ref()?.0.closed().await; Some(()) } => return None,
+                Some(()) = async { self.stream.as_ref()?.1.closed().await; Some(()) } => return None,
                 () = sleep_until(deadline) => {
                     self.stream.as_ref()?.0.send(SIGN_OF_LIFE.into()).await?;
                     deadline = Instant::now() + Duration::from_secs(HTTP_KEEPALIVE_S);

@@ -84,6 +84,7 @@ fn start_with(admission: &AdmissionControl, limits: SessionLimits, view: View) -
         .limited_by(admission.clone());
     let (gone, is_gone) = oneshot::channel::<()>();
     let peer = AuthenticatedClient {
+        login: Default::default(),
         identity: Identity::of_user("admin"),
         transport: Transport::Unix,
         source_host: None,

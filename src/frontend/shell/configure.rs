@@ -151,8 +151,7 @@ impl<'a> ShellSession<'a> {
         }
         let (has_edits, has_changes) =
             (self.candidate()?.bytes() > 0, self.candidate.has_changes());
-        let random = u128::from_le_bytes(random::bytes().map_err(Ending::from)?);
-        let persist = format!("{FAMILY}-{random:032x}");
+        let persist = new_persist_id().map_err(Ending::from)?;
         let awaited = self.awaited.clone().filter(|_| kind != TransactionKind::Check);
         let may_end = awaited.map_or_else(|| MayEnd::Family(FAMILY.to_owned()), MayEnd::Only);
         let transaction = Transaction {
@@ -263,4 +262,9 @@ fn pending_text(PendingCommit { owner, family, .. }: &PendingCommit) -> String {
         "Its client must end it, or it is rolled back at its timeout"
     };
     format!("a commit of {owner} waits for confirmation. {way}")
+}
+
+fn new_persist_id() -> std::io::Result<String> {
+    let random = u128::from_le_bytes(random::bytes()?);
+    Ok(format!("{FAMILY}-{random:032x}"))
 }

@@ -1,10 +1,15 @@
-//! The users that can log in over SSH, with their passwords and keys.
+//! The users that can log in remotely, with their passwords and keys.
 
+use super::account_login::SharedChecks;
 use super::authorized_keys::{AuthorizedKey, AuthorizedKeys};
+use super::lockout::WrongPasswords;
+use super::policy::LoginPolicy;
+use super::revoked_keys::RevokedKeys;
 use super::system_users::SystemUsers;
 use crate::base::identity::{ADMINISTRATOR_MARK, Identity};
 use crate::management::view::Transport;
 use crate::runtime::connection::AuthenticatedClient;
+use crate::runtime::login::Login;
 use crate::runtime::rare_line::RareLine;
 use crate::runtime::{clock, operator_file};
 use crate::service::auth::password::{PasswordEffort, PasswordHash};
@@ -12,13 +17,14 @@ use crate::service::device::logins::DeviceLogins;
 use smol_str::SmolStr;
 use std::collections::BTreeMap;
 use std::fs::File;
+use std::hash::RandomState;
 use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock, PoisonError, RwLock};
 
 /// The group of all users with `admin = true`.
-const ADMIN_GROUP: &str = "admin";
+pub(super) const ADMIN_GROUP: &str = "admin";
 
 /// One user.
 #[derive(Debug, Clone)]
@@ -38,7 +44,14 @@ pub(crate) struct Account {
 
 /// All users: those of the configuration file, and those in running. Both can change while the
 /// server runs. If both define a name, only the file counts.
+#[derive(Default)]
 pub(crate) struct Accounts {
+    policy: LoginPolicy,
+    pub(super) revoked_keys: Option<Arc<RevokedKeys>>,
+    pub(super) checks: SharedChecks,
+    pub(super) wrong_passwords: std::sync::Mutex<WrongPasswords>,
+    /// Makes digests of passwords with a key that only this process has.
+    pub(super) digests: RandomState,
     users: RwLock<Arc<Users>>,
     system_users: OnceLock<SystemUsers>,
     device_logins: OnceLock<Arc<DeviceLogins>>,
@@ -50,7 +63,7 @@ pub(crate) struct Accounts {
 
 /// The place that defines a user. A connection remembers it, so that a user of running never gets
 /// the rights of a user with the same name who is later added to the file.
-#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
 pub(crate) enum DefinedIn {
     File,
     Running,
@@ -68,17 +81,47 @@ pub(crate) struct Users {
 impl Accounts {
     /// Creates the table of users. If two users have the same name, the later one counts.
     pub(crate) fn new(accounts: Vec<Account>) -> Self {
-        let users = RwLock::new(Arc::new(Users::new(accounts)));
-        let (unreadable_keys, refused_lines, defined_twice) = Default::default();
-        Self {
-            users,
-            system_users: OnceLock::new(),
-            backoff: Arc::default(),
-            device_logins: OnceLock::new(),
-            unreadable_keys,
-            refused_lines,
-            defined_twice,
-        }
+        Self { users: RwLock::new(Arc::new(Users::new(accounts))), ..Self::default() }
+    }
+
+    /// Returns the table with rules for logins.
+    ///
+    /// # Errors
+    /// The file with the revoked keys cannot be used.
+    pub(crate) fn with_policy(self, policy: LoginPolicy) -> anyhow::Result<Self> {
+        let open = |path: &Path| {
+            RevokedKeys::open(path).map_err(|error| {
+                anyhow::anyhow!("cannot use ssh.revoked-keys, {}: {error}", path.display())
+            })
+        };
+        let revoked_keys = policy.revoked_keys.as_deref().map(open).transpose()?.map(Arc::new);
+        Ok(Self { policy, revoked_keys, ..self })
+    }
+
+    /// Returns the rules for logins.
+    pub(crate) fn policy(&self) -> &LoginPolicy {
+        &self.policy
+    }
+
+    /// Returns false while the file with the revoked keys cannot be used.
+    pub(crate) fn knows_revoked_keys(&self) -> bool {
+        self.revoked_keys.as_ref().is_none_or(|list| list.is_usable())
+    }
+
+    /// Returns the users in running, if the models have any.
+    pub(crate) fn system_users(&self) -> Option<&SystemUsers> {
+        self.system_users.get().filter(|users| users.are_modelled())
+    }
+
+    /// Returns a number that grows when an operator ends the logins of a user.
+    pub(crate) fn login_epoch(&self, user: &str) -> u64 {
+        self.system_users.get().map_or(0, |users| users.agent.view().login_epoch(user))
+    }
+
+    /// Returns the account that counts for this name. This takes little time.
+    pub(super) fn account(&self, user: &str) -> Option<Account> {
+        let in_file = self.users().by_name.get(user).cloned();
+        in_file.or_else(|| self.system_users.get()?.account(user))
     }
 
     /// Lets the users in running log in, too. Only the first call has an effect.
@@ -93,16 +136,10 @@ impl Accounts {
 
     /// Returns the way to the application, if it decides about this name.
     pub(crate) fn device_logins(&self, user: &str) -> Option<Arc<DeviceLogins>> {
-        self.device_logins
-            .get()
-            .filter(|_| {
-                self.defined_in(user) != DefinedIn::File
-                    && !self.system_users.get().is_some_and(|it| it.has(user))
-            })
-            .cloned()
+        self.device_logins.get().filter(|_| self.account(user).is_none()).cloned()
     }
 
-    /// Replaces the users of the file. Open sessions continue.
+    /// Replaces the users of the file. Sessions end if their login no longer fits.
     pub(crate) fn replace(&self, accounts: Vec<Account>) {
         let users = Arc::new(Users::new(accounts));
         *self.users.write().unwrap_or_else(PoisonError::into_inner) = users;
@@ -155,31 +192,30 @@ impl Accounts {
                 identity.groups.extend(account.admin.then(|| ADMINISTRATOR_MARK.into()));
                 account.admin
             }
-            (DefinedIn::Running, None) if self.system_users.get()?.has(user) => false,
+            (DefinedIn::Running, None) => {
+                let account = self.system_users.get()?.account(user)?;
+                identity.groups.extend(account.groups.iter().map(Into::into));
+                false
+            }
             (DefinedIn::Application(groups), None) if self.device_logins(user).is_some() => {
                 identity.groups = groups;
                 false
             }
             (DefinedIn::File | DefinedIn::Running | DefinedIn::Application(_), _) => return None,
         };
-        Some(AuthenticatedClient { identity, transport: Transport::Ssh, source_host: None, admin })
+        Some(AuthenticatedClient {
+            identity,
+            transport: Transport::Ssh,
+            source_host: None,
+            admin,
+            login: Login::default(),
+        })
     }
 
     /// Returns a text that changes with the password of a user.
-    pub(super) fn password_stamp(&self, user: &str) -> String {
-        self.find(user).0.and_then(|it| it.password).map(|it| it.text).unwrap_or_default()
-    }
-
-    /// Returns the client whose certificate names this user. It needs no account, but gets the groups of one in the file.
-    pub(crate) fn certified(&self, user: &str) -> AuthenticatedClient {
-        let without_account = || AuthenticatedClient {
-            identity: Identity::of_user(user),
-            transport: Transport::Tls,
-            source_host: None,
-            admin: false,
-        };
-        let client = self.client(user, DefinedIn::File).unwrap_or_else(without_account);
-        AuthenticatedClient { transport: Transport::Tls, ..client }
+    pub(crate) fn password_stamp(&self, user: &str) -> String {
+        let hash = self.account(user).and_then(|account| account.password);
+        hash.map(|hash| hash.text).unwrap_or_default()
     }
 
     /// Returns the keys of a user. This may read a file, so it must not run on an async thread.

@@ -44,6 +44,15 @@ impl AuthorizedKey {
     pub(crate) fn admits(&self, key: &PublicKey) -> bool {
         self.usage == KeyUse::Login && self.public.key_data() == key.key_data()
     }
+
+    /// Returns whether this is the authority of a certificate, and the certificate names a principal of `user`.
+    pub(crate) fn vouches_for(&self, certificate: &russh::keys::Certificate, user: &str) -> bool {
+        let KeyUse::Authority { principals } = &self.usage else { return false };
+        let is_wanted =
+            |name: &String| principals.as_ref().map_or(name == user, |all| all.contains(name));
+        self.public.key_data() == certificate.signature_key()
+            && certificate.valid_principals().iter().any(is_wanted)
+    }
 }
 
 impl From<PublicKey> for AuthorizedKey {

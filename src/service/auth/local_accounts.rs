@@ -4,12 +4,15 @@
 //! programs `getent` and `id` ask it. Unlike a call of the C library, they can be ended if it hangs,
 //! and they also work for an agent that is linked statically.
 
+use super::recent::RecentRead;
 use crate::base::identity::Identity;
 use crate::base::limits::{
     ACCOUNT_LOOKUP_BYTES_MAX, ACCOUNT_LOOKUP_TIMEOUT_S, ACCOUNT_LOOKUPS_MAX,
     ACCOUNT_LOOKUPS_WAITING_MAX,
 };
+use crate::base::time::Timestamp;
 use crate::runtime::clock;
+use crate::runtime::login::{Login, LoginCheck, LoginChecking, LoginState};
 use crate::runtime::rare_line::RareLine;
 use smol_str::SmolStr;
 use std::fs;
@@ -18,6 +21,7 @@ use std::os::fd::OwnedFd;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 use tokio::net::UnixStream;
+use tokio::net::unix::UCred;
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
@@ -58,6 +62,17 @@ impl LocalAccounts {
         found.ok()
     }
 
+    /// Returns the login of a client. It ends when the files of the machine give its account another name
+    /// or other groups. A recovery session never ends.
+    pub(crate) async fn login(&self, stream: &UnixStream) -> Login {
+        let Some(client) = stream.peer_cred().ok().filter(|client| !is_admin(client.uid())) else {
+            return Login::default();
+        };
+        let mut login = LocalLogin { client, first: None, files: RecentRead::default() };
+        login.first = login.account().await;
+        Login::new(0, login)
+    }
+
     async fn look_up(&self, stream: &UnixStream) -> io::Result<Identity> {
         let credentials = stream.peer_cred()?;
         let (uid, gid) = (credentials.uid(), credentials.gid());
@@ -82,6 +97,38 @@ impl LocalAccounts {
         };
         let _turn = timeout(PATIENCE, self.running.acquire()).await?.map_err(io::Error::other)?;
         look_up.await
+    }
+}
+
+/// The login of an account of the machine.
+struct LocalLogin {
+    client: UCred,
+    /// The account at the login.
+    first: Option<Identity>,
+    files: RecentRead<Identity>,
+}
+
+impl LocalLogin {
+    /// Returns the account as the files have it, or `None` if they cannot be read.
+    async fn account(&self) -> Option<Identity> {
+        let client = self.client;
+        let read = move || {
+            let user = name_in(&fs::read_to_string(PASSWD).ok()?, client.uid()).unwrap_or_default();
+            let groups = groups_in(&fs::read_to_string(GROUP).ok()?, &user, client.gid());
+            Some(Identity { groups, ..Identity::of_user(user) })
+        };
+        self.files.get(Timestamp(0), read).await
+    }
+}
+
+impl LoginCheck for LocalLogin {
+    fn state<'a>(&'a self, _: Option<&'a str>) -> LoginChecking<'a> {
+        Box::pin(async move {
+            match (self.account().await, &self.first) {
+                (Some(present), Some(first)) if present != *first => LoginState::Ended,
+                _ => LoginState::Valid,
+            }
+        })
     }
 }
 

@@ -91,6 +91,11 @@ impl RevokedKeys {
         lock(&self.failure).is_none()
     }
 
+    /// Returns the name of the file and the reason, if it is unusable.
+    pub(crate) fn fault(&self) -> Option<String> {
+        lock(&self.failure).as_ref().map(|reason| format!("{}: {reason}", self.path.display()))
+    }
+
     /// Returns whether this key is revoked.
     pub(crate) fn has_key(&self, key: &PublicKey) -> bool {
         self.list().has_key(key.key_data())

@@ -14,6 +14,7 @@ use crate::push::state::ListedSubscription;
 use crate::push::terms::{Parameters, Target, Terms, Trigger, operation_of};
 use crate::runtime::clock;
 use crate::service::ClientSession;
+use crate::service::revocation::StreamPermit;
 use crate::service::subscription::{Notice, Subscription, SubscriptionFailed};
 use crate::yang::schema::{SUBSCRIPTIONS, Schema};
 use bytes::Bytes;
@@ -38,6 +39,7 @@ pub(crate) struct DynamicSubscriptions<'a> {
 
 struct Dynamic<'a> {
     place: Place,
+    permit: StreamPermit,
     terms: Terms,
     source: Source<'a>,
 }
@@ -92,7 +94,11 @@ impl<'a> DynamicSubscriptions<'a> {
             }
             Ok(Operated { output, messages: Box::pin(self.change(operation, &input)).await? })
         };
-        result.await.map_err(|error| of_operation(name, error))
+
+        let record = session.record(name);
+        let result = result.await.map_err(|error| of_operation(name, error));
+        record.finish(&result);
+        result
     }
 
     async fn establish(
@@ -155,7 +161,9 @@ impl<'a> DynamicSubscriptions<'a> {
         place.relies_on_announcements(terms.on_change());
         let output =
             self.uri.iter().fold(output.with("id", place.id), |it, uri| it.with("uri", uri));
-        let own = self.all.entry(place.id).or_insert(Box::new(Dynamic { place, terms, source }));
+        let permit = session.stream_permit(ESTABLISH);
+        let own =
+            self.all.entry(place.id).or_insert(Box::new(Dynamic { place, permit, terms, source }));
         // RESTCONF sends nothing before its GET.
         Ok(Operated {
             output,
@@ -243,7 +251,13 @@ impl<'a> DynamicSubscriptions<'a> {
     pub(crate) async fn take(&mut self, id: u32) -> Vec<PushMessage> {
         let Some(own) = self.all.get_mut(&id) else { return Vec::new() };
         let mut out = own.outbox(self.session);
-        let goes_on = own.take(&mut out).await.unwrap_or_else(|reason| {
+        let mut taken = own.take(&mut out).await;
+        if !self.session.may_go_on(&own.permit).await {
+            out = own.outbox(self.session);
+            taken = Err("no-such-subscription");
+        }
+
+        let goes_on = taken.unwrap_or_else(|reason| {
             out.notice("subscription-terminated", reason);
             false
         });
@@ -323,6 +337,7 @@ impl<'a> Dynamic<'a> {
             biased;
             () = source => {}
             _ = self.place.end.wait() => {}
+            () = self.permit.withdrawn() => {}
         }
     }
 

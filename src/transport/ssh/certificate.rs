@@ -20,14 +20,12 @@ pub(super) fn check(
     }
     let mut reason = "no cert-authority of this user has signed the certificate";
     for key in keys.iter().filter(|key| key.public.key_data() == certificate.signature_key()) {
-        let KeyUse::Authority { principals } = &key.usage else { continue };
+        let KeyUse::Authority { .. } = &key.usage else { continue };
         let is_valid = certificate.validate([&key.public.fingerprint(HashAlg::Sha256)]).is_ok();
         if !is_valid || !certificate.cert_type().is_user() {
             return Err("this is not a valid user certificate");
         }
-        let is_wanted =
-            |name: &String| principals.as_ref().map_or(name == user, |all| all.contains(name));
-        if certificate.valid_principals().iter().any(is_wanted) {
+        if key.vouches_for(certificate, user) {
             let permits_terminal = certificate.extensions().contains_key("permit-pty");
             return Ok(AuthorizedKey {
                 public: certificate.public_key().clone().into(),

@@ -6,11 +6,15 @@ use crate::base::limits::{
     SHELL_LINE_BYTES_MAX, SSH_CHANNELS_MAX, SSH_REFUSED_KEYS_MAX, STRANGER_NAME_CHARS_MAX,
 };
 use crate::base::screen::ScreenSize;
+use crate::management::audit::AUDIT;
 use crate::management::view::Transport;
 use crate::runtime::admission::{ConnectionPlace, InSession};
+use crate::runtime::audit::{LOST_BY_LIMIT, LoginLine};
 use crate::runtime::clock;
 use crate::runtime::connection::{AuthenticatedClient, Service, ShellRequest};
+use crate::runtime::login::LoginState;
 use crate::runtime::tasks::Tasks;
+use crate::service::auth::account_login::LoginProof;
 use crate::service::auth::accounts::DefinedIn;
 use crate::service::auth::authorized_keys::{AuthorizedKey, KeyUse};
 use crate::service::auth::logins::PasswordAttempt;
@@ -47,7 +51,7 @@ pub(super) struct SshConnection<S> {
     /// True if the client would wait in vain for the answer to a second attempt.
     has_one_attempt: bool,
     link: Arc<ConnectionLink>,
-    user: Option<(String, DefinedIn)>,
+    client: Option<AuthenticatedClient>,
     /// The last user and key that an application has admitted, so that it is not asked again after the signature.
     admitted_key: Option<(String, String, DefinedIn)>,
     place: Arc<ConnectionPlace>,
@@ -113,7 +117,7 @@ impl<S: Service> SshConnection<S> {
             refused_keys: 0,
             has_one_attempt: false,
             link: Arc::default(),
-            user: None,
+            client: None,
             admitted_key: None,
             place,
             authenticated: Some(authenticated),
@@ -154,7 +158,13 @@ impl<S: Service> SshConnection<S> {
             let user: String = user.chars().take(STRANGER_NAME_CHARS_MAX).collect();
             let fingerprint = key.fingerprint(HashAlg::Sha256);
             let source = self.source;
-            tracing::info!(user, %source, %fingerprint, reason, suppressed, "refused a key");
+            tracing::info!(
+                target: AUDIT,
+                user, %source, %fingerprint, reason, suppressed, transport = "ssh", result = "failed",
+                "refused a key"
+            );
+        } else {
+            LOST_BY_LIMIT.add(1);
         }
         self.reject().await
     }
@@ -172,14 +182,33 @@ impl<S: Service> SshConnection<S> {
         Auth::Reject { proceed_with_methods: Some(methods), partial_success: false }
     }
 
-    fn accept(&mut self, user: &str, method: &str) -> Auth {
-        self.accept_as(user, method, self.shared.accounts.defined_in(user))
+    fn accept(&mut self, user: &str, method: &str, proof: LoginProof) -> Auth {
+        self.accept_as(user, method, self.shared.accounts.defined_in(user), proof)
     }
 
-    fn accept_as(&mut self, user: &str, method: &str, defined_in: DefinedIn) -> Auth {
-        tracing::info!(user, source = %self.source, method, "authenticated");
-        self.user = Some((user.to_owned(), defined_in));
+    fn accept_as(
+        &mut self,
+        user: &str,
+        method: &str,
+        defined_in: DefinedIn,
+        proof: LoginProof,
+    ) -> Auth {
+        self.line(user, method).succeeded();
+        self.client = Some(self.shared.accounts.admit(user, defined_in, proof));
         Auth::Accept
+    }
+
+    fn line<'a>(&self, user: &'a str, method: &'a str) -> LoginLine<'a> {
+        LoginLine { user, source: self.source, transport: Transport::Ssh, method }
+    }
+
+    /// Returns the reason why `[ssh] revoked-keys` refuses a key or a certificate.
+    async fn revocation(&self, proof: &LoginProof) -> Option<&'static str> {
+        let accounts = &self.shared.accounts;
+        if accounts.is_revoked(proof, clock::now()).await {
+            return Some("the key or its certificate is revoked");
+        }
+        (!accounts.knows_revoked_keys()).then_some("the file of ssh.revoked-keys cannot be used")
     }
 
     async fn check_password(&mut self, user: &str, password: &str, method: &str) -> Auth {
@@ -187,25 +216,22 @@ impl<S: Service> SshConnection<S> {
             return self.reject_password().await;
         }
         self.place.keys_exchanged();
-        let attempt = PasswordAttempt::new(&self.shared.accounts, user, self.source.ip());
+        let attempt = PasswordAttempt::new(&self.shared.accounts, user, password, self.source.ip());
         // Nobody waits for the authentication any more if the server has closed the connection.
-        let has_turn = tokio::select! {
+        let turn = tokio::select! {
             biased;
-            () = attempt.turn() => true,
-            _ = async { self.authenticated.as_mut()?.closed().await; Some(()) } => false,
+            turn = attempt.turn() => Some(turn),
+            _ = async { self.authenticated.as_mut()?.closed().await; Some(()) } => None,
         };
-        if !has_turn {
-            return self.reject_password().await;
+        let Some(turn) = turn else { return self.reject_password().await };
+
+        match attempt.check(turn).await {
+            Ok((defined_in, proof)) => self.accept_as(user, method, defined_in, proof),
+            Err(refusal) => {
+                self.line(user, method).failed(&refusal.to_string());
+                self.reject_password().await
+            }
         }
-        let short = attempt.short.clone();
-        if let Some(defined_in) = attempt.check(password).await {
-            return self.accept_as(user, method, defined_in);
-        }
-        if let Some(suppressed) = self.shared.failed_logins.admit(clock::now()) {
-            let source = self.source;
-            tracing::warn!(user = short, %source, method, suppressed, "authentication failed");
-        }
-        self.reject_password().await
     }
 
     async fn keys_of(&self, user: &str) -> Vec<AuthorizedKey> {
@@ -216,21 +242,21 @@ impl<S: Service> SshConnection<S> {
     }
 
     /// Begins the session of a channel. `shell` gets its terminal, and returns `None` for NETCONF.
-    fn begin_session(
+    async fn begin_session(
         &mut self,
         id: ChannelId,
         session: &mut Session,
         shell: impl FnOnce(Option<ScreenSize>) -> Option<ShellRequest>,
     ) -> Result<(), russh::Error> {
-        let Some(((user, defined_in), (channel, screen))) =
-            self.user.as_ref().zip(self.waiting.remove(&id))
+        let Some((client, (channel, screen))) = self.client.clone().zip(self.waiting.remove(&id))
         else {
             return session.channel_failure(id);
         };
-        let Some(client) = self.shared.accounts.client(user, defined_in.clone()) else {
-            tracing::warn!(%user, source = %self.source, "refused a session: the user was removed");
+        if client.login.state(None).await != LoginState::Valid {
+            let user = &client.identity.user;
+            tracing::warn!(%user, source = %self.source, "refused a session: the user was removed, or its login has ended");
             return session.channel_failure(id);
-        };
+        }
         session.channel_success(id)?;
         let (source_host, shell) =
             (Some(self.source.ip().to_canonical().to_string()), shell(screen));
@@ -253,7 +279,7 @@ impl<S: Service> SshConnection<S> {
         let defined_in = match self.admitted_key.take() {
             Some((name, admitted, defined_in)) if name == user && admitted == key => defined_in,
             _ => DefinedIn::Application(
-                logins.check(user, Credential::Key(key.clone()), self.source.ip()).await?,
+                logins.check(user, Credential::Key(key.clone()), self.source.ip()).await.ok()?,
             ),
         };
         self.admitted_key = Some((user.to_owned(), key, defined_in.clone()));
@@ -266,7 +292,9 @@ impl<S: Service> Handler for SshConnection<S> {
 
     async fn authentication_banner(&mut self) -> Result<Option<String>, russh::Error> {
         self.link.has_negotiated.store(true, Ordering::Relaxed);
-        Ok(None)
+        // RFC 4252, 5.4 wants these ends of lines.
+        let banner = self.shared.accounts.policy().banner.replace('\n', "\r\n");
+        Ok(Some(banner).filter(|banner| !banner.is_empty()))
     }
 
     async fn auth_none(&mut self, _user: &str) -> Result<Auth, russh::Error> {
@@ -328,13 +356,18 @@ impl<S: Service> Handler for SshConnection<S> {
         user: &str,
         key: VerifiedPublicKey<'_>,
     ) -> Result<Auth, russh::Error> {
+        let proof = LoginProof::Key(Box::new(key.public_key.clone()));
+        if let Some(reason) = self.revocation(&proof).await {
+            return Ok(self.reject_key(user, key.public_key, reason).await);
+        }
+
         let keys = self.keys_of(user).await;
         if let Some(key) = keys.iter().find(|known| known.admits(key.public_key)) {
             self.allows_terminal = key.allows_terminal;
-            return Ok(self.accept(user, "publickey"));
+            return Ok(self.accept(user, "publickey", proof));
         }
         if let Some(defined_in) = self.device_admits(user, key.public_key).await {
-            return Ok(self.accept_as(user, "publickey", defined_in));
+            return Ok(self.accept_as(user, "publickey", defined_in, proof));
         }
         Ok(self.reject_key(user, key.public_key, UNKNOWN_KEY).await)
     }
@@ -344,12 +377,19 @@ impl<S: Service> Handler for SshConnection<S> {
         user: &str,
         certificate: &Certificate,
     ) -> Result<Auth, russh::Error> {
+        let proof = LoginProof::SshCertificate(Box::new(certificate.clone()));
+        if let Some(reason) = self.revocation(&proof).await {
+            return Ok(self
+                .reject_key(user, &certificate.public_key().clone().into(), reason)
+                .await);
+        }
+
         match certificate::check(certificate, user, &self.keys_of(user).await) {
             Ok(key) => {
                 let id = certificate.key_id();
                 tracing::info!(user, id, serial = certificate.serial(), "accepted a certificate");
                 self.allows_terminal = key.allows_terminal;
-                Ok(self.accept(user, "certificate"))
+                Ok(self.accept(user, "certificate", proof))
             }
             Err(reason) => {
                 Ok(self.reject_key(user, &certificate.public_key().clone().into(), reason).await)
@@ -358,7 +398,8 @@ impl<S: Service> Handler for SshConnection<S> {
     }
 
     async fn auth_succeeded(&mut self, session: &mut Session) -> Result<(), russh::Error> {
-        self.place.user_authenticated(self.user.as_ref().map_or("", |(user, _)| user));
+        self.place
+            .user_authenticated(self.client.as_ref().map_or("", |client| &client.identity.user));
         if let Some(authenticated) = self.authenticated.take()
             && authenticated.send(session.handle()).is_err()
         {
@@ -393,7 +434,7 @@ impl<S: Service> Handler for SshConnection<S> {
             tracing::debug!(name, source = %self.source, "subsystem refused");
             return session.channel_failure(id);
         }
-        self.begin_session(id, session, |_| None)
+        self.begin_session(id, session, |_| None).await
     }
 
     async fn data(
@@ -431,6 +472,7 @@ impl<S: Service> Handler for SshConnection<S> {
         self.begin_session(id, session, |screen| {
             Some(ShellRequest { screen, command: None, end: None })
         })
+        .await
     }
 
     async fn exec_request(
@@ -445,6 +487,7 @@ impl<S: Service> Handler for SshConnection<S> {
         self.begin_session(id, session, |screen| {
             Some(ShellRequest { screen, command: Some(command), end: None })
         })
+        .await
     }
 
     async fn pty_request(

@@ -1,0 +1,248 @@
+//! Decides whether a remote client would still be admitted with the proof that it has shown.
+
+use super::accounts::{Account, Accounts, DefinedIn, read_keys_file};
+use super::authorized_keys::AuthorizedKey;
+use super::password::PasswordHash;
+use super::recent::RecentRead;
+use super::revoked_keys::RevokedKeys;
+use crate::base::identity::Identity;
+use crate::base::limits::RECHECKED_PASSWORDS_MAX;
+use crate::base::time::Timestamp;
+use crate::management::view::Transport;
+use crate::runtime::connection::AuthenticatedClient;
+use crate::runtime::login::{CertifiedUser, Login, LoginCheck, LoginChecking, LoginState};
+use crate::runtime::{clock, lock};
+use russh::keys::{Certificate, PublicKey};
+use std::collections::BTreeMap;
+use std::hash::BuildHasher;
+use std::io::ErrorKind;
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex};
+use tokio::sync::OnceCell;
+
+struct AccountLogin {
+    accounts: Arc<Accounts>,
+    identity: Identity,
+    /// `None` if a certificate names a user without an account.
+    defined_in: Option<DefinedIn>,
+    proof: LoginProof,
+    since: Timestamp,
+    /// The operation `end-logins` raises this number.
+    epoch: u64,
+}
+
+/// The proof with which a client has logged in.
+pub(crate) enum LoginProof {
+    /// The password is kept, because tools that write a whole configuration give it a new hash each time.
+    Password {
+        password: String,
+        hash: String,
+    },
+    Key(Box<PublicKey>),
+    SshCertificate(Box<Certificate>),
+    TlsCertificate(CertifiedUser),
+    #[cfg(feature = "http")]
+    Cookie {
+        id: u128,
+        hash: String,
+        is_valid: Box<dyn Fn() -> bool + Send + Sync>,
+    },
+}
+
+/// The results that the checks of all logins share.
+#[derive(Default)]
+pub(super) struct SharedChecks {
+    /// By a digest of a password and a hash: whether they match.
+    passwords: Mutex<BTreeMap<u64, Arc<OnceCell<bool>>>>,
+    key_files: Mutex<BTreeMap<PathBuf, RecentRead<Arc<[AuthorizedKey]>>>>,
+    revoked_keys: RecentRead<()>,
+}
+
+impl Accounts {
+    /// Returns the client, without its address, for a user who has shown this proof.
+    pub(crate) fn admit(
+        self: &Arc<Self>,
+        user: &str,
+        defined_in: DefinedIn,
+        proof: LoginProof,
+    ) -> AuthenticatedClient {
+        self.with_login(user, Some(defined_in), proof)
+    }
+
+    /// Returns the client whose certificate names this user. It needs no account, but gets the groups of one.
+    pub(crate) fn certified(self: &Arc<Self>, certified: &CertifiedUser) -> AuthenticatedClient {
+        let user = &certified.user;
+        let defined_in = self.account(user).map(|_| self.defined_in(user));
+        let client =
+            self.with_login(user, defined_in, LoginProof::TlsCertificate(certified.clone()));
+        AuthenticatedClient { transport: Transport::Tls, ..client }
+    }
+
+    fn with_login(
+        self: &Arc<Self>,
+        user: &str,
+        defined_in: Option<DefinedIn>,
+        proof: LoginProof,
+    ) -> AuthenticatedClient {
+        let known = defined_in.clone().and_then(|place| self.client(user, place));
+        let admin = known.as_ref().is_some_and(|client| client.admin);
+        let identity = known.map_or_else(|| Identity::of_user(user), |client| client.identity);
+
+        let epoch = self.login_epoch(user);
+        let id = match &proof {
+            #[cfg(feature = "http")]
+            LoginProof::Cookie { id, .. } => *id,
+            LoginProof::Password { password, .. } => {
+                self.digests.hash_one((&defined_in, epoch, password)).into()
+            }
+            _ => self.digests.hash_one((&defined_in, epoch)).into(),
+        };
+        let check = AccountLogin {
+            accounts: Arc::clone(self),
+            identity: identity.clone(),
+            defined_in,
+            proof,
+            since: clock::now(),
+            epoch,
+        };
+
+        let login = Login::new(id, check);
+        AuthenticatedClient { identity, transport: Transport::Ssh, source_host: None, admin, login }
+    }
+
+    /// Returns whether `[ssh] revoked-keys` names the key or the certificate of a login at the time `since`.
+    pub(crate) async fn is_revoked(&self, proof: &LoginProof, since: Timestamp) -> bool {
+        let Some(revoked) = self.fresh_revoked_keys(since).await else { return false };
+        match proof {
+            LoginProof::Key(key) => revoked.has_key(key),
+            LoginProof::SshCertificate(certificate) => revoked.has_certificate(certificate),
+            _ => false,
+        }
+    }
+
+    /// Returns the list of `[ssh] revoked-keys`, as its file was a moment ago, and after the time `since`.
+    pub(in crate::service) async fn fresh_revoked_keys(
+        &self,
+        since: Timestamp,
+    ) -> Option<&RevokedKeys> {
+        let revoked = self.revoked_keys.as_ref()?;
+        let list = Arc::clone(revoked);
+        let refresh = move || {
+            list.refresh();
+            Some(())
+        };
+        self.checks.revoked_keys.get(since, refresh).await;
+
+        Some(revoked)
+    }
+
+    /// Returns whether a password has this hash. All sessions that ask share the computation.
+    pub(super) async fn has_hash(&self, password: &str, hash: PasswordHash) -> bool {
+        let result = {
+            let mut results = lock(&self.checks.passwords);
+            if results.len() >= RECHECKED_PASSWORDS_MAX {
+                results.clear();
+            }
+            Arc::clone(results.entry(self.digests.hash_one((password, &hash.text))).or_default())
+        };
+
+        let password = password.to_owned();
+        let compare = move || hash.matches(&password);
+        let compared = async { tokio::task::spawn_blocking(compare).await.unwrap_or_default() };
+        *result.get_or_init(|| compared).await
+    }
+}
+
+impl LoginCheck for AccountLogin {
+    fn state<'a>(&'a self, own_hash: Option<&'a str>) -> LoginChecking<'a> {
+        Box::pin(async move {
+            if self.accounts.login_epoch(&self.identity.user) > self.epoch {
+                return LoginState::Ended;
+            }
+            if let Some(end) = self.end_of_proof().await {
+                return end;
+            }
+
+            match &self.defined_in {
+                None => LoginState::Valid,
+                Some(place) if self.fits_account(place, own_hash).await => LoginState::Valid,
+                Some(DefinedIn::Running) => LoginState::EndedByCommit,
+                Some(DefinedIn::File | DefinedIn::Application(_)) => LoginState::Ended,
+            }
+        })
+    }
+
+    #[cfg(feature = "gnmi")]
+    fn password(&self) -> Option<&str> {
+        match &self.proof {
+            LoginProof::Password { password, .. } => Some(password),
+            _ => None,
+        }
+    }
+}
+
+impl AccountLogin {
+    /// Returns the end of a proof that has become worthless, whatever the account says.
+    async fn end_of_proof(&self) -> Option<LoginState> {
+        match &self.proof {
+            LoginProof::Password { .. } => None,
+            LoginProof::Key(_) | LoginProof::SshCertificate(_) => {
+                self.accounts.is_revoked(&self.proof, self.since).await.then_some(LoginState::Ended)
+            }
+            LoginProof::TlsCertificate(certified) if (certified.is_trusted)() => None,
+            LoginProof::TlsCertificate(_) if self.accounts.policy().has_configured_trust => {
+                Some(LoginState::EndedByCommit)
+            }
+            LoginProof::TlsCertificate(_) => Some(LoginState::Ended),
+            #[cfg(feature = "http")]
+            LoginProof::Cookie { is_valid, .. } => (!is_valid()).then_some(LoginState::Ended),
+        }
+    }
+
+    /// Returns whether the account still exists, with the same groups, and takes the proof.
+    async fn fits_account(&self, place: &DefinedIn, own_hash: Option<&str>) -> bool {
+        let user = &self.identity.user;
+        let present = self.accounts.client(user, place.clone());
+        if present.is_none_or(|client| client.identity != self.identity) {
+            return false;
+        }
+        let Some(account) = self.accounts.account(user) else {
+            return matches!(place, DefinedIn::Application(_));
+        };
+
+        match &self.proof {
+            LoginProof::Password { password, hash } => match account.password {
+                Some(stored) if stored.text == *hash || own_hash == Some(stored.text.as_str()) => {
+                    true
+                }
+                Some(stored) => self.accounts.has_hash(password, stored).await,
+                None => false,
+            },
+            LoginProof::Key(key) => self.has_key(account, |known| known.admits(key)).await,
+            LoginProof::SshCertificate(certificate) => {
+                self.has_key(account, |known| known.vouches_for(certificate, user)).await
+            }
+            #[cfg(feature = "http")]
+            LoginProof::Cookie { hash, .. } => {
+                account.password.is_some_and(|stored| stored.text == *hash)
+            }
+            LoginProof::TlsCertificate(_) => true,
+        }
+    }
+
+    async fn has_key(&self, account: Account, admits: impl Fn(&AuthorizedKey) -> bool) -> bool {
+        if account.keys.iter().any(&admits) {
+            return true;
+        }
+        let Some(path) = account.keys_file else { return false };
+
+        let file = lock(&self.accounts.checks.key_files).entry(path.clone()).or_default().clone();
+        let read = move || match read_keys_file(&path) {
+            Ok(file) => Some(file.keys.into()),
+            Err(error) if error.kind() == ErrorKind::NotFound => Some(Arc::default()),
+            // A lack of file descriptors, for example, takes nobody's access away.
+            Err(_) => None,
+        };
+        file.get(self.since, read).await.is_none_or(|keys| keys.iter().any(admits))
+    }
+}

@@ -1,0 +1,179 @@
+//! Ends sessions and subscriptions whose access was taken away.
+//!
+//! Each request and each update is checked, so that none passes after the change. A timer finds the idle ones.
+
+use super::{ClientSession, SessionService};
+use crate::base::ids::Revision;
+use crate::base::limits::{ACCESS_CHECK_MS, LAST_REPLY_MS};
+use crate::base::time::Timestamp;
+use crate::management::access::{check_operation, operation_denied};
+use crate::management::alarms::transports::{TransportSource, TransportState};
+use crate::management::error::RequestError;
+use crate::runtime::login::LoginState;
+use crate::runtime::{clock, lock};
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+use tokio::sync::SetOnce;
+
+/// The state of these checks in one session.
+#[derive(Default)]
+pub(super) struct AccessWatch {
+    /// The hash of the password that this session has given its own user.
+    own_hash: Option<String>,
+    /// The number of open requests that may take the session's own access away.
+    open_changes: usize,
+    answered_at: Option<Timestamp>,
+    /// By the module and the name of the operation.
+    permits: BTreeMap<(&'static str, &'static str), StreamPermit>,
+}
+
+/// Keeps a session from ending before it has answered a request.
+pub(super) struct AnswerGuard<'a>(&'a Mutex<AccessWatch>);
+
+/// The right of a session to go on with the subscriptions that one operation has begun.
+#[derive(Clone)]
+pub(crate) struct StreamPermit {
+    module: &'static str,
+    operation: &'static str,
+    withdrawal: Arc<SetOnce<()>>,
+}
+
+impl StreamPermit {
+    /// Waits until the right is taken away.
+    pub(crate) async fn withdrawn(&self) {
+        self.withdrawal.wait().await;
+    }
+}
+
+impl Drop for AnswerGuard<'_> {
+    fn drop(&mut self) {
+        let mut watch = lock(self.0);
+        watch.open_changes -= 1;
+        watch.answered_at = Some(clock::now());
+    }
+}
+
+impl ClientSession {
+    /// Checks that the login still permits the operation of NETCONF with this name, or any other if it is empty.
+    pub(super) async fn check_login(&self, operation: &str) -> Result<(), RequestError> {
+        let is_permitted = match (self.login_state().await, operation) {
+            (LoginState::Valid, _) | (_, "close-session" | "unlock") => true,
+            (LoginState::EndedByCommit, "commit" | "cancel-commit") => {
+                let cluster = self.service.cluster();
+                cluster.confirmed.as_ref().is_some_and(|pending| pending.owner.user == *self.user)
+            }
+            _ => false,
+        };
+        if is_permitted {
+            return Ok(());
+        }
+        Err(operation_denied(
+            None,
+            "this login has ended: its user, password, key or certificate is no longer accepted",
+        ))
+    }
+
+    /// Returns the permit for a subscription that this operation has begun.
+    pub(crate) fn stream_permit(
+        &self,
+        (module, operation): (&'static str, &'static str),
+    ) -> StreamPermit {
+        let new = || StreamPermit { module, operation, withdrawal: Arc::default() };
+        lock(&self.access_watch).permits.entry((module, operation)).or_insert_with(new).clone()
+    }
+
+    /// Returns whether a subscription may send what it has selected. Ask after the selection: a commit that
+    /// deletes a user can also end the rules that hid data from it.
+    pub(crate) async fn may_go_on(&self, permit: &StreamPermit) -> bool {
+        let StreamPermit { module, operation, withdrawal } = permit;
+        let rights = self.current_rights().await;
+        let is_permitted = rights.is_none_or(|rights| {
+            check_operation(self.schema(), &rights, module, operation).is_ok()
+        }) && self.login_state().await == LoginState::Valid;
+
+        if !is_permitted && withdrawal.set(()).is_ok() {
+            lock(&self.access_watch).permits.remove(&(*module, *operation));
+        }
+        !withdrawal.initialized()
+    }
+
+    /// Begins a request that may take the access of this session away.
+    pub(super) fn guard_answer(&self) -> AnswerGuard<'_> {
+        lock(&self.access_watch).open_changes += 1;
+        AnswerGuard(&self.access_watch)
+    }
+
+    /// Keeps the session if its commit has changed the password of its own user. The revision proves that it
+    /// was not the commit of somebody else at the same time.
+    pub(super) async fn follow_own_password(&self, revision: Option<Revision>) {
+        if let Some((revision, users)) = revision.zip(self.service.accounts.system_users())
+            && self.login_state().await == LoginState::EndedByCommit
+            && let Some(hash) = Box::pin(users.hash_set_by(revision.0, &self.user)).await
+        {
+            lock(&self.access_watch).own_hash = Some(hash);
+        }
+    }
+
+    /// Waits until the session must end because its login has. Withdraws permits meanwhile.
+    pub(super) async fn revoked(&self) {
+        if self.is_recovery() {
+            return std::future::pending().await;
+        }
+        loop {
+            // With fixed times, all sessions wake together, and a caller that begins again delays no check.
+            let pause_ms = ACCESS_CHECK_MS - clock::now().0 % ACCESS_CHECK_MS;
+            tokio::time::sleep(Duration::from_millis(pause_ms)).await;
+
+            let state = self.login_state().await;
+            if state != LoginState::Valid && self.is_answering() {
+                continue;
+            }
+            if state == LoginState::Ended
+                || state == LoginState::EndedByCommit && !self.must_confirm()
+            {
+                return;
+            }
+
+            let permits: Vec<_> = lock(&self.access_watch).permits.values().cloned().collect();
+            for permit in permits {
+                self.may_go_on(&permit).await;
+            }
+        }
+    }
+
+    async fn login_state(&self) -> LoginState {
+        let own_hash = lock(&self.access_watch).own_hash.clone();
+        self.client.login.state(own_hash.as_deref()).await
+    }
+
+    fn is_answering(&self) -> bool {
+        let watch = lock(&self.access_watch);
+        watch.open_changes > 0
+            || watch.answered_at.is_some_and(|time| clock::now().ms_since(time) < LAST_REPLY_MS)
+    }
+
+    fn must_confirm(&self) -> bool {
+        let cluster = self.service.cluster();
+        cluster.confirmed.as_ref().is_some_and(|pending| Some(pending.owner.session) == self.id())
+    }
+}
+
+impl SessionService {
+    /// Raises an alarm while the list of revoked SSH keys cannot be used. Ends at the shutdown signal.
+    pub(super) async fn watch_revoked_keys(self) {
+        let mut shutdown = self.shutdown();
+        while !shutdown.is_requested()
+            && let Some(list) = self.accounts.fresh_revoked_keys(Timestamp(0)).await
+        {
+            let state = TransportState {
+                faults: Vec::from_iter(list.fault()),
+                ..TransportState::default()
+            };
+            self.report_transport(TransportSource::RevokedKeys, state);
+
+            let pause = Duration::from_millis(ACCESS_CHECK_MS);
+            tokio::time::timeout(pause, shutdown.requested()).await.unwrap_or_default();
+        }
+    }
+}

@@ -39,7 +39,8 @@ fn login(port: u16, user: &str) -> Client {
 /// Returns how many log lines contain this text, after the log contains this number of logins.
 fn lines(agent: &Agent, text: &str, logins: usize) -> usize {
     eventually("the log has all logins", || {
-        (agent.log().matches("authenticated user=").count() == logins).then_some(())
+        let is_login = |line: &&str| line.contains("authenticated user=") && line.contains("ssh");
+        (agent.log().lines().filter(is_login).count() == logins).then_some(())
     });
     agent.log().lines().filter(|line| line.contains(text)).count()
 }

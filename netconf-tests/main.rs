@@ -20,10 +20,13 @@
 
 mod support;
 
+mod accounts;
 mod admission;
 mod alarms;
 mod applications;
+mod audit;
 mod backup;
+mod central_logins;
 mod changed_models;
 mod checking;
 mod cluster;
@@ -33,8 +36,10 @@ mod costly_changes;
 mod costly_requests;
 mod durability;
 mod earlier_versions;
+mod encryption;
 mod factory_reset;
 mod gnmi;
+mod hardening;
 mod interop;
 mod joining;
 mod large_models;
@@ -58,6 +63,7 @@ mod rfc8527_nmda;
 mod web_page;
 
 mod rfc5277_subscriptions;
+mod rfc5280_certificates;
 mod rfc5717_partial_lock;
 mod rfc6022_monitoring;
 mod rfc6241_candidate_commit;
@@ -97,6 +103,7 @@ mod rfc8641_push;
 mod rfc8650_restconf;
 mod rfc9144_compare;
 mod scripted_edits;
+mod secrets;
 mod settings;
 mod shell;
 mod small_disk;

@@ -142,17 +142,17 @@ fn commits_and_denials_are_counted_and_logged_without_values() {
     let mut people = People::at(&agent);
     check_counters(&mut people, 0, 0);
     people.check(
-        "boss edit box{item{id=VALUE x=VALUE}} => ok
+        "boss edit box{item{id=1 x=VALUE}} => ok
          boss stage box{name=VALUE} => ok
          boss commit => ok
          ann get /n:nacm => nothing
          boss read //n:denied-operations => nothing",
     );
     people.check(&"ann edit box{mode=VALUE item{id=VALUE y=VALUE}} => denied\n".repeat(5));
-    people.check(&"ann stage box{item{id=VALUE y=VALUE}} => denied\n".repeat(8));
+    people.check(&"ann stage box{item{id=VALUE y=VALUE}} => denied\n".repeat(198));
     people.check("bob kill-session{session-id=999} => forbidden");
     people.check("boss c:set-policy{policy=majority} => ok");
-    check_counters(&mut people, 1, 13);
+    check_counters(&mut people, 1, 203);
     drop(people);
     // The count of further denials is written after a minute, or when the agent stops.
     assert!(agent.terminate().success());
@@ -161,7 +161,7 @@ fn commits_and_denials_are_counted_and_logged_without_values() {
         (1, "change committed", "user=boss operation=edit-config revision=1 transaction="),
         (1, "change committed", "user=boss operation=commit revision=2 transaction="),
         (1, "cluster operation requested", "user=boss operation=set-policy"),
-        (10, "access denied", "user=ann operation=edit-config"),
+        (200, "access denied", "user=ann operation=edit-config"),
         (1, "access denied", "user=bob operation=kill-session"),
     ] {
         let mut texts = vec!["INFO", message, "source=127.0.0.1", "transport=ssh"];

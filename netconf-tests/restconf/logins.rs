@@ -51,7 +51,10 @@ fn a_client_certificate_names_the_user_unless_there_is_a_password() {
     check(&boss.user("unknown"), API, &[], "401");
     check(&nobody, API, &[], "401");
     check_size(&nobody.user("guest"), 1);
-    assert!(send(&stranger, API, &[]).is_err() && send(&revoked, API, &[]).is_err());
+    check(&stranger, API, &[], "401");
+    check(&stranger.user("guest"), &set_size(2, ""), &[], "403");
+    check_size(&stranger.user("guest"), 1);
+    assert!(send(&revoked, API, &[]).is_err());
 }
 
 #[test]

@@ -2,18 +2,21 @@
 //! value here is the default.
 
 mod applications;
+mod audit;
 mod events;
 mod http;
+mod logins;
 mod netconf;
 mod operators;
 mod recovery;
+mod revoked_keys;
 mod sharing;
 mod telemetry;
 mod upgrades;
 
 pub(crate) use {
-    applications::*, events::*, http::*, netconf::*, operators::*, recovery::*, sharing::*,
-    telemetry::*, upgrades::*,
+    applications::*, audit::*, events::*, http::*, logins::*, netconf::*, operators::*,
+    recovery::*, revoked_keys::*, sharing::*, telemetry::*, upgrades::*,
 };
 
 /// Bytes of the key values of a new list entry in the configuration. Applications get them again in
@@ -589,7 +592,7 @@ pub(crate) const LOCKOUT_NAMES_MAX: u64 = 4096;
 /// while the history still has their users.
 pub(crate) const UNLOGGED_CHANGES_MAX: usize = 256;
 /// Log lines about denied requests of one user within `STRANGER_LINE_MS`.
-pub(crate) const DENIALS_LOGGED: u32 = 10;
+pub(crate) const DENIALS_LOGGED: u32 = 200;
 /// Milliseconds that a log line waits for the reader of the log. Then lines are dropped until it reads
 /// again.
 pub(crate) const LOG_READER_WAIT_MS: i32 = 50;

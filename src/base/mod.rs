@@ -19,6 +19,7 @@ pub(crate) mod text;
 pub(crate) mod time;
 pub(crate) mod timing;
 pub(crate) mod token;
+pub(crate) mod web_logins;
 
 /// The namespace of all elements of NETCONF (RFC 6241, 3.1).
 pub(crate) const BASE_NAMESPACE: &str = "urn:ietf:params:xml:ns:netconf:base:1.0";

@@ -102,6 +102,13 @@ impl Agent {
     /// If the agent cannot start; then it has served nothing.
     pub fn start(self) -> anyhow::Result<RunningAgent> {
         let mut program = self.program;
+        anyhow::ensure!(
+            program.settings.audit.receivers.is_empty(),
+            "audit.syslog needs `Agent::run`: after `Agent::start`, the subscriber of the program \
+             gets the audit lines, with the target quorate::audit"
+        );
+        crate::runtime::audit::trace_users(&program.settings.audit.trace_users);
+
         let mut node = program.start()?;
         while let Err(error) = node.next_stage(std::future::pending::<()>()) {
             node = start_again(&mut program, node, error)?;

@@ -49,7 +49,7 @@ const NOT_OPEN_YET: &str = "NETCONF is not open yet: see `quorate cluster status
 /// If the agent cannot start; then it has served nothing. If the log can no longer be written; then
 /// requests without a reply may or may not be in the log.
 fn run(program: Program) -> anyhow::Result<ExitCode> {
-    let log = logging::start(program.settings.log)?;
+    let log = logging::start_with_audit(program.settings.log, &program.settings.audit)?;
     let signals = StartSignals::catch()?;
     exit_code(serve_with_restarts(program, &log, signals))
 }
@@ -59,7 +59,7 @@ fn run(program: Program) -> anyhow::Result<ExitCode> {
 /// # Errors
 /// As `run`.
 pub(crate) fn run_program(settings: &Settings) -> anyhow::Result<ExitCode> {
-    let log = logging::start(settings.log)?;
+    let log = logging::start_with_audit(settings.log, &settings.audit)?;
     let signals = StartSignals::catch()?;
     trial::try_models(settings, trial::Remember::Yes)?;
     exit_code(serve_with_restarts(Program::new(settings.clone()), &log, signals))
@@ -165,10 +165,11 @@ fn await_stop(
     Ok(signal)
 }
 
-/// Reads the users and the log level again. After an error, everything stays as it was.
+/// Reads the users, the traced users and the log level again. After an error, everything stays as it was.
 fn reload(settings: &Settings, node: &RunningNode, log: &LogControl) {
     let reloaded = settings.read_again().map_err(anyhow::Error::from).and_then(|settings| {
         node.replace_users(&settings.users)?;
+        crate::runtime::audit::trace_users(&settings.audit.trace_users);
         log.set_level(settings.log.level)
     });
     match reloaded {

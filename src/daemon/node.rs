@@ -303,10 +303,12 @@ impl RunningNode {
         let sessions =
             listeners::sessions(settings, handle.clone(), server, threads, signal.clone())?
                 .limited_by(admission.clone())
+                .with_accounts(accounts.clone().unwrap_or_default())
                 .with_applications(applications)
                 .with_events(events);
         monitor.show(sessions.clone(), &settings.data_dir);
         serving.extend(sessions.spawn_chores(&runtime));
+        serving.push(runtime.spawn(boxed(sessions.clone().warn_of_clear_passwords())));
         serving.push(runtime.spawn(boxed(crate::frontend::serve_relayed(sessions.clone()))));
         let local = open_local(settings, &sessions, &admission, is_open, &signal);
         let (local, unix) = runtime.block_on(local)?.unzip();

@@ -5,6 +5,7 @@
 
 pub(crate) mod access;
 pub(crate) mod alarms;
+pub(crate) mod audit;
 pub(crate) mod call;
 pub(crate) mod changes;
 pub(crate) mod compare;

@@ -162,6 +162,20 @@ impl<'a> Nacm<'a> {
         !self.has_rule_lists() && identity.groups.iter().any(|group| group == ADMINISTRATOR_MARK)
     }
 
+    /// Returns whether the user is in the group `admin`, by `/nacm` or by its transport.
+    pub(crate) fn has_in_admin_group(self, identity: &Identity) -> bool {
+        let is_external = identity.groups.iter().any(|group| group == ADMIN);
+        if is_external && self.leaf("enable-external-groups") != Some("false") {
+            return true;
+        }
+
+        let groups = self.container("groups").and_then(|groups| groups.list("group"));
+        groups.is_some_and(|(node, groups)| {
+            let content = groups.get(&self.schema.list_key(node, &[Text::new_static(ADMIN)]));
+            Self { node, content, ..self }.lists("user-name", &identity.user)
+        })
+    }
+
     /// Returns the number of all rules and rule-lists.
     pub(crate) fn rule_count(self) -> usize {
         let rules = |list: Self| list.list("rule").map_or(0, |(_, rules)| rules.len());

@@ -7,6 +7,7 @@
 mod actions;
 pub(crate) mod classes;
 pub(crate) mod configuration;
+pub(crate) mod grants;
 mod notifications;
 #[cfg(test)]
 mod oracle;

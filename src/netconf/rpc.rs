@@ -30,6 +30,7 @@ use crate::xml::{Event, Reader, XmlError};
 use crate::yang::path::InstancePath;
 use crate::yang::schema::Schema;
 use crate::yang::xpath::CompiledExpression;
+use smol_str::SmolStr;
 
 /// A parsed `<rpc>`.
 #[derive(Debug, Clone, PartialEq)]
@@ -107,6 +108,8 @@ pub(crate) struct RpcAttributes {
     pub(super) for_member: Option<Vec<u8>>,
     /// The member whose export the request contains, unless the request names the member that gets it.
     pub(super) exported_by: Option<String>,
+    /// The name of the operation, if its content is not valid.
+    pub(super) refused_operation: SmolStr,
     pub(super) txid: TxidWishes,
     /// The transaction id for `<ok>` or `<data>` in the reply.
     pub(super) etag: Option<String>,
@@ -427,7 +430,8 @@ impl RpcInput<'_, '_> {
         let operation = match self.next_child("rpc")? {
             true => {
                 attributes.add_of_operation(self.reader)?;
-                self.operation()?
+                let name = SmolStr::new(self.reader.name());
+                self.operation().inspect_err(|_| attributes.refused_operation = name)?
             }
             // The error names the substitution group of all operations (RFC 6241, appendix B).
             false => return Err(missing_element("rpcOperation").into()),

@@ -106,6 +106,8 @@ const ROOMS: &[Room] = &[
     ),
     // Only for the repetition of recordings.
     pure("replay", &["base", "yang", "agent"]),
+    // Programs that do not use the library.
+    shell("bin", &[]),
     // Only for measurements.
     shell("measure", &["base", "yang"]),
     // Only for tests.
@@ -260,7 +262,7 @@ const WORD_EXCEPTIONS: &[(&str, &str, &str)] = &[(
 const OWNED_WORDS: &[(&str, &[&str])] = &[
     ("yang2", &["src/yang/libyang.rs", "src/yang/libyang/"]),
     ("libyang2_sys", &["src/yang/libyang.rs", "src/yang/libyang/"]),
-    ("unsafe", &["src/yang/libyang.rs", "src/yang/libyang/"]),
+    ("unsafe", &["src/yang/libyang.rs", "src/yang/libyang/", "src/bin/quorate-pam/libpam.rs"]),
     ("::raft", &["src/raft/"]),
     ("quick_xml", &["src/xml/"]),
     // The configuration checks the keys of users when it is read.

@@ -6,7 +6,9 @@ use super::value::{
 };
 use crate::base::limits::ROUND_TRIP_MS;
 use crate::management::read::Consistency;
+use crate::runtime::storage_keys::StorageKeys;
 use crate::service::MinorityReads;
+use crate::transport::device::NetworkDevice;
 use serde::Deserialize;
 use std::path::{Path, PathBuf};
 
@@ -22,6 +24,7 @@ pub(super) struct ConfigurationFile {
     pub(super) modules: Option<Vec<ModuleChoice>>,
     pub(super) features: Option<Vec<FeatureChoice>>,
     pub(super) yang_library: Option<PathBuf>,
+    pub(super) secret_paths: Option<Vec<String>>,
     #[serde(default)]
     pub(super) mounts: Vec<MountTable>,
     #[serde(default)]
@@ -47,6 +50,8 @@ pub(super) struct ConfigurationFile {
     #[serde(default)]
     pub(super) users: Vec<UserTable>,
     #[serde(default)]
+    pub(super) logins: super::logins::LoginsTable,
+    #[serde(default)]
     pub(super) datastores: DatastoresTable,
     #[serde(default)]
     pub(super) sessions: SessionsTable,
@@ -58,6 +63,8 @@ pub(super) struct ConfigurationFile {
     pub(super) monitor: MonitorTable,
     #[serde(default)]
     pub(super) log: LogTable,
+    #[serde(default)]
+    pub(super) audit: super::audit::AuditTable,
 }
 
 /// One `[[mounts]]` table.
@@ -76,7 +83,15 @@ pub(crate) struct MountTable {
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 pub(super) struct SshTable {
     pub(super) listen: Option<ListenList>,
+    #[serde(default)]
+    pub(super) device: NetworkDevice,
+    pub(super) kex_algorithms: Option<Vec<String>>,
+    pub(super) host_key_algorithms: Option<Vec<String>>,
+    pub(super) ciphers: Option<Vec<String>>,
+    pub(super) macs: Option<Vec<String>>,
     pub(super) host_keys: Option<Vec<PathBuf>>,
+    pub(super) banner: Option<String>,
+    pub(super) revoked_keys: Option<PathBuf>,
     pub(super) auth_attempts_max: Option<Bounded<1, 100>>,
     pub(super) auth_timeout_s: Option<Bounded<1, DAY_S>>,
     pub(super) unauthenticated_max: Option<Bounded<1, 65_535>>,
@@ -86,6 +101,8 @@ pub(super) struct SshTable {
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 pub(super) struct CallHomeTable {
+    #[serde(default)]
+    pub(super) device: NetworkDevice,
     #[serde(default)]
     pub(super) addresses: Vec<HostPort>,
     #[serde(default)]
@@ -189,12 +206,25 @@ pub(super) struct StorageTable {
     pub(super) snapshot_log_mib: Option<Bounded<1, 65_536>>,
     pub(super) log_segment_kib: Option<Bounded<64, 1_048_576>>,
     pub(super) reserve_mib: Option<Bounded<0, 65_536>>,
+    pub(super) key_file: Option<PathBuf>,
+    pub(super) previous_key_file: Option<PathBuf>,
+}
+
+impl StorageTable {
+    /// Returns the key files of the flags, or else those of this table.
+    pub(super) fn keys(&self, flags: &super::Overrides, data_dir: &Path) -> StorageKeys {
+        let key = flags.key_file.as_ref().or(self.key_file.as_ref());
+        let previous = flags.previous_key_file.as_ref().or(self.previous_key_file.as_ref());
+        StorageKeys::new(data_dir, key.cloned(), previous.cloned())
+    }
 }
 
 /// The table `[monitor]`.
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 pub(super) struct MonitorTable {
+    #[serde(default)]
+    pub(super) device: NetworkDevice,
     pub(super) listen: Option<ListenChoice>,
 }
 
@@ -216,13 +246,17 @@ pub(super) fn parse(path: &Path, text: &str) -> Result<ConfigurationFile, String
     let base = path.parent().unwrap_or(Path::new(""));
     let rebase = |path: &mut PathBuf| *path = base.join(&*path);
     file.data_dir.iter_mut().for_each(rebase);
+    file.storage.key_file.iter_mut().for_each(rebase);
+    file.storage.previous_key_file.iter_mut().for_each(rebase);
     file.cluster.secret_file.iter_mut().for_each(rebase);
     file.yang_dirs.iter_mut().flatten().for_each(rebase);
     file.initial_config.iter_mut().for_each(rebase);
+    file.audit.paths().for_each(rebase);
     file.yang_library.iter_mut().for_each(rebase);
     file.tls.paths().chain(file.http.paths()).for_each(rebase);
     file.datastores.url_dir.iter_mut().for_each(rebase);
     file.data_converter.iter_mut().for_each(rebase);
+    file.ssh.revoked_keys.iter_mut().for_each(rebase);
     file.ssh.host_keys.iter_mut().flatten().for_each(rebase);
     for socket in [&mut file.unix.path, &mut file.applications.path] {
         if let Some(UnixListen::At(path)) = socket {

@@ -2,14 +2,17 @@
 //! the configuration file, and the file over the default.
 
 mod applications;
+pub(crate) mod audit;
 mod datastores;
 mod file;
+mod logins;
 pub(crate) mod seeds;
 pub(crate) mod served;
 mod streams;
 #[cfg(test)]
 mod tests;
 mod tls;
+mod transports;
 pub(crate) mod value;
 
 use self::applications::ApplicationSettings;
@@ -27,9 +30,11 @@ use crate::base::token::JoinToken;
 use crate::management::read::Consistency;
 use crate::peer::authority::fingerprint;
 use crate::replication::message::CommonSettings;
+use crate::runtime::storage_keys::StorageKeys;
 use crate::service::MinorityReads;
 use crate::service::auth::authorized_keys::AuthorizedKey;
 use crate::service::auth::password::PasswordHash;
+use crate::service::auth::policy::LoginPolicy;
 use crate::service::startup::STARTUP_NEEDS_SINGLE;
 use std::collections::BTreeSet;
 use std::io;
@@ -57,6 +62,7 @@ pub(crate) struct Settings {
     pub(crate) modules: Vec<ModuleChoice>,
     pub(crate) features: Vec<FeatureChoice>,
     pub(crate) yang_library: Option<PathBuf>,
+    pub(crate) secret_paths: Vec<String>,
     pub(crate) mounts: Vec<file::MountTable>,
     streams: Vec<streams::StreamTable>,
     /// The file with the configuration for an empty datastore.
@@ -74,18 +80,22 @@ pub(crate) struct Settings {
     pub(crate) tls_call_home: BTreeSet<String>,
     pub(crate) tls: Option<tls::TlsSettings>,
     pub(crate) http: Option<tls::TlsSettings>,
+    pub(crate) transports: transports::TransportChoices,
     /// True if running can have listeners, managers, keys and trust anchors.
     pub(crate) netconf_server: bool,
     pub(crate) unix: LocalSocketSettings,
     pub(crate) applications: ApplicationSettings,
     pub(crate) users: Vec<User>,
+    pub(crate) logins: LoginPolicy,
     pub(crate) datastores: DatastoreSettings,
     pub(crate) sessions: SessionSettings,
     pub(crate) cluster: ClusterSettings,
     pub(crate) storage: StorageSettings,
+    pub(crate) storage_keys: StorageKeys,
     /// The address for health checks and metrics.
     pub(crate) monitor: ListenChoice,
     pub(crate) log: LogSettings,
+    pub(crate) audit: audit::AuditSettings,
     /// The flags and variables, to read the file again.
     overrides: Overrides,
 }
@@ -227,6 +237,8 @@ pub(crate) struct Overrides {
     pub(crate) advertise: Option<HostPort>,
     pub(crate) seeds: Vec<HostPort>,
     pub(crate) secret_file: Option<PathBuf>,
+    pub(crate) key_file: Option<PathBuf>,
+    pub(crate) previous_key_file: Option<PathBuf>,
     pub(crate) join: Option<HostPort>,
     pub(crate) token: Option<JoinToken>,
     pub(crate) discard_local_data: bool,
@@ -284,15 +296,21 @@ impl Settings {
         // The alarm shows the value, so it must be too short to confirm a guess.
         let secret = secret
             .map(|it| ("secret-file", format!("checksum {:.4}", fingerprint(&it.0.0).to_string())));
-        let all = [Some(("datastores", self.datastores.to_string())), call_home, seeds, secret];
+        let paths = std::collections::BTreeSet::from_iter(&self.secret_paths);
+        let paths = Some(("secret-paths", format!("{:?}", Vec::from_iter(paths))));
+        let datastores = Some(("datastores", self.datastores.to_string()));
+        let all = [datastores, call_home, seeds, secret, paths];
         all.into_iter().flatten().map(|(name, value)| (name.to_owned(), value)).collect()
     }
 
     fn merge(flags: Overrides, file: file::ConfigurationFile) -> Result<Self, String> {
         let overrides = flags.clone();
+        let transports = transports::TransportChoices::of(&file)?;
+        let logins = logins::policy(&file)?;
         let cluster = ClusterSettings::merge(&flags, file.cluster)?;
         let data_dir =
             flags.data_dir.or(file.data_dir).unwrap_or_else(|| PathBuf::from(DEFAULT_DATA_DIR));
+        let storage_keys = file.storage.keys(&overrides, &data_dir);
         let unix = LocalSocketSettings::merge(flags.unix, &file.unix);
         if cluster.is_attended && unix.path == UnixListen::Off {
             return Err("cluster.attended: `quorate attend` needs the local socket, which is off"
@@ -304,8 +322,11 @@ impl Settings {
         {
             return Err(format!("datastores: {STARTUP_NEEDS_SINGLE}"));
         }
-        let http = file.http.merge_http(&data_dir)?;
-        let tls = file.tls.merge(!file.call_home.tls_addresses.is_empty())?;
+        let mut http = file.http.merge_http(&data_dir)?;
+        let mut tls = file.tls.merge(!file.call_home.tls_addresses.is_empty())?;
+        for table in http.iter_mut().chain(&mut tls) {
+            table.files.storage_keys = storage_keys.clone();
+        }
         Ok(Self {
             tls_call_home: file.call_home.tls_addresses.iter().map(ToString::to_string).collect(),
             netconf_server: file.netconf_server,
@@ -313,6 +334,7 @@ impl Settings {
             modules: list(flags.modules, file.modules),
             features: list(flags.features, file.features),
             yang_library: flags.yang_library.or(file.yang_library),
+            secret_paths: file.secret_paths.unwrap_or_default(),
             mounts: file.mounts,
             streams: file.streams,
             initial_config: flags.initial_config.or(file.initial_config),
@@ -331,14 +353,18 @@ impl Settings {
             )?
             .on_member(cluster.leads),
             unix,
+            logins,
             users: users(file.users, tls.is_some() || http.is_some() || file.netconf_server)?,
             http,
             tls,
+            transports,
             datastores,
             sessions: SessionSettings::merge(&file.sessions),
             cluster,
             storage: StorageSettings::merge(&file.storage),
+            storage_keys,
             monitor: file.monitor.listen.unwrap_or(ListenChoice::Off),
+            audit: file.audit.merge()?,
             log: LogSettings::merge(flags.log, flags.log_format, &file.log),
             data_dir,
             overrides,

@@ -19,14 +19,21 @@ const KEY: &str =
     "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAILM+rvN+ot98qgEN796jTiQfZfG1KaT0PtFDJ/XFSqti";
 
 const KEYS: &str = "
+    audit.syslog audit.facility audit.authorities audit.certificate audit.key audit.trusted-proxies
+    audit.trace-users
+    logins.password-length-min logins.lockout-failures logins.lockout-s logins.openconfig-users
+    ssh.banner ssh.revoked-keys
     data-dir yang-dirs modules features initial-config data-converter data-converter-timeout-s
     call-home.addresses unix.path unix.mode users.name users.password-hash users.authorized-keys
     users.authorized-keys-file users.admin users.groups datastores.running-access
     datastores.candidate datastores.candidate-scope storage.snapshot-log-mib storage.log-segment-kib
+    storage.key-file storage.previous-key-file
     storage.reserve-mib monitor.listen log.level log.format netconf-server call-home.tls-addresses
-    datastores.startup datastores.url-dir tls.listen tls.certificate tls.key tls.client-authorities
+    secret-paths datastores.startup datastores.url-dir tls.listen tls.certificate tls.key tls.client-authorities
     tls.revocation-lists tls.cert-to-name.fingerprint tls.cert-to-name.map-type
     tls.cert-to-name.name
+    ssh.device ssh.kex-algorithms ssh.host-key-algorithms ssh.ciphers ssh.macs call-home.device
+    tls.device tls.tls-version-min http.device http.tls-version-min monitor.device
     model-switch http.listen http.certificate http.key http.client-authorities http.revocation-lists";
 
 /// Returns the keys of a file that contains every setting. A new setting does not compile until it
@@ -38,6 +45,7 @@ fn all_keys() -> BTreeSet<String> {
         modules: _,
         features: _,
         yang_library: _,
+        secret_paths: _,
         mounts: _,
         streams: _,
         initial_config: _,
@@ -48,10 +56,12 @@ fn all_keys() -> BTreeSet<String> {
         tls: _,
         http: _,
         netconf_server: _,
-        call_home: file::CallHomeTable { addresses: _, tls_addresses: _ },
+        audit: _,
+        call_home: file::CallHomeTable { addresses: _, tls_addresses: _, device: _ },
         unix: file::UnixTable { path: _, mode: _ },
         applications,
         users: _,
+        logins: _,
         datastores:
             file::DatastoresTable {
                 running_access: _,
@@ -62,8 +72,15 @@ fn all_keys() -> BTreeSet<String> {
             },
         sessions,
         cluster,
-        storage: file::StorageTable { snapshot_log_mib: _, log_segment_kib: _, reserve_mib: _ },
-        monitor: file::MonitorTable { listen: _ },
+        storage:
+            file::StorageTable {
+                snapshot_log_mib: _,
+                log_segment_kib: _,
+                reserve_mib: _,
+                key_file: _,
+                previous_key_file: _,
+            },
+        monitor: file::MonitorTable { listen: _, device: _ },
         log: file::LogTable { level: _, format: _ },
     } = ConfigurationFile::default();
     let file::UserTable {
@@ -89,6 +106,13 @@ fn ssh_keys(ssh: &file::SshTable) -> [&'static str; 5] {
     let file::SshTable {
         listen: _,
         host_keys: _,
+        device: _,
+        kex_algorithms: _,
+        host_key_algorithms: _,
+        ciphers: _,
+        macs: _,
+        banner: _,
+        revoked_keys: _,
         auth_attempts_max: _,
         auth_timeout_s: _,
         unauthenticated_max: _,
@@ -362,10 +386,10 @@ fn errors_are_reported_in_one_line() {
     check_refused(
         "data-dri = 'x'",
         "/etc/q/q.toml:1: data-dri: unknown field `data-dri`, expected one of `data-dir`, \
-         `yang-dirs`, `modules`, `features`, `yang-library`, `mounts`, `streams`, `initial-config`, `data-converter`, \
+         `yang-dirs`, `modules`, `features`, `yang-library`, `secret-paths`, `mounts`, `streams`, `initial-config`, `data-converter`, \
          `data-converter-timeout-s`, `model-switch`, `netconf-server`, `ssh`, `tls`, \
-         `http`, `call-home`, `unix`, `applications`, `users`, `datastores`, `sessions`, `cluster`, \
-         `storage`, `monitor`, `log`",
+         `http`, `call-home`, `unix`, `applications`, `users`, `logins`, `datastores`, `sessions`, `cluster`, \
+         `storage`, `monitor`, `log`, `audit`",
     );
     check_refused(
         "[ssh]\n\nlisten = 'localhost'\n",

@@ -116,4 +116,3 @@ fn a_rollback_restores_running_as_it_was_at_a_revision() {
     let Some(Answer::Errors(errors)) = cluster.answer(at.0, reply) else { panic!("no errors") };
     assert_eq!(errors[0].tag, ErrorTag::InvalidValue);
 }
-

@@ -21,6 +21,7 @@ use crate::management::input::cluster::ClusterInput;
 use crate::management::input::{missing_element, unknown_element};
 use crate::management::notification::{self, Subscribe};
 use crate::management::operational::{cluster, monitoring};
+use crate::management::passwords::with_prefixes;
 use crate::management::read::{Consistency, Read};
 use crate::management::request::{ClientName, ClusterRequest, Request, Resolution};
 use crate::management::request::{ConfigSource, Datastore, UrlRequest, ViewScope};
@@ -29,6 +30,7 @@ use crate::xml::{Event, Reader, XmlError};
 use crate::yang::path::InstancePath;
 use crate::yang::schema::Schema;
 use crate::yang::xpath::CompiledExpression;
+use smol_str::SmolStr;
 
 /// A parsed `<rpc>`.
 #[derive(Debug, Clone, PartialEq)]
@@ -106,6 +108,8 @@ pub(crate) struct RpcAttributes {
     pub(super) for_member: Option<Vec<u8>>,
     /// The member whose export the request contains, unless the request names the member that gets it.
     pub(super) exported_by: Option<String>,
+    /// The name of the operation, if its content is not valid.
+    pub(super) refused_operation: SmolStr,
     pub(super) txid: TxidWishes,
     /// The transaction id for `<ok>` or `<data>` in the reply.
     pub(super) etag: Option<String>,
@@ -366,7 +370,9 @@ pub(crate) fn parse(message: &[u8], schema: &Schema, features: Features) -> Resu
     let reason = match operation {
         Ok(operation) => {
             if attributes.transaction.is_some() {
-                attributes.request = request_digest(message, attributes.member.as_deref());
+                let text = String::from_utf8_lossy(message);
+                let text = with_prefixes(schema, &text);
+                attributes.request = request_digest(text.as_bytes(), attributes.member.as_deref());
             }
             if attributes.member.is_none() && matches!(operation, Operation::Request(_)) {
                 attributes.exported_by = marked_in_request(message);
@@ -424,7 +430,8 @@ impl RpcInput<'_, '_> {
         let operation = match self.next_child("rpc")? {
             true => {
                 attributes.add_of_operation(self.reader)?;
-                self.operation()?
+                let name = SmolStr::new(self.reader.name());
+                self.operation().inspect_err(|_| attributes.refused_operation = name)?
             }
             // The error names the substitution group of all operations (RFC 6241, appendix B).
             false => return Err(missing_element("rpcOperation").into()),

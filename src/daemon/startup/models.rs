@@ -218,6 +218,7 @@ pub(in crate::daemon) fn options(
     let sources = SOURCES.map(|(name, text)| (name.to_owned(), text.into())).to_vec();
     let mut options =
         CompileOptions { dirs, modules, features, sources, mounts, ..CompileOptions::default() };
+    options.secret_paths.extend(settings.secret_paths.iter().cloned());
     if let Some(file) = &settings.yang_library {
         add_library(&mut options, read_library(file)?);
     }

@@ -15,7 +15,7 @@ use bytes::Bytes;
 use hyper::body::{Body, Incoming};
 use hyper::header::{CACHE_CONTROL, CONTENT_LENGTH, HeaderValue, X_CONTENT_TYPE_OPTIONS};
 use hyper::http::request::Parts;
-use hyper::{Method, Request, Response};
+use hyper::{Method, Request, Response, StatusCode};
 
 const PAGE_POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src 'self' data:; \
                            frame-ancestors 'none'; base-uri 'none'; form-action 'none'";
@@ -52,6 +52,7 @@ pub(super) async fn respond(client: &WebClient, request: Request<Incoming>) -> R
         }
     }
     let HttpReply { status, mut headers, content, .. } = reply;
+    count_request(client, &head, status);
     let mut body = events.unwrap_or_else(|| ReplyBody::of(content, session));
     if head.method == Method::HEAD {
         headers.extend(
@@ -67,6 +68,18 @@ pub(super) async fn respond(client: &WebClient, request: Request<Incoming>) -> R
     let mut response = Response::new(body);
     (*response.status_mut(), *response.headers_mut()) = (status, headers);
     response
+}
+
+fn count_request(client: &WebClient, head: &Parts, status: StatusCode) {
+    if !head.uri.path().starts_with(ROOT) {
+        return;
+    }
+
+    let counts = &client.service.web_requests.restconf;
+    counts.add_request();
+    if status.as_u16() >= 400 {
+        counts.add_error();
+    }
 }
 
 async fn route(
@@ -88,7 +101,9 @@ async fn route(
             MESSAGE_BYTES_MAX
         };
         let body = receive_if(body, &mut memory, bytes_max, may_send(session, path)).await?.into();
-        return Exchange {
+
+        let mark = (!head.method.is_safe()).then(|| session.failure_mark());
+        let result = Exchange {
             session,
             head,
             body,
@@ -97,10 +112,19 @@ async fn route(
         }
         .answer()
         .await;
+
+        let method = head.method.as_str();
+        match &result {
+            Err(fault) => session.note_failure(mark, method, &fault.errors),
+            Ok(reply) if reply.status.as_u16() >= 400 => session.note_failure(mark, method, &[]),
+            Ok(_) => {}
+        }
+        return result;
     }
     match (&head.method, path) {
         (&Method::POST, "/session") => client.log_in(head).await,
-        (&Method::DELETE, "/session") => Ok(login::log_out()),
+        (&Method::DELETE, "/session") => client.log_out(head).await,
+        (&Method::GET, "/banner") => Ok(client.banner()),
         (_, "/session") => Ok(HttpReply::empty(405).with("allow", "POST, DELETE")),
         (&Method::GET | &Method::HEAD, _) => public_file(head),
         (method, _) => public_file(head).map(|_| {

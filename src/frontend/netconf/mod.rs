@@ -167,7 +167,7 @@ impl Conversation<'_> {
                 },
                 SessionStep::Subscribe(request) => Box::pin(self.subscribe(request)).await?,
                 SessionStep::Prepare(operation) => Box::pin(self.prepare(operation)).await?,
-                SessionStep::Send(bytes) => self.write(&bytes).await?,
+                SessionStep::Send(bytes) => self.refuse_unparsed(&bytes).await?,
                 SessionStep::Close(closing) => return Ok(ending_of(&closing)),
                 SessionStep::Wait => {
                     if let InputOutcome::End = input {
@@ -219,6 +219,20 @@ impl Conversation<'_> {
     async fn refuse(&mut self, error: RequestError) -> Result<(), Ending> {
         let reply = self.machine.answered(Err(vec![error]));
         self.write(&reply).await
+    }
+
+    async fn refuse_unparsed(&mut self, reply: &[u8]) -> Result<(), Ending> {
+        if let Some((name, error)) = self.machine.take_refused() {
+            let schema = self.session.schema();
+            let name = name.as_str();
+            let is_known = name == "action"
+                || schema.names.rpcs.iter().any(|rpc| *schema.node(*rpc).name == *name);
+            let is_read = matches!(name, "get" | "get-config" | "get-data" | "get-schema");
+
+            let mark = (!is_read).then(|| self.session.failure_mark());
+            self.session.note_failure(mark, if is_known { name } else { "message" }, &[error]);
+        }
+        self.write(reply).await
     }
 
     async fn reply(&mut self, result: Result<Accepted, NotAccepted>) -> Result<(), Ending> {

@@ -5,7 +5,7 @@ use super::{ShellResult, ShellSession, ShellStop};
 use crate::base::limits::SHELL_EDITS_BYTES_MAX;
 use crate::base::time::WallTime;
 use crate::frontend::ending::Ending;
-use crate::management::error::RequestError;
+use crate::management::error::{ErrorTag, RequestError};
 use crate::management::request::{
     Datastore, MayEnd, Request, RevisionName, Transaction, TransactionKind, UNKNOWN_PERSIST_ID,
 };
@@ -45,6 +45,7 @@ impl<'a> ShellSession<'a> {
             let pending = cluster.confirmed.as_ref();
             if let Some(pending) = pending.filter(|it| Some(it.owner.session) != self.session.id())
             {
+                self.session.note_refusal("lock", ErrorTag::LockDenied);
                 return Err(ShellFault::new(pending_text(pending)).into());
             }
             self.request(Request::Lock { target: Datastore::Running }).await?;
@@ -145,12 +146,12 @@ impl<'a> ShellSession<'a> {
             && cluster.confirmed.is_none()
             && self.awaited.take().is_some()
         {
+            self.session.note_refusal(kind.operation(), ErrorTag::OperationFailed);
             return Err(self.too_late().into());
         }
         let (has_edits, has_changes) =
             (self.candidate()?.bytes() > 0, self.candidate.has_changes());
-        let random = u128::from_le_bytes(random::bytes().map_err(Ending::from)?);
-        let persist = format!("{FAMILY}-{random:032x}");
+        let persist = new_persist_id().map_err(Ending::from)?;
         let awaited = self.awaited.clone().filter(|_| kind != TransactionKind::Check);
         let may_end = awaited.map_or_else(|| MayEnd::Family(FAMILY.to_owned()), MayEnd::Only);
         let transaction = Transaction {
@@ -261,4 +262,9 @@ fn pending_text(PendingCommit { owner, family, .. }: &PendingCommit) -> String {
         "Its client must end it, or it is rolled back at its timeout"
     };
     format!("a commit of {owner} waits for confirmation. {way}")
+}
+
+fn new_persist_id() -> std::io::Result<String> {
+    let random = u128::from_le_bytes(random::bytes()?);
+    Ok(format!("{FAMILY}-{random:032x}"))
 }

@@ -8,7 +8,8 @@ use std::process::ExitCode;
 use std::sync::Mutex;
 
 const USAGE: &str =
-    "usage: tools/simulate [--seeds N] [--from S] [--nodes N] [--address] [--trace] [--planted NAME]
+    "usage: tools/simulate [--seeds N] [--from S] [--nodes N] [--address] [--trace] [--digests]
+                      [--planted NAME]
 
 Simulates N clusters with the seeds from S on, on all processors, and prints a summary. The first
 cluster that violates a property ends the run. The output then contains the command that repeats it,
@@ -20,6 +21,8 @@ and the exit status is 1.
                   and 3 for all others)
   --address       instead of clients, simulate a virtual address that changes its holder
   --trace         print all events
+  --digests       print the digest of the trace of each cluster. Sorted, these lines stay the same
+                  if a change of the code changes no behaviour
   --replay FILE   as the first option: instead of simulated clusters, repeat what
                   `quorate run --record FILE` has recorded. The exit status is 1 if the agent panics
                   or does something else. With --trace after FILE, print all events
@@ -32,6 +35,7 @@ struct Arguments {
     nodes: Option<usize>,
     address: bool,
     trace: bool,
+    digests: bool,
     planted: Option<String>,
 }
 
@@ -50,8 +54,15 @@ fn main() -> ExitCode {
 }
 
 fn arguments() -> Result<Option<Arguments>, String> {
-    let mut found =
-        Arguments { seeds: 100, from: 0, nodes: None, address: false, trace: false, planted: None };
+    let mut found = Arguments {
+        seeds: 100,
+        from: 0,
+        nodes: None,
+        address: false,
+        trace: false,
+        digests: false,
+        planted: None,
+    };
     let mut given = std::env::args().skip(1);
     while let Some(name) = given.next() {
         let mut value = || given.next().ok_or_else(|| format!("{name} needs a value"));
@@ -66,6 +77,7 @@ fn arguments() -> Result<Option<Arguments>, String> {
             }
             "--address" => found.address = true,
             "--trace" => found.trace = true,
+            "--digests" => found.digests = true,
             "--planted" => found.planted = Some(value()?),
             "--help" => return Ok(None),
             other => return Err(format!("unknown option {other}")),
@@ -143,6 +155,9 @@ fn simulate_seeds(
         };
         let sink = arguments.trace.then(|| -> Sink { Box::new(|line: &str| println!("{line}")) });
         let report = simulate(seed, options, model, sink);
+        if arguments.digests {
+            println!("{seed} {}", report.trace);
+        }
         if report.violation.is_some() {
             let mut left = seeds.lock().expect("no thread panicked");
             left.start = left.end;

@@ -1,7 +1,6 @@
 //! The part of access control (RFC 8341) that a session carries out: it checks protocol operations,
 //! finds the data that its user may read, and logs denials. The leader checks changes.
 
-use super::resources::for_writer;
 use super::{ClientSession, SessionService};
 use crate::base::identity::Identity;
 use crate::base::limits::{DENIALS_LOGGED, READABLE_BYTES_MAX, SHORT_FILTER_STEPS};
@@ -28,6 +27,7 @@ use crate::runtime::clock;
 use crate::runtime::lock;
 use crate::runtime::rare_line::RareLine;
 use crate::service::applications::link::ApplicationLink;
+use crate::service::write::resources::for_writer;
 use crate::yang::path::InstancePath;
 use crate::yang::schema::NodeId;
 use crate::yang::tree::{Container, Tree};

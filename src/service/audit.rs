@@ -2,7 +2,6 @@
 //! it knows the paths, and because the commit goes on if the session ends.
 
 use super::ClientSession;
-use super::requests::{Accepted, NotAccepted};
 use crate::agent::event::EndCause;
 use crate::base::limits::AUDIT_TEXT_BYTES_MAX;
 use crate::base::models::OnLoss;
@@ -16,6 +15,7 @@ use crate::management::request::{
     ClusterRequest, ConfigSource, Datastore, Request, TransactionKind, UrlRequest,
 };
 use crate::runtime::audit::is_traced;
+use crate::service::write::requests::{Accepted, NotAccepted};
 use std::borrow::Cow;
 use std::sync::atomic::Ordering;
 

@@ -9,7 +9,7 @@ use crate::management::call::Call;
 use crate::management::error::{ErrorTag, ErrorType, RequestError};
 use crate::management::filter::demand::Demand;
 use crate::notification::event::StreamEvent;
-use crate::service::requests::first_error;
+use crate::service::write::requests::first_error;
 use crate::yang::tree::Tree;
 use crate::yang::validate::operation::parameter_reads;
 use std::sync::Arc;

@@ -1,6 +1,5 @@
 //! The key for the cookies of the web page, and the end of its logins (PROTOCOL H2, H3).
 
-use super::requests::first_error;
 use super::{ClientSession, SessionService};
 use crate::agent::event::{Answer, SessionEvent};
 use crate::base::time::WallTime;
@@ -9,6 +8,7 @@ use crate::management::error::RequestError;
 use crate::replication::limits::SIGN_OUTS;
 use crate::replication::web_logins::WebLoginChange;
 use crate::runtime::{clock, lock, random};
+use crate::service::write::requests::first_error;
 use sha2::{Digest as _, Sha256};
 use std::time::Duration;
 

@@ -35,7 +35,7 @@ use crate::service::MinorityReads;
 use crate::service::auth::authorized_keys::AuthorizedKey;
 use crate::service::auth::password::PasswordHash;
 use crate::service::auth::policy::LoginPolicy;
-use crate::service::startup::STARTUP_NEEDS_SINGLE;
+use crate::service::write::startup::STARTUP_NEEDS_SINGLE;
 use std::collections::BTreeSet;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};

@@ -26,7 +26,7 @@ use crate::replication::models::renumbered;
 use crate::replication::state::State;
 use crate::runtime::disk::OpenError;
 use crate::runtime::disk::read_only::ReadOnlyDisk;
-use crate::service::startup::STARTUP_FILE;
+use crate::service::write::startup::STARTUP_FILE;
 use crate::storage::{
     Disk, MemberIdentity, SnapshotReader, Verified, undecryptable_files, verify as verify_storage,
     verify_events,

@@ -6,7 +6,7 @@ use crate::management::passwords::PasswordLeafs;
 use crate::runtime::plain_files::PlainFiles;
 use crate::service::auth::password::PasswordHash;
 use crate::service::auth::private_keys::KeyLeafs;
-use crate::service::startup::{STARTUP_FILE, STARTUP_NEEDS_SINGLE, Startup, StartupFile};
+use crate::service::write::startup::{STARTUP_FILE, STARTUP_NEEDS_SINGLE, Startup, StartupFile};
 use crate::yang::schema::Schema;
 use crate::yang::tree::Seed;
 use anyhow::{Context, anyhow, ensure};

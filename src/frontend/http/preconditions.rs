@@ -3,7 +3,7 @@
 use super::exchange::{HttpReply, header};
 use crate::management::error::{ErrorTag, ErrorType, RequestError};
 use crate::restconf::media::Encoding;
-use crate::service::resources::ResourceVersion;
+use crate::service::write::resources::ResourceVersion;
 use hyper::http::request::Parts;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 

@@ -17,9 +17,9 @@ use crate::restconf::patch::{PatchEdits, YangPatch};
 use crate::restconf::query::Query;
 use crate::restconf::uri::{DataResource, is_whole_list};
 use crate::runtime::random;
-use crate::service::reads::ReadOptions;
-use crate::service::requests::RequestOptions;
-use crate::service::resources::{
+use crate::service::read::reads::ReadOptions;
+use crate::service::write::requests::RequestOptions;
+use crate::service::write::resources::{
     EditRefusal, EditedResource, Precondition, ResourceEdit, ResourceVersion, plain_commit,
 };
 use crate::yang::path::InstancePath;

@@ -13,8 +13,8 @@ use crate::netconf::compare::differences;
 use crate::netconf::partial_lock::granted;
 use crate::netconf::rpc::PreparedOperation;
 use crate::netconf::txid::TxidWishes;
-use crate::service::candidate::PrivateCandidate;
-use crate::service::requests::{Accepted, NotAccepted, RequestOptions};
+use crate::service::write::candidate::PrivateCandidate;
+use crate::service::write::requests::{Accepted, NotAccepted, RequestOptions};
 use crate::yang::tree::Tree;
 use std::sync::Arc;
 

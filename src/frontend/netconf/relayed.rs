@@ -4,7 +4,7 @@ use crate::management::error::RequestError;
 use crate::netconf::relayed::RelayedRpc;
 use crate::netconf::rpc::Operation;
 use crate::service::ClientSession;
-use crate::service::reads::{Answered, ReadOptions};
+use crate::service::read::reads::{Answered, ReadOptions};
 use crate::service::relay::RelayedMessage;
 use std::sync::Arc;
 

@@ -11,7 +11,7 @@ use crate::management::request::{
 };
 use crate::management::view::PendingCommit;
 use crate::runtime::{clock, random};
-use crate::service::candidate::PrivateCandidate;
+use crate::service::write::candidate::PrivateCandidate;
 use crate::service::write::commit::NOT_SAVED;
 use crate::shell::{ShellFault, junos};
 use crate::yang::path::InstancePath;

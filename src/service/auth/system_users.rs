@@ -11,7 +11,7 @@ use crate::runtime::handle::AgentHandle;
 use crate::runtime::rare_line::RareLine;
 use crate::runtime::{clock, lock};
 use crate::service::SessionService;
-use crate::service::consistency::without_data;
+use crate::service::read::consistency::without_data;
 use crate::yang::path::InstancePath;
 use crate::yang::tree::{Container, Tree};
 use std::sync::{Arc, Mutex};

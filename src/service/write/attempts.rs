@@ -4,7 +4,7 @@ use crate::base::limits::EDIT_ATTEMPTS_MAX;
 use crate::management::error::RequestError;
 use crate::management::read::Consistency;
 use crate::management::view::View;
-use crate::service::resources::{conflict, for_writer};
+use crate::service::write::resources::{conflict, for_writer};
 use crate::service::{ClientSession, SessionService};
 use std::sync::Arc;
 

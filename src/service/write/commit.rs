@@ -4,7 +4,7 @@ use crate::agent::event::{Answer, SessionEvent};
 use crate::management::error::{ErrorTag, ErrorType, RequestError};
 use crate::management::request::{ClusterRequest, Datastore, Request, TestOption};
 use crate::runtime::admission::MemoryReservation;
-use crate::service::startup::{Startup, StartupFile};
+use crate::service::write::startup::{Startup, StartupFile};
 use crate::service::{ClientSession, SessionService};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

@@ -6,7 +6,7 @@ use crate::daemon::configuration::StartupChoice;
 use crate::datastore::apply::tree_of;
 use crate::datastore::running::Running;
 use crate::replication::state::State;
-use crate::service::startup::StartupFile;
+use crate::service::write::startup::StartupFile;
 
 impl ModelChange<'_> {
     /// Returns the state with the content of startup as running, if the earlier models can read it.

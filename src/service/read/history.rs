@@ -1,7 +1,5 @@
 //! Earlier revisions, and the changes between them.
 
-use super::ClientSession;
-use super::requests::first_error;
 use crate::agent::event::{Answer, SessionEvent};
 use crate::base::ids::Revision;
 use crate::datastore::running::Running;
@@ -12,7 +10,9 @@ use crate::management::member_changes::differences_by_owner;
 use crate::management::operational::cluster;
 use crate::management::read::Consistency;
 use crate::management::request::{Datastore, RevisionName};
-use crate::service::get_changes;
+use crate::service::ClientSession;
+use crate::service::read::get_changes;
+use crate::service::write::requests::first_error;
 use crate::yang::tree::{Container, Tree};
 use smol_str::SmolStr;
 use std::sync::Arc;
@@ -26,7 +26,7 @@ pub(crate) struct OwnedChanges {
 
 impl ClientSession {
     /// Returns the data of all members at a revision. It checks no rights.
-    pub(super) async fn running_at(
+    pub(in crate::service) async fn running_at(
         &self,
         name: RevisionName,
     ) -> Result<(Revision, Running), RequestError> {
@@ -37,7 +37,7 @@ impl ClientSession {
     }
 
     /// Does the same for the view of this member.
-    pub(super) async fn own_view_at(
+    pub(in crate::service) async fn own_view_at(
         &self,
         name: RevisionName,
     ) -> Result<(Revision, Tree), RequestError> {
@@ -46,7 +46,7 @@ impl ClientSession {
     }
 
     /// Returns an earlier revision, if the user may use those.
-    pub(super) async fn earlier(
+    pub(in crate::service) async fn earlier(
         &self,
         name: RevisionName,
     ) -> Result<(Revision, Running), RequestError> {
@@ -86,7 +86,10 @@ impl ClientSession {
     }
 
     /// Answers the operation `get-changes`.
-    pub(super) async fn get_changes(&self, call: Call) -> Result<Container, RequestError> {
+    pub(in crate::service) async fn get_changes(
+        &self,
+        call: Call,
+    ) -> Result<Container, RequestError> {
         let changes = self.changes_of(get_changes::revision(&call)?).await?;
         let schema = Arc::clone(&self.service.server.schema);
         self.work(move || get_changes::output(&schema, call.operation, changes)).await

@@ -1,12 +1,12 @@
 //! The input and output of the operation `get-changes`, which shows what `show history REVISION` shows.
 
-use super::history::OwnedChanges;
 use crate::base::limits::LISTED_CHANGES_MAX;
 use crate::document::patch::{PatchEdit, patch_edits};
 use crate::management::access::operation_node;
 use crate::management::call::Call;
 use crate::management::error::{ErrorInfo, ErrorTag, ErrorType, RequestError};
 use crate::management::operational::cluster;
+use crate::service::read::history::OwnedChanges;
 use crate::yang::build::{ParsedNode, rooted};
 use crate::yang::path_text;
 use crate::yang::schema::{NodeId, Schema};

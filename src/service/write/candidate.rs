@@ -4,9 +4,6 @@ mod requests;
 mod unconfirmed;
 
 use self::unconfirmed::UnconfirmedChanges;
-use super::ClientSession;
-use super::access::Authorized;
-use super::write::commit::Save;
 use crate::base::ids::Revision;
 use crate::base::limits::{SHELL_PREVIEW_STEPS_MAX, SHORT_EDIT_NODES};
 use crate::base::steps::Steps;
@@ -25,7 +22,10 @@ use crate::management::request::{
 };
 use crate::management::view::{ClusterView, View};
 use crate::nacm::configuration::has_rules;
-use crate::service::requests::{Accepted, NotAccepted, RequestOptions};
+use crate::service::ClientSession;
+use crate::service::access::Authorized;
+use crate::service::write::commit::Save;
+use crate::service::write::requests::{Accepted, NotAccepted, RequestOptions};
 use crate::yang::error::DataError;
 use crate::yang::schema::Schema;
 use crate::yang::tree::Tree;
@@ -83,7 +83,7 @@ impl ClientSession {
 
 impl PrivateCandidate<'_> {
     /// Returns the new candidate for the view of any member. Its commit needs the same scope.
-    pub(super) fn in_view(self, scope: &ViewScope) -> Self {
+    pub(in crate::service) fn in_view(self, scope: &ViewScope) -> Self {
         Self { scope: ViewScope { member: scope.member.clone(), is_local: false }, ..self }
     }
 
@@ -361,7 +361,7 @@ impl PrivateCandidate<'_> {
 fn unedited(view: &View, scope: &ViewScope) -> Result<Candidate, RequestError> {
     // The view then has the content of another revision, which a commit would bring back.
     if view.cluster.before_unconfirmed.is_some() {
-        return Err(super::not_ready(
+        return Err(crate::service::not_ready(
             "this node uses an earlier revision for now: see the status of the cluster".to_owned(),
         ));
     }

@@ -6,7 +6,7 @@ use crate::datastore::candidate::Candidate;
 use crate::management::editing::{edit_between, updated};
 use crate::management::error::RequestError;
 use crate::management::request::RevisionName;
-use crate::service::requests::Accepted;
+use crate::service::write::requests::Accepted;
 use crate::yang::schema::Schema;
 use crate::yang::tree::Tree;
 use std::sync::Arc;

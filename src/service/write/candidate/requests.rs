@@ -8,8 +8,8 @@ use crate::management::request::{
     ConfigSource, Datastore, Request, Resolution, TestOption, Transaction, TransactionKind,
 };
 use crate::service::access::Authorized;
-use crate::service::requests::{Accepted, NotAccepted, RequestOptions};
-use crate::service::transfers::names_file;
+use crate::service::write::requests::{Accepted, NotAccepted, RequestOptions};
+use crate::service::write::transfers::names_file;
 use crate::yang::tree::Tree;
 use std::sync::Arc;
 

@@ -1,7 +1,5 @@
 //! Selects the nodes of a partial lock (RFC 5717), in the data that the user may read.
 
-use super::ClientSession;
-use super::requests::{NotAccepted, RequestOptions};
 use crate::base::limits::{PARTIAL_LOCK_NODES_MAX, PARTIAL_LOCK_STEPS_MAX};
 use crate::base::steps::Steps;
 use crate::datastore::footprint::instance_path;
@@ -11,6 +9,8 @@ use crate::management::error::{ErrorTag, ErrorType, RequestError};
 use crate::management::instances::{Instances, step_of};
 use crate::management::path_edit::key_of;
 use crate::management::request::{Datastore, Request};
+use crate::service::ClientSession;
+use crate::service::write::requests::{NotAccepted, RequestOptions};
 use crate::yang::path::InstancePath;
 use crate::yang::schema::Schema;
 use crate::yang::tree::{KeyPath, Tree};

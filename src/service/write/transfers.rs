@@ -1,12 +1,6 @@
 //! Requests that name startup, a file (RFC 6241, 8.7 and 8.8) or a private candidate as their source. The agent has
 //! none of these, so the session reads and writes them.
 
-use super::ClientSession;
-use super::access::Authorized;
-use super::reads::ReadOptions;
-use super::requests::{Accepted, NotAccepted, RequestOptions};
-use super::startup::Startup;
-use super::write::commit::Save;
 use crate::base::BASE_NAMESPACE;
 use crate::base::ids::Revision;
 use crate::base::limits::{MESSAGE_BYTES_MAX, REPLY_CHUNK_BYTES, URL_FILES_MAX};
@@ -24,6 +18,12 @@ use crate::management::request::{ConfigSource, Datastore, Request, UrlRequest};
 use crate::nacm::write::WriteDenied;
 use crate::runtime::plain_files::PlainFiles;
 use crate::runtime::random;
+use crate::service::ClientSession;
+use crate::service::access::Authorized;
+use crate::service::read::reads::ReadOptions;
+use crate::service::write::commit::Save;
+use crate::service::write::requests::{Accepted, NotAccepted, RequestOptions};
+use crate::service::write::startup::Startup;
 use crate::yang::path::InstancePath;
 use crate::yang::print::{PrintProgress, Printer};
 use crate::yang::tree::Tree;
@@ -33,7 +33,11 @@ use std::sync::Arc;
 
 impl ClientSession {
     /// Returns whether `transfer` has something to do. `private` is the private candidate, if there is one.
-    pub(super) fn needs_transfer(&self, request: &Request, private: Option<&Tree>) -> bool {
+    pub(in crate::service) fn needs_transfer(
+        &self,
+        request: &Request,
+        private: Option<&Tree>,
+    ) -> bool {
         let source = request.source();
         names_file(request)
             || private.is_some() && source == Some(&ConfigSource::Datastore(Datastore::Candidate))
@@ -41,7 +45,7 @@ impl ClientSession {
     }
 
     /// Carries out a request for which `needs_transfer` is true.
-    pub(super) async fn request_with_transfer(
+    pub(in crate::service) async fn request_with_transfer(
         &self,
         access: Authorized,
         request: Request,
@@ -58,7 +62,7 @@ impl ClientSession {
 
     /// Removes hidden data from the errors of a request with a file. Other errors may repeat what the
     /// request says, but somebody else may have written the file.
-    pub(super) async fn conceal_file(
+    pub(in crate::service) async fn conceal_file(
         &self,
         mut result: Result<Accepted, NotAccepted>,
     ) -> Result<Accepted, NotAccepted> {
@@ -80,7 +84,7 @@ impl ClientSession {
     }
 
     /// Returns the request with its source in it, or `None` if it has been carried out here.
-    pub(super) async fn transfer(
+    pub(in crate::service) async fn transfer(
         &self,
         access: &Authorized,
         request: Request,
@@ -351,7 +355,7 @@ impl ClientSession {
 }
 
 /// Returns whether a request has a `<url>`.
-pub(super) fn names_file(request: &Request) -> bool {
+pub(in crate::service) fn names_file(request: &Request) -> bool {
     matches!((request, request.source()), (Request::Url(_), _) | (_, Some(ConfigSource::Url(_))))
 }
 
@@ -363,7 +367,10 @@ fn without_reason(error: &DocumentError) -> String {
 }
 
 /// Writes a `<config>` element.
-pub(super) fn write_config(mut printer: Printer, out: &mut dyn Write) -> io::Result<()> {
+pub(in crate::service) fn write_config(
+    mut printer: Printer,
+    out: &mut dyn Write,
+) -> io::Result<()> {
     let mut piece = format!("<config xmlns=\"{BASE_NAMESPACE}\">").into_bytes();
     while printer.fill(&mut piece, REPLY_CHUNK_BYTES) == PrintProgress::More {
         out.write_all(&piece)?;
@@ -374,7 +381,7 @@ pub(super) fn write_config(mut printer: Printer, out: &mut dyn Write) -> io::Res
 }
 
 /// Returns the error for an operation on a file.
-pub(super) fn failed(verb: &str, file: &str, error: &io::Error) -> RequestError {
+pub(in crate::service) fn failed(verb: &str, file: &str, error: &io::Error) -> RequestError {
     let tag = match error.kind() {
         io::ErrorKind::NotFound if verb != "write" => ErrorTag::DataMissing,
         io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => ErrorTag::ResourceDenied,

@@ -1,8 +1,5 @@
 //! Edits of clients that have no locks. They state conditions on the data instead, which hold until the commit.
 
-use super::ClientSession;
-use super::access::Authorized;
-use super::requests::{Accepted, NotAccepted, RequestOptions};
 use crate::base::compact::Compact;
 use crate::base::ids::Digest;
 use crate::base::limits::{FOOTPRINT_ROOTS_MAX, PRIVATE_CANDIDATE_BYTES_MAX};
@@ -19,6 +16,9 @@ use crate::management::request::{
     Commit, Datastore, Request, RevisionName, TestOption, Transaction, ViewScope,
 };
 use crate::management::view::View;
+use crate::service::ClientSession;
+use crate::service::access::Authorized;
+use crate::service::write::requests::{Accepted, NotAccepted, RequestOptions};
 use crate::yang::path::InstancePath;
 use crate::yang::tree::KeyPath;
 use ring::hmac;
@@ -81,7 +81,7 @@ impl ClientSession {
         self.current_rights().await.is_none_or(|it| it.readable_steps(path) == path.0.len())
     }
 
-    pub(super) async fn version_of(
+    pub(in crate::service) async fn version_of(
         &self,
         access: &Authorized,
         view: &View,
@@ -315,6 +315,6 @@ pub(crate) fn for_writer(mut error: RequestError) -> RequestError {
     error
 }
 
-pub(super) fn conflict(message: &str) -> RequestError {
+pub(in crate::service) fn conflict(message: &str) -> RequestError {
     RequestError::new(ErrorType::Application, ErrorTag::InUse, message).tagged("quorate:conflict")
 }

@@ -1,7 +1,5 @@
 //! The startup datastore (RFC 6241, 8.7). Only a single node has one of its own, so it is a file and not in the log.
 
-use super::transfers::{failed, write_config};
-use super::{ClientSession, SessionService};
 use crate::base::limits::MESSAGE_BYTES_MAX;
 use crate::datastore::apply::tree_of;
 use crate::datastore::edit::Edit;
@@ -12,6 +10,8 @@ use crate::management::view::View;
 use crate::runtime::lock;
 use crate::runtime::plain_files::PlainFiles;
 use crate::runtime::storage_keys::StorageKeys;
+use crate::service::write::transfers::{failed, write_config};
+use crate::service::{ClientSession, SessionService};
 use crate::yang::print::Printer;
 use crate::yang::schema::Schema;
 use crate::yang::tree::Tree;
@@ -45,9 +45,9 @@ pub(crate) struct StartupFile {
     /// Held while the file is written, or a lock on it is requested.
     turn: Arc<tokio::sync::Mutex<()>>,
     /// Each commit that will be saved holds it for reading until it is saved. Take it before `turn`.
-    pub(super) open_commits: Arc<RwLock<()>>,
+    pub(in crate::service) open_commits: Arc<RwLock<()>>,
     /// True if the last confirmed commit came from a front end that saves. Then any confirmation saves it.
-    pub(super) saves_confirmation: Arc<std::sync::atomic::AtomicBool>,
+    pub(in crate::service) saves_confirmation: Arc<std::sync::atomic::AtomicBool>,
 }
 
 impl StartupFile {
@@ -97,12 +97,12 @@ impl StartupFile {
         Ok(lock(&self.content).insert(if tree == running { running } else { tree }).clone())
     }
 
-    pub(super) async fn turn(&self) -> OwnedMutexGuard<()> {
+    pub(in crate::service) async fn turn(&self) -> OwnedMutexGuard<()> {
         Arc::clone(&self.turn).lock_owned().await
     }
 
     /// Replaces the content by `tree`, or else by running. The caller has checked the lock on startup.
-    pub(super) async fn save(
+    pub(in crate::service) async fn save(
         self: Arc<Self>,
         turn: OwnedMutexGuard<()>,
         service: &SessionService,
@@ -117,7 +117,7 @@ impl StartupFile {
                 .tagged("quorate:confirmed-commit-pending"));
         }
         if !view.is_open {
-            return Err(super::not_ready("this node is starting".to_owned()));
+            return Err(crate::service::not_ready("this node is starting".to_owned()));
         }
 
         let schema = Arc::clone(&service.server.schema);
@@ -137,7 +137,10 @@ impl StartupFile {
 
 impl ClientSession {
     /// Returns the content of startup, if there is such a datastore.
-    pub(super) async fn startup(&self, view: &View) -> Result<Option<Tree>, RequestError> {
+    pub(in crate::service) async fn startup(
+        &self,
+        view: &View,
+    ) -> Result<Option<Tree>, RequestError> {
         let file = match &self.service.startup {
             Startup::Absent => return Ok(None),
             Startup::Mirror => return Ok(Some(view.running.clone())),
@@ -147,7 +150,7 @@ impl ClientSession {
             return Ok(Some(known));
         }
         if !view.is_open {
-            return Err(super::not_ready("this node is starting".to_owned()));
+            return Err(crate::service::not_ready("this node is starting".to_owned()));
         }
         let (turn, schema, running) =
             (file.turn().await, Arc::clone(self.schema()), view.running.clone());
@@ -156,7 +159,7 @@ impl ClientSession {
     }
 
     /// Makes sure that a node which has no startup yet saves running before its first change.
-    pub(super) async fn begin_startup(&self) -> Result<(), RequestError> {
+    pub(in crate::service) async fn begin_startup(&self) -> Result<(), RequestError> {
         let (Startup::Distinct(file), view) = (&self.service.startup, self.service.agent.view())
         else {
             return Ok(());
@@ -168,7 +171,7 @@ impl ClientSession {
     }
 
     /// Checks that no other session has locked startup.
-    pub(super) fn startup_is_free(&self, view: &View) -> Result<(), RequestError> {
+    pub(in crate::service) fn startup_is_free(&self, view: &View) -> Result<(), RequestError> {
         if let Some(held) = view
             .locks
             .iter()
@@ -184,7 +187,7 @@ impl ClientSession {
     }
 
     /// Replaces the content of startup by `tree`, or else by running, unless another session has locked it.
-    pub(super) async fn save(&self, tree: Option<Tree>) -> Result<(), RequestError> {
+    pub(in crate::service) async fn save(&self, tree: Option<Tree>) -> Result<(), RequestError> {
         let file = if let Startup::Distinct(file) = &self.service.startup {
             Some((Arc::clone(file), file.turn().await))
         } else {

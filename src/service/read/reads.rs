@@ -1,9 +1,5 @@
 //! Reads: of the newest data, as far as the user may read them, with the state of the device.
 
-use super::ClientSession;
-use super::access::Authorized;
-use super::computations::filter_failed;
-use super::resources::ResourceVersion;
 use crate::application::requests::ChangeSide;
 use crate::application::state::FailedProvider;
 use crate::datastore::ages::ClientEtags;
@@ -15,7 +11,11 @@ use crate::management::request::{Datastore, ViewScope};
 use crate::management::view::{ClusterView, View};
 use crate::nacm::configuration::nacm_node;
 use crate::nacm::rights::Rights;
+use crate::service::ClientSession;
+use crate::service::access::Authorized;
 use crate::service::applications::link::ApplicationLink;
+use crate::service::computations::filter_failed;
+use crate::service::write::resources::ResourceVersion;
 use crate::yang::origin::Provenance;
 use crate::yang::print::LateDefaults;
 use crate::yang::tree::KeyPath;
@@ -125,7 +125,7 @@ impl ClientSession {
     }
 
     /// Returns the view with a datastore that the agent does not have: startup, or a private candidate.
-    pub(super) async fn completed(
+    pub(in crate::service) async fn completed(
         &self,
         view: Arc<View>,
         datastore: Datastore,
@@ -203,7 +203,7 @@ impl ClientSession {
         .await
     }
 
-    pub(super) async fn answer(
+    pub(in crate::service) async fn answer(
         &self,
         access: Authorized,
         read: Read,
@@ -272,7 +272,7 @@ impl ClientSession {
     }
 
     /// Returns the error of the first failed provider. Its reason can contain data.
-    pub(super) fn check_providers(
+    pub(in crate::service) fn check_providers(
         &self,
         failed: &[FailedProvider],
         rights: Option<&Arc<Rights>>,

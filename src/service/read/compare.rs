@@ -1,10 +1,10 @@
 //! Reads the two datastores of a `<compare>` (RFC 9144), from the same revision.
 
-use super::ClientSession;
 use crate::management::access::NMDA_MODULE;
 use crate::management::compare::{self, Compare, ComparedSide};
 use crate::management::error::RequestError;
 use crate::management::read::ReadOutput;
+use crate::service::ClientSession;
 use crate::yang::tree::Tree;
 use std::sync::Arc;
 

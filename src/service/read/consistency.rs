@@ -1,6 +1,5 @@
 //! Gives a read the newest state, or the error if this node may be behind the cluster (PROTOCOL M2).
 
-use super::{MinorityReads, ReadPolicy, SessionService, not_ready};
 use crate::agent::UNFOUNDED;
 use crate::base::limits::READ_WAITS_FOR_LEADER;
 use crate::management::error::{ErrorTag, ErrorType, RequestError};
@@ -8,17 +7,18 @@ use crate::management::health::lacks_storage;
 use crate::management::read::Consistency;
 use crate::management::view::{NodePhase, View};
 use crate::runtime::handle::{AgentHandle, MaybeStale};
+use crate::service::{MinorityReads, ReadPolicy, SessionService, not_ready};
 use std::sync::Arc;
 use std::time::Duration;
 
 impl SessionService {
     /// Returns the published state without waiting, unless the node has no data that it may use.
-    pub(super) fn usable_view(&self) -> Option<Arc<View>> {
+    pub(in crate::service) fn usable_view(&self) -> Option<Arc<View>> {
         Some(self.agent.view()).filter(|view| without_data(view).is_none())
     }
 
     /// Returns the newest state with this consistency. `None` stands for the state of this node.
-    pub(super) async fn newest(
+    pub(in crate::service) async fn newest(
         &self,
         consistency: Option<Consistency>,
     ) -> Result<Arc<View>, RequestError> {
@@ -26,7 +26,7 @@ impl SessionService {
     }
 
     /// Returns the newest state, and never an old one, whatever the setting `minority-reads` is.
-    pub(super) async fn leased(&self) -> Result<Arc<View>, RequestError> {
+    pub(in crate::service) async fn leased(&self) -> Result<Arc<View>, RequestError> {
         let view = self.newest_or(Some(Consistency::Leased), MinorityReads::Deny).await;
         view.map_err(|error| {
             let message =
@@ -66,7 +66,7 @@ impl SessionService {
 }
 
 /// Returns why the node has no data that it may show, or `None` if its data were right at some time.
-pub(super) fn without_data(view: &View) -> Option<&'static str> {
+pub(in crate::service) fn without_data(view: &View) -> Option<&'static str> {
     match view.cluster.phase {
         NodePhase::Recovering => Some("this node is starting"),
         NodePhase::Joining => Some("this node is joining a cluster, and has no configuration yet"),

@@ -1,9 +1,5 @@
 //! Requests to the agent: each is authorized, has its passwords hashed, and is submitted.
 
-use super::access::Authorized;
-use super::startup::{STARTUP_NEEDS_SINGLE, Startup};
-use super::write::commit::Save;
-use super::{ClientSession, not_ready};
 use crate::agent::event::{Answer, Fresh, SessionEvent};
 use crate::base::ids::Revision;
 use crate::datastore::ages::{ClientEtags, Versions};
@@ -15,6 +11,10 @@ use crate::management::request::{ClientName, ClusterRequest, Datastore, Request,
 use crate::peer::authority;
 use crate::runtime::admission::MemoryReservation;
 use crate::runtime::random;
+use crate::service::access::Authorized;
+use crate::service::write::commit::Save;
+use crate::service::write::startup::{STARTUP_NEEDS_SINGLE, Startup};
+use crate::service::{ClientSession, not_ready};
 use std::sync::Arc;
 
 /// The properties of a request beside its content.
@@ -122,7 +122,7 @@ impl ClientSession {
     }
 
     /// Carries out a request that the agent understands as it is.
-    pub(super) async fn ask_agent(
+    pub(in crate::service) async fn ask_agent(
         &self,
         access: Authorized,
         request: Request,
@@ -244,8 +244,9 @@ fn fresh_for(request: &ClusterRequest) -> Result<Fresh, String> {
         host_keys: None,
     };
     if let ClusterRequest::SetHostKeys { are_new: true } = request {
-        fresh.host_keys =
-            Some(Arc::new(super::auth::host_keys::generate().map_err(|error| error.to_string())?));
+        fresh.host_keys = Some(Arc::new(
+            crate::service::auth::host_keys::generate().map_err(|error| error.to_string())?,
+        ));
     }
     if let ClusterRequest::Init { name, .. } = request {
         fresh.authority = Some(authority::create(name).map_err(|error| error.to_string())?);
@@ -253,7 +254,7 @@ fn fresh_for(request: &ClusterRequest) -> Result<Fresh, String> {
     Ok(fresh)
 }
 
-pub(super) fn first_error(answer: Option<Answer>) -> RequestError {
+pub(in crate::service) fn first_error(answer: Option<Answer>) -> RequestError {
     match answer {
         Some(Answer::Errors(mut errors)) if !errors.is_empty() => errors.swap_remove(0),
         Some(_) | None => {

@@ -118,7 +118,7 @@ class GoalsBench(ApplicationsBench):
             for name in (it for it in voters if it in measured):
                 self.ratio(f"{name}, {clients} clients", measured[name], ours, VOTERS[name].get(clients))
         if not self.options.quick:
-            (ROOT / "tools/etcd.svg").write_text(bars("Durable writes a second, three nodes", rates))
+            (ROOT / "src/docs/images/etcd.svg").write_text(bars("Durable writes a second, three nodes", rates))
         if self.options.earlier:
             both["earlier"] = self.started(self.nodes(self.options.earlier))
         for name, leader in both.items():

@@ -103,7 +103,7 @@ class GrowthBench(Rows):
         self.raw["growth"] = {" ".join(name): points for name, points in self.points.items()}
         # An incomplete picture must not replace the one of the manual.
         is_whole = not self.options.quick and all(row["measured"] is not None for row in self.rows)
-        place = ROOT / "tools" if is_whole else self.options.work.parent
+        place = ROOT / "src/docs/images" if is_whole else self.options.work.parent
         (place / "growth.svg").write_text(picture(self.panels()))
         self.say(f"\nThe picture is in {place / 'growth.svg'}. The table:\n\n{self.table()}")
 

@@ -1,56 +1,105 @@
-//! Finds the selections that a change concerns, without a look at the others.
+//! Finds the selections that a change concerns, without looking at the others.
 
 use crate::management::filter::demand::Demand;
 use crate::yang::schema::{NodeId, Schema};
-use crate::yang::tree::KeyPath;
+use crate::yang::tree::{Key, KeyPath};
 use std::collections::BTreeMap;
 
-/// Values by the subtree that contains all that their selection reads, and by a number.
-pub(crate) type ScopeIndex<T> = BTreeMap<(KeyPath, u64), T>;
+/// Values by the scope of their selection. All scopes below a path follow that path directly.
+pub(crate) type ScopeIndex<T> = BTreeMap<ScopeKey, T>;
 
-/// Returns the smallest subtree with all that a demand needs.
+/// The position of a selection in a `ScopeIndex`.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct ScopeKey {
+    /// The subtree that contains all data that the selection reads.
+    pub(crate) scope: KeyPath,
+    /// Distinguishes selections with the same scope.
+    pub(crate) number: u64,
+}
+
+/// Returns the smallest subtree that contains all data that a demand needs.
 pub(crate) fn scope_of(schema: &Schema, demand: &Demand) -> KeyPath {
-    let mut way = schema.path_to(demand.selected.first().copied().flatten());
-    let is_on_way =
-        |node: NodeId| way.contains(&node) || way.iter().any(|it| schema.keys(*it).contains(&node));
-    let aside = Vec::from_iter(demand.read.iter().filter(|it| !it.is_some_and(is_on_way)));
-    for node in demand.selected.iter().chain(aside) {
-        way.truncate(
-            way.iter().zip(schema.path_to(*node)).take_while(|(own, other)| *own == other).count(),
-        );
-    }
     let mut scope = KeyPath::default();
-    for node in way {
-        let known = demand.keys_at(schema, node);
-        let values: Option<Vec<_>> =
-            schema.keys(node).iter().map(|key| known.get(key).cloned()).collect();
-        let key = values.filter(|it| !it.is_empty()).map(|it| schema.list_key(node, &it));
-        let is_last = key.is_none() && schema.node(node).elements().is_some();
+    for node in common_ancestors(schema, demand) {
+        let key = demanded_entry(schema, demand, node);
+        let is_whole_list = key.is_none() && schema.node(node).elements().is_some();
         scope.0.push((node, key));
-        if is_last {
+
+        if is_whole_list {
             break;
         }
     }
     scope
 }
 
-/// Returns the numbers and values whose subtree is above, at or below `root`.
-pub(crate) fn overlapping<'a, T>(index: &'a ScopeIndex<T>, root: &KeyPath) -> Vec<(u64, &'a T)> {
-    let (mut found, mut above) = (Vec::new(), KeyPath::default());
-    let at = |path: &KeyPath| index.range((path.clone(), 0)..=(path.clone(), u64::MAX));
-    for (node, key) in &root.0 {
-        found.extend(at(&above));
-        found.extend(key.iter().flat_map(|_| at(&above.child(*node, None))));
-        above.0.push((*node, key.clone()));
-    }
-    let is_inside = |path: &KeyPath| {
-        path.0.len() >= root.0.len()
-            && root
-                .0
-                .iter()
-                .zip(&path.0)
-                .all(|(own, other)| own.0 == other.0 && (own.1.is_none() || own.1 == other.1))
+/// Returns the schema path to the lowest node that contains all nodes of a demand.
+fn common_ancestors(schema: &Schema, demand: &Demand) -> Vec<NodeId> {
+    let mut path = schema.path_to(demand.selected.first().copied().flatten());
+
+    // A filter also reads the ancestors of its selection and their keys. These do not widen the
+    // scope, because a change of one of them is a change above the scope.
+    let is_on_path = |node: NodeId| {
+        path.contains(&node) || path.iter().any(|ancestor| schema.keys(*ancestor).contains(&node))
     };
-    found.extend(index.range((above, 0)..).take_while(|((path, _), _)| is_inside(path)));
-    found.into_iter().map(|((_, number), value)| (*number, value)).collect()
+    let read_elsewhere: Vec<_> =
+        demand.read.iter().filter(|node| !node.is_some_and(is_on_path)).collect();
+
+    for node in demand.selected.iter().chain(read_elsewhere) {
+        let pairs = path.iter().zip(schema.path_to(*node));
+        let common_len = pairs.take_while(|(own, other)| *own == other).count();
+        path.truncate(common_len);
+    }
+    path
+}
+
+/// Returns the key of an entry, if `node` is a list and the demand fixes all of its keys.
+fn demanded_entry(schema: &Schema, demand: &Demand, node: NodeId) -> Option<Key> {
+    let known = demand.keys_at(schema, node);
+    let mut values = Vec::new();
+    for key in schema.keys(node) {
+        values.push(known.get(key)?.clone());
+    }
+
+    if values.is_empty() {
+        return None;
+    }
+    Some(schema.list_key(node, &values))
+}
+
+/// Returns the entries whose scope is above, at or below `root`.
+pub(crate) fn overlapping<'a, T>(
+    index: &'a ScopeIndex<T>,
+    root: &KeyPath,
+) -> Vec<(&'a ScopeKey, &'a T)> {
+    let exactly_at = |scope: &KeyPath| {
+        let first = ScopeKey { scope: scope.clone(), number: 0 };
+        let last = ScopeKey { scope: scope.clone(), number: u64::MAX };
+        index.range(first..=last)
+    };
+
+    let mut found = Vec::new();
+    let mut path = KeyPath::default();
+    for (node, key) in &root.0 {
+        found.extend(exactly_at(&path));
+        if key.is_some() {
+            // A whole list is above each of its entries, but is no step of their paths.
+            found.extend(exactly_at(&path.child(*node, None)));
+        }
+        path.0.push((*node, key.clone()));
+    }
+
+    let following = index.range(ScopeKey { scope: path, number: 0 }..);
+    found.extend(following.take_while(|(key, _)| is_within(&key.scope, root)));
+    found
+}
+
+/// Returns whether `path` is at or below `root`. A step of `root` without a key has all entries.
+fn is_within(path: &KeyPath, root: &KeyPath) -> bool {
+    if path.0.len() < root.0.len() {
+        return false;
+    }
+
+    root.0.iter().zip(&path.0).all(|((root_node, root_key), (node, key))| {
+        root_node == node && (root_key.is_none() || root_key == key)
+    })
 }

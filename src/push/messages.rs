@@ -1,17 +1,15 @@
-//! The notifications of dynamic subscriptions, in XML and JSON. Equal subscriptions share the data in them.
+//! The notifications of dynamic subscriptions, in XML and JSON. Equal subscriptions share the data
+//! in them.
 
 mod printer;
 
 use self::printer::TreePrinter;
-use super::patch::PushEdit;
+use super::parameters::Parameters;
 use super::pieces::Pieces;
 use super::selection::DataUpdate;
-use super::terms::Parameters;
 use crate::base::time::EventTime;
 use crate::document::filter::PUSH_NAMESPACE;
-use crate::document::patch::resource_path;
 use crate::management::notification::{NAMESPACE, notification_at};
-use crate::yang::changes::PreviousEntry;
 use crate::yang::schema::{Schema, YANG_PUSH};
 use crate::yang::tree::{Child, Container};
 use bytes::Bytes;
@@ -28,123 +26,84 @@ pub(crate) enum PushEncoding {
 /// A notification.
 pub(crate) struct PushMessage(pub(crate) Pieces);
 
+/// The notification that carries an update (RFC 8641, 3.7).
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum UpdateKind {
+    /// A `push-update`, with the output of `PushEncoding::contents`.
+    Contents,
+    /// A `push-change-update`, with the output of `PushEncoding::changes`.
+    Changes { patch_id: u32 },
+}
+
+/// The text before and after some content.
+#[derive(Default)]
+struct Envelope {
+    head: String,
+    tail: String,
+}
+
 impl PushEncoding {
+    /// Returns the value of the parameter `encoding`.
     pub(super) fn identity(self) -> &'static str {
-        self.either(
-            "ietf-subscribed-notifications:encode-xml",
-            "ietf-subscribed-notifications:encode-json",
-        )
-    }
-
-    fn either<T>(self, xml: T, json: T) -> T {
-        if self == Self::Xml { xml } else { json }
-    }
-
-    /// Returns an edit up to its value. Its paths are percent-encoded, so they need no escapes.
-    fn edit_start(
-        self,
-        schema: &Schema,
-        number: usize,
-        PushEdit { operation, target, place }: &PushEdit,
-    ) -> String {
-        let mut text = match self {
-            Self::Xml => format!("<edit><edit-id>{number}</edit-id>"),
-            Self::Json => {
-                format!("{}{{\"edit-id\":\"{number}\"", if number > 1 { "," } else { "" })
-            }
-        };
-        let mut leaf = |name: &str, value: &str| {
-            text.extend(self.either(
-                ["<", name, ">", value, "</", name, ">"],
-                [",\"", name, "\":\"", value, "\"", "", ""],
-            ))
-        };
-        let path = resource_path(schema, target);
-        leaf("operation", operation);
-        leaf("target", if path.is_empty() { "/" } else { &path });
-        match place {
-            Some(PreviousEntry(Some(selector))) => {
-                let mut point = target.clone();
-                point.0.last_mut().into_iter().for_each(|it| it.selector = selector.clone());
-                leaf("point", &resource_path(schema, &point));
-                leaf("where", "after");
-            }
-            Some(PreviousEntry(None)) => leaf("where", "first"),
-            None => {}
+        match self {
+            Self::Xml => "ietf-subscribed-notifications:encode-xml",
+            Self::Json => "ietf-subscribed-notifications:encode-json",
         }
-        text
     }
 
-    /// Returns the text before and after the data of a notification.
-    fn envelope(self, time: EventTime, start: &str, end: &str) -> [Vec<u8>; 2] {
-        let time = time.date_and_time();
-        let head = match self {
-            Self::Xml => {
-                format!("<notification xmlns=\"{NAMESPACE}\"><eventTime>{time}</eventTime>{start}")
-            }
-            Self::Json => {
-                format!("{{\"ietf-restconf:notification\":{{\"eventTime\":\"{time}\",{start}")
-            }
-        };
-        let tail = [end, self.either("</notification>", "}}")].concat();
-        [head.into(), tail.into()]
-    }
-
-    /// Returns a `push-update` around `contents`, or with a `patch_id` a `push-change-update` around `changes`.
-    /// Without data, it says that it is incomplete.
+    /// Returns the notification for an update of the subscription `id`. If the update was too big
+    /// to print, `data` is `None`, and the notification says that it is incomplete.
     pub(crate) fn update(
         self,
         id: u32,
-        patch_id: Option<u32>,
+        kind: UpdateKind,
         update: &DataUpdate,
         data: Option<Pieces>,
     ) -> PushMessage {
-        let (inner, close) = match (self, patch_id) {
-            (Self::Xml, None) => ("<datastore-contents>".to_owned(), "</datastore-contents>"),
-            (Self::Json, None) => ("\"datastore-contents\":".to_owned(), ""),
-            (Self::Xml, Some(it)) => (
-                format!("<datastore-changes><yang-patch><patch-id>{it}</patch-id>"),
-                "</yang-patch></datastore-changes>",
-            ),
-            (Self::Json, Some(it)) => (
-                format!(
-                    "\"datastore-changes\":{{\"yang-patch\":{{\"patch-id\":\"{it}\",\"edit\":["
-                ),
-                "]}}",
-            ),
+        let Envelope { head, mut tail } = self.data_envelope(kind);
+        if update.is_incomplete || update.churn.is_incomplete || data.is_none() {
+            tail.push_str(match self {
+                Self::Xml => "<incomplete-update/>",
+                Self::Json => r#","incomplete-update":[null]"#,
+            });
+        }
+
+        let name = match kind {
+            UpdateKind::Contents => "push-update",
+            UpdateKind::Changes { .. } => "push-change-update",
         };
-        let name = patch_id.map_or("push-update", |_| "push-change-update");
-        let is_incomplete = update.is_incomplete || update.churn.is_incomplete || data.is_none();
-        let flag = if is_incomplete {
-            self.either("<incomplete-update/>", ",\"incomplete-update\":[null]")
-        } else {
-            ""
+        let inner = match self {
+            Self::Xml => Envelope {
+                head: format!(r#"<{name} xmlns="{PUSH_NAMESPACE}"><id>{id}</id>{head}"#),
+                tail: format!("{tail}</{name}>"),
+            },
+            Self::Json => Envelope {
+                head: format!(r#""{YANG_PUSH}:{name}":{{"id":{id},{head}"#),
+                tail: format!("{tail}}}"),
+            },
         };
-        let (start, end) = match self {
-            Self::Xml => (
-                format!("<{name} xmlns=\"{PUSH_NAMESPACE}\"><id>{id}</id>{inner}"),
-                format!("{close}{flag}</{name}>"),
-            ),
-            Self::Json => (
-                format!("\"{YANG_PUSH}:{name}\":{{\"id\":{id},{inner}"),
-                format!("{close}{flag}}}"),
-            ),
-        };
-        let [head, tail] = self.envelope(update.time, &start, &end);
-        PushMessage(data.unwrap_or_default().between(head, tail))
+
+        let envelope = self.notification_envelope(update.time, inner);
+        PushMessage(data.unwrap_or_default().between(envelope.head.into(), envelope.tail.into()))
     }
 
     /// Returns the whole message for a tree with one notification.
     pub(crate) fn event(self, schema: &Arc<Schema>, time: EventTime, root: Container) -> Vec<u8> {
-        let mut out = Vec::new();
-        TreePrinter::new(self, schema, root).fill(&mut out, usize::MAX);
-        let braces = self.either(0, 1);
-        let content = braces..out.len() - braces;
-        let [head, tail] = self.envelope(time, "", "");
-        [head.as_slice(), out.get(content).unwrap_or_default(), &tail].concat()
+        let mut printed = Vec::new();
+        TreePrinter::new(self, schema, root).fill(&mut printed, usize::MAX);
+
+        let content = match self {
+            Self::Xml => printed.as_slice(),
+            // The notification shares its object with `eventTime`, so it loses its own braces.
+            Self::Json => printed.get(1..printed.len() - 1).unwrap_or_default(),
+        };
+
+        let envelope = self.notification_envelope(time, Envelope::default());
+        [envelope.head.as_bytes(), content, envelope.tail.as_bytes()].concat()
     }
 
-    /// Returns the notification at `path`, with the content that `fill` gives it.
+    /// Returns the notification at `path`, with the content that `fill` gives it. Returns `None`
+    /// if the models lack this notification.
     pub(crate) fn notice(
         self,
         schema: &Arc<Schema>,
@@ -152,8 +111,52 @@ impl PushEncoding {
         path: &str,
         fill: impl FnOnce(Parameters) -> Parameters,
     ) -> Option<PushMessage> {
-        let ((_, node), mut root) = (notification_at(schema, path)?, Container::default());
-        root.set(node, Child::Container(fill(Parameters::empty(schema, node)).content));
+        let (_, node) = notification_at(schema, path)?;
+        let parameters = fill(Parameters::empty(schema, node));
+
+        let mut root = Container::default();
+        root.set(node, Child::Container(parameters.content));
         Some(PushMessage(Bytes::from(self.event(schema, time, root)).into()))
+    }
+
+    fn data_envelope(self, kind: UpdateKind) -> Envelope {
+        match (self, kind) {
+            (Self::Xml, UpdateKind::Contents) => Envelope {
+                head: "<datastore-contents>".to_owned(),
+                tail: "</datastore-contents>".to_owned(),
+            },
+            (Self::Json, UpdateKind::Contents) => {
+                Envelope { head: r#""datastore-contents":"#.to_owned(), tail: String::new() }
+            }
+            (Self::Xml, UpdateKind::Changes { patch_id }) => Envelope {
+                head: format!("<datastore-changes><yang-patch><patch-id>{patch_id}</patch-id>"),
+                tail: "</yang-patch></datastore-changes>".to_owned(),
+            },
+            (Self::Json, UpdateKind::Changes { patch_id }) => Envelope {
+                head: format!(
+                    r#""datastore-changes":{{"yang-patch":{{"patch-id":"{patch_id}","edit":["#
+                ),
+                tail: "]}}".to_owned(),
+            },
+        }
+    }
+
+    /// Puts `inner` into the envelope of every notification (RFC 5277, 4; RFC 8040, 6.4).
+    fn notification_envelope(self, time: EventTime, inner: Envelope) -> Envelope {
+        let time = time.date_and_time();
+        let Envelope { head, tail } = inner;
+
+        match self {
+            Self::Xml => Envelope {
+                head: format!(
+                    r#"<notification xmlns="{NAMESPACE}"><eventTime>{time}</eventTime>{head}"#
+                ),
+                tail: tail + "</notification>",
+            },
+            Self::Json => Envelope {
+                head: format!(r#"{{"ietf-restconf:notification":{{"eventTime":"{time}",{head}"#),
+                tail: tail + "}}",
+            },
+        }
     }
 }

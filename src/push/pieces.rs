@@ -35,7 +35,9 @@ pub(crate) trait UpdatePrinter: Send + Sync {
 
 impl Pieces {
     /// Runs a printer to its end, because the size of an update must be known before it is sent.
-    /// `keep` gets each piece with the size so far. If it refuses one, each reader prints all again.
+    ///
+    /// `keep` gets each piece with the size so far. If it refuses one, no piece is kept, and each
+    /// reader prints the update again.
     pub(crate) fn measure(
         printer: &mut dyn UpdatePrinter,
         steps: &Steps<'_>,
@@ -72,6 +74,7 @@ impl Pieces {
 
     /// Returns the pieces with bytes before and after them.
     pub(crate) fn between(mut self, head: Vec<u8>, tail: Vec<u8>) -> Self {
+        // A short update is copied, so that it is sent in one piece.
         if let [PiecesPart::Printed(only)] = &*self.parts.make_contiguous()
             && only.len() <= UPDATE_PIECE_BYTES
         {
@@ -89,7 +92,7 @@ impl Pieces {
         self.parts.pop_front()
     }
 
-    /// Returns a printer that may have more pieces to its place.
+    /// Puts back a printer from `take` that may have more pieces.
     pub(crate) fn put_back(&mut self, printer: Box<dyn UpdatePrinter>) {
         self.parts.push_front(PiecesPart::Unprinted(printer));
     }
@@ -101,7 +104,7 @@ impl From<Bytes> for Pieces {
     }
 }
 
-/// A printer begins again, so pieces are cloned only before the first one is taken.
+/// The clone of a printer starts from the beginning, so clone pieces only before taking one.
 impl Clone for PiecesPart {
     fn clone(&self) -> Self {
         match self {

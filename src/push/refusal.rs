@@ -1,78 +1,143 @@
 //! The errors of the operations on subscriptions (RFC 8640, 7).
 
+use super::MS_PER_CENTISECOND;
+use super::operation::SubscriptionOperation;
 use crate::base::limits::PUSH_UPDATE_BYTES_MAX;
 use crate::management::error::{ErrorHint, ErrorInfo, ErrorTag, ErrorType, RequestError};
 use crate::yang::schema::{SUBSCRIPTIONS, YANG_PUSH};
+use std::fmt::Display;
 
-/// Returns the error with an identity of RFC 8639 or RFC 8641.
-pub(crate) fn refusal(identity: &str, message: impl Into<String>) -> RequestError {
-    let (module, tag) = match identity {
-        "encoding-unsupported" | "filter-unsupported" | "no-such-subscription" => {
-            (SUBSCRIPTIONS, ErrorTag::InvalidValue)
-        }
-        "insufficient-resources" => (SUBSCRIPTIONS, ErrorTag::ResourceDenied),
-        "on-change-unsupported" => (YANG_PUSH, ErrorTag::OperationNotSupported),
-        "sync-too-big" | "update-too-big" => (YANG_PUSH, ErrorTag::TooBig),
-        _ => (YANG_PUSH, ErrorTag::InvalidValue),
-    };
-    RequestError::new(ErrorType::Application, tag, message).tagged(format!("{module}:{identity}"))
+/// The message for a request that refers to a filter in `/filters`.
+pub(super) const NO_NAMED_FILTERS: &str =
+    "there are no named filters: put the filter into the request";
+
+/// The reason why a subscription is refused, suspended or terminated. Each is an identity of
+/// RFC 8639 or RFC 8641.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Reason {
+    DatastoreNotSubscribable,
+    EncodingUnsupported,
+    FilterUnsupported,
+    InsufficientResources,
+    NoSuchSubscription,
+    NoSuchSubscriptionResync,
+    OnChangeUnsupported,
+    PeriodUnsupported,
+    StreamUnavailable,
+    SyncTooBig,
+    UnchangingSelection,
+    UnsupportableVolume,
+    UpdateTooBig,
 }
 
-/// Returns a hint for `establish-subscription`. `target` is `stream` or `datastore`.
-fn hint(target: &str, leaf: &str, text: impl ToString) -> ErrorInfo {
+/// The kind of a subscription's target. Each kind has its own filters and hints.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum TargetKind {
+    Stream,
+    Datastore,
+}
+
+impl Reason {
+    /// Returns the identity, with the name of its module.
+    pub(crate) fn identity(self) -> String {
+        let (module, name) = match self {
+            Self::DatastoreNotSubscribable => (YANG_PUSH, "datastore-not-subscribable"),
+            Self::EncodingUnsupported => (SUBSCRIPTIONS, "encoding-unsupported"),
+            Self::FilterUnsupported => (SUBSCRIPTIONS, "filter-unsupported"),
+            Self::InsufficientResources => (SUBSCRIPTIONS, "insufficient-resources"),
+            Self::NoSuchSubscription => (SUBSCRIPTIONS, "no-such-subscription"),
+            Self::NoSuchSubscriptionResync => (YANG_PUSH, "no-such-subscription-resync"),
+            Self::OnChangeUnsupported => (YANG_PUSH, "on-change-unsupported"),
+            Self::PeriodUnsupported => (YANG_PUSH, "period-unsupported"),
+            Self::StreamUnavailable => (SUBSCRIPTIONS, "stream-unavailable"),
+            Self::SyncTooBig => (YANG_PUSH, "sync-too-big"),
+            Self::UnchangingSelection => (YANG_PUSH, "unchanging-selection"),
+            Self::UnsupportableVolume => (SUBSCRIPTIONS, "unsupportable-volume"),
+            Self::UpdateTooBig => (YANG_PUSH, "update-too-big"),
+        };
+        format!("{module}:{name}")
+    }
+
+    fn error_tag(self) -> ErrorTag {
+        match self {
+            Self::InsufficientResources => ErrorTag::ResourceDenied,
+            Self::OnChangeUnsupported => ErrorTag::OperationNotSupported,
+            Self::SyncTooBig | Self::UpdateTooBig => ErrorTag::TooBig,
+            _ => ErrorTag::InvalidValue,
+        }
+    }
+}
+
+/// Returns an error that has the identity of `reason` as its `error-app-tag`.
+pub(crate) fn refusal(reason: Reason, message: impl Into<String>) -> RequestError {
+    RequestError::new(ErrorType::Application, reason.error_tag(), message).tagged(reason.identity())
+}
+
+/// Returns a hint for `establish-subscription`. `of_operation` adapts it to other operations.
+fn hint(target: TargetKind, leaf: &str, value: impl Display) -> ErrorInfo {
+    let (module, container) = match target {
+        TargetKind::Stream => (SUBSCRIPTIONS, "establish-subscription-stream-error-info"),
+        TargetKind::Datastore => (YANG_PUSH, "establish-subscription-datastore-error-info"),
+    };
+
     ErrorInfo::Hint(Box::new(ErrorHint {
-        module: if target == "stream" { SUBSCRIPTIONS } else { YANG_PUSH }.to_owned(),
-        container: format!("establish-subscription-{target}-error-info"),
+        module: module.to_owned(),
+        container: container.to_owned(),
         leaf: leaf.to_owned(),
-        text: text.to_string(),
+        text: value.to_string(),
     }))
 }
 
 /// Puts the hints of an error into the container of its operation.
-pub(crate) fn of_operation(operation: &str, mut error: RequestError) -> RequestError {
+pub(crate) fn of_operation(
+    operation: SubscriptionOperation,
+    mut error: RequestError,
+) -> RequestError {
     for info in &mut error.info {
         if let ErrorInfo::Hint(hint) = info {
             hint.container = match operation {
-                "resync-subscription" => format!("{operation}-error"),
-                _ => hint.container.replace("establish-subscription", operation),
+                SubscriptionOperation::Resync => "resync-subscription-error".to_owned(),
+                _ => hint.container.replace("establish-subscription", operation.name()),
             };
         }
     }
     error
 }
 
-pub(super) fn bad_filter(target: &str, why: impl ToString) -> RequestError {
-    refusal("filter-unsupported", format!("the filter cannot be used: {}", why.to_string()))
-        .with(hint(target, "filter-failure-hint", why))
+/// Returns the error for a filter that cannot be used.
+pub(super) fn bad_filter(target: TargetKind, cause: impl Display) -> RequestError {
+    let message = format!("the filter cannot be used: {cause}");
+    refusal(Reason::FilterUnsupported, message).with(hint(target, "filter-failure-hint", cause))
 }
 
 /// Returns the error for a period, with the nearest one that is possible.
 pub(crate) fn bad_period(message: String, possible_ms: u64) -> RequestError {
-    refusal("period-unsupported", message).with(hint("datastore", "period-hint", possible_ms / 10))
+    let possible = hint(TargetKind::Datastore, "period-hint", possible_ms / MS_PER_CENTISECOND);
+    refusal(Reason::PeriodUnsupported, message).with(possible)
 }
 
 /// Returns the error for an update with too many bytes.
-pub(crate) fn too_big(identity: &str) -> RequestError {
-    let other = if identity == "sync-too-big" { ", or set sync-on-start to false" } else { "" };
-    let message =
-        format!("the data take more than {} MiB: select less{other}", PUSH_UPDATE_BYTES_MAX >> 20);
-    refusal(identity, message).with(hint(
-        "datastore",
-        "kilobytes-limit",
-        PUSH_UPDATE_BYTES_MAX >> 10,
-    ))
+pub(crate) fn too_big(reason: Reason) -> RequestError {
+    let limit_mib = PUSH_UPDATE_BYTES_MAX >> 20;
+    let mut message = format!("the data take more than {limit_mib} MiB: select less");
+    if reason == Reason::SyncTooBig {
+        message.push_str(", or set sync-on-start to false");
+    }
+
+    let limit_kib = PUSH_UPDATE_BYTES_MAX >> 10;
+    refusal(reason, message).with(hint(TargetKind::Datastore, "kilobytes-limit", limit_kib))
 }
 
-/// Returns the error for an id that an operation cannot use.
-pub(crate) fn no_such_subscription(operation: &str) -> RequestError {
+/// Returns the error for an id that an operation cannot use. The GET of RESTCONF has no operation.
+pub(crate) fn no_such_subscription(operation: Option<SubscriptionOperation>) -> RequestError {
     match operation {
-        "resync-subscription" => refusal(
-            "no-such-subscription-resync",
+        Some(SubscriptionOperation::Resync) => refusal(
+            Reason::NoSuchSubscriptionResync,
             "you have no on-change subscription with this id here",
         ),
-        "kill-subscription" => {
-            refusal("no-such-subscription", "this node has no subscription with this id")
+        Some(SubscriptionOperation::Kill) => {
+            refusal(Reason::NoSuchSubscription, "this node has no subscription with this id")
         }
-        _ => refusal("no-such-subscription", "you have no subscription with this id here"),
+        _ => refusal(Reason::NoSuchSubscription, "you have no subscription with this id here"),
     }
 }

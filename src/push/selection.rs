@@ -1,7 +1,7 @@
 //! The data that a subscriber asks for.
 
 use super::patch::Churn;
-use super::touched::{DefaultConditions, Pruning, Touched};
+use super::touched::{DefaultConditions, Pruning, Touched, UnknownPosition};
 use crate::base::steps::{Steps, Stopped};
 use crate::base::time::EventTime;
 use crate::management::error::RequestError;
@@ -34,6 +34,7 @@ pub(crate) struct Selection {
     pub(crate) name: String,
     pub(crate) read: Read,
     pub(crate) demand: Demand,
+    /// True if the selection can be repeated on the changed parts of the data alone.
     is_plain: bool,
 }
 
@@ -45,7 +46,7 @@ pub(crate) struct DataUpdate {
     pub(crate) after: Tree,
     /// True if the data of a provider are missing.
     pub(crate) is_incomplete: bool,
-    /// The part of `after` that is current, if that has the last answer of a provider that has failed since.
+    /// `after` without the last answers of failed providers, if it has such answers.
     pub(crate) current: Option<Tree>,
     pub(crate) churn: Churn,
 }
@@ -53,7 +54,9 @@ pub(crate) struct DataUpdate {
 /// The nodes for which there are sources of state.
 #[derive(Default)]
 pub(crate) struct StateSources {
+    /// The agent polls a provider for these nodes.
     pub(crate) provided: Vec<NodeId>,
+    /// Applications push the changes of these nodes.
     pub(crate) pushed: Vec<NodeId>,
 }
 
@@ -65,10 +68,11 @@ pub(crate) struct EarlierResult {
 }
 
 impl StateSources {
-    /// Returns the nodes with state that nobody announces when it changes.
-    pub(crate) fn sampled(&self, schema: &Schema) -> Vec<NodeId> {
-        let own = schema.top.iter().filter(|it| OWN_STATE.contains(&&*schema.module_of(**it).name));
-        own.chain(&self.provided).copied().collect()
+    /// Returns the nodes with polled state: those of the agent itself, and those of providers.
+    pub(crate) fn polled(&self, schema: &Schema) -> Vec<NodeId> {
+        let is_own = |node: &NodeId| OWN_STATE.contains(&&*schema.module_of(*node).name);
+        let own = schema.top.iter().copied().filter(is_own);
+        own.chain(self.provided.iter().copied()).collect()
     }
 }
 
@@ -82,8 +86,8 @@ impl Selection {
     ) -> Self {
         Self {
             name: format!("{source:?} {text}"),
-            demand: filter.as_ref().map_or_else(Demand::everything, |it| it.demand(schema)),
-            is_plain: filter.as_ref().is_none_or(|it| it.is_plain(schema)),
+            demand: filter.as_ref().map_or_else(Demand::everything, |filter| filter.demand(schema)),
+            is_plain: filter.as_ref().is_none_or(|filter| filter.is_plain(schema)),
             read: Read::GetData {
                 source,
                 filter,
@@ -93,88 +97,107 @@ impl Selection {
         }
     }
 
-    /// Returns whether it can have state from a source at one of these nodes.
+    /// Returns whether the result can contain state from a source at one of these nodes.
     pub(crate) fn needs_any(&self, schema: &Schema, nodes: &[NodeId]) -> bool {
-        self.read.has_state() && nodes.iter().any(|it| self.demand.needs(schema, *it))
+        self.read.has_state() && nodes.iter().any(|node| self.demand.needs(schema, *node))
     }
 
     /// Returns whether a read with these rights consults a source at `node`.
     pub(crate) fn consults(&self, schema: &Schema, rights: Option<&Rights>, node: NodeId) -> bool {
         self.needs_any(schema, &[node])
-            && rights.is_none_or(|it| it.may_read_all_of(node) != Some(false))
+            && rights.is_none_or(|rights| rights.may_read_all_of(node) != Some(false))
     }
 
-    /// Returns whether it selects only state whose changes nobody announces.
-    pub(crate) fn is_only_sampled(&self, schema: &Schema, sources: &StateSources) -> bool {
-        let sampled = sources.sampled(schema);
-        let is_sampled = |node: NodeId| {
-            !schema.node(node).config
-                && sampled
-                    .iter()
-                    .any(|it| is_inside(schema, node, *it) || is_inside(schema, *it, node))
+    /// Returns whether all selected data are polled state, whose changes the agent cannot notice.
+    pub(crate) fn is_only_polled(&self, schema: &Schema, sources: &StateSources) -> bool {
+        if !self.read.has_state() || self.needs_any(schema, &sources.pushed) {
+            return false;
+        }
+
+        let polled = sources.polled(schema);
+        let is_polled = |node: NodeId| {
+            let overlaps = |source: &NodeId| {
+                is_inside(schema, node, *source) || is_inside(schema, *source, node)
+            };
+            !schema.node(node).config && polled.iter().any(overlaps)
         };
-        let mut selected = self
-            .demand
-            .selected
-            .iter()
-            .filter(|it| !it.is_some_and(|it| schema.node(it).is_key()))
-            .peekable();
-        self.read.has_state()
-            && !self.needs_any(schema, &sources.pushed)
-            && selected.peek().is_some()
-            && selected.all(|it| it.is_some_and(is_sampled))
+
+        // Keys do not count: a filter names them only to reach the state in their entries.
+        let is_key = |node: NodeId| schema.node(node).is_key();
+        let mut selected =
+            self.demand.selected.iter().filter(|node| !node.is_some_and(is_key)).peekable();
+        selected.peek().is_some() && selected.all(|node| node.is_some_and(is_polled))
     }
 
-    /// Returns the selected data of `reading`, in which the agent's own state is a report. With an earlier result,
-    /// the time depends on the changes, and not on the length of lists.
+    /// Returns the selected data of `reading`, which must have the agent's own state as a report.
+    ///
+    /// With an earlier result, the time depends on the changes, and not on the length of lists.
     pub(crate) fn select(
         &self,
         reading: &Reading,
         earlier: Option<&EarlierResult>,
         steps: &Steps<'_>,
     ) -> Result<Result<Tree, RequestError>, Stopped> {
-        let (schema, seed) = (&*reading.server.schema, reading.view.running.seed);
-        if let Some(EarlierResult { tree, touched, conditions }) = earlier.filter(|_| self.is_plain)
+        if self.is_plain
+            && let Some(earlier) = earlier
+            && let Some(tree) = self.select_changes(reading, earlier, steps)?
         {
-            let pruning = Pruning { schema, seed, demand: &self.demand, conditions };
-            let part = self.select_in(reading, |data| pruning.prune(touched, data), steps)?;
-            if let Some(root) =
-                part.ok().and_then(|part| pruning.graft(touched, &tree.root, &part.root))
-            {
-                return Ok(Ok(Tree { root, seed }));
-            }
+            return Ok(Ok(tree));
         }
+
         self.select_in(reading, Container::clone, steps)
     }
 
+    /// Brings an earlier result up to date. Returns `None` if everything must be selected again.
+    fn select_changes(
+        &self,
+        reading: &Reading,
+        earlier: &EarlierResult,
+        steps: &Steps<'_>,
+    ) -> Result<Option<Tree>, Stopped> {
+        let EarlierResult { tree, touched, conditions } = earlier;
+        let schema = &*reading.server.schema;
+        let seed = reading.view.running.seed;
+        let pruning = Pruning { schema, seed, demand: &self.demand, conditions };
+
+        let Ok(part) = self.select_in(reading, |data| pruning.prune(touched, data), steps)? else {
+            return Ok(None);
+        };
+        match pruning.graft(touched, &tree.root, &part.root) {
+            Ok(root) => Ok(Some(Tree { root, seed })),
+            Err(UnknownPosition) => Ok(None),
+        }
+    }
+
+    /// Selects in the data that `part_of` leaves of running and of each report.
     fn select_in(
         &self,
         whole: &Reading,
-        part: impl Fn(&Container) -> Container,
+        part_of: impl Fn(&Container) -> Container,
         steps: &Steps<'_>,
     ) -> Result<Result<Tree, RequestError>, Stopped> {
         let Reading { read, server, view, rights, device } = whole;
         let seed = view.running.seed;
-        let narrowed = |it: &DeviceReport| DeviceReport {
-            root: part(&self.demand.narrow(&server.schema, seed, &it.root)),
-            ..it.clone()
-        };
-        // A hidden source must not add the entries above its state.
-        let is_consulted = |report: &&DeviceReport| {
-            let consults = |node: &NodeId| self.consults(&server.schema, rights.as_deref(), *node);
-            report.nodes.is_empty() || report.nodes.iter().any(consults)
-        };
+        let running = Tree { root: part_of(&view.running.root), seed };
+
+        let consults = |node: &NodeId| self.consults(&server.schema, rights.as_deref(), *node);
+        let mut reports = Vec::new();
+        for report in device {
+            // A hidden source must not add the entries above its state.
+            if report.nodes.is_empty() || report.nodes.iter().any(consults) {
+                let root = part_of(&self.demand.narrow(&server.schema, seed, &report.root));
+                reports.push(DeviceReport { root, ..report.clone() });
+            }
+        }
+
         let reading = Reading {
             read: read.clone(),
             server: Arc::clone(server),
-            view: Arc::new(View {
-                running: Tree { root: part(&view.running.root), seed },
-                ..View::clone(view)
-            }),
+            view: Arc::new(View { running, ..View::clone(view) }),
             rights: rights.clone(),
-            device: device.iter().filter(is_consulted).map(narrowed).collect(),
+            device: reports,
         };
-        match reading.answer_with(|| Tree::empty(seed), steps)? {
+        match reading.answer(|| Tree::empty(seed), steps)? {
             Ok(ReadOutput::Tree(tree, late) | ReadOutput::Data(tree, late, ..)) => {
                 late.filled(tree, steps).map(Ok)
             }

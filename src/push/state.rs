@@ -1,9 +1,12 @@
-//! The state in `/streams` and `/subscriptions` (RFC 8639, 3), and in `/system-capabilities` (RFC 9196).
+//! The state in `/streams` and `/subscriptions` (RFC 8639, 3), and in `/system-capabilities`
+//! (RFC 9196).
 
+use super::MS_PER_CENTISECOND;
+use super::parameters::Parameters;
 use super::selection::StateSources;
-use super::terms::Parameters;
-use crate::base::limits::PUSH_PERIOD_MS_MIN;
+use crate::base::limits::{PROVIDER_PERIOD_MS_MIN, PUSH_PERIOD_MS_MIN};
 use crate::management::filter::demand::is_inside;
+use crate::management::operational::streams::ReplayLog;
 use crate::management::server::Server;
 use crate::yang::build::{ParsedContent, add_entry};
 use crate::yang::json::parse::JsonParser;
@@ -16,141 +19,215 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 const CAPABILITIES: &str = "ietf-notification-capabilities:subscription-capabilities";
-const BOTH: &str = "config-changes state-changes";
 
-/// A dynamic subscription, as operators see it.
+// Values of the type `notification-support`, which is a set of bits.
+const NO_DATA: &str = "";
+const CONFIG: &str = "config-changes";
+const CONFIG_AND_STATE: &str = "config-changes state-changes";
+
+/// A dynamic subscription, as `/subscriptions` shows it.
 #[derive(Clone)]
 pub(crate) struct ListedSubscription {
+    id: u32,
     pub(crate) terms: Parameters,
-    pub(crate) receiver: String,
+    receiver: String,
     pub(crate) sent: u64,
     pub(crate) excluded: u64,
     pub(crate) is_suspended: bool,
 }
 
+/// Writes the state into a tree. Each method gets its data only if its top-level node is wanted.
+pub(crate) struct StateWriter<'a> {
+    pub(crate) server: &'a Server,
+    pub(crate) wanted: &'a dyn Fn(NodeId) -> bool,
+    pub(crate) root: &'a mut Container,
+}
+
 impl ListedSubscription {
-    /// Returns a subscription to the operational datastore without further terms, if the models have RFC 8639.
+    /// Returns an active subscription that has sent nothing yet.
+    pub(crate) fn new(id: u32, terms: Parameters, receiver: String) -> Self {
+        Self { id, terms, receiver, sent: 0, excluded: 0, is_suspended: false }
+    }
+
+    /// Returns a subscription to the operational datastore without further terms, or `None` if
+    /// the models lack RFC 8639.
     #[cfg(feature = "gnmi")]
-    pub(crate) fn of_operational(schema: &Arc<Schema>, receiver: String) -> Option<Self> {
-        let all = schema.child_in_module(None, SUBSCRIPTIONS, "subscriptions").found()?;
-        let list = schema.child(Some(all), None, "subscription").found()?;
+    pub(crate) fn of_operational(schema: &Arc<Schema>, id: u32, receiver: String) -> Option<Self> {
+        let container = schema.child_in_module(None, SUBSCRIPTIONS, "subscriptions").found()?;
+        let list = schema.child(Some(container), None, "subscription").found()?;
+
         let terms =
             Parameters::empty(schema, list).with("datastore", "ietf-datastores:operational");
-        Some(Self { terms, receiver, sent: 0, excluded: 0, is_suspended: false })
+        Some(Self::new(id, terms, receiver))
+    }
+
+    /// Returns the entry for the list `subscription`.
+    fn entry(&self, schema: &Arc<Schema>, list: NodeId) -> Option<Container> {
+        let receiver = json!({
+            "name": without_keys(&self.receiver),
+            "sent-event-records": self.sent,
+            "excluded-event-records": self.excluded,
+            "state": if self.is_suspended { "suspended" } else { "active" },
+        });
+
+        let mut entry = Parameters::empty(schema, list).merged(&self.terms).with("id", self.id);
+        let receivers = entry.child("receivers")?;
+        let content = from_json(schema, receivers, &json!({ "receiver": [receiver] }))?;
+        entry.content.set(receivers, content);
+        Some(entry.content)
     }
 }
 
-/// Adds the top-level nodes that `wanted` accepts.
-pub(crate) fn add_current(
-    server: &Server,
-    wanted: &dyn Fn(NodeId) -> bool,
-    listed: impl Fn() -> Vec<(u32, ListedSubscription)>,
-    sources: impl Fn() -> StateSources,
-    root: &mut Container,
-) {
-    let schema = &server.schema;
-    let mut add = |module, name, content: &dyn Fn(NodeId) -> Option<Child>| {
-        let node = schema.child_in_module(None, module, name).found().filter(|it| wanted(*it));
-        node.zip(node.and_then(content))
-            .into_iter()
-            .for_each(|(node, child)| root.set(node, child));
-    };
-    add(SUBSCRIPTIONS, "streams", &|node| parsed(schema, node, &streams(server)?));
-    add(SUBSCRIPTIONS, "subscriptions", &|node| subscriptions(schema, node, listed()));
-    add("ietf-system-capabilities", "system-capabilities", &|node| {
-        parsed(schema, node, &capabilities(server, &sources()))
-    });
+impl StateWriter<'_> {
+    /// Adds `/streams`.
+    pub(crate) fn add_streams(&mut self, log: impl FnOnce() -> ReplayLog) {
+        let Some(node) = self.wanted_node(SUBSCRIPTIONS, "streams") else { return };
+        self.set_json(node, &streams(self.server, &log()));
+    }
+
+    /// Adds `/subscriptions`, unless there are none.
+    pub(crate) fn add_subscriptions(&mut self, listed: impl FnOnce() -> Vec<ListedSubscription>) {
+        if let Some(node) = self.wanted_node(SUBSCRIPTIONS, "subscriptions")
+            && let Some(content) = subscriptions(&self.server.schema, node, listed())
+        {
+            self.root.set(node, content);
+        }
+    }
+
+    /// Adds `/system-capabilities`.
+    pub(crate) fn add_capabilities(&mut self, sources: impl FnOnce() -> StateSources) {
+        if let Some(node) = self.wanted_node("ietf-system-capabilities", "system-capabilities") {
+            self.set_json(node, &capabilities(self.server, &sources()));
+        }
+    }
+
+    fn wanted_node(&self, module: &str, name: &str) -> Option<NodeId> {
+        let node = self.server.schema.child_in_module(None, module, name).found()?;
+        (self.wanted)(node).then_some(node)
+    }
+
+    fn set_json(&mut self, node: NodeId, value: &Value) {
+        if let Some(content) = from_json(&self.server.schema, node, value) {
+            self.root.set(node, content);
+        }
+    }
 }
 
-/// Returns `None` if deviations have removed one of the nodes.
-fn parsed(schema: &Schema, node: NodeId, value: &Value) -> Option<Child> {
-    JsonParser::new(schema, Seed::default(), ParsedContent::State)
-        .value(node, &value.to_string())
-        .ok()?
+/// Converts JSON to the data of `node`. Returns `None` if deviations have removed one of its nodes.
+fn from_json(schema: &Schema, node: NodeId, value: &Value) -> Option<Child> {
+    let parser = JsonParser::new(schema, Seed::default(), ParsedContent::State);
+    parser.value(node, &value.to_string()).ok()?
 }
 
-fn streams(server: &Server) -> Option<Value> {
-    let log = server.replay_log.get()?();
-    let entries = server.streams().0.iter().map(|it| {
-        let times =
-            [("replay-log-creation-time", Some(log.created)), ("replay-log-aged-time", log.aged)];
-        let times =
-            times.into_iter().filter_map(|(name, time)| Some((name, json!(time?.date_and_time()))));
-        Value::from_iter(times.chain([
-            ("name", json!(it.name)),
-            ("description", json!(it.description)),
+fn streams(server: &Server, log: &ReplayLog) -> Value {
+    let mut entries = Vec::new();
+    for stream in &server.streams().0 {
+        let mut members = vec![
+            ("name", json!(stream.name)),
+            ("description", json!(stream.description)),
             ("replay-support", json!([null])),
-        ]))
-    });
-    Some(json!({ "stream": Vec::from_iter(entries) }))
+            ("replay-log-creation-time", json!(log.created.date_and_time())),
+        ];
+        if let Some(aged) = log.aged {
+            members.push(("replay-log-aged-time", json!(aged.date_and_time())));
+        }
+        entries.push(Value::from_iter(members));
+    }
+
+    json!({ "stream": entries })
 }
 
 fn subscriptions(
     schema: &Arc<Schema>,
     node: NodeId,
-    all: Vec<(u32, ListedSubscription)>,
+    listed: Vec<ListedSubscription>,
 ) -> Option<Child> {
-    let (list, mut entries) = (schema.child(Some(node), None, "subscription").found()?, None);
-    for (id, it) in all {
-        let mut entry = Parameters::empty(schema, list).merged(&it.terms).with("id", id);
-        let state = if it.is_suspended { "suspended" } else { "active" };
-        let receiver = json!({ "name": without_keys(&it.receiver), "sent-event-records": it.sent, "excluded-event-records": it.excluded, "state": state });
-        let receivers = entry.child("receivers")?;
-        entry
-            .content
-            .set(receivers, parsed(schema, receivers, &json!({ "receiver": [receiver] }))?);
-        add_entry(schema, Seed::default(), list, &mut entries, entry.content).ok()?;
+    let list = schema.child(Some(node), None, "subscription").found()?;
+    let mut entries = None;
+    for subscription in listed {
+        let entry = subscription.entry(schema, list)?;
+        add_entry(schema, Seed::default(), list, &mut entries, entry).ok()?;
     }
+
     let mut content = Container::default();
     content.set(list, entries?);
     Some(Child::Container(content))
 }
 
-/// Cuts the path in the name of a receiver before its first key, because every reader sees this name.
+/// Cuts the path in the name of a receiver before its first key, because every reader sees this
+/// name.
 fn without_keys(receiver: &str) -> String {
-    match receiver.split_once(": ").map(|(client, path)| (client, path.split_once('['))) {
-        Some((client, Some((list, _)))) => format!("{client}: {list}[...]"),
-        Some(_) | None => receiver.to_owned(),
+    if let Some((client, path)) = receiver.split_once(": ")
+        && let Some((list, _)) = path.split_once('[')
+    {
+        return format!("{client}: {list}[...]");
     }
+    receiver.to_owned()
 }
 
 fn capabilities(server: &Server, sources: &StateSources) -> Value {
     let schema = &*server.schema;
-    let [period, period_of_providers] = PUSH_PERIOD_MS_MIN.map(|ms| ms / 10);
-    let of_source = |node: NodeId| {
-        let is_in = |nodes: &[NodeId]| nodes.iter().any(|it| is_inside(schema, node, *it));
-        let path = schema
-            .path_to(Some(node))
-            .into_iter()
-            .fold(InstancePath::default(), |path, it| path.child(it, Selector::None));
-        json!({ "node-selector": path_text::print(schema, &path), CAPABILITIES: {
-            "on-change-supported": if is_in(&sources.pushed) { BOTH } else { "config-changes" },
-            "minimum-update-period": if is_in(&sources.provided) { period_of_providers } else { period },
-            "supported-excluded-change-type": ["all"],
-        }})
-    };
-    let store = |name: &str, nodes: Vec<Value>| json!({ "datastore": format!("ietf-datastores:{name}"), "per-node-capabilities": nodes });
-    let without_changes = |name, periodic| {
-        store(
-            name,
-            vec![
-                json!({ "node-selector": "/", CAPABILITIES: { "on-change-supported": "", "periodic-notifications-supported": periodic } }),
-            ],
-        )
-    };
+    let mut nodes = BTreeSet::from_iter(sources.polled(schema));
+    nodes.extend(sources.pushed.iter().copied());
+
     // The first entry that matches counts, so inner nodes come first.
-    let nodes = BTreeSet::from_iter(
-        sources.sampled(schema).into_iter().chain(sources.pushed.iter().copied()),
-    );
-    let mut stores = vec![store("operational", nodes.into_iter().rev().map(of_source).collect())];
-    stores
-        .extend(server.features.candidate.then(|| without_changes("candidate", "config-changes")));
-    stores.extend(server.features.startup.then(|| without_changes("startup", "")));
-    json!({ "datastore-capabilities": stores, CAPABILITIES: {
-        "periodic-notifications-supported": BOTH,
-        "minimum-update-period": period,
-        "on-change-supported": BOTH,
-        "minimum-dampening-period": 0,
-        "supported-excluded-change-type": ["all"],
-    }})
+    let per_node = nodes.into_iter().rev().map(|node| source_capabilities(schema, sources, node));
+    let mut datastores = vec![datastore_capabilities("operational", per_node.collect())];
+    if server.features.candidate {
+        datastores.push(datastore_capabilities("candidate", vec![only_periodic(CONFIG)]));
+    }
+    if server.features.startup {
+        datastores.push(datastore_capabilities("startup", vec![only_periodic(NO_DATA)]));
+    }
+
+    json!({
+        "datastore-capabilities": datastores,
+        CAPABILITIES: {
+            "periodic-notifications-supported": CONFIG_AND_STATE,
+            "minimum-update-period": PUSH_PERIOD_MS_MIN / MS_PER_CENTISECOND,
+            "on-change-supported": CONFIG_AND_STATE,
+            "minimum-dampening-period": 0,
+            "supported-excluded-change-type": ["all"],
+        },
+    })
+}
+
+fn datastore_capabilities(name: &str, per_node: Vec<Value>) -> Value {
+    json!({
+        "datastore": format!("ietf-datastores:{name}"),
+        "per-node-capabilities": per_node,
+    })
+}
+
+/// Returns the entry of `per-node-capabilities` for a source of state at `node`.
+fn source_capabilities(schema: &Schema, sources: &StateSources, node: NodeId) -> Value {
+    let is_below = |nodes: &[NodeId]| nodes.iter().any(|outer| is_inside(schema, node, *outer));
+    let on_change = if is_below(&sources.pushed) { CONFIG_AND_STATE } else { CONFIG };
+    let period_ms =
+        if is_below(&sources.provided) { PROVIDER_PERIOD_MS_MIN } else { PUSH_PERIOD_MS_MIN };
+
+    let mut path = InstancePath::default();
+    for step in schema.path_to(Some(node)) {
+        path = path.child(step, Selector::None);
+    }
+
+    json!({
+        "node-selector": path_text::print(schema, &path),
+        CAPABILITIES: {
+            "on-change-supported": on_change,
+            "minimum-update-period": period_ms / MS_PER_CENTISECOND,
+            "supported-excluded-change-type": ["all"],
+        },
+    })
+}
+
+/// Returns the entry of `per-node-capabilities` for a datastore without on-change subscriptions.
+fn only_periodic(supported: &str) -> Value {
+    json!({
+        "node-selector": "/",
+        CAPABILITIES: {
+            "on-change-supported": NO_DATA,
+            "periodic-notifications-supported": supported,
+        },
+    })
 }

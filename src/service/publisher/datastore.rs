@@ -1,132 +1,92 @@
-//! A subscription of YANG push (RFC 8641): its dampening, its suspension and its numbers.
+//! A subscription of YANG push (RFC 8641): its dampening, its suspension and its patch ids.
 
+use super::outbox::{Outbox, StateChange};
 use super::watch::{DataWatch, Pace, SharedUpdate};
 use crate::base::limits::PUSH_UPDATE_BYTES_MAX;
-use crate::base::steps::Steps;
+use crate::base::steps::{Steps, Stopped};
 use crate::management::error::RequestError;
-use crate::push::messages::{PushEncoding, PushMessage};
+use crate::push::messages::{PushMessage, UpdateKind};
+use crate::push::operation::SubscriptionOperation;
 use crate::push::patch::{Churn, edits};
-use crate::push::refusal::{refusal, too_big};
+use crate::push::pieces::Pieces;
+use crate::push::refusal::{Reason, refusal, too_big};
 use crate::push::selection::Selection;
 use crate::push::terms::Trigger;
-use crate::runtime::clock;
 use crate::service::ClientSession;
-use crate::yang::schema::SUBSCRIPTIONS;
 use crate::yang::tree::Tree;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
 
+/// Turns the updates of a group into the notifications for one receiver.
 pub(super) struct DatastoreSubscription {
     watch: DataWatch,
     pub(super) trigger: Trigger,
     pub(super) is_suspended: bool,
+    /// The `patch-id` of the next `push-change-update`.
     patch_id: u32,
-    /// The time of the last update. A dampening period begins with it.
+    /// The time of the last `push-change-update`. A dampening period begins with it.
     sent_at: Option<Instant>,
-    held: Option<Held>,
+    held: Option<HeldChanges>,
 }
 
-/// The changes of a dampening period.
-struct Held {
+/// The changes that wait for the end of a dampening period.
+struct HeldChanges {
+    /// The data that the receiver has.
     before: Tree,
     last: Arc<SharedUpdate>,
     churn: Churn,
 }
 
-/// The next notifications of one subscription.
-pub(super) struct Outbox<'a> {
-    pub(super) session: &'a ClientSession,
-    pub(super) id: u32,
-    pub(super) encoding: PushEncoding,
-    pub(super) messages: Vec<PushMessage>,
-    /// The number of messages that are not about the subscription itself.
-    pub(super) records: u64,
-}
-
-impl Outbox<'_> {
-    pub(super) fn record(&mut self, message: PushMessage) {
-        self.messages.push(message);
-        self.records += 1;
-    }
-
-    /// Adds a notification about the state of the subscription (RFC 8639, 2.7). Some have no `reason`.
-    pub(super) fn notice(&mut self, name: &str, reason: &str) {
-        let reason = if reason.contains(':') {
-            reason.to_owned()
-        } else {
-            format!("{SUBSCRIPTIONS}:{reason}")
-        };
-        let path = format!("/{SUBSCRIPTIONS}:{name}");
-        self.messages.extend(self.encoding.notice(
-            self.session.schema(),
-            clock::event_time(),
-            &path,
-            |it| it.with("id", self.id).with("reason", reason),
-        ));
-    }
-
-    /// Returns a `push-update`, unless it is too big.
-    async fn whole(&self, update: &Arc<SharedUpdate>) -> Option<PushMessage> {
-        let encoding = self.encoding;
-        let data = update.encoded(self.session, format!("{encoding:?}"), move |schema, data, _| {
-            Ok(encoding.contents(schema, data))
-        });
-        Some(encoding.update(self.id, None, &update.data, Some(data.await.ok()?)))
-    }
-}
-
 impl DatastoreSubscription {
-    /// Begins a subscription for the operation with this module and name.
+    /// Begins a subscription, if the user may use `operation`.
     pub(super) async fn start(
-        operation: (&'static str, &'static str),
+        operation: SubscriptionOperation,
         selection: &Arc<Selection>,
         trigger: Trigger,
         out: &mut Outbox<'_>,
     ) -> Result<Self, RequestError> {
         let session = out.session;
-        let permitted = session.permit(operation, Arc::clone(selection)).await?;
-        let pace = match trigger {
-            Trigger::Periodic { period_ms, anchor } => Pace::Periodic { period_ms, anchor },
-            Trigger::OnChange { .. }
-                if selection
-                    .is_only_sampled(session.schema(), &session.service.device.sources()) =>
-            {
-                return Err(refusal(
-                    "on-change-unsupported",
-                    "the device does not announce changes of this state: subscribe with a period",
-                ));
-            }
-            Trigger::OnChange { .. } => Pace::OnChange { asks_every_ms: None },
-        };
+        let permitted = session.permit(operation.qualified_name(), Arc::clone(selection)).await?;
+        let pace = pace_of(session, selection, &trigger)?;
         let (watch, first) = session.watch(&permitted, pace).await?;
+
         match trigger {
             Trigger::Periodic { anchor, .. } => {
-                let message = out.whole(&first).await.ok_or_else(|| too_big("update-too-big"))?;
+                // With an anchor, the first update is not due yet. It still shows whether the
+                // updates are too big.
+                let Ok(message) = push_update(&first, out).await else {
+                    return Err(too_big(Reason::UpdateTooBig));
+                };
                 if anchor.is_none() {
-                    out.record(message);
+                    out.add_record(message);
                 }
             }
-            Trigger::OnChange { syncs: true, .. } => {
-                out.record(out.whole(&first).await.ok_or_else(|| too_big("sync-too-big"))?)
+            Trigger::OnChange { sync_on_start: true, .. } => {
+                let Ok(message) = push_update(&first, out).await else {
+                    return Err(too_big(Reason::SyncTooBig));
+                };
+                out.add_record(message);
             }
-            Trigger::OnChange { syncs: false, .. } => {}
+            Trigger::OnChange { sync_on_start: false, .. } => {}
         }
+
         Ok(Self { watch, trigger, is_suspended: false, patch_id: 0, sent_at: None, held: None })
     }
 
-    /// Goes on with other terms, or from a new `push-update`. After an error, it is as it was.
+    /// Continues with other terms, or from a new `push-update`. An error changes nothing.
     pub(super) async fn restart(
         &mut self,
-        operation: (&'static str, &'static str),
+        operation: SubscriptionOperation,
         selection: &Arc<Selection>,
         trigger: Trigger,
         out: &mut Outbox<'_>,
     ) -> Result<(), RequestError> {
-        let mut first = Outbox { messages: Vec::new(), records: 0, ..*out };
+        let mut first = Outbox::new(out.session, out.id, out.encoding);
         let mut new = Self::start(operation, selection, trigger, &mut first).await?;
+
         // Without a `push-update`, the receiver still needs the changes under the old terms.
-        if let (Trigger::OnChange { .. }, 0) = (&self.trigger, first.records) {
+        if matches!(self.trigger, Trigger::OnChange { .. }) && first.records == 0 {
             self.sent_at = None;
             if let Ok(update) = self.watch.renew() {
                 self.process(update, out).await;
@@ -134,9 +94,9 @@ impl DatastoreSubscription {
             self.send_held(out).await;
             new.patch_id = self.patch_id;
         }
+
         self.resume(out);
-        out.messages.append(&mut first.messages);
-        out.records += first.records;
+        out.append(first);
         *self = new;
         Ok(())
     }
@@ -144,100 +104,148 @@ impl DatastoreSubscription {
     /// Returns the end of the dampening period, unless it is over.
     fn dampened_until(&self) -> Option<Instant> {
         let Trigger::OnChange { dampening_ms, .. } = self.trigger else { return None };
-        Some(self.sent_at? + Duration::from_millis(dampening_ms)).filter(|it| *it > Instant::now())
+        let end = self.sent_at? + Duration::from_millis(dampening_ms);
+        (end > Instant::now()).then_some(end)
     }
 
     /// Waits until there is something to take. Nothing is lost if this is cancelled.
     pub(super) async fn ready(&mut self) {
-        match (&self.held, self.dampened_until()) {
-            (None, _) => self.watch.ready().await,
-            (Some(_), None) => {}
-            (Some(_), Some(end)) => tokio::select! {
+        if self.held.is_none() {
+            self.watch.ready().await;
+        } else if let Some(end) = self.dampened_until() {
+            tokio::select! {
                 () = self.watch.ready() => {}
                 () = sleep_until(end) => {}
-            },
+            }
         }
     }
 
+    /// Adds the notifications that are due to `out`.
     pub(super) async fn take(&mut self, out: &mut Outbox<'_>) {
         if self.watch.is_ready() {
-            match self.watch.take() {
-                Ok((update, skipped)) => {
-                    if skipped > 0 {
-                        self.suspend("unsupportable-volume", out);
-                    }
-                    self.process(update, out).await;
-                }
-                Err(_) => return self.suspend("insufficient-resources", out),
+            let Ok((update, skipped)) = self.watch.take() else {
+                self.suspend(Reason::InsufficientResources, out);
+                return;
+            };
+
+            // A short suspension tells a slow receiver that it has missed updates.
+            if skipped > 0 {
+                self.suspend(Reason::UnsupportableVolume, out);
             }
+            self.process(update, out).await;
         }
+
         if self.dampened_until().is_none() {
             self.send_held(out).await;
         }
     }
 
+    async fn process(&mut self, update: Arc<SharedUpdate>, out: &mut Outbox<'_>) {
+        if let Trigger::Periodic { .. } = self.trigger {
+            self.send_contents(&update, out).await;
+        } else if self.held.is_none() && self.dampened_until().is_none() {
+            self.send_changes(&update, out).await;
+        } else {
+            self.resume(out);
+            self.hold(update, out.session).await;
+        }
+    }
+
+    /// Keeps an update back until the dampening period ends.
+    async fn hold(&mut self, update: Arc<SharedUpdate>, session: &ClientSession) {
+        let last = Arc::clone(&update);
+        let mut held = match self.held.take() {
+            Some(earlier) => HeldChanges { last, ..earlier },
+            None => {
+                HeldChanges { before: update.data.before.clone(), last, churn: Churn::default() }
+            }
+        };
+
+        let schema = Arc::clone(session.schema());
+        let find_edits = move |steps: &Steps<'_>| edits(&schema, &update.data, steps);
+        held.churn.add(session.within(PUSH_UPDATE_BYTES_MAX, find_edits).await);
+        self.held = Some(held);
+    }
+
     async fn send_held(&mut self, out: &mut Outbox<'_>) {
-        if let Some(Held { before, last, churn }) = self.held.take() {
+        if let Some(HeldChanges { before, last, churn }) = self.held.take() {
             self.send_changes(&last.since(&before, &churn), out).await;
         }
     }
 
-    async fn process(&mut self, update: Arc<SharedUpdate>, out: &mut Outbox<'_>) {
-        if let Trigger::Periodic { .. } = self.trigger {
-            let Some(message) = out.whole(&update).await else {
-                return self.suspend("ietf-yang-push:update-too-big", out);
-            };
-            self.resume(out);
-            return out.record(message);
+    async fn send_contents(&mut self, update: &SharedUpdate, out: &mut Outbox<'_>) {
+        match push_update(update, out).await {
+            Ok(message) => {
+                self.resume(out);
+                out.add_record(message);
+            }
+            Err(Stopped) => self.suspend(Reason::UpdateTooBig, out),
         }
-        if self.held.is_none() && self.dampened_until().is_none() {
-            return self.send_changes(&update, out).await;
-        }
-        self.resume(out);
-        let (before, mut churn) = self.held.take().map_or_else(
-            || (update.data.before.clone(), Churn::default()),
-            |it| (it.before, it.churn),
-        );
-        let (schema, last) = (Arc::clone(out.session.schema()), Arc::clone(&update));
-        churn.add(
-            out.session
-                .within(PUSH_UPDATE_BYTES_MAX, move |steps: &Steps<'_>| {
-                    edits(&schema, &update.data, steps)
-                })
-                .await
-                .ok(),
-        );
-        self.held = Some(Held { before, last, churn });
     }
 
-    async fn send_changes(&mut self, update: &Arc<SharedUpdate>, out: &mut Outbox<'_>) {
-        let (Trigger::OnChange { excluded, .. }, encoding) = (self.trigger.clone(), out.encoding)
-        else {
-            return;
-        };
+    async fn send_changes(&mut self, update: &SharedUpdate, out: &mut Outbox<'_>) {
+        let Trigger::OnChange { excluded, .. } = self.trigger.clone() else { return };
         self.resume(out);
+
+        let encoding = out.encoding;
         let format = format!("{encoding:?}{excluded:?}");
-        let data = update
-            .encoded(out.session, format, move |schema, it, steps| {
-                encoding.changes(schema, it, &excluded, steps)
-            })
-            .await
-            .ok();
-        if data.as_ref().is_none_or(|it| !it.is_empty()) {
-            out.record(encoding.update(out.id, Some(self.patch_id), &update.data, data));
-            (self.patch_id, self.sent_at) = (self.patch_id.wrapping_add(1), Some(Instant::now()));
+        let encoded = update.encoded(out.session, format, move |schema, data, steps| {
+            encoding.changes(schema, data, &excluded, steps)
+        });
+        let edits = encoded.await.ok();
+
+        // An update without edits is not sent, so it begins no dampening period.
+        if edits.as_ref().is_some_and(Pieces::is_empty) {
+            return;
         }
+
+        let kind = UpdateKind::Changes { patch_id: self.patch_id };
+        out.add_record(encoding.update(out.id, kind, &update.data, edits));
+        self.patch_id = self.patch_id.wrapping_add(1);
+        self.sent_at = Some(Instant::now());
     }
 
-    fn suspend(&mut self, reason: &str, out: &mut Outbox<'_>) {
-        if !std::mem::replace(&mut self.is_suspended, true) {
-            out.notice("subscription-suspended", reason);
+    fn suspend(&mut self, reason: Reason, out: &mut Outbox<'_>) {
+        if !self.is_suspended {
+            self.is_suspended = true;
+            out.add_state_change(StateChange::Suspended(reason));
         }
     }
 
     fn resume(&mut self, out: &mut Outbox<'_>) {
-        if std::mem::take(&mut self.is_suspended) {
-            out.notice("subscription-resumed", "");
+        if self.is_suspended {
+            self.is_suspended = false;
+            out.add_state_change(StateChange::Resumed);
         }
     }
+}
+
+/// Returns the pace for a trigger. Fails for an on-change subscription that would stay silent.
+fn pace_of(
+    session: &ClientSession,
+    selection: &Selection,
+    trigger: &Trigger,
+) -> Result<Pace, RequestError> {
+    if let Trigger::Periodic { period_ms, anchor } = *trigger {
+        return Ok(Pace::Periodic { period_ms, anchor });
+    }
+
+    if selection.is_only_polled(session.schema(), &session.service.device.sources()) {
+        return Err(refusal(
+            Reason::OnChangeUnsupported,
+            "the device does not announce changes of this state: subscribe with a period",
+        ));
+    }
+    Ok(Pace::OnChange { asks_every_ms: None })
+}
+
+/// Returns a `push-update`. Fails if it is too big.
+async fn push_update(update: &SharedUpdate, out: &Outbox<'_>) -> Result<PushMessage, Stopped> {
+    let encoding = out.encoding;
+    let encoded = update.encoded(out.session, format!("{encoding:?}"), move |schema, data, _| {
+        Ok(encoding.contents(schema, data))
+    });
+
+    let contents = encoded.await?;
+    Ok(encoding.update(out.id, UpdateKind::Contents, &update.data, Some(contents)))
 }

@@ -1,184 +1,165 @@
 //! Gives each change of running and of pushed state to the groups that it concerns.
 
-use crate::base::limits::{PUSH_QUEUE_MAX, PUSH_QUEUE_MS, PUSH_ROOTS_MAX, SHORT_FILTER_STEPS};
+use super::inbox::{Inbox, SourceChange, Sources};
+use crate::base::limits::{PUSH_QUEUE_MAX, PUSH_ROOTS_MAX, SHORT_FILTER_STEPS};
 use crate::base::steps::{Steps, Stopped};
-use crate::base::time::Timestamp;
 use crate::management::operational::device::DeviceReport;
 use crate::management::view::View;
 use crate::nacm::configuration::nacm_node;
-use crate::push::index::{ScopeIndex, overlapping};
-use crate::push::selection::Selection;
+use crate::push::index::{ScopeIndex, ScopeKey, overlapping};
 use crate::push::touched::DefaultConditions;
-use crate::runtime::{clock, lock};
+use crate::runtime::lock;
 use crate::service::SessionService;
 use crate::yang::schema::Schema;
 use crate::yang::tree::{Container, KeyPath, Tree, diff_within};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use tokio::sync::broadcast::error::TryRecvError;
 use tokio::sync::{Notify, broadcast, oneshot};
 
+/// The user for whom the computations of the dispatcher count. They serve all users.
+const NO_USER: &str = "";
+
 /// The groups that follow changes.
 #[derive(Default)]
 pub(super) struct Dispatch {
-    of_running: Mutex<ScopeIndex<Arc<Inbox>>>,
-    of_operational: Mutex<ScopeIndex<Arc<Inbox>>>,
-    /// Each has a place, which limits their number.
-    newcomers: Mutex<Vec<(Arc<Inbox>, oneshot::Sender<()>)>>,
+    of_running: InboxIndex,
+    of_operational: InboxIndex,
+    /// Each belongs to a subscription with a place, which limits their number.
+    catch_ups: Mutex<Vec<CatchUp>>,
+    /// Wakes the dispatcher for a new item in `catch_ups`.
     arrival: Notify,
 }
 
-/// The data that announce their changes, at one time.
-#[derive(Clone)]
-pub(super) struct Sources {
-    pub(super) view: Arc<View>,
-    pub(super) pushed: Vec<DeviceReport>,
-    pub(super) replicated: Vec<DeviceReport>,
-    pub(super) conditions: Arc<DefaultConditions>,
+type InboxIndex = Mutex<ScopeIndex<Arc<Inbox>>>;
+
+/// A request to give a group the present sources, even if no change concerns it.
+struct CatchUp {
+    inbox: Arc<Inbox>,
+    done: oneshot::Sender<()>,
 }
 
-/// The changes that a group has not processed.
-pub(super) struct Inbox {
-    pub(super) selection: Arc<Selection>,
-    queue: Mutex<VecDeque<SourceChange>>,
-    arrival: Notify,
+/// Compares each version of the sources with the one before.
+struct Dispatcher<'a> {
+    service: &'a SessionService,
+    sources: Arc<Sources>,
 }
 
-pub(super) struct SourceChange {
-    pub(super) sources: Arc<Sources>,
-    pub(super) roots: Vec<KeyPath>,
-    /// New subscribers that wait for a selection from these sources.
-    pub(super) waiting: Vec<oneshot::Sender<()>>,
-    at: Timestamp,
+/// The subtrees that may have changed for the readers of each datastore.
+#[derive(Default)]
+struct ChangedRoots {
+    running: Vec<KeyPath>,
+    operational: Vec<KeyPath>,
 }
 
-impl Inbox {
-    pub(super) fn new(selection: Arc<Selection>) -> Self {
-        Self { selection, queue: Mutex::default(), arrival: Notify::new() }
-    }
-
-    fn put(
-        &self,
-        sources: &Arc<Sources>,
-        roots: Vec<KeyPath>,
-        waiting: Option<oneshot::Sender<()>>,
-    ) {
-        let mut new = SourceChange {
-            sources: Arc::clone(sources),
-            roots,
-            waiting: Vec::from_iter(waiting),
-            at: clock::now(),
-        };
-        let mut queue = lock(&self.queue);
-        if queue.len() >= PUSH_QUEUE_MAX {
-            queue.drain(..).for_each(|it| new.absorb(it));
-        }
-        queue.push_back(new);
-        self.arrival.notify_one();
-    }
-
-    /// Returns the next change, or all of them as one if the group is late. Nothing is lost if this is cancelled.
-    pub(super) async fn next(&self) -> SourceChange {
-        loop {
-            if let Some(change) = self.pop() {
-                return change;
-            }
-            self.arrival.notified().await;
-        }
-    }
-
-    fn pop(&self) -> Option<SourceChange> {
-        let mut queue = lock(&self.queue);
-        if clock::now().ms_since(queue.front()?.at) < PUSH_QUEUE_MS {
-            return queue.pop_front();
-        }
-        let mut last = queue.pop_back()?;
-        queue.drain(..).for_each(|it| last.absorb(it));
-        Some(last)
-    }
-}
-
-impl SourceChange {
-    fn absorb(&mut self, earlier: Self) {
-        self.roots.extend(earlier.roots);
-        self.waiting.extend(earlier.waiting);
-        if self.roots.len() > PUSH_ROOTS_MAX {
-            self.roots = vec![KeyPath::default()];
-        }
-    }
+/// The part of a change that concerns one group.
+struct Delivery {
+    inbox: Arc<Inbox>,
+    roots: Vec<KeyPath>,
 }
 
 impl Dispatch {
-    pub(super) fn index(&self, selection: &Selection) -> &Mutex<ScopeIndex<Arc<Inbox>>> {
-        if selection.read.has_state() { &self.of_operational } else { &self.of_running }
+    /// Begins to put the changes that overlap `scope` into `inbox`.
+    pub(super) fn register(&self, scope: ScopeKey, inbox: &Arc<Inbox>) {
+        lock(self.index_for(inbox)).insert(scope, Arc::clone(inbox));
     }
 
-    /// Returns a signal for the time at which a group has processed all changes so far.
+    /// Undoes `register`, if that was called.
+    pub(super) fn unregister(&self, scope: &ScopeKey, inbox: &Inbox) {
+        lock(self.index_for(inbox)).remove(scope);
+    }
+
+    /// Returns a signal that comes when a group has processed all changes so far.
     pub(super) fn caught_up(&self, inbox: Arc<Inbox>) -> oneshot::Receiver<()> {
-        let (sender, signal) = oneshot::channel();
-        lock(&self.newcomers).push((inbox, sender));
+        let (done, signal) = oneshot::channel();
+        lock(&self.catch_ups).push(CatchUp { inbox, done });
         self.arrival.notify_one();
         signal
     }
+
+    fn index_for(&self, inbox: &Inbox) -> &InboxIndex {
+        if inbox.selection.read.has_state() { &self.of_operational } else { &self.of_running }
+    }
+
+    fn has_groups(&self) -> bool {
+        [&self.of_running, &self.of_operational].into_iter().any(|index| !lock(index).is_empty())
+    }
 }
 
-/// Dispatches changes while there are groups. It never completes.
+/// Dispatches changes whenever there are groups. It never completes.
 pub(super) async fn run(service: &SessionService) {
-    let (dispatch, schema) = (&service.publisher.dispatch, Arc::clone(&service.server.schema));
+    // The analysis of large models takes time, so it waits for the first subscription.
+    let dispatch = &service.publisher.dispatch;
     dispatch.arrival.notified().await;
-    let conditions = Arc::new(
-        service
-            .computations
-            .prepare_access(&Arc::from(""), move || DefaultConditions::of(&schema))
-            .await,
-    );
+
+    let schema = Arc::clone(&service.server.schema);
+    let analyse = move || Arc::new(DefaultConditions::of(&schema));
+    let conditions = service.computations.prepare_access(&Arc::from(NO_USER), analyse).await;
+
     loop {
-        let (mut views, (pushed, mut pushes)) =
-            (service.agent.changes().subscribe(), service.device.pushes());
-        let view = service.agent.view();
-        let view = queued(&mut views).pop().unwrap_or(view);
-        let replicated = service.device.replicated(&view, |_| true).await.reports;
-        let mut last = Dispatcher {
-            service,
-            sources: Arc::new(Sources {
-                view,
-                pushed,
-                replicated,
-                conditions: Arc::clone(&conditions),
-            }),
-        };
-        while [&dispatch.of_running, &dispatch.of_operational].iter().any(|it| !lock(it).is_empty())
-        {
-            let newcomers = std::mem::take(&mut *lock(&dispatch.newcomers));
-            for view in queued(&mut views) {
-                last.on_view(view).await;
-            }
-            for pushed in queued(&mut pushes) {
-                last.on_push(pushed).await;
-            }
-            newcomers
-                .into_iter()
-                .for_each(|(inbox, signal)| inbox.put(&last.sources, Vec::new(), Some(signal)));
-            // After an overflow, the next item contains the lost changes.
-            tokio::select! {
-                view = views.recv() => if let Ok(view) = view { last.on_view(view).await },
-                pushed = pushes.recv() => if let Ok(pushed) = pushed { last.on_push(pushed).await },
-                () = dispatch.arrival.notified() => {}
-            }
-        }
-        drop((views, pushes, last));
+        run_until_idle(service, Arc::clone(&conditions)).await;
         dispatch.arrival.notified().await;
     }
 }
 
-fn queued<T: Clone>(receiver: &mut broadcast::Receiver<T>) -> Vec<T> {
-    let results = std::iter::repeat_with(|| receiver.try_recv()).take(PUSH_QUEUE_MAX + 1);
-    results.take_while(|it| matches!(it, Ok(_) | Err(TryRecvError::Lagged(_)))).flatten().collect()
+async fn run_until_idle(service: &SessionService, conditions: Arc<DefaultConditions>) {
+    let dispatch = &service.publisher.dispatch;
+    let mut views = service.agent.changes().subscribe();
+    let (pushed, mut pushes) = service.device.pushes();
+
+    // The receiver may hold views that are older than this one. They must not follow it.
+    let view = service.agent.view();
+    let view = queued(&mut views).pop().unwrap_or(view);
+    let replicated = service.device.replicated(&view, |_| true).await.reports;
+    let sources = Arc::new(Sources { view, pushed, replicated, conditions });
+    let mut dispatcher = Dispatcher { service, sources };
+
+    while dispatch.has_groups() {
+        // The requests are taken first and answered last, so that they see all earlier changes.
+        let catch_ups = std::mem::take(&mut *lock(&dispatch.catch_ups));
+        for view in queued(&mut views) {
+            dispatcher.on_view(view).await;
+        }
+        for pushed in queued(&mut pushes) {
+            dispatcher.on_push(pushed).await;
+        }
+        for request in catch_ups {
+            dispatcher.on_catch_up(request);
+        }
+
+        // After an overflow, the next item contains the lost changes.
+        tokio::select! {
+            view = views.recv() => {
+                if let Ok(view) = view {
+                    dispatcher.on_view(view).await;
+                }
+            }
+            pushed = pushes.recv() => {
+                if let Ok(pushed) = pushed {
+                    dispatcher.on_push(pushed).await;
+                }
+            }
+            () = dispatch.arrival.notified() => {}
+        }
+    }
+
+    // Stop receiving before the last sources are freed, which may take a while.
+    drop(views);
+    drop(pushes);
 }
 
-struct Dispatcher<'a> {
-    service: &'a SessionService,
-    sources: Arc<Sources>,
+/// Takes the items that wait in a channel.
+fn queued<T: Clone>(receiver: &mut broadcast::Receiver<T>) -> Vec<T> {
+    // The limit ends the loop even if the sender is faster.
+    let mut items = Vec::new();
+    for _ in 0..=PUSH_QUEUE_MAX {
+        match receiver.try_recv() {
+            Ok(item) => items.push(item),
+            Err(TryRecvError::Lagged(_)) => {}
+            Err(TryRecvError::Empty | TryRecvError::Closed) => break,
+        }
+    }
+    items
 }
 
 impl Dispatcher<'_> {
@@ -187,6 +168,7 @@ impl Dispatcher<'_> {
         if !Arc::ptr_eq(&new.view.copies, &self.sources.view.copies) {
             new.replicated = self.service.device.replicated(&new.view, |_| true).await.reports;
         }
+
         self.advance(new).await;
     }
 
@@ -194,88 +176,126 @@ impl Dispatcher<'_> {
         self.advance(Sources { pushed, ..Sources::clone(&self.sources) }).await;
     }
 
+    fn on_catch_up(&self, request: CatchUp) {
+        let mut change = SourceChange::new(&self.sources, Vec::new());
+        change.waiting.push(request.done);
+        request.inbox.put(change);
+    }
+
     async fn advance(&mut self, new: Sources) {
-        let (SessionService { server, computations, publisher, .. }, new) =
-            (self.service, Arc::new(new));
-        let (old, schema) =
-            (std::mem::replace(&mut self.sources, Arc::clone(&new)), Arc::clone(&server.schema));
-        let compare = move |steps| changed_roots(&schema, &old, &new, &Steps::only(steps));
+        let new = Arc::new(new);
+        let old = std::mem::replace(&mut self.sources, Arc::clone(&new));
+        let schema = Arc::clone(&self.service.server.schema);
+        let compare = move |steps| ChangedRoots::between(&schema, &old, &new, &Steps::only(steps));
+
+        // Most changes are small. Only a large one is worth the way to another thread.
         let changed = match compare(SHORT_FILTER_STEPS) {
-            Ok(roots) => roots,
+            Ok(changed) => changed,
             Err(Stopped) => {
-                computations
-                    .prepare_access(&Arc::from(""), move || compare(u64::MAX).unwrap_or_default())
-                    .await
+                let compare_all = move || compare(u64::MAX).unwrap_or_default();
+                self.service.computations.prepare_access(&Arc::from(NO_USER), compare_all).await
             }
         };
-        let mut concerned = BTreeMap::new();
-        for (index, roots) in [&publisher.dispatch.of_running, &publisher.dispatch.of_operational]
-            .into_iter()
-            .zip(changed)
-        {
-            for root in roots {
-                for (number, inbox) in overlapping(&lock(index), &root) {
-                    if root
-                        .0
-                        .last()
-                        .is_none_or(|(node, _)| inbox.selection.demand.needs(&server.schema, *node))
-                    {
-                        concerned
-                            .entry(number)
-                            .or_insert_with(|| (Arc::clone(inbox), Vec::new()))
-                            .1
-                            .push(root.clone());
-                    }
-                }
-                tokio::task::consume_budget().await;
-            }
+
+        // Each group gets all of its subtrees at once, so that one commit makes one update.
+        let dispatch = &self.service.publisher.dispatch;
+        let mut deliveries = BTreeMap::new();
+        self.route(&dispatch.of_running, changed.running, &mut deliveries).await;
+        self.route(&dispatch.of_operational, changed.operational, &mut deliveries).await;
+
+        for Delivery { inbox, roots } in deliveries.into_values() {
+            inbox.put(SourceChange::new(&self.sources, roots));
         }
-        concerned.into_values().for_each(|(inbox, roots)| inbox.put(&self.sources, roots, None));
+    }
+
+    /// Adds each subtree to the deliveries of the groups that read it, by their numbers.
+    async fn route(
+        &self,
+        index: &InboxIndex,
+        roots: Vec<KeyPath>,
+        deliveries: &mut BTreeMap<u64, Delivery>,
+    ) {
+        let schema = &self.service.server.schema;
+        for root in roots {
+            for (key, inbox) in overlapping(&lock(index), &root) {
+                // A scope can contain nodes that the selection does not read.
+                if let Some((node, _)) = root.0.last()
+                    && !inbox.selection.demand.needs(schema, *node)
+                {
+                    continue;
+                }
+
+                let empty = || Delivery { inbox: Arc::clone(inbox), roots: Vec::new() };
+                deliveries.entry(key.number).or_insert_with(empty).roots.push(root.clone());
+            }
+            tokio::task::consume_budget().await;
+        }
     }
 }
 
-/// Returns the subtrees that may have changed for a reader of running, and for one of operational.
-fn changed_roots(
-    schema: &Schema,
-    old: &Sources,
-    new: &Sources,
+impl ChangedRoots {
+    fn between(
+        schema: &Schema,
+        old: &Sources,
+        new: &Sources,
+        steps: &Steps<'_>,
+    ) -> Result<Self, Stopped> {
+        let mut running = changed_in(&old.view.running.root, &new.view.running.root, steps)?;
+
+        // Other access rules can show or hide any data.
+        let rules = nacm_node(schema);
+        let is_in_rules = |root: &KeyPath| root.0.first().map(|(node, _)| *node) == rules;
+        if old.view.has_access_control != new.view.has_access_control
+            || running.iter().any(is_in_rules)
+        {
+            running = vec![KeyPath::default()];
+        }
+
+        let mut roots = running.clone();
+        roots.extend(changed_in_reports(&old.pushed, &new.pushed, steps)?);
+        roots.extend(changed_in_reports(&old.replicated, &new.replicated, steps)?);
+
+        // Operational also has the defaults in use, which a change can alter elsewhere.
+        let mut operational: Vec<_> =
+            roots.into_iter().map(|root| new.conditions.widened(root)).collect();
+        operational.dedup();
+        Ok(Self { running, operational })
+    }
+}
+
+/// Returns the subtrees in which two roots differ.
+fn changed_in(
+    old: &Container,
+    new: &Container,
     steps: &Steps<'_>,
-) -> Result<[Vec<KeyPath>; 2], Stopped> {
-    let mut of_running = between([&old.view.running.root, &new.view.running.root], steps)?;
-    let rules = nacm_node(schema);
-    if old.view.has_access_control != new.view.has_access_control
-        || of_running.iter().any(|it| it.0.first().map(|it| it.0) == rules)
-    {
-        of_running = vec![KeyPath::default()];
-    }
-    let all = [
-        of_running.clone(),
-        between_reports([&old.pushed, &new.pushed], steps)?,
-        between_reports([&old.replicated, &new.replicated], steps)?,
-    ];
-    let mut all = Vec::from_iter(all.into_iter().flatten().map(|it| new.conditions.widened(it)));
-    all.dedup();
-    Ok([of_running, all])
-}
-
-fn between(sides: [&Container; 2], steps: &Steps<'_>) -> Result<Vec<KeyPath>, Stopped> {
-    let [old, new] = sides.map(|root| Tree { root: root.clone(), ..Tree::default() });
-    diff_within(&old, &new, steps).map(|it| it.roots(PUSH_ROOTS_MAX))
+) -> Result<Vec<KeyPath>, Stopped> {
+    let old = Tree { root: old.clone(), ..Tree::default() };
+    let new = Tree { root: new.clone(), ..Tree::default() };
+    Ok(diff_within(&old, &new, steps)?.roots(PUSH_ROOTS_MAX))
 }
 
 /// Returns at least the subtrees in which old and new state differ.
-pub(super) fn between_reports(
-    sides @ [old, new]: [&[DeviceReport]; 2],
+pub(super) fn changed_in_reports(
+    old_reports: &[DeviceReport],
+    new_reports: &[DeviceReport],
     steps: &Steps<'_>,
 ) -> Result<Vec<KeyPath>, Stopped> {
-    let (mut roots, nothing) = (Vec::new(), DeviceReport::default());
-    for at in 0..old.len().max(new.len()) {
-        let [old, new] = sides.map(|it| it.get(at).unwrap_or(&nothing));
-        roots.extend(between([&old.root, &new.root], steps)?);
-        roots.extend((old.nodes != new.nodes).then(KeyPath::default));
+    let empty = DeviceReport::default();
+    let mut roots = Vec::new();
+    for index in 0..old_reports.len().max(new_reports.len()) {
+        let old = old_reports.get(index).unwrap_or(&empty);
+        let new = new_reports.get(index).unwrap_or(&empty);
+        roots.extend(changed_in(&old.root, &new.root, steps)?);
+
+        // The trees do not show where other nodes or marks have an effect, so all data count.
+        if old.nodes != new.nodes {
+            roots.push(KeyPath::default());
+        }
         if !old.marks.ptr_eq(&new.marks) {
             steps.take_count(new.marks.len())?;
-            roots.extend((old.marks != new.marks).then(KeyPath::default));
+            if old.marks != new.marks {
+                roots.push(KeyPath::default());
+            }
         }
     }
     Ok(roots)

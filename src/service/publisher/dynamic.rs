@@ -1,6 +1,7 @@
 //! The dynamic subscriptions of one session, and their operations (RFC 8639, 2.4).
 
-use super::datastore::{DatastoreSubscription, Outbox};
+use super::datastore::DatastoreSubscription;
+use super::outbox::{Outbox, StateChange};
 use super::places::{Place, PlaceEnd};
 use super::ready_ones;
 use crate::base::limits::SESSION_SUBSCRIPTIONS_MAX;
@@ -9,44 +10,57 @@ use crate::management::error::RequestError;
 use crate::management::input::invalid_value;
 use crate::management::notification::Subscribe;
 use crate::push::messages::{PushEncoding, PushMessage};
-use crate::push::refusal::{no_such_subscription, of_operation, refusal};
+use crate::push::operation::SubscriptionOperation::{
+    self, Delete, Establish, Kill, Modify, Resync,
+};
+use crate::push::parameters::Parameters;
+use crate::push::refusal::{Reason, no_such_subscription, of_operation, refusal};
 use crate::push::state::ListedSubscription;
-use crate::push::terms::{Parameters, Target, Terms, Trigger, operation_of};
+use crate::push::terms::{Target, Terms, Trigger};
 use crate::runtime::clock;
 use crate::service::ClientSession;
 use crate::service::revocation::StreamPermit;
 use crate::service::subscription::{Notice, Subscription, SubscriptionFailed};
-use crate::yang::schema::{SUBSCRIPTIONS, Schema};
+use crate::yang::schema::Schema;
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// The module and the name of an operation.
-type OperationName = (&'static str, &'static str);
-
-/// The operation that begins a subscription.
-pub(crate) const ESTABLISH: OperationName = (SUBSCRIPTIONS, "establish-subscription");
+// The paths of notifications about a subscription.
+const EVENTS_MISSING: &str = "/quorate-notifications:events-missing";
+const REPLAY_COMPLETED: &str = "/ietf-subscribed-notifications:replay-completed";
+const MODIFIED: &str = "/ietf-subscribed-notifications:subscription-modified";
 
 /// The subscriptions of a session. They end when this is dropped.
 pub(crate) struct DynamicSubscriptions<'a> {
     session: &'a ClientSession,
     /// The encodings of the transport. The first one is the default.
     encodings: Vec<PushEncoding>,
-    /// The place of the notifications, if the transport is RESTCONF.
+    /// The URI at which the client gets the notifications, if the transport is RESTCONF.
     uri: Option<String>,
-    all: BTreeMap<u32, Box<Dynamic<'a>>>,
+    by_id: BTreeMap<u32, Box<DynamicSubscription<'a>>>,
 }
 
-struct Dynamic<'a> {
+struct DynamicSubscription<'a> {
     place: Place,
     permit: StreamPermit,
     terms: Terms,
+    /// Invariant: it is of the same kind as the target in `terms`.
     source: Source<'a>,
 }
 
 enum Source<'a> {
     Stream(Box<Subscription<'a>>),
     Data(Box<DatastoreSubscription>),
+}
+
+/// The state of a subscription after its notifications were taken.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Progress {
+    Continues,
+    /// The stop time has come. The receiver expects this end, and gets no notification.
+    Completed,
+    Terminated(Reason),
 }
 
 /// The result of an operation.
@@ -57,48 +71,56 @@ pub(crate) struct Operated {
 }
 
 /// Returns the operation of a call, if `DynamicSubscriptions` carries it out.
-pub(crate) fn own_operation(schema: &Schema, call: &Call) -> Option<OperationName> {
-    operation_of(schema, call).filter(|it| it.1 != "kill-subscription")
+pub(crate) fn own_operation(schema: &Schema, call: &Call) -> Option<SubscriptionOperation> {
+    // A kill reaches the subscriptions of all sessions, so it belongs to the publisher.
+    SubscriptionOperation::of(schema, call).filter(|operation| *operation != Kill)
 }
 
 impl<'a> DynamicSubscriptions<'a> {
-    /// Returns no subscriptions yet.
+    /// Returns an empty set of subscriptions.
     pub(crate) fn new(
         session: &'a ClientSession,
         encodings: Vec<PushEncoding>,
         uri: Option<String>,
     ) -> Self {
-        Self { session, encodings, uri, all: BTreeMap::new() }
+        Self { session, encodings, uri, by_id: BTreeMap::new() }
     }
 
     /// Returns the lowest id, if there are any subscriptions.
     pub(crate) fn first(&self) -> Option<u32> {
-        self.all.keys().next().copied()
+        self.by_id.keys().next().copied()
     }
 
-    /// Carries out an operation. After an error, all subscriptions are as they were.
+    /// Carries out an operation from `own_operation`. An error changes no subscription.
     pub(crate) async fn operate(
         &mut self,
-        operation @ (module, name): OperationName,
+        operation: SubscriptionOperation,
         call: &Call,
     ) -> Result<Operated, RequestError> {
         let session = self.session;
-        session.authorize(&session.service.agent.view(), module, name).await?;
-        let result = async {
-            let (input, output) = (
-                Parameters::of(session.schema(), call)?,
-                Parameters::empty(session.schema(), call.operation),
-            );
-            if operation == ESTABLISH {
-                return Box::pin(self.establish(input, output)).await;
-            }
-            Ok(Operated { output, messages: Box::pin(self.change(operation, &input)).await? })
-        };
+        let name = operation.name();
+        session.authorize(&session.service.agent.view(), operation.module(), name).await?;
 
         let record = session.record(name);
-        let result = result.await.map_err(|error| of_operation(name, error));
+        let result = self.execute(operation, call).await;
+        let result = result.map_err(|error| of_operation(operation, error));
         record.finish(&result);
         result
+    }
+
+    async fn execute(
+        &mut self,
+        operation: SubscriptionOperation,
+        call: &Call,
+    ) -> Result<Operated, RequestError> {
+        let input = Parameters::of(self.session.schema(), call)?;
+        let output = Parameters::empty(self.session.schema(), call.operation);
+        if operation == Establish {
+            return Box::pin(self.establish(input, output)).await;
+        }
+
+        let messages = Box::pin(self.change(operation, &input)).await?;
+        Ok(Operated { output, messages })
     }
 
     async fn establish(
@@ -106,233 +128,206 @@ impl<'a> DynamicSubscriptions<'a> {
         input: Parameters,
         mut output: Parameters,
     ) -> Result<Operated, RequestError> {
-        let session = self.session;
-        if self.all.len() >= SESSION_SUBSCRIPTIONS_MAX {
-            return Err(refusal(
-                "insufficient-resources",
-                format!("a session has at most {SESSION_SUBSCRIPTIONS_MAX} subscriptions"),
-            ));
+        if self.by_id.len() >= SESSION_SUBSCRIPTIONS_MAX {
+            let message =
+                format!("a session has at most {SESSION_SUBSCRIPTIONS_MAX} subscriptions");
+            return Err(refusal(Reason::InsufficientResources, message));
         }
-        let terms =
-            Terms::parse(&session.service.server, input, &self.encodings, clock::event_time())?;
+
+        let session = self.session;
+        let now = clock::event_time();
+        let terms = Terms::parse(&session.service.server, input, &self.encodings, now)?;
         let place = session.subscription_place()?;
-        let mut out = Outbox {
-            session,
-            id: place.id,
-            encoding: terms.encoding,
-            messages: Vec::new(),
-            records: 0,
-        };
-        let source = match &terms.target {
-            Target::Data(selection, trigger) => Source::Data(
-                DatastoreSubscription::start(ESTABLISH, selection, trigger.clone(), &mut out)
-                    .await?
-                    .into(),
-            ),
-            Target::Stream(request) => {
-                let events = session
-                    .subscribe_by(
-                        ESTABLISH,
-                        Subscribe { filter: None, ..Subscribe::clone(request) },
-                    )
-                    .await;
-                // An unknown stream has a path into the operation of RFC 5277.
-                let mut events = events.map_err(|error| RequestError { path: None, ..error })?;
-                events.modify(request);
-                if let Some(time) = events.revised_start() {
-                    output = output.with("replay-start-time-revision", time.date_and_time());
-                }
-                Source::Stream(events.into())
-            }
-        };
-        let receiver = session.id().map_or_else(
-            || format!("{} over RESTCONF", session.user),
-            |id| format!("{} in session {}", session.user, id.0),
-        );
-        place.list(|it| {
-            *it = Some(ListedSubscription {
-                terms: terms.input.clone(),
-                receiver,
-                sent: 0,
-                excluded: 0,
-                is_suspended: false,
-            })
-        });
-        place.relies_on_announcements(terms.on_change());
-        let output =
-            self.uri.iter().fold(output.with("id", place.id), |it, uri| it.with("uri", uri));
-        let permit = session.stream_permit(ESTABLISH);
-        let own =
-            self.all.entry(place.id).or_insert(Box::new(Dynamic { place, permit, terms, source }));
+        let id = place.id;
+
+        let mut out = Outbox::new(session, id, terms.encoding);
+        let mut source = Source::start(&terms.target, &mut out).await?;
+        if let Source::Stream(events) = &mut source
+            && let Some(time) = events.revised_start()
+        {
+            output = output.with("replay-start-time-revision", time.date_and_time());
+        }
+        output = output.with("id", id);
+        if let Some(uri) = &self.uri {
+            output = output.with("uri", uri);
+        }
+
+        place.list(ListedSubscription::new(id, terms.input.clone(), receiver_name(session)));
+        place.set_on_change_selection(terms.on_change_selection());
+        let permit = session.stream_permit(Establish.qualified_name());
+        let subscription = Box::new(DynamicSubscription { place, permit, terms, source });
+
         // RESTCONF sends nothing before its GET.
-        Ok(Operated {
-            output,
-            messages: if self.uri.is_some() { Vec::new() } else { own.counted(out) },
-        })
+        let messages = if self.uri.is_some() { Vec::new() } else { subscription.count_sent(out) };
+        self.by_id.insert(id, subscription);
+        Ok(Operated { output, messages })
     }
 
+    /// Carries out an operation on an existing subscription.
     async fn change(
         &mut self,
-        operation @ (_, name): OperationName,
+        operation: SubscriptionOperation,
         input: &Parameters,
     ) -> Result<Vec<PushMessage>, RequestError> {
-        let (session, id) = (self.session, input.id()?);
-        let own = self
-            .all
-            .get_mut(&id)
-            .filter(|it| !it.place.end.initialized())
-            .ok_or_else(|| no_such_subscription(name))?;
-        let mut out = own.outbox(session);
-        match (name, own.terms.target.clone()) {
-            ("delete-subscription", _) => {
-                self.all.remove(&id);
+        let session = self.session;
+        let id = input.id()?;
+        let subscription = match self.by_id.get_mut(&id) {
+            Some(subscription) if !subscription.has_ended() => subscription,
+            _ => return Err(no_such_subscription(Some(operation))),
+        };
+
+        let mut out = subscription.outbox(session);
+        match operation {
+            Delete => {
+                self.by_id.remove(&id);
                 return Ok(Vec::new());
             }
-            ("modify-subscription", _) => {
-                let (input, now) = (own.terms.input.clone().merged(input), clock::event_time());
+            Modify => {
+                // Parameters that the request leaves out keep their values.
+                let input = subscription.terms.input.clone().merged(input);
+                let now = clock::event_time();
                 let terms = Terms::parse(&session.service.server, input, &self.encodings, now)?;
+
+                // With RESTCONF, the reply is not part of the stream of notifications. So the
+                // stream needs a mark at which the new terms begin (RFC 8650).
                 if let Some(uri) = &self.uri {
-                    let fill =
-                        |it: Parameters| it.merged(&terms.input).with("id", id).with("uri", uri);
-                    out.messages.extend(terms.encoding.notice(
-                        session.schema(),
-                        now,
-                        &format!("/{SUBSCRIPTIONS}:subscription-modified"),
-                        fill,
-                    ));
+                    let notice = terms.encoding.notice(session.schema(), now, MODIFIED, |notice| {
+                        notice.merged(&terms.input).with("id", id).with("uri", uri)
+                    });
+                    out.messages.extend(notice);
                 }
-                own.modify(operation, terms, &mut out).await?;
+                subscription.modify(terms, &mut out).await?;
             }
-            (_, Target::Data(selection, Trigger::OnChange { dampening_ms, excluded, .. })) => {
-                let trigger = Trigger::OnChange { dampening_ms, excluded, syncs: true };
-                if let Source::Data(data) = &mut own.source {
-                    data.restart(operation, &selection, trigger, &mut out).await?;
-                }
-            }
-            _ => return Err(no_such_subscription(name)),
+            Resync => subscription.resync(&mut out).await?,
+            Establish | Kill => unreachable!("{operation:?} is carried out elsewhere"),
         }
-        Ok(own.counted(out))
+        Ok(subscription.count_sent(out))
     }
 
     /// Returns the first notifications for the GET of RESTCONF.
     #[cfg(feature = "http")]
     pub(crate) async fn activate(&mut self) -> Result<Vec<PushMessage>, RequestError> {
-        let own = self
-            .all
-            .values_mut()
-            .next()
-            .filter(|it| !it.place.end.initialized())
-            .ok_or_else(|| no_such_subscription(""))?;
-        let mut out = own.outbox(self.session);
-        if let Target::Data(
-            selection,
-            trigger @ (Trigger::Periodic { .. } | Trigger::OnChange { syncs: true, .. }),
-        ) = &own.terms.target
+        let subscription = match self.by_id.values_mut().next() {
+            Some(subscription) if !subscription.has_ended() => subscription,
+            _ => return Err(no_such_subscription(None)),
+        };
+
+        // A subscription that begins with a `push-update` starts again, with the present data.
+        let mut out = subscription.outbox(self.session);
+        if let Target::Data { trigger, .. } = &subscription.terms.target
+            && !matches!(trigger, Trigger::OnChange { sync_on_start: false, .. })
         {
-            own.source = Source::Data(
-                DatastoreSubscription::start(ESTABLISH, selection, trigger.clone(), &mut out)
-                    .await?
-                    .into(),
-            );
+            subscription.source = Source::start(&subscription.terms.target, &mut out).await?;
         }
-        Ok(own.counted(out))
+        Ok(subscription.count_sent(out))
     }
 
-    /// Waits until some subscriptions have something to take, and returns their ids. Nothing is lost if this is cancelled.
+    /// Waits until some subscriptions have something to take, and returns their ids. Nothing is
+    /// lost if this is cancelled.
     pub(crate) async fn ready(&mut self) -> Vec<u32> {
-        let mut all = Vec::with_capacity(self.all.len());
-        for (id, it) in &mut self.all {
-            all.push((*id, it.ready()));
+        let mut waits = Vec::with_capacity(self.by_id.len());
+        for (id, subscription) in &mut self.by_id {
+            waits.push((*id, subscription.ready()));
         }
-        ready_ones(all.into_iter()).await
+        ready_ones(waits.into_iter()).await
     }
 
     /// Returns the next notifications of a subscription. It may have ended with them.
     pub(crate) async fn take(&mut self, id: u32) -> Vec<PushMessage> {
-        let Some(own) = self.all.get_mut(&id) else { return Vec::new() };
-        let mut out = own.outbox(self.session);
-        let mut taken = own.take(&mut out).await;
-        if !self.session.may_go_on(&own.permit).await {
-            out = own.outbox(self.session);
-            taken = Err("no-such-subscription");
+        let Some(subscription) = self.by_id.get_mut(&id) else { return Vec::new() };
+        let mut out = subscription.outbox(self.session);
+        let mut progress = subscription.take(&mut out).await;
+
+        // This check comes last, so that the user gets nothing that is newer than the loss of
+        // the right.
+        if !self.session.may_go_on(&subscription.permit).await {
+            out = subscription.outbox(self.session);
+            progress = Progress::Terminated(Reason::NoSuchSubscription);
+        }
+        if let Progress::Terminated(reason) = progress {
+            out.add_state_change(StateChange::Terminated(reason));
         }
 
-        let goes_on = taken.unwrap_or_else(|reason| {
-            out.notice("subscription-terminated", reason);
-            false
-        });
-        let messages = own.counted(out);
-        if !goes_on {
-            self.all.remove(&id);
+        let messages = subscription.count_sent(out);
+        if progress != Progress::Continues {
+            self.by_id.remove(&id);
         }
         messages
     }
 }
 
-impl<'a> Dynamic<'a> {
-    fn outbox(&self, session: &'a ClientSession) -> Outbox<'a> {
-        Outbox {
-            session,
-            id: self.place.id,
-            encoding: self.terms.encoding,
-            messages: Vec::new(),
-            records: 0,
-        }
+impl<'a> DynamicSubscription<'a> {
+    /// Returns whether it was ended from outside. It stays until the receiver is told so.
+    fn has_ended(&self) -> bool {
+        self.place.end.initialized()
     }
 
-    fn counted(&self, out: Outbox<'_>) -> Vec<PushMessage> {
-        self.place.list(|listed| {
-            let Some(listed) = listed else { return };
+    fn outbox(&self, session: &'a ClientSession) -> Outbox<'a> {
+        Outbox::new(session, self.place.id, self.terms.encoding)
+    }
+
+    /// Brings the entry in `/subscriptions` up to date, and returns the messages to send.
+    fn count_sent(&self, out: Outbox<'_>) -> Vec<PushMessage> {
+        self.place.update_listing(|listed| {
             listed.sent += out.records;
             match &self.source {
-                Source::Stream(it) => listed.excluded = it.excluded,
-                Source::Data(it) => listed.is_suspended = it.is_suspended,
+                Source::Stream(events) => listed.excluded = events.excluded,
+                Source::Data(data) => listed.is_suspended = data.is_suspended,
             }
         });
         out.messages
     }
 
-    async fn modify(
-        &mut self,
-        operation: OperationName,
-        terms: Terms,
-        out: &mut Outbox<'_>,
-    ) -> Result<(), RequestError> {
-        match (&mut self.source, &self.terms.target, &terms.target) {
-            (Source::Stream(events), _, Target::Stream(request)) => events.modify(request),
-            (
-                Source::Data(own),
-                Target::Data(old, Trigger::OnChange { .. }),
-                Target::Data(new, trigger @ Trigger::OnChange { .. }),
-            ) if old.name == new.name => {
-                own.trigger = trigger.clone();
-            }
-            (Source::Data(own), _, Target::Data(selection, trigger)) => {
-                own.restart(operation, selection, trigger.clone(), out).await?
+    async fn modify(&mut self, terms: Terms, out: &mut Outbox<'_>) -> Result<(), RequestError> {
+        match (&mut self.source, &terms.target) {
+            (Source::Stream(events), Target::Stream(request)) => events.modify(request),
+            (Source::Data(data), Target::Data { selection, trigger }) => {
+                if follow_same_changes(&self.terms, &terms) {
+                    // The receiver has these data, so it needs no new `push-update`.
+                    data.trigger = trigger.clone();
+                } else {
+                    data.restart(Modify, selection, trigger.clone(), out).await?;
+                }
             }
             _ => {
-                return Err(invalid_value(
-                    "a subscription cannot change between a stream and a datastore",
-                ));
+                let message = "a subscription cannot change between a stream and a datastore";
+                return Err(invalid_value(message));
             }
         }
-        self.place.list(|listed| listed.iter_mut().for_each(|it| it.terms = terms.input.clone()));
-        self.place.relies_on_announcements(terms.on_change());
+
+        self.place.update_listing(|listed| listed.terms = terms.input.clone());
+        self.place.set_on_change_selection(terms.on_change_selection());
         self.terms = terms;
         Ok(())
+    }
+
+    /// Sends all selected data again (RFC 8641, 4.4.4).
+    async fn resync(&mut self, out: &mut Outbox<'_>) -> Result<(), RequestError> {
+        if let Source::Data(data) = &mut self.source
+            && let Target::Data { selection, trigger } = &self.terms.target
+            && let Trigger::OnChange { dampening_ms, excluded, .. } = trigger.clone()
+        {
+            let trigger = Trigger::OnChange { dampening_ms, excluded, sync_on_start: true };
+            return data.restart(Resync, selection, trigger, out).await;
+        }
+
+        Err(no_such_subscription(Some(Resync)))
     }
 
     async fn ready(&mut self) {
         let source = async {
             match (&mut self.source, self.terms.stop) {
-                (Source::Stream(it), _) => it.ready().await,
-                (Source::Data(it), None) => it.ready().await,
-                (Source::Data(it), Some(stop)) => {
+                // A subscription to a stream watches its stop time itself.
+                (Source::Stream(events), _) => events.ready().await,
+                (Source::Data(data), None) => data.ready().await,
+                (Source::Data(data), Some(stop)) => {
                     let left = Duration::from_micros(stop.0.saturating_sub(clock::event_time().0));
-                    tokio::time::timeout(left, it.ready()).await.unwrap_or_default();
+                    // After a timeout, `take` completes the subscription.
+                    tokio::time::timeout(left, data.ready()).await.ok();
                 }
             }
         };
+
         tokio::select! {
             biased;
             () = source => {}
@@ -341,53 +336,103 @@ impl<'a> Dynamic<'a> {
         }
     }
 
-    /// Returns false after the stop time. An error is the reason for an unexpected end.
-    async fn take(&mut self, out: &mut Outbox<'_>) -> Result<bool, &'static str> {
-        match (self.place.end.get(), &mut self.source) {
-            (Some(PlaceEnd::Killed), _) => Err("no-such-subscription"),
-            (Some(PlaceEnd::Unchanging), _) => Err("ietf-yang-push:unchanging-selection"),
-            (Some(PlaceEnd::CutOff), Source::Stream(_)) => Err("stream-unavailable"),
-            (Some(PlaceEnd::CutOff), Source::Data(_)) => Err("ietf-yang-push:datastore-not-subscribable"),
-            (None, Source::Data(_)) if self.terms.stop.is_some_and(|it| it <= clock::event_time()) => Ok(false),
-            (None, Source::Data(it)) => {
-                it.take(out).await;
-                Ok(true)
-            }
-            (None, Source::Stream(it)) => Box::pin(take_events(it, out)).await.map_err(|reason| {
-                tracing::warn!(subscription = out.id, user = &*out.session.user, %reason, "ended a subscription");
-                "stream-unavailable"
-            }),
+    /// Adds the notifications that are due to `out`.
+    async fn take(&mut self, out: &mut Outbox<'_>) -> Progress {
+        if let Some(end) = self.place.end.get() {
+            return Progress::Terminated(self.source.reason_for(*end));
         }
+
+        match &mut self.source {
+            Source::Data(data) => {
+                if self.terms.stop.is_some_and(|stop| stop <= clock::event_time()) {
+                    return Progress::Completed;
+                }
+
+                data.take(out).await;
+                Progress::Continues
+            }
+            Source::Stream(events) => {
+                let taken = Box::pin(take_events(events, out)).await;
+                taken.unwrap_or_else(|reason| {
+                    let user = &*out.session.user;
+                    tracing::warn!(subscription = out.id, user, %reason, "ended a subscription");
+                    Progress::Terminated(Reason::StreamUnavailable)
+                })
+            }
+        }
+    }
+}
+
+impl<'a> Source<'a> {
+    /// Subscribes to a target, and adds its first update to `out`.
+    async fn start(target: &Target, out: &mut Outbox<'a>) -> Result<Self, RequestError> {
+        match target {
+            Target::Data { selection, trigger } => {
+                let data = DatastoreSubscription::start(Establish, selection, trigger.clone(), out)
+                    .await?;
+                Ok(Self::Data(Box::new(data)))
+            }
+            Target::Stream(request) => {
+                let session = out.session;
+                let unfiltered = Subscribe { filter: None, ..Subscribe::clone(request) };
+                let events = session.subscribe_by(Establish.qualified_name(), unfiltered).await;
+
+                // The error for an unknown stream has a path into the operation of RFC 5277.
+                let mut events = events.map_err(|error| RequestError { path: None, ..error })?;
+                events.modify(request);
+                Ok(Self::Stream(Box::new(events)))
+            }
+        }
+    }
+
+    fn reason_for(&self, end: PlaceEnd) -> Reason {
+        match (end, self) {
+            (PlaceEnd::Killed, _) => Reason::NoSuchSubscription,
+            (PlaceEnd::Unchanging, _) => Reason::UnchangingSelection,
+            (PlaceEnd::CutOff, Self::Stream(_)) => Reason::StreamUnavailable,
+            (PlaceEnd::CutOff, Self::Data(_)) => Reason::DatastoreNotSubscribable,
+        }
+    }
+}
+
+/// Returns the name of the receiver in `/subscriptions`.
+fn receiver_name(session: &ClientSession) -> String {
+    match session.id() {
+        Some(id) => format!("{} in session {}", session.user, id.0),
+        None => format!("{} over RESTCONF", session.user),
+    }
+}
+
+/// Returns whether both terms are on-change, and select the same data.
+fn follow_same_changes(old: &Terms, new: &Terms) -> bool {
+    match (old.on_change_selection(), new.on_change_selection()) {
+        (Some(old), Some(new)) => old.name == new.name,
+        _ => false,
     }
 }
 
 async fn take_events(
     events: &mut Subscription<'_>,
     out: &mut Outbox<'_>,
-) -> Result<bool, SubscriptionFailed> {
+) -> Result<Progress, SubscriptionFailed> {
     for notice in events.take().await? {
-        let (time, path) = match notice {
+        match notice {
             Notice::Event(event) => {
+                // `encoded` takes a function pointer, which cannot capture the encoding.
                 let message = match out.encoding {
-                    PushEncoding::Xml => events.encoded(event, "push-xml", |schema, it| {
-                        PushEncoding::Xml.event(schema, it.time, it.tree.root.clone())
+                    PushEncoding::Xml => events.encoded(event, "push-xml", |schema, event| {
+                        PushEncoding::Xml.event(schema, event.time, event.tree.root.clone())
                     }),
-                    PushEncoding::Json => events.encoded(event, "push-json", |schema, it| {
-                        PushEncoding::Json.event(schema, it.time, it.tree.root.clone())
+                    PushEncoding::Json => events.encoded(event, "push-json", |schema, event| {
+                        PushEncoding::Json.event(schema, event.time, event.tree.root.clone())
                     }),
                 };
-                out.record(PushMessage(Bytes::from_owner(message.await?).into()));
-                continue;
+                out.add_record(PushMessage(Bytes::from_owner(message.await?).into()));
             }
-            Notice::Missing(time) => (time, "/quorate-notifications:events-missing"),
-            Notice::ReplayComplete(time) => {
-                (time, "/ietf-subscribed-notifications:replay-completed")
-            }
-            Notice::Complete(_) => return Ok(false),
-        };
-        out.messages.extend(
-            out.encoding.notice(out.session.schema(), time, path, |it| it.with("id", out.id)),
-        );
+            Notice::Missing(time) => out.add_notice(time, EVENTS_MISSING),
+            Notice::ReplayComplete(time) => out.add_notice(time, REPLAY_COMPLETED),
+            Notice::Complete(_) => return Ok(Progress::Completed),
+        }
     }
-    Ok(true)
+    Ok(Progress::Continues)
 }

@@ -18,10 +18,14 @@ pub(super) struct ReaderMemory {
     /// One permit for each byte of a long update that is kept.
     pub(super) budget: Arc<Semaphore>,
     /// Samples that are being sent.
-    samples: Mutex<BTreeMap<UserAndSelection, Weak<DataUpdate>>>,
+    samples: Mutex<BTreeMap<SampleKey, Weak<DataUpdate>>>,
 }
 
-type UserAndSelection = (Arc<str>, String);
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct SampleKey {
+    user: Arc<str>,
+    selection: String,
+}
 
 /// A piece that counts in the budget until its last reader has sent it.
 struct CountedPiece {
@@ -44,19 +48,20 @@ impl ReaderMemory {
     }
 
     /// Returns an earlier sample that is still being sent. If there is none, remembers this one.
-    fn earlier(&self, key: UserAndSelection, sample: &Arc<DataUpdate>) -> Option<Arc<DataUpdate>> {
+    fn earlier(&self, key: SampleKey, sample: &Arc<DataUpdate>) -> Option<Arc<DataUpdate>> {
         let mut samples = lock(&self.samples);
-        let earlier = samples.get(&key).and_then(Weak::upgrade);
-        if earlier.is_none() {
-            samples.retain(|_, sample| sample.strong_count() > 0);
-            samples.insert(key, Arc::downgrade(sample));
+        if let Some(earlier) = samples.get(&key).and_then(Weak::upgrade) {
+            return Some(earlier);
         }
-        earlier
+
+        samples.retain(|_, sample| sample.strong_count() > 0);
+        samples.insert(key, Arc::downgrade(sample));
+        None
     }
 }
 
 /// Returns the piece, if its update is still short or the budget has room for it.
-pub(super) fn kept(
+pub(super) fn try_keep(
     bytes: Vec<u8>,
     total_bytes: usize,
     budget: Option<&Arc<Semaphore>>,
@@ -65,8 +70,8 @@ pub(super) fn kept(
         return Some(bytes.into());
     }
 
-    let permit =
-        Arc::clone(budget?).try_acquire_many_owned(bytes.capacity().try_into().ok()?).ok()?;
+    let needed = u32::try_from(bytes.capacity()).ok()?;
+    let permit = Arc::clone(budget?).try_acquire_many_owned(needed).ok()?;
     Some(Bytes::from_owner(CountedPiece { bytes, _permit: permit }))
 }
 
@@ -79,15 +84,21 @@ impl ClientSession {
                 PiecesPart::Unprinted(printer) => printer,
             };
 
-            // The printer may pass over many unchanged nodes for one piece.
-            match Box::pin(self.work(move || (printer.next(&Steps::only(u64::MAX)), printer))).await
-            {
-                (Ok(Some(piece)), printer) => {
+            // The printer may pass over many unchanged nodes for one piece, so it runs on another
+            // thread.
+            let print = move || {
+                let piece = printer.next(&Steps::only(u64::MAX));
+                (piece, printer)
+            };
+            let (piece, printer) = Box::pin(self.work(print)).await;
+
+            match piece {
+                Ok(Some(piece)) => {
                     pieces.put_back(printer);
                     return Some(piece.into());
                 }
-                (Ok(None), _) => {}
-                (Err(Stopped), _) => unreachable!("the whole update has taken fewer steps"),
+                Ok(None) => {}
+                Err(Stopped) => unreachable!("the whole update has taken fewer steps"),
             }
         }
     }
@@ -100,12 +111,13 @@ impl ClientSession {
         sample: DataUpdate,
     ) -> Arc<SharedUpdate> {
         let own = SharedUpdate::new(sample);
-        let key = (Arc::clone(&self.user), selection.name.clone());
+        let key = SampleKey { user: Arc::clone(&self.user), selection: selection.name.clone() };
         let Some(earlier) = self.service.publisher.readers.earlier(key, &own.data) else {
             return own;
         };
 
         Box::pin(self.compute(move |_, steps| {
+            // The result equals the new sample, but keeps the unchanged nodes of the earlier one.
             let changes = diff_within(&earlier.after, &own.data.after, steps)?;
             Ok(match changes.apply(&earlier.after) {
                 Ok(after) => {

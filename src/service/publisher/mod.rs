@@ -1,14 +1,17 @@
 //! The publisher of YANG push and gNMI.
 //!
-//! Equal subscriptions of one user share a *group*: a task that keeps their selection current, and holds its last
-//! updates. `dispatch` gives each change to the groups that it concerns. A session takes updates at its own pace,
-//! so nothing waits for a slow subscriber.
+//! Equal subscriptions of one user share a *group*: a task that keeps their selection current, and
+//! holds its last updates. `dispatch` gives each change to the groups that it concerns. A session
+//! takes updates at its own pace, so nothing waits for a slow subscriber.
 
 mod datastore;
 mod dispatch;
 pub(crate) mod dynamic;
 mod group;
+mod group_task;
+mod inbox;
 mod memory;
+mod outbox;
 pub(crate) mod places;
 pub(crate) mod sample;
 pub(crate) mod watch;
@@ -19,8 +22,11 @@ use self::memory::ReaderMemory;
 use self::places::Places;
 use super::SessionService;
 use super::device::Device;
+use super::events::EventStream;
 use crate::management::server::Server;
-use crate::push::state;
+use crate::push::state::StateWriter;
+use crate::yang::schema::NodeId;
+use crate::yang::tree::Container;
 use std::future::poll_fn;
 use std::sync::atomic::AtomicUsize;
 use std::sync::{Arc, Mutex};
@@ -33,37 +39,34 @@ pub(super) struct Publisher {
     groups: Mutex<Groups>,
     dispatch: Dispatch,
     /// The memory of the selections of all groups.
-    bytes: AtomicUsize,
+    selected_bytes: AtomicUsize,
     readers: ReaderMemory,
 }
 
 impl Publisher {
-    /// Creates the publisher, and lets `server` show its state.
-    pub(super) fn new(server: &Server, device: Device) -> Arc<Self> {
-        let (groups, dispatch, bytes) = Default::default();
-        let publisher = Arc::new(Self {
+    pub(super) fn new(device: Device) -> Arc<Self> {
+        Arc::new(Self {
             device,
             places: Mutex::new(Places::new()),
-            groups,
-            dispatch,
-            bytes,
+            groups: Mutex::default(),
+            dispatch: Dispatch::default(),
+            selected_bytes: AtomicUsize::new(0),
             readers: ReaderMemory::new(),
-        });
-        let shown = Arc::downgrade(&publisher);
-        server.subscriptions.get_or_init(|| {
-            Box::new(move |server, wanted, root| {
-                if let Some(it) = shown.upgrade() {
-                    state::add_current(
-                        server,
-                        wanted,
-                        || it.listed(),
-                        || it.device.sources(),
-                        root,
-                    );
-                }
-            })
-        });
-        publisher
+        })
+    }
+
+    /// Adds those top-level nodes of RFC 8639 and RFC 9196 to `root` that `wanted` accepts.
+    pub(super) fn add_state(
+        &self,
+        server: &Server,
+        wanted: &dyn Fn(NodeId) -> bool,
+        events: &EventStream,
+        root: &mut Container,
+    ) {
+        let mut state = StateWriter { server, wanted, root };
+        state.add_streams(|| events.replay_log());
+        state.add_subscriptions(|| self.listed());
+        state.add_capabilities(|| self.device.sources());
     }
 }
 
@@ -82,14 +85,18 @@ pub(super) async fn run(service: SessionService) {
 pub(crate) async fn ready_ones<L: Copy>(
     futures: impl Iterator<Item = (L, impl Future<Output = ()>)>,
 ) -> Vec<L> {
-    let mut all = Vec::from_iter(futures.map(|(label, future)| (label, Box::pin(future))));
+    let mut pinned: Vec<_> = futures.map(|(label, future)| (label, Box::pin(future))).collect();
     let poll = poll_fn(|context| {
-        let ready = Vec::from_iter(
-            all.iter_mut()
-                .filter_map(|(label, it)| it.as_mut().poll(context).is_ready().then_some(*label)),
-        );
+        let mut ready = Vec::new();
+        for (label, future) in &mut pinned {
+            if future.as_mut().poll(context).is_ready() {
+                ready.push(*label);
+            }
+        }
+
         if ready.is_empty() { Poll::Pending } else { Poll::Ready(ready) }
     });
+
     // With the budget of the task, the first ones could keep the others from ever being ready.
     tokio::task::unconstrained(poll).await
 }

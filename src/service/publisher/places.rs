@@ -1,10 +1,13 @@
 //! The table of subscriptions: their ids, their limits, and their end from outside.
 
 use super::Publisher;
-use crate::base::limits::{CUT_OFF_MS, NODE_SUBSCRIPTIONS_MAX, USER_SUBSCRIPTIONS_MAX};
+use crate::base::limits::{
+    CUT_OFF_MS, CUT_OFF_WITH_LEADER_MS, NODE_SUBSCRIPTIONS_MAX, USER_SUBSCRIPTIONS_MAX,
+};
 use crate::management::error::RequestError;
 use crate::management::view::NodePhase;
-use crate::push::refusal::{no_such_subscription, refusal};
+use crate::push::operation::SubscriptionOperation;
+use crate::push::refusal::{Reason, no_such_subscription, refusal};
 use crate::push::selection::Selection;
 use crate::push::state::ListedSubscription;
 use crate::runtime::{clock, lock, random};
@@ -15,12 +18,16 @@ use std::time::Duration;
 use tokio::sync::SetOnce;
 
 /// The lower half of the ids is for configured subscriptions (RFC 8639, 6).
-const DYNAMIC: u32 = 1 << 31;
-const CONTACT_PAUSE: Duration = Duration::from_millis(500);
+const DYNAMIC_ID_BIT: u32 = 1 << 31;
 
+/// The time between two checks whether the node is cut off from its cluster.
+const CONTACT_CHECK_INTERVAL: Duration = Duration::from_millis(500);
+
+/// The subscriptions of all sessions.
 pub(super) struct Places {
-    all: BTreeMap<u32, Occupant>,
-    of_users: BTreeMap<Arc<str>, usize>,
+    by_id: BTreeMap<u32, Occupant>,
+    /// Invariant: no count is 0.
+    count_by_user: BTreeMap<Arc<str>, usize>,
     last_id: u32,
 }
 
@@ -28,14 +35,16 @@ struct Occupant {
     end: Arc<SetOnce<PlaceEnd>>,
     /// False if it began while the node was cut off, for example to watch the alarms.
     had_contact: bool,
+    /// The entry in `/subscriptions`, once the subscription is established.
     listed: Option<ListedSubscription>,
-    /// The selection, if the subscription sends only the changes that are announced.
-    announced: Option<Arc<Selection>>,
+    /// The selection, if the subscription is on-change and polls no provider.
+    on_change_selection: Option<Arc<Selection>>,
 }
 
 /// The place of one subscription. Dropping it makes it free.
 pub(crate) struct Place {
     pub(super) id: u32,
+    /// Is set when the subscription must end.
     pub(crate) end: Arc<SetOnce<PlaceEnd>>,
     user: Arc<str>,
     publisher: Arc<Publisher>,
@@ -52,114 +61,171 @@ pub(crate) enum PlaceEnd {
 }
 
 impl Places {
-    /// The ids begin anywhere, so that a request which reaches the wrong member finds no subscription.
     pub(super) fn new() -> Self {
-        Self {
-            all: BTreeMap::new(),
-            of_users: BTreeMap::new(),
-            last_id: random::bytes().map(u32::from_le_bytes).unwrap_or_default(),
+        // The ids begin anywhere, so that a request to the wrong member finds no subscription.
+        let last_id = random::bytes().map(u32::from_le_bytes).unwrap_or_default();
+        Self { by_id: BTreeMap::new(), count_by_user: BTreeMap::new(), last_id }
+    }
+
+    /// Adds a subscription and returns its id, unless there are too many.
+    fn insert(&mut self, user: &Arc<str>, occupant: Occupant) -> Result<u32, RequestError> {
+        let count = self.count_by_user.get(user).copied().unwrap_or_default();
+        if self.by_id.len() >= NODE_SUBSCRIPTIONS_MAX || count >= USER_SUBSCRIPTIONS_MAX {
+            let message = format!(
+                "a node has at most {NODE_SUBSCRIPTIONS_MAX} subscriptions, \
+                 and {USER_SUBSCRIPTIONS_MAX} of one user"
+            );
+            return Err(refusal(Reason::InsufficientResources, message));
         }
+
+        let id = self.next_id();
+        self.count_by_user.insert(Arc::clone(user), count + 1);
+        self.by_id.insert(id, occupant);
+        Ok(id)
+    }
+
+    fn next_id(&mut self) -> u32 {
+        // The loop ends, because there are far more ids than subscriptions.
+        loop {
+            self.last_id = self.last_id.wrapping_add(1) | DYNAMIC_ID_BIT;
+            if !self.by_id.contains_key(&self.last_id) {
+                return self.last_id;
+            }
+        }
+    }
+
+    fn remove(&mut self, user: &str, id: u32) {
+        self.by_id.remove(&id);
+
+        if let Some(count) = self.count_by_user.get_mut(user) {
+            *count -= 1;
+            if *count == 0 {
+                self.count_by_user.remove(user);
+            }
+        }
+    }
+
+    fn note_contact(&mut self) {
+        for occupant in self.by_id.values_mut() {
+            occupant.had_contact = true;
+        }
+    }
+
+    /// Ends the subscriptions during which the node had contact, and returns their number.
+    fn cut_off(&self) -> usize {
+        let mut count = 0;
+        for occupant in self.by_id.values() {
+            if occupant.had_contact && occupant.end.set(PlaceEnd::CutOff).is_ok() {
+                count += 1;
+            }
+        }
+        count
     }
 }
 
 impl ClientSession {
     /// Returns a place for a subscription, unless there are too many.
     pub(crate) fn subscription_place(&self) -> Result<Place, RequestError> {
-        let (publisher, had_contact) = (&self.service.publisher, has_leader(&self.service));
-        let Places { all, of_users, last_id } = &mut *lock(&publisher.places);
-        if all.len() >= NODE_SUBSCRIPTIONS_MAX
-            || of_users.get(&self.user) >= Some(&USER_SUBSCRIPTIONS_MAX)
-        {
-            let message = format!(
-                "a node has at most {NODE_SUBSCRIPTIONS_MAX} subscriptions, and {USER_SUBSCRIPTIONS_MAX} of one user"
-            );
-            return Err(refusal("insufficient-resources", message));
-        }
-        *of_users.entry(Arc::clone(&self.user)).or_default() += 1;
-        let mut ids = (1..).map(|step| last_id.wrapping_add(step) | DYNAMIC);
-        *last_id = ids.find(|it| !all.contains_key(it)).unwrap_or_default();
         let end = Arc::default();
-        all.insert(
-            *last_id,
-            Occupant { end: Arc::clone(&end), had_contact, listed: None, announced: None },
-        );
-        Ok(Place {
-            id: *last_id,
-            end,
-            user: Arc::clone(&self.user),
-            publisher: Arc::clone(publisher),
-        })
+        let occupant = Occupant {
+            end: Arc::clone(&end),
+            had_contact: has_leader(&self.service),
+            listed: None,
+            on_change_selection: None,
+        };
+
+        let publisher = Arc::clone(&self.service.publisher);
+        let id = lock(&publisher.places).insert(&self.user, occupant)?;
+        Ok(Place { id, end, user: Arc::clone(&self.user), publisher })
     }
 }
 
 impl Place {
-    /// Adds the subscription of another protocol to `/subscriptions`, so that it can be seen and killed.
+    /// Adds the subscription of another protocol to `/subscriptions`, so that an operator can see
+    /// and kill it.
     #[cfg(feature = "gnmi")]
     pub(crate) fn list_as(&self, schema: &Arc<crate::yang::schema::Schema>, receiver: String) {
-        let listed = ListedSubscription::of_operational(schema, receiver);
-        self.list(|it| *it = listed);
-    }
-
-    /// Counts an update of such a subscription.
-    #[cfg(feature = "gnmi")]
-    pub(crate) fn count_update(&self) {
-        self.list(|listed| listed.iter_mut().for_each(|it| it.sent += 1));
-    }
-
-    /// Notes the selection of an on-change subscription that asks no provider.
-    pub(super) fn relies_on_announcements(&self, selection: Option<Arc<Selection>>) {
-        if let Some(own) = lock(&self.publisher.places).all.get_mut(&self.id) {
-            own.announced = selection;
+        if let Some(listed) = ListedSubscription::of_operational(schema, self.id, receiver) {
+            self.list(listed);
         }
     }
 
-    /// Changes its entry in `/subscriptions`.
-    pub(super) fn list(&self, change: impl FnOnce(&mut Option<ListedSubscription>)) {
-        if let Some(own) = lock(&self.publisher.places).all.get_mut(&self.id) {
-            change(&mut own.listed);
+    /// Counts an update of a subscription that `list_as` has added.
+    #[cfg(feature = "gnmi")]
+    pub(crate) fn count_update(&self) {
+        self.update_listing(|listed| listed.sent += 1);
+    }
+
+    /// Adds the subscription to `/subscriptions`.
+    pub(super) fn list(&self, listed: ListedSubscription) {
+        self.update(|occupant| occupant.listed = Some(listed));
+    }
+
+    /// Changes its entry in `/subscriptions`, if it has one.
+    pub(super) fn update_listing(&self, change: impl FnOnce(&mut ListedSubscription)) {
+        self.update(|occupant| {
+            if let Some(listed) = &mut occupant.listed {
+                change(listed);
+            }
+        });
+    }
+
+    /// Sets the selection that `watch_providers` checks.
+    pub(super) fn set_on_change_selection(&self, selection: Option<Arc<Selection>>) {
+        self.update(|occupant| occupant.on_change_selection = selection);
+    }
+
+    fn update(&self, change: impl FnOnce(&mut Occupant)) {
+        if let Some(occupant) = lock(&self.publisher.places).by_id.get_mut(&self.id) {
+            change(occupant);
         }
     }
 }
 
 impl Drop for Place {
     fn drop(&mut self) {
-        let mut places = lock(&self.publisher.places);
-        places.all.remove(&self.id);
-        let left = places.of_users.remove(&self.user).filter(|it| *it > 1);
-        places.of_users.extend(left.map(|it| (Arc::clone(&self.user), it - 1)));
+        lock(&self.publisher.places).remove(&self.user, self.id);
     }
 }
 
 impl Publisher {
-    pub(super) fn listed(&self) -> Vec<(u32, ListedSubscription)> {
-        lock(&self.places)
-            .all
-            .iter()
-            .filter(|it| !it.1.end.initialized())
-            .filter_map(|(id, it)| Some((*id, it.listed.clone()?)))
-            .collect()
+    /// Returns the entries of `/subscriptions`.
+    pub(super) fn listed(&self) -> Vec<ListedSubscription> {
+        let places = lock(&self.places);
+        let live = places.by_id.values().filter(|occupant| !occupant.end.initialized());
+        live.filter_map(|occupant| occupant.listed.clone()).collect()
     }
 
     /// Carries out `kill-subscription`.
     pub(in crate::service) fn kill(&self, id: u32) -> Result<(), RequestError> {
-        let killed = lock(&self.places)
-            .all
-            .get(&id)
-            .filter(|it| it.listed.is_some())
-            .and_then(|it| it.end.set(PlaceEnd::Killed).ok());
-        killed.ok_or_else(|| no_such_subscription("kill-subscription"))
+        if let Some(occupant) = lock(&self.places).by_id.get(&id)
+            && occupant.listed.is_some()
+            && occupant.end.set(PlaceEnd::Killed).is_ok()
+        {
+            return Ok(());
+        }
+
+        Err(no_such_subscription(Some(SubscriptionOperation::Kill)))
     }
 }
 
-/// Ends the on-change subscriptions that would be refused now. A collector can come before the provider.
+/// Ends the on-change subscriptions that would be refused now, because a provider has attached
+/// after they began.
 pub(super) async fn watch_providers(service: &SessionService) {
     let mut attachments = service.device.attachments();
     while attachments.changed().await.is_ok() {
         let sources = service.device.sources();
-        let followed = |it: &Occupant| Some((it.announced.clone()?, Arc::clone(&it.end)));
-        let all = Vec::from_iter(lock(&service.publisher.places).all.values().filter_map(followed));
-        for (selection, end) in all {
-            if selection.is_only_sampled(&service.server.schema, &sources) {
+
+        // There can be thousands of selections, so they are checked without the lock.
+        let mut on_change = Vec::new();
+        for occupant in lock(&service.publisher.places).by_id.values() {
+            if let Some(selection) = &occupant.on_change_selection {
+                on_change.push((Arc::clone(selection), Arc::clone(&occupant.end)));
+            }
+        }
+
+        for (selection, end) in on_change {
+            if selection.is_only_polled(&service.server.schema, &sources) {
                 // It may have ended already.
                 end.set(PlaceEnd::Unchanging).ok();
             }
@@ -173,30 +239,36 @@ fn has_leader(service: &SessionService) -> bool {
     cluster.leader.is_some() && cluster.phase == NodePhase::Ready
 }
 
-/// Ends the subscriptions when the node is cut off, because silence would tell them that nothing changes.
+/// Ends the subscriptions when the node is cut off, because silence would tell their receivers
+/// that nothing changes.
 pub(super) async fn watch_contact(service: &SessionService) {
-    let (places, mut contact_at) = (&service.publisher.places, clock::now());
+    let places = &service.publisher.places;
+    let mut contact_at = clock::now();
     loop {
-        tokio::time::sleep(CONTACT_PAUSE).await;
+        tokio::time::sleep(CONTACT_CHECK_INTERVAL).await;
+
+        // Subscribers must see pushed state expire, even if nobody reads it.
         service.device.remove_expired();
-        let is_idle = lock(places).all.is_empty();
+
+        let is_idle = lock(places).by_id.is_empty();
         if is_idle || service.agent.view_with_lease(service.limits.reads.wait).await.is_ok() {
             contact_at = clock::now();
-            lock(places).all.values_mut().for_each(|it| it.had_contact = true);
-        } else if clock::now().ms_since(contact_at)
-            >= if has_leader(service) { CUT_OFF_MS[1] } else { CUT_OFF_MS[0] }
-        {
-            let count = lock(places)
-                .all
-                .values()
-                .filter(|it| it.had_contact && it.end.set(PlaceEnd::CutOff).is_ok())
-                .count();
-            if count > 0 {
-                tracing::warn!(
-                    count,
-                    "ended the subscriptions, because this node may be behind its cluster"
-                );
-            }
+            lock(places).note_contact();
+            continue;
+        }
+
+        let without_lease_ms = clock::now().ms_since(contact_at);
+        let limit_ms = if has_leader(service) { CUT_OFF_WITH_LEADER_MS } else { CUT_OFF_MS };
+        if without_lease_ms < limit_ms {
+            continue;
+        }
+
+        let count = lock(places).cut_off();
+        if count > 0 {
+            tracing::warn!(
+                count,
+                "ended the subscriptions, because this node may be behind its cluster"
+            );
         }
     }
 }

@@ -1,12 +1,12 @@
 //! Makes a selection with the rights of a user.
 
-use crate::base::limits::{LAST_ANSWER_MS, PUSH_PERIOD_MS_MIN};
+use crate::base::limits::{LAST_ANSWER_MS, PROVIDER_PERIOD_MS_MIN, PUSH_PERIOD_MS_MIN};
 use crate::base::steps::Steps;
 use crate::base::time::Timestamp;
 use crate::management::error::RequestError;
 use crate::management::keyed_path::KeyedPath;
 use crate::management::operational::device::DeviceReport;
-use crate::management::read::{Reading, operational};
+use crate::management::read::Reading;
 use crate::management::request::Datastore;
 use crate::management::view::View;
 use crate::push::refusal::bad_period;
@@ -19,18 +19,21 @@ use crate::yang::tree::Tree;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The right to make a selection.
+/// A selection that has passed `ClientSession::permit`.
 #[derive(Clone)]
-pub(crate) struct PermittedSelection(pub(super) Arc<Selection>);
+pub(crate) struct PermittedSelection {
+    pub(super) selection: Arc<Selection>,
+}
 
-/// The state that nobody announces, as it was at the last question.
+/// The state of providers and of the agent, as it was at the last poll.
 #[derive(Clone, Default)]
-pub(super) struct AskedState {
+pub(super) struct PolledState {
     answers: Vec<LastAnswer>,
+    /// The state of the agent itself.
     own: DeviceReport,
     pub(super) is_incomplete: bool,
-    /// The time for which the next question waits for a provider, if that is less than its deadline.
-    pub(super) patience: Option<Duration>,
+    /// The longest time for which the next poll waits for a provider.
+    pub(super) timeout: Option<Duration>,
 }
 
 /// The last answer of a provider. It outlasts a short failure, which says nothing about the data.
@@ -41,61 +44,70 @@ struct LastAnswer {
     fails_since: Option<Timestamp>,
 }
 
-impl AskedState {
-    /// Returns all that is known.
+impl PolledState {
+    /// Returns all reports, including the last answers of failed providers.
     pub(super) fn reports(&self) -> Vec<DeviceReport> {
-        self.answers.iter().map(|it| &it.report).chain([&self.own]).cloned().collect()
+        self.answers.iter().map(|answer| &answer.report).chain([&self.own]).cloned().collect()
     }
 
-    /// Returns the same without the answers of failed providers, if it has any.
+    /// Returns the reports without the answers of failed providers, if there are such answers.
     fn current_reports(&self) -> Option<Vec<DeviceReport>> {
+        if self.answers.iter().all(|answer| answer.fails_since.is_none()) {
+            return None;
+        }
+
         let mut current = self.clone();
-        current.answers.retain(|it| it.fails_since.is_none());
-        (current.answers.len() < self.answers.len()).then(|| current.reports())
+        current.answers.retain(|answer| answer.fails_since.is_none());
+        Some(current.reports())
     }
 
     /// Returns the answer that stands in for a provider that has failed at `now`.
     fn stand_in(&self, path: &KeyedPath, now: Timestamp) -> Option<LastAnswer> {
-        let last = self.answers.iter().find(|it| it.path == *path)?;
+        let last = self.answers.iter().find(|answer| answer.path == *path)?;
         let since = last.fails_since.unwrap_or(now);
-        (now.ms_since(since) < LAST_ANSWER_MS)
-            .then(|| LastAnswer { fails_since: Some(since), ..last.clone() })
+        if now.ms_since(since) >= LAST_ANSWER_MS {
+            return None;
+        }
+
+        Some(LastAnswer { fails_since: Some(since), ..last.clone() })
     }
 }
 
 impl ClientSession {
-    /// Checks that the user may use the operation with this module and name, and that the node can answer reads.
+    /// Checks that the node can answer reads, and that the user may use the operation with this
+    /// module and name.
     pub(crate) async fn permit(
         &self,
         (module, operation): (&'static str, &'static str),
         selection: Arc<Selection>,
     ) -> Result<PermittedSelection, RequestError> {
-        let consistency = selection
-            .read
-            .reads_running(self.schema())
-            .then_some(self.service.limits.reads.consistency);
-        self.authorize(&*self.service.newest(consistency).await?, module, operation).await?;
-        Ok(PermittedSelection(selection))
+        let reads_running = selection.read.reads_running(self.schema());
+        let consistency = reads_running.then_some(self.service.limits.reads.consistency);
+        let view = self.service.newest(consistency).await?;
+
+        self.authorize(&view, module, operation).await?;
+        Ok(PermittedSelection { selection })
     }
 
     /// Returns the shortest period for a selection. It grows when a provider attaches.
     pub(super) fn shortest_period_ms(&self, selection: &Selection) -> u64 {
-        let has_providers =
-            selection.needs_any(self.schema(), &self.service.device.sources().provided);
-        if has_providers { PUSH_PERIOD_MS_MIN[1] } else { PUSH_PERIOD_MS_MIN[0] }
+        if selection.needs_any(self.schema(), &self.service.device.sources().provided) {
+            PROVIDER_PERIOD_MS_MIN
+        } else {
+            PUSH_PERIOD_MS_MIN
+        }
     }
 
+    /// Fails if the period is too short for the selection.
     pub(super) fn check_period(
         &self,
         selection: &Selection,
         period_ms: u64,
     ) -> Result<(), RequestError> {
-        let least = self.shortest_period_ms(selection);
-        if period_ms < least {
-            return Err(bad_period(
-                format!("the shortest period for these data is {least} ms"),
-                least,
-            ));
+        let shortest_ms = self.shortest_period_ms(selection);
+        if period_ms < shortest_ms {
+            let message = format!("the shortest period for these data is {shortest_ms} ms");
+            return Err(bad_period(message, shortest_ms));
         }
         Ok(())
     }
@@ -103,57 +115,74 @@ impl ClientSession {
     /// Returns the selected data of this moment, as an update from nothing.
     pub(crate) async fn sample(
         &self,
-        selection: &PermittedSelection,
+        permitted: &PermittedSelection,
     ) -> Result<DataUpdate, RequestError> {
-        self.sample_after(selection, &mut AskedState::default()).await
+        self.next_sample(permitted, &mut PolledState::default()).await
     }
 
-    /// Makes the next sample of a series, and leaves its answers in `asked`.
-    pub(super) async fn sample_after(
+    /// Makes the next sample of a series, and leaves the answers of its providers in `polled`.
+    pub(super) async fn next_sample(
         &self,
-        PermittedSelection(selection): &PermittedSelection,
-        asked: &mut AskedState,
+        permitted: &PermittedSelection,
+        polled: &mut PolledState,
     ) -> Result<DataUpdate, RequestError> {
-        let (time, device) = (clock::event_time(), &self.service.device);
-        *asked = self.ask_state(selection, asked).await;
+        let selection = &permitted.selection;
+        let time = clock::event_time();
+        *polled = self.poll_state(selection, polled).await;
+
+        // Providers can be slow, so the other data are read after them.
         let view = self.service.agent.view();
+        let pushed = self.service.device.pushed();
         let needs = |node: &NodeId| selection.needs_any(self.schema(), &[*node]);
-        let (pushed, replicated) = (device.pushed(), device.replicated(&view, needs).await);
+        let replicated = self.service.device.replicated(&view, needs).await;
+
         let select = |answers: Vec<DeviceReport>| {
             let reports = [&*pushed, &answers, &replicated.reports].concat();
             Box::pin(self.select(selection, &view, reports, None))
         };
-        let current = match asked.current_reports() {
+        let current = match polled.current_reports() {
             Some(answers) => Some(select(answers).await?),
             None => None,
         };
-        let after = select(asked.reports()).await?;
-        let is_incomplete = asked.is_incomplete || !replicated.partial.is_empty();
+        let after = select(polled.reports()).await?;
+
+        let is_incomplete = polled.is_incomplete || !replicated.partial.is_empty();
         Ok(DataUpdate { time, after, is_incomplete, current, ..DataUpdate::default() })
     }
 
     /// Returns the state of providers, and that of the agent.
-    pub(super) async fn ask_state(&self, selection: &Selection, last: &AskedState) -> AskedState {
-        let mut state = AskedState { patience: last.patience, ..AskedState::default() };
+    pub(super) async fn poll_state(
+        &self,
+        selection: &Selection,
+        last: &PolledState,
+    ) -> PolledState {
+        let mut state = PolledState { timeout: last.timeout, ..PolledState::default() };
         if !selection.read.has_state() {
             return state;
         }
-        let (rights, service) = (self.current_rights().await, &self.service);
+
+        let service = &self.service;
+        let rights = self.current_rights().await;
         let is_wanted = |node: &NodeId| selection.consults(self.schema(), rights.as_deref(), *node);
-        let patience = last.patience.unwrap_or(Duration::MAX);
-        let answers = service.device.provided(&self.user, &selection.demand, is_wanted, patience);
+        let timeout = last.timeout.unwrap_or(Duration::MAX);
+        let answers = service.device.provided(&self.user, &selection.demand, is_wanted, timeout);
+
         for (path, answer) in answers.await {
-            state.is_incomplete |= answer.as_ref().is_none_or(|it| it.loss.is_some());
-            state.answers.extend(match answer {
-                Some(it) => Some(LastAnswer { path, report: it.report, fails_since: None }),
-                None => last.stand_in(&path, clock::now()),
-            });
+            if let Some(answer) = answer {
+                state.is_incomplete |= answer.loss.is_some();
+                state.answers.push(LastAnswer { path, report: answer.report, fails_since: None });
+            } else {
+                state.is_incomplete = true;
+                state.answers.extend(last.stand_in(&path, clock::now()));
+            }
         }
+
         let filter = selection.read.filter();
-        state.own.root = operational(&service.server, &service.agent.view(), filter).root;
+        state.own.root = service.own_state.tree(&service.agent.view(), filter).root;
         state
     }
 
+    /// Returns the selected data of a view and of the state in `device`, as the user may see them.
     pub(super) async fn select(
         &self,
         selection: &Arc<Selection>,
@@ -161,28 +190,25 @@ impl ClientSession {
         device: Vec<DeviceReport>,
         earlier: Option<EarlierResult>,
     ) -> Result<Tree, RequestError> {
-        let (access, datastore) = (
-            self.authorize_update(view).await,
-            selection.read.datastore().unwrap_or(Datastore::Running),
-        );
-        let shown = self
-            .readable(&access, datastore, view.datastore(datastore).cloned().unwrap_or_default())
-            .await?;
-        let view =
-            Arc::new(View { candidate: Some(shown.clone()), running: shown, ..view.clone() });
+        let access = self.authorize_update(view).await;
+        let datastore = selection.read.datastore().unwrap_or(Datastore::Running);
+        let stored = view.datastore(datastore).cloned().unwrap_or_default();
+        let shown = self.readable(&access, datastore, stored).await?;
+
+        // Whichever of the two datastores the read names, it finds only the readable data.
+        let view = View { candidate: Some(shown.clone()), running: shown, ..view.clone() };
         let reading = Reading {
             read: selection.read.clone(),
             server: Arc::clone(&self.service.server),
-            view,
+            view: Arc::new(view),
             rights: access.rights().cloned(),
             device,
         };
-        let (selection, is_short) = (Arc::clone(selection), reading.is_short());
+
+        let selection = Arc::clone(selection);
+        let is_short = reading.is_short();
         let select = move |steps: &Steps<'_>| selection.select(&reading, earlier.as_ref(), steps);
-        self.service
-            .computations
-            .filter(&self.user, is_short, select)
-            .await
-            .map_err(filter_failed)?
+        let result = self.service.computations.filter(&self.user, is_short, select).await;
+        result.map_err(filter_failed)?
     }
 }

@@ -1,15 +1,16 @@
 //! The position of one subscriber in the updates of its group.
 
-use super::group::{Group, Published};
-use super::memory::kept;
-use super::sample::{AskedState, PermittedSelection};
+use super::group::Group;
+use super::group_task::Published;
+use super::memory::try_keep;
+use super::sample::{PermittedSelection, PolledState};
 use crate::base::limits::{PUSH_UPDATE_BYTES_MAX, SELECTED_BYTES_MAX};
 use crate::base::steps::{Steps, Stopped};
 use crate::base::time::EventTime;
 use crate::management::error::RequestError;
 use crate::push::patch::Churn;
 use crate::push::pieces::{Pieces, UpdatePrinter};
-use crate::push::refusal::refusal;
+use crate::push::refusal::{Reason, refusal};
 use crate::push::selection::DataUpdate;
 use crate::runtime::{clock, lock};
 use crate::service::{ClientSession, not_ready};
@@ -25,17 +26,19 @@ pub(crate) struct DataWatch {
     /// Keeps the group alive.
     _group: Arc<Group>,
     published: watch::Receiver<Published>,
+    /// The number of the last result that the subscriber has taken.
     number: u64,
+    /// The data after its last update.
     sent: Tree,
     is_periodic: bool,
 }
 
-/// The occasions on which a selection is repeated.
+/// Says when a selection is repeated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Pace {
     /// Without an anchor, the periods count from the start of the first equal subscription.
     Periodic { period_ms: u64, anchor: Option<EventTime> },
-    /// The state of providers and of the agent is left out, unless there is a period for it.
+    /// Polled state is left out, unless there is a period for it.
     OnChange { asks_every_ms: Option<u64> },
 }
 
@@ -56,22 +59,25 @@ impl ClientSession {
     /// Begins to watch a selection. Also returns its present data.
     pub(crate) async fn watch(
         &self,
-        selection: &PermittedSelection,
+        permitted: &PermittedSelection,
         pace: Pace,
     ) -> Result<(DataWatch, Arc<SharedUpdate>), RequestError> {
-        if let Pace::Periodic { period_ms, .. }
-        | Pace::OnChange { asks_every_ms: Some(period_ms) } = pace
-        {
-            self.check_period(&selection.0, period_ms)?;
+        if let Some(period_ms) = pace.period_ms() {
+            self.check_period(&permitted.selection, period_ms)?;
         }
-        let (start, mut asked) = (clock::event_time(), AskedState::default());
-        let sample = if let Pace::Periodic { .. } = pace {
-            let sample = Box::pin(self.sample_after(selection, &mut asked)).await?;
-            Some(self.deduplicated(&selection.0, sample).await)
-        } else {
-            None
+
+        // The last sample of the group may be a whole period old, so a subscriber makes its own.
+        let start = clock::event_time();
+        let mut polled = PolledState::default();
+        let sample = match pace {
+            Pace::Periodic { .. } => {
+                let sample = Box::pin(self.next_sample(permitted, &mut polled)).await?;
+                Some(self.deduplicated(&permitted.selection, sample).await)
+            }
+            Pace::OnChange { .. } => None,
         };
-        let group = Group::join(self, selection, pace, start, asked);
+
+        let group = Group::join(self, permitted, pace, start, polled);
         let number = group.published.borrow().number;
         let mut watch = DataWatch {
             _group: Arc::clone(&group),
@@ -80,51 +86,59 @@ impl ClientSession {
             sent: Tree::default(),
             is_periodic: sample.is_some(),
         };
+
         let first = if let Some(sample) = sample {
             watch.sent = sample.data.after.clone();
             sample
         } else {
+            // The first update must contain every change before the request.
             let caught_up = self.service.publisher.dispatch.caught_up(Arc::clone(&group.inbox));
             caught_up.await.map_err(|_gone| not_ready("the node stops".to_owned()))?;
             watch.renew()?
         };
-        group.bytes.get_or_try_init(|| self.reserve(watch.sent.clone())).await?;
+
+        // The subscribers of a group share its data, so only the first one counts them.
+        group.selected_bytes.get_or_try_init(|| self.reserve(watch.sent.clone())).await?;
         Ok((watch, first))
     }
 
-    /// Counts the memory that selected data do not share with running, and returns it.
+    /// Reserves the memory that selected data do not share with running, and returns its bytes.
     async fn reserve(&self, selected: Tree) -> Result<usize, RequestError> {
         let running = self.service.agent.view().running.clone();
         let count = move |steps: &Steps<'_>| {
-            let bytes = selected.bytes_beside(
-                &running,
-                usize::try_from(steps.left()).unwrap_or(usize::MAX).saturating_add(1),
-            );
+            // A count that ends at this limit exceeds the steps, so it is never taken as a result.
+            let limit = usize::try_from(steps.left()).unwrap_or(usize::MAX).saturating_add(1);
+            let bytes = selected.bytes_beside(&running, limit);
             steps.take_count(bytes).map(|()| bytes)
         };
         let bytes = self.within(u64::MAX, count).await.unwrap_or_default();
-        let add = |all: usize| Some(all + bytes).filter(|it| *it <= SELECTED_BYTES_MAX);
-        self.service
-            .publisher
-            .bytes
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, add)
-            .map(|_| bytes)
-            .map_err(|_all| {
-                refusal(
-                    "insufficient-resources",
-                    format!(
-                        "the data of all subscriptions would take more than {} MiB: select less",
-                        SELECTED_BYTES_MAX >> 20
-                    ),
-                )
-            })
+
+        let total = &self.service.publisher.selected_bytes;
+        let add = |used: usize| (used + bytes <= SELECTED_BYTES_MAX).then_some(used + bytes);
+        if total.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add).is_err() {
+            let message = format!(
+                "the data of all subscriptions would take more than {} MiB: select less",
+                SELECTED_BYTES_MAX >> 20
+            );
+            return Err(refusal(Reason::InsufficientResources, message));
+        }
+        Ok(bytes)
+    }
+}
+
+impl Pace {
+    fn period_ms(self) -> Option<u64> {
+        match self {
+            Self::Periodic { period_ms, .. } => Some(period_ms),
+            Self::OnChange { asks_every_ms } => asks_every_ms,
+        }
     }
 }
 
 impl DataWatch {
     /// Waits until there is something to take. Nothing is lost if this is cancelled.
     pub(crate) async fn ready(&mut self) {
-        if self.published.wait_for(|it| it.number > self.number).await.is_err() {
+        if self.published.wait_for(|published| published.number > self.number).await.is_err() {
             // The task of the group has ended with the runtime.
             std::future::pending::<()>().await;
         }
@@ -135,40 +149,38 @@ impl DataWatch {
         self.published.borrow().number > self.number
     }
 
-    /// Returns the next update, and the number of further ones that are combined in it because the subscriber is slow.
+    /// Returns the next update, and the number of further ones that are combined in it because
+    /// the subscriber is slow.
     ///
     /// # Errors
     /// The selection fails for now. Later updates contain all changes.
     pub(crate) fn take(&mut self) -> Result<(Arc<SharedUpdate>, u64), RequestError> {
         let next = self.number + 1;
-        let found = self
-            .published
-            .borrow()
-            .recent
-            .iter()
-            .rfind(|it| it.0 == next)
-            .map(|it| Arc::clone(&it.2));
-        let Some(update) = found else {
-            return Ok((self.renew()?, self.number.saturating_sub(next)));
+        let found = self.published.borrow().update(next);
+        let Some(mut update) = found else {
+            let combined = self.renew()?;
+            return Ok((combined, self.number.saturating_sub(next)));
         };
+
         let before = std::mem::replace(&mut self.sent, update.data.after.clone());
         self.number = next;
-        let is_shared = before.root.same(&update.data.before.root);
-        Ok((
-            if is_shared {
-                update
-            } else {
-                SharedUpdate::new(DataUpdate { before, ..DataUpdate::clone(&update.data) })
-            },
-            0,
-        ))
+
+        // A subscriber that began with its own sample cannot share the update that follows it.
+        if !before.root.same(&update.data.before.root) {
+            update = SharedUpdate::new(DataUpdate { before, ..DataUpdate::clone(&update.data) });
+        }
+        Ok((update, 0))
     }
 
     /// Returns one update to the newest data of the group, even if nothing has changed.
     pub(crate) fn renew(&mut self) -> Result<Arc<SharedUpdate>, RequestError> {
         let Published { number, newest, failure, .. } = &*self.published.borrow();
         self.number = *number;
-        failure.clone().map_or(Ok(()), Err)?;
+        if let Some(error) = failure {
+            return Err(error.clone());
+        }
+
+        // A sample is true for its own time. Data that follow all changes are still true now.
         let before = std::mem::replace(&mut self.sent, newest.after.clone());
         let time = if self.is_periodic { newest.time } else { clock::event_time() };
         Ok(SharedUpdate::new(DataUpdate { before, time, ..newest.clone() }))
@@ -197,7 +209,7 @@ impl SharedUpdate {
 
     /// Returns the sum of the updates from `before` up to this one.
     pub(super) fn since(&self, before: &Tree, churn: &Churn) -> Arc<Self> {
-        let own = || {
+        let make_sum = || {
             Self::of_group(DataUpdate {
                 before: before.clone(),
                 churn: churn.clone(),
@@ -205,9 +217,10 @@ impl SharedUpdate {
                 ..DataUpdate::clone(&self.data)
             })
         };
-        Some(self.sum.get_or_init(own))
-            .filter(|it| it.data.before.root.same(&before.root))
-            .map_or_else(own, Arc::clone)
+
+        // Subscribers share the sum only if their dampening periods began with the same data.
+        let shared = self.sum.get_or_init(make_sum);
+        if shared.data.before.root.same(&before.root) { Arc::clone(shared) } else { make_sum() }
     }
 
     /// Returns the pieces of the update. All subscribers with the same `format` share this work.
@@ -222,11 +235,13 @@ impl SharedUpdate {
         let known = Arc::clone(lock(&self.encodings).entry(format).or_default());
         let data = Arc::clone(&self.data);
         let schema = Arc::clone(session.schema());
+
+        // Keeping the pieces of a long update pays only if other subscribers can use them.
         let budget =
             self.is_of_group.then(|| Arc::clone(&session.service.publisher.readers.budget));
 
         let measure = move |steps: &Steps<'_>| {
-            let keep = |piece, total_bytes| kept(piece, total_bytes, budget.as_ref());
+            let keep = |piece, total_bytes| try_keep(piece, total_bytes, budget.as_ref());
             Pieces::measure(&mut printer(&schema, &data, steps)?, steps, &keep)
         };
         known.get_or_init(|| session.within(PUSH_UPDATE_BYTES_MAX, measure)).await.clone()

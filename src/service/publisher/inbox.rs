@@ -1,0 +1,99 @@
+//! The queue of changes between the dispatcher and one group.
+
+use crate::base::limits::{PUSH_QUEUE_MAX, PUSH_QUEUE_MS, PUSH_ROOTS_MAX};
+use crate::base::time::Timestamp;
+use crate::management::operational::device::DeviceReport;
+use crate::management::view::View;
+use crate::push::selection::Selection;
+use crate::push::touched::DefaultConditions;
+use crate::runtime::{clock, lock};
+use crate::yang::tree::KeyPath;
+use std::collections::VecDeque;
+use std::sync::{Arc, Mutex};
+use tokio::sync::{Notify, oneshot};
+
+/// The changes that a group has not processed yet.
+pub(super) struct Inbox {
+    pub(super) selection: Arc<Selection>,
+    queue: Mutex<VecDeque<SourceChange>>,
+    arrival: Notify,
+}
+
+/// One change of the sources, or several that were combined.
+pub(super) struct SourceChange {
+    /// The sources after the change.
+    pub(super) sources: Arc<Sources>,
+    /// The subtrees that may have changed.
+    pub(super) roots: Vec<KeyPath>,
+    /// New subscribers that wait for a selection from these sources.
+    pub(super) waiting: Vec<oneshot::Sender<()>>,
+    queued_at: Timestamp,
+}
+
+/// A snapshot of all data that need no polling.
+#[derive(Clone)]
+pub(super) struct Sources {
+    pub(super) view: Arc<View>,
+    pub(super) pushed: Vec<DeviceReport>,
+    pub(super) replicated: Vec<DeviceReport>,
+    pub(super) conditions: Arc<DefaultConditions>,
+}
+
+impl Inbox {
+    pub(super) fn new(selection: Arc<Selection>) -> Self {
+        Self { selection, queue: Mutex::default(), arrival: Notify::new() }
+    }
+
+    pub(super) fn put(&self, mut change: SourceChange) {
+        // The dispatcher must neither wait nor lose a change, so a full queue becomes one change.
+        let mut queue = lock(&self.queue);
+        if queue.len() >= PUSH_QUEUE_MAX {
+            change.absorb(&mut queue);
+        }
+
+        queue.push_back(change);
+        self.arrival.notify_one();
+    }
+
+    /// Returns the next change, or all of them as one if the group is late. Nothing is lost if
+    /// this is cancelled.
+    pub(super) async fn next(&self) -> SourceChange {
+        loop {
+            if let Some(change) = self.pop() {
+                return change;
+            }
+            self.arrival.notified().await;
+        }
+    }
+
+    fn pop(&self) -> Option<SourceChange> {
+        let mut queue = lock(&self.queue);
+        let waited_ms = clock::now().ms_since(queue.front()?.queued_at);
+        if waited_ms < PUSH_QUEUE_MS {
+            return queue.pop_front();
+        }
+
+        let mut newest = queue.pop_back()?;
+        newest.absorb(&mut queue);
+        Some(newest)
+    }
+}
+
+impl SourceChange {
+    pub(super) fn new(sources: &Arc<Sources>, roots: Vec<KeyPath>) -> Self {
+        Self { sources: Arc::clone(sources), roots, waiting: Vec::new(), queued_at: clock::now() }
+    }
+
+    /// Moves earlier changes into this one.
+    fn absorb(&mut self, earlier: &mut VecDeque<Self>) {
+        for change in earlier.drain(..) {
+            self.roots.extend(change.roots);
+            self.waiting.extend(change.waiting);
+
+            if self.roots.len() > PUSH_ROOTS_MAX {
+                // The empty path stands for all data.
+                self.roots = vec![KeyPath::default()];
+            }
+        }
+    }
+}

@@ -8,10 +8,14 @@ mod path;
 pub(crate) mod query;
 pub(crate) mod quoted_keys;
 pub(crate) mod set;
+mod set_batch;
 mod set_messages;
 mod set_values;
 pub(crate) mod status;
+#[cfg(test)]
+mod tests;
 mod values;
+mod wire;
 
 /// The descriptors of the messages, for reflection.
 pub(crate) static DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/gnmi.bin"));
@@ -31,4 +35,15 @@ pub(crate) mod proto {
 #[allow(unreachable_pub, dead_code, clippy::all, clippy::restriction, reason = "generated code")]
 mod gnmi_ext {
     include!(concat!(env!("OUT_DIR"), "/gnmi_ext.rs"));
+}
+
+/// The names of all modules of OpenConfig begin with this text.
+const OPENCONFIG_PREFIX: &str = "openconfig-";
+
+/// Returns a name without the module or prefix before it.
+fn without_module(name: &str) -> &str {
+    match name.rsplit_once(':') {
+        Some((_, local)) => local,
+        None => name,
+    }
 }

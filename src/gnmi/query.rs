@@ -11,18 +11,19 @@ use super::proto::{
 };
 use super::quoted_keys::QuotedKey;
 use super::status::{at_path, decoded};
-use super::values::Style;
-use crate::base::limits::{PUSH_PERIOD_MS_MIN, SESSION_SUBSCRIPTIONS_MAX};
+use super::values::{ALL_LEVELS, Style};
+use crate::base::limits::{PROVIDER_PERIOD_MS_MIN, PUSH_PERIOD_MS_MIN, SESSION_SUBSCRIPTIONS_MAX};
 use crate::base::steps::Steps;
 use crate::management::read::{DataSource, Read};
 use crate::management::request::Datastore;
 use crate::push::selection::Selection;
 use crate::yang::schema::Schema;
 use crate::yang::xpath::{Origins, RetrievalMode};
+use std::collections::BTreeSet;
 use std::sync::Arc;
-use tonic::{Code, Status};
+use tonic::Status;
 
-/// The period at which TARGET_DEFINED asks providers, unless the client has an interval.
+/// The period at which TARGET_DEFINED polls providers, unless the client has an interval.
 const TARGET_DEFINED_MS: u64 = 10_000;
 
 /// One path of a request.
@@ -41,10 +42,10 @@ pub(crate) struct Subscriptions {
     pub(crate) all: Vec<(Arc<Query>, Streaming)>,
 }
 
-/// The occasions for the updates of one path.
+/// Says when the updates of one path are sent in the mode STREAM (3.5.1.5.2).
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Streaming {
-    /// If true, only the state that nobody announces is sampled.
+    /// True if changes are sent at once. Then the period applies only to polled state.
     pub(crate) is_on_change: bool,
     pub(crate) period_ms: u64,
     /// True if each sample has the values that have not changed, too.
@@ -64,25 +65,20 @@ impl Query {
         } else {
             DataSource::Operational(Origins::Hidden)
         };
-        let mut selection = Selection::new(
-            schema,
-            source,
-            path.filter(schema),
-            &format!("{kind:?}{:?}{:?}", path.patterns, path.tops),
-        );
+        let name = format!("{kind:?}{:?}{:?}", path.patterns, path.tops);
+        let mut selection = Selection::new(schema, source, path.filter(schema), &name);
+
         if let Read::GetData { mode, narrowing, .. } = &mut selection.read {
             match kind {
                 DataType::All => {}
+                // The other kinds read operational, which has the default values anyway.
                 DataType::Config => *mode = RetrievalMode::ReportAll,
                 DataType::State | DataType::Operational => narrowing.config = Some(false),
             }
         }
-        Arc::new(Self {
-            selection: selection.into(),
-            format: format!("{:?}{style:?}", (&path.prefix.origin, &path.prefix.target)),
-            path,
-            style,
-        })
+
+        let format = format!("{:?}{:?}{style:?}", path.prefix.origin, path.prefix.target);
+        Arc::new(Self { selection: Arc::new(selection), path, style, format })
     }
 
     /// Returns its path as the client has written it.
@@ -102,58 +98,58 @@ impl Query {
         bytes: &[u8],
         steps: &Steps<'_>,
     ) -> Result<Vec<Arc<Self>>, Status> {
-        let GetRequest { prefix, mut path, r#type, encoding, use_models, extension } =
-            decoded(bytes)?;
-        let (style, kind) =
-            (style(schema, encoding, &use_models, &extension)?, known("type", r#type)?);
-        path.extend(path.is_empty().then(Path::default));
-        check_count(path.len())?;
-        path.iter()
-            .map(|it| {
-                Ok(Self::new(
-                    schema,
-                    ResolvedPath::new(schema, prefix.as_ref(), Some(it), steps)?,
-                    style.clone(),
-                    kind,
-                ))
-            })
-            .collect()
+        let mut request: GetRequest = decoded(bytes)?;
+        let style = parse_style(schema, request.encoding, &request.use_models, &request.extension)?;
+        let kind: DataType = parse_enum("type", request.r#type)?;
+
+        // A request without paths reads the data at its prefix.
+        if request.path.is_empty() {
+            request.path.push(Path::default());
+        }
+        check_count(request.path.len())?;
+
+        let mut queries = Vec::new();
+        for path in &request.path {
+            let path = ResolvedPath::new(schema, request.prefix.as_ref(), Some(path), steps)?;
+            queries.push(Self::new(schema, path, style.clone(), kind));
+        }
+        Ok(queries)
     }
 
     /// Returns the status for a Get that finds no data.
     pub(crate) fn not_found(&self, is_incomplete: bool) -> Status {
-        let (code, reason) = match is_incomplete {
-            true => (Code::Unavailable, "its provider has failed, see `quorate applications`"),
-            false => (Code::NotFound, "there are no such data"),
-        };
-        Status::new(code, at_path(&self.path.text, reason))
+        if is_incomplete {
+            let reason = "its provider has failed, see `quorate applications`";
+            Status::unavailable(at_path(&self.path.text, reason))
+        } else {
+            Status::not_found(at_path(&self.path.text, "there are no such data"))
+        }
     }
 }
 
 impl Subscriptions {
     /// Parses the first request.
     pub(crate) fn parse(schema: &Schema, bytes: &[u8], steps: &Steps<'_>) -> Result<Self, Status> {
-        let SubscribeRequest { request: Some(Request::Subscribe(list)), extension } =
-            decoded(bytes)?
-        else {
+        let SubscribeRequest { request, extension } = decoded(bytes)?;
+        let Some(Request::Subscribe(list)) = request else {
             return Err(Status::invalid_argument("the first request must have the subscriptions"));
         };
-        let (style, mode) = (
-            style(schema, list.encoding, &list.use_models, &extension)?,
-            known("mode", list.mode)?,
-        );
+
+        let style = parse_style(schema, list.encoding, &list.use_models, &extension)?;
+        let mode: Mode = parse_enum("mode", list.mode)?;
         check_count(list.subscription.len())?;
-        let one = |it: &Subscription| {
-            let path = ResolvedPath::new(schema, list.prefix.as_ref(), it.path.as_ref(), steps)?;
-            let streaming =
-                if mode == Mode::Stream { Streaming::of(it)? } else { Streaming::default() };
-            Ok((Query::new(schema, path, style.clone(), DataType::All), streaming))
-        };
-        Ok(Self {
-            mode,
-            updates_only: list.updates_only,
-            all: list.subscription.iter().map(one).collect::<Result<_, Status>>()?,
-        })
+
+        let prefix = list.prefix.as_ref();
+        let mut all = Vec::new();
+        for subscription in &list.subscription {
+            let path = ResolvedPath::new(schema, prefix, subscription.path.as_ref(), steps)?;
+            let streaming = match mode {
+                Mode::Stream => Streaming::of(subscription)?,
+                Mode::Once | Mode::Poll => Streaming::default(),
+            };
+            all.push((Query::new(schema, path, style.clone(), DataType::All), streaming));
+        }
+        Ok(Self { mode, updates_only: list.updates_only, all })
     }
 
     /// Checks a later request.
@@ -168,32 +164,43 @@ impl Subscriptions {
 }
 
 impl Streaming {
-    fn of(wish: &Subscription) -> Result<Self, Status> {
-        let (mode, [least, usual]) = (known("mode", wish.mode)?, PUSH_PERIOD_MS_MIN);
-        let interval = |name, nanoseconds: u64| match nanoseconds / 1_000_000 {
-            _ if nanoseconds == 0 => Ok(None),
-            ms if ms < least => Err(Status::invalid_argument(format!(
-                "{name} is in nanoseconds, and at least {least} ms"
-            ))),
-            ms => Ok(Some(ms)),
-        };
-        let period_ms = match (mode, interval("sample_interval", wish.sample_interval)) {
-            (SubscriptionMode::Sample, stated) => stated?.unwrap_or(usual),
-            (_, Ok(Some(ms))) => ms.max(usual),
-            (SubscriptionMode::OnChange, _) => usual,
+    fn of(subscription: &Subscription) -> Result<Self, Status> {
+        let mode: SubscriptionMode = parse_enum("mode", subscription.mode)?;
+
+        // Only SAMPLE refuses an interval. The other modes take it as a hint for polled state.
+        let interval = parse_interval_ms("sample_interval", subscription.sample_interval);
+        let period_ms = match (mode, interval) {
+            (SubscriptionMode::Sample, interval) => interval?.unwrap_or(PROVIDER_PERIOD_MS_MIN),
+            (_, Ok(Some(interval_ms))) => interval_ms.max(PROVIDER_PERIOD_MS_MIN),
+            (SubscriptionMode::OnChange, _) => PROVIDER_PERIOD_MS_MIN,
             (SubscriptionMode::TargetDefined, _) => TARGET_DEFINED_MS,
         };
+
         let is_on_change = mode != SubscriptionMode::Sample;
         Ok(Self {
             is_on_change,
             period_ms,
-            repeats: !is_on_change && !wish.suppress_redundant,
-            heartbeat_ms: interval("heartbeat_interval", wish.heartbeat_interval)?,
+            repeats: !is_on_change && !subscription.suppress_redundant,
+            heartbeat_ms: parse_interval_ms("heartbeat_interval", subscription.heartbeat_interval)?,
         })
     }
 }
 
-fn known<T: TryFrom<i32>>(name: &str, number: i32) -> Result<T, Status> {
+/// Returns the milliseconds of the field `name`, or `None` if it is not set.
+fn parse_interval_ms(name: &str, nanoseconds: u64) -> Result<Option<u64>, Status> {
+    if nanoseconds == 0 {
+        return Ok(None);
+    }
+
+    let milliseconds = nanoseconds / 1_000_000;
+    if milliseconds < PUSH_PERIOD_MS_MIN {
+        let message = format!("{name} is in nanoseconds, and at least {PUSH_PERIOD_MS_MIN} ms");
+        return Err(Status::invalid_argument(message));
+    }
+    Ok(Some(milliseconds))
+}
+
+fn parse_enum<T: TryFrom<i32>>(name: &str, number: i32) -> Result<T, Status> {
     T::try_from(number)
         .map_err(|_unknown| Status::invalid_argument(format!("the {name} {number} is unknown")))
 }
@@ -208,37 +215,35 @@ fn check_count(paths: usize) -> Result<(), Status> {
     }
 }
 
-fn style(
+fn parse_style(
     schema: &Schema,
     encoding: i32,
     models: &[ModelData],
     extensions: &[Extension],
 ) -> Result<Style, Status> {
-    let encoding = Encoding::try_from(encoding).ok().filter(|it| *it != Encoding::Bytes);
-    let encoding = encoding.ok_or_else(|| {
-        Status::unimplemented("unsupported encoding: use JSON, JSON_IETF, PROTO or ASCII")
-    })?;
-    let module = |it: &ModelData| {
-        schema
-            .module_by_name(&it.name)
-            .ok_or_else(|| Status::unimplemented(format!("the model {} is not served", it.name)))
-    };
-    let mut style = Style {
-        encoding,
-        modules: models.iter().map(module).collect::<Result<_, _>>()?,
-        levels: u32::MAX,
-    };
-    for extension in extensions.iter().filter_map(|it| it.ext.as_ref()) {
-        match extension {
-            Ext::Depth(depth) => {
-                style.levels = if depth.level == 0 { u32::MAX } else { depth.level }
-            }
-            _ => {
-                return Err(Status::unimplemented(
-                    "the only extension of Get and Subscribe is depth",
-                ));
-            }
+    let encoding = match Encoding::try_from(encoding) {
+        Ok(Encoding::Bytes) | Err(_) => {
+            let message = "unsupported encoding: use JSON, JSON_IETF, PROTO or ASCII";
+            return Err(Status::unimplemented(message));
         }
+        Ok(encoding) => encoding,
+    };
+
+    let mut modules = BTreeSet::new();
+    for model in models {
+        let Some(module) = schema.module_by_name(&model.name) else {
+            return Err(Status::unimplemented(format!("the model {} is not served", model.name)));
+        };
+        modules.insert(module);
     }
-    Ok(style)
+
+    let mut levels = ALL_LEVELS;
+    for extension in extensions.iter().filter_map(|extension| extension.ext.as_ref()) {
+        let Ext::Depth(depth) = extension else {
+            return Err(Status::unimplemented("the only extension of Get and Subscribe is depth"));
+        };
+        levels = if depth.level == 0 { ALL_LEVELS } else { depth.level };
+    }
+
+    Ok(Style { encoding, modules, levels })
 }

@@ -1,7 +1,7 @@
 //! Finds keys that are quoted by mistake, as in XPath. In gNMI, the quotes belong to the value
 //! (2.2.2), so a request would miss the entry that it means, or create a second one.
 
-use super::path::{PatternStep, ResolvedPath};
+use super::path::{Pattern, PatternStep, ResolvedPath};
 use super::proto::get_request::DataType;
 use super::proto::{Encoding, Path};
 use super::query::Query;
@@ -41,21 +41,22 @@ impl QuotedKey {
 impl ResolvedPath {
     /// Returns the keys to look up in this kind of data.
     pub(super) fn quoted_keys(&self, schema: &Schema, kind: DataType) -> Vec<QuotedKey> {
-        let beginnings = self
+        let prefixes = self
             .patterns
             .iter()
             .flat_map(|pattern| (0..pattern.len()).filter_map(|last| pattern.get(..=last)));
-        let probe = |patterns| {
-            let path =
-                Self { prefix: Path::default(), text: self.text.clone(), patterns, tops: None };
+        let spellings = prefixes.filter_map(|entry| both_spellings(schema, entry));
+
+        let mut keys = Vec::new();
+        for patterns in spellings.take(LISTS_MAX) {
+            let text = self.text.clone();
+            let path = Self { prefix: Path::default(), text, patterns, tops: None };
+
+            // The result is never sent, so any style will do.
             let style = Style { encoding: Encoding::Proto, modules: BTreeSet::new(), levels: 1 };
-            QuotedKey { query: Query::new(schema, path, style, kind) }
-        };
-        beginnings
-            .filter_map(|entry| both_spellings(schema, entry))
-            .take(LISTS_MAX)
-            .map(probe)
-            .collect()
+            keys.push(QuotedKey { query: Query::new(schema, path, style, kind) });
+        }
+        keys
     }
 }
 
@@ -65,9 +66,10 @@ pub(super) fn unquoted(text: &str) -> Option<&str> {
 }
 
 /// Returns the paths to a key leaf of `entry`, with and without the quotes in its last step.
-fn both_spellings(schema: &Schema, entry: &[PatternStep]) -> Option<Vec<Vec<PatternStep>>> {
+fn both_spellings(schema: &Schema, entry: &[PatternStep]) -> Option<Vec<Pattern>> {
     let (quoted, parents) = entry.split_last()?;
     let keys = schema.keys(quoted.node);
+
     let mut plain = quoted.clone();
     for (key, value) in keys.iter().zip(&mut plain.keys) {
         if let Some(text) = value.as_deref().and_then(unquoted) {
@@ -79,10 +81,11 @@ fn both_spellings(schema: &Schema, entry: &[PatternStep]) -> Option<Vec<Vec<Patt
     }
 
     let leaf = PatternStep { node: *keys.first()?, keys: Vec::new(), name: None };
-    Some([quoted.clone(), plain].map(|step| [parents, &[step, leaf.clone()]].concat()).into())
+    let to_key = |entry: PatternStep| [parents, &[entry, leaf.clone()]].concat();
+    Some(vec![to_key(quoted.clone()), to_key(plain)])
 }
 
-/// The recursion is as deep as the schema.
+/// Returns whether `data` have an instance that matches. The recursion is as deep as the schema.
 fn has_match(schema: &Schema, data: &Container, pattern: &[PatternStep]) -> bool {
     let Some((step, rest)) = pattern.split_first() else { return true };
     match data.get(step.node) {

@@ -28,6 +28,15 @@ pub(super) struct EncodedSet {
     union_replace: Vec<Bytes>,
 }
 
+/// One operation of a `SetRequest`.
+pub(super) struct EncodedOperation<'a> {
+    pub(super) kind: Operation,
+    /// A `Path`.
+    pub(super) path: &'a Bytes,
+    /// A `TypedValue`. It is empty for a delete.
+    pub(super) value: &'a [u8],
+}
+
 /// An `Update`.
 #[derive(Message)]
 struct EncodedUpdate {
@@ -60,6 +69,7 @@ struct EncodedResult {
 impl EncodedSet {
     /// Finds the parts of a request. They share its bytes.
     pub(super) fn parse(bytes: Bytes) -> Result<Self, Status> {
+        // The count comes first, because each decoded field takes memory, even an empty one.
         if count_fields(&bytes) > PATCH_EDITS_MAX {
             return Err(Status::resource_exhausted(format!(
                 "a Set has at most {PATCH_EDITS_MAX} operations: put more into each value"
@@ -79,22 +89,34 @@ impl EncodedSet {
         self.delete.len() + self.replace.len() + self.update.len()
     }
 
-    /// Returns each operation with its path and its value, in the order of 3.4.3.
-    pub(super) fn operations(&self) -> impl Iterator<Item = (Operation, &Bytes, &[u8])> {
-        let deletes = self.delete.iter().map(|path| (Operation::Delete, path, &[][..]));
-        let replaces = self.replace.iter().map(|one| (Operation::Replace, &one.path, &*one.val));
-        let updates = self.update.iter().map(|one| (Operation::Update, &one.path, &*one.val));
+    /// Returns the operations in the order in which they take effect (3.4.3).
+    pub(super) fn operations(&self) -> impl Iterator<Item = EncodedOperation<'_>> {
+        let deletes = self.delete.iter().map(|path| EncodedOperation {
+            kind: Operation::Delete,
+            path,
+            value: &[],
+        });
+        let replaces = self.replace.iter().map(|update| update.as_operation(Operation::Replace));
+        let updates = self.update.iter().map(|update| update.as_operation(Operation::Update));
+
         deletes.chain(replaces).chain(updates)
     }
 
     /// Returns the response after the commit.
     pub(super) fn response(&self, timestamp: i64) -> Vec<u8> {
-        let results = self.operations().map(|(operation, path, _)| EncodedResult {
-            path: Some(path.clone()),
-            op: operation.into(),
+        let results = self.operations().map(|operation| EncodedResult {
+            path: Some(operation.path.clone()),
+            op: operation.kind.into(),
         });
-        EncodedResponse { prefix: self.prefix.clone(), response: results.collect(), timestamp }
-            .encode_to_vec()
+
+        let prefix = self.prefix.clone();
+        EncodedResponse { prefix, response: results.collect(), timestamp }.encode_to_vec()
+    }
+}
+
+impl EncodedUpdate {
+    fn as_operation(&self, kind: Operation) -> EncodedOperation<'_> {
+        EncodedOperation { kind, path: &self.path, value: &self.val }
     }
 }
 
@@ -106,10 +128,13 @@ pub(super) fn decoded_path(bytes: &[u8]) -> Result<Path, Status> {
     decoded(bytes)
 }
 
+/// Counts the fields of a message up to the first invalid one, which the decoder reports.
 fn count_fields(mut bytes: &[u8]) -> usize {
-    let skip = || {
-        let (number, kind) = decode_key(&mut bytes).ok()?;
-        skip_field(kind, number, &mut bytes, DecodeContext::default()).ok()
-    };
-    std::iter::from_fn(skip).count()
+    let mut count = 0;
+    while let Ok((number, wire_type)) = decode_key(&mut bytes)
+        && skip_field(wire_type, number, &mut bytes, DecodeContext::default()).is_ok()
+    {
+        count += 1;
+    }
+    count
 }

@@ -14,33 +14,39 @@ const PATH_CHARS_MAX: usize = 250;
 
 /// Returns the status with the messages of these errors.
 pub(crate) fn status_of(schema: &Schema, errors: &[RequestError]) -> Status {
-    let text = |error: &RequestError| match error.path.as_ref().filter(|it| !it.0.is_empty()) {
-        Some(path) => at_path(&path_text::print(schema, path), &error.message),
-        None => error.message.clone(),
-    };
-    Status::new(
-        errors.first().map_or(Code::Unknown, code_of),
-        Vec::from_iter(errors.iter().map(text)).join("; "),
-    )
+    let code = errors.first().map_or(Code::Unknown, code_of);
+    let messages: Vec<_> = errors.iter().map(|error| message_of(schema, error)).collect();
+    Status::new(code, messages.join("; "))
+}
+
+fn message_of(schema: &Schema, error: &RequestError) -> String {
+    match &error.path {
+        Some(path) if !path.0.is_empty() => {
+            at_path(&path_text::print(schema, path), &error.message)
+        }
+        _ => error.message.clone(),
+    }
 }
 
 fn code_of(error: &RequestError) -> Code {
-    match (error.app_tag.as_deref().and_then(|it| it.strip_prefix("quorate:")), error.tag) {
-        (
-            Some(
-                "no-leader" | "no-quorum" | "not-confirmed" | "not-ready" | "queue-full"
-                | "provider-failed",
-            ),
-            _,
-        ) => Code::Unavailable,
-        (Some("outcome-unknown" | "outcome-forgotten"), _) => Code::Unknown,
-        (Some("conflict"), _) => Code::Aborted,
-        (_, ErrorTag::AccessDenied) => Code::PermissionDenied,
-        (Some("read-only"), _) | (_, ErrorTag::InUse | ErrorTag::LockDenied) => {
-            Code::FailedPrecondition
-        }
-        (_, ErrorTag::ResourceDenied | ErrorTag::TooBig) => Code::ResourceExhausted,
-        (_, ErrorTag::OperationNotSupported) => Code::Unimplemented,
+    // Our own tags come first, because they tell a client whether it may try again.
+    let app_tag = error.app_tag.as_deref().and_then(|tag| tag.strip_prefix("quorate:"));
+    match app_tag.unwrap_or_default() {
+        "no-leader" | "no-quorum" | "not-confirmed" | "not-ready" | "queue-full"
+        | "provider-failed" => Code::Unavailable,
+        "outcome-unknown" | "outcome-forgotten" => Code::Unknown,
+        "conflict" => Code::Aborted,
+        "read-only" if error.tag != ErrorTag::AccessDenied => Code::FailedPrecondition,
+        _ => code_of_tag(error.tag),
+    }
+}
+
+fn code_of_tag(tag: ErrorTag) -> Code {
+    match tag {
+        ErrorTag::AccessDenied => Code::PermissionDenied,
+        ErrorTag::InUse | ErrorTag::LockDenied => Code::FailedPrecondition,
+        ErrorTag::ResourceDenied | ErrorTag::TooBig => Code::ResourceExhausted,
+        ErrorTag::OperationNotSupported => Code::Unimplemented,
         _ => Code::InvalidArgument,
     }
 }
@@ -57,12 +63,15 @@ pub(crate) fn shortened(status: &Status) -> Status {
 
 /// Leaves out the middle of a long text. A reason often ends with the remedy.
 fn abridged(text: &str, chars_max: usize) -> String {
-    let (count, end) = (text.chars().count(), chars_max / 4);
+    let count = text.chars().count();
     if count <= chars_max {
         return text.to_owned();
     }
-    let start = text.chars().take(chars_max - end);
-    start.chain(" [...] ".chars()).chain(text.chars().skip(count - end)).collect()
+
+    let end_chars = chars_max / 4;
+    let start: String = text.chars().take(chars_max - end_chars).collect();
+    let end: String = text.chars().skip(count - end_chars).collect();
+    format!("{start} [...] {end}")
 }
 
 /// Returns the status for data with too many bytes.

@@ -1,5 +1,6 @@
 //! The values in responses (2.2.3, 2.3).
 
+use super::OPENCONFIG_PREFIX;
 use super::proto::typed_value::Value;
 use super::proto::{Encoding, ScalarArray, TypedValue};
 use crate::base::steps::{Steps, Stopped};
@@ -12,6 +13,9 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use std::borrow::Cow;
 use std::collections::BTreeSet;
+
+/// The number of levels that stands for no limit.
+pub(super) const ALL_LEVELS: u32 = u32::MAX;
 
 /// The form in which a client wants data.
 #[derive(Debug, Clone)]
@@ -41,6 +45,7 @@ impl From<Stopped> for Halt {
 #[derive(Clone)]
 pub(super) struct JsonText {
     pub(super) bytes: Vec<u8>,
+    /// A piece is full when it has this many bytes.
     until: usize,
     /// The position in each open object and array, the outermost last.
     positions: Vec<JsonPosition>,
@@ -51,6 +56,23 @@ pub(super) struct JsonText {
 enum JsonPosition {
     Member(Option<NodeId>),
     Item(Option<Key>),
+}
+
+/// The node whose data are written as JSON.
+#[derive(Clone, Copy)]
+pub(super) struct JsonNode {
+    /// `None` is the root.
+    id: Option<NodeId>,
+    /// Members of this module need no name of a module (RFC 7951, 4).
+    module: Option<ModuleId>,
+    levels: u32,
+}
+
+impl JsonNode {
+    /// Returns the node at which a value begins.
+    pub(super) fn outermost(id: Option<NodeId>, levels: u32) -> Self {
+        Self { id, module: None, levels }
+    }
 }
 
 impl JsonText {
@@ -74,10 +96,13 @@ pub(super) fn entries_after<'a, V>(
     all: &'a Entries<V>,
     key: Option<&Key>,
 ) -> impl Iterator<Item = (&'a Key, &'a V)> + use<'a, V> {
-    key.map_or_else(|| all.iter(), |key| all.iter_after(key))
+    match key {
+        Some(key) => all.iter_after(key),
+        None => all.iter(),
+    }
 }
 
-/// Makes values. Its recursion is as deep as the schema.
+/// Converts data to values. Its recursion is as deep as the schema.
 #[derive(Clone, Copy)]
 pub(super) struct ValueWriter<'a> {
     pub(super) schema: &'a Schema,
@@ -88,38 +113,58 @@ pub(super) struct ValueWriter<'a> {
 impl<'a> ValueWriter<'a> {
     /// Returns whether a child is shown in an instance that has so many levels.
     pub(super) fn shows(&self, node: NodeId, levels: u32) -> bool {
-        let (node, modules) = (self.schema.node(node), &self.style.modules);
+        let node = self.schema.node(node);
+        let modules = &self.style.modules;
+
         (levels > 1 || node.children.is_empty())
             && (modules.is_empty() || modules.contains(&node.module))
     }
 
     /// Returns the name of a node, with its module only if the name alone means another node.
     pub(super) fn name(&self, id: NodeId) -> Cow<'a, str> {
-        let (schema, node) = (self.schema, self.schema.node(id));
-        let module = &schema.module(node.module).name;
-        let is_openconfig = |it: &&NodeId| schema.module_of(**it).name.starts_with("openconfig-");
-        let is_preferred = node.parent.map_or_else(
-            || schema.children_named(None, &node.name).iter().filter(is_openconfig).eq([&id]),
-            |it| schema.node(it).module == node.module,
-        );
+        let schema = self.schema;
+        let node = schema.node(id);
+
+        // These are the preferences by which the names in a request are resolved.
+        let is_preferred = match node.parent {
+            Some(parent) => schema.node(parent).module == node.module,
+            None => {
+                let is_openconfig =
+                    |top: &NodeId| schema.module_of(*top).name.starts_with(OPENCONFIG_PREFIX);
+                let namesakes = schema.children_named(None, &node.name);
+                namesakes.iter().copied().filter(is_openconfig).eq([id])
+            }
+        };
+
         if is_preferred || schema.meant_by(node.parent, &node.name) == [id] {
             Cow::Borrowed(&node.name)
         } else {
-            format!("{module}:{}", node.name).into()
+            Cow::Owned(self.qualified_name(id))
         }
+    }
+
+    fn qualified_name(&self, id: NodeId) -> String {
+        let node = self.schema.node(id);
+        format!("{}:{}", self.schema.module(node.module).name, node.name)
     }
 
     /// Returns a value as text. The tools of OpenConfig write its identities without their module.
     pub(super) fn text<'v>(&self, node: NodeId, value: &'v str) -> &'v str {
-        if value.starts_with("openconfig-") { short_value(self.schema, node, value) } else { value }
+        if value.starts_with(OPENCONFIG_PREFIX) {
+            short_value(self.schema, node, value)
+        } else {
+            value
+        }
     }
 
     fn type_of(&self, node: NodeId, value: &str) -> Option<&Type> {
         self.schema.value_type(node, value).map(|id| self.schema.type_facts(id))
     }
 
-    /// Returns the value of a node. `None` is the root. Data that are no leafs are JSON in every encoding.
-    /// That halts after `until` bytes.
+    /// Returns the value of a node. `None` is the root.
+    ///
+    /// Data other than leafs and leaf-lists are JSON in every encoding. If JSON takes more than
+    /// about `until` bytes, the error is `Halt::Full`.
     pub(super) fn value(
         &self,
         node: Option<NodeId>,
@@ -131,21 +176,18 @@ impl<'a> ValueWriter<'a> {
             (Encoding::Proto | Encoding::Ascii, Some(node), ChildRef::Leaf(text)) => {
                 self.scalar(node, text)
             }
-            (Encoding::Proto | Encoding::Ascii, Some(node), ChildRef::LeafList(all)) => {
-                Value::LeaflistVal(ScalarArray {
-                    element: all
-                        .iter()
-                        .map(|(_, it)| TypedValue { value: Some(self.scalar(node, it)) })
-                        .collect(),
-                })
+            (Encoding::Proto | Encoding::Ascii, Some(node), ChildRef::LeafList(values)) => {
+                let scalars = values.iter().map(|(_, text)| self.scalar(node, text));
+                let element = scalars.map(|scalar| TypedValue { value: Some(scalar) }).collect();
+                Value::LeaflistVal(ScalarArray { element })
             }
             (encoding, _, _) => {
                 let mut json = JsonText::up_to(until);
-                self.json((node, None), data, levels, &mut json)?;
-                if encoding == Encoding::Json {
-                    Value::JsonVal(json.bytes)
-                } else {
-                    Value::JsonIetfVal(json.bytes)
+                self.json(JsonNode::outermost(node, levels), data, &mut json)?;
+
+                match encoding {
+                    Encoding::Json => Value::JsonVal(json.bytes),
+                    _ => Value::JsonIetfVal(json.bytes),
                 }
             }
         };
@@ -153,10 +195,11 @@ impl<'a> ValueWriter<'a> {
     }
 
     fn scalar(&self, node: NodeId, text: &str) -> Value {
+        if self.style.encoding == Encoding::Ascii {
+            return Value::AsciiVal(self.text(node, text).to_owned());
+        }
+
         let typed = match self.type_of(node, text) {
-            _ if self.style.encoding == Encoding::Ascii => {
-                Some(Value::AsciiVal(self.text(node, text).to_owned()))
-            }
             Some(Type::Boolean | Type::Empty) => Some(Value::BoolVal(text != "false")),
             Some(Type::Int { .. }) => text.parse().ok().map(Value::IntVal),
             Some(Type::Uint { .. }) => text.parse().ok().map(Value::UintVal),
@@ -167,53 +210,47 @@ impl<'a> ValueWriter<'a> {
         typed.unwrap_or_else(|| Value::StringVal(self.text(node, text).to_owned()))
     }
 
-    /// The members of `module` need no name of a module.
+    /// Appends the JSON for `data`. After `Halt::Full`, the same call continues the text.
     pub(super) fn json(
         &self,
-        place @ (node, module): (Option<NodeId>, Option<ModuleId>),
+        node: JsonNode,
         data: ChildRef<'_>,
-        levels: u32,
         json: &mut JsonText,
     ) -> Result<(), Halt> {
-        let out = &mut json.bytes;
-        match (node, data) {
-            (_, ChildRef::List(all)) => array(all, json, |entry, json| {
-                self.json(place, ChildRef::Container(entry), levels, json)
-            })?,
-            (_, ChildRef::LeafList(all)) => {
-                array(all, json, |item, json| self.json(place, ChildRef::Leaf(item), levels, json))?
+        match (node.id, data) {
+            (_, ChildRef::List(list)) => {
+                array(list, json, |entry, json| self.json(node, ChildRef::Container(entry), json))?;
             }
-            (_, ChildRef::Container(content)) => self.object(module, content, levels, json)?,
-            (Some(node), ChildRef::Any(xml)) => push_any(out, self.schema, node, xml),
-            (Some(node), ChildRef::Leaf(text)) => {
-                match (self.style.encoding, self.type_of(node, text)) {
-                    (
-                        Encoding::Json,
-                        Some(Type::Int { .. } | Type::Uint { .. } | Type::Decimal64 { .. }),
-                    ) => out.extend(text.bytes()),
-                    (Encoding::Json, Some(Type::Identityref(_))) => {
-                        push_string(out, self.text(node, text))
-                    }
-                    _ => push_value(out, self.schema, node, text),
-                }
+            (_, ChildRef::LeafList(values)) => {
+                array(values, json, |value, json| self.json(node, ChildRef::Leaf(value), json))?;
             }
+            (_, ChildRef::Container(content)) => self.object(node, content, json)?,
+            (Some(id), ChildRef::Any(xml)) => push_any(&mut json.bytes, self.schema, id, xml),
+            (Some(id), ChildRef::Leaf(text)) => self.leaf(id, text, &mut json.bytes),
             (None, _) => unreachable!("the root is a container"),
         }
-        // The notification takes the steps for these bytes.
-        if u64::try_from(json.bytes.len()).is_ok_and(|it| it <= self.steps.left()) {
+
+        // The steps are only checked here. The notification takes them for the whole value.
+        if u64::try_from(json.bytes.len()).is_ok_and(|len| len <= self.steps.left()) {
             Ok(())
         } else {
             Err(Halt::Stopped)
         }
     }
 
-    fn object(
-        &self,
-        module: Option<ModuleId>,
-        content: &Container,
-        levels: u32,
-        json: &mut JsonText,
-    ) -> Result<(), Halt> {
+    fn leaf(&self, node: NodeId, text: &str, out: &mut Vec<u8>) {
+        match (self.style.encoding, self.type_of(node, text)) {
+            // Unlike RFC 7951, plain JSON has no quotes around numbers of 64 bits.
+            (
+                Encoding::Json,
+                Some(Type::Int { .. } | Type::Uint { .. } | Type::Decimal64 { .. }),
+            ) => out.extend(text.bytes()),
+            (Encoding::Json, Some(Type::Identityref(_))) => push_string(out, self.text(node, text)),
+            _ => push_value(out, self.schema, node, text),
+        }
+    }
+
+    fn object(&self, node: JsonNode, content: &Container, json: &mut JsonText) -> Result<(), Halt> {
         let mut last = None;
         match json.positions.pop() {
             Some(JsonPosition::Member(complete)) => last = complete,
@@ -221,37 +258,51 @@ impl<'a> ValueWriter<'a> {
         }
 
         let from = NodeId(last.map_or(0, |last| last.0 + 1));
-        for (id, child) in content.iter_from(from).filter(|(id, _)| self.shows(*id, levels)) {
+        for (id, child) in content.iter_from(from).filter(|(id, _)| self.shows(*id, node.levels)) {
+            let member = JsonNode {
+                id: Some(id),
+                module: Some(self.schema.node(id).module),
+                levels: node.levels.saturating_sub(1),
+            };
             let written = json.check_room().and_then(|()| {
+                // If the last piece has ended inside this member, it has the name already.
                 if !json.is_unfinished() {
-                    json.bytes.extend(last.map(|_| b','));
-                    self.member_name(module, id, &mut json.bytes);
+                    if last.is_some() {
+                        json.bytes.push(b',');
+                    }
+                    self.member_name(node.module, id, &mut json.bytes);
                 }
-                let place = (Some(id), Some(self.schema.node(id).module));
-                self.json(place, child, levels.saturating_sub(1), json)
+                self.json(member, child, json)
             });
-            written.inspect_err(|_| json.positions.push(JsonPosition::Member(last)))?;
+
+            if let Err(halt) = written {
+                json.positions.push(JsonPosition::Member(last));
+                return Err(halt);
+            }
             last = Some(id);
         }
+
         json.bytes.push(b'}');
         Ok(())
     }
 
     fn member_name(&self, module: Option<ModuleId>, id: NodeId, out: &mut Vec<u8>) {
         let node = self.schema.node(id);
-        match self.style.encoding {
-            Encoding::Json => push_string(out, &self.name(id)),
-            _ if module == Some(node.module) => push_string(out, &node.name),
-            _ => {
-                push_string(out, &format!("{}:{}", self.schema.module(node.module).name, node.name))
-            }
+        if self.style.encoding == Encoding::Json {
+            push_string(out, &self.name(id));
+        } else if module == Some(node.module) {
+            push_string(out, &node.name);
+        } else {
+            push_string(out, &self.qualified_name(id));
         }
+
         out.push(b':');
     }
 }
 
+/// Appends an array, or continues the one in which the last piece has ended.
 fn array<V>(
-    all: &Entries<V>,
+    entries: &Entries<V>,
     json: &mut JsonText,
     write: impl Fn(&V, &mut JsonText) -> Result<(), Halt>,
 ) -> Result<(), Halt> {
@@ -262,16 +313,21 @@ fn array<V>(
         _ => json.bytes.push(b'['),
     }
 
-    for (key, item) in entries_after(all, last) {
+    for (key, item) in entries_after(entries, last) {
         let written = json.check_room().and_then(|()| {
             if last.is_some() && !json.is_unfinished() {
                 json.bytes.push(b',');
             }
             write(item, json)
         });
-        written.inspect_err(|_| json.positions.push(JsonPosition::Item(last.cloned())))?;
+
+        if let Err(halt) = written {
+            json.positions.push(JsonPosition::Item(last.cloned()));
+            return Err(halt);
+        }
         last = Some(key);
     }
+
     json.bytes.push(b']');
     Ok(())
 }

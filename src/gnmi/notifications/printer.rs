@@ -1,19 +1,21 @@
 //! Divides the notifications for one path into pieces.
 
-use super::{Extent, UpdateWalk, WalkPosition, begin, field_len, timestamp};
+use super::{Extent, Sides, UpdateWalk, WalkPosition, Wanted, timestamp};
 use crate::base::limits::UPDATE_PIECE_BYTES;
 use crate::base::steps::{Steps, Stopped};
 use crate::gnmi::proto::{Notification, Path};
 use crate::gnmi::query::Query;
-use crate::gnmi::values::{Halt, JsonText, ValueWriter};
+use crate::gnmi::values::{Halt, JsonNode, JsonText, ValueWriter};
+use crate::gnmi::wire::{SUBSCRIBE_RESPONSE_UPDATE, begin_field, field_len};
 use crate::push::pieces::UpdatePrinter;
 use crate::push::selection::DataUpdate;
 use crate::yang::schema::{NodeId, Schema};
-use crate::yang::tree::{Child, ChildRef};
+use crate::yang::tree::{Child, ChildRef, Container};
 use prost::Message;
 use std::sync::Arc;
 
-/// For a Subscribe, each piece is a response. For a Get, all pieces together are one `Notification`.
+/// Prints the notifications for one query. For a Subscribe, each piece is a response. For a Get,
+/// all pieces together are one `Notification`.
 pub(crate) struct NotificationPrinter {
     query: Arc<Query>,
     schema: Arc<Schema>,
@@ -24,6 +26,13 @@ pub(crate) struct NotificationPrinter {
     /// Each pattern of the path takes one walk in each pass.
     finished_walks: usize,
     progress: WalkProgress,
+}
+
+/// One pass over the data of an update.
+#[derive(Clone, Copy)]
+struct Pass<'a> {
+    extent: Extent,
+    roots: Sides<&'a Container>,
 }
 
 /// The state of a walk between two pieces.
@@ -41,9 +50,8 @@ pub(super) struct WalkProgress {
 /// A value that takes several pieces.
 #[derive(Clone)]
 pub(super) struct LongJson {
-    node: Option<NodeId>,
+    node: JsonNode,
     data: Child,
-    levels: u32,
     text: JsonText,
     bytes_left: usize,
 }
@@ -56,9 +64,11 @@ impl Query {
         update: &Arc<DataUpdate>,
         extent: Extent,
     ) -> NotificationPrinter {
-        let prefix = Some(self.path.prefix.clone()).filter(|path| *path != Path::default());
+        let has_prefix = self.path.prefix != Path::default();
+        let prefix = has_prefix.then(|| self.path.prefix.clone());
         let head =
             Notification { timestamp: timestamp(update.time), prefix, ..Notification::default() };
+
         NotificationPrinter {
             query: Arc::clone(self),
             schema: Arc::clone(schema),
@@ -75,47 +85,43 @@ impl NotificationPrinter {
     /// Returns the next updates and deletes.
     fn walk(&mut self, steps: &Steps<'_>) -> Result<Vec<u8>, Stopped> {
         let Query { path, style, .. } = &*self.query;
-        let both = [Some(&self.update.before.root), Some(&self.update.after.root)];
-        let passes = match (&self.update.current, self.extent) {
-            // The data of a failed provider are neither deleted nor repeated.
-            (Some(current), Extent::Everything { .. }) => {
-                vec![(Extent::Changes, both), (self.extent, [None, Some(&current.root)])]
-            }
-            _ => vec![(self.extent, both)],
-        };
-
         let mut walk = UpdateWalk {
             values: ValueWriter { schema: &self.schema, style, steps },
             extent: self.extent,
             omits_updates: false,
             path: Vec::new(),
-            open: Vec::new(),
+            fields: Vec::new(),
             progress: &mut self.progress,
         };
-        let walks = passes
+        let walks = passes(&self.update, self.extent)
             .into_iter()
             .flat_map(|pass| path.patterns.iter().map(move |pattern| (pass, pattern)));
-        for ((extent, sides), pattern) in walks.skip(self.finished_walks) {
-            walk.extent = extent;
-            walk.omits_updates = extent != self.extent;
-            match walk.check_room().and_then(|()| walk.instance(None, sides, pattern, style.levels))
-            {
+
+        for (pass, pattern) in walks.skip(self.finished_walks) {
+            walk.extent = pass.extent;
+            walk.omits_updates = pass.extent != self.extent;
+
+            let wanted = Wanted { pattern, levels: style.levels };
+            match walk.check_room().and_then(|()| walk.instance(None, pass.roots, wanted)) {
                 Ok(()) => self.finished_walks += 1,
                 Err(Halt::Full) => break,
                 Err(Halt::Stopped) => return Err(Stopped),
             }
         }
-        Ok(walk.open)
+        Ok(walk.fields)
     }
 }
 
 impl UpdatePrinter for NotificationPrinter {
     fn next(&mut self, steps: &Steps<'_>) -> Result<Option<Vec<u8>>, Stopped> {
         if let Some(mut long) = self.progress.long.take() {
-            let piece =
-                long.next(&ValueWriter { schema: &self.schema, style: &self.query.style, steps })?;
+            let values = ValueWriter { schema: &self.schema, style: &self.query.style, steps };
+            let piece = long.next(&values)?;
+
             long.bytes_left -= piece.len();
-            self.progress.long = long.text.is_unfinished().then_some(long);
+            if long.text.is_unfinished() {
+                self.progress.long = Some(long);
+            }
             return Ok(Some(piece));
         }
 
@@ -123,13 +129,15 @@ impl UpdatePrinter for NotificationPrinter {
         if fields.is_empty() {
             return Ok(None);
         }
+
+        // A Get has only one notification, so only its first piece has the head.
         if self.extent == Extent::Get {
             return Ok(Some([std::mem::take(&mut self.head), fields].concat()));
         }
 
         let len = self.head.len() + fields.len();
         let mut response = Vec::with_capacity(field_len(len));
-        begin(1, len, &mut response);
+        begin_field(SUBSCRIBE_RESPONSE_UPDATE, len, &mut response);
         response.extend_from_slice(&self.head);
         response.extend_from_slice(&fields);
         Ok(Some(response))
@@ -174,16 +182,15 @@ impl WalkProgress {
 impl LongJson {
     pub(super) fn new(node: Option<NodeId>, data: ChildRef<'_>, levels: u32) -> Self {
         Self {
-            node,
+            node: JsonNode::outermost(node, levels),
             data: data.to_owned(),
-            levels,
             text: JsonText::up_to(UPDATE_PIECE_BYTES),
             bytes_left: 0,
         }
     }
 
     fn next(&mut self, values: &ValueWriter<'_>) -> Result<Vec<u8>, Stopped> {
-        match values.json((self.node, None), self.data.as_ref(), self.levels, &mut self.text) {
+        match values.json(self.node, self.data.as_ref(), &mut self.text) {
             Ok(()) | Err(Halt::Full) => Ok(std::mem::take(&mut self.text.bytes)),
             Err(Halt::Stopped) => Err(Stopped),
         }
@@ -195,9 +202,24 @@ impl LongJson {
             let len = self.next(values)?.len();
             values.steps.take_count(len)?;
             total += len;
+
             if !self.text.is_unfinished() {
                 return Ok(total);
             }
         }
+    }
+}
+
+fn passes(update: &DataUpdate, extent: Extent) -> Vec<Pass<'_>> {
+    let roots = Sides { old: Some(&update.before.root), new: Some(&update.after.root) };
+
+    match (&update.current, extent) {
+        // The data of a failed provider are neither deleted nor repeated. So the first pass finds
+        // the deletes with these data, and the second one writes the updates without them.
+        (Some(current), Extent::Everything { .. }) => vec![
+            Pass { extent: Extent::Changes, roots },
+            Pass { extent, roots: Sides { old: None, new: Some(&current.root) } },
+        ],
+        _ => vec![Pass { extent, roots }],
     }
 }

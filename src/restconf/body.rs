@@ -3,7 +3,7 @@
 use super::NAMESPACE;
 use super::fault::HttpFault;
 use super::media::Encoding;
-use super::uri::child_named;
+use super::uri::{child_named, last_node};
 use crate::document::nodes::NodeReader;
 use crate::management::error::ErrorTag;
 use crate::management::instances::instance_steps;
@@ -17,7 +17,7 @@ use crate::yang::tree::{Child, Container, Seed, Text};
 use serde::de::{Deserializer, MapAccess, Visitor};
 use serde_json::value::RawValue;
 
-/// A text with data.
+/// The body of a request, or a value in a YANG Patch.
 #[derive(Clone, Copy)]
 pub(crate) struct DataBody<'a> {
     pub(crate) schema: &'a Schema,
@@ -26,29 +26,23 @@ pub(crate) struct DataBody<'a> {
 }
 
 impl<'a> DataBody<'a> {
-    /// Returns the top-level nodes in a body for a whole datastore. The element `data` around them may be missing.
+    /// Returns the top-level nodes in a body for a whole datastore. The element `data` around them
+    /// may be missing.
     pub(super) fn datastore(self) -> Result<Container, HttpFault> {
-        if self.encoding == Encoding::Json {
-            let wrapped = self
-                .only_member()
-                .ok()
-                .filter(|(name, _)| ["ietf-restconf:data", "data"].contains(&name.as_str()));
-            let text =
-                wrapped.map_or_else(|| self.members().map(|_| self.text), |(_, text)| Ok(text))?;
-            return Ok(JsonParser::lenient(self.schema, ParsedContent::Configuration)
-                .object(None, text)?);
+        match self.encoding {
+            Encoding::Json => self.json_datastore(),
+            Encoding::Xml => self.xml(ParsedContent::Configuration, xml_datastore),
         }
-        self.xml(ParsedContent::Configuration, |nodes| {
-            let top = InstancePath::default();
-            if nodes.reader.name() == "data"
-                && nodes.reader.namespace().is_none_or(|it| it == NAMESPACE)
-            {
-                return Ok(nodes.children(&top)?);
-            }
-            let (node, mut root) = (nodes.node(&top)?, Container::default());
-            nodes.instance(&top, node, &[])?.into_iter().for_each(|data| root.set(node, data));
-            Ok(root)
-        })
+    }
+
+    fn json_datastore(self) -> Result<Container, HttpFault> {
+        let text = match self.first_members()?.as_slice() {
+            [only] if matches!(only.name.as_str(), "ietf-restconf:data" | "data") => only.value,
+            _ => self.text,
+        };
+
+        let parser = JsonParser::lenient(self.schema, ParsedContent::Configuration);
+        Ok(parser.object(None, text)?)
     }
 
     /// Returns the input of the operation at `path` (RFC 8040, 3.6.1).
@@ -60,11 +54,15 @@ impl<'a> DataBody<'a> {
         if matches!(self.text.trim(), "" | "{}") {
             return Ok(Container::default());
         }
-        if self.encoding == Encoding::Xml {
-            return self.xml_input(operation, |nodes| Ok(nodes.children(path)?));
+
+        match self.encoding {
+            Encoding::Xml => self.xml_input(operation, |nodes| Ok(nodes.children(path)?)),
+            Encoding::Json => {
+                let text = self.json_input(operation)?;
+                let parser = JsonParser::lenient(self.schema, ParsedContent::Input);
+                Ok(parser.object(Some(operation), text)?)
+            }
         }
-        let text = self.json_input(operation)?;
-        Ok(JsonParser::lenient(self.schema, ParsedContent::Input).object(Some(operation), text)?)
     }
 
     /// Calls `read` at the start of the element `input`.
@@ -75,9 +73,7 @@ impl<'a> DataBody<'a> {
     ) -> Result<T, HttpFault> {
         let wanted = &*self.schema.module_of(operation).namespace;
         self.xml(ParsedContent::Input, |nodes| {
-            if nodes.reader.name() != "input"
-                || nodes.reader.namespace().unwrap_or(wanted) != wanted
-            {
+            if !is_at_element(nodes, "input", wanted) {
                 return Err(self.no_input(operation));
             }
             read(nodes)
@@ -87,11 +83,11 @@ impl<'a> DataBody<'a> {
     /// Returns the value of the member `input`.
     pub(super) fn json_input(self, operation: NodeId) -> Result<&'a str, HttpFault> {
         let module = self.schema.module_of(operation);
-        let (name, text) = self.only_member()?;
+        let JsonMember { name, value } = self.only_member()?;
         if name != "input" && name.split_once(':') != Some((&module.name, "input")) {
             return Err(self.no_input(operation));
         }
-        Ok(text)
+        Ok(value)
     }
 
     fn no_input(self, operation: NodeId) -> HttpFault {
@@ -99,28 +95,31 @@ impl<'a> DataBody<'a> {
         HttpFault::malformed(format_args!("it must be the node input of the module {module}"))
     }
 
-    /// Returns the only instance in the body, which is a child of `parent`, and its data. If there is a `target`, it must be
-    /// that one, and may lack its keys.
+    /// Returns the only instance in the body, which is a child of `parent`, and its data. If there
+    /// is a `target`, it must be that one, and may lack its keys.
     pub(super) fn instance(
         self,
         parent: &InstancePath,
         target: Option<&InstanceStep>,
     ) -> Result<(InstanceStep, Option<Child>), HttpFault> {
         let (node, data) = self.child(parent, target)?;
+
         let mut steps = instance_steps(self.schema, node, data.clone());
         let step = match (steps.next(), steps.next()) {
             (Some(only), None) => only,
+            // An empty container without `presence` has no data, but it can be a target.
             (None, _) if self.schema.node(node).elements().is_none() => {
                 InstanceStep { node, selector: Selector::None }
             }
-            _ => return Err(several()),
+            _ => return Err(not_one_instance()),
         };
-        match target {
-            Some(target) if *target != step => Err(HttpFault::invalid(
-                "the keys or the value in the data differ from those of the target",
-            )),
-            _ => Ok((step, data)),
+
+        // An edit cannot change the keys of its target (RFC 8040, 4.5 and 4.6.1).
+        if target.is_some_and(|target| *target != step) {
+            let message = "the keys or the value in the data differ from those of the target";
+            return Err(HttpFault::invalid(message));
         }
+        Ok((step, data))
     }
 
     /// Returns the only child of `parent` in the body, with all its instances.
@@ -129,39 +128,49 @@ impl<'a> DataBody<'a> {
         parent: &InstancePath,
         target: Option<&InstanceStep>,
     ) -> Result<(NodeId, Option<Child>), HttpFault> {
-        let keys = if let Some(Selector::Keys(keys)) = target.map(|it| &it.selector) {
-            keys.as_slice()
-        } else {
-            &[]
+        let keys = match target {
+            Some(InstanceStep { selector: Selector::Keys(keys), .. }) => keys.as_slice(),
+            _ => &[],
         };
-        let checked = |found: Result<NodeId, HttpFault>| match target.map(|it| it.node) {
-            Some(wanted) if found.as_ref().ok() != Some(&wanted) => {
-                let (module, name) =
-                    (self.schema.module_of(wanted), &self.schema.node(wanted).name);
-                let start = match self.encoding {
-                    Encoding::Json => format!("{{\"{}:{name}\":", module.name),
-                    Encoding::Xml => format!("<{name} xmlns=\"{}\">", module.namespace),
-                };
-                Err(HttpFault::new(
-                    ErrorTag::UnknownElement,
-                    format!("the data must begin with their target: {start}"),
-                ))
-            }
-            _ => found,
-        };
-        Ok(match self.encoding {
+
+        match self.encoding {
             Encoding::Xml => self.xml(ParsedContent::Configuration, |nodes| {
-                let node = checked(nodes.node(parent).map_err(HttpFault::from))?;
-                Ok((node, nodes.instance(parent, node, keys)?))
-            })?,
+                let found = nodes.node(parent).map_err(HttpFault::from);
+                let node = self.check_target(found, target)?;
+                let data = nodes.instance(parent, node, keys)?;
+                Ok((node, data))
+            }),
             Encoding::Json => {
-                let (name, text) = self.only_member()?;
-                let found = child_named(self.schema, parent.0.last().map(|it| it.node), &name);
-                let node =
-                    checked(found.map_err(|why| HttpFault::new(ErrorTag::UnknownElement, why)))?;
-                (node, Self { text, ..self }.json_value(parent, node, keys)?)
+                let member = self.only_member()?;
+                let found = child_named(self.schema, last_node(parent), &member.name)
+                    .map_err(|error| HttpFault::new(ErrorTag::UnknownElement, error.to_string()));
+                let node = self.check_target(found, target)?;
+                let data = Self { text: member.value, ..self }.json_value(parent, node, keys)?;
+                Ok((node, data))
             }
-        })
+        }
+    }
+
+    /// Checks that the outermost node of the body is the target, if there is one. The error shows
+    /// the right beginning, also in place of the error for an unknown name.
+    fn check_target(
+        self,
+        found: Result<NodeId, HttpFault>,
+        target: Option<&InstanceStep>,
+    ) -> Result<NodeId, HttpFault> {
+        let Some(target) = target else { return found };
+        if found.is_ok_and(|node| node == target.node) {
+            return Ok(target.node);
+        }
+
+        let module = self.schema.module_of(target.node);
+        let name = &self.schema.node(target.node).name;
+        let start = match self.encoding {
+            Encoding::Json => format!("{{\"{}:{name}\":", module.name),
+            Encoding::Xml => format!("<{name} xmlns=\"{}\">", module.namespace),
+        };
+        let message = format!("the data must begin with their target: {start}");
+        Err(HttpFault::new(ErrorTag::UnknownElement, message))
     }
 
     /// Parses the value of a member. With `keys`, it is one entry.
@@ -174,45 +183,43 @@ impl<'a> DataBody<'a> {
         let Self { schema, text, .. } = self;
         let parser = JsonParser::lenient(schema, ParsedContent::Configuration);
         check_content(schema, ParsedContent::Configuration, node)?;
-        let parsed = match (&schema.node(node).kind, text.starts_with('[')) {
-            (NodeKind::List(_), is_array) if !keys.is_empty() => {
-                let only = || {
-                    serde_json::from_str(text)
-                        .ok()
-                        .map(|[entry]: [&RawValue; 1]| entry.get())
-                        .ok_or_else(several)
-                };
-                let (entry, mut list) =
-                    (parser.entry(node, keys, if is_array { only()? } else { text }), None);
-                entry
-                    .and_then(|entry| add_entry(schema, Seed::default(), node, &mut list, entry))
-                    .map(|()| list)
-            }
-            _ => parser.value(node, text),
-        };
-        Ok(parsed.map_err(|error| error.below(parent))?)
+
+        let is_entry = matches!(schema.node(node).kind, NodeKind::List(_)) && !keys.is_empty();
+        if !is_entry {
+            return parser.value(node, text).map_err(|error| error.below(parent).into());
+        }
+
+        let entry =
+            parser.entry(node, keys, only_entry(text)?).map_err(|error| error.below(parent))?;
+        let mut list = None;
+        add_entry(schema, Seed::default(), node, &mut list, entry)
+            .map_err(|error| error.below(parent))?;
+        Ok(list)
     }
 
-    fn members(self) -> Result<Vec<(String, &'a RawValue)>, HttpFault> {
+    /// Checks that the text is an object, and returns at most two of its members.
+    fn first_members(self) -> Result<Vec<JsonMember<'a>>, HttpFault> {
         let mut json = serde_json::Deserializer::from_str(self.text);
-        let members = json.deserialize_map(FirstMembers).map_err(|error| {
-            // The text may be a value in a YANG Patch, whose syntax is checked already.
-            HttpFault::malformed(if error.is_data() {
-                without_position(error)
-            } else {
-                error.to_string()
-            })
-        })?;
-        json.end().map(|()| members).map_err(HttpFault::malformed)
+        let members = match json.deserialize_map(FirstMembers) {
+            Ok(members) => members,
+            // The text may be a value in a YANG Patch, where the position would mislead. Such a
+            // value has no syntax errors, because the patch was parsed before.
+            Err(error) if error.is_data() => {
+                return Err(HttpFault::malformed(without_position(error)));
+            }
+            Err(error) => return Err(HttpFault::malformed(error)),
+        };
+
+        json.end().map_err(HttpFault::malformed)?;
+        Ok(members)
     }
 
-    fn only_member(self) -> Result<(String, &'a str), HttpFault> {
-        let mut members = self.members()?.into_iter();
-        members
-            .next()
-            .filter(|_| members.next().is_none())
-            .map(|(name, value)| (name, value.get()))
-            .ok_or_else(several)
+    fn only_member(self) -> Result<JsonMember<'a>, HttpFault> {
+        let mut members = self.first_members()?.into_iter();
+        match (members.next(), members.next()) {
+            (Some(only), None) => Ok(only),
+            _ => Err(not_one_instance()),
+        }
     }
 
     /// Calls `read` at the start of the root element. It must read up to the end of that.
@@ -221,24 +228,65 @@ impl<'a> DataBody<'a> {
         content: ParsedContent,
         read: impl FnOnce(&mut NodeReader<'_, 'a>) -> Result<T, HttpFault>,
     ) -> Result<T, HttpFault> {
-        // Only a declaration must be at the very start. Other texts keep the positions of their errors.
+        // Only a declaration must be at the very start. Other texts keep the positions of their
+        // errors.
         let trimmed = self.text.trim_ascii();
         let text = if trimmed.starts_with("<?xml") { trimmed } else { self.text };
         let mut reader = Reader::new(text.as_bytes())?;
         if reader.next()? != Event::Start {
             return Err(HttpFault::malformed("it has no element"));
         }
+
         let result = read(&mut NodeReader { reader: &mut reader, schema: self.schema, content })?;
+
+        // The rest of the document must be well-formed too.
         while reader.next()? != Event::Eof {}
         Ok(result)
     }
 }
 
-/// Finds the first two members of an object that are no metadata. A map would hide a repeated name.
+/// Returns whether the reader is at an element with this name. The element may lack its namespace.
+pub(super) fn is_at_element(nodes: &NodeReader<'_, '_>, name: &str, namespace: &str) -> bool {
+    nodes.reader.name() == name && nodes.reader.namespace().is_none_or(|found| found == namespace)
+}
+
+fn xml_datastore(nodes: &mut NodeReader<'_, '_>) -> Result<Container, HttpFault> {
+    let top = InstancePath::default();
+    if is_at_element(nodes, "data", NAMESPACE) {
+        return Ok(nodes.children(&top)?);
+    }
+
+    let node = nodes.node(&top)?;
+    let mut root = Container::default();
+    if let Some(data) = nodes.instance(&top, node, &[])? {
+        root.set(node, data);
+    }
+    Ok(root)
+}
+
+/// Returns the JSON of a list entry, which may be alone or in an array of one.
+fn only_entry(text: &str) -> Result<&str, HttpFault> {
+    if !text.starts_with('[') {
+        return Ok(text);
+    }
+
+    match serde_json::from_str::<[&RawValue; 1]>(text) {
+        Ok([entry]) => Ok(entry.get()),
+        Err(_) => Err(not_one_instance()),
+    }
+}
+
+/// A member of a JSON object, with its value as it was written.
+struct JsonMember<'a> {
+    name: String,
+    value: &'a str,
+}
+
+/// Finds the first two members of an object, without metadata. A map would hide a repeated name.
 struct FirstMembers;
 
 impl<'a> Visitor<'a> for FirstMembers {
-    type Value = Vec<(String, &'a RawValue)>;
+    type Value = Vec<JsonMember<'a>>;
 
     fn expecting(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         out.write_str("an object")
@@ -248,7 +296,7 @@ impl<'a> Visitor<'a> for FirstMembers {
         let mut first = Vec::new();
         while let Some((name, value)) = object.next_entry::<String, &RawValue>()? {
             if first.len() < 2 && !name.starts_with('@') {
-                first.push((name, value));
+                first.push(JsonMember { name, value: value.get() });
             }
         }
         Ok(first)
@@ -256,8 +304,8 @@ impl<'a> Visitor<'a> for FirstMembers {
 }
 
 /// Adds to the error of a body the advice that only RESTCONF has.
-pub(crate) fn advised(mut fault: HttpFault, encoding: Encoding) -> HttpFault {
-    for message in fault.errors.iter_mut().map(|it| &mut it.message) {
+pub(crate) fn with_advice(mut fault: HttpFault, encoding: Encoding) -> HttpFault {
+    for message in fault.errors.iter_mut().map(|error| &mut error.message) {
         if message.ends_with("which cannot be configured") {
             message.push_str(": read data that you want to send back with ?content=config");
         } else if encoding == Encoding::Json && message.ends_with("is not declared") {
@@ -267,7 +315,7 @@ pub(crate) fn advised(mut fault: HttpFault, encoding: Encoding) -> HttpFault {
     fault
 }
 
-fn several() -> HttpFault {
+fn not_one_instance() -> HttpFault {
     HttpFault::invalid(
         "the data must be exactly one instance: to edit several, send a PATCH to their parent",
     )

@@ -31,25 +31,17 @@ pub(crate) fn comparison(
     body: DataBody<'_>,
 ) -> Result<Compare, HttpFault> {
     let schema = body.schema;
-    let input = body.input(&InstancePath::default().child(operation, Selector::None), operation)?;
+    let path = InstancePath::default().child(operation, Selector::None);
+    let input = body.input(&path, operation)?;
+
     let parameter = |name| input.get(schema.child(Some(operation), None, name).found()?);
     let side = |name| match parameter(name) {
         Some(ChildRef::Leaf(identity)) => data_source(server, identity),
         _ => Err(missing_element(name).into()),
     };
-
     let filter = match parameter("xpath-filter").or(parameter("subtree-filter")) {
-        Some(ChildRef::Leaf(text)) => {
-            let xpath = filter::xpath(text, &Scope::default(), schema)
-                .and_then(|expression| Xpath::new(expression, schema));
-            Some(Filter::Xpath(xpath.map_err(|error| HttpFault::invalid(error.to_string()))?))
-        }
-        Some(ChildRef::Any(xml)) => {
-            let document = format!("<filter>{xml}</filter>");
-            let mut reader = Reader::new(document.as_bytes())?;
-            reader.next()?;
-            Some(Filter::Subtree(filter::subtree(&mut reader, schema, FilterTarget::Data)?))
-        }
+        Some(ChildRef::Leaf(text)) => Some(xpath_filter(schema, text)?),
+        Some(ChildRef::Any(xml)) => Some(subtree_filter(schema, xml)?),
         _ => None,
     };
 
@@ -59,6 +51,22 @@ pub(crate) fn comparison(
         reports_origin: parameter("report-origin").is_some(),
         filter,
     })
+}
+
+fn xpath_filter(schema: &Schema, text: &str) -> Result<Filter, HttpFault> {
+    let xpath = filter::xpath(text, &Scope::default(), schema)
+        .and_then(|expression| Xpath::new(expression, schema))
+        .map_err(|error| HttpFault::invalid(error.to_string()))?;
+    Ok(Filter::Xpath(xpath))
+}
+
+fn subtree_filter(schema: &Schema, xml: &str) -> Result<Filter, HttpFault> {
+    // The parser of filters begins after the start tag of the element around them.
+    let document = format!("<filter>{xml}</filter>");
+    let mut reader = Reader::new(document.as_bytes())?;
+    reader.next()?;
+
+    Ok(Filter::Subtree(filter::subtree(&mut reader, schema, FilterTarget::Data)?))
 }
 
 fn data_source(server: &Server, identity: &str) -> Result<DataSource, HttpFault> {
@@ -87,7 +95,10 @@ pub(crate) fn xml_output(
     Ok(out)
 }
 
-/// Does the same in JSON.
+/// Returns the body of the reply in JSON.
+///
+/// # Errors
+/// There are too many differences.
 pub(crate) fn json_output(
     schema: &Arc<Schema>,
     compare: &Compare,
@@ -106,10 +117,12 @@ pub(crate) fn json_output(
             out += end;
         }
     }
-    Ok((out + "}}\n").into())
+
+    out += "}}\n";
+    Ok(out.into())
 }
 
-/// The paths are percent-encoded, so they need no escapes.
+/// Prints one edit of the patch. The paths are percent-encoded, so they need no escapes.
 fn json_edit(schema: &Schema, number: usize, edit: PatchEdit) -> String {
     let PatchEdit { operation, target, point, values: [old, new] } = edit;
     let target = resource_path(schema, &target);
@@ -121,8 +134,13 @@ fn json_edit(schema: &Schema, number: usize, edit: PatchEdit) -> String {
     } else if operation == "move" {
         out += r#","where":"first""#;
     }
-    out.extend(new.map(|json| format!(r#","value":{json}"#)));
-    out.extend(old.map(|json| format!(r#","source-value":{json}"#)));
+
+    if let Some(json) = new {
+        out += &format!(r#","value":{json}"#);
+    }
+    if let Some(json) = old {
+        out += &format!(r#","source-value":{json}"#);
+    }
     out + "}"
 }
 

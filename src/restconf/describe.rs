@@ -1,4 +1,5 @@
-//! Describes schema nodes in JSON, for the forms of the web page. Its file `schema.js` has the same structure as types.
+//! Describes schema nodes in JSON, for the forms of the web page. Its file `schema.js` has the same
+//! structure as types.
 
 use crate::yang::schema::{
     CaseOf, IdentityId, NodeId, NodeKind, OrderedBy, Schema, SchemaNode, Type, TypeId,
@@ -7,38 +8,60 @@ use crate::yang::types::words::type_text;
 use serde_json::{Value, json};
 
 /// The number of nodes that a search returns.
-const BEST_MATCHES: usize = 50;
+const MATCHES_MAX: usize = 50;
+
+/// The number of words that a search uses, so that its time does not grow with the text.
+const SEARCH_WORDS_MAX: usize = 8;
+
+/// A node that a search has found. The fields are compared in their order, and the least is best.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct SearchMatch {
+    /// True if no word is the whole name of the node.
+    is_partial: bool,
+    depth: usize,
+    id: NodeId,
+}
 
 /// Returns a data node with its children. `None` is the root.
 pub(crate) fn describe(schema: &Schema, node: Option<NodeId>) -> Value {
     let children: Value =
         schema.children(node).iter().map(|child| node_facts(schema, *child)).collect();
-    json!({ "node": node.map(|it| node_facts(schema, it)), "children": children })
+    json!({ "node": node.map(|id| node_facts(schema, id)), "children": children })
 }
 
-/// Returns the data nodes that have a word of `text` in their name, and all its words in their path.
-/// Nodes whose whole name is a word come first, and among equals those near the top.
+/// Returns the data nodes that have a word of `text` in their name, and all its words in their
+/// path. Nodes whose whole name is a word come first, and among equals those near the top.
 pub(crate) fn search(schema: &Schema, text: &str) -> Value {
     let text = text.to_lowercase();
-    // The time of a search must not grow with the length of the text.
-    let words: Vec<&str> =
-        text.split([' ', '/', ':']).filter(|word| !word.is_empty()).take(8).collect();
-    let mut found = Vec::new();
-    let mut waiting = schema.top.clone();
-    while let Some(id) = waiting.pop() {
+    let words: Vec<&str> = text
+        .split([' ', '/', ':'])
+        .filter(|word| !word.is_empty())
+        .take(SEARCH_WORDS_MAX)
+        .collect();
+
+    let mut matches = Vec::new();
+    let mut unvisited = schema.top.clone();
+    while let Some(id) = unvisited.pop() {
         let node = schema.node(id);
-        waiting.extend(&node.children);
+        unvisited.extend(&node.children);
+
         let name = node.name.to_lowercase();
         if !words.iter().any(|word| name.contains(word)) {
             continue;
         }
+
         let path = schema.path_names(id).to_lowercase();
         if words.iter().all(|word| path.contains(word)) {
-            found.push((!words.contains(&name.as_str()), schema.ancestors(id).count(), id));
+            matches.push(SearchMatch {
+                is_partial: !words.contains(&name.as_str()),
+                depth: schema.ancestors(id).count(),
+                id,
+            });
         }
     }
-    found.sort_unstable();
-    found.iter().take(BEST_MATCHES).map(|(_, _, id)| schema.path_names(*id)).collect()
+
+    matches.sort_unstable();
+    matches.iter().take(MATCHES_MAX).map(|found| schema.path_names(found.id)).collect()
 }
 
 fn node_facts(schema: &Schema, id: NodeId) -> Value {
@@ -52,7 +75,7 @@ fn node_facts(schema: &Schema, id: NodeId) -> Value {
         "mandatory": matches!(&node.kind, NodeKind::Leaf(leaf) if leaf.mandatory),
         "presence": matches!(node.kind, NodeKind::Container { presence: true }),
         "keys": schema.keys(id).iter().map(|key| &*schema.node(*key).name).collect::<Value>(),
-        "orderedByUser": node.elements().is_some_and(|it| it.order == OrderedBy::User),
+        "orderedByUser": node.elements().is_some_and(|elements| elements.order == OrderedBy::User),
         "cases": node.cases.iter().map(|case| case_facts(schema, *case)).collect::<Value>(),
         "defaults": node.defaults(),
         "type": node.type_id().map(|type_id| type_facts(schema, id, type_id)),
@@ -93,7 +116,7 @@ fn type_facts(schema: &Schema, node: NodeId, id: TypeId) -> Value {
 /// Returns the built-in types of a type, each with its encoding in JSON (RFC 7951, 6).
 fn members(schema: &Schema, id: TypeId) -> Vec<Value> {
     let member = match schema.type_facts(id) {
-        Type::Union(all) => return all.iter().flat_map(|it| members(schema, *it)).collect(),
+        Type::Union(types) => return types.iter().flat_map(|id| members(schema, *id)).collect(),
         Type::Leafref { target_type, .. } => return members(schema, *target_type),
         Type::Boolean => json!({ "encoding": "boolean", "values": ["true", "false"] }),
         Type::Empty => json!({ "encoding": "empty" }),
@@ -120,16 +143,19 @@ fn names<T>(numbered: &[(Box<str>, T)]) -> Value {
 }
 
 /// Returns the identities that are derived from all `bases`.
-fn identities(schema: &Schema, bases: &[IdentityId]) -> Value {
-    bases
-        .iter()
-        .take(1)
-        .flat_map(|base| &schema.identity(*base).derived)
-        .filter(|id| {
-            bases.iter().all(|base| schema.identity(*base).derived.binary_search(id).is_ok())
-        })
-        .map(|id| schema.identity(*id))
-        .filter(|identity| schema.module(identity.module).implemented)
-        .map(|identity| format!("{}:{}", schema.module(identity.module).name, identity.name))
-        .collect()
+fn identities(schema: &Schema, bases: &[IdentityId]) -> Vec<String> {
+    let Some(first_base) = bases.first() else { return Vec::new() };
+
+    let mut names = Vec::new();
+    for id in &schema.identity(*first_base).derived {
+        let identity = schema.identity(*id);
+        let module = schema.module(identity.module);
+        let has_all_bases =
+            bases.iter().all(|base| schema.identity(*base).derived.binary_search(id).is_ok());
+        // Only the identities of implemented modules are valid values (RFC 7950, 9.10.2).
+        if has_all_bases && module.implemented {
+            names.push(format!("{}:{}", module.name, identity.name));
+        }
+    }
+    names
 }

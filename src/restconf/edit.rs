@@ -3,63 +3,18 @@
 use super::body::DataBody;
 use super::fault::HttpFault;
 use super::query::Query;
-use super::uri::{is_whole_list, path_below};
-use crate::base::limits::HTTP_COMMENT_BYTES_MAX;
+use super::uri::{is_whole_list, path_below, whole_list};
 use crate::datastore::edit::{DefaultOperation, Edit, EditNode, EditOperation, EditValue, Insert};
 use crate::management::path_edit::{PathEdit, combined, key_of, removes};
-use crate::management::request::{Commit, Confirmed, Transaction, TransactionKind};
 use crate::yang::build::{UNSET, order};
 use crate::yang::path::InstancePath;
 use crate::yang::schema::{NodeKind, OrderedBy, Schema};
-use std::num::NonZero;
+use crate::yang::tree::Key;
 
 /// An edit, and the instance that it is about.
 pub(crate) struct TargetEdit {
     pub(crate) target: InstancePath,
     pub(crate) edit: Edit,
-}
-
-/// The place of an entry in a list that the user orders.
-#[derive(Default)]
-pub(crate) struct EntryPlace {
-    pub(super) insert: Option<String>,
-    pub(super) point: Option<InstancePath>,
-}
-
-impl EntryPlace {
-    /// Takes `insert` and `point`.
-    pub(crate) fn parse(schema: &Schema, query: &mut Query) -> Result<Self, HttpFault> {
-        let point = query.text("point").map(|text| {
-            path_below(schema, InstancePath::default(), &text).map_err(|it| it.with_status(400))
-        });
-        Ok(Self { insert: query.text("insert"), point: point.transpose()? })
-    }
-
-    fn of(self, schema: &Schema, edit: &PathEdit) -> Result<Option<Insert>, HttpFault> {
-        let key = |mut point: InstancePath| {
-            let step =
-                point.0.pop().filter(|it| it.node == edit.target.node && point == edit.parent);
-            step.and_then(|it| key_of(schema, &it))
-                .ok_or_else(|| HttpFault::invalid("point must be an entry of the same list"))
-        };
-        Ok(Some(match (self.insert.as_deref(), self.point) {
-            (None, None) => return Ok(None),
-            _ if order(schema, edit.target.node) != OrderedBy::User => return Err(not_ordered()),
-            (Some("first"), None) => Insert::First,
-            (Some("last"), None) => Insert::Last,
-            (Some("before"), Some(point)) => Insert::Before(key(point)?),
-            (Some("after"), Some(point)) => Insert::After(key(point)?),
-            _ => {
-                return Err(HttpFault::invalid(
-                    "the place is first or last, or before or after with a point",
-                ));
-            }
-        }))
-    }
-}
-
-fn not_ordered() -> HttpFault {
-    HttpFault::invalid("only the entries of a list that is ordered by the user have a place")
 }
 
 impl TargetEdit {
@@ -73,31 +28,32 @@ impl TargetEdit {
         if body.text.is_empty() && !removes(operation) {
             return Err(HttpFault::invalid("this method needs a body"));
         }
+
+        // Some tools send entries to their list, although that is no resource (RFC 8040, 3.5.3).
         let schema = body.schema;
         if operation == EditOperation::Merge
-            && let Some(mut edit) = PathEdit::at(path.clone(), operation, None)
-            && is_whole_list(schema, &edit.target)
+            && let Some(list_edit) = PathEdit::at(path.clone(), operation, None)
+            && is_whole_list(schema, &list_edit.target)
         {
-            // Some tools send entries to their list, although that is no resource (RFC 8040, 3.5.3).
-            edit.value = body.child(&edit.parent, Some(&edit.target))?.1;
-            let mut edit = without_unset(combined(schema, vec![edit])?);
-            require(schema, &mut edit.nodes, path.0.len() - 1);
+            let (_, value) = body.child(&list_edit.parent, Some(&list_edit.target))?;
+            let mut edit = without_unset(combined(schema, vec![PathEdit { value, ..list_edit }])?);
+            require_existing(schema, &mut edit.nodes, path.0.len() - 1);
             return Ok(Self { target: path.clone(), edit });
         }
 
         let mut edit = if operation == EditOperation::Create {
             check_instance(schema, path)?;
             let (target, value) = body.instance(path, None)?;
-            Self::of(
-                schema,
-                PathEdit { parent: path.clone(), target, operation, value, insert: None },
-                place,
-            )?
+            let creation =
+                PathEdit { parent: path.clone(), target, operation, value, insert: None };
+            Self::of_path_edit(schema, creation, place)?
         } else {
             Self::at(operation, path, body, place)?
         };
+
+        // Unlike PUT, POST and PATCH do not create the resource in their URI.
         if matches!(operation, EditOperation::Create | EditOperation::Merge) {
-            edit.require(schema, path.0.len());
+            edit.require_existing(schema, path.0.len());
         }
         Ok(edit)
     }
@@ -111,152 +67,196 @@ impl TargetEdit {
     ) -> Result<Self, HttpFault> {
         check_instance(body.schema, path)?;
         let Some(mut edit) = PathEdit::at(path.clone(), operation, None) else {
-            if place.insert.is_some() || place.point.is_some() {
-                return Err(not_ordered());
-            }
-            let operation = if operation == EditOperation::Replace {
-                DefaultOperation::Replace
-            } else {
-                DefaultOperation::Merge
-            };
-            return Ok(Self {
-                target: path.clone(),
-                edit: without_unset(Edit::of_data(body.schema, &body.datastore()?, operation)),
-            });
+            return Self::of_datastore(operation, body, &place);
         };
+
         if !removes(operation) {
-            edit.value = body.instance(&edit.parent, Some(&edit.target))?.1;
+            let (_, value) = body.instance(&edit.parent, Some(&edit.target))?;
+            edit.value = value;
         }
-        Self::of(body.schema, edit, place)
+        Self::of_path_edit(body.schema, edit, place)
     }
 
-    pub(super) fn of(
+    fn of_datastore(
+        operation: EditOperation,
+        body: DataBody<'_>,
+        place: &EntryPlace,
+    ) -> Result<Self, HttpFault> {
+        if place.is_given() {
+            return Err(not_ordered());
+        }
+
+        let default_operation = match operation {
+            EditOperation::Replace => DefaultOperation::Replace,
+            _ => DefaultOperation::Merge,
+        };
+        let edit = Edit::of_data(body.schema, &body.datastore()?, default_operation);
+        Ok(Self { target: InstancePath::default(), edit: without_unset(edit) })
+    }
+
+    /// Checks that the target of `edit` can be edited, and gives it its place in a list.
+    pub(super) fn of_path_edit(
         schema: &Schema,
-        edit: PathEdit,
+        mut edit: PathEdit,
         place: EntryPlace,
     ) -> Result<Self, HttpFault> {
-        let (facts, target) = (
-            schema.node(edit.target.node),
-            edit.parent.child(edit.target.node, edit.target.selector.clone()),
-        );
-        if facts.is_key() || !facts.config {
+        let node = schema.node(edit.target.node);
+        if node.is_key() || !node.config {
             return Err(HttpFault::invalid("keys and state cannot be edited"));
         }
+
+        let target = edit.parent.child(edit.target.node, edit.target.selector.clone());
         check_instance(schema, &target)?;
-        Ok(Self {
-            target,
-            edit: without_unset(combined(
-                schema,
-                vec![PathEdit { insert: place.of(schema, &edit)?, ..edit }],
-            )?),
-        })
+
+        edit.insert = place.into_insert(schema, &edit)?;
+        let edit = without_unset(combined(schema, vec![edit])?);
+        Ok(Self { target, edit })
     }
 
-    /// Lets the edit fail instead of creating the containers and entries on the first `levels` of its path.
-    pub(super) fn require(&mut self, schema: &Schema, levels: usize) {
-        require(schema, &mut self.edit.nodes, levels);
+    /// Lets the edit fail instead of creating the containers and entries on the first `levels` of
+    /// its path.
+    pub(super) fn require_existing(&mut self, schema: &Schema, levels: usize) {
+        require_existing(schema, &mut self.edit.nodes, levels);
     }
 }
 
-/// Turns the values that are tagged as defaults into removals. The recursion is as deep as the schema.
-fn without_unset(mut edit: Edit) -> Edit {
-    fn visit(node: &mut EditNode) {
-        // A visit would unpack the entry.
-        if node.packed().is_some_and(|leafs| leafs.own_leafs().all(|(_, text)| text != UNSET)) {
-            return;
+/// The place of an entry in a list that the user orders (RFC 8040, 4.8.5 and 4.8.6).
+#[derive(Default)]
+pub(crate) struct EntryPlace {
+    /// The keyword as the client wrote it. It is checked when the list is known.
+    pub(super) insert: Option<String>,
+    pub(super) point: Option<InstancePath>,
+}
+
+impl EntryPlace {
+    /// Takes `insert` and `point`.
+    pub(crate) fn parse(schema: &Schema, query: &mut Query) -> Result<Self, HttpFault> {
+        let point = match query.text("point") {
+            Some(text) => {
+                let parsed = path_below(schema, InstancePath::default(), &text);
+                // The status 404 would say that the resource of the request is missing.
+                Some(parsed.map_err(|fault| fault.with_status(400))?)
+            }
+            None => None,
+        };
+        Ok(Self { insert: query.text("insert"), point })
+    }
+
+    fn is_given(&self) -> bool {
+        self.insert.is_some() || self.point.is_some()
+    }
+
+    fn into_insert(self, schema: &Schema, edit: &PathEdit) -> Result<Option<Insert>, HttpFault> {
+        if !self.is_given() {
+            return Ok(None);
+        }
+        if order(schema, edit.target.node) != OrderedBy::User {
+            return Err(not_ordered());
         }
 
-        match &mut node.value {
-            EditValue::Container(children) => children.iter_mut().for_each(visit),
-            EditValue::Entry(entry) => entry.children_mut().iter_mut().for_each(visit),
-            EditValue::Leaf(value) if value == UNSET => {
-                (node.operation, node.value) = (EditOperation::Remove, EditValue::Absent)
+        let insert = match (self.insert.as_deref(), self.point) {
+            (Some("first"), None) => Insert::First,
+            (Some("last"), None) => Insert::Last,
+            (Some("before"), Some(point)) => Insert::Before(sibling_key(schema, edit, point)?),
+            (Some("after"), Some(point)) => Insert::After(sibling_key(schema, edit, point)?),
+            _ => {
+                let message = "the place is first or last, or before or after with a point";
+                return Err(HttpFault::invalid(message));
             }
-            _ => {}
-        }
+        };
+        Ok(Some(insert))
     }
-    edit.nodes.iter_mut().for_each(visit);
+}
+
+/// Returns the key of the entry at `point`, which must be in the same list as the target of `edit`.
+fn sibling_key(
+    schema: &Schema,
+    edit: &PathEdit,
+    mut point: InstancePath,
+) -> Result<Key, HttpFault> {
+    if let Some(entry) = point.0.pop()
+        && entry.node == edit.target.node
+        && point == edit.parent
+        && let Some(key) = key_of(schema, &entry)
+    {
+        return Ok(key);
+    }
+    Err(HttpFault::invalid("point must be an entry of the same list"))
+}
+
+fn not_ordered() -> HttpFault {
+    HttpFault::invalid("only the entries of a list that is ordered by the user have a place")
+}
+
+/// Turns the values that are tagged as defaults into removals.
+fn without_unset(mut edit: Edit) -> Edit {
+    remove_unset(&mut edit.nodes);
     edit
 }
 
 /// The recursion is as deep as the schema.
-fn require(schema: &Schema, nodes: &mut [EditNode], levels: usize) {
-    for node in nodes.iter_mut().filter(|it| levels > 0 || schema.node(it.node).is_key()) {
+fn remove_unset(nodes: &mut [EditNode]) {
+    for node in nodes {
+        // A visit would unpack the entry, so it is skipped if there is nothing to change.
+        if node.packed().is_some_and(|leafs| leafs.own_leafs().all(|(_, text)| text != UNSET)) {
+            continue;
+        }
+
         match &mut node.value {
-            EditValue::Container(children) => require(schema, children, levels - 1),
-            EditValue::Entry(entry) => require(schema, entry.children_mut(), levels - 1),
-            _ if schema.node(node.node).is_key() => {}
+            EditValue::Container(children) => remove_unset(children),
+            EditValue::Entry(entry) => remove_unset(entry.children_mut()),
+            EditValue::Leaf(value) if value == UNSET => {
+                node.operation = EditOperation::Remove;
+                node.value = EditValue::Absent;
+            }
+            _ => {}
+        }
+    }
+}
+
+/// Gives the operation `none` to the containers and entries on the first `levels`, and to their
+/// keys. That operation fails for a missing node (RFC 6241, 7.2).
+///
+/// The recursion is as deep as the schema.
+fn require_existing(schema: &Schema, nodes: &mut [EditNode], levels: usize) {
+    for node in nodes {
+        let is_key = schema.node(node.node).is_key();
+        if levels == 0 && !is_key {
+            continue;
+        }
+
+        match &mut node.value {
+            EditValue::Container(children) => require_existing(schema, children, levels - 1),
+            EditValue::Entry(entry) => require_existing(schema, entry.children_mut(), levels - 1),
+            _ if is_key => {}
             _ => continue,
         }
         node.operation = EditOperation::None;
     }
 }
 
-/// Returns whether `path` names a value, except a leaf with a default. An edit cannot say that such a node must exist.
+/// Returns whether `path` names a value, except a leaf with a default. An edit cannot say that such
+/// a node must exist.
 pub(crate) fn is_plain_value(schema: &Schema, path: &InstancePath) -> bool {
-    let node = path
-        .0
-        .last()
-        .filter(|step| !is_whole_list(schema, step))
-        .map(|step| schema.node(step.node));
-    node.is_some_and(|it| {
-        !matches!(it.kind, NodeKind::Container { .. } | NodeKind::List(_))
-            && (it.defaults().is_empty() || it.elements().is_some())
-    })
-}
-
-pub(super) fn check_instance(schema: &Schema, path: &InstancePath) -> Result<(), HttpFault> {
-    let list =
-        path.0.last().filter(|it| is_whole_list(schema, it)).map(|it| &schema.node(it.node).name);
-    list.map_or(Ok(()), |name| {
-        Err(HttpFault::invalid(format!(
-            "name one entry, as in {name}=KEY, or edit the parent of the list"
-        )))
-    })
-}
-
-/// Our own parameters of an edit.
-pub(crate) struct CommitWishes {
-    pub(crate) base: Option<u64>,
-    /// The commit, if a plain one is not enough.
-    pub(crate) transaction: Option<Transaction>,
-    /// The id that confirms the commit.
-    pub(crate) persist: Option<String>,
-}
-
-impl CommitWishes {
-    /// Takes the parameters. A confirmed commit always has an id, because the next request may reach another member.
-    pub(crate) fn parse(
-        query: &mut Query,
-        new_id: impl FnOnce() -> String,
-    ) -> Result<Self, HttpFault> {
-        let timeout_s = query.number("confirmed")?.map(NonZero::<u32>::get);
-        let mut line = |name| {
-            let is_line = |text: &str| {
-                (1..=HTTP_COMMENT_BYTES_MAX).contains(&text.len())
-                    && !text.contains(char::is_control)
-            };
-            let expected = format!("one line of at most {HTTP_COMMENT_BYTES_MAX} bytes");
-            query.parsed(name, &expected, |text| is_line(text).then(|| text.to_owned()))
-        };
-        let (comment, persist_id) = (line("comment")?, line("persist-id")?);
-        let persist = timeout_s
-            .map(|_| line("persist").map(|it| it.or(persist_id.clone()).unwrap_or_else(new_id)))
-            .transpose()?;
-        let commit = Commit {
-            confirmed: timeout_s.map(|timeout_s| Confirmed { timeout_s, persist: persist.clone() }),
-            persist_id,
-        };
-        let kind =
-            if query.flag("dry-run")? { TransactionKind::Check } else { TransactionKind::Commit };
-        let is_plain =
-            comment.is_none() && commit == Commit::default() && kind == TransactionKind::Commit;
-        let transaction = (!is_plain).then(|| Transaction {
-            kind,
-            comment,
-            commit: Some(commit),
-            ..Transaction::default()
-        });
-        Ok(Self { base: query.number("base")?, transaction, persist })
+    let Some(step) = path.0.last() else { return false };
+    if is_whole_list(schema, step) {
+        return false;
     }
+
+    let node = schema.node(step.node);
+    match node.kind {
+        NodeKind::Container { .. } | NodeKind::List(_) => false,
+        NodeKind::LeafList(_) => true,
+        _ => node.defaults().is_empty(),
+    }
+}
+
+/// Checks that `path` names one instance, and not a whole list.
+pub(super) fn check_instance(schema: &Schema, path: &InstancePath) -> Result<(), HttpFault> {
+    if let Some(list) = whole_list(schema, path) {
+        let name = &schema.node(list).name;
+        let message = format!("name one entry, as in {name}=KEY, or edit the parent of the list");
+        return Err(HttpFault::invalid(message));
+    }
+    Ok(())
 }

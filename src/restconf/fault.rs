@@ -40,13 +40,9 @@ impl HttpFault {
     }
 
     /// Returns the error for a body that is not JSON or XML, or lacks its outer structure.
-    pub(crate) fn malformed(why: impl std::fmt::Display) -> Self {
-        RequestError::new(
-            ErrorType::Rpc,
-            ErrorTag::MalformedMessage,
-            format!("the body is not valid: {why}"),
-        )
-        .into()
+    pub(crate) fn malformed(reason: impl std::fmt::Display) -> Self {
+        let message = format!("the body is not valid: {reason}");
+        RequestError::new(ErrorType::Rpc, ErrorTag::MalformedMessage, message).into()
     }
 
     /// Returns the same errors with another status.
@@ -56,160 +52,222 @@ impl HttpFault {
 
     /// Returns the body of the reply.
     pub(crate) fn print(&self, schema: &Schema, encoding: Encoding) -> Vec<u8> {
-        if encoding == Encoding::Json {
-            return format!("{}\n", json!({ "ietf-restconf:errors": self.json(schema) })).into();
+        match encoding {
+            Encoding::Json => {
+                let body = json!({ "ietf-restconf:errors": self.json(schema) });
+                format!("{body}\n").into()
+            }
+            Encoding::Xml => {
+                let mut out = Vec::new();
+                self.write_xml(schema, NAMESPACE, &mut Writer::new(&mut out));
+                out
+            }
         }
-        let mut out = Vec::new();
-        self.write_xml(schema, NAMESPACE, &mut Writer::new(&mut out));
-        out
     }
 
     /// Returns the content of the container `errors`.
     pub(super) fn json(&self, schema: &Schema) -> Value {
-        let entry = |error: &RequestError| {
-            let mut entry =
-                Map::from_iter(leafs(error).map(|(name, text)| (name.to_owned(), text.into())));
-            if let Some(path) = &error.path {
-                let text = in_input(
-                    schema,
-                    path,
-                    &mut (),
-                    |_, it| path_text::print(schema, it),
-                    |_, module| module.name.to_string(),
-                );
-                entry.insert("error-path".to_owned(), text.into());
-            }
-            let info = Map::from_iter(error.info.iter().map(|it| detail_in_json(schema, it)));
-            entry.extend((!info.is_empty()).then(|| ("error-info".to_owned(), info.into())));
-            entry
-        };
-        json!({ "error": Vec::from_iter(self.errors.iter().map(entry)) })
+        let entries: Vec<_> = self.errors.iter().map(|error| json_error(schema, error)).collect();
+        json!({ "error": entries })
     }
 
     /// Writes the container `errors`.
     pub(super) fn write_xml(&self, schema: &Schema, namespace: &str, writer: &mut Writer<'_>) {
         writer.start("errors").default_namespace(namespace);
         for error in &self.errors {
-            writer.start("error");
-            leafs(error).for_each(|(name, text)| _ = writer.leaf(name, text));
-            if let Some(path) = &error.path {
-                let mut prefixes = Declarations::default();
-                let prefix = |all: &mut Declarations, module: &Module| {
-                    all.prefix(&module.namespace, &module.prefix).to_string()
-                };
-                let text = in_input(
-                    schema,
-                    path,
-                    &mut prefixes,
-                    |all, it| instance_identifier(schema, it, all),
-                    prefix,
-                );
-                prefixes.declare(writer.start("error-path"));
-                writer.text(&text).end("error-path");
-            }
-            if !error.info.is_empty() {
-                writer.start("error-info");
-                for info in &error.info {
-                    let (name, namespace, text) = detail(schema, info);
-                    match info {
-                        ErrorInfo::Hint(hint) => writer
-                            .start(&hint.container)
-                            .default_namespace(&hint.namespace())
-                            .leaf(name, &text)
-                            .end(&hint.container),
-                        _ => writer.start(name).default_namespace(namespace).text(&text).end(name),
-                    };
-                }
-                writer.end("error-info");
-            }
-            writer.end("error");
+            write_xml_error(schema, error, writer);
         }
         writer.end("errors");
     }
 }
 
-fn leafs(error: &RequestError) -> impl Iterator<Item = (&str, &str)> {
-    [("error-type", error.error_type.as_str()), ("error-tag", error.tag.as_str())]
-        .into_iter()
-        .chain(error.app_tag.as_deref().map(|it| ("error-app-tag", it)))
-        .chain([("error-message", error.message.as_str())])
+fn json_error(schema: &Schema, error: &RequestError) -> Map<String, Value> {
+    let mut entry = Map::new();
+    for (name, text) in leafs(error) {
+        entry.insert(name.to_owned(), text.into());
+    }
+
+    if let Some(path) = &error.path {
+        entry.insert("error-path".to_owned(), json_path(schema, path).into());
+    }
+
+    if !error.info.is_empty() {
+        let details = error.info.iter().map(|info| json_detail(schema, info));
+        entry.insert("error-info".to_owned(), Value::Object(details.collect()));
+    }
+    entry
 }
 
-fn detail_in_json(schema: &Schema, info: &ErrorInfo) -> (String, Value) {
-    let (name, _, text) = detail(schema, info);
+fn write_xml_error(schema: &Schema, error: &RequestError, writer: &mut Writer<'_>) {
+    writer.start("error");
+    for (name, text) in leafs(error) {
+        writer.leaf(name, text);
+    }
+
+    if let Some(path) = &error.path {
+        // The start tag declares the prefixes, which are known only after printing the path.
+        let mut prefixes = Declarations::default();
+        let text = xml_path(schema, path, &mut prefixes);
+        prefixes.declare(writer.start("error-path"));
+        writer.text(&text).end("error-path");
+    }
+
+    if !error.info.is_empty() {
+        writer.start("error-info");
+        for info in &error.info {
+            write_xml_detail(schema, info, writer);
+        }
+        writer.end("error-info");
+    }
+    writer.end("error");
+}
+
+/// Returns the name and the text of each leaf that is the same in both encodings.
+fn leafs(error: &RequestError) -> Vec<(&str, &str)> {
+    let mut leafs =
+        vec![("error-type", error.error_type.as_str()), ("error-tag", error.tag.as_str())];
+    if let Some(app_tag) = error.app_tag.as_deref() {
+        leafs.push(("error-app-tag", app_tag));
+    }
+    leafs.push(("error-message", error.message.as_str()));
+    leafs
+}
+
+/// Returns the name and the value of a member of `error-info`.
+fn json_detail(schema: &Schema, info: &ErrorInfo) -> (String, Value) {
+    let ErrorDetail { name, text, .. } = ErrorDetail::of(schema, info);
     let ErrorInfo::Hint(hint) = info else { return (name.to_owned(), text.into()) };
-    let value = text.parse::<u32>().map_or(json!(text), Value::from);
+
+    // JSON has integers of 32 bits without quotes (RFC 7951, 6.1).
+    let value = match text.parse::<u32>() {
+        Ok(number) => Value::from(number),
+        Err(_) => Value::from(text),
+    };
     (format!("{}:{}", hint.module, hint.container), json!({ name: value }))
 }
 
-/// Returns the name, the namespace and the text of an element of `error-info`.
-fn detail<'a>(schema: &Schema, info: &'a ErrorInfo) -> (&'a str, &'static str, String) {
-    const YANG: &str = "urn:ietf:params:xml:ns:yang:1";
-    const OWN: &str = "urn:quorate:netconf";
-    match info {
-        ErrorInfo::BadAttribute(name) => ("bad-attribute", BASE_NAMESPACE, name.clone()),
-        ErrorInfo::BadElement(name) => ("bad-element", BASE_NAMESPACE, name.clone()),
-        ErrorInfo::BadNamespace(name) => ("bad-namespace", BASE_NAMESPACE, name.clone()),
-        ErrorInfo::SessionId(id) => ("session-id", BASE_NAMESPACE, id.to_string()),
-        ErrorInfo::MissingChoice(name) => ("missing-choice", YANG, name.clone()),
-        ErrorInfo::NonUnique(path) => ("non-unique", OWN, path_text::print(schema, path)),
-        ErrorInfo::EtagMismatch(_, etag) => ("mismatch-etag-value", OWN, etag.clone()),
-        ErrorInfo::Hint(hint) => (&hint.leaf, OWN, hint.text.clone()),
-        ErrorInfo::Quorate { element, text } => (element, OWN, text.clone()),
+fn write_xml_detail(schema: &Schema, info: &ErrorInfo, writer: &mut Writer<'_>) {
+    let ErrorDetail { name, namespace, text } = ErrorDetail::of(schema, info);
+    if let ErrorInfo::Hint(hint) = info {
+        writer.start(&hint.container).default_namespace(&hint.namespace());
+        writer.leaf(name, &text);
+        writer.end(&hint.container);
+    } else {
+        writer.start(name).default_namespace(namespace).text(&text).end(name);
     }
 }
 
-/// Prints a path. That of a parameter begins with `input` instead of its operation (RFC 8040, 3.6.3).
-fn in_input<P>(
-    schema: &Schema,
-    path: &InstancePath,
-    prefixes: &mut P,
-    print: impl Fn(&mut P, &InstancePath) -> String,
-    prefix: impl Fn(&mut P, &Module) -> String,
-) -> String {
-    let (whole, mut head) = (print(prefixes, path), path.clone());
-    while let Some(last) = head.0.pop().and(head.0.last()) {
-        if matches!(schema.node(last.node).kind, NodeKind::Rpc { .. } | NodeKind::Action { .. }) {
-            let rest = whole.strip_prefix(&print(prefixes, &head)).unwrap_or_default();
-            return format!("/{}:input{rest}", prefix(prefixes, schema.module_of(last.node)));
+/// An element of `error-info`.
+struct ErrorDetail<'a> {
+    name: &'a str,
+    namespace: &'static str,
+    text: String,
+}
+
+impl<'a> ErrorDetail<'a> {
+    fn new(name: &'a str, namespace: &'static str, text: impl ToString) -> Self {
+        Self { name, namespace, text: text.to_string() }
+    }
+
+    fn of(schema: &Schema, info: &'a ErrorInfo) -> Self {
+        const YANG: &str = "urn:ietf:params:xml:ns:yang:1";
+        const QUORATE: &str = "urn:quorate:netconf";
+
+        match info {
+            ErrorInfo::BadAttribute(name) => Self::new("bad-attribute", BASE_NAMESPACE, name),
+            ErrorInfo::BadElement(name) => Self::new("bad-element", BASE_NAMESPACE, name),
+            ErrorInfo::BadNamespace(name) => Self::new("bad-namespace", BASE_NAMESPACE, name),
+            ErrorInfo::SessionId(id) => Self::new("session-id", BASE_NAMESPACE, id),
+            ErrorInfo::MissingChoice(name) => Self::new("missing-choice", YANG, name),
+            ErrorInfo::NonUnique(path) => {
+                Self::new("non-unique", QUORATE, path_text::print(schema, path))
+            }
+            ErrorInfo::EtagMismatch(_, etag) => Self::new("mismatch-etag-value", QUORATE, etag),
+            ErrorInfo::Hint(hint) => Self::new(&hint.leaf, QUORATE, &hint.text),
+            ErrorInfo::Quorate { element, text } => Self::new(element, QUORATE, text),
         }
     }
-    if whole.is_empty() { "/".to_owned() } else { whole }
+}
+
+/// Prints an `error-path` with the names of modules. The path of a parameter begins with `input`
+/// instead of its operation (RFC 8040, 3.6.3).
+fn json_path(schema: &Schema, path: &InstancePath) -> String {
+    let whole = path_text::print(schema, path);
+    match enclosing_operation(schema, path) {
+        Some((operation, module)) => {
+            let start = path_text::print(schema, &operation);
+            let rest = whole.strip_prefix(&start).unwrap_or_default();
+            format!("/{}:input{rest}", module.name)
+        }
+        None if whole.is_empty() => "/".to_owned(),
+        None => whole,
+    }
+}
+
+/// Prints an `error-path` like [`json_path`], but with prefixes, which it adds to `prefixes`.
+fn xml_path(schema: &Schema, path: &InstancePath, prefixes: &mut Declarations) -> String {
+    let whole = instance_identifier(schema, path, prefixes);
+    match enclosing_operation(schema, path) {
+        Some((operation, module)) => {
+            let start = instance_identifier(schema, &operation, prefixes);
+            let rest = whole.strip_prefix(&start).unwrap_or_default();
+            let prefix = prefixes.prefix(&module.namespace, &module.prefix);
+            format!("/{prefix}:input{rest}")
+        }
+        None if whole.is_empty() => "/".to_owned(),
+        None => whole,
+    }
+}
+
+/// Returns the path and the module of the operation, if `path` names one of its parameters.
+fn enclosing_operation<'a>(
+    schema: &'a Schema,
+    path: &InstancePath,
+) -> Option<(InstancePath, &'a Module)> {
+    let mut ancestor = path.clone();
+    loop {
+        ancestor.0.pop();
+        let node = ancestor.0.last()?.node;
+        if matches!(schema.node(node).kind, NodeKind::Rpc { .. } | NodeKind::Action { .. }) {
+            return Some((ancestor, schema.module_of(node)));
+        }
+    }
 }
 
 fn status_of(error: &RequestError) -> u16 {
-    use ErrorTag as Tag;
-    // RFC 8650, 3.3.
-    match error.app_tag.as_deref().and_then(|it| it.split_once(':')) {
-        Some((_, "no-such-subscription" | "no-such-subscription-resync")) => return 404,
-        Some((_, "update-too-big" | "sync-too-big")) => return 400,
-        _ => {}
+    if let Some(status) = error.app_tag.as_deref().and_then(status_of_app_tag) {
+        return status;
     }
-    match (error.app_tag.as_deref().and_then(|it| it.strip_prefix("quorate:")), error.tag) {
-        (
-            Some(
-                "no-leader" | "no-quorum" | "not-confirmed" | "not-ready" | "queue-full"
-                | "member-unreachable",
-            ),
-            _,
-        ) => 503,
-        (
-            Some(
-                "outcome-unknown" | "outcome-forgotten" | "handler-timeout" | "invalid-output"
-                | "provider-failed",
-            ),
-            _,
-        ) => 500,
-        (
-            _,
-            Tag::InUse | Tag::LockDenied | Tag::ResourceDenied | Tag::DataExists | Tag::DataMissing,
-        ) => 409,
-        (_, Tag::AccessDenied) => 403,
-        (_, Tag::TooBig) => 413,
-        (_, Tag::OperationNotSupported) => 501,
-        (_, Tag::OperationFailed) => 412,
-        (_, Tag::RollbackFailed) => 500,
+
+    match error.tag {
+        ErrorTag::InUse
+        | ErrorTag::LockDenied
+        | ErrorTag::ResourceDenied
+        | ErrorTag::DataExists
+        | ErrorTag::DataMissing => 409,
+        ErrorTag::AccessDenied => 403,
+        ErrorTag::TooBig => 413,
+        ErrorTag::OperationNotSupported => 501,
+        ErrorTag::OperationFailed => 412,
+        ErrorTag::RollbackFailed => 500,
         _ => 400,
+    }
+}
+
+/// Returns the status for an `error-app-tag` that says more than the `error-tag`.
+fn status_of_app_tag(app_tag: &str) -> Option<u16> {
+    match app_tag.split_once(':')? {
+        // RFC 8650, 3.3.
+        (_, "no-such-subscription" | "no-such-subscription-resync") => Some(404),
+        (_, "update-too-big" | "sync-too-big") => Some(400),
+        // The client can try again later.
+        ("quorate", "no-leader" | "no-quorum" | "not-confirmed" | "not-ready") => Some(503),
+        ("quorate", "queue-full" | "member-unreachable") => Some(503),
+        // The request may have had an effect.
+        ("quorate", "outcome-unknown" | "outcome-forgotten") => Some(500),
+        // An application has failed.
+        ("quorate", "handler-timeout" | "invalid-output" | "provider-failed") => Some(500),
+        _ => None,
     }
 }
 

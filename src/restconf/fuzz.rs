@@ -16,8 +16,19 @@ use crate::yang::path::InstancePath;
 use crate::yang::schema::Schema;
 use crate::yang::tree::Tree;
 
-const MODULE: &str = "module m { yang-version 1.1; namespace urn:m; prefix m; container c { leaf-list v { type string; ordered-by user; }
-    list l { key 'a b'; ordered-by user; leaf a { type string; } leaf b { type int8; } anydata x; leaf y { type empty; } } } }";
+const MODULE: &str = "module m {
+    yang-version 1.1; namespace urn:m; prefix m;
+    container c {
+        leaf-list v { type string; ordered-by user; }
+        list l {
+            key 'a b'; ordered-by user;
+            leaf a { type string; }
+            leaf b { type int8; }
+            anydata x;
+            leaf y { type empty; }
+        }
+    }
+}";
 
 const URIS: [&str; 3] = [
     "/m:c/l=a%2Cb,1/x?depth=2",
@@ -26,10 +37,13 @@ const URIS: [&str; 3] = [
 ];
 
 const PATCHES: [&str; 2] = [
-    r#"{"yang-patch":{"patch-id":"p","edit":[{"edit-id":"1","operation":"insert","target":"/c/l=a,1","value":{"l":[{"y":[null]}]}},
+    r#"{"yang-patch":{"patch-id":"p","edit":[
+    {"edit-id":"1","operation":"insert","target":"/c/l=a,1","value":{"l":[{"y":[null]}]}},
     {"edit-id":"2","operation":"move","target":"/c/l=a,1","where":"after","point":"/c/l=b,1"}]}}"#,
-    "<yang-patch xmlns='urn:ietf:params:xml:ns:yang:ietf-yang-patch'><patch-id>p</patch-id><edit><edit-id>1</edit-id><operation>merge</operation>
-    <target>/m:c</target><value><c xmlns='urn:m'><v>1</v><l><a/><b>1</b><x><z/></x></l></c></value></edit></yang-patch>",
+    "<yang-patch xmlns='urn:ietf:params:xml:ns:yang:ietf-yang-patch'><patch-id>p</patch-id>\
+    <edit><edit-id>1</edit-id><operation>merge</operation>
+    <target>/m:c</target>\
+    <value><c xmlns='urn:m'><v>1</v><l><a/><b>1</b><x><z/></x></l></c></value></edit></yang-patch>",
 ];
 
 /// Runs a target. Each error must make a well-formed reply, whatever it repeats from the input.
@@ -40,19 +54,22 @@ fn check(name: &'static str, corpus: &[&str], parse: fn(&Schema, &str) -> Result
         ..CompileOptions::default()
     };
     let schema = compile(&options).unwrap();
+
     let check = |input: &[u8], _: &mut Chance| {
         let Err(fault) = parse(&schema, &String::from_utf8_lossy(input)) else { return true };
         assert!((400..500).contains(&fault.status), "{fault:?}");
+
         let xml = fault.print(&schema, Encoding::Xml);
         let mut reader = Reader::new(&xml).unwrap();
         while reader.next().unwrap() != Event::Eof {}
         false
     };
+
     let tokens = [
         "/", "=", ",", "%00", "%2F", "(", ")", "/v=1", "delete", "move", "replace", "null", "[]",
         "\\u0000",
     ];
-    let corpus = corpus.iter().map(|it| it.as_bytes().to_vec()).collect();
+    let corpus = corpus.iter().map(|text| text.as_bytes().to_vec()).collect();
     run(&FuzzTarget { name, corpus, tokens: &tokens, cpu_ms_max: 2_000, check: &check });
 }
 
@@ -61,28 +78,29 @@ fn uri() {
     check("uri", &URIS, |schema, text| {
         let (path, query) = text.split_once('?').unwrap_or((text, ""));
         let path = path_below(schema, InstancePath::default(), path)?;
-        assert_eq!(
-            path_below(schema, InstancePath::default(), &resource_path(schema, &path)).unwrap(),
-            path
-        );
+        let printed = resource_path(schema, &path);
+        assert_eq!(path_below(schema, InstancePath::default(), &printed).unwrap(), path);
+
         let resource = DataResource { store: ResourceStore::Unified, path };
-        DataSelection::parse(schema, resource, &mut Query::parse(query)?)
-            .map(|it| drop(it.read(schema, None)))
+        let selection = DataSelection::parse(schema, resource, &mut Query::parse(query)?)?;
+        selection.read(schema, None);
+        Ok(())
     });
 }
 
 #[test]
 fn patch() {
     check("patch", &PATCHES, |schema, text| {
-        let body = DataBody {
-            schema,
-            encoding: if text.starts_with('<') { Encoding::Xml } else { Encoding::Json },
-            text,
-        };
+        let encoding = if text.starts_with('<') { Encoding::Xml } else { Encoding::Json };
+        let body = DataBody { schema, encoding, text };
+        let parsed = YangPatch::parse(&InstancePath::default(), body)?;
+        let converted = parsed.edits.map_err(|failure| failure.fault)?;
+
         let mut tree = Tree::default();
-        let (_, edits) = YangPatch::parse(&InstancePath::default(), body)?;
-        for edit in edits.map_err(|(_, fault)| fault)?.edits {
-            tree = apply_edit(schema, &tree, &edit.get()).map_or(tree, |it| it.tree);
+        for edit in converted.edits {
+            if let Ok(applied) = apply_edit(schema, &tree, &edit.get()) {
+                tree = applied.tree;
+            }
         }
         Ok(())
     });

@@ -3,7 +3,8 @@
 use super::fault::HttpFault;
 
 /// The value of `Accept-Patch`.
-pub(crate) const PATCH_TYPES: &str = "application/yang-data+json, application/yang-data+xml, application/yang-patch+json, application/yang-patch+xml";
+pub(crate) const PATCH_TYPES: &str = "application/yang-data+json, application/yang-data+xml, \
+                                      application/yang-patch+json, application/yang-patch+xml";
 
 /// The encoding of data.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -23,20 +24,14 @@ pub(crate) struct BodyType {
 impl BodyType {
     /// Parses a `Content-Type`. An HTML form can send none of these types.
     pub(crate) fn parse(text: &str) -> Option<Self> {
-        let (encoding, is_patch) = match text
-            .split(';')
-            .next()?
-            .trim()
-            .to_ascii_lowercase()
-            .strip_prefix("application/")?
-        {
-            "yang-data+json" | "json" => (Encoding::Json, false),
-            "yang-data+xml" | "xml" => (Encoding::Xml, false),
-            "yang-patch+json" => (Encoding::Json, true),
-            "yang-patch+xml" => (Encoding::Xml, true),
-            _ => return None,
-        };
-        Some(Self { encoding, is_patch })
+        let media_type = without_parameters(text).to_ascii_lowercase();
+        match media_type.strip_prefix("application/")? {
+            "yang-data+json" | "json" => Some(Self { encoding: Encoding::Json, is_patch: false }),
+            "yang-data+xml" | "xml" => Some(Self { encoding: Encoding::Xml, is_patch: false }),
+            "yang-patch+json" => Some(Self { encoding: Encoding::Json, is_patch: true }),
+            "yang-patch+xml" => Some(Self { encoding: Encoding::Xml, is_patch: true }),
+            _ => None,
+        }
     }
 }
 
@@ -49,28 +44,62 @@ impl Encoding {
         }
     }
 
-    /// Returns the encoding that `Accept` prefers (RFC 9110, 12.5.1). Among equals, that is this one.
+    /// Returns the encoding that `Accept` prefers (RFC 9110, 12.5.1), or `self` if both are equal.
+    ///
+    /// # Errors
+    /// The client accepts neither encoding.
     pub(crate) fn or_accepted(self, accept: &str) -> Result<Self, HttpFault> {
-        let weight = |encoding: Self| {
-            let named = accept
-                .split(',')
-                .filter(|it| BodyType::parse(it).is_some_and(|it| it.encoding == encoding));
-            let any = accept.split(',').filter(|it| {
-                matches!(it.split(';').next().map(str::trim), Some("" | "*/*" | "application/*"))
-            });
-            let named = named.map(quality).reduce(f32::max);
-            (named.or_else(|| any.map(quality).reduce(f32::max)).unwrap_or(0.0), named.is_some())
+        let other = match self {
+            Self::Json => Self::Xml,
+            Self::Xml => Self::Json,
         };
-        let other = if self == Self::Json { Self::Xml } else { Self::Json };
-        let best = if weight(other) > weight(self) { other } else { self };
-        let refusal = || {
-            HttpFault::invalid("accept application/yang-data+json or application/yang-data+xml")
-                .with_status(406)
-        };
-        (weight(best).0 > 0.0).then_some(best).ok_or_else(refusal)
+        let best = if other.preference(accept) > self.preference(accept) { other } else { self };
+
+        if best.preference(accept).quality > 0.0 {
+            Ok(best)
+        } else {
+            let message = "accept application/yang-data+json or application/yang-data+xml";
+            Err(HttpFault::invalid(message).with_status(406))
+        }
+    }
+
+    fn preference(self, accept: &str) -> Preference {
+        // A range that names the type overrides the wildcards, even with a lower quality.
+        let names_this =
+            |range: &str| BodyType::parse(range).is_some_and(|named| named.encoding == self);
+        if let Some(quality) = best_quality(accept, names_this) {
+            return Preference { quality, is_named: true };
+        }
+
+        let quality = best_quality(accept, is_wildcard).unwrap_or(0.0);
+        Preference { quality, is_named: false }
     }
 }
 
+/// The rank of an encoding in `Accept`. The fields are compared in their order.
+#[derive(PartialEq, PartialOrd)]
+struct Preference {
+    quality: f32,
+    /// False if only a wildcard matches.
+    is_named: bool,
+}
+
+/// Returns the highest quality among the media ranges that match.
+fn best_quality(accept: &str, matches: impl Fn(&str) -> bool) -> Option<f32> {
+    accept.split(',').filter(|range| matches(range)).map(quality).reduce(f32::max)
+}
+
 fn quality(range: &str) -> f32 {
-    range.split(';').find_map(|it| it.trim().strip_prefix("q=")?.parse().ok()).unwrap_or(1.0)
+    range
+        .split(';')
+        .find_map(|parameter| parameter.trim().strip_prefix("q=")?.parse().ok())
+        .unwrap_or(1.0)
+}
+
+fn is_wildcard(range: &str) -> bool {
+    matches!(without_parameters(range), "" | "*/*" | "application/*")
+}
+
+fn without_parameters(media_type: &str) -> &str {
+    media_type.split(';').next().unwrap_or_default().trim()
 }

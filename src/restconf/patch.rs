@@ -1,6 +1,6 @@
 //! YANG Patch (RFC 8072).
 
-use super::body::DataBody;
+use super::body::{DataBody, is_at_element};
 use super::edit::{EntryPlace, TargetEdit, check_instance};
 use super::fault::HttpFault;
 use super::media::Encoding;
@@ -41,8 +41,21 @@ pub(crate) struct YangPatch {
 pub(crate) struct PatchEdits {
     pub(crate) edits: Vec<Compact<Edit>>,
     pub(crate) targets: Vec<Compact<InstancePath>>,
-    /// The position of each in the patch. A `move` becomes two edits.
-    pub(crate) sources: Vec<usize>,
+    /// The position of each edit in the patch. A `move` becomes two edits with the same position.
+    pub(crate) positions: Vec<usize>,
+}
+
+/// An error that the client gets in a `yang-patch-status`.
+pub(crate) struct PatchFault {
+    /// The position in the patch of the edit that has caused the error, if it is known.
+    pub(crate) position: Option<usize>,
+    pub(crate) fault: HttpFault,
+}
+
+/// A patch whose structure is valid. Its edits may still be wrong.
+pub(crate) struct ParsedPatch {
+    pub(crate) patch: YangPatch,
+    pub(crate) edits: Result<PatchEdits, PatchFault>,
 }
 
 /// Converts each edit as soon as it is read, so that their texts are never all copied.
@@ -53,6 +66,7 @@ struct PatchReader<'a> {
     edits: Result<PatchEdits, PatchFault>,
 }
 
+/// The container `yang-patch` in JSON, with its edits still as text.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 struct WrittenPatch<'a> {
@@ -62,6 +76,7 @@ struct WrittenPatch<'a> {
     edit: Option<&'a RawValue>,
 }
 
+/// An edit as the client wrote it, in either encoding. Nothing in it is checked yet.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
 struct WrittenEdit {
@@ -82,54 +97,88 @@ struct PatchDocument<'a> {
     patch: WrittenPatch<'a>,
 }
 
+/// Keeps a value as text, because it can be parsed only when its target is known.
 fn as_written<'de, D: Deserializer<'de>>(json: D) -> Result<Option<String>, D::Error> {
-    <&RawValue>::deserialize(json).map(|it| Some(it.get().to_owned()))
+    let value = <&RawValue>::deserialize(json)?;
+    Ok(Some(value.get().to_owned()))
 }
 
-/// An error, and the position of the edit that has caused it.
-pub(crate) type PatchFault = (Option<usize>, HttpFault);
+/// The `operation` of an edit (RFC 8072, 2.5).
+#[derive(Clone, Copy)]
+enum PatchOperation {
+    Create,
+    Delete,
+    Insert,
+    Merge,
+    Move,
+    Replace,
+    Remove,
+}
+
+impl PatchOperation {
+    fn parse(name: &str) -> Option<Self> {
+        match name {
+            "create" => Some(Self::Create),
+            "delete" => Some(Self::Delete),
+            "insert" => Some(Self::Insert),
+            "merge" => Some(Self::Merge),
+            "move" => Some(Self::Move),
+            "replace" => Some(Self::Replace),
+            "remove" => Some(Self::Remove),
+            _ => None,
+        }
+    }
+}
 
 impl YangPatch {
-    /// Parses a patch for `resource`. The outer error is one in its structure.
+    /// Parses a patch for `resource`.
+    ///
+    /// # Errors
+    /// The structure of the patch is wrong, or it has too many edits.
     pub(crate) fn parse(
         resource: &InstancePath,
         body: DataBody<'_>,
-    ) -> Result<(Self, Result<PatchEdits, PatchFault>), HttpFault> {
+    ) -> Result<ParsedPatch, HttpFault> {
+        // The patch is read even for a wrong resource, because the reply needs its id.
         let edits = match check_instance(body.schema, resource) {
             Ok(()) => Ok(PatchEdits::default()),
-            Err(fault) => Err((None, fault)),
+            Err(fault) => Err(PatchFault { position: None, fault }),
         };
+
         let mut reader = PatchReader { resource, body, patch: Self::default(), edits };
         match body.encoding {
             Encoding::Json => reader.read_json()?,
             Encoding::Xml => {
-                body.xml(ParsedContent::Configuration, |nodes| reader.read_xml(nodes))?
+                body.xml(ParsedContent::Configuration, |nodes| reader.read_xml(nodes))?;
             }
         }
 
         let PatchReader { patch, edits, .. } = reader;
         if patch.edit_ids.len() > PATCH_EDITS_MAX {
-            return Err(HttpFault::new(
-                ErrorTag::TooBig,
-                format!("a patch can have {PATCH_EDITS_MAX} edits"),
-            ));
+            let message = format!("a patch can have {PATCH_EDITS_MAX} edits");
+            return Err(HttpFault::new(ErrorTag::TooBig, message));
         }
-        let ids = BTreeSet::from_iter(patch.edit_ids.iter().flatten());
-        if patch.patch_id.is_none() || ids.len() < patch.edit_ids.len() {
-            return Err(HttpFault::new(
-                ErrorTag::MissingElement,
-                "a patch needs a patch-id, and each edit its own edit-id",
-            ));
+
+        let distinct_ids: BTreeSet<_> = patch.edit_ids.iter().flatten().collect();
+        if patch.patch_id.is_none() || distinct_ids.len() < patch.edit_ids.len() {
+            let message = "a patch needs a patch-id, and each edit its own edit-id";
+            return Err(HttpFault::new(ErrorTag::MissingElement, message));
         }
-        Ok((patch, edits))
+        Ok(ParsedPatch { patch, edits })
     }
 
     /// Returns the line for the history: the comment, or else the id (RFC 8072, 3).
     pub(crate) fn comment(&self) -> Option<String> {
         let text = self.comment.as_ref().or(self.patch_id.as_ref())?;
-        let first =
-            text.char_indices().take_while(|(at, it)| at + it.len_utf8() <= HTTP_COMMENT_BYTES_MAX);
-        Some(first.map(|(_, it)| if it.is_control() { ' ' } else { it }).collect())
+
+        let mut line = String::new();
+        for (offset, character) in text.char_indices() {
+            if offset + character.len_utf8() > HTTP_COMMENT_BYTES_MAX {
+                break;
+            }
+            line.push(if character.is_control() { ' ' } else { character });
+        }
+        Some(line)
     }
 
     /// Returns the body of the reply (RFC 8072, 2.3).
@@ -137,37 +186,55 @@ impl YangPatch {
         &self,
         schema: &Schema,
         encoding: Encoding,
-        fault: Option<&PatchFault>,
+        failure: Option<&PatchFault>,
     ) -> Vec<u8> {
+        match encoding {
+            Encoding::Json => self.json_status(schema, failure),
+            Encoding::Xml => self.xml_status(schema, failure),
+        }
+    }
+
+    fn json_status(&self, schema: &Schema, failure: Option<&PatchFault>) -> Vec<u8> {
         let id = self.patch_id.as_deref().unwrap_or_default();
-        let edit = fault.and_then(|(at, _)| self.edit_ids.get((*at)?)?.as_deref());
-        if encoding == Encoding::Json {
-            let status = match (fault.map(|it| it.1.json(schema)), edit) {
-                (None, _) => json!({ "patch-id": id, "ok": [null] }),
-                (Some(errors), None) => json!({ "patch-id": id, "errors": errors }),
-                (Some(errors), Some(edit)) => {
-                    json!({ "patch-id": id, "edit-status": { "edit": [{ "edit-id": edit, "errors": errors }] } })
-                }
-            };
-            return format!("{}\n", json!({ "ietf-yang-patch:yang-patch-status": status })).into();
-        }
-        let mut out = Vec::new();
-        let writer = &mut Writer::new(&mut out);
-        writer.start("yang-patch-status").default_namespace(NAMESPACE).leaf("patch-id", id);
-        match (fault, edit) {
-            (None, _) => _ = writer.empty("ok"),
-            (Some((_, fault)), None) => fault.write_xml(schema, NAMESPACE, writer),
-            (Some((_, fault)), Some(edit)) => {
-                fault.write_xml(
-                    schema,
-                    NAMESPACE,
-                    writer.start("edit-status").start("edit").leaf("edit-id", edit),
-                );
-                writer.end("edit").end("edit-status");
+        let status = if let Some(failure) = failure {
+            let errors = failure.fault.json(schema);
+            if let Some(edit_id) = self.failed_edit_id(failure) {
+                let edit = json!({ "edit-id": edit_id, "errors": errors });
+                json!({ "patch-id": id, "edit-status": { "edit": [edit] } })
+            } else {
+                json!({ "patch-id": id, "errors": errors })
             }
+        } else {
+            json!({ "patch-id": id, "ok": [null] })
+        };
+
+        format!("{}\n", json!({ "ietf-yang-patch:yang-patch-status": status })).into()
+    }
+
+    fn xml_status(&self, schema: &Schema, failure: Option<&PatchFault>) -> Vec<u8> {
+        let mut out = Vec::new();
+        let mut writer = Writer::new(&mut out);
+        writer.start("yang-patch-status").default_namespace(NAMESPACE);
+        writer.leaf("patch-id", self.patch_id.as_deref().unwrap_or_default());
+
+        if let Some(failure) = failure {
+            if let Some(edit_id) = self.failed_edit_id(failure) {
+                writer.start("edit-status").start("edit").leaf("edit-id", edit_id);
+                failure.fault.write_xml(schema, NAMESPACE, &mut writer);
+                writer.end("edit").end("edit-status");
+            } else {
+                failure.fault.write_xml(schema, NAMESPACE, &mut writer);
+            }
+        } else {
+            writer.empty("ok");
         }
+
         writer.end("yang-patch-status");
         out
+    }
+
+    fn failed_edit_id(&self, failure: &PatchFault) -> Option<&str> {
+        self.edit_ids.get(failure.position?)?.as_deref()
     }
 }
 
@@ -184,13 +251,11 @@ impl PatchReader<'_> {
     }
 
     fn read_xml(&mut self, nodes: &mut NodeReader<'_, '_>) -> Result<(), HttpFault> {
-        if (nodes.reader.name(), nodes.reader.namespace().unwrap_or(NAMESPACE))
-            != ("yang-patch", NAMESPACE)
-        {
-            return Err(HttpFault::malformed(format_args!(
-                "it must be yang-patch in the namespace {NAMESPACE}"
-            )));
+        if !is_at_element(nodes, "yang-patch", NAMESPACE) {
+            let reason = format!("it must be yang-patch in the namespace {NAMESPACE}");
+            return Err(HttpFault::malformed(reason));
         }
+
         while nodes.next_child("yang-patch")? {
             match nodes.reader.name() {
                 "patch-id" => read_once(nodes, &mut self.patch.patch_id)?,
@@ -202,24 +267,29 @@ impl PatchReader<'_> {
         Ok(())
     }
 
-    /// Keeps at most one edit above the limit, and only the ids after the first error.
-    fn add(&mut self, mut written: WrittenEdit) {
+    /// Converts the next edit of the patch.
+    fn add(&mut self, written: WrittenEdit) {
+        // One edit above the limit is enough to refuse the patch.
         let position = self.patch.edit_ids.len();
         if position > PATCH_EDITS_MAX {
             return;
         }
         self.patch.edit_ids.push(written.edit_id.as_deref().map(Text::new));
 
-        let Ok(all) = &mut self.edits else { return };
-        match written.edits(self.resource, self.body) {
+        // After the first error, only the ids are needed.
+        let Ok(converted) = &mut self.edits else { return };
+        match written.into_edits(self.resource, self.body) {
             Ok(edits) => {
                 for TargetEdit { target, edit } in edits {
-                    all.edits.push(Compact::new(edit));
-                    all.targets.push(Compact::new(target));
-                    all.sources.push(position);
+                    converted.edits.push(Compact::new(edit));
+                    converted.targets.push(Compact::new(target));
+                    converted.positions.push(position);
                 }
             }
-            Err(fault) => self.edits = Err((Some(position), fault.with_status(400))),
+            Err(fault) => {
+                let fault = fault.with_status(400);
+                self.edits = Err(PatchFault { position: Some(position), fault });
+            }
         }
     }
 }
@@ -261,71 +331,81 @@ impl WrittenEdit {
         Ok(edit)
     }
 
-    fn edits(
-        &mut self,
+    fn into_edits(
+        self,
         resource: &InstancePath,
         body: DataBody<'_>,
     ) -> Result<Vec<TargetEdit>, HttpFault> {
-        let (schema, name, value) =
-            (body.schema, self.operation.as_deref().unwrap_or_default(), self.value.take());
-        let path = |text: &Option<String>| {
-            text.as_ref().map(|it| path_below(schema, resource.clone(), it)).transpose()
+        use PatchOperation::{Create, Delete, Insert, Merge, Move, Remove, Replace};
+
+        // The paths are relative to the resource of the request (RFC 8072, 2.4).
+        let schema = body.schema;
+        let resolve = |text: &str| path_below(schema, resource.clone(), text);
+        let target = match self.target.as_deref().map(resolve).transpose()? {
+            Some(target) if !target.0.is_empty() => target,
+            _ => return Err(HttpFault::invalid("the target must name a data node")),
         };
-        let target = path(&self.target)?
-            .filter(|it| !it.0.is_empty())
-            .ok_or_else(|| HttpFault::invalid("the target must name a data node"))?;
-        let mut place = EntryPlace { insert: self.place.take(), point: path(&self.point)? };
-        if matches!(name, "insert" | "move") {
+        let point = self.point.as_deref().map(resolve).transpose()?;
+
+        let operation = self.operation.as_deref().and_then(PatchOperation::parse);
+        let mut place = EntryPlace { insert: self.place, point };
+        if matches!(operation, Some(Insert | Move)) {
             place.insert.get_or_insert_with(|| "last".to_owned());
         } else if place.insert.is_some() {
             return Err(HttpFault::invalid("only insert and move have a place"));
         }
-        let operation = match (name, &value) {
-            ("create" | "insert", Some(_)) => EditOperation::Create,
-            ("merge", Some(_)) => EditOperation::Merge,
-            ("replace", Some(_)) => EditOperation::Replace,
-            ("delete", None) => EditOperation::Delete,
-            ("remove", None) => EditOperation::Remove,
-            ("move", None) => return moving(schema, &target, place),
+
+        let operation = match (operation, &self.value) {
+            (Some(Create | Insert), Some(_)) => EditOperation::Create,
+            (Some(Merge), Some(_)) => EditOperation::Merge,
+            (Some(Replace), Some(_)) => EditOperation::Replace,
+            (Some(Delete), None) => EditOperation::Delete,
+            (Some(Remove), None) => EditOperation::Remove,
+            (Some(Move), None) => return move_edits(schema, &target, place),
             _ => {
                 return Err(HttpFault::invalid(
-                    "the operation is create, insert, merge or replace with a value, or delete, remove or move without",
+                    "the operation is create, insert, merge or replace with a value, \
+                     or delete, remove or move without",
                 ));
             }
         };
-        let mut edit = TargetEdit::at(
-            operation,
-            &target,
-            DataBody { text: &value.unwrap_or_default(), ..body },
-            place,
-        )?;
-        edit.require(schema, resource.0.len().min(target.0.len() - 1));
+
+        let value = DataBody { text: self.value.as_deref().unwrap_or_default(), ..body };
+        let mut edit = TargetEdit::at(operation, &target, value, place)?;
+
+        // The resource must exist. If it is the target itself, it keeps the operation of the edit.
+        let levels_above_target = target.0.len() - 1;
+        edit.require_existing(schema, resource.0.len().min(levels_above_target));
         Ok(vec![edit])
     }
 }
 
 /// Returns an edit that fails if the entry is missing, and one that puts it in its place.
-fn moving(
+fn move_edits(
     schema: &Schema,
     target: &InstancePath,
     place: EntryPlace,
 ) -> Result<Vec<TargetEdit>, HttpFault> {
-    let is_value = target.0.last().is_some_and(|it| schema.type_of(it.node).is_some());
-    let check = PathEdit::at(
-        target.clone(),
-        if is_value { EditOperation::Delete } else { EditOperation::None },
-        None,
-    );
-    let both = check.into_iter().chain(creation(schema, target.clone(), EditOperation::Merge));
-    both.zip([EntryPlace::default(), place])
-        .map(|(edit, place)| TargetEdit::of(schema, edit, place))
-        .collect()
+    // The entry of a leaf-list has no content to lose, so it is deleted and added again.
+    let is_value = target.0.last().is_some_and(|step| schema.type_of(step.node).is_some());
+    let check_operation = if is_value { EditOperation::Delete } else { EditOperation::None };
+
+    let mut edits = Vec::new();
+    if let Some(check) = PathEdit::at(target.clone(), check_operation, None) {
+        edits.push(TargetEdit::of_path_edit(schema, check, EntryPlace::default())?);
+    }
+    if let Some(insertion) = creation(schema, target.clone(), EditOperation::Merge) {
+        edits.push(TargetEdit::of_path_edit(schema, insertion, place)?);
+    }
+    Ok(edits)
 }
 
+/// Reads the text of the current element into `leaf`, and refuses a repeated element.
 fn read_once(nodes: &mut NodeReader<'_, '_>, leaf: &mut Option<String>) -> Result<(), HttpFault> {
     if leaf.is_some() || matches!(nodes.reader.content()?, ElementContent::Element) {
         return Err(unexpected(nodes.reader.name()));
     }
+
     *leaf = Some(nodes.reader.text().trim().to_owned());
     Ok(())
 }

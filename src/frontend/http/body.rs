@@ -1,9 +1,8 @@
 //! Receives and sends bodies, within limits on memory and time.
 
+use super::READ_TIMEOUT;
 use super::sessions::SessionLease;
-use crate::base::limits::{
-    HTTP_BODY_RATE_MIN, HTTP_PATIENCE_S, MESSAGE_BYTES_MAX, RECEIVED_FREE_BYTES,
-};
+use crate::base::limits::{HTTP_BODY_RATE_MIN, MESSAGE_BYTES_MAX, RECEIVED_FREE_BYTES};
 use crate::management::error::{ErrorTag, RequestError};
 use crate::restconf::fault::HttpFault;
 use crate::restconf::print::BodyPieces;
@@ -35,49 +34,57 @@ pub(super) enum ReplyBody {
 /// The other end of a streamed body.
 pub(super) struct BodySender {
     pieces: mpsc::Sender<Bytes>,
-    patience: Duration,
+    stall_timeout: Duration,
 }
+
+/// The reason why the rest of a body cannot be sent.
+#[derive(Debug, thiserror::Error)]
+#[error("the client has left, or has read nothing for too long")]
+pub(super) struct ClientGone;
 
 impl ReplyBody {
     /// Returns a body that a task fills.
     pub(super) fn channel(session: &ClientSession) -> (BodySender, Self) {
         let (pieces, receiver) = mpsc::channel(1);
-        (
-            BodySender { pieces, patience: session.service().limits().write_stall_timeout },
-            Self::Streamed(receiver),
-        )
+        let stall_timeout = session.service().limits().write_stall_timeout;
+        (BodySender { pieces, stall_timeout }, Self::Streamed(receiver))
     }
 
-    /// Returns the body with these pieces. A long one keeps the session until the client has taken it.
+    /// Returns the body with these pieces. A long one keeps the session until the client has taken
+    /// it.
     pub(super) fn of(mut pieces: BodyPieces, session: Option<SessionLease>) -> Self {
-        match session {
-            Some(session) if !pieces.is_short() => {
+        if let Some(session) = session {
+            if !pieces.is_short() {
                 let (sender, body) = Self::channel(&session);
-                tokio::spawn(async move {
-                    for piece in pieces.chain([Vec::new()]) {
-                        tokio::select! {
-                            biased;
-                            () = session.closed() => return None,
-                            sent = sender.send(piece.into()) => sent?,
-                        }
-                    }
-                    session.give_back();
-                    Some(())
-                });
-                body
+                tokio::spawn(sender.send_all(pieces, session));
+                return body;
             }
-            _ => {
-                session.into_iter().for_each(SessionLease::give_back);
-                Self::Whole(pieces.next().unwrap_or_default().into())
-            }
+            session.give_back();
         }
+
+        Self::Whole(pieces.next().unwrap_or_default().into())
     }
 }
 
 impl BodySender {
-    /// Returns `None` if the client has left, or reads nothing for too long.
-    pub(super) async fn send(&self, piece: Bytes) -> Option<()> {
-        self.pieces.send_timeout(piece, self.patience).await.ok()
+    /// Sends a piece. An empty one ends the body.
+    pub(super) async fn send(&self, piece: Bytes) -> Result<(), ClientGone> {
+        self.pieces.send_timeout(piece, self.stall_timeout).await.map_err(|_unsent| ClientGone)
+    }
+
+    /// Sends a whole body, and then gives the session back.
+    async fn send_all(self, pieces: BodyPieces, session: SessionLease) -> Result<(), ClientGone> {
+        let end_of_body = Vec::new();
+        for piece in pieces.chain([end_of_body]) {
+            tokio::select! {
+                biased;
+                () = session.closed() => return Err(ClientGone),
+                sent = self.send(piece.into()) => sent?,
+            }
+        }
+
+        session.give_back();
+        Ok(())
     }
 
     /// Waits until the client has left.
@@ -104,7 +111,11 @@ impl Body for ReplyBody {
                 ready!(pieces.poll_recv(context)).ok_or(io::ErrorKind::ConnectionAborted)?
             }
         };
-        Poll::Ready((!piece.is_empty()).then(|| Ok(Frame::data(piece))))
+
+        if piece.is_empty() {
+            return Poll::Ready(None);
+        }
+        Poll::Ready(Some(Ok(Frame::data(piece))))
     }
 
     fn is_end_stream(&self) -> bool {
@@ -128,12 +139,13 @@ impl Body for ReplyBody {
 
 /// Drops the rest of a refused body. Many clients miss a reply that comes while they are sending.
 pub(super) async fn discard(body: &mut Incoming) {
-    if usize::try_from(body.size_hint().lower()).is_ok_and(|it| it <= MESSAGE_BYTES_MAX) {
-        let rest = async {
-            while let Some(Ok(_)) = poll_fn(|it| Pin::new(&mut *body).poll_frame(it)).await {}
-        };
-        timeout(Duration::from_secs(HTTP_PATIENCE_S) / 2, rest).await.unwrap_or_default();
+    if announced_bytes(body) > MESSAGE_BYTES_MAX {
+        return;
     }
+
+    let drain = async { while let Some(Ok(_)) = next_frame(body).await {} };
+    // A client that takes longer gets the reply early after all.
+    timeout(READ_TIMEOUT / 2, drain).await.unwrap_or_default();
 }
 
 /// Returns the bytes that a body counts as in the memory for received messages.
@@ -160,47 +172,73 @@ pub(super) async fn receive_if(
     permission: impl Future<Output = Result<(), RequestError>>,
 ) -> Result<Vec<u8>, HttpFault> {
     let mut permission = Some(permission);
-    let (mut bytes, took, patience) =
-        (Vec::new(), clock::stopwatch(), Duration::from_secs(HTTP_PATIENCE_S));
-    let too_big = |limit: usize| {
-        let size = if limit.is_multiple_of(1 << 20) {
-            format!("{} MiB", limit >> 20)
-        } else {
-            format!("{} KiB", limit >> 10)
-        };
-        HttpFault::new(ErrorTag::TooBig, format!("a body can have {size}"))
-    };
+    let mut bytes = Vec::new();
+    let elapsed = clock::stopwatch();
+
     while !body.is_end_stream() {
-        if bytes.len().saturating_add(body.size_hint().lower().try_into().unwrap_or(usize::MAX))
-            > bytes_max
-        {
+        if bytes.len().saturating_add(announced_bytes(body)) > bytes_max {
             return Err(too_big(bytes_max));
         }
-        let earned =
-            Duration::from_secs((bytes.len() / HTTP_BODY_RATE_MIN).try_into().unwrap_or_default());
-        let next = timeout(
-            patience.min((patience + earned).saturating_sub(took())),
-            poll_fn(|it| Pin::new(&mut *body).poll_frame(it)),
-        );
-        let frame = tokio::select! {
+
+        let next = timeout(frame_timeout(bytes.len(), elapsed()), next_frame(body));
+        let received = tokio::select! {
             biased;
-            () = memory.refused() => {
-                let busy = || HttpFault::new(ErrorTag::ResourceDenied, "too many long requests are arriving").with_status(503);
-                return Err(memory.exceeded_limit().map_or_else(busy, |limit| too_big(limit / BODY_WEIGHT)));
-            }
-            frame = next => frame.map_err(|_elapsed| HttpFault::malformed("it arrives too slowly").with_status(408))?,
+            () = memory.refused() => return Err(memory_refusal(memory)),
+            received = next => received,
         };
-        let Some(frame) = frame.transpose().map_err(HttpFault::malformed)? else { break };
+        let frame = match received {
+            Ok(Some(frame)) => frame.map_err(HttpFault::malformed)?,
+            Ok(None) => break,
+            Err(_) => return Err(HttpFault::malformed("it arrives too slowly").with_status(408)),
+        };
         bytes.extend_from_slice(&frame.into_data().unwrap_or_default());
-        if let Some(permission) = permission.take_if(|_| bytes.len() > RECEIVED_FREE_BYTES)
+
+        if bytes.len() > RECEIVED_FREE_BYTES
+            && let Some(permission) = permission.take()
             && let Err(denial) = Box::pin(permission).await
         {
+            // Free the memory first, because the rest of the body can take seconds.
             drop(bytes);
             discard(body).await;
             return Err(denial.into());
         }
         memory.hold(counted(bytes.len()), false);
     }
+
     memory.hold(counted(bytes.len()), true);
     Ok(bytes)
+}
+
+async fn next_frame(body: &mut Incoming) -> Option<hyper::Result<Frame<Bytes>>> {
+    poll_fn(|context| Pin::new(&mut *body).poll_frame(context)).await
+}
+
+/// Returns the bytes that are still to come by `Content-Length`, or 0 without that field.
+fn announced_bytes(body: &Incoming) -> usize {
+    body.size_hint().lower().try_into().unwrap_or(usize::MAX)
+}
+
+/// Returns how long the next frame may take. The time for the whole body grows with the bytes that
+/// have arrived, so a client cannot hold memory by sending a few bytes now and then.
+fn frame_timeout(received_bytes: usize, elapsed: Duration) -> Duration {
+    let earned_s = u64::try_from(received_bytes / HTTP_BODY_RATE_MIN).unwrap_or_default();
+    let allowed = READ_TIMEOUT + Duration::from_secs(earned_s);
+    allowed.saturating_sub(elapsed).min(READ_TIMEOUT)
+}
+
+fn memory_refusal(memory: &MemoryAccount) -> HttpFault {
+    match memory.exceeded_limit() {
+        Some(limit) => too_big(limit / BODY_WEIGHT),
+        None => HttpFault::new(ErrorTag::ResourceDenied, "too many long requests are arriving")
+            .with_status(503),
+    }
+}
+
+fn too_big(bytes_max: usize) -> HttpFault {
+    let size = if bytes_max.is_multiple_of(1 << 20) {
+        format!("{} MiB", bytes_max >> 20)
+    } else {
+        format!("{} KiB", bytes_max >> 10)
+    };
+    HttpFault::new(ErrorTag::TooBig, format!("a body can have {size}"))
 }

@@ -1,28 +1,24 @@
-//! A request that has arrived whole, and its reply.
+//! A request that has arrived whole.
 
-use super::subscriptions::{WebSubscription, WebSubscriptions};
+use super::subscriptions::WebSubscriptions;
 use crate::base::ids::RequestDigest;
 use crate::base::limits::{SHORT_MESSAGE_BYTES, TRANSACTION_ID_CHARS_MAX};
 use crate::base::text::decode;
-use crate::management::notification::Subscribe;
 use crate::management::passwords::{CLEAR, with_prefixes};
 use crate::management::request::ClientName;
-use crate::restconf::body::{DataBody, advised};
+use crate::restconf::body::{DataBody, with_advice};
 use crate::restconf::fault::HttpFault;
-use crate::restconf::media::{BodyType, Encoding, PATCH_TYPES};
-use crate::restconf::print::BodyPieces;
+use crate::restconf::media::{BodyType, Encoding};
+use crate::restconf::query::Query;
 use crate::runtime::admission::MemoryReservation;
 use crate::runtime::clock;
 use crate::service::ClientSession;
 use crate::service::write::commit::Save;
-use crate::service::write::requests::{Accepted, RequestOptions};
-use crate::yang::schema::Schema;
+use crate::service::write::requests::RequestOptions;
 use bytes::Bytes;
-use hyper::header::{HeaderMap, HeaderValue};
+use hyper::Method;
 use hyper::http::request::Parts;
 use hyper::http::uri::Authority;
-use hyper::{Method, StatusCode};
-use percent_encoding::{CONTROLS, utf8_percent_encode};
 use sha2::{Digest, Sha256};
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -36,57 +32,40 @@ pub(super) struct Exchange<'a> {
     pub(super) subscriptions: WebSubscriptions,
 }
 
-/// A reply that is not sent yet.
-pub(super) struct HttpReply {
-    pub(super) status: StatusCode,
-    pub(super) headers: HeaderMap,
-    pub(super) content: BodyPieces,
-    /// The events that replace the content.
-    pub(super) events: Option<ReplyEvents>,
-}
-
-/// The source of server-sent events.
-pub(super) enum ReplyEvents {
-    Stream(Box<Subscribe>, Encoding),
-    Dynamic(WebSubscription),
-}
-
-/// Returns a header field. Several lines are one list (RFC 9110, 5.3).
-pub(super) fn header<'a>(head: &'a Parts, name: &str) -> Option<Cow<'a, str>> {
-    let lines = head.headers.get_all(name).iter().map(|it| String::from_utf8_lossy(it.as_bytes()));
-    lines.reduce(|all, next| format!("{all},{next}").into())
-}
-
-/// Returns the encoding for the reply: that which the client accepts, or else that of its body.
-pub(super) fn reply_encoding(head: &Parts) -> Result<Encoding, HttpFault> {
-    let own = header(head, "content-type")
-        .and_then(|it| BodyType::parse(&it))
-        .unwrap_or_default()
-        .encoding;
-    header(head, "accept").map_or(Ok(own), |accept| own.or_accepted(&accept))
-}
-
 impl Exchange<'_> {
-    /// Returns the scheme and the host that the client has used. It is empty if the client names no host.
+    /// Returns the scheme and the host that the client has used. It is empty if the client names no
+    /// host.
     pub(super) fn origin(&self) -> String {
-        let host = self
-            .head
-            .uri
-            .authority()
-            .cloned()
-            .or_else(|| header(self.head, "host")?.parse::<Authority>().ok());
+        // HTTP/2 has the host in the URI, and HTTP/1.1 in a header field.
+        let host = match self.head.uri.authority() {
+            Some(authority) => Some(authority.clone()),
+            None => header(self.head, "host").and_then(|host| host.parse::<Authority>().ok()),
+        };
         host.map(|host| format!("https://{host}")).unwrap_or_default()
     }
 
+    /// Parses the query parameters.
+    pub(super) fn query(&self) -> Result<Query, HttpFault> {
+        Query::parse(self.head.uri.query().unwrap_or_default())
+    }
+
+    /// Returns the type of the body. An empty body needs no valid type.
     pub(super) fn body_type(&self) -> Result<BodyType, HttpFault> {
-        let is_plain = header(self.head, "content-encoding").is_none_or(|it| it == "identity");
-        let stated = header(self.head, "content-type").and_then(|it| BodyType::parse(&it));
-        let stated =
-            stated.filter(|it| is_plain && (!it.is_patch || self.head.method == Method::PATCH));
-        let message = "the Content-Type must be application/yang-data+json or application/yang-data+xml, without compression";
-        stated
-            .or(self.body.is_empty().then(BodyType::default))
-            .ok_or_else(|| HttpFault::invalid(message).with_status(415))
+        let is_compressed =
+            header(self.head, "content-encoding").is_some_and(|coding| coding != "identity");
+        if let Some(stated) = content_type(self.head)
+            && !is_compressed
+            && (!stated.is_patch || self.head.method == Method::PATCH)
+        {
+            return Ok(stated);
+        }
+        if self.body.is_empty() {
+            return Ok(BodyType::default());
+        }
+
+        let message = "the Content-Type must be application/yang-data+json or \
+                       application/yang-data+xml, without compression";
+        Err(HttpFault::invalid(message).with_status(415))
     }
 
     /// Parses the body, on another thread if it is long.
@@ -94,119 +73,125 @@ impl Exchange<'_> {
         &self,
         parse: impl FnOnce(DataBody<'_>) -> Result<T, HttpFault> + Send + 'static,
     ) -> Result<T, HttpFault> {
-        let (encoding, bytes, schema) =
-            (self.body_type()?.encoding, self.body.clone(), Arc::clone(self.session.schema()));
-        let parse = move || {
-            parse(DataBody {
-                schema: &schema,
-                encoding,
-                text: &decode(&bytes).map_err(HttpFault::malformed)?,
-            })
-            .map_err(|fault| advised(fault, encoding))
+        let encoding = self.body_type()?.encoding;
+        let bytes = self.body.clone();
+        let schema = Arc::clone(self.session.schema());
+        let task = move || {
+            let text = decode(&bytes).map_err(HttpFault::malformed)?;
+            let body = DataBody { schema: &schema, encoding, text: &text };
+            parse(body).map_err(|fault| with_advice(fault, encoding))
         };
+
         if self.body.len() <= SHORT_MESSAGE_BYTES {
-            parse()
+            task()
         } else {
-            self.session.parse(parse, Arc::clone(&self.memory)).await
+            self.session.parse(task, Arc::clone(&self.memory)).await
         }
     }
 
     /// Returns the options for a change, with its idempotency key.
     pub(super) async fn options(&self) -> Result<RequestOptions, HttpFault> {
-        let options = RequestOptions {
+        let transaction = self.idempotency_key().await?;
+        Ok(RequestOptions {
+            transaction,
             memory: Some(Arc::clone(&self.memory)),
             ..RequestOptions::new(Save::Yes)
+        })
+    }
+
+    async fn idempotency_key(&self) -> Result<Option<ClientName>, HttpFault> {
+        let Some(name) = header(self.head, "quorate-transaction") else { return Ok(None) };
+        if !(1..=TRANSACTION_ID_CHARS_MAX).contains(&name.chars().count()) {
+            return Err(invalid_idempotency_key());
+        }
+
+        let age_s = match header(self.head, "quorate-transaction-age") {
+            Some(age) => Some(age.parse().map_err(|_no_number| invalid_idempotency_key())?),
+            None => None,
         };
-        let Some(name) = header(self.head, "quorate-transaction") else { return Ok(options) };
-        let age_s = header(self.head, "quorate-transaction-age").map(|it| it.parse()).transpose();
-        let (Ok(age_s), 1..=TRANSACTION_ID_CHARS_MAX) = (age_s, name.chars().count()) else {
-            return Err(HttpFault::invalid(format!(
-                "Quorate-Transaction must have 1 to {TRANSACTION_ID_CHARS_MAX} characters, and its age be seconds"
-            )));
-        };
-        let target = self.head.uri.path_and_query().map_or("", |it| it.as_str());
-        let (line, body, came) =
-            (format!("{} {target}\n", self.head.method), self.body.clone(), clock::now());
+
+        // The age refers to the arrival, and the digest of a long body takes time.
+        let came = clock::now();
+        let request = self.digest().await;
+        Ok(Some(ClientName { name: name.into(), age_s, came, request }))
+    }
+
+    /// Returns the digest that tells a repeated request from another one with the same key.
+    async fn digest(&self) -> RequestDigest {
+        let line = format!("{} {}\n", self.head.method, request_target(self.head));
+        let body = self.body.clone();
         let schema = Arc::clone(self.session.schema());
-        let digest = move || {
+        let task = move || {
             let text = decode(&body).unwrap_or_default();
             request_digest(&line, &with_prefixes(&schema, &text))
         };
-        let request = if self.body.len() <= SHORT_MESSAGE_BYTES {
-            digest()
-        } else {
-            self.session.work(digest).await
-        };
-        Ok(RequestOptions {
-            transaction: Some(ClientName { name: name.into(), age_s, came, request }),
-            ..options
-        })
+
+        if self.body.len() <= SHORT_MESSAGE_BYTES { task() } else { self.session.work(task).await }
     }
 }
 
-/// Returns a digest that omits passwords in clear text, because it would let guesses be tested fast.
+/// Returns a header field. Several lines are one list (RFC 9110, 5.3).
+pub(super) fn header<'a>(head: &'a Parts, name: &str) -> Option<Cow<'a, str>> {
+    head.headers
+        .get_all(name)
+        .iter()
+        .map(|line| String::from_utf8_lossy(line.as_bytes()))
+        .reduce(|list, line| format!("{list},{line}").into())
+}
+
+/// Returns the path and the query of a request.
+pub(super) fn request_target(head: &Parts) -> &str {
+    head.uri.path_and_query().map_or("", |target| target.as_str())
+}
+
+/// Returns the encoding for the reply: the one that the client accepts, or else that of its body.
+pub(super) fn reply_encoding(head: &Parts) -> Result<Encoding, HttpFault> {
+    let body_encoding = content_type(head).unwrap_or_default().encoding;
+    match header(head, "accept") {
+        Some(accept) => body_encoding.or_accepted(&accept),
+        None => Ok(body_encoding),
+    }
+}
+
+fn content_type(head: &Parts) -> Option<BodyType> {
+    BodyType::parse(&header(head, "content-type")?)
+}
+
+fn invalid_idempotency_key() -> HttpFault {
+    HttpFault::invalid(format!(
+        "Quorate-Transaction must have 1 to {TRANSACTION_ID_CHARS_MAX} characters, \
+         and its age be seconds"
+    ))
+}
+
+/// Returns a digest that omits passwords in clear text, because it would let guesses be tested
+/// fast.
 fn request_digest(line: &str, text: &str) -> RequestDigest {
-    let mut hash = Sha256::new().chain_update(line);
     let is_xml = text.trim_start().starts_with('<');
+    let mut hash = Sha256::new().chain_update(line);
+
     let mut rest = text;
     while let Some((before, password)) = rest.split_once(CLEAR) {
         hash.update(before);
         hash.update(CLEAR);
-        let mut is_escaped = false;
-        rest = password.trim_start_matches(|it| {
-            let is_inside = if is_xml { it != '<' } else { is_escaped || it != '"' };
-            is_escaped = !is_escaped && it == '\\';
-            is_inside
-        });
+        rest = if is_xml { skip_xml_text(password) } else { skip_json_string(password) };
     }
-    RequestDigest(hash.chain_update(rest).finalize().first_chunk().copied().unwrap_or_default())
+    hash.update(rest);
+
+    RequestDigest(hash.finalize().first_chunk().copied().unwrap_or_default())
 }
 
-impl HttpReply {
-    pub(super) fn empty(status: u16) -> Self {
-        let status = status.try_into().unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
-        let reply = Self {
-            status,
-            headers: HeaderMap::with_capacity(8),
-            content: Vec::new().into(),
-            events: None,
-        };
-        reply
-            .with_some("retry-after", matches!(status.as_u16(), 429 | 503).then_some(1))
-            .with_some("accept-patch", (status == 415).then_some(PATCH_TYPES))
-    }
+/// Returns the text from the next tag on.
+fn skip_xml_text(text: &str) -> &str {
+    text.trim_start_matches(|character| character != '<')
+}
 
-    pub(super) fn text(media_type: &str, text: impl Into<Vec<u8>>) -> Self {
-        Self { content: text.into().into(), ..Self::empty(200) }.with("content-type", media_type)
-    }
-
-    pub(super) fn data(status: u16, encoding: Encoding, content: impl Into<BodyPieces>) -> Self {
-        Self { content: content.into(), ..Self::empty(status) }
-            .with("content-type", encoding.media_type())
-    }
-
-    pub(super) fn fault(schema: &Schema, head: &Parts, fault: &HttpFault) -> Self {
-        let encoding = reply_encoding(head).unwrap_or_default();
-        Self::data(fault.status, encoding, fault.print(schema, encoding))
-    }
-
-    /// Adds a header field. Characters that a field cannot have are percent-encoded.
-    pub(super) fn with(mut self, name: &'static str, value: impl ToString) -> Self {
-        if let Ok(value) =
-            HeaderValue::from_str(&Cow::from(utf8_percent_encode(&value.to_string(), CONTROLS)))
-        {
-            self.headers.insert(name, value);
-        }
-        self
-    }
-
-    pub(super) fn with_some(self, name: &'static str, value: Option<impl ToString>) -> Self {
-        value.into_iter().fold(self, |reply, value| reply.with(name, value))
-    }
-
-    /// Adds the facts about a commit.
-    pub(super) fn after(self, accepted: Accepted) -> Self {
-        self.with_some("quorate-revision", accepted.revision)
-            .with_some("quorate-unapplied", accepted.unapplied)
-    }
+/// Returns the text from the quote on that ends the current string.
+fn skip_json_string(text: &str) -> &str {
+    let mut is_escaped = false;
+    text.trim_start_matches(|character| {
+        let is_inside = is_escaped || character != '"';
+        is_escaped = !is_escaped && character == '\\';
+        is_inside
+    })
 }

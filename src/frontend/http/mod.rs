@@ -1,15 +1,18 @@
 //! HTTP/1.1 and HTTP/2 for RESTCONF, gNMI and the web page: the life of a connection.
 
 mod body;
+mod cookies;
 mod exchange;
 #[cfg(feature = "gnmi")]
 mod grpc;
 mod login;
+mod operations;
 mod page;
 mod preconditions;
 mod proxies;
 mod reads;
 pub(super) mod relayed;
+mod reply;
 mod restconf;
 mod routes;
 mod sessions;
@@ -43,9 +46,21 @@ use tokio::io::AsyncWriteExt;
 use tokio::time::{sleep, timeout};
 
 /// The time that a client has to take the last bytes of an idle connection.
-const FAREWELL: Duration = Duration::from_secs(1);
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The things that the requests of one connection share.
+/// The time that the agent waits for the next part of a request.
+const READ_TIMEOUT: Duration = Duration::from_secs(HTTP_PATIENCE_S);
+
+/// The state that all connections share.
+#[derive(Clone)]
+struct WebServer {
+    service: SessionService,
+    logins: Arc<Logins>,
+    subscriptions: WebSubscriptions,
+    admission: AdmissionControl,
+}
+
+/// The state that the requests of one connection share.
 struct WebClient {
     service: SessionService,
     logins: Arc<Logins>,
@@ -54,11 +69,11 @@ struct WebClient {
     /// The user that the certificate of the client names.
     certified: Option<CertifiedUser>,
     place: Arc<ConnectionPlace>,
-    /// Set at the first login. Strangers cannot displace the connection after it, until it is idle.
+    /// Set at the first login. From then on, connections without a login cannot displace this one,
+    /// until it is idle.
     admitted: OnceLock<Mutex<Option<InSession>>>,
     sessions: Arc<SessionPool>,
-    /// The time of the last request.
-    asked_at: Mutex<Option<Timestamp>>,
+    last_request_at: Mutex<Option<Timestamp>>,
 }
 
 /// Returns the service for the listeners of `[http]`.
@@ -67,27 +82,17 @@ pub(crate) fn web_service(
     accounts: &Arc<Accounts>,
     admission: &AdmissionControl,
 ) -> std::io::Result<Option<WebService>> {
-    let (service, logins, admission) =
-        (service.clone(), Arc::new(Logins::new(Arc::clone(accounts))?), admission.clone());
-    let subscriptions = WebSubscriptions::default();
-    Ok(Some(Arc::new(move |connection| {
-        Box::pin(serve(
-            service.clone(),
-            Arc::clone(&logins),
-            Arc::clone(&subscriptions),
-            admission.clone(),
-            connection,
-        ))
-    })))
+    let server = WebServer {
+        service: service.clone(),
+        logins: Arc::new(Logins::new(Arc::clone(accounts))?),
+        subscriptions: WebSubscriptions::default(),
+        admission: admission.clone(),
+    };
+    Ok(Some(Arc::new(move |connection| Box::pin(serve(server.clone(), connection)))))
 }
 
-async fn serve(
-    service: SessionService,
-    logins: Arc<Logins>,
-    subscriptions: WebSubscriptions,
-    admission: AdmissionControl,
-    connection: WebConnection,
-) {
+async fn serve(server: WebServer, connection: WebConnection) {
+    let WebServer { service, logins, subscriptions, admission } = server;
     let WebConnection { stream, source, is_http2, certified, place } = connection;
     let sessions = Arc::new(SessionPool::new(service.clone(), admission));
     let client = Arc::new(WebClient {
@@ -99,14 +104,16 @@ async fn serve(
         place,
         admitted: OnceLock::new(),
         sessions,
-        asked_at: Mutex::default(),
+        last_request_at: Mutex::default(),
     });
+
     let shared = Arc::clone(&client);
     let respond = service_fn(move |request| {
         let client = Arc::clone(&shared);
-        *lock(&client.asked_at) = Some(clock::now());
+        *lock(&client.last_request_at) = Some(clock::now());
         Box::pin(async move { Ok::<_, Infallible>(routes::respond(&client, request).await) })
     });
+
     if is_http2 {
         let mut served = http2::Builder::new(TokioExecutor::new())
             .max_concurrent_streams(HTTP_REQUESTS_MAX)
@@ -114,23 +121,28 @@ async fn serve(
             .max_send_buf_size(HTTP_SEND_BUFFER_BYTES)
             .max_header_list_size(HTTP_HEAD_BYTES_MAX.into())
             .serve_connection(TokioIo::new(stream), respond);
-        return client.drive(&mut served, |it| it.graceful_shutdown()).await;
+        client.drive(&mut served, |served| served.graceful_shutdown()).await;
+        return;
     }
+
     let mut served = http1::Builder::new()
         .max_buf_size(HTTP_HEAD_BYTES_MAX.into())
         .serve_connection(TokioIo::new(stream), respond);
-    client.drive(&mut served, |it| it.graceful_shutdown()).await;
-    // The library has closed its side, unless it still waits for the rest of a head.
-    let mut rest = served.into_parts();
-    if !rest.read_buf.is_empty() && lock(&client.asked_at).is_none() {
+    client.drive(&mut served, |served| served.graceful_shutdown()).await;
+
+    // hyper has closed its side, unless it still waits for the rest of a head.
+    let mut parts = served.into_parts();
+    if !parts.read_buf.is_empty() && lock(&client.last_request_at).is_none() {
         let reply =
             b"HTTP/1.1 408 Request Timeout\r\nconnection: close\r\ncontent-length: 0\r\n\r\n";
-        drop(timeout(FAREWELL, rest.io.inner_mut().write_all(reply)).await);
+        // The connection ends whether or not the client takes the reply.
+        drop(timeout(CLOSE_TIMEOUT, parts.io.inner_mut().write_all(reply)).await);
     }
 }
 
 impl WebClient {
-    /// Runs a connection until it ends, is idle for too long, or the node stops. Open requests can finish after `close`.
+    /// Runs a connection until it ends, is idle for too long, or the node stops. Open requests can
+    /// finish after `close`.
     async fn drive<C: Future<Output = hyper::Result<()>> + Unpin>(
         &self,
         served: &mut C,
@@ -139,7 +151,12 @@ impl WebClient {
         let mut shutdown = self.service.shutdown();
         tokio::select! {
             biased;
-            result = &mut *served => return result.unwrap_or_else(|error| tracing::debug!(%error, "a connection of HTTP has failed")),
+            result = &mut *served => {
+                if let Err(error) = result {
+                    tracing::debug!(%error, "a connection of HTTP has failed");
+                }
+                return;
+            }
             () = shutdown.requested() => {}
             () = self.idle() => {}
         }
@@ -157,24 +174,31 @@ impl WebClient {
             }
         }
 
-        let grace =
-            if self.sessions.is_in_use() { Duration::from_secs(DRAIN_TIMEOUT_S) } else { FAREWELL };
+        let grace = if self.sessions.is_in_use() {
+            Duration::from_secs(DRAIN_TIMEOUT_S)
+        } else {
+            CLOSE_TIMEOUT
+        };
         drop(timeout(grace, served).await);
     }
 
+    /// Waits until the connection has had no request for too long.
     async fn idle(&self) {
         let mut active_at = clock::now();
         loop {
             sleep(Duration::from_secs(1)).await;
             self.sessions.keep_idle(1);
-            active_at = if self.sessions.is_in_use() {
-                clock::now()
-            } else {
-                active_at.max(lock(&self.asked_at).unwrap_or(active_at))
-            };
-            if clock::now().ms_since(active_at)
-                >= 1000 * self.admitted.get().map_or(HTTP_PATIENCE_S, |_| HTTP_IDLE_S)
-            {
+
+            if self.sessions.is_in_use() {
+                active_at = clock::now();
+            } else if let Some(last_request_at) = *lock(&self.last_request_at) {
+                // A request may have begun and ended during the sleep.
+                active_at = active_at.max(last_request_at);
+            }
+
+            let has_login = self.admitted.get().is_some();
+            let timeout_s = if has_login { HTTP_IDLE_S } else { HTTP_PATIENCE_S };
+            if clock::now().ms_since(active_at) >= 1000 * timeout_s {
                 return;
             }
         }

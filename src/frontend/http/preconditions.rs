@@ -1,6 +1,8 @@
 //! Entity tags, timestamps and conditional requests (RFC 8040, 3.4.1; RFC 9110, 13).
 
-use super::exchange::{HttpReply, header};
+use super::exchange::header;
+use super::reply::HttpReply;
+use crate::base::time::EventTime;
 use crate::management::error::{ErrorTag, ErrorType, RequestError};
 use crate::restconf::media::Encoding;
 use crate::service::write::resources::ResourceVersion;
@@ -10,57 +12,66 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 /// The conditions in the head of a request.
 #[derive(Default, PartialEq)]
 pub(super) struct Preconditions {
-    matches: Option<String>,
-    matches_none: Option<String>,
-    unmodified_since: Option<SystemTime>,
-    modified_since: Option<SystemTime>,
+    if_match: Option<String>,
+    if_none_match: Option<String>,
+    if_unmodified_since: Option<SystemTime>,
+    if_modified_since: Option<SystemTime>,
 }
 
 impl Preconditions {
+    /// Returns the conditions of a request. An invalid date is ignored.
     pub(super) fn of(head: &Parts) -> Self {
-        let time = |name| httpdate::parse_http_date(&header(head, name)?).ok();
+        let date = |name| httpdate::parse_http_date(&header(head, name)?).ok();
         Self {
-            matches: header(head, "if-match").map(Into::into),
-            matches_none: header(head, "if-none-match").map(Into::into),
-            unmodified_since: time("if-unmodified-since"),
-            modified_since: time("if-modified-since").filter(|_| head.method.is_safe()),
+            if_match: header(head, "if-match").map(Into::into),
+            if_none_match: header(head, "if-none-match").map(Into::into),
+            if_unmodified_since: date("if-unmodified-since"),
+            // This field applies only to reads (RFC 9110, 13.1.3).
+            if_modified_since: if head.method.is_safe() { date("if-modified-since") } else { None },
         }
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        *self == Self::default()
     }
 
     /// Checks `If-Match` and `If-Unmodified-Since`. The tag of either encoding counts.
     pub(super) fn check_unchanged(&self, version: &ResourceVersion) -> Result<(), RequestError> {
-        let holds = match &self.matches {
-            Some(list) => {
-                [Encoding::Json, Encoding::Xml].into_iter().any(|it| is_listed(list, version, it))
-            }
-            None => self
-                .unmodified_since
-                .zip(modified(version))
-                .is_none_or(|(since, modified)| modified <= since),
+        // A date counts only if there are no tags (RFC 9110, 13.2.2).
+        let is_unchanged = if let Some(tags) = &self.if_match {
+            is_listed(tags, version, Encoding::Json) || is_listed(tags, version, Encoding::Xml)
+        } else if let Some(since) = self.if_unmodified_since {
+            last_modified(version).is_none_or(|modified| modified <= since)
+        } else {
+            true
         };
-        holds.then_some(()).ok_or_else(|| failed("the resource has changed: read it again"))
+
+        if !is_unchanged {
+            return Err(failed("the resource has changed: read it again"));
+        }
+        Ok(())
     }
 
     /// Checks all conditions of an edit.
     pub(super) fn check_edit(&self, version: &ResourceVersion) -> Result<(), RequestError> {
         self.check_unchanged(version)?;
-        let is_known =
-            self.is_known(version, Encoding::Json) || self.is_known(version, Encoding::Xml);
-        if is_known {
-            Err(failed("the resource exists, and If-None-Match excludes it"))
-        } else {
-            Ok(())
+
+        if self.is_known(version, Encoding::Json) || self.is_known(version, Encoding::Xml) {
+            return Err(failed("the resource exists, and If-None-Match excludes it"));
         }
+        Ok(())
     }
 
-    /// Returns whether `If-None-Match` or `If-Modified-Since` says that the client has this version.
+    /// Returns whether `If-None-Match` or `If-Modified-Since` says that the client has this
+    /// version.
     pub(super) fn is_known(&self, version: &ResourceVersion, encoding: Encoding) -> bool {
-        match &self.matches_none {
-            Some(list) => is_listed(&list.replace("W/", ""), version, encoding),
-            None => self
-                .modified_since
-                .zip(modified(version))
-                .is_some_and(|(since, modified)| modified <= since),
+        if let Some(tags) = &self.if_none_match {
+            // Weak tags match here too (RFC 9110, 13.1.2).
+            is_listed(&tags.replace("W/", ""), version, encoding)
+        } else if let Some(since) = self.if_modified_since {
+            last_modified(version).is_some_and(|modified| modified <= since)
+        } else {
+            false
         }
     }
 }
@@ -69,24 +80,33 @@ impl HttpReply {
     /// Adds `ETag` and `Last-Modified`.
     pub(super) fn with_version(self, version: Option<ResourceVersion>, encoding: Encoding) -> Self {
         let Some(version) = version else { return self };
-        self.with("etag", format!("\"{}\"", tag(&version, encoding)))
-            .with_some("last-modified", modified(&version).map(httpdate::fmt_http_date))
+        self.with("etag", format!("\"{}\"", entity_tag(&version, encoding)))
+            .with_some("last-modified", last_modified(&version).map(httpdate::fmt_http_date))
     }
 }
 
-fn tag(version: &ResourceVersion, encoding: Encoding) -> String {
-    format!("{:016x}.{}", version.tag, if encoding == Encoding::Json { 'j' } else { 'x' })
+/// Returns a tag without its quotes. Each encoding has its own (RFC 8040, 3.4.1.2).
+fn entity_tag(version: &ResourceVersion, encoding: Encoding) -> String {
+    let suffix = match encoding {
+        Encoding::Json => 'j',
+        Encoding::Xml => 'x',
+    };
+    format!("{:016x}.{suffix}", version.tag)
 }
 
-/// A shell easily takes the quotes away, so they are optional.
-fn is_listed(list: &str, version: &ResourceVersion, encoding: Encoding) -> bool {
-    list.split(',')
-        .map(str::trim)
-        .any(|it| it == "*" && version.exists || it.trim_matches('"') == tag(version, encoding))
+fn is_listed(tags: &str, version: &ResourceVersion, encoding: Encoding) -> bool {
+    let current = entity_tag(version, encoding);
+    tags.split(',').any(|tag| match tag.trim() {
+        "*" => version.exists,
+        // A shell easily takes the quotes away, so they are optional.
+        tag => tag.trim_matches('"') == current,
+    })
 }
 
-fn modified(version: &ResourceVersion) -> Option<SystemTime> {
-    Some(UNIX_EPOCH + Duration::from_secs(version.modified?.0 / 1_000_000))
+/// Returns the time of the last change in whole seconds, like the dates of HTTP.
+fn last_modified(version: &ResourceVersion) -> Option<SystemTime> {
+    let EventTime(microseconds) = version.modified?;
+    Some(UNIX_EPOCH + Duration::from_secs(microseconds / 1_000_000))
 }
 
 fn failed(message: &str) -> RequestError {

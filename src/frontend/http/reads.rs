@@ -1,7 +1,8 @@
 //! GET and HEAD of data (RFC 8040, 4.3).
 
-use super::exchange::{Exchange, HttpReply, reply_encoding};
+use super::exchange::{Exchange, reply_encoding};
 use super::preconditions::Preconditions;
+use super::reply::HttpReply;
 use crate::base::limits::SHORT_FILTER_ELEMENTS;
 use crate::document::patch::resource_path;
 use crate::management::compare::provenance_at;
@@ -10,14 +11,15 @@ use crate::management::path_edit::{key_of, key_path};
 use crate::management::read::{DataSource, ReadOutput};
 use crate::management::request::ViewScope;
 use crate::restconf::fault::HttpFault;
+use crate::restconf::page::{CutPage, ListPage};
 use crate::restconf::print::{BodyPieces, ShownData};
 use crate::restconf::query::Query;
-use crate::restconf::selection::{CutPage, DataSelection, ListPage};
-use crate::restconf::uri::{DataResource, is_whole_list};
+use crate::restconf::selection::DataSelection;
+use crate::restconf::uri::{DataResource, last_node, whole_list};
 use crate::service::read::reads::{Answered, ReadOptions};
 use crate::service::write::resources::ResourceVersion;
 use crate::yang::path::{InstancePath, InstanceStep};
-use crate::yang::schema::{NodeId, NodeKind};
+use crate::yang::schema::{NodeId, NodeKind, Schema};
 use crate::yang::tree::{Child, Container};
 use crate::yang::xpath::Origins;
 use std::sync::Arc;
@@ -28,129 +30,168 @@ struct FoundData {
     /// The data of the target, unless that is the datastore or missing.
     target: Option<Child>,
     version: Option<ResourceVersion>,
-    headers: Vec<(&'static str, String)>,
+    revision: u64,
+    /// The parts of the state that are missing.
+    incomplete: Vec<String>,
+    /// The `Link` to the next page, if the target is a page and not the last one.
+    next_page: Option<String>,
+    /// The number of entries in the whole list, if the target is a page.
+    entry_count: Option<usize>,
 }
 
 impl Exchange<'_> {
+    /// Answers a GET or a HEAD.
     pub(super) async fn read(
         &self,
         resource: DataResource,
         mut query: Query,
     ) -> Result<HttpReply, HttpFault> {
-        let (schema, encoding) = (self.session.schema(), reply_encoding(self.head)?);
-        let (selection, scope) =
-            (DataSelection::parse(schema, resource, &mut query)?, query.scope()?);
+        let schema = self.session.schema();
+        let encoding = reply_encoding(self.head)?;
+        let selection = DataSelection::parse(schema, resource, &mut query)?;
+        let scope = query.scope()?;
         query.finish()?;
-        let node = selection.path.0.last().map(|it| it.node);
-        let is_operational = matches!(selection.source, DataSource::Operational(_));
-        let has_state = is_operational
-            || selection.source.has_state() && node.is_none_or(|it| schema.has_state(it));
-        if let Some(member) =
-            scope.member.as_ref().filter(|it| has_state && !self.session.is_on_member(it))
+
+        // Each member has the configuration of all members, but only its own state.
+        let has_state = may_have_state(schema, &selection);
+        if has_state
+            && let Some(member) = &scope.member
+            && !self.session.is_on_member(member)
         {
             return self.relay(member).await;
         }
-        let FoundData { shown, target, version, headers } = match selection.page.clone().zip(node) {
-            Some((page, node)) => Box::pin(self.page(&selection, &scope, page, node)).await?,
-            None => self.find(&selection, &scope, None).await?,
+
+        let node = last_node(&selection.path);
+        let found = match (selection.page.clone(), node) {
+            (Some(page), Some(list)) => Box::pin(self.page(&selection, &scope, page, list)).await?,
+            _ => self.find(&selection, &scope, None).await?,
         };
-        let content = match (node, target) {
-            (None, _) => BodyPieces::wrapped(schema, encoding, None, shown),
-            (Some(node), Some(data)) => BodyPieces::of_node(schema, encoding, (node, data), shown)?,
-            (Some(node), None) => BodyPieces::of_node(
-                schema,
-                encoding,
-                (node, Box::pin(self.bare(&selection, &scope, node)).await?),
-                shown,
-            )?,
+
+        let content = if let Some(node) = node {
+            let target = match found.target {
+                Some(target) => target,
+                None => Box::pin(self.empty_target(&selection, &scope, node)).await?,
+            };
+            BodyPieces::of_node(schema, encoding, node, target, found.shown)?
+        } else {
+            BodyPieces::wrapped(schema, encoding, None, found.shown)
         };
-        let conditions = Preconditions::of(self.head);
-        version.iter().try_for_each(|it| conditions.check_unchanged(it))?;
-        // The version says nothing about state.
-        let is_known = !has_state && version.is_some_and(|it| conditions.is_known(&it, encoding));
+
+        // Conditions apply only to a request that would succeed without them (RFC 9110, 13.2.1).
+        let mut is_cached = false;
+        if let Some(version) = &found.version {
+            let conditions = Preconditions::of(self.head);
+            conditions.check_unchanged(version)?;
+            // The version says nothing about state.
+            is_cached = !has_state && conditions.is_known(version, encoding);
+        }
+
         let reply =
-            if is_known { HttpReply::empty(304) } else { HttpReply::data(200, encoding, content) };
-        Ok(headers
-            .into_iter()
-            .fold(reply.with_version(version, encoding), |reply, (name, value)| {
-                reply.with(name, value)
-            }))
+            if is_cached { HttpReply::empty(304) } else { HttpReply::data(200, encoding, content) };
+        Ok(reply
+            .with_version(found.version, encoding)
+            .with("quorate-revision", found.revision)
+            .with_incomplete(&found.incomplete)
+            .with_some("link", found.next_page)
+            .with_some("quorate-count", found.entry_count))
     }
 
+    /// Reads a selection. If its target is a list, `entries` can name the wanted ones.
     async fn find(
         &self,
         selection: &DataSelection,
         scope: &ViewScope,
         entries: Option<Vec<InstanceStep>>,
     ) -> Result<FoundData, HttpFault> {
-        let (schema, path) = (self.session.schema(), &selection.path);
-        let is_configuration = path.0.last().map(|it| schema.node(it.node).config);
-        // The version of a list would have to be that of its first entry (RFC 8040, 4.3), which would mislead caches.
-        let has_version = is_configuration != Some(false)
-            && !path.0.last().is_some_and(|it| is_whole_list(schema, it))
-            && !matches!(selection.source, DataSource::Operational(_));
-        let options = ReadOptions {
-            consistency: selection.consistency,
-            scope: scope.clone(),
-            web_origin: (is_configuration != Some(true)).then(|| self.origin()),
-            resource: has_version.then(|| key_path(schema, path)),
-            ..ReadOptions::default()
-        };
+        let schema = self.session.schema();
+        let options = self.read_options(selection, scope);
         let read = match entries {
+            // The filter names each entry, so building it can take long.
             Some(entries) => {
-                let (selection, schema) = (selection.clone(), Arc::clone(schema));
+                let selection = selection.clone();
+                let schema = Arc::clone(schema);
                 self.session.work(move || selection.read(&schema, Some(&entries))).await
             }
             None => selection.read(schema, None),
         };
+
         let Answered { output, cluster, incomplete, version, .. } =
             self.session.read(read, options).await?;
         let ReadOutput::Data(tree, late, origins, provenance) = output else {
             unreachable!("this read returns data")
         };
-        let origin = (origins == Origins::Shown)
-            .then(|| provenance_at(schema, &provenance, &path.0).0.origin);
-        let target = path.0.split_last().and_then(|(step, parents)| {
-            let parent = content_at(schema, &tree.root, parents)?;
-            // The filter has chosen the entry of a list. The list itself stays, because the defaults refer to it.
-            part_of(
-                schema,
-                parent,
-                step.node,
-                key_of(schema, step).filter(|_| schema.type_of(step.node).is_some()).as_ref(),
-            )
-        });
-        let mut headers = vec![("quorate-revision", cluster.revision.to_string())];
-        headers
-            .extend((!incomplete.is_empty()).then(|| ("quorate-incomplete", incomplete.join(" "))));
+
+        let origin = if origins == Origins::Shown {
+            let (of_target, _) = provenance_at(schema, &provenance, &selection.path.0);
+            Some(of_target.origin)
+        } else {
+            None
+        };
+        let target = target_in(schema, &tree.root, &selection.path);
+
         Ok(FoundData {
             shown: ShownData { content: tree.root, late, origin },
             target,
             version,
-            headers,
+            revision: cluster.revision,
+            incomplete,
+            next_page: None,
+            entry_count: None,
         })
     }
 
-    /// Returns a target in which nothing was found, if it exists all the same.
-    async fn bare(
+    fn read_options(&self, selection: &DataSelection, scope: &ViewScope) -> ReadOptions {
+        let schema = self.session.schema();
+        let path = &selection.path;
+
+        // A datastore is neither of these.
+        let target = last_node(path).map(|node| schema.node(node));
+        let is_configuration = target.is_some_and(|node| node.config);
+        let is_state = target.is_some_and(|node| !node.config);
+
+        // The version of a list would have to be that of its first entry (RFC 8040, 4.3), which
+        // would mislead caches.
+        let has_version = !is_state
+            && whole_list(schema, path).is_none()
+            && !matches!(selection.source, DataSource::Operational(_));
+
+        ReadOptions {
+            consistency: selection.consistency,
+            scope: scope.clone(),
+            // Only state contains URLs of this server, such as those of the streams.
+            web_origin: if is_configuration { None } else { Some(self.origin()) },
+            resource: has_version.then(|| key_path(schema, path)),
+            ..ReadOptions::default()
+        }
+    }
+
+    /// Returns an empty container for a target in which nothing was found, if it exists all the
+    /// same.
+    async fn empty_target(
         &self,
         selection: &DataSelection,
         scope: &ViewScope,
         node: NodeId,
     ) -> Result<Child, HttpFault> {
-        let (facts, existence) =
-            (self.session.schema().node(node), selection.existence(self.session.schema()));
-        let can_exist = matches!(facts.kind, NodeKind::Container { .. })
-            && (facts.config || selection.source.has_state());
-        let exists = can_exist
-            && self.session.may_read(&selection.path).await
-            && (existence.path.0.is_empty()
-                || self.find(&existence, scope, None).await?.target.is_some());
-        exists
-            .then(|| Child::Container(Container::default()))
-            .ok_or_else(|| HttpFault::not_found("the resource does not exist"))
+        let schema = self.session.schema();
+        let missing = || HttpFault::not_found("the resource does not exist");
+
+        let definition = schema.node(node);
+        let can_exist = matches!(definition.kind, NodeKind::Container { .. })
+            && (definition.config || selection.source.has_state());
+        if !can_exist || !self.session.may_read(&selection.path).await {
+            return Err(missing());
+        }
+
+        let existence = selection.existence(schema);
+        let always_exists = existence.path.0.is_empty();
+        if !always_exists && self.find(&existence, scope, None).await?.target.is_none() {
+            return Err(missing());
+        }
+        Ok(Child::Container(Container::default()))
     }
 
+    /// Reads one page of the list `node`.
     async fn page(
         &self,
         selection: &DataSelection,
@@ -158,47 +199,81 @@ impl Exchange<'_> {
         page: ListPage,
         node: NodeId,
     ) -> Result<FoundData, HttpFault> {
-        let (schema, plain) = (
-            Arc::clone(self.session.schema()),
-            selection.with_whole_entries(self.session.schema()),
-        );
-        let mut found = self.find(plain.as_ref().unwrap_or(selection), scope, None).await?;
-        let (Some(list), end) = (found.target.clone(), page.offset.saturating_add(page.limit))
-        else {
-            return Ok(found);
+        let schema = Arc::clone(self.session.schema());
+        let whole_entries = selection.with_whole_entries(&schema);
+        let mut found = self.find(whole_entries.as_ref().unwrap_or(selection), scope, None).await?;
+        let Some(list) = found.target.clone() else { return Ok(found) };
+
+        let end = page.end();
+        let task = move || -> Result<_, HttpFault> {
+            let cut = page.cut(&list)?;
+            let steps: Vec<_> = instance_steps(&schema, node, Some(cut.entries.clone())).collect();
+            Ok((cut, steps))
         };
-        let cut = move || {
-            page.cut(&list).map(|it| {
-                (Vec::from_iter(instance_steps(&schema, node, Some(it.entries.clone()))), it)
-            })
+        let (cut, steps) =
+            if end <= SHORT_FILTER_ELEMENTS { task()? } else { self.session.work(task).await? };
+        let CutPage { entries, count, has_more } = cut;
+
+        let next_page = match steps.last() {
+            Some(last) if has_more => Some(self.next_page(last, end)),
+            _ => None,
         };
-        let (steps, CutPage { entries, count, has_more }) =
-            if end <= SHORT_FILTER_ELEMENTS { cut() } else { self.session.work(cut).await }?;
-        let next =
-            steps.last().filter(|_| has_more).map(|last| ("link", self.next_page(last, end)));
-        if plain.is_some() && !steps.is_empty() {
+
+        if whole_entries.is_some() && !steps.is_empty() {
+            // The first read has only found the keys. This one selects the parts of their entries.
             found = self.find(selection, scope, Some(steps)).await?;
         } else {
-            if let (Some(Child::List(whole)), Child::List(part)) = (&found.target, &entries) {
+            // The defaults refer to the whole list, which the page replaces.
+            if let Some(Child::List(whole)) = &found.target
+                && let Child::List(part) = &entries
+            {
                 found.shown.late.pass_on(whole, part);
             }
             found.target = Some(entries);
         }
-        found.headers.extend(next.into_iter().chain([("quorate-count", count.to_string())]));
-        Ok(found)
+
+        Ok(FoundData { next_page, entry_count: Some(count), ..found })
     }
 
     /// Returns the link to the page after the entry `last`, which is the one before position `end`.
     fn next_page(&self, last: &InstanceStep, end: usize) -> String {
-        let (schema, uri) = (self.session.schema(), &self.head.uri);
+        let schema = self.session.schema();
+        let uri = &self.head.uri;
+        let mut parameters: Vec<_> = uri.query().unwrap_or_default().split('&').collect();
+        parameters.retain(|parameter| !parameter.starts_with("offset="));
+
+        // Unlike an offset, a key stays right when entries are added or deleted.
         let step = resource_path(schema, &InstancePath(vec![last.clone()]));
-        let keys = step.split_once('=').filter(|_| !schema.keys(last.node).is_empty());
-        let start = keys.map_or(format!("offset={end}"), |(_, keys)| {
-            format!("after={}", keys.replace('%', "%25"))
-        });
-        let is_replaced =
-            |it: &str| it.starts_with("offset=") || keys.is_some() && it.starts_with("after=");
-        let others = uri.query().unwrap_or_default().split('&').filter(|it| !is_replaced(it));
-        format!("<{}?{}&{start}>; rel=\"next\"", uri.path(), Vec::from_iter(others).join("&"))
+        let start = match step.split_once('=') {
+            Some((_, keys)) if !schema.keys(last.node).is_empty() => {
+                parameters.retain(|parameter| !parameter.starts_with("after="));
+                // The value is decoded twice: as a parameter, and then key by key.
+                format!("after={}", keys.replace('%', "%25"))
+            }
+            _ => format!("offset={end}"),
+        };
+
+        format!("<{}?{}&{start}>; rel=\"next\"", uri.path(), parameters.join("&"))
     }
+}
+
+/// Returns whether the reply can contain more than the stored configuration.
+fn may_have_state(schema: &Schema, selection: &DataSelection) -> bool {
+    if matches!(selection.source, DataSource::Operational(_)) {
+        return true;
+    }
+    selection.source.has_state()
+        && last_node(&selection.path).is_none_or(|node| schema.has_state(node))
+}
+
+/// Returns the data at `path` in the result of a read.
+fn target_in(schema: &Schema, root: &Container, path: &InstancePath) -> Option<Child> {
+    let (step, parents) = path.0.split_last()?;
+    let parent = content_at(schema, root, parents)?;
+
+    // The filter has chosen the entry of a list. The list itself stays, because the defaults refer
+    // to it.
+    let is_value = schema.type_of(step.node).is_some();
+    let key = if is_value { key_of(schema, step) } else { None };
+    part_of(schema, parent, step.node, key.as_ref())
 }

@@ -1,19 +1,24 @@
 //! Requests for the state and the operations of another member (PROTOCOL E2).
 
-use super::exchange::{Exchange, HttpReply, header};
+use super::exchange::{Exchange, header};
+use super::reply::HttpReply;
+use super::subscriptions::WebSubscriptions;
 use crate::base::limits::{RELAYED_REPLY_BYTES_MAX, RELAYED_REQUEST_BYTES_MAX};
 use crate::management::error::ErrorTag;
 use crate::restconf::fault::HttpFault;
 use crate::service::ClientSession;
-use crate::service::relay::RelayedMessage;
-use hyper::Request;
-use hyper::header::{HeaderMap, HeaderValue};
+use crate::service::relay::{RelayKind, RelayedMessage};
+use hyper::header::{HeaderMap, HeaderName, HeaderValue};
+use hyper::{Method, Request};
 use serde::{Deserialize, Serialize};
 
 /// The beginning of our messages. No message of NETCONF has it.
 const MARK: &[u8] = b"\0restconf";
 
-/// A request with its method and URI, or a reply with its status.
+/// The header fields that the other member needs. Credentials are not among them.
+const RELAYED_HEADERS: [&str; 3] = ["host", "accept", "content-type"];
+
+/// A message between members. They may run different releases, so the order of the fields is fixed.
 #[derive(Serialize, Deserialize)]
 struct RelayedHttp<Line> {
     line: Line,
@@ -22,21 +27,37 @@ struct RelayedHttp<Line> {
     body: Vec<u8>,
 }
 
+type RelayedRequest = RelayedHttp<RequestLine>;
+
+/// A reply, whose line is its status.
+type RelayedReply = RelayedHttp<u16>;
+
+#[derive(Serialize, Deserialize)]
+struct RequestLine {
+    method: String,
+    uri: String,
+}
+
 impl<Line: Serialize + for<'de> Deserialize<'de>> RelayedHttp<Line> {
     fn encode(&self) -> Vec<u8> {
         postcard::to_extend(self, MARK.to_vec()).unwrap_or_default()
     }
 
-    fn decode(bytes: &[u8]) -> Option<(Line, HeaderMap<HeaderValue>, Vec<u8>)> {
-        let Self { line, headers, body } = postcard::from_bytes(bytes.strip_prefix(MARK)?).ok()?;
-        Some((
-            line,
-            headers
-                .iter()
-                .filter_map(|(name, value)| name.parse().ok().zip(value.parse().ok()))
-                .collect(),
-            body,
-        ))
+    fn decode(bytes: &[u8]) -> Option<Self> {
+        postcard::from_bytes(bytes.strip_prefix(MARK)?).ok()
+    }
+
+    /// Returns the header fields that are valid.
+    fn header_map(&self) -> HeaderMap {
+        let mut map = HeaderMap::new();
+        for (name, value) in &self.headers {
+            if let Ok(name) = name.parse::<HeaderName>()
+                && let Ok(value) = value.parse::<HeaderValue>()
+            {
+                map.append(name, value);
+            }
+        }
+        map
     }
 }
 
@@ -44,30 +65,30 @@ impl Exchange<'_> {
     /// Lets another member answer.
     pub(super) async fn relay(&self, member: &str) -> Result<HttpReply, HttpFault> {
         if self.body.len() > RELAYED_REQUEST_BYTES_MAX {
-            return Err(HttpFault::new(
-                ErrorTag::TooBig,
-                format!("members pass on {} MiB", RELAYED_REQUEST_BYTES_MAX >> 20),
-            ));
+            let message = format!("members pass on {} MiB", RELAYED_REQUEST_BYTES_MAX >> 20);
+            return Err(HttpFault::new(ErrorTag::TooBig, message));
         }
-        let names = ["host", "accept", "content-type"].into_iter();
-        let headers = names
-            .filter_map(|name| Some((name.to_owned(), header(self.head, name)?.into())))
-            .collect();
-        let request = RelayedHttp {
-            line: (self.head.method.to_string(), self.head.uri.to_string()),
-            headers,
-            body: self.body.to_vec(),
+
+        let mut headers = Vec::new();
+        for name in RELAYED_HEADERS {
+            if let Some(value) = header(self.head, name) {
+                headers.push((name.to_owned(), value.into_owned()));
+            }
+        }
+        let line =
+            RequestLine { method: self.head.method.to_string(), uri: self.head.uri.to_string() };
+        let request = RelayedRequest { line, headers, body: self.body.to_vec() };
+
+        let kind = if self.head.method.is_safe() { RelayKind::Read } else { RelayKind::Operation };
+        let answer = self.session.relay(member, request.encode(), kind).await?;
+
+        // A program without RESTCONF takes the request for one of NETCONF.
+        let Some(reply) = RelayedReply::decode(&answer.bytes) else {
+            let message = format!("the program of {member} has no RESTCONF");
+            return Err(HttpFault::new(ErrorTag::OperationNotSupported, message));
         };
-        let reply =
-            self.session.relay(member, request.encode(), self.head.method.is_safe()).await?;
-        let lacking = || {
-            HttpFault::new(
-                ErrorTag::OperationNotSupported,
-                format!("the program of {member} has no RESTCONF"),
-            )
-        };
-        let (status, headers, body) = RelayedHttp::decode(&reply.bytes).ok_or_else(lacking)?;
-        Ok(HttpReply { headers, content: body.into(), ..HttpReply::empty(status) })
+        let headers = reply.header_map();
+        Ok(HttpReply { headers, content: reply.body.into(), ..HttpReply::empty(reply.line) })
     }
 }
 
@@ -76,46 +97,58 @@ pub(in crate::frontend) async fn reply_to(
     session: &ClientSession,
     message: &[u8],
 ) -> Option<RelayedMessage> {
-    let ((method, uri), headers, body) = RelayedHttp::<(String, String)>::decode(message)?;
-    let (mut head, ()) =
-        Request::builder().method(method.as_str()).uri(uri).body(()).ok()?.into_parts();
-    head.headers = headers;
+    let request = RelayedRequest::decode(message)?;
+    let RequestLine { method, uri } = &request.line;
+    let builder = Request::builder().method(method.as_str()).uri(uri.as_str());
+    let (mut head, ()) = builder.body(()).ok()?.into_parts();
+    head.headers = request.header_map();
+
     let exchange = Exchange {
-        subscriptions: Default::default(),
+        // Members do not pass on requests for subscriptions.
+        subscriptions: WebSubscriptions::default(),
         session,
         head: &head,
-        body: body.into(),
+        body: request.body.into(),
         memory: session.memory().reservation(),
     };
-    let refusal = |fault| HttpReply::fault(session.schema(), &head, &fault);
-    let reply = Box::pin(exchange.answer()).await.unwrap_or_else(refusal);
-    let (tag, status, result) = match head.method.is_safe() {
-        true => (ErrorTag::TooBig, 400, "read a part, or connect to that member"),
-        false => (ErrorTag::OperationFailed, 500, "the operation was executed"),
+    let reply = match Box::pin(exchange.answer()).await {
+        Ok(reply) => reply,
+        Err(fault) => HttpReply::fault(session.schema(), &head, &fault),
     };
-    let too_long = || {
-        HttpFault::new(
-            tag,
-            format!(
-                "the reply has more than the {} MiB that members pass on: {result}",
-                RELAYED_REPLY_BYTES_MAX >> 20
-            ),
-        )
-    };
-    session
-        .work(move || collected(reply))
-        .await
-        .or_else(|| collected(refusal(too_long().with_status(status))))
+
+    match session.work(move || encode_reply(reply)).await {
+        Some(message) => Some(message),
+        None => encode_reply(HttpReply::fault(session.schema(), &head, &too_long(&head.method))),
+    }
 }
 
-/// Returns `None` if the reply is too long.
-fn collected(HttpReply { status, headers, content, .. }: HttpReply) -> Option<RelayedMessage> {
-    let body = Vec::from_iter(content.flatten().take(RELAYED_REPLY_BYTES_MAX));
-    let headers = headers
-        .iter()
-        .filter_map(|(name, value)| Some((name.to_string(), value.to_str().ok()?.to_owned())))
-        .collect();
-    let bytes = RelayedHttp { line: status.as_u16(), headers, body }.encode();
-    (bytes.len() <= RELAYED_REPLY_BYTES_MAX)
-        .then_some(RelayedMessage { bytes, is_error: !status.is_success() })
+/// Prints a whole reply. Returns `None` if it is too long.
+fn encode_reply(reply: HttpReply) -> Option<RelayedMessage> {
+    let mut headers = Vec::new();
+    for (name, value) in &reply.headers {
+        if let Ok(value) = value.to_str() {
+            headers.push((name.to_string(), value.to_owned()));
+        }
+    }
+
+    // A body that is cut here is never sent, because the message around it exceeds the limit.
+    let body = reply.content.flatten().take(RELAYED_REPLY_BYTES_MAX).collect();
+    let bytes = RelayedReply { line: reply.status.as_u16(), headers, body }.encode();
+    if bytes.len() > RELAYED_REPLY_BYTES_MAX {
+        return None;
+    }
+    Some(RelayedMessage { bytes, is_error: !reply.status.is_success() })
+}
+
+fn too_long(method: &Method) -> HttpFault {
+    let mib = RELAYED_REPLY_BYTES_MAX >> 20;
+    let reason = format!("the reply has more than the {mib} MiB that members pass on");
+
+    if method.is_safe() {
+        let message = format!("{reason}: read a part, or connect to that member");
+        HttpFault::new(ErrorTag::TooBig, message).with_status(400)
+    } else {
+        let message = format!("{reason}: the operation was executed");
+        HttpFault::new(ErrorTag::OperationFailed, message).with_status(500)
+    }
 }

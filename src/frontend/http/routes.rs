@@ -1,7 +1,8 @@
 //! Gives a request to the part that answers it.
 
 use super::body::{ReplyBody, discard, receive_if};
-use super::exchange::{Exchange, HttpReply, ReplyEvents, header};
+use super::exchange::{Exchange, header, request_target};
+use super::reply::{HttpReply, ReplyEvents};
 use super::sessions::SessionLease;
 use super::{WebClient, login, page, streams};
 use crate::base::limits::{HTTP_HEAD_BYTES_MAX, MESSAGE_BYTES_MAX, OPERATION_INPUT_BYTES_MAX};
@@ -13,11 +14,15 @@ use crate::service::ClientSession;
 use crate::yang::path::InstancePath;
 use bytes::Bytes;
 use hyper::body::{Body, Incoming};
-use hyper::header::{CACHE_CONTROL, CONTENT_LENGTH, HeaderValue, X_CONTENT_TYPE_OPTIONS};
+use hyper::header::{
+    CACHE_CONTROL, CONTENT_LENGTH, HeaderMap, HeaderValue, X_CONTENT_TYPE_OPTIONS,
+};
 use hyper::http::request::Parts;
 use hyper::{Method, Request, Response, StatusCode};
 
-const PAGE_POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src 'self' data:; \
+/// The `Content-Security-Policy` of the web page.
+const PAGE_POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; \
+                           connect-src 'self'; img-src 'self' data:; \
                            frame-ancestors 'none'; base-uri 'none'; form-action 'none'";
 
 /// Answers a request.
@@ -26,47 +31,76 @@ pub(super) async fn respond(client: &WebClient, request: Request<Incoming>) -> R
     if super::grpc::is_call(&request) {
         return Box::pin(super::grpc::respond(client, request)).await.map(ReplyBody::Grpc);
     }
-    let ((head, mut body), mut session) = (request.into_parts(), None);
-    let refusal = |fault: HttpFault| {
-        let challenge = (fault.status == 401).then(|| login::challenge(&head));
-        HttpReply::fault(&client.service.server().schema, &head, &fault)
-            .with_some("www-authenticate", challenge)
+
+    let (head, mut request_body) = request.into_parts();
+    let mut session = None;
+    let mut reply = match route(client, &head, &mut request_body, &mut session).await {
+        Ok(reply) => reply,
+        Err(fault) => refusal(client, &head, &fault),
     };
-    let mut reply = route(client, &head, &mut body, &mut session).await.unwrap_or_else(refusal);
+
+    // A read would send `100 Continue`, and so ask for a body that is not needed.
     let awaits_continue = session.is_none() && head.headers.contains_key("expect");
-    if !body.is_end_stream() && !awaits_continue && reply.status != 408 {
-        discard(&mut body).await;
+    let has_timed_out = reply.status == StatusCode::REQUEST_TIMEOUT;
+    if !request_body.is_end_stream() && !awaits_continue && !has_timed_out {
+        discard(&mut request_body).await;
     }
+
     let mut events = None;
-    if let Some((source, session)) = reply.events.take().and_then(|it| Some((it, session.take()?)))
+    if let Some(source) = reply.events.take()
+        && let Some(session) = session.take()
     {
-        let opened = match source {
-            ReplyEvents::Stream(request, encoding) => {
-                streams::open(session, *request, encoding).await.map_err(HttpFault::from)
-            }
-            ReplyEvents::Dynamic(subscription) => subscription.open(session).await,
-        };
-        match opened {
+        match open_events(source, session).await {
             Ok(body) => events = Some(body),
-            Err(error) => reply = refusal(error),
+            Err(fault) => reply = refusal(client, &head, &fault),
         }
     }
-    let HttpReply { status, mut headers, content, .. } = reply;
+
+    let HttpReply { status, headers, content, .. } = reply;
     count_request(client, &head, status);
-    let mut body = events.unwrap_or_else(|| ReplyBody::of(content, session));
-    if head.method == Method::HEAD {
-        headers.extend(
-            body.size_hint()
-                .exact()
-                .filter(|it| *it > 0)
-                .map(|length| (CONTENT_LENGTH, HeaderValue::from(length))),
-        );
+    let body = events.unwrap_or_else(|| ReplyBody::of(content, session));
+    response(&head.method, status, headers, body)
+}
+
+fn refusal(client: &WebClient, head: &Parts, fault: &HttpFault) -> HttpReply {
+    let reply = HttpReply::fault(&client.service.server().schema, head, fault);
+    if reply.status == StatusCode::UNAUTHORIZED {
+        return reply.with("www-authenticate", login::challenge(head));
+    }
+    reply
+}
+
+async fn open_events(source: ReplyEvents, session: SessionLease) -> Result<ReplyBody, HttpFault> {
+    match source {
+        ReplyEvents::Stream { request, encoding } => {
+            Ok(streams::open(session, *request, encoding).await?)
+        }
+        ReplyEvents::Dynamic(subscription) => subscription.open(session).await,
+    }
+}
+
+/// Builds a response, with the header fields that all responses have.
+fn response(
+    method: &Method,
+    status: StatusCode,
+    mut headers: HeaderMap,
+    mut body: ReplyBody,
+) -> Response<ReplyBody> {
+    // The reply to HEAD states the length that the reply to GET would have (RFC 9110, 8.6).
+    if method == Method::HEAD {
+        if let Some(length @ 1..) = body.size_hint().exact() {
+            headers.insert(CONTENT_LENGTH, HeaderValue::from(length));
+        }
         body = ReplyBody::Whole(Bytes::new());
     }
+
+    // Data can change at any time (RFC 8040, 5.5), and depend on the rights of the user.
     headers.insert(CACHE_CONTROL, HeaderValue::from_static("private, no-cache"));
     headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
+
     let mut response = Response::new(body);
-    (*response.status_mut(), *response.headers_mut()) = (status, headers);
+    *response.status_mut() = status;
+    *response.headers_mut() = headers;
     response
 }
 
@@ -82,6 +116,8 @@ fn count_request(client: &WebClient, head: &Parts, status: StatusCode) {
     }
 }
 
+/// Answers a request by its path. A request of RESTCONF leaves its lease in `session`, also after
+/// an error, because the body of the reply decides when the lease ends.
 async fn route(
     client: &WebClient,
     head: &Parts,
@@ -89,55 +125,71 @@ async fn route(
     session: &mut Option<SessionLease>,
 ) -> Result<HttpReply, HttpFault> {
     check_length(head)?;
+
     let path = head.uri.path();
-    if let Some(path) =
-        path.strip_prefix(ROOT).filter(|rest| rest.is_empty() || rest.starts_with('/'))
+    if let Some(resource) = path.strip_prefix(ROOT)
+        && (resource.is_empty() || resource.starts_with('/'))
     {
-        let session = session.insert(client.sessions.lease(client.authenticate(head).await?.0)?);
-        let mut memory = session.memory();
-        let bytes_max = if path.starts_with("/operations/") {
-            OPERATION_INPUT_BYTES_MAX
-        } else {
-            MESSAGE_BYTES_MAX
-        };
-        let body = receive_if(body, &mut memory, bytes_max, may_send(session, path)).await?.into();
-
-        let mark = (!head.method.is_safe()).then(|| session.failure_mark());
-        let result = Exchange {
-            session,
-            head,
-            body,
-            memory: memory.reservation(),
-            subscriptions: client.subscriptions.clone(),
-        }
-        .answer()
-        .await;
-
-        let method = head.method.as_str();
-        match &result {
-            Err(fault) => session.note_failure(mark, method, &fault.errors),
-            Ok(reply) if reply.status.as_u16() >= 400 => session.note_failure(mark, method, &[]),
-            Ok(_) => {}
-        }
-        return result;
+        let user = client.authenticate(head).await?.client;
+        let session = session.insert(client.sessions.lease(user)?);
+        return answer_restconf(client, session, head, resource, body).await;
     }
+
     match (&head.method, path) {
         (&Method::POST, "/session") => client.log_in(head).await,
         (&Method::DELETE, "/session") => client.log_out(head).await,
         (&Method::GET, "/banner") => Ok(client.banner()),
         (_, "/session") => Ok(HttpReply::empty(405).with("allow", "POST, DELETE")),
         (&Method::GET | &Method::HEAD, _) => public_file(head),
-        (method, _) => public_file(head).map(|_| {
-            HttpReply::empty(if method == Method::OPTIONS { 200 } else { 405 })
-                .with("allow", "OPTIONS, HEAD, GET")
-        }),
+        (method, _) => {
+            // A missing file has the status 404 for every method.
+            public_file(head)?;
+            let status = if method == Method::OPTIONS { 200 } else { 405 };
+            Ok(HttpReply::empty(status).with("allow", "OPTIONS, HEAD, GET"))
+        }
     }
+}
+
+/// Receives the body of a request for `path` below the API resource, and answers it.
+async fn answer_restconf(
+    client: &WebClient,
+    session: &ClientSession,
+    head: &Parts,
+    path: &str,
+    body: &mut Incoming,
+) -> Result<HttpReply, HttpFault> {
+    let is_operation = path.starts_with("/operations/");
+    let bytes_max = if is_operation { OPERATION_INPUT_BYTES_MAX } else { MESSAGE_BYTES_MAX };
+    let mut memory = session.memory();
+    let body = receive_if(body, &mut memory, bytes_max, may_send(session, path)).await?.into();
+
+    // A failed change gets an audit line, but a failed read does not.
+    let mark = if head.method.is_safe() { None } else { Some(session.failure_mark()) };
+    let result = {
+        let exchange = Exchange {
+            session,
+            head,
+            body,
+            memory: memory.reservation(),
+            subscriptions: client.subscriptions.clone(),
+        };
+        exchange.answer().await
+    };
+
+    let method = head.method.as_str();
+    match &result {
+        Err(fault) => session.note_failure(mark, method, &fault.errors),
+        // Some errors have a reply of their own, such as the status of a YANG Patch.
+        Ok(reply) if reply.status.as_u16() >= 400 => session.note_failure(mark, method, &[]),
+        Ok(_) => {}
+    }
+    result
 }
 
 /// Checks that the user has a use for a long body at this resource.
 async fn may_send(session: &ClientSession, path: &str) -> Result<(), RequestError> {
     match Resource::parse(session.service().server(), path) {
-        Ok(Resource::Operation(instance, operation)) => {
+        Ok(Resource::Operation { instance, operation }) => {
             session.may_send_input(instance, operation).await
         }
         Ok(Resource::Data(data)) => session.may_send_edit(&data.path).await,
@@ -145,33 +197,39 @@ async fn may_send(session: &ClientSession, path: &str) -> Result<(), RequestErro
     }
 }
 
-/// Checks the length of a head. For HTTP/1.1, the limit of the library depends on how the bytes arrive.
+/// Checks the length of a head. For HTTP/1.1, the limit of hyper depends on how the bytes arrive.
 fn check_length(head: &Parts) -> Result<(), HttpFault> {
-    let fields: usize =
+    let field_bytes: usize =
         head.headers.iter().map(|(name, value)| name.as_str().len() + value.len()).sum();
-    if fields + head.uri.path_and_query().map_or(0, |it| it.as_str().len())
-        > HTTP_HEAD_BYTES_MAX.into()
-    {
+    if field_bytes + request_target(head).len() > HTTP_HEAD_BYTES_MAX.into() {
         let message = format!("the URI and the headers can have {HTTP_HEAD_BYTES_MAX} bytes");
         return Err(HttpFault::new(ErrorTag::TooBig, message).with_status(431));
     }
     Ok(())
 }
 
-/// Returns a file of the page, or the way to the API (RFC 8040, 3.1).
+/// Returns a file of the page, or the link to the API resource (RFC 8040, 3.1).
 fn public_file(head: &Parts) -> Result<HttpReply, HttpFault> {
-    if head.uri.path() == "/.well-known/host-meta" {
+    let path = head.uri.path();
+    if path == "/.well-known/host-meta" {
         let links = format!(
-            "<XRD xmlns='http://docs.oasis-open.org/ns/xri/xrd-1.0'><Link rel='restconf' href='{ROOT}'/></XRD>\n"
+            "<XRD xmlns='http://docs.oasis-open.org/ns/xri/xrd-1.0'>\
+             <Link rel='restconf' href='{ROOT}'/></XRD>\n"
         );
         return Ok(HttpReply::text("application/xrd+xml", links));
     }
-    let file = page::FILES.iter().find(|it| it.0 == head.uri.path());
-    let (_, media_type, text) = file.ok_or_else(|| {
-        HttpFault::not_found(format!("there is no such resource: RESTCONF is at {ROOT}"))
-    })?;
-    let tag = format!("\"{:08x}\"", crc32fast::hash(text.as_bytes()));
-    let is_known = header(head, "if-none-match").is_some_and(|it| it.contains(&tag));
-    let reply = if is_known { HttpReply::empty(304) } else { HttpReply::text(media_type, *text) };
+
+    let Some(file) = page::FILES.iter().find(|file| file.path == path) else {
+        let message = format!("there is no such resource: RESTCONF is at {ROOT}");
+        return Err(HttpFault::not_found(message));
+    };
+
+    let tag = format!("\"{:08x}\"", crc32fast::hash(file.content.as_bytes()));
+    let is_cached = header(head, "if-none-match").is_some_and(|tags| tags.contains(&tag));
+    let reply = if is_cached {
+        HttpReply::empty(304)
+    } else {
+        HttpReply::text(file.media_type, file.content)
+    };
     Ok(reply.with("etag", tag).with("content-security-policy", PAGE_POLICY))
 }

@@ -1,11 +1,12 @@
-//! The sessions of one connection. Each open request has one of its own, so requests count against the limits on sessions.
+//! The sessions of one connection. Each open request has one of its own, so requests count against
+//! the limits on sessions.
 
 use crate::agent::event::EndCause;
 use crate::base::limits::HTTP_STREAMS_MAX;
 use crate::management::error::{ErrorTag, ErrorType, RequestError};
 use crate::restconf::fault::HttpFault;
 use crate::runtime::admission::AdmissionControl;
-use crate::runtime::connection::AuthenticatedClient;
+use crate::runtime::connection::{AuthenticatedClient, SessionRefusal};
 use crate::runtime::lock;
 use crate::runtime::tasks::boxed;
 use crate::service::{ClientSession, SessionService};
@@ -27,7 +28,8 @@ struct PooledSession {
     alive: mpsc::Sender<()>,
 }
 
-/// A session in use. It ends unless it is given back, because the request of a client that has left may still be open.
+/// A session in use. It ends unless it is given back, because the request of a client that has left
+/// may still be open.
 pub(super) struct SessionLease {
     pooled: PooledSession,
     pool: Arc<SessionPool>,
@@ -51,7 +53,12 @@ impl SessionPool {
 
     /// Returns whether a request has a session.
     pub(super) fn is_in_use(self: &Arc<Self>) -> bool {
-        Arc::strong_count(self) > 1
+        self.lease_count() > 0
+    }
+
+    fn lease_count(self: &Arc<Self>) -> usize {
+        // The connection has one reference to the pool, and each lease has another.
+        Arc::strong_count(self) - 1
     }
 
     /// Returns a session for one request.
@@ -60,49 +67,63 @@ impl SessionPool {
         client: AuthenticatedClient,
     ) -> Result<SessionLease, HttpFault> {
         let mut idle = lock(&self.idle);
-        idle.retain(|it| !it.alive.is_closed() && *it.session.client() == client);
-        // A proxy sends the requests of many clients over one connection.
-        idle.retain(|pooled| {
-            let known = pooled.session.client();
-            known.source_host == client.source_host && known.transport == client.transport
-        });
-        if let Some(known) = idle.pop() {
-            return Ok(SessionLease::new(known, self));
-        }
-        let place = self
-            .admission
-            .begin_session(&client)
-            .map_err(|why| HttpFault::new(ErrorTag::ResourceDenied, why.0).with_status(503))?;
-        let (session, (alive, mut dropped)) =
-            (Arc::new(ClientSession::new(&self.service, client)), mpsc::channel(1));
-        let owned = Arc::clone(&session);
+        idle.retain(|pooled| pooled.can_serve(&client));
+
+        let pooled = match idle.pop() {
+            Some(pooled) => pooled,
+            None => self.begin_session(client)?,
+        };
+        Ok(SessionLease { pooled, pool: Arc::clone(self), stream: OnceLock::new() })
+    }
+
+    fn begin_session(&self, client: AuthenticatedClient) -> Result<PooledSession, HttpFault> {
+        let place = self.admission.begin_session(&client).map_err(|SessionRefusal(reason)| {
+            HttpFault::new(ErrorTag::ResourceDenied, reason).with_status(503)
+        })?;
+        let session = Arc::new(ClientSession::new(&self.service, client));
+        let (alive, mut dropped) = mpsc::channel(1);
+
+        // Ending a session is async, so a task does it instead of `Drop`.
+        let watched = Arc::clone(&session);
         tokio::spawn(boxed(async move {
             let cause = tokio::select! {
-                cause = owned.ended() => cause,
+                cause = watched.ended() => cause,
                 _ = dropped.recv() => EndCause::Closed,
             };
+
+            // Tell the lease and free the place first, because `end` may have to wait.
             drop(dropped);
             drop(place);
-            owned.end(cause).await;
+            watched.end(cause).await;
         }));
-        Ok(SessionLease::new(PooledSession { session, alive }, self))
+
+        Ok(PooledSession { session, alive })
+    }
+}
+
+impl PooledSession {
+    fn can_serve(&self, client: &AuthenticatedClient) -> bool {
+        let owner = self.session.client();
+        // A proxy sends the requests of many clients over one connection.
+        let has_same_source =
+            owner.source_host == client.source_host && owner.transport == client.transport;
+        !self.alive.is_closed() && owner == client && has_same_source
     }
 }
 
 impl SessionLease {
-    fn new(pooled: PooledSession, pool: &Arc<SessionPool>) -> Self {
-        Self { pooled, pool: Arc::clone(pool), stream: OnceLock::new() }
-    }
-
-    /// Counts the request among those that have no end. Its session is listed from now on, and can be killed.
+    /// Counts the request among those that have no end. Its session is listed from now on, and can
+    /// be killed.
     pub(super) async fn begin_stream(&self) -> Result<(), RequestError> {
-        let permit = Arc::clone(&self.pool.streams).try_acquire_owned().map_err(|_none| {
+        let Ok(permit) = Arc::clone(&self.pool.streams).try_acquire_owned() else {
             let message =
                 format!("a connection has at most {HTTP_STREAMS_MAX} streams: open another one");
-            RequestError::new(ErrorType::Protocol, ErrorTag::ResourceDenied, message)
-        })?;
+            return Err(RequestError::new(ErrorType::Protocol, ErrorTag::ResourceDenied, message));
+        };
         self.stream.get_or_init(|| permit);
-        self.open().await.map(drop)
+
+        self.open().await?;
+        Ok(())
     }
 
     /// Waits until the session has been killed, or its login has ended.
@@ -110,8 +131,9 @@ impl SessionLease {
         self.pooled.alive.closed().await;
     }
 
+    /// Keeps the session for the next request. The pool keeps at most one for each open request.
     pub(super) fn give_back(self) {
-        let open_requests = Arc::strong_count(&self.pool) - 1;
+        let open_requests = self.pool.lease_count();
         lock(&self.pool.idle).push(self.pooled);
         self.pool.keep_idle(open_requests);
     }

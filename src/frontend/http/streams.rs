@@ -1,12 +1,12 @@
 //! Event streams (RFC 8040, 6).
 
-use super::body::{BodySender, ReplyBody};
+use super::body::{BodySender, ClientGone, ReplyBody};
 use super::sessions::SessionLease;
 use crate::base::limits::HTTP_KEEPALIVE_S;
 use crate::management::error::{ErrorTag, ErrorType, RequestError};
 use crate::management::notification::Subscribe;
+use crate::restconf::event::{empty_event, event};
 use crate::restconf::media::Encoding;
-use crate::restconf::print::{empty_event, event};
 use crate::runtime::clock;
 use crate::runtime::tasks::boxed;
 use crate::service::ClientSession;
@@ -16,8 +16,20 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
-/// A comment, so that clients and proxies see that the stream lives.
-pub(super) const SIGN_OF_LIFE: &str = ":\n\n";
+/// A comment, so that clients and proxies see that the stream is still open.
+pub(super) const KEEPALIVE: &str = ":\n\n";
+
+/// The time between two such comments.
+pub(super) const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(HTTP_KEEPALIVE_S);
+
+/// The reason why a stream ends before its subscription is complete.
+#[derive(Debug, thiserror::Error)]
+enum StreamError {
+    #[error(transparent)]
+    Client(#[from] ClientGone),
+    #[error(transparent)]
+    Subscription(#[from] SubscriptionFailed),
+}
 
 /// Begins a subscription, and returns the body with its events.
 pub(super) async fn open(
@@ -26,52 +38,71 @@ pub(super) async fn open(
     encoding: Encoding,
 ) -> Result<ReplyBody, RequestError> {
     session.begin_stream().await?;
-    let ((sender, body), (tell, begun)) = (ReplyBody::channel(&session), oneshot::channel());
+    let (sender, body) = ReplyBody::channel(&session);
+    let (outcome, result) = oneshot::channel();
+
+    // A subscription borrows its session, so it must begin in the task that owns the session.
     tokio::spawn(boxed(async move {
-        let subscribed = session.subscribe(request).await;
-        drop(tell.send(subscribed.as_ref().map(|_| body).map_err(Clone::clone)));
-        let (Ok(subscription), mut shutdown) = (subscribed, session.service().shutdown()) else {
-            return;
-        };
-        tokio::select! {
-            _ = send_all(&session, subscription, encoding, &sender) => {}
-            () = session.closed() => {}
-            () = sender.closed() => {}
-            () = shutdown.requested() => {}
+        // The outcome has no receiver if the client has left.
+        match session.subscribe(request).await {
+            Ok(subscription) => {
+                drop(outcome.send(Ok(body)));
+                run(&session, subscription, encoding, &sender).await;
+            }
+            Err(error) => drop(outcome.send(Err(error))),
         }
     }));
-    begun.await.unwrap_or_else(|_| {
+
+    result.await.unwrap_or_else(|_| {
         Err(RequestError::new(ErrorType::Application, ErrorTag::OperationFailed, "the node stops"))
     })
 }
 
-async fn send_all(
-    session: &ClientSession,
+/// Sends events until the subscription, the session, the connection or the node ends.
+async fn run(
+    session: &SessionLease,
     mut subscription: Subscription<'_>,
     encoding: Encoding,
     sender: &BodySender,
-) -> Option<()> {
-    let failed = |error: &SubscriptionFailed| tracing::warn!(user = &*session.client().identity.user, %error, "closed an event stream");
+) {
+    let mut shutdown = session.service().shutdown();
+    let result = tokio::select! {
+        result = send_all(session, &mut subscription, encoding, sender) => result,
+        () = session.closed() => return,
+        () = sender.closed() => return,
+        () = shutdown.requested() => return,
+    };
+
+    if let Err(StreamError::Subscription(error)) = result {
+        tracing::warn!(user = &*session.client().identity.user, %error, "closed an event stream");
+    }
+}
+
+async fn send_all(
+    session: &ClientSession,
+    subscription: &mut Subscription<'_>,
+    encoding: Encoding,
+    sender: &BodySender,
+) -> Result<(), StreamError> {
     loop {
-        sender.send(SIGN_OF_LIFE.into()).await?;
-        let since = clock::stopwatch();
-        while let Some(left) = Duration::from_secs(HTTP_KEEPALIVE_S).checked_sub(since())
-            && timeout(left, subscription.ready()).await.is_ok()
+        sender.send(KEEPALIVE.into()).await?;
+
+        let elapsed = clock::stopwatch();
+        while let Some(until_keepalive) = KEEPALIVE_INTERVAL.checked_sub(elapsed())
+            && timeout(until_keepalive, subscription.ready()).await.is_ok()
         {
-            for notice in subscription.take().await.inspect_err(failed).ok()? {
+            for notice in subscription.take().await? {
                 let is_last = matches!(notice, Notice::Complete(_));
-                sender
-                    .send(
-                        encoded(session, &subscription, notice, encoding)
-                            .await
-                            .inspect_err(failed)
-                            .ok()?,
-                    )
-                    .await?;
+                let message = encoded(session, subscription, notice, encoding).await?;
+                sender.send(message).await?;
+
                 if is_last {
-                    return sender.send(Bytes::new()).await;
+                    sender.send(Bytes::new()).await?;
+                    return Ok(());
                 }
             }
+
+            // A long replay is always ready, and must not keep other tasks from running.
             tokio::task::yield_now().await;
         }
     }
@@ -85,12 +116,13 @@ async fn encoded(
 ) -> Result<Bytes, SubscriptionFailed> {
     let (time, path) = match notice {
         Notice::Event(shown) => {
+            // Subscribers that name the same format share the bytes.
             let message = match encoding {
-                Encoding::Json => subscription.encoded(shown, "restconf-json", |schema, it| {
-                    event(schema, Encoding::Json, it.time, &it.tree)
+                Encoding::Json => subscription.encoded(shown, "restconf-json", |schema, shown| {
+                    event(schema, Encoding::Json, shown.time, &shown.tree)
                 }),
-                Encoding::Xml => subscription.encoded(shown, "restconf-xml", |schema, it| {
-                    event(schema, Encoding::Xml, it.time, &it.tree)
+                Encoding::Xml => subscription.encoded(shown, "restconf-xml", |schema, shown| {
+                    event(schema, Encoding::Xml, shown.time, &shown.tree)
                 }),
             };
             return message.await.map(Bytes::from_owner);
@@ -99,5 +131,6 @@ async fn encoded(
         Notice::ReplayComplete(time) => (time, "/nc-notifications:replayComplete"),
         Notice::Complete(time) => (time, "/nc-notifications:notificationComplete"),
     };
+
     Ok(empty_event(session.schema(), encoding, time, path).into())
 }

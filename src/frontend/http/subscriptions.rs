@@ -1,23 +1,29 @@
-//! Dynamic subscriptions over RESTCONF (RFC 8650). Each has a task, because its requests come on any connection.
+//! Dynamic subscriptions over RESTCONF (RFC 8650). Each has a task, because its requests come on
+//! any connection.
 
-use super::body::{BodySender, ReplyBody};
-use super::exchange::{Exchange, HttpReply, ReplyEvents};
+use super::READ_TIMEOUT;
+use super::body::{BodySender, ClientGone, ReplyBody};
+use super::exchange::Exchange;
+use super::reply::{HttpReply, ReplyEvents};
 use super::sessions::SessionLease;
-use super::streams::SIGN_OF_LIFE;
-use crate::base::limits::{HTTP_KEEPALIVE_S, HTTP_PATIENCE_S, UNCLAIMED_SUBSCRIPTION_S};
+use super::streams::{KEEPALIVE, KEEPALIVE_INTERVAL};
+use crate::base::limits::UNCLAIMED_SUBSCRIPTION_S;
 use crate::management::call::Call;
 use crate::management::error::{ErrorTag, RequestError};
 use crate::push::messages::{PushEncoding, PushMessage};
+use crate::push::operation::SubscriptionOperation;
+use crate::push::parameters::Parameters;
 use crate::push::refusal::no_such_subscription;
-use crate::push::terms::Parameters;
+use crate::restconf::event::escape_line_breaks;
 use crate::restconf::fault::HttpFault;
 use crate::restconf::media::Encoding;
 use crate::runtime::tasks::boxed;
 use crate::runtime::{lock, random};
 use crate::service::ClientSession;
-use crate::service::publisher::dynamic::{DynamicSubscriptions, ESTABLISH};
+use crate::service::publisher::dynamic::DynamicSubscriptions;
 use crate::yang::tree::Container;
 use bytes::Bytes;
+use hyper::Method;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -27,88 +33,117 @@ use tokio::time::{Instant, sleep_until, timeout};
 /// The subscriptions of all connections, by their ids.
 pub(super) type WebSubscriptions = Arc<Mutex<BTreeMap<u32, WebSubscription>>>;
 
-/// The way to the task of a subscription.
+/// A handle to the task of a subscription.
 #[derive(Clone)]
 pub(super) struct WebSubscription {
     user: String,
-    /// The end of its URI.
+    /// The last segment of its URI.
     name: String,
-    orders: mpsc::Sender<Order>,
+    commands: mpsc::Sender<Command>,
 }
 
-type Outcome = oneshot::Sender<Result<Container, HttpFault>>;
+/// A request to the task of a subscription.
+enum Command {
+    Operate {
+        operation: SubscriptionOperation,
+        call: Call,
+        outcome: OutcomeSender,
+    },
+    /// Begins to send the notifications to a GET.
+    Receive {
+        stream: EventStream,
+        outcome: OutcomeSender,
+    },
+}
 
-enum Order {
-    Operate((&'static str, &'static str), Call, Outcome),
-    /// The session keeps the connection of the GET open.
-    Receive(BodySender, SessionLease, Outcome),
+/// Takes the output of a command, or its error.
+type OutcomeSender = oneshot::Sender<Result<Container, HttpFault>>;
+
+/// The reply to the GET that receives the notifications.
+struct EventStream {
+    sender: BodySender,
+    /// Keeps the connection of the GET open.
+    session: SessionLease,
 }
 
 impl Exchange<'_> {
-    /// Carries out the operation with this module and name, and returns its output.
+    /// Carries out an operation on a subscription, and returns its output.
     pub(super) async fn operate(
         &self,
-        operation: (&'static str, &'static str),
+        operation: SubscriptionOperation,
         call: Call,
     ) -> Result<Container, HttpFault> {
         let user = self.session.client().identity.user.to_string();
-        let subscription = if operation == ESTABLISH {
-            self.spawn(user)?
+        let subscription = if operation == SubscriptionOperation::Establish {
+            self.spawn_subscription(user)?
         } else {
             let id = Parameters::of(self.session.schema(), &call)?.id()?;
-            lock(&self.subscriptions)
-                .get(&id)
-                .filter(|it| it.user == user)
-                .cloned()
-                .ok_or_else(|| no_such_subscription(operation.1))?
+            match lock(&self.subscriptions).get(&id) {
+                // Without sessions, a subscription belongs to its user (RFC 8650, 3.4).
+                Some(subscription) if subscription.user == user => subscription.clone(),
+                _ => return Err(no_such_subscription(Some(operation)).into()),
+            }
         };
-        subscription.order(operation.1, |outcome| Order::Operate(operation, call, outcome)).await
+
+        let command = |outcome| Command::Operate { operation, call, outcome };
+        subscription.request(Some(operation), command).await
     }
 
-    fn spawn(&self, user: String) -> Result<WebSubscription, HttpFault> {
+    /// Starts the task for a subscription that is about to be established.
+    fn spawn_subscription(&self, user: String) -> Result<WebSubscription, HttpFault> {
+        // The URI should not be predictable (RFC 8650, 9).
         let name = random::bytes()
             .map(u128::from_le_bytes)
-            .map_err(|it| HttpFault::new(ErrorTag::OperationFailed, it.to_string()))?;
-        let (orders, receiver) = mpsc::channel(1);
-        let subscription = WebSubscription { user, name: format!("{name:032x}"), orders };
+            .map_err(|error| HttpFault::new(ErrorTag::OperationFailed, error.to_string()))?;
+        let (commands, receiver) = mpsc::channel(1);
+        let subscription = WebSubscription { user, name: format!("{name:032x}"), commands };
         let uri = format!("{}/restconf/subscriptions/{}", self.origin(), subscription.name);
+
+        // The first encoding is the default.
         let encodings = match self.body_type()?.encoding {
             Encoding::Json => vec![PushEncoding::Json, PushEncoding::Xml],
             Encoding::Xml => vec![PushEncoding::Xml, PushEncoding::Json],
         };
+
+        // The subscription outlives this request, so it has a session of its own.
         let session = ClientSession::new(self.session.service(), self.session.client().clone());
-        let (table, entry) = (Arc::clone(&self.subscriptions), subscription.clone());
+        let table = Arc::clone(&self.subscriptions);
+        let handle = subscription.clone();
         tokio::spawn(boxed(async move {
-            let (own, mut shutdown) = (
-                DynamicSubscriptions::new(&session, encodings, Some(uri)),
-                session.service().shutdown(),
-            );
-            let mut task = SubscriptionTask { own, table, entry, id: None, stream: None };
+            let dynamic = DynamicSubscriptions::new(&session, encodings, Some(uri));
+            let mut shutdown = session.service().shutdown();
+            let mut task = SubscriptionTask { dynamic, table, handle, id: None, stream: None };
             tokio::select! {
                 _ = Box::pin(task.run(receiver)) => {}
                 _ = session.ended() => {}
                 () = shutdown.requested() => {}
             }
-            task.id.and_then(|id| lock(&task.table).remove(&id));
+
+            if let Some(id) = task.id {
+                lock(&task.table).remove(&id);
+            }
         }));
+
         Ok(subscription)
     }
 
     /// Answers a request for the URI of a subscription.
     pub(super) fn subscription(&self, name: &str) -> Result<HttpReply, HttpFault> {
+        let user = self.session.client().identity.user.as_str();
         let found = lock(&self.subscriptions)
             .values()
-            .find(|it| it.name == name && it.user == self.session.client().identity.user)
+            .find(|subscription| subscription.name == name && subscription.user == user)
             .cloned();
-        let found = found.ok_or_else(|| RequestError {
-            message:
-                "you have no such subscription on this node: it ends with its GET, or if none comes"
-                    .to_owned(),
-            ..no_such_subscription("")
-        })?;
-        let events = (self.head.method == "GET").then_some(ReplyEvents::Dynamic(found));
-        Ok(HttpReply { events, ..HttpReply::text("text/event-stream", "") }
-            .with("x-accel-buffering", "no"))
+        let Some(subscription) = found else {
+            let message = "you have no such subscription on this node: \
+                           it ends with its GET, or if none comes";
+            let error = RequestError { message: message.to_owned(), ..no_such_subscription(None) };
+            return Err(error.into());
+        };
+
+        // A HEAD must not open the stream, because the subscription would end with it.
+        let is_get = self.head.method == Method::GET;
+        Ok(HttpReply::event_stream(is_get.then_some(ReplyEvents::Dynamic(subscription))))
     }
 }
 
@@ -116,115 +151,164 @@ impl WebSubscription {
     /// Returns the body with the notifications.
     pub(super) async fn open(&self, session: SessionLease) -> Result<ReplyBody, HttpFault> {
         session.begin_stream().await?;
+
         let (sender, body) = ReplyBody::channel(&session);
-        self.order("", |outcome| Order::Receive(sender, session, outcome)).await.map(|_| body)
+        let stream = EventStream { sender, session };
+        self.request(None, |outcome| Command::Receive { stream, outcome }).await?;
+        Ok(body)
     }
 
-    async fn order(
+    /// Sends a command to the task, and waits for its outcome.
+    async fn request(
         &self,
-        operation: &str,
-        order: impl FnOnce(Outcome) -> Order,
+        operation: Option<SubscriptionOperation>,
+        command: impl FnOnce(OutcomeSender) -> Command,
     ) -> Result<Container, HttpFault> {
         let (outcome, result) = oneshot::channel();
-        // If the task has ended, there is no result.
-        drop(self.orders.send(order(outcome)).await);
+        // If the task has ended, the command is dropped, and there is no result.
+        drop(self.commands.send(command(outcome)).await);
         result.await.unwrap_or_else(|_| Err(no_such_subscription(operation).into()))
     }
 }
 
+/// The state of the task that serves one subscription.
 struct SubscriptionTask<'a> {
-    own: DynamicSubscriptions<'a>,
+    /// Contains at most one subscription.
+    dynamic: DynamicSubscriptions<'a>,
     table: WebSubscriptions,
-    entry: WebSubscription,
+    handle: WebSubscription,
+    /// The key of `handle` in `table`, once the subscription is established.
     id: Option<u32>,
-    stream: Option<(BodySender, SessionLease)>,
+    stream: Option<EventStream>,
 }
 
 impl SubscriptionTask<'_> {
-    /// Returns `None` if the client has left.
-    async fn run(&mut self, mut orders: mpsc::Receiver<Order>) -> Option<()> {
+    /// Runs until the subscription has ended, or its client is gone.
+    async fn run(&mut self, mut commands: mpsc::Receiver<Command>) -> Result<(), ClientGone> {
+        // This is first the deadline for the GET, and then the time of the next keepalive.
         let mut deadline = Instant::now() + Duration::from_secs(UNCLAIMED_SUBSCRIPTION_S);
         loop {
             let messages = tokio::select! {
-                order = orders.recv() => self.obey(order?).await,
-                ids = self.own.ready(), if self.stream.is_some() => self.own.take(*ids.first()?).await,
-                Some(()) = async { self.stream.as_ref()?.0.closed().await; Some(()) } => return None,
-                Some(()) = async { self.stream.as_ref()?.1.closed().await; Some(()) } => return None,
+                command = commands.recv() => self.execute(command.ok_or(ClientGone)?).await,
+                ids = self.dynamic.ready(), if self.stream.is_some() => {
+                    let Some(&id) = ids.first() else { return Ok(()) };
+                    self.dynamic.take(id).await
+                }
+                () = closed(self.stream.as_ref()) => return Err(ClientGone),
                 () = sleep_until(deadline) => {
-                    self.stream.as_ref()?.0.send(SIGN_OF_LIFE.into()).await?;
-                    deadline = Instant::now() + Duration::from_secs(HTTP_KEEPALIVE_S);
+                    let Some(stream) = &self.stream else { return Err(ClientGone) };
+                    stream.sender.send(KEEPALIVE.into()).await?;
+                    deadline = Instant::now() + KEEPALIVE_INTERVAL;
                     continue;
                 }
             };
-            if let Some((sender, session)) = &self.stream {
-                deadline = deadline.min(Instant::now() + Duration::from_secs(HTTP_KEEPALIVE_S));
-                for PushMessage(mut pieces) in messages {
-                    let mut start = "data: ";
-                    while let Some(piece) = session.next_piece(&mut pieces).await {
-                        let text = String::from_utf8_lossy(&piece)
-                            .replace('\r', "&#13;")
-                            .replace('\n', "\ndata: ");
-                        let text = [
-                            std::mem::take(&mut start),
-                            &text,
-                            if pieces.is_empty() { "\n\n" } else { "" },
-                        ]
-                        .concat();
-                        send(sender, text.into(), &orders).await?;
-                    }
+
+            if let Some(stream) = &self.stream {
+                deadline = deadline.min(Instant::now() + KEEPALIVE_INTERVAL);
+                for message in messages {
+                    stream.send_event(message, &commands).await?;
                 }
             }
-            if self.own.first().is_none() {
-                return send(&self.stream.as_ref()?.0, Bytes::new(), &orders).await;
+
+            if self.dynamic.first().is_none() {
+                break;
             }
+        }
+
+        match &self.stream {
+            Some(stream) => stream.send(Bytes::new(), &commands).await,
+            None => Ok(()),
         }
     }
 
-    async fn obey(&mut self, order: Order) -> Vec<PushMessage> {
-        let (result, outcome) = match order {
-            Order::Operate(operation, call, outcome) => {
-                let result = self.own.operate(operation, &call).await;
-                self.id = self.id.or(self.own.first());
-                lock(&self.table).extend(self.id.map(|id| (id, self.entry.clone())));
-                (
-                    result.map(|it| (it.output.content, it.messages)).map_err(HttpFault::from),
-                    outcome,
-                )
+    /// Carries out a command, and returns the notifications that it causes.
+    async fn execute(&mut self, command: Command) -> Vec<PushMessage> {
+        match command {
+            Command::Operate { operation, call, outcome } => {
+                let result = self.dynamic.operate(operation, &call).await;
+
+                // The entry must exist before the client learns the id.
+                self.id = self.id.or(self.dynamic.first());
+                if let Some(id) = self.id {
+                    lock(&self.table).insert(id, self.handle.clone());
+                }
+
+                match result {
+                    Ok(operated) => {
+                        report(outcome, Ok(operated.output.content));
+                        return operated.messages;
+                    }
+                    Err(error) => report(outcome, Err(error.into())),
+                }
             }
-            Order::Receive(_, _, outcome) if self.stream.is_some() => (
-                Err(HttpFault::new(ErrorTag::InUse, "another GET receives this subscription")),
-                outcome,
-            ),
-            Order::Receive(sender, session, outcome) => {
-                sender.send(SIGN_OF_LIFE.into()).await;
-                self.stream = Some((sender, session));
-                (
-                    Box::pin(self.own.activate())
-                        .await
-                        .map(|it| (Container::default(), it))
-                        .map_err(HttpFault::from),
-                    outcome,
-                )
+            Command::Receive { outcome, .. } if self.stream.is_some() => {
+                let message = "another GET receives this subscription";
+                report(outcome, Err(HttpFault::new(ErrorTag::InUse, message)));
             }
-        };
-        let (result, messages) = result.map_or_else(
-            |fault| (Err(fault), Vec::new()),
-            |(output, messages)| (Ok(output), messages),
-        );
-        // The client may have left.
-        drop(outcome.send(result));
-        messages
+            Command::Receive { stream, outcome } => {
+                // If the client has left, `run` notices that next.
+                let _ = stream.sender.send(KEEPALIVE.into()).await;
+                self.stream = Some(stream);
+
+                match Box::pin(self.dynamic.activate()).await {
+                    Ok(messages) => {
+                        report(outcome, Ok(Container::default()));
+                        return messages;
+                    }
+                    Err(error) => report(outcome, Err(error.into())),
+                }
+            }
+        }
+        Vec::new()
     }
 }
 
-/// Sends a piece. Gives up if the client reads nothing while one of its requests waits for that.
-async fn send(sender: &BodySender, piece: Bytes, orders: &mpsc::Receiver<Order>) -> Option<()> {
-    let mut sending = std::pin::pin!(sender.send(piece));
-    loop {
-        let is_awaited = !orders.is_empty();
-        match timeout(Duration::from_secs(HTTP_PATIENCE_S) / 2, &mut sending).await {
-            Err(_) if !is_awaited => {}
-            sent => return sent.ok().flatten(),
+fn report(outcome: OutcomeSender, result: Result<Container, HttpFault>) {
+    // The client may have left.
+    drop(outcome.send(result));
+}
+
+/// Waits until the client has left, or its session has ended. Without a stream, it never returns.
+async fn closed(stream: Option<&EventStream>) {
+    let Some(stream) = stream else { return std::future::pending().await };
+    tokio::select! {
+        () = stream.sender.closed() => {}
+        () = stream.session.closed() => {}
+    }
+}
+
+impl EventStream {
+    /// Sends a notification as one server-sent event, piece by piece.
+    async fn send_event(
+        &self,
+        message: PushMessage,
+        commands: &mpsc::Receiver<Command>,
+    ) -> Result<(), ClientGone> {
+        let PushMessage(mut pieces) = message;
+        let mut start = "data: ";
+        while let Some(piece) = self.session.next_piece(&mut pieces).await {
+            let end = if pieces.is_empty() { "\n\n" } else { "" };
+            let text = [start, &escape_line_breaks(&piece), end].concat();
+            self.send(text.into(), commands).await?;
+            start = "";
+        }
+        Ok(())
+    }
+
+    /// Sends a piece. Gives up early if the client reads nothing while one of its commands waits.
+    async fn send(
+        &self,
+        piece: Bytes,
+        commands: &mpsc::Receiver<Command>,
+    ) -> Result<(), ClientGone> {
+        let mut sending = std::pin::pin!(self.sender.send(piece));
+        loop {
+            let has_waiting_command = !commands.is_empty();
+            match timeout(READ_TIMEOUT / 2, &mut sending).await {
+                Ok(sent) => return sent,
+                Err(_) if has_waiting_command => return Err(ClientGone),
+                Err(_) => {}
+            }
         }
     }
 }

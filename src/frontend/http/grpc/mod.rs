@@ -1,5 +1,5 @@
-//! The calls of gRPC: gNMI and reflection. Messages pass as bytes, so that subscribers can share them, and long
-//! ones are decoded on another thread.
+//! The calls of gRPC: gNMI and reflection. Messages pass as bytes, so that subscribers can share
+//! them, and long ones are decoded on another thread.
 
 mod requests;
 mod responses;
@@ -30,10 +30,8 @@ use tonic::{Code, Status, Streaming};
 
 /// Returns whether a request is one of gRPC.
 pub(super) fn is_call(request: &Request<Incoming>) -> bool {
-    request
-        .headers()
-        .get("content-type")
-        .is_some_and(|it| it.as_bytes().starts_with(b"application/grpc"))
+    let Some(content_type) = request.headers().get(CONTENT_TYPE) else { return false };
+    content_type.as_bytes().starts_with(b"application/grpc")
 }
 
 /// Answers a call.
@@ -43,7 +41,7 @@ pub(super) async fn respond(client: &WebClient, request: Request<Incoming>) -> R
         counts.add_request();
     }
 
-    let response = match request.uri().path() {
+    let result = match request.uri().path() {
         "/gnmi.gNMI/Capabilities" => begin(client, Method::Capabilities, request).await,
         "/gnmi.gNMI/Get" => begin(client, Method::Get, request).await,
         "/gnmi.gNMI/Set" => begin(client, Method::Set, request).await,
@@ -51,33 +49,43 @@ pub(super) async fn respond(client: &WebClient, request: Request<Incoming>) -> R
         _ => reflect(request).await.map_err(|error| Status::internal(error.to_string())),
     };
 
-    let mut response =
-        response.inspect_err(|_| counts.add_error()).unwrap_or_else(Status::into_http);
+    let mut response = match result {
+        Ok(response) => response,
+        Err(status) => {
+            counts.add_error();
+            status.into_http()
+        }
+    };
     response
         .headers_mut()
         .insert("grpc-accept-encoding", HeaderValue::from_static("identity,gzip"));
     response
 }
 
-/// Describes the messages of the standard, which needs no login. Any other service is unimplemented.
+/// Describes the messages of the standard, which needs no login. Any other service is
+/// unimplemented.
 async fn reflect(
     request: Request<Incoming>,
 ) -> Result<Response<Body>, tonic_reflection::server::Error> {
     let services = tonic_reflection::server::Builder::configure()
         .register_encoded_file_descriptor_set(DESCRIPTORS);
-    let response = match request.uri().path().contains(".v1alpha.") {
-        true => services
+
+    // The two versions have different types, so they cannot share their settings.
+    let call = if request.uri().path().contains(".v1alpha.") {
+        services
             .build_v1alpha()?
             .accept_compressed(CompressionEncoding::Gzip)
             .max_decoding_message_size(HTTP_HEAD_BYTES_MAX.into())
-            .call(request),
-        false => services
+            .call(request)
+    } else {
+        services
             .build_v1()?
             .accept_compressed(CompressionEncoding::Gzip)
             .max_decoding_message_size(HTTP_HEAD_BYTES_MAX.into())
-            .call(request),
+            .call(request)
     };
-    let Ok(response) = response.await;
+
+    let Ok(response) = call.await;
     Ok(response)
 }
 
@@ -89,54 +97,45 @@ enum Method {
     Subscribe,
 }
 
+/// Starts the task of a call, and returns the response whose body that task fills.
 async fn begin(
     client: &WebClient,
     method: Method,
     request: Request<Incoming>,
 ) -> Result<Response<Body>, Status> {
-    let refusal = |fault: HttpFault| {
-        let status = status_of(&client.service.server().schema, &fault.errors);
-        match fault.status {
-            401 | 429 => Status::unauthenticated(status.message()),
-            _ => status,
-        }
-    };
     let (head, body) = request.into_parts();
-    let session = client
-        .authenticate_call(&head)
-        .await
-        .and_then(|it| client.sessions.lease(it))
-        .map_err(refusal)?;
+    let refusal = |fault: HttpFault| login_refusal(&client.service.server().schema, &fault);
+    let user = client.authenticate_call(&head).await.map_err(refusal)?;
+    let session = client.sessions.lease(user).map_err(refusal)?;
 
     let compression = requests::compression(&head)?;
-    let (responses, reply) =
-        ResponseSender::channel(session.service().limits().write_stall_timeout);
+    let stall_timeout = session.service().limits().write_stall_timeout;
+    let (responses, reply) = ResponseSender::channel(stall_timeout);
     let mut call = GnmiCall { memory: session.memory(), session, responses };
+
     let input = if method == Method::Subscribe {
         CallInput::Stream(Box::new(requests::stream(body, compression)))
     } else {
         CallInput::Message(Box::pin(call.only_message(method, body, compression)).await?)
     };
-
-    tokio::spawn(boxed(async move {
-        let mark = call.session.failure_mark();
-        let result = call.run(method, input).await;
-        if let Err(status) = &result {
-            call.session.service().web_requests.gnmi.add_error();
-            if method == Method::Set {
-                call.session.note_failure(Some(mark), "set", &[]);
-            }
-            call.session.record("grpc").end(status.code().description());
-        }
-        call.session.give_back();
-        call.responses.finish(result.map_or_else(|status| shortened(&status), |()| Status::ok("")));
-    }));
+    tokio::spawn(boxed(call.serve(method, input)));
 
     let mut response = Response::new(Body::new(reply));
     response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
     Ok(response)
 }
 
+/// Returns the status for a call that gets no session.
+fn login_refusal(schema: &Schema, fault: &HttpFault) -> Status {
+    let status = status_of(schema, &fault.errors);
+    match fault.status {
+        // The tag `access-denied` does not tell a failed login from a missing right.
+        401 | 429 => Status::unauthenticated(status.message()),
+        _ => status,
+    }
+}
+
+/// The request of a unary call, or the requests of a Subscribe.
 enum CallInput {
     Message(Bytes),
     Stream(Box<Streaming<Bytes>>),
@@ -150,27 +149,59 @@ struct GnmiCall {
 }
 
 impl GnmiCall {
-    async fn run(&self, method: Method, input: CallInput) -> Result<(), Status> {
-        let answer = async {
-            match (input, method) {
-                (CallInput::Stream(requests), _) => Box::pin(self.subscribe(*requests)).await,
-                (CallInput::Message(request), Method::Get) => Box::pin(self.get(request)).await,
-                (CallInput::Message(request), Method::Set) => {
-                    self.send(Box::pin(self.set(request)).await?.into()).await
+    /// Runs the call, records a failure, and sends the status.
+    async fn serve(self, method: Method, input: CallInput) {
+        let mark = self.session.failure_mark();
+        let status = match self.run(method, input).await {
+            Ok(()) => Status::ok(""),
+            Err(status) => {
+                self.session.service().web_requests.gnmi.add_error();
+                if method == Method::Set {
+                    self.session.note_failure(Some(mark), "set", &[]);
                 }
-                (CallInput::Message(_), _) => self.send(self.capabilities().await.into()).await,
+                self.session.record("grpc").end(status.code().description());
+                shortened(&status)
             }
         };
-        let mut shutdown = self.session.service().shutdown();
+
+        // In this order, the next call of the client finds the session in the pool.
+        self.session.give_back();
+        self.responses.finish(status);
+    }
+
+    async fn run(&self, method: Method, input: CallInput) -> Result<(), Status> {
         // A Set may commit, so it is never cut short.
+        let is_cancellable = method != Method::Set;
+        let mut shutdown = self.session.service().shutdown();
+
         tokio::select! {
-            result = answer => result,
-            () = self.responses.closed(), if method != Method::Set => Ok(()),
-            () = self.session.closed(), if method != Method::Set => Err(Status::unavailable("the session was ended")),
-            () = shutdown.requested(), if method == Method::Subscribe => Err(Status::unavailable("this node stops: subscribe at another member, or later")),
+            result = self.answer(method, input) => result,
+            () = self.responses.closed(), if is_cancellable => Ok(()),
+            () = self.session.closed(), if is_cancellable => {
+                Err(Status::unavailable("the session was ended"))
+            }
+            () = shutdown.requested(), if method == Method::Subscribe => {
+                Err(Status::unavailable("this node stops: subscribe at another member, or later"))
+            }
         }
     }
 
+    async fn answer(&self, method: Method, input: CallInput) -> Result<(), Status> {
+        match (input, method) {
+            (CallInput::Stream(requests), _) => Box::pin(self.subscribe(*requests)).await,
+            (CallInput::Message(request), Method::Get) => Box::pin(self.get(request)).await,
+            (CallInput::Message(request), Method::Set) => {
+                let response = Box::pin(self.set(request)).await?;
+                self.send(response.into()).await
+            }
+            (CallInput::Message(_), _) => {
+                let response = self.capabilities().await;
+                self.send(response.into()).await
+            }
+        }
+    }
+
+    /// Sends a whole message.
     async fn send(&self, response: Bytes) -> Result<(), Status> {
         self.responses.send(Some(response.len()), response).await
     }
@@ -189,13 +220,16 @@ impl GnmiCall {
         let task = move |steps: &Steps<'_>| {
             let is_short_attempt = steps.left() < GNMI_PATH_STEPS_MAX;
             steps.take_count(bytes.len())?;
+
             match parse(&schema, &bytes, steps) {
+                // `within` then repeats the task on another thread, with all steps.
                 Err(status) if is_short_attempt && status.code() == Code::ResourceExhausted => {
                     Err(Stopped)
                 }
                 parsed => Ok(parsed),
             }
         };
+
         self.session.within(GNMI_PATH_STEPS_MAX, task).await.map_err(too_wide)?
     }
 }

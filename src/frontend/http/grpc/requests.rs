@@ -2,9 +2,9 @@
 
 use super::{GnmiCall, Method};
 use crate::base::limits::{
-    GNMI_REQUEST_BYTES_MAX, GNMI_SET_BYTES_MAX, GNMI_UNPACKED_STEP_BYTES, HTTP_PATIENCE_S,
-    RECEIVED_FREE_BYTES,
+    GNMI_REQUEST_BYTES_MAX, GNMI_SET_BYTES_MAX, GNMI_UNPACKED_STEP_BYTES, RECEIVED_FREE_BYTES,
 };
+use crate::frontend::http::READ_TIMEOUT;
 use crate::frontend::http::body::{counted, receive, receive_if};
 use crate::frontend::http::exchange::header;
 use crate::gnmi::status::status_of;
@@ -14,7 +14,6 @@ use flate2::bufread::MultiGzDecoder;
 use hyper::body::Incoming;
 use hyper::http::request::Parts;
 use std::io::Read;
-use std::time::Duration;
 use tokio::time::timeout;
 use tonic::codec::{CompressionEncoding, DecodeBuf, Decoder};
 use tonic::{Status, Streaming};
@@ -35,8 +34,10 @@ pub(super) fn stream(body: Incoming, compression: Option<CompressionEncoding>) -
 
 /// Waits for the first message of a stream.
 pub(super) async fn first(requests: &mut Streaming<Bytes>) -> Result<Bytes, Status> {
-    let first = timeout(Duration::from_secs(HTTP_PATIENCE_S), requests.message()).await;
-    first.unwrap_or(Ok(None))?.ok_or_else(missing)
+    match timeout(READ_TIMEOUT, requests.message()).await {
+        Ok(received) => received?.ok_or_else(missing),
+        Err(_) => Err(missing()),
+    }
 }
 
 fn missing() -> Status {
@@ -58,9 +59,12 @@ impl GnmiCall {
         } else {
             receive(&mut body, &mut self.memory, method.bytes_max()).await
         };
-        let mut body =
-            Bytes::from(received.map_err(|fault| status_of(self.session.schema(), &fault.errors))?);
+        let mut body = match received {
+            Ok(bytes) => Bytes::from(bytes),
+            Err(fault) => return Err(status_of(self.session.schema(), &fault.errors)),
+        };
 
+        // A message of gRPC begins with a flag for compression, and with its length.
         let flag = body.try_get_u8().map_err(|_empty| missing())?;
         let len = body.try_get_u32().ok().and_then(|len| usize::try_from(len).ok());
         if len != Some(body.len()) {
@@ -77,43 +81,63 @@ impl GnmiCall {
     /// Unpacks a message in steps, with the limits and the rights that it would need without gzip.
     async fn unpacked(&mut self, method: Method, packed: Bytes) -> Result<Bytes, Status> {
         let packed_len = packed.len();
-        let mut decoder = Box::new(MultiGzDecoder::new(packed.reader()));
-        let mut message = Vec::new();
+        let mut unpacker = Unpacker::new(packed);
         let mut needs_right = method == Method::Set;
+
         loop {
-            let step = move || {
-                let count =
-                    decoder.by_ref().take(GNMI_UNPACKED_STEP_BYTES).read_to_end(&mut message);
-                (decoder, message, count)
-            };
-            let count;
-            (decoder, message, count) = tokio::select! {
+            let step = move || unpacker.step();
+            unpacker = tokio::select! {
                 biased;
-                () = self.memory.refused() => return Err(Status::resource_exhausted("the unpacked request does not fit into the memory for messages")),
-                result = self.session.parse(step, self.memory.reservation()) => result,
+                () = self.memory.refused() => {
+                    let message = "the unpacked request does not fit into the memory for messages";
+                    return Err(Status::resource_exhausted(message));
+                }
+                stepped = self.session.parse(step, self.memory.reservation()) => stepped?,
             };
-            if count
-                .map_err(|error| Status::internal(format!("cannot unpack the request: {error}")))?
-                == 0
-            {
-                self.memory.hold(counted(message.len()), true);
-                return Ok(message.into());
+
+            let len = unpacker.message.len();
+            if unpacker.is_done {
+                self.memory.hold(counted(len), true);
+                return Ok(unpacker.message.into());
             }
 
-            if message.len() > method.bytes_max() {
+            if len > method.bytes_max() {
                 let mib = method.bytes_max() >> 20;
-                return Err(Status::resource_exhausted(format!(
-                    "an unpacked request can have {mib} MiB"
-                )));
+                let message = format!("an unpacked request can have {mib} MiB");
+                return Err(Status::resource_exhausted(message));
             }
-            if message.len() > RECEIVED_FREE_BYTES && std::mem::take(&mut needs_right) {
-                self.session
-                    .may_send_edit(&InstancePath::default())
-                    .await
-                    .map_err(|error| self.status(error))?;
+            if needs_right && len > RECEIVED_FREE_BYTES {
+                let root = InstancePath::default();
+                self.session.may_send_edit(&root).await.map_err(|error| self.status(error))?;
+                needs_right = false;
             }
-            self.memory.hold(packed_len + counted(message.len()), false);
+            self.memory.hold(packed_len + counted(len), false);
         }
+    }
+}
+
+/// A message that is partly unpacked. It moves to another thread and back for each step.
+struct Unpacker {
+    message: Vec<u8>,
+    decoder: Box<MultiGzDecoder<bytes::buf::Reader<Bytes>>>,
+    is_done: bool,
+}
+
+impl Unpacker {
+    fn new(packed: Bytes) -> Self {
+        let decoder = Box::new(MultiGzDecoder::new(packed.reader()));
+        Self { message: Vec::new(), decoder, is_done: false }
+    }
+
+    fn step(mut self) -> Result<Self, Status> {
+        let count = self
+            .decoder
+            .by_ref()
+            .take(GNMI_UNPACKED_STEP_BYTES)
+            .read_to_end(&mut self.message)
+            .map_err(|error| Status::internal(format!("cannot unpack the request: {error}")))?;
+        self.is_done = count == 0;
+        Ok(self)
     }
 }
 
@@ -123,6 +147,7 @@ impl Method {
     }
 }
 
+/// A decoder that leaves each message as bytes.
 struct AsBytes;
 
 impl Decoder for AsBytes {

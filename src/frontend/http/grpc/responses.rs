@@ -11,7 +11,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
 use tonic::Status;
 
-/// The end of the body that a call fills.
+/// The sending half of a [`ResponseBody`].
 pub(super) struct ResponseSender {
     pieces: mpsc::Sender<ResponsePiece>,
     /// The status needs no place in the queue, so that a client which has stalled gets it too.
@@ -26,7 +26,7 @@ pub(super) struct ResponseBody {
 }
 
 struct ResponsePiece {
-    /// The bytes of the message that begins with this piece, if one does.
+    /// The length of the message that begins with this piece, if one does.
     message_len: Option<u32>,
     bytes: Bytes,
 }
@@ -34,15 +34,15 @@ struct ResponsePiece {
 impl ResponseSender {
     /// Returns both ends of a body.
     pub(super) fn channel(stall_timeout: Duration) -> (Self, ResponseBody) {
-        let (pieces, queue) = mpsc::channel(GNMI_WAITING_MAX);
-        let (status, outcome) = oneshot::channel();
-        (
-            Self { pieces, status, stall_timeout },
-            ResponseBody { pieces: queue, status: Some(outcome) },
-        )
+        let (piece_sender, piece_receiver) = mpsc::channel(GNMI_WAITING_MAX);
+        let (status_sender, status_receiver) = oneshot::channel();
+
+        let sender = Self { pieces: piece_sender, status: status_sender, stall_timeout };
+        let body = ResponseBody { pieces: piece_receiver, status: Some(status_receiver) };
+        (sender, body)
     }
 
-    /// Sends a piece. The first one of a message comes with the length of that.
+    /// Sends a piece. The first one of a message comes with the length of the whole message.
     pub(super) async fn send(
         &self,
         message_len: Option<usize>,
@@ -55,8 +55,12 @@ impl ResponseSender {
 
         // The longer a piece is, the emptier the queue must be.
         let free = (bytes.len() * GNMI_WAITING_MAX / UPDATE_PIECE_BYTES).clamp(1, GNMI_WAITING_MAX);
-        let reserved = timeout(self.stall_timeout, self.pieces.reserve_many(free)).await;
-        let Some(place) = reserved.ok().and_then(|places| places.ok()?.next()) else {
+        let place = match timeout(self.stall_timeout, self.pieces.reserve_many(free)).await {
+            // The piece takes only one of the places.
+            Ok(Ok(mut places)) => places.next(),
+            Ok(Err(_)) | Err(_) => None,
+        };
+        let Some(place) = place else {
             return Err(Status::resource_exhausted("the client has read nothing for too long"));
         };
 
@@ -95,13 +99,14 @@ impl Body for ResponseBody {
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
-        // Short messages share a write.
         let mut out = Vec::new();
         while out.is_empty()
             && let Some(piece) = ready!(self.pieces.poll_recv(context))
         {
             piece.append_to(&mut out);
         }
+
+        // Short messages share a write.
         while out.len() < UPDATE_PIECE_BYTES
             && let Ok(piece) = self.pieces.try_recv()
         {
@@ -111,11 +116,14 @@ impl Body for ResponseBody {
             return Poll::Ready(Some(Ok(Frame::data(out.into()))));
         }
 
+        // `finish` sends the status before it closes the queue, so there is no need to wait.
         let Some(mut status) = self.status.take() else { return Poll::Ready(None) };
         let status = status
             .try_recv()
             .unwrap_or_else(|_| Status::unknown("the call has ended without a result"));
+
         let mut trailers = HeaderMap::new();
-        Poll::Ready(Some(status.add_header(&mut trailers).map(|()| Frame::trailers(trailers))))
+        status.add_header(&mut trailers)?;
+        Poll::Ready(Some(Ok(Frame::trailers(trailers))))
     }
 }

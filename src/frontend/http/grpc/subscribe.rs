@@ -32,19 +32,22 @@ struct StreamedPath<'a> {
 }
 
 impl GnmiCall {
+    /// Checks that the user may read the data of a query.
     async fn permit(&self, query: &Query) -> Result<PermittedSelection, Status> {
+        let selection = Arc::clone(&query.selection);
         self.session
-            .permit(operation_for(query), Arc::clone(&query.selection))
+            .permit(operation_for(query), selection)
             .await
-            .map_err(|it| self.status(it))
+            .map_err(|error| self.status(error))
     }
 
+    /// Reads the current data of a query.
     pub(super) async fn sample(&self, query: &Query) -> Result<DataUpdate, Status> {
-        Box::pin(self.session.sample(&self.permit(query).await?))
-            .await
-            .map_err(|it| self.status(it))
+        let selection = self.permit(query).await?;
+        Box::pin(self.session.sample(&selection)).await.map_err(|error| self.status(error))
     }
 
+    /// Reads the current data of a query for a response, and records the read.
     pub(super) async fn sample_to_send(&self, query: &Query) -> Result<Arc<SharedUpdate>, Status> {
         let record = self.session.record_read(&query.selection.read);
         let sample = self.sample(query).await;
@@ -57,13 +60,15 @@ impl GnmiCall {
         Ok(self.session.deduplicated(&query.selection, sample).await)
     }
 
+    /// Encodes an update. Calls with the same format and extent share the result.
     pub(super) async fn encoded(
         &self,
         query: &Arc<Query>,
         update: &Arc<SharedUpdate>,
         extent: Extent,
     ) -> Result<Pieces, Status> {
-        let (format, query) = (format!("{}{extent:?}", query.format), Arc::clone(query));
+        let format = format!("{}{extent:?}", query.format);
+        let query = Arc::clone(query);
         update
             .encoded(&self.session, format, move |schema, data, _| {
                 Ok(query.printer(schema, data, extent))
@@ -72,6 +77,7 @@ impl GnmiCall {
             .map_err(too_big)
     }
 
+    /// Sends the notifications of an update, unless the user has lost the right to them.
     async fn notify(
         &self,
         query: &Arc<Query>,
@@ -85,6 +91,7 @@ impl GnmiCall {
         let mut responses = self.encoded(query, &update, extent).await?;
         // A slow client must not keep the other encodings.
         drop(update);
+
         while let Some(response) = self.session.next_piece(&mut responses).await {
             self.send(response).await?;
         }
@@ -92,6 +99,7 @@ impl GnmiCall {
         Ok(())
     }
 
+    /// Answers a Subscribe.
     pub(super) async fn subscribe(
         &self,
         mut requests: tonic::Streaming<Bytes>,
@@ -106,16 +114,18 @@ impl GnmiCall {
                 .end("requested");
             self.check_quotes(query.quoted_keys(self.session.schema())).await?;
         }
+
         if list.mode != Mode::Once {
             self.session.begin_stream().await.map_err(|error| self.status(error))?;
         }
 
+        // The call ends as soon as the user loses a right, even if there is nothing to send.
         let permits: Vec<_> = list
             .all
             .iter()
             .map(|(query, _)| self.session.stream_permit(operation_for(query)))
             .collect();
-        let withdrawals = Vec::from_iter(permits.iter().map(StreamPermit::withdrawn));
+        let withdrawals: Vec<_> = permits.iter().map(StreamPermit::withdrawn).collect();
         tokio::select! {
             result = self.answer_in_mode(&list, requests) => result,
             _ = ready_ones(withdrawals.into_iter().enumerate()) => Err(no_longer_permitted()),
@@ -128,65 +138,75 @@ impl GnmiCall {
         mut requests: tonic::Streaming<Bytes>,
     ) -> Result<(), Status> {
         if list.mode == Mode::Stream {
-            let refuse_more =
-                async { requests.message().await?.map_or(Ok(()), |it| list.check_poll(&it)) };
-            return tokio::try_join!(Box::pin(self.stream(list)), refuse_more).map(drop);
-        }
-        loop {
-            for (query, _) in &list.all {
-                match list.updates_only {
-                    true => drop(self.permit(query).await?),
-                    false => {
-                        self.notify(query, self.sample_to_send(query).await?, EVERYTHING).await?
-                    }
+            // Another request is an error in this mode, but the client may close its side.
+            let refuse_more = async {
+                match requests.message().await? {
+                    Some(request) => list.check_poll(&request),
+                    None => Ok(()),
                 }
-            }
-            self.send(sync_response()).await?;
-            let poll = if list.mode == Mode::Poll { requests.message().await? } else { None };
-            let Some(poll) = poll else { return Ok(()) };
-            list.check_poll(&poll)?;
+            };
+            tokio::try_join!(Box::pin(self.stream(list)), refuse_more)?;
+            return Ok(());
         }
+
+        self.send_current(list).await?;
+        if list.mode == Mode::Poll {
+            while let Some(poll) = requests.message().await? {
+                list.check_poll(&poll)?;
+                self.send_current(list).await?;
+            }
+        }
+        Ok(())
     }
 
+    /// Sends the current values of all paths, and then `sync_response`.
+    async fn send_current(&self, list: &Subscriptions) -> Result<(), Status> {
+        for (query, _) in &list.all {
+            if list.updates_only {
+                // No values are sent, but a missing right is still an error.
+                self.permit(query).await?;
+            } else {
+                let sample = self.sample_to_send(query).await?;
+                self.notify(query, sample, EVERYTHING).await?;
+            }
+        }
+
+        self.send(sync_response()).await
+    }
+
+    /// Serves the mode STREAM, which ends only with an error.
     async fn stream(&self, list: &Subscriptions) -> Result<(), Status> {
         let mut paths = Vec::new();
-        for &(ref query, streaming @ Streaming { is_on_change, period_ms, .. }) in &list.all {
-            let (selection, place) = (
-                self.permit(query).await?,
-                self.session.subscription_place().map_err(|it| self.status(it))?,
-            );
-            let pace = if is_on_change {
-                Pace::OnChange { asks_every_ms: Some(period_ms) }
-            } else {
-                Pace::Periodic { period_ms, anchor: None }
-            };
+        for (query, streaming) in &list.all {
+            let selection = self.permit(query).await?;
+            let place = self.session.subscription_place().map_err(|error| self.status(error))?;
+            let pace = pace_of(streaming);
             let (watch, first) =
-                self.session.watch(&selection, pace).await.map_err(|it| self.status(it))?;
+                self.session.watch(&selection, pace).await.map_err(|error| self.status(error))?;
+
             let user = &self.session.client().identity.user;
             let receiver = format!("{user} over gNMI: {:.200}", query.path());
             place.list_as(self.session.schema(), receiver);
-            paths.push(StreamedPath {
-                query,
-                streaming,
-                place,
-                watch,
-                complete_at: Instant::now(),
-            });
+
+            let complete_at = Instant::now();
+            paths.push(StreamedPath { query, streaming: *streaming, place, watch, complete_at });
             if !list.updates_only {
                 self.notify(query, first, EVERYTHING).await?;
             }
         }
         self.send(sync_response()).await?;
+
         loop {
-            let waits = Vec::from_iter(paths.iter_mut().map(StreamedPath::ready));
-            for at in ready_ones(waits.into_iter().enumerate()).await {
-                if let Some(path) = paths.get_mut(at) {
+            let waits: Vec<_> = paths.iter_mut().map(StreamedPath::ready).collect();
+            for index in ready_ones(waits.into_iter().enumerate()).await {
+                if let Some(path) = paths.get_mut(index) {
                     self.advance(path).await?;
                 }
             }
         }
     }
 
+    /// Sends the next update of a path that is ready.
     async fn advance(&self, path: &mut StreamedPath<'_>) -> Result<(), Status> {
         match path.place.end.get() {
             None | Some(PlaceEnd::Unchanging) => path.place.count_update(),
@@ -195,23 +215,25 @@ impl GnmiCall {
             }
             Some(PlaceEnd::CutOff) => {
                 return Err(Status::unavailable(
-                    "this node has no contact to a majority, so its data may be old: subscribe at another member",
+                    "this node has no contact to a majority, so its data may be old: \
+                     subscribe at another member",
                 ));
             }
         }
+
         let next = if path.watch.is_ready() {
             path.watch.take()
         } else {
-            path.watch.renew().map(|it| (it, 0))
+            // There is no update, so the heartbeat repeats the current values.
+            path.watch.renew().map(|update| (update, 0))
         };
-        let ((update, skipped), Streaming { is_on_change, period_ms, repeats, .. }) =
-            (next.map_err(|it| self.status(it))?, path.streaming);
-        // A heartbeat comes with the nearest sample.
-        let soon =
-            Instant::now() + Duration::from_millis(if is_on_change { 0 } else { period_ms / 2 });
-        if !repeats && path.heartbeat().is_none_or(|it| it > soon) {
+        let (update, skipped) = next.map_err(|error| self.status(error))?;
+
+        let repeats = path.streaming.repeats;
+        if !repeats && !path.is_heartbeat_due() {
             return self.notify(path.query, update, Extent::Changes).await;
         }
+
         path.complete_at = Instant::now();
         let duplicates = if repeats { skipped.try_into().unwrap_or(u32::MAX) } else { 0 };
         self.notify(path.query, update, Extent::Everything { duplicates }).await
@@ -227,18 +249,44 @@ fn no_longer_permitted() -> Status {
     Status::permission_denied("this user may no longer subscribe")
 }
 
+fn pace_of(streaming: &Streaming) -> Pace {
+    let period_ms = streaming.period_ms;
+    if streaming.is_on_change {
+        Pace::OnChange { asks_every_ms: Some(period_ms) }
+    } else {
+        Pace::Periodic { period_ms, anchor: None }
+    }
+}
+
 impl StreamedPath<'_> {
-    fn heartbeat(&self) -> Option<Instant> {
+    fn next_heartbeat(&self) -> Option<Instant> {
         Some(self.complete_at + Duration::from_millis(self.streaming.heartbeat_ms?))
     }
 
+    fn is_heartbeat_due(&self) -> bool {
+        let Some(heartbeat) = self.next_heartbeat() else { return false };
+
+        // A heartbeat comes with the nearest sample, which can be half a period early.
+        let early_ms = if self.streaming.is_on_change { 0 } else { self.streaming.period_ms / 2 };
+        heartbeat <= Instant::now() + Duration::from_millis(early_ms)
+    }
+
+    /// Waits for an update, a heartbeat, or the end of the subscription.
     async fn ready(&mut self) {
-        let heartbeat = self.heartbeat().filter(|_| self.streaming.is_on_change);
+        // A sampled path needs no timer, because its heartbeats come with samples.
+        let deadline = if self.streaming.is_on_change { self.next_heartbeat() } else { None };
+        let heartbeat = async {
+            match deadline {
+                Some(deadline) => sleep_until(deadline).await,
+                None => std::future::pending().await,
+            }
+        };
+
         tokio::select! {
             biased;
             () = self.watch.ready() => {}
             _ = self.place.end.wait() => {}
-            Some(()) = async { sleep_until(heartbeat?).await; Some(()) } => {}
+            () = heartbeat => {}
         }
     }
 }

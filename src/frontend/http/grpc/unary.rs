@@ -9,7 +9,7 @@ use crate::gnmi::quoted_keys::QuotedKey;
 use crate::gnmi::set::{BatchStart, SetPlan, SetStep};
 use crate::gnmi::status::status_of;
 use crate::management::error::{ErrorTag, RequestError};
-use crate::management::request::{Request, Transaction};
+use crate::management::request::{Commit, Request, Transaction};
 use crate::runtime::clock;
 use crate::service::write::candidate::PrivateCandidate;
 use crate::service::write::commit::Save;
@@ -20,7 +20,24 @@ use prost::Message;
 use std::sync::Arc;
 use tonic::{Code, Status};
 
+/// The cost of parsing a Set, which decides on the thread for it.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum SetSize {
+    Short,
+    Long,
+}
+
+impl SetSize {
+    fn of(request: &[u8]) -> Self {
+        // With the wildcard `...`, a few bytes can match much of the schema.
+        let is_short =
+            request.len() <= SHORT_MESSAGE_BYTES && memchr::memmem::find(request, b"...").is_none();
+        if is_short { Self::Short } else { Self::Long }
+    }
+}
+
 impl GnmiCall {
+    /// Returns the response to Capabilities.
     pub(super) async fn capabilities(&self) -> Vec<u8> {
         let schema = Arc::clone(self.session.schema());
         self.session.work(move || capabilities(&schema).encode_to_vec()).await
@@ -39,28 +56,37 @@ impl GnmiCall {
         Ok(())
     }
 
+    /// Commits a Set, and returns its response.
     pub(super) async fn set(&self, request: Bytes) -> Result<Vec<u8>, Status> {
-        let (session, schema) = (&self.session, Arc::clone(self.session.schema()));
-        let is_short = request.len() <= SHORT_MESSAGE_BYTES
-            && memchr::memmem::find(&request, b"...").is_none();
-        let plan =
-            Arc::new(self.parse_set(is_short, move || SetPlan::parse(&schema, request)).await?);
+        let schema = Arc::clone(self.session.schema());
+        let size = SetSize::of(&request);
+        let plan = Arc::new(self.parse_set(size, move || SetPlan::parse(&schema, request)).await?);
+
         for target in &plan.long_targets {
-            session.may_send_edit(target).await.map_err(|error| self.status(error))?;
+            self.session.may_send_edit(target).await.map_err(|error| self.status(error))?;
         }
 
-        let mut attempts = session.attempts();
+        let mut attempts = self.session.attempts();
         loop {
             attempts.begin().await.map_err(|error| self.status(error))?;
-            match self.commit(&plan, is_short).await {
+            match self.commit(&plan, size).await {
+                Ok(()) => break,
+                // After a conflict with another commit, the Set is repeated on the new data.
                 Err(status) if status.code() == Code::Aborted => {}
-                Err(status) if status.code() == Code::PermissionDenied && is_short => {
-                    let changed = Box::pin(self.set_own_password(&plan)).await.ok_or(status)?;
-                    break changed.map_err(|error| self.status(error))?;
+                // A user without the right to write may still be allowed to change their password.
+                Err(status)
+                    if status.code() == Code::PermissionDenied && size == SetSize::Short =>
+                {
+                    match Box::pin(self.set_own_password(&plan)).await {
+                        Some(Ok(())) => break,
+                        Some(Err(error)) => return Err(self.status(error)),
+                        None => return Err(status),
+                    }
                 }
-                result => break result?,
+                Err(status) => return Err(status),
             }
         }
+
         Ok(plan.response(clock::event_time()))
     }
 
@@ -68,7 +94,7 @@ impl GnmiCall {
     async fn set_own_password(&self, plan: &SetPlan) -> Option<Result<(), RequestError>> {
         let batch = plan.batch(self.session.schema(), BatchStart::default()).ok()?;
         match batch.steps.as_slice() {
-            [SetStep::Edit(edit)] if batch.next.is_none() && plan.commit == Default::default() => {
+            [SetStep::Edit(edit)] if batch.next.is_none() && plan.commit == Commit::default() => {
                 self.session.edit_own_password(edit).await
             }
             _ => None,
@@ -77,56 +103,65 @@ impl GnmiCall {
 
     async fn parse_set<T: Send + 'static>(
         &self,
-        is_short: bool,
+        size: SetSize,
         parse: impl FnOnce() -> T + Send + 'static,
     ) -> T {
-        if is_short { parse() } else { self.session.parse(parse, self.memory.reservation()).await }
+        match size {
+            SetSize::Short => parse(),
+            SetSize::Long => self.session.parse(parse, self.memory.reservation()).await,
+        }
     }
 
-    async fn commit(&self, plan: &Arc<SetPlan>, is_short: bool) -> Result<(), Status> {
+    /// Makes one attempt to commit a Set.
+    async fn commit(&self, plan: &Arc<SetPlan>, size: SetSize) -> Result<(), Status> {
         let session = &self.session;
-        let cluster = session.check("commit").await.map_err(|it| self.status(for_writer(it)))?;
-        match (&cluster.confirmed, &plan.commit.persist_id) {
-            (Some(_), None) => {
-                session.note_refusal("commit", ErrorTag::InUse);
-                return Err(Status::failed_precondition(
-                    "a confirmed commit is pending: confirm it, cancel it, or wait for its rollback",
-                ));
-            }
-            (None, Some(_)) => {
-                session.note_refusal("commit", ErrorTag::InvalidValue);
-                return Err(Status::failed_precondition(
-                    "no confirmed commit is pending: it may have been rolled back",
-                ));
-            }
-            _ => {}
+        let cluster =
+            session.check("commit").await.map_err(|error| self.status(for_writer(error)))?;
+
+        let is_pending = cluster.confirmed.is_some();
+        let names_pending = plan.commit.persist_id.is_some();
+        if is_pending && !names_pending {
+            session.note_refusal("commit", ErrorTag::InUse);
+            return Err(Status::failed_precondition(
+                "a confirmed commit is pending: confirm it, cancel it, or wait for its rollback",
+            ));
         }
-        let request = Box::pin(self.request_for(plan, is_short)).await?;
+        if names_pending && !is_pending {
+            session.note_refusal("commit", ErrorTag::InvalidValue);
+            return Err(Status::failed_precondition(
+                "no confirmed commit is pending: it may have been rolled back",
+            ));
+        }
+
+        let request = Box::pin(self.request_for(plan, size)).await?;
         let options = RequestOptions {
             memory: Some(self.memory.reservation()),
             ..RequestOptions::new(Save::Yes)
         };
-        session
-            .request(request, options)
-            .await
-            .map_err(|it| status_of(session.schema(), &it.into_errors()))?;
-        Ok(())
+        match session.request(request, options).await {
+            Ok(_) => Ok(()),
+            Err(refusal) => Err(status_of(session.schema(), &refusal.into_errors())),
+        }
     }
 
-    async fn request_for(&self, plan: &Arc<SetPlan>, is_short: bool) -> Result<Request, Status> {
+    /// Makes the changes of a Set in a private candidate, and returns the request that commits it.
+    async fn request_for(&self, plan: &Arc<SetPlan>, size: SetSize) -> Result<Request, Status> {
         if plan.cancels {
             return Ok(Request::CancelCommit { persist_id: plan.commit.persist_id.clone() });
         }
+
         let mut candidate = self.session.candidate(PRIVATE_CANDIDATE_BYTES_MAX);
         let refusal = |error: RequestError| {
             self.session.note_refusal("commit", error.tag);
             self.status(for_writer(error))
         };
+
+        // A long Set is parsed in batches, so that its edits are never all in memory.
         let mut next = Some(BatchStart::default());
         while let Some(start) = next {
             let plan = Arc::clone(plan);
             let schema = Arc::clone(self.session.schema());
-            let batch = self.parse_set(is_short, move || plan.batch(&schema, start)).await?;
+            let batch = self.parse_set(size, move || plan.batch(&schema, start)).await?;
 
             self.check_quotes(batch.quoted_keys).await?;
             self.change(&mut candidate, batch.steps).await.map_err(refusal)?;
@@ -146,19 +181,21 @@ impl GnmiCall {
         for step in steps {
             match step {
                 SetStep::Edit(edit) => candidate.change(vec![edit]).await?,
-                SetStep::Removal(edit) => candidate
-                    .change(vec![edit])
-                    .await
-                    .or_else(|it| if it.tag == ErrorTag::DataMissing { Ok(()) } else { Err(it) })?,
+                SetStep::Removal(edit) => match candidate.change(vec![edit]).await {
+                    // In gNMI, the deletion of a missing path succeeds.
+                    Err(error) if error.tag == ErrorTag::DataMissing => {}
+                    result => result?,
+                },
                 SetStep::RemovalOfMatches(path) => {
-                    let (schema, tree) =
-                        (Arc::clone(self.session.schema()), candidate.read().await?);
-                    candidate
-                        .change(self.session.work(move || path.removals(&schema, &tree)).await)
-                        .await?;
+                    let schema = Arc::clone(self.session.schema());
+                    let tree = candidate.read().await?;
+                    let removals = self.session.work(move || path.removals(&schema, &tree)).await;
+                    candidate.change(removals).await?;
                 }
                 SetStep::Everything(edit) => candidate.replace(edit).await?,
             }
+
+            // Short steps never wait, so many of them would keep other tasks from running.
             tokio::task::consume_budget().await;
         }
         Ok(())

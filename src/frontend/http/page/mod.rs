@@ -1,44 +1,57 @@
-//! The files of the web page. They are served as they are, so a build needs no Node.js. `app.js` is the entry point.
+//! The files of the web page. They are served as they are, so a build needs no Node.js. `app.js` is
+//! the entry point.
 
 const SCRIPT: &str = "text/javascript; charset=utf-8";
 const STYLE: &str = "text/css; charset=utf-8";
 
-/// The URL path, the media type and the content of each file.
-pub(super) const FILES: &[(&str, &str, &str)] = &[
-    ("/", "text/html; charset=utf-8", include_str!("index.html")),
-    ("/page/api.js", SCRIPT, include_str!("api.js")),
-    ("/page/app.js", SCRIPT, include_str!("app.js")),
-    ("/page/base.css", STYLE, include_str!("base.css")),
-    ("/page/cell.js", SCRIPT, include_str!("cell.js")),
-    ("/page/changes-view.js", SCRIPT, include_str!("changes-view.js")),
-    ("/page/cluster-view.js", SCRIPT, include_str!("cluster-view.js")),
-    ("/page/configuration-view.js", SCRIPT, include_str!("configuration-view.js")),
-    ("/page/control.js", SCRIPT, include_str!("control.js")),
-    ("/page/countdown.js", SCRIPT, include_str!("countdown.js")),
-    ("/page/difference.js", SCRIPT, include_str!("difference.js")),
-    ("/page/dom.js", SCRIPT, include_str!("dom.js")),
-    ("/page/draft.js", SCRIPT, include_str!("draft.js")),
-    ("/page/entry-dialogs.js", SCRIPT, include_str!("entry-dialogs.js")),
-    ("/page/form.js", SCRIPT, include_str!("form.js")),
-    ("/page/frame.js", SCRIPT, include_str!("frame.js")),
-    ("/page/history-view.js", SCRIPT, include_str!("history-view.js")),
-    ("/page/icons.js", SCRIPT, include_str!("icons.js")),
-    ("/page/leafref.js", SCRIPT, include_str!("leafref.js")),
-    ("/page/list-page.js", SCRIPT, include_str!("list-page.js")),
-    ("/page/list-table.js", SCRIPT, include_str!("list-table.js")),
-    ("/page/live.js", SCRIPT, include_str!("live.js")),
-    ("/page/login-view.js", SCRIPT, include_str!("login-view.js")),
-    ("/page/logo.svg", "image/svg+xml", include_str!("logo.svg")),
-    ("/page/node-panel.js", SCRIPT, include_str!("node-panel.js")),
-    ("/page/overlays.js", SCRIPT, include_str!("overlays.js")),
-    ("/page/password-dialog.js", SCRIPT, include_str!("password-dialog.js")),
-    ("/page/path.js", SCRIPT, include_str!("path.js")),
-    ("/page/schema.js", SCRIPT, include_str!("schema.js")),
-    ("/page/session.js", SCRIPT, include_str!("session.js")),
-    ("/page/theme.js", SCRIPT, include_str!("theme.js")),
-    ("/page/topology.js", SCRIPT, include_str!("topology.js")),
-    ("/page/tree.js", SCRIPT, include_str!("tree.js")),
-    ("/page/values.js", SCRIPT, include_str!("values.js")),
-    ("/page/views.css", STYLE, include_str!("views.css")),
-    ("/page/widgets.js", SCRIPT, include_str!("widgets.js")),
+/// A file that is compiled into the agent.
+pub(super) struct PageFile {
+    /// The path in its URL.
+    pub(super) path: &'static str,
+    pub(super) media_type: &'static str,
+    pub(super) content: &'static str,
+}
+
+const fn file(path: &'static str, media_type: &'static str, content: &'static str) -> PageFile {
+    PageFile { path, media_type, content }
+}
+
+/// All files of the page.
+pub(super) const FILES: &[PageFile] = &[
+    file("/", "text/html; charset=utf-8", include_str!("index.html")),
+    file("/page/api.js", SCRIPT, include_str!("api.js")),
+    file("/page/app.js", SCRIPT, include_str!("app.js")),
+    file("/page/base.css", STYLE, include_str!("base.css")),
+    file("/page/cell.js", SCRIPT, include_str!("cell.js")),
+    file("/page/changes-view.js", SCRIPT, include_str!("changes-view.js")),
+    file("/page/cluster-view.js", SCRIPT, include_str!("cluster-view.js")),
+    file("/page/configuration-view.js", SCRIPT, include_str!("configuration-view.js")),
+    file("/page/control.js", SCRIPT, include_str!("control.js")),
+    file("/page/countdown.js", SCRIPT, include_str!("countdown.js")),
+    file("/page/difference.js", SCRIPT, include_str!("difference.js")),
+    file("/page/dom.js", SCRIPT, include_str!("dom.js")),
+    file("/page/draft.js", SCRIPT, include_str!("draft.js")),
+    file("/page/entry-dialogs.js", SCRIPT, include_str!("entry-dialogs.js")),
+    file("/page/form.js", SCRIPT, include_str!("form.js")),
+    file("/page/frame.js", SCRIPT, include_str!("frame.js")),
+    file("/page/history-view.js", SCRIPT, include_str!("history-view.js")),
+    file("/page/icons.js", SCRIPT, include_str!("icons.js")),
+    file("/page/leafref.js", SCRIPT, include_str!("leafref.js")),
+    file("/page/list-page.js", SCRIPT, include_str!("list-page.js")),
+    file("/page/list-table.js", SCRIPT, include_str!("list-table.js")),
+    file("/page/live.js", SCRIPT, include_str!("live.js")),
+    file("/page/login-view.js", SCRIPT, include_str!("login-view.js")),
+    file("/page/logo.svg", "image/svg+xml", include_str!("logo.svg")),
+    file("/page/node-panel.js", SCRIPT, include_str!("node-panel.js")),
+    file("/page/overlays.js", SCRIPT, include_str!("overlays.js")),
+    file("/page/password-dialog.js", SCRIPT, include_str!("password-dialog.js")),
+    file("/page/path.js", SCRIPT, include_str!("path.js")),
+    file("/page/schema.js", SCRIPT, include_str!("schema.js")),
+    file("/page/session.js", SCRIPT, include_str!("session.js")),
+    file("/page/theme.js", SCRIPT, include_str!("theme.js")),
+    file("/page/topology.js", SCRIPT, include_str!("topology.js")),
+    file("/page/tree.js", SCRIPT, include_str!("tree.js")),
+    file("/page/values.js", SCRIPT, include_str!("values.js")),
+    file("/page/views.css", STYLE, include_str!("views.css")),
+    file("/page/widgets.js", SCRIPT, include_str!("widgets.js")),
 ];

@@ -10,7 +10,9 @@ use bytes::Bytes;
 use tonic::Status;
 
 impl GnmiCall {
+    /// Answers a Get.
     pub(in super::super) async fn get(&self, request: Bytes) -> Result<(), Status> {
+        // A message begins with its length, so all paths are read before anything is sent.
         let mut fields = Vec::new();
         let mut total_bytes = 0;
         for query in self.parse(request, Query::of_get).await? {

@@ -226,9 +226,7 @@ fn server(models: &NodeModels, settings: &Settings) -> anyhow::Result<Arc<Server
         writable_running: datastores.writable_running(),
     };
     let capabilities = crate::netconf::hello::capabilities(schema, features);
-    let server = Server::new(Arc::clone(schema), features, capabilities, clock::wall());
-    server.streams.get_or_init(|| streams);
-    Ok(server)
+    Ok(Server::new(Arc::clone(schema), features, capabilities, streams, clock::wall()))
 }
 
 /// Opens the local sockets for NETCONF and for the command line. Returns their task, and the path of the

@@ -203,7 +203,7 @@ async fn answers_reads(monitored: &Monitored) -> Result<Arc<ClusterView>, String
 async fn accepts_changes(monitored: &Monitored) -> Result<(), String> {
     answers_reads(monitored).await?;
     let cluster = monitored.sessions.renewed_cluster(PATIENCE).await;
-    let own = alarms(&cluster, &monitored.sessions.server().application_states());
+    let own = alarms(&cluster, &monitored.sessions.applications().shown());
     why_no_changes(&cluster).or_else(|| blocking_alarm(&cluster, &own)).map_or(Ok(()), Err)
 }
 

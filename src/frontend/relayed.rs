@@ -17,10 +17,10 @@ pub(crate) async fn serve_relayed(service: SessionService) {
             () = shutdown.requested() => None,
             arrived = service.next_relayed() => arrived,
         };
-        let Some(ArrivedRequest { session, message, way_back }) = arrived else { return };
+        let Some(ArrivedRequest { session, message, reply_sender }) = arrived else { return };
         while open.try_join_next().is_some() {}
         if open.len() >= RELAYS_MAX {
-            way_back.refuse().await;
+            reply_sender.refuse().await;
             continue;
         }
         open.spawn(boxed(async move {
@@ -29,7 +29,7 @@ pub(crate) async fn serve_relayed(service: SessionService) {
             if let Ok(reply) =
                 timeout(limit, Box::pin(super::relayed_reply(&session, message))).await
             {
-                way_back.reply(reply).await;
+                reply_sender.reply(reply).await;
             }
         }));
     }

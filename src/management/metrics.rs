@@ -151,14 +151,20 @@ impl Display for LabelText<'_> {
 }
 
 /// Adds the metrics that follow from the published state of the agent.
-pub(crate) fn add_state(page: &mut MetricsPage, view: &View, server: &Server, web: &WebRequests) {
+pub(crate) fn add_state(
+    page: &mut MetricsPage,
+    view: &View,
+    server: &Server,
+    web: &WebRequests,
+    alarms: &[DatedAlarm],
+) {
     let cluster = &*view.cluster;
     add_identity(page, cluster);
     add_standing(page, cluster);
     add_members(page, cluster);
     add_sessions(page, view);
     add_requests(page, server, web);
-    add_alarms(page, &server.alarms(cluster, &server.application_states()));
+    add_alarms(page, alarms);
 }
 
 fn add_identity(page: &mut MetricsPage, cluster: &ClusterState) {

@@ -6,7 +6,7 @@ use super::filter::Filter;
 use super::filter::demand::Demand;
 use super::operational::device::{DeviceReport, WantedConfiguration, joined, overlaid};
 use super::operational::mounts;
-use super::operational::{cluster, monitoring, nacm, streams};
+use super::operational::{SuppliedState, cluster, monitoring, nacm, restconf, streams};
 use super::request::Datastore;
 use super::server::Server;
 use super::view::View;
@@ -189,16 +189,11 @@ impl Reading {
     }
 
     /// Computes the answer. Any thread may call this. If the steps are too few, the caller can try
-    /// again with more.
+    /// again with more. `own_state` builds the agent's own state, if the read needs it.
     ///
     /// # Errors
     /// The filter takes more steps than `steps` grants.
-    pub(crate) fn answer(&self, steps: &Steps<'_>) -> Result<ReadResult, Stopped> {
-        self.answer_with(|| operational(&self.server, &self.view, self.read.filter()), steps)
-    }
-
-    /// Does the same with other data in the place of the agent's own state.
-    pub(crate) fn answer_with(
+    pub(crate) fn answer(
         &self,
         own_state: impl Fn() -> Tree,
         steps: &Steps<'_>,
@@ -374,7 +369,12 @@ fn with_state(running: &Tree, state: &Tree) -> Tree {
 
 /// Returns the operational state. State that the filter cannot select is left out, because it can take
 /// a while to build.
-pub(crate) fn operational(server: &Server, view: &View, filter: Option<&Filter>) -> Tree {
+pub(crate) fn operational(
+    server: &Server,
+    view: &View,
+    supplied: &SuppliedState,
+    filter: Option<&Filter>,
+) -> Tree {
     let wanted = |node| filter.is_none_or(|filter| filter.can_select(node));
     let mut tree = Tree::empty(view.running.seed);
     for (node, child) in server.fixed_state.iter().filter(|(node, _)| wanted(*node)) {
@@ -386,17 +386,19 @@ pub(crate) fn operational(server: &Server, view: &View, filter: Option<&Filter>)
     if view.has_access_control && nacm_node(&server.schema).is_some_and(wanted) {
         nacm::add_current(server, &mut tree.root);
     }
-    super::operational::restconf::add_current(
-        server,
-        view.web_origin.as_deref(),
-        wanted,
-        &mut tree.root,
-    );
-    streams::add_current(server, wanted, &mut tree.root);
-    if let Some(add_current) = server.subscriptions.get() {
-        add_current(server, &wanted, &mut tree.root);
+    if let Some(origin) = &view.web_origin {
+        restconf::add_module_urls(&server.schema, origin, &mut tree.root);
     }
-    cluster::add_current(server, &view.cluster, wanted, &mut tree.root);
+    if restconf::node(server).is_some_and(wanted) {
+        let origin = view.web_origin.as_deref();
+        restconf::add_current(server, origin, supplied.replay_log, &mut tree.root);
+    }
+    if let Some(log) = supplied.replay_log
+        && streams::node(&server.schema).is_some_and(wanted)
+    {
+        streams::add_current(server, log, &mut tree.root);
+    }
+    cluster::add_current(server, &view.cluster, supplied, wanted, &mut tree.root);
     tree
 }
 

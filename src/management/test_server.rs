@@ -1,9 +1,13 @@
 //! A server and a view for tests of requests.
 
+use super::operational::SuppliedState;
+use super::read::{ReadResult, Reading, operational};
 use super::request::Datastore;
 use super::server::{Features, Server};
+use super::streams::Streams;
 use super::view::{Blocker, Counters, LockState, SessionState, Transport, View};
 use crate::base::ids::SessionId;
+use crate::base::steps::{Steps, Stopped};
 use crate::base::time::WallTime;
 use crate::netconf::hello::capabilities;
 use crate::yang::libyang::{CompileOptions, compile};
@@ -82,7 +86,13 @@ pub(crate) fn schema() -> Arc<Schema> {
 
 pub(crate) fn server(features: Features) -> Arc<Server> {
     let capabilities = capabilities(&schema(), features);
-    Server::new(schema(), features, capabilities, WallTime(1_795_269_599_000))
+    Server::new(schema(), features, capabilities, Streams::default(), WallTime(1_795_269_599_000))
+}
+
+/// Answers a read on a node without applications, alarms and event log.
+pub(crate) fn answer_read(reading: &Reading, steps: &Steps<'_>) -> Result<ReadResult, Stopped> {
+    let Reading { read, server, view, .. } = reading;
+    reading.answer(|| operational(server, view, &SuppliedState::default(), read.filter()), steps)
 }
 
 /// Returns a view with an SSH session that has locked running.

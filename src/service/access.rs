@@ -37,7 +37,7 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-/// The time between two looks for unused trees, and for denials that were not logged.
+/// The time between two checks for unused trees, and for denials that were not logged.
 const CLEAN_UP_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The data that all sessions share. The locks are held only for a moment.
@@ -48,8 +48,8 @@ pub(super) struct SharedAccess {
     denials: Mutex<BTreeMap<SmolStr, RareLine>>,
 }
 
-/// The proof that the user may use an operation. Only the checks in this file create it, and nothing
-/// reaches the agent, the device or a datastore without it.
+/// The proof that the user may use an operation. Only the checks in this file create it, and
+/// nothing reaches the agent, the device or a datastore without it.
 #[derive(Clone)]
 pub(super) struct Authorized {
     rights: Option<Arc<Rights>>,
@@ -63,6 +63,11 @@ impl Authorized {
     pub(super) fn rights(&self) -> Option<&Arc<Rights>> {
         self.rights.as_ref()
     }
+
+    /// Returns whether the rules let the user change nothing.
+    pub(super) fn is_read_only(&self) -> bool {
+        self.rights().is_some_and(|rights| rights.are_read_only())
+    }
 }
 
 impl ClientSession {
@@ -74,35 +79,36 @@ impl ClientSession {
         operation: &'static str,
     ) -> Result<Authorized, RequestError> {
         let access = Authorized { rights: self.rights(view).await, module, operation };
-        self.check_login(operation).await.map_err(|error| self.noted(&access, error))?;
+        self.check_login(Some(operation)).await.map_err(|error| self.noted(&access, error))?;
         self.also_permits(access, module, operation)
     }
 
+    /// Checks another operation that the authorized one implies.
     pub(super) fn also_permits(
         &self,
         access: Authorized,
         module: &str,
         operation: &str,
     ) -> Result<Authorized, RequestError> {
-        match access
-            .rights()
-            .map(|rights| check_operation(self.schema(), rights, module, operation))
+        if let Some(rights) = access.rights()
+            && let Err(error) = check_operation(self.schema(), rights, module, operation)
         {
-            Some(Err(error)) => Err(self.noted(&access, error)),
-            _ => Ok(access),
+            return Err(self.noted(&access, error));
         }
+        Ok(access)
     }
 
-    /// Checks that an application has the open question `id`, and returns running before and after its
-    /// change. An application that votes may read all of it.
+    /// Checks that an application has the open question `id`, and returns running before and after
+    /// its change. An application that votes may read all of it.
     pub(super) fn authorize_question(
         link: &ApplicationLink,
         id: u64,
     ) -> Result<(Authorized, [Tree; 2]), RequestError> {
-        let open = link.questions().borrow().iter().find(|it| it.id == id).cloned();
-        let (_, sides) = open
-            .and_then(|open| open.vote)
-            .ok_or_else(|| invalid_value("this question is not open"))?;
+        let question = link.questions().borrow().iter().find(|question| question.id == id).cloned();
+        let Some((_, sides)) = question.and_then(|question| question.vote) else {
+            return Err(invalid_value("this question is not open"));
+        };
+
         Ok((Authorized { rights: None, module: BASE_MODULE, operation: "get" }, sides))
     }
 
@@ -111,50 +117,52 @@ impl ClientSession {
         &self,
         request: &Request,
     ) -> Result<Authorized, RequestError> {
-        let is_for_candidate = matches!(
-            request,
-            Request::EditConfig { target: Datastore::Candidate, .. }
-                | Request::CopyConfig { target: Datastore::Candidate, .. }
-        );
-        let is_edit_data = matches!(request, Request::EditData { .. });
-        // No leader checks an edit of the candidate, and somebody else may commit it. Nor does the leader
-        // learn that an edit was `<edit-data>`, or of files, startup and the right to lock. So the rules must be current.
-        let is_only_here = self.needs_transfer(request, None)
-            || matches!(request, Request::Partial(PartialStep::Lock(_)))
-            || request.persist_id().is_some();
-        let view = if (is_for_candidate || is_edit_data || is_only_here) && !self.is_recovery() {
+        let view = if self.needs_current_rules(request) && !self.is_recovery() {
             self.service.leased().await?
         } else {
             self.service.agent.view()
         };
+
         let module = match request {
             Request::EditData { .. } => NMDA_MODULE,
             Request::Partial(_) => PARTIAL_LOCK_MODULE,
             _ => BASE_MODULE,
         };
         let access = self.authorize(&view, module, request.name()).await?;
+
         // A reader must not decide about the change of somebody else, even if it knows the id.
-        if request.persist_id().is_some()
-            && access.rights().is_some_and(|it| it.are_read_only())
-            && view.cluster.confirmed.as_ref().is_none_or(|it| it.owner.user != *self.user)
-        {
-            return Err(self.noted(&access, WriteDenied { path: InstancePath::default() }.into()));
+        if request.persist_id().is_some() && access.is_read_only() {
+            let pending = view.cluster.confirmed.as_ref();
+            if pending.is_none_or(|pending| pending.owner.user != *self.user) {
+                let denial = WriteDenied { path: InstancePath::default() };
+                return Err(self.noted(&access, denial.into()));
+            }
         }
-        let discards = is_for_candidate
-            && matches!(request, Request::CopyConfig { source: ConfigSource::Datastore(_), .. });
-        let implied =
-            discards.then_some("discard-changes").or(is_edit_data.then_some("edit-config"));
-        // Rules that deny all locks were written before there were partial ones.
-        implied
-            .or((request.name() == "partial-lock").then_some("lock"))
-            .into_iter()
-            .try_fold(access, |access, name| self.also_permits(access, BASE_MODULE, name))
+
+        match implied_operation(request) {
+            Some(operation) => self.also_permits(access, BASE_MODULE, operation),
+            None => Ok(access),
+        }
+    }
+
+    /// Returns whether only this member checks a request, so that its rules must not be old.
+    fn needs_current_rules(&self, request: &Request) -> bool {
+        match request {
+            // No leader checks an edit of the candidate, and somebody else may commit it.
+            Request::EditConfig { target: Datastore::Candidate, .. }
+            | Request::CopyConfig { target: Datastore::Candidate, .. } => true,
+            // The leader does not learn that an edit was `<edit-data>`, or of the right to lock.
+            Request::EditData { .. } | Request::Partial(PartialStep::Lock(_)) => true,
+            // Nor does it learn of files and startup.
+            _ => self.needs_transfer(request, None) || request.persist_id().is_some(),
+        }
     }
 
     /// Checks that the user may change anything at `target`, before a long edit takes memory.
     pub(crate) async fn may_send_edit(&self, target: &InstancePath) -> Result<(), RequestError> {
         let view = self.service.leased().await.map_err(for_writer)?;
         let access = self.authorize(&view, BASE_MODULE, "edit-config").await?;
+
         if access.rights().is_some_and(|rights| rights.are_read_only_at(target)) {
             return Err(self.noted(&access, WriteDenied { path: target.clone() }.into()));
         }
@@ -181,22 +189,23 @@ impl ClientSession {
         let is_rpc = call.instance.0.is_empty();
         let operation = if is_rpc { "rpc" } else { "action" };
         let access = Authorized { rights: self.rights(view).await, module: "", operation };
-        self.check_login("").await.map_err(|error| self.noted(&access, error))?;
-        let permits = |rights: &Rights| {
-            if is_rpc {
-                rights.may_execute(call.operation)
-            } else {
-                rights.may_invoke(&call.instance, call.operation)
-            }
+        self.check_login(None).await.map_err(|error| self.noted(&access, error))?;
+
+        let is_permitted = match access.rights() {
+            None => true,
+            Some(rights) if is_rpc => rights.may_execute(call.operation),
+            Some(rights) => rights.may_invoke(&call.instance, call.operation),
         };
-        if access.rights.as_deref().is_none_or(permits) {
+        if is_permitted {
             return Ok(access);
         }
+
         let message = "the access rules do not permit this user to use this operation";
         Err(self.noted(&access, operation_denied(None, message).at(call.path())))
     }
 
-    /// Returns the rights under the rules that this node has now, or `None` if everything is permitted.
+    /// Returns the rights under the rules that this node has now, or `None` if everything is
+    /// permitted.
     pub(super) async fn current_rights(&self) -> Option<Arc<Rights>> {
         self.rights(&self.service.agent.view()).await
     }
@@ -206,6 +215,7 @@ impl ClientSession {
         Authorized { rights: self.rights(view).await, module: BASE_MODULE, operation: "get" }
     }
 
+    /// Returns whether this is a recovery session, to which no access rules apply.
     pub(super) fn is_recovery(&self) -> bool {
         self.client.identity.recovery
     }
@@ -215,19 +225,26 @@ impl ClientSession {
             return None;
         }
         let nacm = Nacm::of(&self.service.server.schema, &view.running)?;
+
         let known = lock(&self.known_rights).upgrade();
-        if let Some(known) = known.filter(|known| known.follow_from(nacm)) {
-            return Some(known).filter(|rights| !rights.are_unlimited());
-        }
-        let (running, identity) = (view.running.clone(), self.client.identity.clone());
-        let rights = self
-            .compute(move |sessions, steps| sessions.rights_of(&identity, &running, steps))
-            .await?;
-        *lock(&self.known_rights) = Arc::downgrade(&rights);
-        Some(rights).filter(|rights| !rights.are_unlimited())
+        let rights = match known.filter(|known| known.follow_from(nacm)) {
+            Some(known) => known,
+            None => {
+                let running = view.running.clone();
+                let identity = self.client.identity.clone();
+                let rights = self
+                    .compute(move |service, steps| service.rights_of(&identity, &running, steps))
+                    .await?;
+                *lock(&self.known_rights) = Arc::downgrade(&rights);
+                rights
+            }
+        };
+
+        if rights.are_unlimited() { None } else { Some(rights) }
     }
 
-    /// Returns the part of `source` that the user may read. It is computed from the last one for `datastore`.
+    /// Returns the part of `source` that the user may read. It is computed from the last one for
+    /// `datastore`.
     pub(super) async fn readable(
         &self,
         access: &Authorized,
@@ -235,9 +252,10 @@ impl ClientSession {
         source: Tree,
     ) -> Result<Tree, RequestError> {
         let Some(rights) = access.rights.clone() else { return Ok(source) };
-        let tree = self
-            .compute(move |sessions, steps| sessions.readable(&rights, datastore, &source, steps));
-        tree.await.ok_or_else(too_large)
+
+        self.compute(move |service, steps| service.readable(&rights, datastore, &source, steps))
+            .await
+            .ok_or_else(too_large)
     }
 
     /// Runs a task on the thread of the session if it is short, and on another thread otherwise.
@@ -248,8 +266,9 @@ impl ClientSession {
         if let Ok(result) = task(&self.service, &Steps::only(SHORT_FILTER_STEPS)) {
             return result;
         }
-        let sessions = self.service.clone();
-        let task = move || task(&sessions, &Steps::only(u64::MAX));
+
+        let service = self.service.clone();
+        let task = move || task(&service, &Steps::only(u64::MAX));
         let result = self.service.computations.prepare_access(&self.user, task).await;
         result.unwrap_or_else(|Stopped| unreachable!("no task takes that many steps"))
     }
@@ -265,15 +284,14 @@ impl ClientSession {
         );
     }
 
-    /// Lets each denial of an operation name the current one. The leader cannot do that, because another
-    /// version of the program has other numbers for the schema nodes of operations.
+    /// Lets each denial of an operation name the current one. The leader cannot do that, because
+    /// another version of the program has other numbers for the schema nodes of operations.
     pub(super) fn name_operation(&self, access: &Authorized, errors: &mut [RequestError]) {
-        let is_denial = |error: &&mut RequestError| {
-            (error.error_type, error.tag) == (ErrorType::Protocol, ErrorTag::AccessDenied)
-        };
-        for error in errors.iter_mut().filter(is_denial) {
-            let rpc = operation_node(&self.service.server.schema, access.module, access.operation);
-            *error = operation_denied(rpc, &error.message);
+        for error in errors {
+            if error.error_type == ErrorType::Protocol && error.tag == ErrorTag::AccessDenied {
+                let rpc = operation_node(self.schema(), access.module, access.operation);
+                *error = operation_denied(rpc, &error.message);
+            }
         }
     }
 
@@ -285,18 +303,23 @@ impl ClientSession {
 
     /// Counts and logs a failed request if access was denied. The line never contains values.
     pub(super) fn note(&self, access: &Authorized, errors: &[RequestError]) {
-        let Some(error) = errors.iter().find(|it| it.tag == ErrorTag::AccessDenied) else { return };
-        let server = &self.service.server;
-        let is_write = error.error_type == ErrorType::Application;
-        let statistics = &server.statistics;
-        count(if is_write {
-            &statistics.denied_data_writes
-        } else {
-            &statistics.denied_operations
-        });
+        let Some(error) = errors.iter().find(|error| error.tag == ErrorTag::AccessDenied) else {
+            return;
+        };
 
-        let has_node = is_write || access.module.is_empty();
-        let step = error.path.as_ref().and_then(|path| path.0.last()).filter(|_| has_node);
+        let statistics = &self.service.server.statistics;
+        let is_write = error.error_type == ErrorType::Application;
+        if is_write {
+            count(&statistics.denied_data_writes);
+        } else {
+            count(&statistics.denied_operations);
+        }
+
+        // An operation of the device is logged as `rpc` or `action`, so the node must name it.
+        let step = match &error.path {
+            Some(path) if is_write || access.module.is_empty() => path.0.last(),
+            _ => None,
+        };
         self.note_denial(access.operation, step.map(|step| step.node));
     }
 
@@ -310,7 +333,10 @@ impl ClientSession {
             .entry(user.clone())
             .or_insert_with(lines)
             .admit(clock::now());
-        let Some(suppressed) = admitted else { return LOST_BY_LIMIT.add(1) };
+        let Some(suppressed) = admitted else {
+            LOST_BY_LIMIT.add(1);
+            return;
+        };
         log_suppressed(user, suppressed);
 
         tracing::info!(
@@ -326,22 +352,43 @@ impl ClientSession {
     }
 }
 
+/// Returns the base operation that has the same effect as a request. The user needs the right to
+/// both.
+fn implied_operation(request: &Request) -> Option<&'static str> {
+    match request {
+        Request::CopyConfig {
+            source: ConfigSource::Datastore(_),
+            target: Datastore::Candidate,
+        } => Some("discard-changes"),
+        Request::EditData { .. } => Some("edit-config"),
+        // Rules that deny all locks were written before there were partial ones.
+        _ if request.name() == "partial-lock" => Some("lock"),
+        _ => None,
+    }
+}
+
 fn log_suppressed(user: &str, count: u64) {
     if count > 0 {
-        tracing::info!(target: AUDIT, user, count, "more requests of this user were denied, and not logged");
+        tracing::info!(
+            target: AUDIT,
+            user,
+            count,
+            "more requests of this user were denied, and not logged"
+        );
     }
 }
 
 fn too_large() -> RequestError {
     let message = format!(
-        "the access rules hide parts of so many list entries that the data of this user would need \
-         more than {} MiB of memory: an administrator must hide or permit whole lists",
+        "the access rules hide parts of so many list entries that the data of this user would \
+         need more than {} MiB of memory: an administrator must hide or permit whole lists",
         READABLE_BYTES_MAX >> 20
     );
     RequestError::new(ErrorType::Application, ErrorTag::ResourceDenied, message)
 }
 
 impl SessionService {
+    /// Returns the rights of a user. Users of the same class share them.
     fn rights_of(
         &self,
         identity: &Identity,
@@ -353,6 +400,7 @@ impl SessionService {
         if let Some(known) = lock(&self.access.classes).rights(&class, nacm) {
             return Ok(Some(known));
         }
+
         let rights = Arc::new(Rights::new(&self.server.schema, nacm, identity, steps)?);
         let removed =
             lock(&self.access.classes).keep_rights(clock::now(), class, Arc::clone(&rights));
@@ -374,6 +422,7 @@ impl SessionService {
         else {
             return Ok(None);
         };
+
         let tree = readable.tree.clone();
         let removed =
             lock(&self.access.classes).keep_readable(clock::now(), rights, datastore, readable);
@@ -381,6 +430,7 @@ impl SessionService {
         Ok(Some(tree))
     }
 
+    /// Frees large values on another thread.
     fn free<T: Send + 'static>(&self, large: Vec<T>) {
         if !large.is_empty() {
             drop(self.computations.with_deferred_drop(large));
@@ -395,12 +445,18 @@ impl SessionService {
             self.end_periods_of_denials(clock::now());
             self.device.remove_expired();
         }
+
+        // The counts of the open periods would otherwise be lost.
         self.end_periods_of_denials(Timestamp(u64::MAX));
     }
 
     fn end_periods_of_denials(&self, now: Timestamp) {
-        lock(&self.access.denials).retain(|user, lines| {
-            lines.suppressed_if_over(now).inspect(|count| log_suppressed(user, *count)).is_none()
+        lock(&self.access.denials).retain(|user, lines| match lines.suppressed_if_over(now) {
+            Some(count) => {
+                log_suppressed(user, count);
+                false
+            }
+            None => true,
         });
     }
 }

@@ -1,79 +1,133 @@
-//! Watches the alarms of this node, and reports their changes in the log, as notifications and to the other
-//! members.
+//! Watches the alarms of this node, and reports their changes in the log, as notifications and to
+//! the other members.
 
 use super::SessionService;
 use crate::agent::event::SessionEvent;
 use crate::agent::sharing::ShareRequest;
 use crate::base::limits::{ALARM_LOOK_MS, REPORT_LOOK_MS};
+use crate::base::report::ReportedAlarm;
 use crate::base::time::Now;
-use crate::management::alarms::tracker::{AlarmChange, AlarmTracker};
-use crate::management::alarms::{AlarmSeverity, NodeAlarm};
+use crate::management::alarms::tracker::{AlarmChange, AlarmTracker, DatedAlarm};
+use crate::management::alarms::transports::{TransportSource, TransportState};
+use crate::management::alarms::{AlarmSeverity, NodeAlarm, alarms, rank};
+use crate::management::view::{ApplicationState, ClusterState};
 use crate::notification::event::StreamEvent;
+use crate::runtime::audit::syslog_alarms;
 use crate::runtime::shutdown::Shutdown;
 use crate::runtime::{clock, lock};
-use std::sync::{Arc, Mutex};
+use std::collections::BTreeMap;
+use std::sync::Mutex;
 use std::time::Duration;
 
-/// Returns the task that looks at the alarms until the shutdown signal.
-pub(crate) fn report_alarms(
+/// The state that alarms need, besides that of the cluster and of the applications.
+#[derive(Default)]
+pub(super) struct AlarmState {
+    transports: Mutex<BTreeMap<TransportSource, TransportState>>,
+    tracker: Mutex<AlarmTracker>,
+}
+
+impl AlarmState {
+    /// Replaces the state of the certificates and endpoints of one source.
+    pub(super) fn set_transport(&self, source: TransportSource, state: TransportState) {
+        lock(&self.transports).insert(source, state);
+    }
+
+    /// Returns the present alarms, each with the time at which its cause began.
+    pub(super) fn dated(
+        &self,
+        cluster: &ClusterState,
+        applications: &[ApplicationState],
+    ) -> Vec<DatedAlarm> {
+        let present = self.present(cluster, applications);
+        present.into_iter().map(|alarm| lock(&self.tracker).date(now(), alarm)).collect()
+    }
+
+    /// Returns the alarms whose causes exist, also those that are not raised yet.
+    fn present(&self, cluster: &ClusterState, applications: &[ApplicationState]) -> Vec<NodeAlarm> {
+        let mut all = alarms(cluster, applications);
+        for (source, state) in lock(&self.transports).iter() {
+            all.extend(state.alarms(*source, clock::wall()));
+        }
+        all.extend(syslog_alarms());
+
+        all.sort_by_key(|alarm| rank(alarm.id));
+        all
+    }
+}
+
+/// Returns the task that checks the alarms until the shutdown signal.
+pub(super) fn report_alarms(
     sessions: SessionService,
     mut shutdown: Shutdown,
 ) -> impl Future<Output = ()> {
-    let tracker = Arc::new(Mutex::new(AlarmTracker::default()));
-    let shared = Arc::clone(&tracker);
-    sessions.server().date_alarm.get_or_init(|| Box::new(move |it| lock(&shared).date(now(), it)));
+    // This is outside the task, so that it precedes the events of all sessions.
     sessions.events.tell(StreamEvent::alarms_reset());
+
     async move {
         tokio::select! {
             biased;
             () = shutdown.requested() => {}
-            () = tell_operators(&sessions, &tracker) => {}
-            () = tell_members(&sessions, &tracker) => {}
+            () = tell_operators(&sessions) => {}
+            () = tell_members(&sessions) => {}
         }
     }
 }
 
-async fn tell_operators(sessions: &SessionService, tracker: &Mutex<AlarmTracker>) {
+/// Logs each change of the alarms, and sends its notification.
+async fn tell_operators(sessions: &SessionService) {
     loop {
-        await_next_look(sessions).await;
+        await_next_check(sessions).await;
+
         let cluster = sessions.cluster();
-        let found = sessions.server().undated_alarms(&cluster);
-        let changes = lock(tracker).observe(now(), cluster.phase, found);
+        let present = sessions.alarms.present(&cluster, &sessions.applications.shown());
+        let changes = lock(&sessions.alarms.tracker).observe(now(), cluster.phase, present);
+
         for (change, dated) in changes {
             log(change, &dated.alarm);
-            sessions
-                .events
-                .tell(StreamEvent::alarm(dated.notification(change, &cluster.node_name)));
+            let notification = dated.notification(change, &cluster.node_name);
+            sessions.events.tell(StreamEvent::alarm(notification));
         }
     }
 }
 
 /// Passes each change of the alarms to the agent, which tells the other members (PROTOCOL E1).
-async fn tell_members(sessions: &SessionService, tracker: &Mutex<AlarmTracker>) {
-    let mut told = None;
+async fn tell_members(sessions: &SessionService) {
+    let mut last_report = None;
     loop {
         // The view must not be kept during a wait, because it holds earlier revisions.
-        let report = Some(sessions.cluster()).filter(|it| it.members.len() > 1).map(|cluster| {
-            let found = sessions.server().undated_alarms(&cluster);
-            lock(tracker).report(now(), found)
-        });
+        let report = report_for_members(sessions);
         let pause_ms = if report.is_some() { REPORT_LOOK_MS } else { ALARM_LOOK_MS };
-        if let Some(report) = report.filter(|it| Some(it) != told.as_ref()) {
+
+        if let Some(report) = report
+            && last_report.as_ref() != Some(&report)
+        {
+            let event = SessionEvent::Share(ShareRequest::Report(report.clone()));
             // An agent that refuses it takes no part in the cluster any more.
-            drop(
-                sessions.agent.ask(SessionEvent::Share(ShareRequest::Report(report.clone()))).await,
-            );
-            told = Some(report);
+            drop(sessions.agent.ask(event).await);
+            last_report = Some(report);
         }
+
         tokio::time::sleep(Duration::from_millis(pause_ms)).await;
     }
 }
 
-async fn await_next_look(sessions: &SessionService) {
+/// Returns the alarms for the other members, or `None` if there are no other members.
+fn report_for_members(sessions: &SessionService) -> Option<Vec<ReportedAlarm>> {
+    let cluster = sessions.cluster();
+    if cluster.members.len() <= 1 {
+        return None;
+    }
+
+    let present = sessions.alarms.present(&cluster, &sessions.applications.shown());
+    Some(lock(&sessions.alarms.tracker).report(now(), present))
+}
+
+async fn await_next_check(sessions: &SessionService) {
     tokio::time::sleep(Duration::from_millis(ALARM_LOOK_MS)).await;
+
     let agent = &sessions.agent;
-    // A member becomes silent and a disk becomes full without any event, so the view must be renewed.
-    // Requests to an agent that hangs would only fill its queue.
+    // A member becomes silent and a disk becomes full without any event, so the view must be
+    // renewed. Requests to an agent that hangs would only fill its queue.
     if agent.busy_ms().is_some_and(|busy_ms| busy_ms < ALARM_LOOK_MS) {
         agent.renew_view(Duration::from_millis(ALARM_LOOK_MS)).await;
     }
@@ -92,6 +146,7 @@ fn log(change: AlarmChange, alarm: &NodeAlarm) {
         AlarmChange::Severity => "alarm changed its severity",
         AlarmChange::Cleared => return tracing::info!(id, resource, "alarm cleared"),
     };
+
     match alarm.severity {
         AlarmSeverity::Critical => {
             tracing::error!(id, resource, severity, cause, remedy, "{message}");

@@ -16,6 +16,7 @@ use crate::management::request::{
 };
 use crate::runtime::audit::is_traced;
 use crate::service::write::requests::{Accepted, NotAccepted};
+use crate::service::write::transfers::names_file;
 use std::borrow::Cow;
 use std::sync::atomic::Ordering;
 
@@ -35,8 +36,15 @@ pub(crate) struct RequestRecord<'a> {
     confirms: bool,
     /// The value of `failure_mark` before this request.
     mark: u32,
-    /// The request and the reply, if the user is traced.
-    trace: Option<Box<(String, String)>>,
+    /// `None` unless the user is traced.
+    trace: Option<Box<TracedContent>>,
+}
+
+/// The content of a request and of its reply, as a trace shows them.
+#[derive(Default)]
+struct TracedContent {
+    request: String,
+    reply: String,
 }
 
 /// The cases in which a request gets an audit line of its own.
@@ -67,19 +75,23 @@ impl ClientSession {
 
     /// Begins the record of a read.
     pub(crate) fn record_read(&self, read: &Read) -> RequestRecord<'_> {
-        let mut record = self.record(read.name().1).with_request(|text| text.selection(read));
-        record.object = match read.is_operational() {
-            true => Some("operational".into()),
-            false => read.datastore().map(datastore_name),
+        let (_, operation) = read.name();
+        let mut record = self.record(operation).with_request(|text| text.selection(read));
+        record.object = if read.is_operational() {
+            Some("operational".into())
+        } else {
+            read.datastore().map(datastore_name)
         };
         record
     }
 
     /// Begins the record of an operation of NETCONF. The request stays as it is.
     pub(super) fn record_request(&self, request: &mut Request) -> RequestRecord<'_> {
-        let mut record = self
-            .record(request.name())
-            .with_request(|text| request.edit_mut().map_or(Some(()), |edit| text.edit(edit)));
+        let mut record =
+            self.record(request.name()).with_request(|text| match request.edit_mut() {
+                Some(edit) => text.edit(edit),
+                None => Some(()),
+            });
         let request = &*request;
 
         record.object = match request {
@@ -96,16 +108,21 @@ impl ClientSession {
             _ => None,
         };
         record.confirm_timeout_s = confirm_timeout_s(request);
-        record.auditing = match (request, request.source()) {
-            (Request::Url(_), _) | (_, Some(ConfigSource::Url(_))) => Auditing::Always,
-            _ if record.confirm_timeout_s.is_some() => Auditing::Always,
-            _ if request.changes_running() => self.unless_committed(),
-            _ if matches!(request.name(), "validate" | "close-session") => Auditing::Never,
-            _ => Auditing::Always,
+
+        record.auditing = if names_file(request) || record.confirm_timeout_s.is_some() {
+            // The line of a commit has neither the file nor the timeout.
+            Auditing::Always
+        } else if request.changes_running() {
+            self.unless_committed()
+        } else if matches!(request.name(), "validate" | "close-session") {
+            Auditing::Never
+        } else {
+            Auditing::Always
         };
         record
     }
 
+    /// Begins the record of an operation of the cluster.
     pub(super) fn record_cluster(&self, request: &ClusterRequest) -> RequestRecord<'_> {
         let mut record = self.record(request.name());
         record.object = cluster_object(request).map(Cow::Owned);
@@ -117,8 +134,10 @@ impl ClientSession {
         record
     }
 
+    /// Begins the record of an rpc or action.
     pub(super) fn record_call(&self, call: &Call) -> RequestRecord<'_> {
-        self.record(if call.instance.0.is_empty() { "rpc" } else { "action" })
+        let operation = if call.instance.0.is_empty() { "rpc" } else { "action" };
+        self.record(operation)
             .with_request(|text| text.data(call.input.as_ref().ok()?))
             .on(masked_path(self.schema(), &call.path()))
             .audited()
@@ -170,13 +189,21 @@ impl ClientSession {
         }
     }
 
+    /// Logs the end of a session that began with a login, or that was ended by force.
     pub(super) fn note_logout(&self, cause: EndCause) {
-        let (result, killed_by) = match cause {
-            EndCause::Killed(by) => (cause.reason(), by),
-            EndCause::Revoked => ("revoked", None),
-            _ if !self.ends_with_logout.load(Ordering::Relaxed) => return,
-            EndCause::Shutdown => ("shutdown", None),
-            _ => (cause.reason(), None),
+        let is_forced = matches!(cause, EndCause::Killed(_) | EndCause::Revoked);
+        if !is_forced && !self.ends_with_logout.load(Ordering::Relaxed) {
+            return;
+        }
+
+        let result = match cause {
+            EndCause::Revoked => "revoked",
+            EndCause::Shutdown => "shutdown",
+            _ => cause.reason(),
+        };
+        let killed_by = match cause {
+            EndCause::Killed(by) => by,
+            _ => None,
         };
 
         tracing::info!(
@@ -191,10 +218,12 @@ impl ClientSession {
         );
     }
 
+    /// Returns the address of the client for a log line.
     pub(super) fn source_name(&self) -> &str {
         self.client.source_host.as_deref().unwrap_or("local")
     }
 
+    /// Returns the transport of the client for a log line.
     pub(super) fn transport_name(&self) -> &'static str {
         if self.is_relayed { "relay" } else { self.client.transport.name() }
     }
@@ -218,8 +247,8 @@ impl RequestRecord<'_> {
         mut self,
         write: impl FnOnce(&mut TraceText<'_>) -> Option<()>,
     ) -> Self {
-        if let Some((request, _)) = self.trace.as_deref_mut() {
-            *request = TraceText::of(self.session.schema(), write);
+        if let Some(trace) = self.trace.as_deref_mut() {
+            trace.request = TraceText::of(self.session.schema(), write);
         }
         self
     }
@@ -254,6 +283,8 @@ impl RequestRecord<'_> {
             Err(NotAccepted::Unanswered) => return,
         };
         self.confirms = accepted.confirms && self.confirm_timeout_s.is_none();
+
+        // The agent has written the line of a new revision.
         if let Auditing::UnlessCommitted(before) = self.auditing
             && accepted.revision.is_some_and(|revision| revision.0 > before)
             && !accepted.confirms
@@ -262,24 +293,29 @@ impl RequestRecord<'_> {
         }
 
         let record = self.with_reply(|text| {
-            accepted.output.iter().flatten().try_for_each(|(name, value)| match *name {
-                "token" => text.plain(&[" token=", MASK]),
-                name => text.plain(&[" ", name, "='", value, "'"]),
-            })
+            for (name, value) in accepted.output.iter().flatten() {
+                match *name {
+                    // A join token gives access to all data.
+                    "token" => text.plain(&[" token=", MASK])?,
+                    name => text.plain(&[" ", name, "='", value, "'"])?,
+                }
+            }
+            Some(())
         });
         record.end(if accepted.is_provisional { "provisional" } else { "ok" });
     }
 
     fn fail(mut self, errors: &[RequestError]) {
         let Some(first) = errors.first() else { return self.end("failed") };
+
         // A denial by the rules has its line already. One by an application has none.
         if first.tag == ErrorTag::AccessDenied && self.session.failure_mark() != self.mark {
             self.auditing = Auditing::Never;
         }
 
-        let is_open = first.app_tag.as_deref() == Some("quorate:outcome-unknown");
+        let is_unknown = first.app_tag.as_deref() == Some("quorate:outcome-unknown");
         self.with_reply(|text| errors.iter().try_for_each(|error| text.error(error)))
-            .end(if is_open { UNKNOWN } else { first.tag.as_str() });
+            .end(if is_unknown { UNKNOWN } else { first.tag.as_str() });
     }
 
     /// Adds the content of the reply to the trace.
@@ -287,8 +323,8 @@ impl RequestRecord<'_> {
         mut self,
         write: impl FnOnce(&mut TraceText<'_>) -> Option<()>,
     ) -> Self {
-        if let Some((_, reply)) = self.trace.as_deref_mut() {
-            *reply = TraceText::of(self.session.schema(), write);
+        if let Some(trace) = self.trace.as_deref_mut() {
+            trace.reply = TraceText::of(self.session.schema(), write);
         }
         self
     }
@@ -319,7 +355,8 @@ impl Drop for RequestRecord<'_> {
                 "operation finished"
             );
         }
-        if let Some((request, reply)) = self.trace.as_deref() {
+
+        if let Some(TracedContent { request, reply }) = self.trace.as_deref() {
             tracing::info!(
                 target: TRACE,
                 user = &*session.user,

@@ -1,10 +1,11 @@
 //! Decides who may use the operations of the cluster, and earlier revisions.
 //!
-//! A join token gives access to all data. So it is not enough that the rules do not deny an operation:
-//! the user must be an administrator, or have a rule that names it.
+//! A join token gives access to all data. So it is not enough that the rules do not deny an
+//! operation: the user must be an administrator, or have a rule that names it.
 
+use super::ClientSession;
 use super::access::Authorized;
-use super::{ClientSession, get_changes};
+use super::read::get_changes;
 use crate::management::access::{operation_denied, operation_node};
 use crate::management::error::RequestError;
 use crate::management::operational::cluster::MODULE;
@@ -36,8 +37,8 @@ impl ClientSession {
         Box::pin(self.authorize_granted(view, ROLLBACK)).await
     }
 
-    /// Checks that the user may see earlier revisions. They can contain data that were deleted for a
-    /// good reason, so that needs a rule of its own, or the right to return to them.
+    /// Checks that the user may see earlier revisions. They can contain data that were deleted for
+    /// a good reason, so that needs a rule of its own, or the right to return to them.
     pub(super) async fn authorize_history(&self, view: &View) -> Result<Authorized, RequestError> {
         if self.has_rule_naming(view, get_changes::NAME).await {
             return self.authorize(view, MODULE, get_changes::NAME).await;
@@ -45,6 +46,7 @@ impl ClientSession {
         if self.has_grant(view, ROLLBACK).await {
             return self.authorize_rollback(view).await;
         }
+
         // The denial names what the user has asked for.
         Box::pin(self.authorize_granted(view, get_changes::NAME)).await
     }
@@ -60,7 +62,8 @@ impl ClientSession {
         }
 
         let message = "only administrators may use earlier revisions and the operations of the \
-                       cluster, unless an access rule names the operation or the module quorate-cluster";
+                       cluster, unless an access rule names the operation or the module \
+                       quorate-cluster";
         let rpc = operation_node(self.schema(), MODULE, operation);
         Err(self.noted(&access, operation_denied(rpc, message)))
     }

@@ -14,7 +14,6 @@ use crate::base::limits::{
 };
 use crate::base::steps::{Steps, Stopped};
 use crate::management::error::{ErrorTag, ErrorType, RequestError};
-use crate::management::read::{ReadResult, Reading};
 use crate::runtime::admission::MemoryReservation;
 use crate::runtime::clock;
 use std::io;
@@ -180,23 +179,11 @@ impl Computations {
         }
     }
 
-    /// Answers a read of a user.
-    ///
-    /// # Errors
-    /// If its filter takes too long, or if too many filters of this user are waiting.
-    pub(super) async fn answer(
-        &self,
-        user: &Arc<str>,
-        reading: Reading,
-    ) -> Result<ReadResult, FilterError> {
-        self.filter(user, reading.is_short(), move |steps| reading.answer(steps)).await
-    }
-
     /// Evaluates a filter of a user, with more steps and on slower queues until they suffice. Only a short
     /// one begins on the thread of the session.
     ///
     /// # Errors
-    /// As `answer`.
+    /// If the filter takes too long, or if too many filters of this user are waiting.
     pub(crate) async fn filter<T: Send + 'static>(
         &self,
         user: &Arc<str>,

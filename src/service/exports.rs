@@ -16,27 +16,30 @@ impl ClientSession {
         if !scope.is_local && scope.member.as_ref().is_none_or(|name| self.is_on_member(name)) {
             return Ok(());
         }
+
         let message =
             "member and scope are only for running: use running, or connect to that member";
         Err(RequestError::new(ErrorType::Protocol, ErrorTag::InvalidValue, message))
     }
 
-    /// Checks that this member may load a text that names `member`. A name that the cluster does not
-    /// know is accepted, because a new device may replace the exporting one under another name.
+    /// Checks that this member may load a text that names `member`. A name that the cluster does
+    /// not know is accepted, because a new device may replace the exporting one under another name.
     ///
     /// # Errors
     /// The text has the node-local data of another member.
     pub(crate) fn check_import(&self, member: Option<&str>) -> Result<(), RequestError> {
         let Some(member) = member else { return Ok(()) };
         let Some(own) = self.exporting_member() else { return Ok(()) };
+
         let scope = ViewScope { member: Some(member.into()), is_local: false };
         if member == own || self.service.agent.view().running_in(&scope).is_err() {
             return Ok(());
         }
 
         let message = format!(
-            "this export has the node-local data of {member}, and this is {own}: load it on {member}, \
-             or take only its shared data by adding `--shared` to the same import, or `shared` to the same `load`"
+            "this export has the node-local data of {member}, and this is {own}: load it on \
+             {member}, or take only its shared data by adding `--shared` to the same import, or \
+             `shared` to the same `load`"
         );
         Err(RequestError::new(ErrorType::Application, ErrorTag::OperationFailed, message)
             .tagged("quorate:other-member"))

@@ -1,7 +1,7 @@
 //! Everything that a client can do, whatever protocol it speaks.
 //!
-//! A front end decodes a message, calls its [`ClientSession`], and encodes the result. Only this module
-//! reaches the agent and the datastores, so a front end cannot leave out access control.
+//! A front end decodes a message, calls its [`ClientSession`], and encodes the result. Only this
+//! module reaches the agent and the datastores, so a front end cannot leave out access control.
 
 mod access;
 mod alarms;
@@ -31,6 +31,7 @@ pub(crate) mod write;
 pub(crate) use self::session::ClientSession;
 
 use self::access::SharedAccess;
+use self::alarms::AlarmState;
 use self::applications::registry::Registry;
 use self::auth::accounts::Accounts;
 use self::auth::private_keys::KeyLeafs;
@@ -39,7 +40,8 @@ use self::computations::Computations;
 use self::device::Device;
 use self::events::EventStream;
 use self::publisher::Publisher;
-use self::startup::Startup;
+use self::read::own_state::OwnState;
+use self::write::startup::Startup;
 use crate::base::limits::WRITE_STALL_TIMEOUT_S;
 use crate::base::web_logins::SignOutTable;
 use crate::management::alarms::transports::{TransportSource, TransportState};
@@ -49,16 +51,14 @@ use crate::management::passwords::PasswordLeafs;
 use crate::management::read::Consistency;
 use crate::management::server::Server;
 use crate::runtime::admission::AdmissionControl;
-use crate::runtime::audit::syslog_alarms;
 use crate::runtime::handle::{AgentHandle, report_hangs};
 use crate::runtime::moving::MovingAddresses;
 use crate::runtime::plain_files::PlainFiles;
 use crate::runtime::shutdown::Shutdown;
 use crate::runtime::tasks::boxed;
-use crate::runtime::{clock, lock};
 use crate::yang::tree::Tree;
 use ipnet::IpNet;
-use std::collections::BTreeMap;
+use ring::hmac;
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -124,7 +124,7 @@ pub(crate) struct SessionService {
     startup: Startup,
     /// The directory for `<url>`.
     files: Option<Arc<PlainFiles>>,
-    transports: Arc<Mutex<BTreeMap<TransportSource, TransportState>>>,
+    alarms: Arc<AlarmState>,
     access: Arc<SharedAccess>,
     /// The sign-outs through this member. They hold here even if they could not be replicated.
     own_sign_outs: Arc<Mutex<SignOutTable>>,
@@ -132,6 +132,8 @@ pub(crate) struct SessionService {
     device: Device,
     publisher: Arc<Publisher>,
     events: EventStream,
+    /// Invariant: its fields refer to the same objects as the fields with their names here.
+    own_state: Arc<OwnState>,
     trusted_proxies: Arc<[IpNet]>,
     pub(crate) web_requests: Arc<WebRequests>,
     /// The connections of clients, by the address at which they have arrived.
@@ -148,33 +150,32 @@ impl SessionService {
         computations: Computations,
         shutdown: Shutdown,
     ) -> Self {
-        let transports = Arc::<Mutex<BTreeMap<_, TransportState>>>::default();
-        let shown = Arc::clone(&transports);
-        let alarms = move || {
-            lock(&shown)
-                .iter()
-                .flat_map(|(source, it)| it.alarms(*source, clock::wall()))
-                .chain(syslog_alarms())
-                .collect()
-        };
-        server.transport_alarms.get_or_init(|| Box::new(alarms));
         let device = Device::new(Arc::clone(&server.schema), computations.clone(), agent.clone());
+        let own_state = OwnState {
+            server: Arc::clone(&server),
+            applications: Registry::new(mpsc::channel(1).0, []),
+            alarms: Arc::default(),
+            events: EventStream::default(),
+            publisher: Publisher::new(device.clone()),
+        };
+
         Self {
             key_leafs: Arc::default(),
             accounts: Arc::default(),
             startup: Startup::Absent,
             files: None,
-            transports,
+            alarms: Arc::clone(&own_state.alarms),
             passwords: Arc::new(PasswordLeafs::of(&server.schema)),
             access: Arc::default(),
             own_sign_outs: Arc::default(),
-            events: EventStream::default(),
+            events: own_state.events.clone(),
             trusted_proxies: Arc::default(),
             web_requests: Arc::default(),
             addresses: MovingAddresses::default(),
-            publisher: Publisher::new(&server, device.clone()),
+            publisher: Arc::clone(&own_state.publisher),
             device,
-            applications: Registry::new(mpsc::channel(1).0, []),
+            applications: own_state.applications.clone(),
+            own_state: Arc::new(own_state),
             agent,
             server,
             limits,
@@ -196,9 +197,8 @@ impl SessionService {
     }
 
     /// Returns the service with the applications of this node.
-    pub(crate) fn with_applications(self, applications: Registry) -> Self {
-        let shown = applications.clone();
-        self.server.applications.get_or_init(|| Box::new(move || shown.shown()));
+    pub(crate) fn with_applications(mut self, applications: Registry) -> Self {
+        Arc::make_mut(&mut self.own_state).applications = applications.clone();
         Self { applications, ..self }
     }
 
@@ -219,9 +219,8 @@ impl SessionService {
     }
 
     /// Returns the service with the event stream of this node.
-    pub(crate) fn with_events(self, events: EventStream) -> Self {
-        let shown = events.clone();
-        self.server.replay_log.get_or_init(|| Box::new(move || shown.replay_log()));
+    pub(crate) fn with_events(mut self, events: EventStream) -> Self {
+        Arc::make_mut(&mut self.own_state).events = events.clone();
         events.announce(&self.server.capabilities);
         Self { events, ..self }
     }
@@ -231,20 +230,22 @@ impl SessionService {
         Self { startup, files: files.map(Arc::new), ..self }
     }
 
-    /// Returns the service that checks the keys and certificates in these leafs, and seals the keys.
+    /// Returns the service that checks the keys and certificates in these leafs, and seals the
+    /// keys.
     pub(crate) fn with_key_leafs(self, leafs: KeyLeafs) -> Self {
         Self { key_leafs: Arc::new(leafs), ..self }
     }
 
-    /// Returns a key for one purpose that all members have, and no client. It follows from the seed of the trees.
-    pub(crate) fn secret(&self, purpose: &str) -> ring::hmac::Key {
+    /// Returns a key for one purpose. All members derive the same key from the seed of the trees,
+    /// which clients cannot read.
+    pub(crate) fn secret(&self, purpose: &str) -> hmac::Key {
         let seed = self.agent.view().running.seed.0.to_le_bytes();
-        ring::hmac::Key::new(ring::hmac::HMAC_SHA256, &[&seed, purpose.as_bytes()].concat())
+        hmac::Key::new(hmac::HMAC_SHA256, &[&seed, purpose.as_bytes()].concat())
     }
 
     /// Sets the state from which the alarms about certificates and endpoints follow.
     pub(crate) fn report_transport(&self, source: TransportSource, state: TransportState) {
-        lock(&self.transports).insert(source, state);
+        self.alarms.set_transport(source, state);
     }
 
     /// Returns running as this node uses it, as soon as `is_wanted` says so, or after `within`.
@@ -253,9 +254,12 @@ impl SessionService {
         within: Duration,
         is_wanted: impl Fn(&Tree) -> bool,
     ) -> Tree {
-        let seen =
+        let wanted =
             self.agent.seen(within, |view| is_wanted(&view.running).then(|| view.running.clone()));
-        seen.await.unwrap_or_else(|| self.agent.view().running.clone())
+        match wanted.await {
+            Some(running) => running,
+            None => self.agent.view().running.clone(),
+        }
     }
 
     /// Starts the tasks that run beside the sessions until the shutdown signal.

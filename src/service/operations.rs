@@ -4,28 +4,40 @@ use super::ClientSession;
 use crate::application::calls::{
     Caller, call_parameters, is_stored, missing_instance, output_of, stored_part,
 };
-use crate::base::steps::Steps;
+use crate::base::steps::{Steps, Stopped};
 use crate::management::access::conceal;
 use crate::management::call::Call;
 use crate::management::error::RequestError;
 use crate::management::filter::demand::{Demand, is_inside};
 use crate::management::operational::device::{DeviceReport, WantedConfiguration, joined, overlaid};
-use crate::management::read::{Consistency, operational};
+use crate::management::read::Consistency;
 use crate::management::view::View;
 use crate::nacm::rights::Rights;
-use crate::push::terms::{Parameters, operation_of};
+use crate::push::operation::SubscriptionOperation;
+use crate::push::parameters::Parameters;
 use crate::service::device::handler::no_handler;
-use crate::service::{get_changes, own_password};
-use crate::yang::schema::Schema;
+use crate::service::own_password;
+use crate::service::read::get_changes;
+use crate::yang::schema::{NodeId, Schema};
 use crate::yang::tree::{Container, Tree};
 use crate::yang::validate::operation::parameter_reads;
 use std::sync::Arc;
+use tokio::sync::OwnedSemaphorePermit;
+
+/// The configuration on which constraints are checked.
+#[derive(Clone, Copy)]
+pub(super) enum CheckedConfiguration {
+    Running,
+    /// The configuration that the device reports as in use (RFC 8342, 5.3).
+    InUse,
+}
 
 impl ClientSession {
     /// Executes an operation of the device under access control, and returns its output.
     ///
     /// # Errors
-    /// The operation was not executed, unless the error says otherwise or is that of the application.
+    /// The operation was not executed, unless the error says otherwise or is that of the
+    /// application.
     pub(crate) async fn call(&self, call: Call) -> Result<Container, RequestError> {
         let record = self.record_call(&call);
         // Its output has values in plain strings, where secrets cannot be recognized.
@@ -39,46 +51,77 @@ impl ClientSession {
 
     async fn execute(&self, call: Call) -> Result<Container, RequestError> {
         // No rules apply to a recovery session, so it can also act on a node without a majority.
-        let view =
-            self.service.newest((!self.is_recovery()).then_some(Consistency::Leased)).await?;
+        let consistency = if self.is_recovery() { None } else { Some(Consistency::Leased) };
+        let view = self.service.newest(consistency).await?;
         let access = self.authorize_call(&view, &call).await?;
-        let (rights, session) = (access.rights(), self.id().map(|id| id.0));
-        if get_changes::is_called(&self.service.server.schema, &call) {
+
+        if get_changes::is_called(self.schema(), &call) {
             return Box::pin(self.get_changes(call)).await;
         }
         if own_password::is_called(self.schema(), &call) {
-            return Box::pin(self.call_change_password(&call)).await.map(|()| Container::default());
+            Box::pin(self.call_change_password(&call)).await?;
+            return Ok(Container::default());
         }
-        if let Some((_, "kill-subscription")) = operation_of(self.schema(), &call) {
+        if SubscriptionOperation::of(self.schema(), &call) == Some(SubscriptionOperation::Kill) {
             let id = Parameters::of(self.schema(), &call)?.id()?;
-            return self.service.publisher.kill(id).map(|()| Container::default());
+            self.service.publisher.kill(id)?;
+            return Ok(Container::default());
         }
-        let handler = self.service.device.handler(&call).ok_or_else(no_handler)?;
-        call.input.as_ref().map_err(|error| RequestError::clone(error))?;
-        let admit = || self.service.device.admit_call(&self.user);
-        let _place = (!self.is_recovery()).then(admit).transpose()?;
-        self.check_instance(&view, &call, rights).await?;
-        let tree = self.accessible_tree(Arc::clone(&view), &call, rights).await?;
-        let caller = Caller { user: self.user.to_string(), session };
-        let (call, offer) = (Arc::new(call), (handler.path.clone(), handler.deadline_ms));
-        let params =
-            self.check_constraints(&view, &call, tree.clone(), move |schema, tree, call| {
-                call_parameters(schema, tree, call, &caller, &offer)
-            });
-        let result = handler.call(&self.service.server.schema, params.await?).await.map_err(
-            |mut error| {
-                rights.iter().for_each(|rights| conceal(&mut error, rights));
-                error
-            },
-        )?;
-        let output = self.check_constraints(&view, &call, tree, move |schema, tree, call| {
-            output_of(schema, tree, call, &result)
-        });
-        output.await.map_err(|reason| handler.invalid_output(&reason))
+
+        self.call_handler(&view, call, access.rights()).await
     }
 
-    /// Checks that the instance of an action exists. If it is state that no application offers, only
-    /// the handler can know that.
+    /// Passes an operation to the application that handles it, and checks its input and output.
+    async fn call_handler(
+        &self,
+        view: &Arc<View>,
+        call: Call,
+        rights: Option<&Arc<Rights>>,
+    ) -> Result<Container, RequestError> {
+        let caller = Caller { user: self.user.to_string(), session: self.id().map(|id| id.0) };
+        let handler = self.service.device.handler(&call).ok_or_else(no_handler)?;
+        if let Err(error) = &call.input {
+            return Err(RequestError::clone(error));
+        }
+
+        let _permit = self.admit_call()?;
+        self.check_instance(view, &call, rights).await?;
+        let tree = self.accessible_tree(Arc::clone(view), &call, rights).await?;
+
+        let call = Arc::new(call);
+        let offer = (handler.path.clone(), handler.deadline_ms);
+        let check_input = move |schema: &Schema, tree: &Tree, call: &Call| {
+            call_parameters(schema, tree, call, &caller, &offer)
+        };
+        let parameters = self.check_constraints(view, &call, tree.clone(), check_input).await?;
+
+        let result = match handler.call(self.schema(), parameters).await {
+            Ok(result) => result,
+            Err(mut error) => {
+                if let Some(rights) = rights {
+                    conceal(&mut error, rights);
+                }
+                return Err(error);
+            }
+        };
+
+        let check_output =
+            move |schema: &Schema, tree: &Tree, call: &Call| output_of(schema, tree, call, &result);
+        let output = self.check_constraints(view, &call, tree, check_output).await;
+        output.map_err(|reason| handler.invalid_output(&reason))
+    }
+
+    /// Counts a call towards the limit of its user, until the permit is dropped. A recovery session
+    /// has no limit.
+    pub(super) fn admit_call(&self) -> Result<Option<OwnedSemaphorePermit>, RequestError> {
+        if self.is_recovery() {
+            return Ok(None);
+        }
+        self.service.device.admit_call(&self.user).map(Some)
+    }
+
+    /// Checks that the instance of an action exists. If it is state that no application offers,
+    /// only the handler can know that.
     async fn check_instance(
         &self,
         view: &View,
@@ -91,17 +134,23 @@ impl ClientSession {
         if is_stored(schema, &view.running, &path) {
             return Ok(());
         }
-        let state = self
-            .service
-            .device
-            .gather(&self.user, &Demand::of_instance(schema, &path), |_| true)
-            .await;
-        let has_it = |root| is_stored(schema, &Tree { root, seed: view.running.seed }, &path);
-        let is_known =
-            schema.node(last).config || state.sources.iter().any(|it| is_inside(schema, last, *it));
-        if !is_known || state.reports.into_iter().map(|it| it.root).any(has_it) {
+
+        let demand = Demand::of_instance(schema, &path);
+        let state = self.service.device.gather(&self.user, &demand, |_| true).await;
+        let is_known = schema.node(last).config
+            || state.sources.iter().any(|source| is_inside(schema, last, *source));
+        if !is_known {
             return Ok(());
         }
+
+        for report in state.reports {
+            let reported = Tree { root: report.root, seed: view.running.seed };
+            if is_stored(schema, &reported, &path) {
+                return Ok(());
+            }
+        }
+
+        // A provider that has failed may have the instance.
         self.check_providers(&state.failed, rights)?;
         Err(missing_instance(path))
     }
@@ -119,19 +168,19 @@ impl ClientSession {
         if reads.is_empty() {
             return Ok(view.running.clone());
         }
+
         let state = self.service.device.gather(&self.user, &Demand::reading(reads), |_| true).await;
         // The entries of a failed line card count as absent, so that the others go on working.
-        let failed: Vec<_> = state
-            .failed
-            .into_iter()
-            .filter(|it| it.path.keys.are_in(schema, &call.instance))
-            .collect();
+        let mut failed = state.failed;
+        failed.retain(|provider| provider.path.keys.are_in(schema, &call.instance));
         self.check_providers(&failed, rights)?;
-        Ok(self.with_state(view, state.reports, false).await)
+
+        Ok(self.with_state(view, state.reports, CheckedConfiguration::Running).await)
     }
 
-    /// Runs a check of constraints on `tree`. If that fails, runs it on the operational datastore (RFC 8342,
-    /// 6.1). In this order, a reference to configured data neither waits for a provider nor fails with it.
+    /// Runs a check of constraints on `tree`. If that fails, runs it on the operational datastore
+    /// (RFC 8342, 6.1). In this order, a reference to configured data neither waits for a provider
+    /// nor fails with it.
     pub(super) async fn check_constraints<T: Send + 'static, E: Send + 'static>(
         &self,
         view: &Arc<View>,
@@ -139,27 +188,36 @@ impl ClientSession {
         tree: Tree,
         check: impl Fn(&Schema, &Tree, &Call) -> Result<T, E> + Send + Sync + 'static,
     ) -> Result<T, E> {
-        let (schema, check) = (&self.service.server.schema, Arc::new(check));
+        let schema = self.schema();
+        let check = Arc::new(check);
         let run = |tree: Tree| {
-            let (schema, call, check) = (Arc::clone(schema), Arc::clone(call), Arc::clone(&check));
+            let schema = Arc::clone(schema);
+            let call = Arc::clone(call);
+            let check = Arc::clone(&check);
             self.work(move || check(&schema, &tree, &call))
         };
+
         let checked = run(tree).await;
         if checked.is_ok() || call.input.is_err() {
             return checked;
         }
+
+        // The result can only differ if the device reports configuration that the constraints read.
         let reads = parameter_reads(schema, call.operation);
-        let is_configuration = |node| {
-            schema.node(node).config
-                && reads.iter().any(|id| {
-                    id.is_none_or(|id| schema.node(id).config && is_inside(schema, id, node))
-                })
+        let is_read = |node: NodeId| {
+            reads.iter().any(|read| match *read {
+                Some(read) => schema.node(read).config && is_inside(schema, read, node),
+                None => true,
+            })
         };
-        if !self.service.device.has_source(is_configuration) {
+        if !self.service.device.has_source(|node| schema.node(node).config && is_read(node)) {
             return checked;
         }
+
         let state = self.service.device.gather(&self.user, &Demand::reading(reads), |_| true).await;
-        run(self.with_state(Arc::clone(view), state.reports, true).await).await
+        let in_use =
+            self.with_state(Arc::clone(view), state.reports, CheckedConfiguration::InUse).await;
+        run(in_use).await
     }
 
     /// Returns running, or the configuration in use, with the state of the agent and the device.
@@ -167,20 +225,24 @@ impl ClientSession {
         &self,
         view: Arc<View>,
         reports: Vec<DeviceReport>,
-        is_in_use: bool,
+        configuration: CheckedConfiguration,
     ) -> Tree {
-        let server = Arc::clone(&self.service.server);
-        let join = move || {
+        let schema = Arc::clone(self.schema());
+        let own_state = Arc::clone(&self.service.own_state);
+        let join = move || -> Result<Tree, Stopped> {
             let steps = Steps::only(u64::MAX);
-            let wanted = if is_in_use {
-                WantedConfiguration::InUse(&reports)
-            } else {
-                WantedConfiguration::Running
+            let wanted = match configuration {
+                CheckedConfiguration::Running => WantedConfiguration::Running,
+                CheckedConfiguration::InUse => WantedConfiguration::InUse(&reports),
             };
-            let state = joined(operational(&server, &view, None), &reports, &steps)?;
-            overlaid(&server.schema, &view.running, &state.root, wanted, &steps)
-                .map(|(tree, _)| tree)
+
+            let state = joined(own_state.tree(&view, None), &reports, &steps)?;
+            let (tree, _) = overlaid(&schema, &view.running, &state.root, wanted, &steps)?;
+            Ok(tree)
         };
-        self.work(join).await.unwrap_or_else(|_| unreachable!("no tree takes that many steps"))
+
+        self.work(join)
+            .await
+            .unwrap_or_else(|Stopped| unreachable!("no tree takes that many steps"))
     }
 }

@@ -5,6 +5,7 @@ use super::access::Authorized;
 use super::auth::accounts::DefinedIn;
 use super::auth::logins::PasswordAttempt;
 use super::write::commit::Save;
+use super::write::resources::plain_commit;
 use crate::agent::event::EndCause;
 use crate::base::limits::{HTTP_PATIENCE_S, PRIVATE_CANDIDATE_BYTES_MAX};
 use crate::datastore::conditions::digest_at;
@@ -13,13 +14,12 @@ use crate::management::access::{conceal, operation_denied, operation_node};
 use crate::management::call::Call;
 use crate::management::error::{ErrorInfo, ErrorTag, ErrorType, RequestError};
 use crate::management::path_edit::{PathEdit, key_path};
-use crate::management::request::{Commit, Transaction};
 use crate::management::view::View;
 use crate::runtime::login::Login;
 use crate::service::write::requests::{Accepted, NotAccepted, RequestOptions};
 use crate::yang::path::InstancePath;
 use crate::yang::schema::Schema;
-use crate::yang::tree::Child;
+use crate::yang::tree::{Child, Container};
 use std::net::Ipv4Addr;
 use std::time::Duration;
 use tokio::time::timeout;
@@ -38,26 +38,14 @@ impl ClientSession {
     /// Carries out the operation `change-password`.
     pub(super) async fn call_change_password(&self, call: &Call) -> Result<(), RequestError> {
         let input = call.input.as_ref().map_err(|error| RequestError::clone(error))?;
-        let parameter = |name: &str| {
-            let mut leafs = input.own_leafs();
-            let found = leafs.find(|(leaf, _)| *self.schema().node(*leaf).name == *name);
-            found.map(|(_, text)| text).ok_or_else(|| {
-                RequestError::new(
-                    ErrorType::Protocol,
-                    ErrorTag::MissingElement,
-                    format!("{name} is missing"),
-                )
-                .with(ErrorInfo::BadElement(name.to_owned()))
-            })
-        };
+        let old = parameter(self.schema(), input, "old-password")?;
+        let new = parameter(self.schema(), input, "new-password")?;
 
-        let old = parameter("old-password")?;
-        let new = parameter("new-password")?;
         self.change_password(old, new).await
     }
 
-    /// Does the same for a protocol without operations. Returns `None` unless the edit gives the user's own
-    /// password in clear text, and the user has logged in with the old one.
+    /// Changes the password in a protocol without operations. Returns `None` unless the edit gives
+    /// the user's own password in clear text, and the user has logged in with the old one.
     #[cfg(feature = "gnmi")]
     pub(crate) async fn edit_own_password(
         &self,
@@ -94,7 +82,9 @@ impl ClientSession {
         let Some(edit) = PathEdit::at(leaf, EditOperation::Merge, Some(value)) else {
             unreachable!("the path of a leaf is not empty")
         };
-        // The commit must not undo the deletion of the user, or a password that an administrator sets meanwhile.
+
+        // The commit must not undo the deletion of the user, or a password that an administrator
+        // sets meanwhile.
         let account = key_path(self.schema(), &edit.parent);
         let digest = digest_at(self.schema(), &view.running, &account);
         let mut options = RequestOptions::new(Save::Yes);
@@ -104,11 +94,14 @@ impl ClientSession {
         let accepted = self.commit_without_rules(edit, options).await.map_err(|refusal| {
             let mut error = refusal.into_first();
             // An error about the password itself tells the user nothing that is hidden.
-            if let Some(rights) = access.rights().filter(|_| error.tag != ErrorTag::InvalidValue) {
+            if error.tag != ErrorTag::InvalidValue
+                && let Some(rights) = access.rights()
+            {
                 conceal(&mut error, rights);
             }
             RequestError { path: None, ..error }
         })?;
+
         self.follow_own_password(accepted.revision).await;
         Ok(())
     }
@@ -117,19 +110,24 @@ impl ClientSession {
         let accounts = &self.service.accounts;
         if accounts.defined_in(&self.user) == DefinedIn::File {
             return Err(failed(
-                "the configuration file defines this user: an administrator must change password-hash there",
+                "the configuration file defines this user: an administrator must change \
+                 password-hash there",
             ));
         }
 
-        let leaf = accounts
-            .system_users()
-            .and_then(|users| users.password_leaf(&view.running, &self.user));
-        leaf.ok_or_else(|| {
-            failed("the datastore does not define this user, so change the password where it is kept, such as on the central server")
-        })
+        if let Some(users) = accounts.system_users()
+            && let Some(leaf) = users.password_leaf(&view.running, &self.user)
+        {
+            return Ok(leaf);
+        }
+        Err(failed(
+            "the datastore does not define this user, so change the password where it is kept, \
+             such as on the central server",
+        ))
     }
 
-    /// Checks the password with the delays and the lockout of a login, so that an open session is no way to guess it.
+    /// Checks the password with the delays and the lockout of a login, so that an open session is
+    /// no way to guess it.
     async fn check_old_password(
         &self,
         access: &Authorized,
@@ -139,15 +137,15 @@ impl ClientSession {
         let source = address.unwrap_or(Ipv4Addr::UNSPECIFIED.into());
         let attempt = PasswordAttempt::new(&self.service.accounts, &self.user, password, source);
 
-        let turn = timeout(Duration::from_secs(HTTP_PATIENCE_S), attempt.turn()).await;
-        let turn =
-            turn.map_err(|_elapsed| failed("too many logins have failed: try again later"))?;
-        attempt.check(turn).await.map(drop).map_err(|refusal| {
-            self.noted(
-                access,
-                operation_denied(None, &format!("the old password is not accepted: {refusal}")),
-            )
-        })
+        let Ok(turn) = timeout(Duration::from_secs(HTTP_PATIENCE_S), attempt.turn()).await else {
+            return Err(failed("too many logins have failed: try again later"));
+        };
+
+        if let Err(refusal) = attempt.check(turn).await {
+            let message = format!("the old password is not accepted: {refusal}");
+            return Err(self.noted(access, operation_denied(None, &message)));
+        }
+        Ok(())
     }
 
     /// Commits an edit in the name of the user, but in a session to which no access rules apply.
@@ -179,8 +177,25 @@ async fn commit(
     let mut candidate = session.candidate(PRIVATE_CANDIDATE_BYTES_MAX);
     candidate.change(vec![edit]).await?;
 
-    let transaction = Transaction { commit: Some(Commit::default()), ..Transaction::default() };
-    session.request(candidate.request_for(transaction).await?, options).await
+    let request = candidate.request_for(plain_commit()).await?;
+    session.request(request, options).await
+}
+
+/// Returns the value of a mandatory leaf of the input.
+fn parameter<'a>(
+    schema: &Schema,
+    input: &'a Container,
+    name: &str,
+) -> Result<&'a str, RequestError> {
+    for (leaf, text) in input.own_leafs() {
+        if *schema.node(leaf).name == *name {
+            return Ok(text);
+        }
+    }
+
+    let message = format!("{name} is missing");
+    Err(RequestError::new(ErrorType::Protocol, ErrorTag::MissingElement, message)
+        .with(ErrorInfo::BadElement(name.to_owned())))
 }
 
 fn failed(message: &str) -> RequestError {

@@ -1,4 +1,5 @@
-//! Checks and hashes the passwords of an edit, and seals its private keys, before anything stores it.
+//! Checks and hashes the passwords of an edit, and seals its private keys, before anything stores
+//! it.
 
 use super::auth::accounts::DefinedIn;
 use super::auth::authorized_keys::AuthorizedKeys;
@@ -28,10 +29,18 @@ const OPENCONFIG_KEY: &str =
     "/openconfig-system:system/aaa/authentication/users/user/config/ssh-key";
 const SYSTEM_USERS: &str = "/ietf-system:system/authentication/user";
 
-const OVERRIDDEN_BY_FILE: &str = "this password would have no effect, because the configuration file defines the same user: \
-    change password-hash there, with the output of `quorate hash-password`";
-const OVERRIDDEN_BY_SYSTEM: &str = "this password would have no effect, because ietf-system has the same user: \
-    set it there, or commit the deletion of that user first";
+const OVERRIDDEN_BY_FILE: &str = "this password would have no effect, because the configuration \
+    file defines the same user: change password-hash there, with the output of \
+    `quorate hash-password`";
+const OVERRIDDEN_BY_SYSTEM: &str = "this password would have no effect, because ietf-system has \
+    the same user: set it there, or commit the deletion of that user first";
+
+/// The users of ietf-system. They override the users of OpenConfig with the same names.
+struct OverridingUsers {
+    list: NodeId,
+    /// The content of the container that has the list.
+    parent: Container,
+}
 
 /// A new password, hash or public key with which nobody could log in.
 struct UselessCredential {
@@ -52,7 +61,8 @@ impl ClientSession {
         self.protect_edit(edit, PasswordChecks::On).await
     }
 
-    /// Does the same for a file or the first configuration, in which no user sets a password.
+    /// Hashes the passwords of a file or of the first configuration. No user sets a password
+    /// there, so the checks for new passwords do not apply.
     pub(super) async fn hashed_unchecked(&self, edit: Edit) -> Result<Edit, RequestError> {
         self.protect_edit(edit, PasswordChecks::Off).await
     }
@@ -92,7 +102,12 @@ impl ClientSession {
         let leafs = Arc::clone(&self.service.key_leafs);
         let schema = Arc::clone(self.schema());
         let seed = self.seed();
-        self.work(move || leafs.seal(&schema, seed, &mut edit).map(|()| edit)).await
+        let seal = move || -> Result<Edit, RequestError> {
+            leafs.seal(&schema, seed, &mut edit)?;
+            Ok(edit)
+        };
+
+        self.work(seal).await
     }
 
     async fn with_hashes(&self, edit: Edit, checks: PasswordChecks) -> Result<Edit, RequestError> {
@@ -104,8 +119,11 @@ impl ClientSession {
         };
         let (edit, clear, mut useless) = self.work(find).await.map_err(not_stored)?;
         let mut edit = self.service.computations.with_deferred_drop(edit);
+
         if checks == PasswordChecks::On {
-            clear.iter().try_for_each(|password| self.check_password_length(password))?;
+            for password in &clear {
+                self.check_password_length(password)?;
+            }
         }
 
         // Each password takes a turn of its own, so that other users wait for one of them at most.
@@ -135,27 +153,23 @@ impl ClientSession {
     fn check_password_length(&self, password: &WrittenPassword) -> Result<(), RequestError> {
         let length_min = self.service.accounts.policy().password_length_min;
         let length = password.without_prefix().chars().take(length_min).count();
+
         // An empty password gets its error when it is hashed.
         if password.is_set && (1..length_min).contains(&length) {
-            return Err(refusal(
-                password,
-                format!("a password must have at least {length_min} characters"),
-            ));
+            let message = format!("a password must have at least {length_min} characters");
+            return Err(refusal(password, message));
         }
         Ok(())
     }
 
-    /// Returns the hash in running, if it is one of this password. With a new salt, each push of the same
-    /// configuration would be a change of the password.
+    /// Returns the hash in running, if it is one of this password. With a new salt, each push of
+    /// the same configuration would be a change of the password.
     async fn stored_hash_of(&self, password: &WrittenPassword) -> Option<String> {
         let running = self.service.agent.view().running.clone();
         let stored = PasswordHash::from_running(password.stored_in(&running)?)?;
 
         // A user who may not read the hash must not be able to test guesses against it.
-        let rights = self.current_rights().await;
-        if rights
-            .is_some_and(|rights| rights.readable_steps(&password.path) < password.path.0.len())
-        {
+        if !self.may_read(&password.path).await {
             return None;
         }
 
@@ -195,30 +209,38 @@ impl SessionService {
         };
 
         let leafs = Arc::clone(&self.passwords);
-        if self.computations.work(&Arc::from(""), move || leafs.are_in(&running.root)).await {
+        let no_user = Arc::from("");
+        if self.computations.work(&no_user, move || leafs.are_in(&running.root)).await {
             tracing::warn!(
-                "running has passwords in clear text, which users could read with an earlier version: set new ones"
+                "running has passwords in clear text, which users could read with an earlier \
+                 version: set new ones"
             );
         }
     }
 
     /// Returns the leafs with credentials for logins whose lists of users are in this edit.
     fn login_leafs(&self, edit: &Edit) -> Vec<NodeId> {
-        let has_openconfig_users = self.accounts.policy().openconfig_users;
-        let of_openconfig = OPENCONFIG_PASSWORDS
-            .into_iter()
-            .chain([OPENCONFIG_KEY])
-            .filter(|_| has_openconfig_users);
-        of_openconfig
-            .chain([SYSTEM_PASSWORD])
-            .filter_map(|path| parse_schema_path(&self.server.schema, path))
-            .filter(|path| reaches_list(&edit.nodes, path))
-            .filter_map(|path| path.last().copied())
-            .collect()
+        let mut leafs = Vec::new();
+        let mut add_if_edited = |path: &str| {
+            if let Some(path) = parse_schema_path(&self.server.schema, path)
+                && reaches_list(&edit.nodes, &path)
+            {
+                leafs.extend(path.last().copied());
+            }
+        };
+
+        if self.accounts.policy().openconfig_users {
+            for path in OPENCONFIG_PASSWORDS {
+                add_if_edited(path);
+            }
+            add_if_edited(OPENCONFIG_KEY);
+        }
+        add_if_edited(SYSTEM_PASSWORD);
+        leafs
     }
 
-    /// A user of OpenConfig has two leafs for its password. An edit that sets only one of them removes the
-    /// other, or else the old password could stay valid.
+    /// A user of OpenConfig has two leafs for its password. An edit that sets only one of them
+    /// removes the other, or else the old password could stay valid.
     fn remove_replaced_passwords(&self, edit: &mut Edit) {
         let paths = OPENCONFIG_PASSWORDS.map(|path| parse_schema_path(&self.server.schema, path));
         if self.accounts.policy().openconfig_users
@@ -239,29 +261,34 @@ impl SessionService {
 
         let view = self.agent.view();
         let system_users = self.system_users_after(&view.running, edit);
-        WrittenPassword::all_in(edit, |leaf, _| leafs.contains(&leaf))
-            .filter(|value| value.is_set)
-            .filter_map(|value| {
-                let reason = self.why_useless(&value, system_users.as_ref())?;
-                Some(UselessCredential { value, reason })
-            })
-            .filter(|credential| !is_stored(&view, &credential.value))
+
+        let mut useless = Vec::new();
+        for value in WrittenPassword::all_in(edit, |leaf, _| leafs.contains(&leaf)) {
+            if value.is_set
+                && let Some(reason) = self.why_useless(&value, system_users.as_ref())
+                && !is_stored(&view, &value)
+            {
+                useless.push(UselessCredential { value, reason });
+            }
             // One is left even if all those in clear text turn out to be unchanged.
-            .take(CLEAR_PASSWORDS_MAX + 1)
-            .collect()
+            if useless.len() > CLEAR_PASSWORDS_MAX {
+                break;
+            }
+        }
+        useless
     }
 
+    /// Returns why nobody could log in with a value, or `None` if it is usable.
     fn why_useless(
         &self,
         value: &WrittenPassword,
-        system_users: Option<&(NodeId, Container)>,
+        system_users: Option<&OverridingUsers>,
     ) -> Option<String> {
         let schema = &self.server.schema;
         if *schema.node(value.leaf).name == *"ssh-key" {
             let refused = AuthorizedKeys::parse(&value.text).refused;
-            return refused
-                .first()
-                .map(|line| format!("nobody could log in with this key: {}", line.reason));
+            let line = refused.first()?;
+            return Some(format!("nobody could log in with this key: {}", line.reason));
         }
 
         let user = user_of(value)?;
@@ -273,7 +300,7 @@ impl SessionService {
             return None;
         }
 
-        if let Some((list, parent)) = system_users
+        if let Some(OverridingUsers { list, parent }) = system_users
             && let Some(users) = parent.list(*list)
             && users.get(&schema.list_key(*list, &[user.into()])).is_some()
         {
@@ -286,17 +313,17 @@ impl SessionService {
             return None;
         }
         Some(format!(
-            "nobody could log in with this value: send a password in the leaf password, or a hash $5$ or $6$ \
-             with at most {PASSWORD_ROUNDS_MAX} rounds"
+            "nobody could log in with this value: send a password in the leaf password, or a \
+             hash $5$ or $6$ with at most {PASSWORD_ROUNDS_MAX} rounds"
         ))
     }
 
-    /// Returns the list of users of ietf-system and the content of its parent after an edit, if these users
-    /// can override those of OpenConfig.
-    fn system_users_after(&self, running: &Tree, edit: &Edit) -> Option<(NodeId, Container)> {
+    /// Returns the users of ietf-system after an edit, if they can override those of OpenConfig.
+    fn system_users_after(&self, running: &Tree, edit: &Edit) -> Option<OverridingUsers> {
         if !self.accounts.policy().openconfig_users {
             return None;
         }
+
         let schema = &self.server.schema;
         let path = parse_schema_path(schema, SYSTEM_USERS)?;
         let &[system, authentication, list] = path.as_slice() else { return None };
@@ -304,7 +331,8 @@ impl SessionService {
         let nodes = edit.nodes.iter().filter(|top| top.node == system).cloned().collect();
         let part = Edit { default_operation: edit.default_operation, nodes };
         let after = apply_edit(schema, running, &part).ok()?.tree;
-        Some((list, after.root.container(system)?.container(authentication)?.clone()))
+        let parent = after.root.container(system)?.container(authentication)?.clone();
+        Some(OverridingUsers { list, parent })
     }
 }
 
@@ -351,10 +379,12 @@ fn user_of(password: &WrittenPassword) -> Option<&str> {
 /// Returns whether running has this very value. Users can be node-local, so each member counts.
 fn is_stored(view: &View, password: &WrittenPassword) -> bool {
     let has_value = |tree: &Tree| password.stored_in(tree) == Some(password.text.as_str());
-    has_value(&view.running)
-        || view.members.as_ref().is_some_and(|all| {
-            view.cluster.members.iter().any(|member| has_value(&all.view(&member.name)))
-        })
+    if has_value(&view.running) {
+        return true;
+    }
+
+    let Some(all) = &view.members else { return false };
+    view.cluster.members.iter().any(|member| has_value(&all.view(&member.name)))
 }
 
 fn refusal(password: &WrittenPassword, message: String) -> RequestError {

@@ -1,5 +1,5 @@
-//! Requests for the state and the operations of another member (PROTOCOL E2). That member applies the
-//! access rules, in a session of the same client.
+//! Requests for the state and the operations of another member (PROTOCOL E2). That member applies
+//! the access rules, in a session of the same client.
 
 use super::{ClientSession, SessionService, not_ready};
 use crate::agent::event::{Answer, SessionEvent};
@@ -10,11 +10,20 @@ use crate::management::view::Transport;
 use crate::replication::shared::{RelayedReply, RelayedRequest};
 use crate::runtime::connection::AuthenticatedClient;
 use crate::runtime::handle::AgentHandle;
+use crate::runtime::login::Login;
 use std::time::Duration;
 use tokio::time::timeout;
 
-/// The time after which a session gives up by itself, because its agent has not said that the time is over.
-const PATIENCE: Duration = Duration::from_millis(RELAY_MS + 5_000);
+/// The longest wait for a reply. The agent reports a timeout earlier, unless it hangs.
+const REPLY_TIMEOUT: Duration = Duration::from_millis(RELAY_MS + 5_000);
+
+/// The kind of a relayed request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum RelayKind {
+    Read,
+    /// An rpc or action. It gets an audit line, and may take effect even if its reply is lost.
+    Operation,
+}
 
 /// The reply for a client, without framing.
 pub(crate) struct RelayedMessage {
@@ -27,11 +36,11 @@ pub(crate) struct ArrivedRequest {
     /// A session of the client that has sent it. The agent of this member does not know it.
     pub(crate) session: ClientSession,
     pub(crate) message: Vec<u8>,
-    pub(crate) way_back: WayBack,
+    pub(crate) reply_sender: ReplySender,
 }
 
-/// The way of a reply to the member that has relayed the request.
-pub(crate) struct WayBack {
+/// Sends a reply to the member that has relayed the request.
+pub(crate) struct ReplySender {
     agent: AgentHandle,
     asker: Asker,
 }
@@ -45,17 +54,21 @@ impl ClientSession {
     /// Lets another member answer a message of the client.
     ///
     /// # Errors
-    /// There is no reply. An operation was not executed, unless the error is `quorate:outcome-unknown`.
+    /// There is no reply. An operation was not executed, unless the error is
+    /// `quorate:outcome-unknown`.
     pub(crate) async fn relay(
         &self,
         member: &str,
         message: Vec<u8>,
-        is_read: bool,
+        kind: RelayKind,
     ) -> Result<RelayedMessage, RequestError> {
         let record = self.record("relay").on(member.to_owned());
-        let record = if is_read { record } else { record.audited() };
+        let record = match kind {
+            RelayKind::Read => record,
+            RelayKind::Operation => record.audited(),
+        };
 
-        let result = self.ask_member(member, message, is_read).await;
+        let result = self.ask_member(member, message, kind).await;
         match &result {
             Ok(reply) if reply.is_error => record.end("failed"),
             _ => record.finish(&result),
@@ -67,16 +80,18 @@ impl ClientSession {
         &self,
         member: &str,
         message: Vec<u8>,
-        is_read: bool,
+        kind: RelayKind,
     ) -> Result<RelayedMessage, RequestError> {
-        self.check_login("").await?;
-        let admit = || self.service.device.admit_call(&self.user);
-        let _place = (!self.is_recovery()).then(admit).transpose()?;
+        self.check_login(None).await?;
+        let _permit = self.admit_call()?;
+
         let AuthenticatedClient { identity, source_host, admin, .. } = self.client.clone();
         let session = self.id();
+        let is_read = kind == RelayKind::Read;
         let request = RelayedRequest { identity, admin, source_host, session, is_read, message };
         let event = SessionEvent::Share(ShareRequest::Relay(member.into(), request));
-        match timeout(PATIENCE, self.service.agent.ask(event)).await.ok().flatten() {
+
+        match timeout(REPLY_TIMEOUT, self.service.agent.ask(event)).await.ok().flatten() {
             Some(Answer::Shared(ShareAnswer::Replied { bytes, is_error })) => {
                 Ok(RelayedMessage { bytes, is_error })
             }
@@ -94,34 +109,34 @@ impl ClientSession {
 }
 
 impl SessionService {
-    /// Waits for the next request of another member. Returns `None` if there will be none any more. Only
-    /// one task may call this, and a request is lost if the future is dropped.
+    /// Waits for the next request of another member. Returns `None` if there will be none any more.
+    /// Only one task may call this, and a request is lost if the future is dropped.
     pub(crate) async fn next_relayed(&self) -> Option<ArrivedRequest> {
         let answer = self.agent.ask(SessionEvent::Share(ShareRequest::NextRequest)).await?;
         let Answer::Shared(ShareAnswer::Asked(asker, request)) = answer else { return None };
         let RelayedRequest { identity, admin, source_host, session: id, message, .. } = *request;
+
         let transport = if source_host.is_some() { Transport::Ssh } else { Transport::Unix };
         let client = AuthenticatedClient {
             identity,
             transport,
             source_host,
             admin,
-            login: Default::default(),
+            login: Login::default(),
         };
         let mut session = ClientSession::new(self, client);
         session.id_elsewhere = id;
         session.is_relayed = true;
-        Some(ArrivedRequest {
-            session,
-            message,
-            way_back: WayBack { agent: self.agent.clone(), asker },
-        })
+
+        let reply_sender = ReplySender { agent: self.agent.clone(), asker };
+        Some(ArrivedRequest { session, message, reply_sender })
     }
 }
 
-impl WayBack {
+impl ReplySender {
     /// Sends the reply.
-    pub(crate) async fn reply(self, RelayedMessage { bytes, is_error }: RelayedMessage) {
+    pub(crate) async fn reply(self, message: RelayedMessage) {
+        let RelayedMessage { bytes, is_error } = message;
         self.send(RelayedReply::Message { bytes, is_error }).await;
     }
 

@@ -1,6 +1,7 @@
 //! Ends sessions and subscriptions whose access was taken away.
 //!
-//! Each request and each update is checked, so that none passes after the change. A timer finds the idle ones.
+//! Each request and each update is checked, so that none passes after the change. A timer finds the
+//! idle ones.
 
 use super::{ClientSession, SessionService};
 use crate::base::ids::Revision;
@@ -29,7 +30,9 @@ pub(super) struct AccessWatch {
 }
 
 /// Keeps a session from ending before it has answered a request.
-pub(super) struct AnswerGuard<'a>(&'a Mutex<AccessWatch>);
+pub(super) struct AnswerGuard<'a> {
+    watch: &'a Mutex<AccessWatch>,
+}
 
 /// The right of a session to go on with the subscriptions that one operation has begun.
 #[derive(Clone)]
@@ -48,18 +51,22 @@ impl StreamPermit {
 
 impl Drop for AnswerGuard<'_> {
     fn drop(&mut self) {
-        let mut watch = lock(self.0);
+        let mut watch = lock(self.watch);
         watch.open_changes -= 1;
         watch.answered_at = Some(clock::now());
     }
 }
 
 impl ClientSession {
-    /// Checks that the login still permits the operation of NETCONF with this name, or any other if it is empty.
-    pub(super) async fn check_login(&self, operation: &str) -> Result<(), RequestError> {
+    /// Checks that the login still permits an operation. `None` stands for an operation of the
+    /// device, or a relayed request.
+    pub(super) async fn check_login(&self, operation: Option<&str>) -> Result<(), RequestError> {
         let is_permitted = match (self.login_state().await, operation) {
-            (LoginState::Valid, _) | (_, "close-session" | "unlock") => true,
-            (LoginState::EndedByCommit, "commit" | "cancel-commit") => {
+            (LoginState::Valid, _) => true,
+            // A client may always release what it holds.
+            (_, Some("close-session" | "unlock")) => true,
+            // A user must be able to finish the confirmed commit that has ended its login.
+            (LoginState::EndedByCommit, Some("commit" | "cancel-commit")) => {
                 let cluster = self.service.cluster();
                 cluster.confirmed.as_ref().is_some_and(|pending| pending.owner.user == *self.user)
             }
@@ -68,6 +75,7 @@ impl ClientSession {
         if is_permitted {
             return Ok(());
         }
+
         Err(operation_denied(
             None,
             "this login has ended: its user, password, key or certificate is no longer accepted",
@@ -83,15 +91,17 @@ impl ClientSession {
         lock(&self.access_watch).permits.entry((module, operation)).or_insert_with(new).clone()
     }
 
-    /// Returns whether a subscription may send what it has selected. Ask after the selection: a commit that
-    /// deletes a user can also end the rules that hid data from it.
+    /// Returns whether a subscription may send what it has selected. Ask after the selection: a
+    /// commit that deletes a user can also end the rules that hid data from it.
     pub(crate) async fn may_go_on(&self, permit: &StreamPermit) -> bool {
         let StreamPermit { module, operation, withdrawal } = permit;
         let rights = self.current_rights().await;
-        let is_permitted = rights.is_none_or(|rights| {
+        let has_right = rights.is_none_or(|rights| {
             check_operation(self.schema(), &rights, module, operation).is_ok()
-        }) && self.login_state().await == LoginState::Valid;
+        });
+        let is_permitted = has_right && self.login_state().await == LoginState::Valid;
 
+        // A withdrawal is final. If the right returns, a new subscription gets a new permit.
         if !is_permitted && withdrawal.set(()).is_ok() {
             lock(&self.access_watch).permits.remove(&(*module, *operation));
         }
@@ -101,13 +111,14 @@ impl ClientSession {
     /// Begins a request that may take the access of this session away.
     pub(super) fn guard_answer(&self) -> AnswerGuard<'_> {
         lock(&self.access_watch).open_changes += 1;
-        AnswerGuard(&self.access_watch)
+        AnswerGuard { watch: &self.access_watch }
     }
 
-    /// Keeps the session if its commit has changed the password of its own user. The revision proves that it
-    /// was not the commit of somebody else at the same time.
+    /// Keeps the session if its commit has changed the password of its own user. The revision
+    /// proves that it was not the commit of somebody else at the same time.
     pub(super) async fn follow_own_password(&self, revision: Option<Revision>) {
-        if let Some((revision, users)) = revision.zip(self.service.accounts.system_users())
+        if let Some(revision) = revision
+            && let Some(users) = self.service.accounts.system_users()
             && self.login_state().await == LoginState::EndedByCommit
             && let Some(hash) = Box::pin(users.hash_set_by(revision.0, &self.user)).await
         {
@@ -121,18 +132,18 @@ impl ClientSession {
             return std::future::pending().await;
         }
         loop {
-            // With fixed times, all sessions wake together, and a caller that begins again delays no check.
+            // With fixed times, all sessions wake together, and a caller that begins again delays
+            // no check.
             let pause_ms = ACCESS_CHECK_MS - clock::now().0 % ACCESS_CHECK_MS;
             tokio::time::sleep(Duration::from_millis(pause_ms)).await;
 
-            let state = self.login_state().await;
-            if state != LoginState::Valid && self.is_answering() {
-                continue;
-            }
-            if state == LoginState::Ended
-                || state == LoginState::EndedByCommit && !self.must_confirm()
-            {
-                return;
+            match self.login_state().await {
+                LoginState::Valid => {}
+                // The client must get the reply to the request that has ended its login.
+                _ if self.is_answering() => continue,
+                // The end of the session would undo its confirmed commit.
+                LoginState::EndedByCommit if self.must_confirm() => {}
+                LoginState::Ended | LoginState::EndedByCommit => return,
             }
 
             let permits: Vec<_> = lock(&self.access_watch).permits.values().cloned().collect();
@@ -160,7 +171,8 @@ impl ClientSession {
 }
 
 impl SessionService {
-    /// Raises an alarm while the list of revoked SSH keys cannot be used. Ends at the shutdown signal.
+    /// Raises an alarm while the list of revoked SSH keys cannot be used. Ends at the shutdown
+    /// signal.
     pub(super) async fn watch_revoked_keys(self) {
         let mut shutdown = self.shutdown();
         while !shutdown.is_requested()

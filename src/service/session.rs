@@ -4,8 +4,7 @@ use super::revocation::AccessWatch;
 use super::{SessionService, not_ready};
 use crate::agent::event::{Answer, Client, EndCause, SessionEvent};
 use crate::base::ids::{SessionId, SessionKey};
-use crate::base::limits::SHORT_UPDATE_STEPS;
-use crate::base::limits::{DRAIN_TIMEOUT_S, SESSION_END_TIMEOUT_S};
+use crate::base::limits::{DRAIN_TIMEOUT_S, SESSION_END_TIMEOUT_S, SHORT_UPDATE_STEPS};
 use crate::base::steps::{Steps, Stopped};
 use crate::management::error::RequestError;
 use crate::management::view::Counters;
@@ -28,7 +27,8 @@ use tokio::time::timeout;
 /// The only way for a front end to read, write, call and subscribe. Each of these checks the access
 /// rules, and logs a denial.
 ///
-/// The agent learns of the session in `run`, or else at its first request. Then its owner must call `end`.
+/// The agent learns of the session in `run`, or else at its first request. Then its owner must call
+/// `end`.
 pub(crate) struct ClientSession {
     pub(super) service: SessionService,
     pub(super) client: AuthenticatedClient,
@@ -48,9 +48,10 @@ pub(crate) struct ClientSession {
     stage: watch::Sender<Stage>,
 }
 
+/// The state of the session in the agent.
 #[derive(Clone)]
 enum Stage {
-    Unneeded,
+    NotOpened,
     Opening,
     Open(SessionKey),
     Refused(String),
@@ -70,7 +71,7 @@ impl ClientSession {
             logged_failures: AtomicU32::new(0),
             access_watch: Mutex::default(),
             counters: Arc::default(),
-            stage: watch::Sender::new(Stage::Unneeded),
+            stage: watch::Sender::new(Stage::NotOpened),
         }
     }
 
@@ -106,7 +107,10 @@ impl ClientSession {
 
     /// Returns the id, if the session is open.
     pub(crate) fn id(&self) -> Option<SessionId> {
-        if let Stage::Open(key) = *self.stage.borrow() { Some(key.id) } else { self.id_elsewhere }
+        match *self.stage.borrow() {
+            Stage::Open(key) => Some(key.id),
+            _ => self.id_elsewhere,
+        }
     }
 
     /// Runs a long task on another thread, when it is this user's turn.
@@ -117,7 +121,8 @@ impl ClientSession {
         self.service.computations.work(&self.user, task).await
     }
 
-    /// Runs a task with at most so many steps. It begins again on another thread if it takes more than a few.
+    /// Runs a task with at most so many steps. It begins again on another thread if it takes more
+    /// than a few.
     pub(crate) async fn within<T: Send + 'static>(
         &self,
         steps_max: u64,
@@ -138,8 +143,9 @@ impl ClientSession {
         self.service.computations.parse(&self.user, parse, memory).await
     }
 
-    /// Opens the session, runs a conversation, and ends the session. The conversation is cut short if
-    /// the session is killed, the node stops, or `gone` completes. So a reply can stay incomplete.
+    /// Opens the session, runs a conversation, and ends the session. The conversation is cut short
+    /// if the session is killed, the node stops, or `gone` completes. So a reply can stay
+    /// incomplete.
     ///
     /// # Errors
     /// The agent refuses the session.
@@ -151,9 +157,12 @@ impl ClientSession {
         // Subscribe before the session is open, so that no event about it is missed.
         let mut ends = self.service.agent.ends();
         let id = self.open().await.map_err(|error| SessionRefusal(error.message))?.id;
-        let (session, user) = (id.0, &*self.user);
+
+        let session = id.0;
+        let user = &*self.user;
         tracing::debug!(session, user, source = self.client.source_host, "session opened");
         self.note_login();
+
         let drained = async {
             self.service.shutdown().requested().await;
             tokio::time::sleep(Duration::from_secs(DRAIN_TIMEOUT_S)).await;
@@ -164,11 +173,12 @@ impl ClientSession {
             () = gone => EndCause::Dropped,
             () = Box::pin(self.revoked()) => EndCause::Revoked,
             () = drained => EndCause::Shutdown,
-            cause = caught(Box::pin(conversation(id))) => cause.unwrap_or_else(|| {
+            cause = catch_panic(Box::pin(conversation(id))) => cause.unwrap_or_else(|| {
                 tracing::error!(session, "closed a session because of a panic, the node continues");
                 EndCause::Failed
             }),
         };
+
         if cause.is_abnormal() {
             self.service.server.statistics.session_dropped();
         }
@@ -183,27 +193,33 @@ impl ClientSession {
     /// The agent refuses the session for now.
     pub(crate) async fn open(&self) -> Result<SessionKey, RequestError> {
         let begins = self.stage.send_if_modified(|stage| {
-            let begins = matches!(stage, Stage::Unneeded | Stage::Refused(_));
+            let begins = matches!(stage, Stage::NotOpened | Stage::Refused(_));
             if begins {
                 *stage = Stage::Opening;
             }
             begins
         });
+
         if begins {
-            let opening = opened(self.service.clone(), self.client.clone(), self.counters());
+            let opening = open_in_agent(self.service.clone(), self.client.clone(), self.counters());
             let stage = self.stage.clone();
             // `end` waits for the result.
             drop(tokio::spawn(async move { stage.send_replace(opening.await) }));
         }
+
         match self.stage_when(|stage| !matches!(stage, Stage::Opening)).await {
             Stage::Open(key) => Ok(key),
             Stage::Refused(reason) => Err(not_ready(reason)),
-            Stage::Unneeded | Stage::Opening => unreachable!("the task has a result"),
+            Stage::NotOpened | Stage::Opening => unreachable!("the task has a result"),
         }
     }
 
     async fn stage_when(&self, is_wanted: fn(&Stage) -> bool) -> Stage {
-        self.stage.subscribe().wait_for(is_wanted).await.map_or(Stage::Unneeded, |it| it.clone())
+        let mut stages = self.stage.subscribe();
+        match stages.wait_for(is_wanted).await {
+            Ok(stage) => stage.clone(),
+            Err(_closed) => Stage::NotOpened,
+        }
     }
 
     /// Waits until the login ends, or the agent ends the session, for example for `<kill-session>`.
@@ -224,11 +240,17 @@ impl ClientSession {
     /// Reports the end of the session to the agent. Waits until its locks are released and its
     /// unconfirmed commit is rolled back.
     pub(crate) async fn end(&self, cause: EndCause) {
+        // A session that is still opening would otherwise stay open in the agent.
         let stage = self.stage_when(|stage| !matches!(stage, Stage::Opening)).await;
         self.note_logout(cause);
         let Stage::Open(session) = stage else { return };
-        let killed_by = if let EndCause::Killed(by) = cause { by } else { None };
+
+        let killed_by = match cause {
+            EndCause::Killed(by) => by,
+            _ => None,
+        };
         self.service.events.tell(self.client.session(session.id).end(cause.reason(), killed_by));
+
         let ended = self.service.agent.ask(SessionEvent::Ended(session));
         match timeout(Duration::from_secs(SESSION_END_TIMEOUT_S), ended).await {
             Ok(Some(_)) => tracing::debug!(session = session.id.0, ?cause, "session ended"),
@@ -241,7 +263,7 @@ impl ClientSession {
     }
 }
 
-async fn opened(
+async fn open_in_agent(
     service: SessionService,
     peer: AuthenticatedClient,
     counters: Arc<Counters>,
@@ -254,6 +276,7 @@ async fn opened(
         admin: peer.admin,
         counters,
     };
+
     match service.agent.ask(SessionEvent::Open(client)).await {
         Some(Answer::Opened(key)) => {
             service.events.tell(peer.session(key.id).start());
@@ -268,7 +291,7 @@ async fn opened(
 }
 
 /// Returns the output of `future`, or `None` if it panicked.
-async fn caught<T>(future: impl Future<Output = T>) -> Option<T> {
+async fn catch_panic<T>(future: impl Future<Output = T>) -> Option<T> {
     let mut future = pin!(future);
     // The future is not used any more after a panic.
     poll_fn(|context| match catch_unwind(AssertUnwindSafe(|| future.as_mut().poll(context))) {
@@ -281,15 +304,15 @@ async fn caught<T>(future: impl Future<Output = T>) -> Option<T> {
 
 #[cfg(test)]
 mod tests {
-    use super::caught;
+    use super::catch_panic;
 
     #[tokio::test]
     async fn a_panic_is_caught() {
-        assert_eq!(caught(async { 1 }).await, Some(1));
+        assert_eq!(catch_panic(async { 1 }).await, Some(1));
         let panics = async {
             tokio::task::yield_now().await;
             panic!("on purpose")
         };
-        assert_eq!(caught::<()>(panics).await, None);
+        assert_eq!(catch_panic::<()>(panics).await, None);
     }
 }

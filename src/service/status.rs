@@ -3,6 +3,7 @@
 use super::SessionService;
 use crate::agent::event::{Answer, SessionEvent};
 use crate::attend::AttendReport;
+use crate::base::host_keys::HostKeys;
 use crate::management::error::RequestError;
 use crate::management::metrics::{MetricKind, MetricsPage, add_state};
 use crate::management::view::ClusterView;
@@ -24,7 +25,8 @@ impl SessionService {
 
     /// Returns the state of the cluster that a read gets, or its error.
     pub(crate) async fn try_read(&self) -> Result<Arc<ClusterView>, RequestError> {
-        Ok(Arc::clone(&self.newest(Some(self.limits.reads.consistency)).await?.cluster))
+        let view = self.newest(Some(self.limits.reads.consistency)).await?;
+        Ok(Arc::clone(&view.cluster))
     }
 
     /// Returns whether this node has data that it may use.
@@ -40,8 +42,11 @@ impl SessionService {
     /// Returns the metrics of the agent.
     pub(crate) async fn metrics(&self, within: Duration) -> MetricsPage {
         self.agent.renew_view(within).await;
+        let view = self.agent.view();
+        let alarms = self.alarms.dated(&view.cluster, &self.applications.shown());
+
         let mut page = MetricsPage::default();
-        add_state(&mut page, &self.agent.view(), &self.server, &self.web_requests);
+        add_state(&mut page, &view, &self.server, &self.web_requests, &alarms);
         page.add_family(
             MetricKind::Counter,
             "quorate_log_lines_lost_total",
@@ -52,19 +57,22 @@ impl SessionService {
                 ([("cause", "limit")], LOST_BY_LIMIT.count()),
             ],
         );
+
         let help = "The time of a durable write to the log.";
         page.add_durations("quorate_storage_flush_duration_seconds", help, &self.agent.flushes());
         page
     }
 
     /// Returns the host keys that the members share.
-    pub(crate) fn host_keys(&self) -> Option<std::sync::Arc<crate::base::host_keys::HostKeys>> {
+    pub(crate) fn host_keys(&self) -> Option<Arc<HostKeys>> {
         self.agent.view().host_keys.clone()
     }
 
     /// Passes on a report of `quorate attend`, or its end. Returns the milliseconds of its permit.
     pub(crate) async fn attend(&self, report: Option<AttendReport>) -> Option<u64> {
-        let answer = self.agent.ask(SessionEvent::Attend(report)).await?;
-        if let Answer::Permit(permit_ms) = answer { Some(permit_ms) } else { None }
+        match self.agent.ask(SessionEvent::Attend(report)).await? {
+            Answer::Permit(permit_ms) => Some(permit_ms),
+            _ => None,
+        }
     }
 }

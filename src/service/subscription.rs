@@ -15,7 +15,7 @@ use crate::notification::event::StreamEvent;
 use crate::notification::shown::{EventDelivery, ShownEvent};
 use crate::runtime::clock;
 use crate::service::ClientSession;
-use crate::service::computations::filter_failed;
+use crate::service::computations::{FilterError, filter_failed};
 use crate::service::events::StreamBusy;
 use crate::service::events::reader::{EventReader, EventsLost, ReplayStart, SharedRecord};
 use crate::service::revocation::StreamPermit;
@@ -25,8 +25,9 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The longest sleep before `stopTime` is compared with the clock again. Somebody may have set the clock.
-const CLOCK_CHECK: Duration = Duration::from_secs(10);
+/// The longest sleep before `stopTime` is compared with the clock again. Somebody may have set the
+/// clock.
+const CLOCK_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Something that a subscriber is told. No filter or access rule applies to those with only a time.
 pub(crate) enum Notice {
@@ -34,14 +35,25 @@ pub(crate) enum Notice {
     /// A replay has a gap after this time.
     Missing(EventTime),
     ReplayComplete(EventTime),
-    /// The stop time has come, or the user may no longer subscribe. The subscription must be dropped.
+    /// The stop time has come, or the user may no longer subscribe. The subscription must be
+    /// dropped.
     Complete(EventTime),
 }
 
 /// The reason why a subscription cannot go on without missing events.
 #[derive(Debug, thiserror::Error)]
-#[error("{0}")]
-pub(crate) struct SubscriptionFailed(String);
+pub(crate) enum SubscriptionFailed {
+    #[error("{0}")]
+    Busy(StreamBusy),
+    #[error("its next events were deleted before it read them")]
+    EventsLost,
+    /// The filter cannot be evaluated for an event.
+    #[error("{0}")]
+    Evaluation(EvaluationError),
+    /// Filtering or encoding an event has exceeded a limit of the computations.
+    #[error("{}", filter_failed(*.0).message)]
+    Computation(FilterError),
+}
 
 /// The number of the first record of a subscription that access control has permitted.
 #[derive(Clone, Copy)]
@@ -56,9 +68,10 @@ pub(crate) struct Subscription<'a> {
     filter: Option<Arc<EventFilter>>,
     start: EventTime,
     /// In the records with lower numbers, only the events after `start` are sent.
-    compared: u64,
-    /// The time from which another replay would continue at the position of the reader. The notifications
-    /// about the subscription have this time, because managers resume with the last time that they got.
+    compared_until: u64,
+    /// The time from which another replay would continue at the position of the reader. The
+    /// notifications about the subscription have this time, because managers resume with the last
+    /// time that they got.
     reached: EventTime,
     /// True if `events-missing` must be sent next.
     has_gap: bool,
@@ -92,28 +105,31 @@ impl ClientSession {
         result
     }
 
-    /// Does the same for the operation with this module and name.
+    /// Begins a subscription for the operation with this module and name.
     pub(super) async fn subscribe_by(
         &self,
         (module, operation): (&'static str, &'static str),
         request: Subscribe,
     ) -> Result<Subscription<'_>, RequestError> {
-        let (Subscribe { stream, filter, start, stop }, sessions) = (request, &self.service);
-        let events =
-            sessions.server.streams().events(self.schema(), stream.as_deref().unwrap_or(STREAM))?;
-        // Another member may have told the client more than this one has applied. Without a leader, the
-        // subscription still begins, because its alarms are needed most then.
+        let Subscribe { stream, filter, start, stop } = request;
+        let service = &self.service;
+        let stream = stream.as_deref().unwrap_or(STREAM);
+        let events = service.server.streams().events(self.schema(), stream)?;
+
+        // Another member may have told the client more than this one has applied. Without a leader,
+        // the subscription still begins, because its alarms are needed most then.
         let is_current = start.is_some()
-            && sessions.agent.view().cluster.leader.is_some()
-            && sessions.agent.linearizable_view(sessions.limits.reads.wait).await.is_ok();
-        self.authorize(&sessions.agent.view(), module, operation).await?;
-        let next = sessions.events.caught_up().await?;
-        let kinds = filter
-            .as_ref()
-            .and_then(|filter| filter.tops(&sessions.server.schema))
-            .or_else(|| events.tops(self.schema()));
-        let mut reader = EventReader::new(&sessions.events, kinds, next);
-        let (mut compared, mut has_gap) = (0, false);
+            && service.agent.view().cluster.leader.is_some()
+            && service.agent.linearizable_view(service.limits.reads.wait).await.is_ok();
+        self.authorize(&service.agent.view(), module, operation).await?;
+
+        let next = service.events.caught_up().await?;
+        let filtered_kinds = filter.as_ref().and_then(|filter| filter.tops(self.schema()));
+        let kinds = filtered_kinds.or_else(|| events.tops(self.schema()));
+        let mut reader = EventReader::new(&service.events, kinds, next);
+
+        let mut compared_until = 0;
+        let mut has_gap = false;
         if let Some(start) = start {
             let now = clock::event_time();
             if start > now.max(reader.latest()) {
@@ -121,26 +137,27 @@ impl ClientSession {
                 let name = if module == MODULE { "startTime" } else { "replay-start-time" };
                 return Err(bad_time(name, format!("{name} is later than {now}")));
             }
+
             let found = reader.go_back(start).await;
             has_gap = found == ReplayStart::Aged;
-            compared = match found {
+            compared_until = match found {
                 ReplayStart::At(number) => number + 1,
                 ReplayStart::Between | ReplayStart::Aged if is_current => next,
                 // This member may still apply changes that the client has.
                 ReplayStart::Between | ReplayStart::Aged => u64::MAX,
             };
         }
-        let (replay_end, start, filter) =
-            (start.map(|_| next), start.unwrap_or_default(), filter.map(Arc::new));
+
+        let permit = self.stream_permit((module, operation));
         Ok(Subscription {
-            filter,
-            start,
-            compared,
-            reached: start,
+            filter: filter.map(Arc::new),
+            start: start.unwrap_or_default(),
+            compared_until,
+            reached: start.unwrap_or_default(),
             has_gap,
             stop,
-            replay_end,
-            ..Subscription::new(self, self.stream_permit((module, operation)), reader, events)
+            replay_end: start.is_some().then_some(next),
+            ..Subscription::new(self, permit, reader, events)
         })
     }
 
@@ -159,12 +176,9 @@ impl ClientSession {
         start: SubscriptionStart,
         events: EventSelection,
     ) -> Subscription<'_> {
-        Subscription::new(
-            self,
-            self.stream_permit((MODULE, OPERATION)),
-            EventReader::new(&self.service.events, events.tops(self.schema()), start.0),
-            events,
-        )
+        let permit = self.stream_permit((MODULE, OPERATION));
+        let reader = EventReader::new(&self.service.events, events.tops(self.schema()), start.0);
+        Subscription::new(self, permit, reader, events)
     }
 }
 
@@ -175,37 +189,41 @@ impl<'a> Subscription<'a> {
         reader: EventReader,
         events: EventSelection,
     ) -> Self {
-        let (filter, start, stop, replay_end, end) = Default::default();
         Self {
             session,
             permit,
             reader,
             events,
-            filter,
-            start,
-            compared: 0,
-            reached: start,
+            filter: None,
+            start: EventTime::default(),
+            compared_until: 0,
+            reached: EventTime::default(),
             has_gap: false,
             excluded: 0,
-            stop,
-            replay_end,
-            end,
+            stop: None,
+            replay_end: None,
+            end: None,
         }
     }
 
     /// Sets the filter and the end. The subscription must have begun without a filter.
     pub(super) fn modify(&mut self, request: &Subscribe) {
-        (self.filter, self.stop, self.end) =
-            (request.filter.clone().map(Arc::new), request.stop, None);
+        self.filter = request.filter.clone().map(Arc::new);
+        self.stop = request.stop;
+        self.end = None;
     }
 
-    /// Returns the time at which the event log begins, if a replay asks for more. It then reports no gap there.
+    /// Returns the time at which the event log begins, if a replay asks for more. It then reports
+    /// no gap there.
     pub(super) fn revised_start(&mut self) -> Option<EventTime> {
         let log = self.session.service.events.replay_log();
-        let earliest = Some(log.aged.unwrap_or(log.created))
-            .filter(|it| self.replay_end.is_some() && self.start < *it);
-        self.has_gap &= earliest.is_none();
-        earliest
+        let earliest = log.aged.unwrap_or(log.created);
+        if self.replay_end.is_none() || self.start >= earliest {
+            return None;
+        }
+
+        self.has_gap = false;
+        Some(earliest)
     }
 
     /// Waits until there is something to send. Nothing is lost if this is cancelled.
@@ -213,122 +231,145 @@ impl<'a> Subscription<'a> {
         let permit = self.permit.clone();
         tokio::select! {
             biased;
-            () = self.has_notices() => {}
+            () = self.wait_for_notices() => {}
             () = permit.withdrawn() => {}
         }
     }
 
-    async fn has_notices(&mut self) {
+    async fn wait_for_notices(&mut self) {
         while self.replay_end.is_none() && self.end.is_none() {
             let Some(stop) = self.stop else { return self.reader.ready().await };
             let left = Duration::from_micros(stop.0.saturating_sub(clock::event_time().0));
-            if left.is_zero()
-                || tokio::time::timeout(left.min(CLOCK_CHECK), self.reader.ready()).await.is_ok()
-            {
+            if left.is_zero() {
+                return;
+            }
+
+            let wait = left.min(CLOCK_CHECK_INTERVAL);
+            if tokio::time::timeout(wait, self.reader.ready()).await.is_ok() {
                 return;
             }
         }
     }
 
+    /// Returns whether an event is in the time span and in the stream of this subscription.
     fn covers(&self, record: &SharedRecord, event: &StreamEvent) -> bool {
+        let is_too_early = record.number < self.compared_until && event.time <= self.start;
+        let is_too_late = self.stop.is_some_and(|stop| event.time > stop);
+        if is_too_early || is_too_late {
+            return false;
+        }
+        if self.events.is_everything() {
+            return true;
+        }
+
         let schema = self.session.schema();
-        let is_selected = |(instance, node)| self.events.has(schema, &instance, node);
-        (record.number >= self.compared || event.time > self.start)
-            && self.stop.is_none_or(|stop| event.time <= stop)
-            && (self.events.is_everything()
-                || notification_at(schema, &event.path).is_some_and(is_selected))
+        match notification_at(schema, &event.path) {
+            Some((instance, node)) => self.events.has(schema, &instance, node),
+            None => false,
+        }
     }
 
     /// Returns the next few notices, after `ready`. They are lost if this is cancelled.
     pub(crate) async fn take(&mut self) -> Result<Vec<Notice>, SubscriptionFailed> {
         if self.stop.is_some_and(|stop| stop <= clock::event_time()) && self.end.is_none() {
             let end = self.session.service.events.caught_up().await;
-            self.end = Some(end.map_err(|busy| SubscriptionFailed(busy.to_string()))?);
+            self.end = Some(end.map_err(SubscriptionFailed::Busy)?);
         }
+
         // The last notice has the time from which a replay would miss nothing.
         let reached = self.reached;
         let mut notices = self.next_events().await?;
         if !self.session.may_go_on(&self.permit).await {
-            let has_time = reached != EventTime::default();
-            return Ok(vec![Notice::Complete(if has_time {
-                reached
-            } else {
-                clock::event_time()
-            })]);
+            let time = if reached == EventTime::default() { clock::event_time() } else { reached };
+            return Ok(vec![Notice::Complete(time)]);
         }
 
         let next = self.reader.next();
         if self.replay_end.take_if(|end| *end <= next).is_some() {
             notices.push(Notice::ReplayComplete(self.reached));
         }
+
         let is_over = self.replay_end.is_none() && self.end.is_some_and(|end| end <= next);
-        notices.extend(self.stop.filter(|_| is_over).map(Notice::Complete));
+        if is_over && let Some(stop) = self.stop {
+            notices.push(Notice::Complete(stop));
+        }
         Ok(notices)
     }
 
-    /// Returns the message for an event. It is made once for all subscribers with the same `format`,
-    /// and on another thread if it is long.
+    /// Returns the message for an event. It is made once for all subscribers with the same
+    /// `format`, and on another thread if it is long.
     pub(crate) async fn encoded(
         &self,
         event: Arc<ShownEvent>,
         format: &'static str,
         encode: fn(&Arc<Schema>, &ShownEvent) -> Vec<u8>,
     ) -> Result<Arc<[u8]>, SubscriptionFailed> {
-        let (ClientSession { service, user, .. }, is_short) = (self.session, event.is_short);
+        let ClientSession { service, user, .. } = self.session;
+        let is_short = event.is_short;
         let schema = Arc::clone(&service.server.schema);
         let encode = move |_: &Steps<'_>| Ok(event.encoded(format, || encode(&schema, &event)));
+
         let message = service.computations.filter(user, is_short, encode).await;
-        message.map_err(|error| SubscriptionFailed(filter_failed(error).message))
+        message.map_err(SubscriptionFailed::Computation)
     }
 
     async fn next_events(&mut self) -> Result<Vec<Notice>, SubscriptionFailed> {
-        let (mut expected, mut out) = (self.reader.next(), Vec::new());
+        let mut expected = self.reader.next();
         let end = self.replay_end.or(self.end).unwrap_or(u64::MAX);
-        let records = self.reader.take(end).await.map_err(|EventsLost| {
-            SubscriptionFailed("its next events were deleted before it read them".to_owned())
-        })?;
+        let records =
+            self.reader.take(end).await.map_err(|EventsLost| SubscriptionFailed::EventsLost)?;
         let rights = self.session.current_rights().await;
-        let (mut records, took) = (records.into_iter(), clock::stopwatch());
+
+        let mut notices = Vec::new();
+        let mut records = records.into_iter();
+        let elapsed = clock::stopwatch();
         for record in records.by_ref() {
-            self.report_gap(expected..record.number, &mut out);
+            self.report_gap(expected..record.number, &mut notices);
             expected = record.number + 1;
-            for (at, shared) in record.events.iter().enumerate() {
+
+            for (index, shared) in record.events.iter().enumerate() {
                 if !self.covers(&record, &shared.event) {
                     continue;
                 }
+
                 self.reached = shared.event.time;
                 let filter = self.filter.clone();
-                match self.delivery(rights.clone(), filter, Arc::clone(&record), at).await? {
-                    EventDelivery::Send(event) => out.push(Notice::Event(event)),
+                match self.delivery(rights.clone(), filter, Arc::clone(&record), index).await? {
+                    EventDelivery::Send(event) => notices.push(Notice::Event(event)),
                     EventDelivery::Denied => {
                         self.excluded += 1;
-                        count(&self.session.service.server.statistics.denied_notifications)
+                        count(&self.session.service.server.statistics.denied_notifications);
                     }
                     EventDelivery::Skip => self.excluded += 1,
                 }
             }
-            if took() >= Duration::from_millis(EVENT_TURN_MS) {
+
+            // The session must also get time for its requests.
+            if elapsed() >= Duration::from_millis(EVENT_TURN_MS) {
                 break;
             }
         }
+
         self.reader.give_back(records.collect());
         let next = self.reader.next();
-        self.report_gap(expected..next, &mut out);
-        Ok(out)
+        self.report_gap(expected..next, &mut notices);
+        Ok(notices)
     }
 
     /// Sends `events-missing` if the replay begins with a gap, or if any records are `missing`.
-    fn report_gap(&mut self, missing: Range<u64>, out: &mut Vec<Notice>) {
+    fn report_gap(&mut self, missing: Range<u64>, notices: &mut Vec<Notice>) {
         if !missing.is_empty() {
-            let (session, count) = (self.session.id().map(|id| id.0), missing.end - missing.start);
+            let session = self.session.id().map(|id| id.0);
+            let count = missing.end - missing.start;
             tracing::warn!(
                 session,
                 count,
                 "a replay skips events that are damaged or were not stored"
             );
         }
+
         if std::mem::take(&mut self.has_gap) || !missing.is_empty() {
-            out.push(Notice::Missing(self.reached));
+            notices.push(Notice::Missing(self.reached));
         }
     }
 
@@ -338,21 +379,29 @@ impl<'a> Subscription<'a> {
         rights: Option<Arc<Rights>>,
         filter: Option<Arc<EventFilter>>,
         record: Arc<SharedRecord>,
-        at: usize,
+        index: usize,
     ) -> Result<EventDelivery, SubscriptionFailed> {
-        let is_short = record.events.iter().all(|it| it.event.content.len() <= SHORT_MESSAGE_BYTES)
-            && !matches!(filter.as_deref(), Some(EventFilter::Subtree(it)) if it.count() > SHORT_FILTER_ELEMENTS);
+        let has_short_events =
+            record.events.iter().all(|shared| shared.event.content.len() <= SHORT_MESSAGE_BYTES);
+        let is_short = match filter.as_deref() {
+            Some(EventFilter::Subtree(subtree)) => {
+                has_short_events && subtree.count() <= SHORT_FILTER_ELEMENTS
+            }
+            _ => has_short_events,
+        };
+
         let schema = Arc::clone(&self.session.service.server.schema);
         let decide = move |steps: &Steps<'_>| {
-            let Some(shared) = record.events.get(at) else { return Ok(Ok(EventDelivery::Skip)) };
+            let Some(shared) = record.events.get(index) else { return Ok(Ok(EventDelivery::Skip)) };
             match shared.deliver(&schema, rights.as_deref(), filter.as_deref(), steps) {
                 Err(EvaluationError::Stopped(stopped)) => Err(stopped),
                 decided => Ok(decided),
             }
         };
+
         match self.session.service.computations.filter(&self.session.user, is_short, decide).await {
-            Ok(decided) => decided.map_err(|error| SubscriptionFailed(error.to_string())),
-            Err(error) => Err(SubscriptionFailed(filter_failed(error).message)),
+            Ok(decided) => decided.map_err(SubscriptionFailed::Evaluation),
+            Err(error) => Err(SubscriptionFailed::Computation(error)),
         }
     }
 }

@@ -1,6 +1,7 @@
 //! The requests that access control does not cover. Only the software of the device may make them.
 
 use super::ClientSession;
+use super::operations::CheckedConfiguration;
 use crate::agent::event::{Answer, SessionEvent};
 use crate::application::accounts::AccountRules;
 use crate::application::calls::checked_event;
@@ -19,7 +20,9 @@ use std::time::Duration;
 const INITIALIZE_RETRY: Duration = Duration::from_millis(100);
 
 /// A session whose account the settings trust.
-pub(crate) struct Trusted<'a>(&'a ClientSession);
+pub(crate) struct Trusted<'a> {
+    session: &'a ClientSession,
+}
 
 impl ClientSession {
     /// Checks the account of this session.
@@ -32,8 +35,9 @@ impl ClientSession {
         action: &str,
     ) -> Result<Trusted<'_>, RequestError> {
         if rules.trusts(&self.client.identity) {
-            return Ok(Trusted(self));
+            return Ok(Trusted { session: self });
         }
+
         self.note_denial(action, None);
         let message =
             format!("this account may not {action}: add it to accounts in [applications]");
@@ -48,15 +52,12 @@ impl Trusted<'_> {
     /// # Errors
     /// The configuration is not valid.
     pub(crate) async fn initialize(&self, edit: Edit) -> Result<bool, RequestError> {
-        let (user, edit) = (&self.0.client.identity.user, self.0.hashed_unchecked(edit).await?);
+        let user = &self.session.client.identity.user;
+        let edit = self.session.hashed_unchecked(edit).await?;
+
         loop {
-            match self
-                .0
-                .service
-                .agent
-                .ask(SessionEvent::Initial { user: user.clone(), edit: edit.clone() })
-                .await
-            {
+            let offer = SessionEvent::Initial { user: user.clone(), edit: edit.clone() };
+            match self.session.service.agent.ask(offer).await {
                 Some(Answer::Ok) => return Ok(true),
                 Some(Answer::Output(_)) => return Ok(false),
                 Some(Answer::Refused(_)) => tokio::time::sleep(INITIALIZE_RETRY).await,
@@ -65,7 +66,8 @@ impl Trusted<'_> {
         }
     }
 
-    /// Sends a notification, and returns whether it is stored. `queued` is called when its order is fixed.
+    /// Sends a notification, and returns whether it is stored. `queued` is called when its order is
+    /// fixed.
     ///
     /// # Errors
     /// It violates a constraint or is too long, or the event log is busy.
@@ -75,52 +77,62 @@ impl Trusted<'_> {
         notification: Call,
         queued: impl FnOnce(),
     ) -> Result<bool, RequestError> {
-        let events = &self.0.service.events;
-        let receipt = events.offer(Some(self.event_of(application, notification).await?))?;
+        let event = self.event_of(application, notification).await?;
+
+        let events = &self.session.service.events;
+        let receipt = events.offer(Some(event))?;
         queued();
+
         Ok(events.made_durable(receipt).await)
     }
 
+    /// Checks the constraints of a notification. It asks as few providers as possible for that.
     async fn event_of(
         &self,
         application: &str,
         notification: Call,
     ) -> Result<StreamEvent, RequestError> {
-        let (view, notification) = (self.0.service.agent.view(), Arc::new(notification));
+        let session = self.session;
+        let view = session.service.agent.view();
+        let notification = Arc::new(notification);
         let check = |tree: Tree| {
-            let (schema, notification) =
-                (Arc::clone(&self.0.service.server.schema), Arc::clone(&notification));
-            self.0.work(move || checked_event(&schema, &tree, &notification))
+            let schema = Arc::clone(session.schema());
+            let notification = Arc::clone(&notification);
+            session.work(move || checked_event(&schema, &tree, &notification))
         };
-        let reads = parameter_reads(self.0.schema(), notification.operation);
-        // An instance-identifier can refer to any state. Events are needed most when a part of the device
-        // is broken, so all providers are asked only if running is not enough.
+
+        // An instance-identifier can refer to any state. Events are needed most when a part of the
+        // device is broken, so all providers are asked only if running is not enough.
+        let reads = parameter_reads(session.schema(), notification.operation);
         if reads.contains(&None)
             && let Ok(event) = check(view.running.clone()).await
         {
             return Ok(event);
         }
-        // A line card usually tells of its own entries, so it does not wait for the others.
-        if let Some(near) = self
-            .0
-            .service
-            .device
-            .gather_near(application, &self.0.user, &Demand::reading(reads))
-            .await
+
+        // A line card usually reports on its own entries, so it does not wait for the others.
+        let demand = Demand::reading(reads);
+        if let Some(near) =
+            session.service.device.gather_near(application, &session.user, &demand).await
             && !near.reports.is_empty()
-            && let Ok(event) =
-                check(self.0.with_state(Arc::clone(&view), near.reports, true).await).await
         {
-            return Ok(event);
+            let tree = session
+                .with_state(Arc::clone(&view), near.reports, CheckedConfiguration::InUse)
+                .await;
+            if let Ok(event) = check(tree).await {
+                return Ok(event);
+            }
         }
-        match self.0.accessible_tree(Arc::clone(&view), &notification, None).await {
-            Ok(tree) => self.0.check_constraints(&view, &notification, tree, checked_event).await,
-            // This event may not need the provider that has failed.
-            Err(error) => self
-                .0
-                .check_constraints(&view, &notification, view.running.clone(), checked_event)
-                .await
-                .or(Err(error)),
+
+        match session.accessible_tree(Arc::clone(&view), &notification, None).await {
+            Ok(tree) => session.check_constraints(&view, &notification, tree, checked_event).await,
+            Err(provider_error) => {
+                // This event may not need the provider that has failed.
+                let running = view.running.clone();
+                let checked =
+                    session.check_constraints(&view, &notification, running, checked_event).await;
+                checked.or(Err(provider_error))
+            }
         }
     }
 }

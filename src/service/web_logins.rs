@@ -12,14 +12,18 @@ use crate::service::write::requests::first_error;
 use sha2::{Digest as _, Sha256};
 use std::time::Duration;
 
-/// The time between two looks for a withdrawn key.
+/// The time between two checks for a withdrawn key.
 const RENEWAL_INTERVAL: Duration = Duration::from_secs(1);
 
 impl SessionService {
     /// Returns the key that signs cookies, or `None` if no cookie may be trusted now.
     pub(crate) fn cookie_key(&self) -> Option<[u8; 32]> {
         // A starting node repeats its log, and passes through earlier keys.
-        let view = Some(self.agent.view()).filter(|view| view.is_open)?;
+        let view = self.agent.view();
+        if !view.is_open {
+            return None;
+        }
+
         let secret = match view.web_logins.key {
             CookieKeyState::FromSeed => view.running.seed.0.to_le_bytes(),
             CookieKeyState::Random(secret) => secret.0,
@@ -49,18 +53,22 @@ impl SessionService {
         let is_due = view.is_open
             && view.web_logins.key == CookieKeyState::Withdrawn
             && view.cluster.leader.is_some();
+        // The view holds earlier revisions, so it must not be kept during the wait.
         drop(view);
 
-        if is_due
-            && let Ok(bytes) = random::bytes()
-            && let Err(error) =
-                self.change_logins(WebLoginChange::RenewKey(CookieSecret(bytes))).await
-        {
+        if !is_due {
+            return;
+        }
+
+        let Ok(bytes) = random::bytes() else { return };
+        let renewal = WebLoginChange::RenewKey(CookieSecret(bytes));
+        if let Err(error) = self.change_logins(renewal).await {
             tracing::debug!(error = error.message, "could not renew the key for cookies");
         }
     }
 
-    /// Renews withdrawn keys until the shutdown signal. At the next login, there may be no majority for that.
+    /// Renews withdrawn keys until the shutdown signal. At the next login, there may be no majority
+    /// for that.
     pub(super) async fn keep_cookie_key(self) {
         let mut shutdown = self.shutdown();
         let renewals = async {
@@ -69,6 +77,7 @@ impl SessionService {
                 tokio::time::sleep(RENEWAL_INTERVAL).await;
             }
         };
+
         tokio::select! {
             () = shutdown.requested() => {}
             () = renewals => {}

@@ -125,7 +125,7 @@ impl ApplicationUser {
                     .read(read, ReadOptions { consistency, ..ReadOptions::default() })
                     .await?
             }
-            Some(question) => self.session.read_question(read, &self.link, question).await?,
+            Some((id, side)) => self.session.read_question(read, &self.link, id, side).await?,
         };
         let revision = cluster.revision;
         let (ReadOutput::Tree(tree, late) | ReadOutput::Data(tree, late, ..)) = output else {

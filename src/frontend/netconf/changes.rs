@@ -13,6 +13,7 @@ use crate::netconf::compare::differences;
 use crate::netconf::partial_lock::granted;
 use crate::netconf::rpc::PreparedOperation;
 use crate::netconf::txid::TxidWishes;
+use crate::service::read::compare::ComparedData;
 use crate::service::write::candidate::PrivateCandidate;
 use crate::service::write::requests::{Accepted, NotAccepted, RequestOptions};
 use crate::yang::tree::Tree;
@@ -117,7 +118,7 @@ impl<'a> Conversation<'a> {
             PreparedOperation::PartialLock(selects) => {
                 let locked =
                     self.session.lock_part(selects, self.options(String::new(), None)).await;
-                locked.map(|(id, nodes)| granted(self.session.schema(), id, &nodes))
+                locked.map(|lock| granted(self.session.schema(), lock.id, &lock.nodes))
             }
             PreparedOperation::Compare(compare) => {
                 self.compare(*compare).await.map_err(NotAccepted::from)
@@ -147,7 +148,7 @@ impl<'a> Conversation<'a> {
                 compare.sides.contains(&DataSource::Configuration(Datastore::Candidate)),
             )
             .await?;
-        let (sides, incomplete) = self.session.compared(&compare, private).await?;
+        let ComparedData { sides, incomplete } = self.session.compared(&compare, private).await?;
         self.machine.lacks(&incomplete);
         let schema = Arc::clone(self.session.schema());
         self.session.work(move || differences(&schema, &compare, &sides)).await

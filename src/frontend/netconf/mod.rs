@@ -26,6 +26,7 @@ use crate::runtime::clock;
 use crate::runtime::connection::{Connection, SessionRefusal};
 use crate::service::publisher::dynamic::{DynamicSubscriptions, own_operation};
 use crate::service::read::reads::ReadOptions;
+use crate::service::relay::RelayKind;
 use crate::service::subscription::Subscription;
 use crate::service::write::candidate::PrivateCandidate;
 use crate::service::write::commit::Save;
@@ -158,11 +159,11 @@ impl Conversation<'_> {
                     self.machine.parsed(parsed);
                 }
                 SessionStep::Read(read) => match self.for_other_member() {
-                    Some(request) => Box::pin(self.relay(request, true)).await?,
+                    Some(request) => Box::pin(self.relay(request, RelayKind::Read)).await?,
                     None => self.read(read).await?,
                 },
                 SessionStep::Call(call) => match self.for_other_member() {
-                    Some(request) => Box::pin(self.relay(request, false)).await?,
+                    Some(request) => Box::pin(self.relay(request, RelayKind::Operation)).await?,
                     None => self.call(call).await?,
                 },
                 SessionStep::Subscribe(request) => Box::pin(self.subscribe(request)).await?,
@@ -292,11 +293,11 @@ impl Conversation<'_> {
     async fn relay(
         &mut self,
         (member, message): (SmolStr, Vec<u8>),
-        is_read: bool,
+        kind: RelayKind,
     ) -> Result<(), Ending> {
         let relayed = tokio::select! {
             biased;
-            relayed = self.session.relay(&member, message, is_read) => relayed,
+            relayed = self.session.relay(&member, message, kind) => relayed,
             () = &mut self.stopped_reading => return Err(Ending::StoppedReading),
         };
         let reply = match relayed {

@@ -6,7 +6,8 @@ use crate::frontend::ending::Ending;
 use crate::management::call::Call;
 use crate::management::error::RequestError;
 use crate::push::messages::PushMessage;
-use crate::service::publisher::dynamic::{ESTABLISH, Operated};
+use crate::push::operation::SubscriptionOperation;
+use crate::service::publisher::dynamic::Operated;
 use crate::yang::print::print_all;
 use crate::yang::tree::Tree;
 
@@ -18,13 +19,13 @@ pub(super) fn of_both_kinds() -> RequestError {
 }
 
 impl Conversation<'_> {
-    /// Answers the operation with this module and name.
+    /// Answers an operation on subscriptions.
     pub(super) async fn operate(
         &mut self,
-        operation: (&'static str, &'static str),
+        operation: SubscriptionOperation,
         call: Call,
     ) -> Result<(), Ending> {
-        if operation == ESTABLISH && self.subscription.is_some() {
+        if operation == SubscriptionOperation::Establish && self.subscription.is_some() {
             return self.refuse(of_both_kinds()).await;
         }
         let Operated { output, messages } = match self.dynamic.operate(operation, &call).await {

@@ -1,6 +1,9 @@
 //! States of a cluster, for the tests of alarms and of the command that prints them.
 
+use super::alarms;
+use super::tracker::DatedAlarm;
 use crate::management::access::Enforcement;
+use crate::management::operational::SuppliedState;
 use crate::management::operational::cluster::add_current;
 use crate::management::test_server::{NO_FEATURES, server};
 use crate::management::view::{ClusterState, MemberProgress, MemberState, NodePhase};
@@ -60,6 +63,10 @@ pub(crate) fn state(members: Vec<MemberState>) -> ClusterState {
 /// Returns the containers of the module quorate-cluster as XML.
 pub(crate) fn xml(cluster: &ClusterState) -> String {
     let (server, mut tree) = (server(NO_FEATURES), Tree::empty(Seed::default()));
-    add_current(&server, cluster, |_| true, &mut tree.root);
+    let dated = |alarm| DatedAlarm { alarm, since: server.statistics.start_time, age_ms: 0 };
+    let alarms = alarms(cluster, &[]).into_iter().map(dated).collect();
+    let supplied = SuppliedState { alarms, ..SuppliedState::default() };
+
+    add_current(&server, cluster, &supplied, |_| true, &mut tree.root);
     String::from_utf8(print_all(&server.schema, &tree)).unwrap()
 }

@@ -4,6 +4,7 @@
 //! A leaf without a value is left out: an empty text, or a zero where the first real value is 1, as
 //! in incarnations and terms.
 
+use super::SuppliedState;
 use super::applications::application;
 use super::grow::Grow;
 use crate::datastore::layout::DataClass;
@@ -13,7 +14,7 @@ use crate::management::view::OwnDataState;
 use crate::management::view::{
     AckDegraded, Blocker, ClusterState, HistoryLine, MemberState, NodePhase, PendingCommit,
 };
-use crate::yang::schema::{Lookup, NodeId};
+use crate::yang::schema::{Lookup, NodeId, Schema};
 use crate::yang::tree::Container;
 
 /// The name of the module.
@@ -27,11 +28,17 @@ const HISTORY: &str = "commit-history";
 /// The value of `role` on the leader.
 const LEADER: &str = "leader";
 
+/// Returns the node `cluster-state`, if the schema has it.
+pub(crate) fn state_node(schema: &Schema) -> Option<NodeId> {
+    schema.child_in_module(None, MODULE, STATE).found()
+}
+
 /// Adds the state of the cluster to `root`: the containers that the schema has and `wanted`
 /// accepts.
 pub(crate) fn add_current(
     server: &Server,
     cluster: &ClusterState,
+    supplied: &SuppliedState,
     wanted: impl Fn(NodeId) -> bool,
     root: &mut Container,
 ) {
@@ -42,9 +49,8 @@ pub(crate) fn add_current(
     };
     if let Some(mut top) = grow(STATE) {
         state(&mut top, cluster);
-        let applications = server.application_states();
-        top.list("application", &applications, application);
-        super::alarms::add(&mut top, &server.alarms(cluster, &applications));
+        top.list("application", &supplied.applications, application);
+        super::alarms::add(&mut top, &supplied.alarms);
         super::alarms::add_of_members(&mut top, &cluster.member_alarms);
         top.finish(root);
     }

@@ -2,6 +2,7 @@
 
 use super::grow::Grow;
 use super::library;
+use super::streams::ReplayLog;
 use crate::management::server::Server;
 use crate::yang::schema::{NodeId, Schema};
 use crate::yang::tree::{Child, Container};
@@ -24,27 +25,33 @@ const CAPABILITIES: [&str; 12] = [
     "urn:quorate:restconf:pages:1.0",
 ];
 
-/// Adds the state to `root`, as far as `wanted` accepts its top-level nodes. URLs begin with `origin`, if the client has one.
+/// Returns the node `restconf-state`, if this server has it.
+pub(crate) fn node(server: &Server) -> Option<NodeId> {
+    if !server.features.restconf {
+        return None;
+    }
+    server.schema.child_in_module(None, MODULE, "restconf-state").found()
+}
+
+/// Adds to the modules in `root` their URLs, which begin with `origin`.
+pub(crate) fn add_module_urls(schema: &Schema, origin: &str, root: &mut Container) {
+    if let Some(node) = schema.child_in_module(None, library::MODULE, "modules-state").found()
+        && let Some(mut state) = root.container(node).cloned()
+    {
+        add_urls(schema, node, "module", origin, &mut state);
+        root.set(node, Child::Container(state));
+    }
+}
+
+/// Adds `restconf-state` to `root`. URLs begin with `origin`, if the client has one.
 pub(crate) fn add_current(
     server: &Server,
     origin: Option<&str>,
-    wanted: impl Fn(NodeId) -> bool,
+    log: Option<ReplayLog>,
     root: &mut Container,
 ) {
-    let schema = &*server.schema;
-    let modules = schema.child_in_module(None, library::MODULE, "modules-state").found();
-    if let Some(((node, mut state), origin)) =
-        modules.and_then(|it| Some((it, root.container(it)?.clone()))).zip(origin)
-    {
-        add_urls(schema, (node, "module"), origin, &mut state);
-        root.set(node, Child::Container(state));
-    }
-    let is_wanted = server.features.restconf
-        && schema.child_in_module(None, MODULE, "restconf-state").found().is_some_and(wanted);
-    let Some(mut top) = is_wanted.then(|| Grow::top(schema, MODULE, "restconf-state")).flatten()
-    else {
-        return;
-    };
+    let Some(mut top) = Grow::top(&server.schema, MODULE, "restconf-state") else { return };
+
     top.container("capabilities", |all| _ = all.leaf_list("capability", CAPABILITIES));
     top.container("streams", |streams| {
         streams.list("stream", &server.streams().0, |entry, stream| {
@@ -52,10 +59,7 @@ pub(crate) fn add_current(
                 .leaf("name", &stream.name)
                 .leaf("description", &stream.description)
                 .leaf("replay-support", "true");
-            entry.leaf_if(
-                "replay-log-creation-time",
-                server.replay_log.get().map(|log| log().created.date_and_time()),
-            );
+            entry.leaf_if("replay-log-creation-time", log.map(|log| log.created.date_and_time()));
             entry.list("access", ["json", "xml"], |access, encoding| {
                 let name = utf8_percent_encode(&stream.name, NON_ALPHANUMERIC);
                 access.leaf("encoding", encoding).leaf(
@@ -71,13 +75,15 @@ pub(crate) fn add_current(
 /// Sets the leaf `schema` in a list of modules or submodules.
 fn add_urls(
     schema: &Schema,
-    (parent, name): (NodeId, &str),
+    parent: NodeId,
+    name: &str,
     origin: &str,
     data: &mut Container,
 ) -> Option<()> {
     let node = schema.child(Some(parent), None, name).found()?;
-    let (child, mut list) =
-        (|name| schema.child(Some(node), None, name).found(), data.list(node)?.clone());
+    let child = |name| schema.child(Some(node), None, name).found();
+
+    let mut list = data.list(node)?.clone();
     for (key, entry) in data.list(node)?.iter() {
         let url = format!(
             "{origin}/restconf/yang/{}@{}",
@@ -86,7 +92,7 @@ fn add_urls(
         );
         let mut entry = entry.clone();
         entry.set(child("schema")?, Child::Leaf(url.into()));
-        add_urls(schema, (node, "submodule"), origin, &mut entry);
+        add_urls(schema, node, "submodule", origin, &mut entry);
         list.insert(key.clone(), entry);
     }
     data.set(node, Child::List(list));

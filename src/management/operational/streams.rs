@@ -3,7 +3,7 @@
 use super::grow::Grow;
 use crate::base::time::EventTime;
 use crate::management::server::Server;
-use crate::yang::schema::NodeId;
+use crate::yang::schema::{NodeId, Schema};
 use crate::yang::tree::Container;
 
 const MODULE: &str = "nc-notifications";
@@ -16,14 +16,15 @@ pub(crate) struct ReplayLog {
     pub(crate) aged: Option<EventTime>,
 }
 
-/// Adds the list to `root`, if `wanted` accepts its top-level node.
-pub(crate) fn add_current(server: &Server, wanted: impl Fn(NodeId) -> bool, root: &mut Container) {
-    let node = server.schema.child_in_module(None, MODULE, "netconf").found();
-    let log = server.replay_log.get().filter(|_| node.is_some_and(wanted));
-    let Some((log, mut top)) = log.zip(Grow::top(&server.schema, MODULE, "netconf")) else {
-        return;
-    };
-    let ReplayLog { created, aged } = log();
+/// Returns the top-level node above the list, if the schema has it.
+pub(crate) fn node(schema: &Schema) -> Option<NodeId> {
+    schema.child_in_module(None, MODULE, "netconf").found()
+}
+
+/// Adds the list to `root`.
+pub(crate) fn add_current(server: &Server, log: ReplayLog, root: &mut Container) {
+    let Some(mut top) = Grow::top(&server.schema, MODULE, "netconf") else { return };
+    let ReplayLog { created, aged } = log;
     top.container("streams", |streams| {
         streams.list("stream", &server.streams().0, |entry, stream| {
             entry.leaf("name", &stream.name).leaf("replaySupport", "true");

@@ -1,10 +1,11 @@
 use super::*;
 use crate::base::steps::Steps;
 use crate::management::error::ErrorTag;
+use crate::management::operational::SuppliedState;
 use crate::management::read::{Read, Reading, operational};
 use crate::management::server::Features;
 use crate::management::server::Server;
-use crate::management::test_server::{ALL_FEATURES, NO_FEATURES, node, server, view};
+use crate::management::test_server::{ALL_FEATURES, NO_FEATURES, answer_read, node, server, view};
 use crate::management::view::Transport;
 use crate::management::view::View;
 use crate::netconf::framing::{Encoder, Framing};
@@ -27,7 +28,7 @@ fn data(server: &Arc<Server>, view: &View, inner: &str) -> Result<String, Reques
         rights: None,
         device: Vec::new(),
     };
-    let output = reading.answer(&Steps::only(u64::MAX)).unwrap()?;
+    let output = answer_read(&reading, &Steps::only(u64::MAX)).unwrap()?;
     let encoder = Encoder::new(Framing::EndOfMessage);
     let mut reply = DataReply::new(encoder, &RpcAttributes::default(), output, &server.schema);
     let mut out = Vec::new();
@@ -113,10 +114,13 @@ fn state_that_a_filter_cannot_select_is_not_built() {
         let Ok(Operation::Read(Read::Get { filter: Some(filter), .. })) = rpc.operation else {
             panic!("{message}");
         };
-        let built = operational(&server, &view(), Some(&filter));
+        let built = operational(&server, &view(), &SuppliedState::default(), Some(&filter));
         assert_eq!(built.root.iter().count(), expected, "{message}");
     }
-    assert_eq!(operational(&server, &view(), None).root.iter().count(), 4);
+    assert_eq!(
+        operational(&server, &view(), &SuppliedState::default(), None).root.iter().count(),
+        4
+    );
 }
 
 #[test]

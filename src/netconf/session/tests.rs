@@ -2,7 +2,7 @@ use super::*;
 use crate::base::limits::{DEPTH_MAX, HELLO_BYTES_MAX};
 use crate::base::steps::Steps;
 use crate::management::read::Reading;
-use crate::management::test_server::{ALL_FEATURES, server, view};
+use crate::management::test_server::{ALL_FEATURES, answer_read, server, view};
 use crate::netconf::reply::Fill;
 use std::sync::atomic::Ordering;
 
@@ -59,14 +59,14 @@ fn run(session: &mut Session, done: &mut Done) {
             }
             SessionStep::Parse(message) => session.parsed(message.parse()),
             SessionStep::Read(read) => {
-                let answer = Reading {
+                let reading = Reading {
                     read,
                     server: Arc::clone(&session.server),
                     view: Arc::new(view()),
                     rights: None,
                     device: Vec::new(),
-                }
-                .answer(&Steps::only(u64::MAX));
+                };
+                let answer = answer_read(&reading, &Steps::only(u64::MAX));
                 let mut reply = session.data(answer.unwrap());
                 while reply.fill(&mut sent) == Fill::More {}
             }

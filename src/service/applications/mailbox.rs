@@ -30,6 +30,15 @@ struct MailboxState {
     is_closed: bool,
 }
 
+/// The part that an application has had in a committed change.
+#[derive(Default)]
+pub(crate) struct CommitInvolvement {
+    /// The call in which it has prepared the change.
+    pub(crate) prepared: Option<CallId>,
+    /// True if it has requested the change.
+    pub(crate) is_own: bool,
+}
+
 impl Mailbox {
     /// Creates an empty mailbox.
     pub(super) fn new(attach: &Arc<Attach>) -> Self {
@@ -43,14 +52,19 @@ impl Mailbox {
 
     /// Adds a task. Returns false if the application is too far behind.
     pub(crate) fn push(&self, task: ChangeTask) -> bool {
-        let add = if self.attach.merge_ms > 0 { Backlog::merge } else { Backlog::push };
-        let keeps_up = add(&mut lock(&self.state).backlog, task);
+        let keeps_up = if self.attach.merge_ms > 0 {
+            lock(&self.state).backlog.merge(task)
+        } else {
+            lock(&self.state).backlog.push(task)
+        };
+
         self.filled.notify_one();
         keeps_up
     }
 
-    /// Adds a vote. An application is not asked about its own edit, because it may be waiting for the
-    /// result, nor about entries with other keys. Then `agree` answers in its name, and returns whether it could.
+    /// Adds a vote. An application is not asked about its own edit, because it may be waiting for
+    /// the result, nor about entries with other keys. Then `agree` answers in its name, and returns
+    /// whether it could.
     pub(crate) fn vote(
         &self,
         phase: ChangePhase,
@@ -61,21 +75,23 @@ impl Mailbox {
         let is_own = lock(&self.state).is_own(&change);
         let is_foreign =
             self.attach.has_keys() && !self.attach.may_be_concerned(&change.before, &change.after);
-        if !((is_own || is_foreign) && agree()) {
-            self.push(ChangeTask::Vote { phase, call, change: Box::new(change) });
+        if (is_own || is_foreign) && agree() {
+            return;
         }
+
+        self.push(ChangeTask::Vote { phase, call, change: Box::new(change) });
     }
 
     /// Ends the vote or the prepared change of a call.
-    pub(crate) fn abort(&self, of: CallId) {
-        if !self.withdraw(of) {
-            self.push(ChangeTask::Abort(of));
+    pub(crate) fn abort(&self, call: CallId) {
+        if !self.withdraw(call) {
+            self.push(ChangeTask::Abort(call));
         }
     }
 
     /// Spares the application a vote that it has not been asked for yet, if there is one.
-    pub(crate) fn withdraw(&self, of: CallId) -> bool {
-        lock(&self.state).backlog.withdraw(of)
+    pub(crate) fn withdraw(&self, call: CallId) -> bool {
+        lock(&self.state).backlog.withdraw(call)
     }
 
     /// Removes the votes that the application has not been asked for, and returns their calls.
@@ -84,15 +100,14 @@ impl Mailbox {
     }
 
     /// Notes that the next revision is the change that was prepared in this call.
-    pub(crate) fn decided(&self, of: CallId) {
-        lock(&self.state).decided = Some(of);
+    pub(crate) fn decided(&self, call: CallId) {
+        lock(&self.state).decided = Some(call);
     }
 
-    /// Returns the call in which a committed change was prepared, and whether the application has
-    /// requested it.
-    pub(crate) fn begin_commit(&self, change: &Proposed) -> (Option<CallId>, bool) {
+    /// Returns the part that the application has had in a committed change.
+    pub(crate) fn begin_commit(&self, change: &Proposed) -> CommitInvolvement {
         let mut state = lock(&self.state);
-        (state.decided.take(), state.is_own(change))
+        CommitInvolvement { prepared: state.decided.take(), is_own: state.is_own(change) }
     }
 
     /// Notes the session in which the application edits running now, or that it no longer does.
@@ -114,26 +129,34 @@ impl Mailbox {
 
     /// Lets revisions collect for the time that the application has asked for.
     pub(super) async fn collect(&self) {
-        if self.attach.merge_ms > 0 && !lock(&self.state).is_closed {
-            drop(
-                timeout(Duration::from_millis(self.attach.merge_ms), self.hurried.notified()).await,
-            );
+        if self.attach.merge_ms == 0 || lock(&self.state).is_closed {
+            return;
         }
+
+        // The timeout is the normal end of the pause.
+        let pause = Duration::from_millis(self.attach.merge_ms);
+        drop(timeout(pause, self.hurried.notified()).await);
     }
 
+    /// Takes the next task if it is a revision or a vote, without waiting.
     pub(super) fn next_change(&self) -> Option<ChangeTask> {
         lock(&self.state).backlog.pop_change()
     }
 
+    /// Waits for the next task. Returns `None` if the mailbox is closed and empty.
     pub(super) async fn next(&self) -> Option<ChangeTask> {
         loop {
-            let (task, is_closed) = {
+            {
                 let mut state = lock(&self.state);
-                (state.backlog.pop(), state.is_closed)
-            };
-            if task.is_some() || is_closed {
-                return task;
+                if let Some(task) = state.backlog.pop() {
+                    return Some(task);
+                }
+                if state.is_closed {
+                    return None;
+                }
             }
+
+            // `Notify` stores a notification that arrives before this wait.
             self.filled.notified().await;
         }
     }

@@ -1,4 +1,5 @@
-//! The applications that take part in transactions: their registry, their questions and their answers.
+//! The applications that take part in transactions: their registry, their questions and their
+//! answers.
 
 pub(crate) mod follower;
 pub(crate) mod link;

@@ -14,24 +14,28 @@ pub(crate) struct CommitOrder {
 }
 
 impl CommitOrder {
-    /// Waits for the turn of an application, and returns the names of those that it overtakes. Half of its
-    /// deadline is left for the commit itself, and for a vote behind it.
+    /// Waits for the turn of an application, and returns the names of those that it overtakes. Half
+    /// of its deadline is left for the commit itself, and for a vote behind it.
     pub(super) async fn turn(
         &mut self,
         registry: &Registry,
-        Enrolment { attach, record, .. }: &Enrolment,
+        enrolment: &Enrolment,
         revision: Revision,
     ) -> Vec<&String> {
-        let end = Instant::now() + Duration::from_millis(attach.deadline_ms / 2);
+        let Enrolment { attach, record, .. } = enrolment;
+        let deadline = Instant::now() + Duration::from_millis(attach.deadline_ms / 2);
         self.overtaken.retain(|name, missed| !registry.has_passed(name, *missed));
+
         for name in &attach.after {
             while !self.overtaken.contains_key(name) {
+                // Listen before the check, so that no answer in between is missed.
                 let progress = registry.progress.notified();
                 if registry.has_passed(name, revision) {
                     break;
                 }
+
                 registry.hurry(name);
-                if timeout_at(end, progress).await.is_err() {
+                if timeout_at(deadline, progress).await.is_err() {
                     record.note_error(&format!(
                         "got revision {} before {name}, which is absent or late",
                         revision.0
@@ -40,6 +44,7 @@ impl CommitOrder {
                 }
             }
         }
+
         self.overtaken.keys().collect()
     }
 }

@@ -1,7 +1,7 @@
 //! The applications of this node. The thread of the agent hands them their tasks here, and never
 //! waits for one of them.
 
-use super::mailbox::Mailbox;
+use super::mailbox::{CommitInvolvement, Mailbox};
 use super::record::ApplicationRecord;
 use crate::agent::input::Input;
 use crate::api::hook::{CallId, Hook, HookAnswer, HookCall, ParticipantId, Proposed, VoterEvent};
@@ -321,8 +321,8 @@ impl RegistryState {
             if !is_concerned && !attach.has(ChangePhase::Prepare) {
                 continue;
             }
-            let (prepared, is_own) =
-                mailbox.as_ref().map_or((None, false), |it| it.begin_commit(&change));
+            let CommitInvolvement { prepared, is_own } =
+                mailbox.as_ref().map(|mailbox| mailbox.begin_commit(&change)).unwrap_or_default();
             let task = if is_concerned {
                 let deadline = Duration::from_millis(attach.deadline_ms);
                 let client = receipts.as_deref_mut().filter(|_| attach.is_awaited && !is_own);

@@ -1,7 +1,7 @@
 use super::{Computations, FilterError, filter_threads};
 use crate::base::steps::Steps;
-use crate::management::read::Reading;
-use crate::management::test_server::{ALL_FEATURES, server, view};
+use crate::management::read::{ReadResult, Reading};
+use crate::management::test_server::{ALL_FEATURES, answer_read, server, view};
 use crate::netconf::rpc::{Operation, parse};
 use crate::service::fair_queue::FairQueue;
 use std::sync::Arc;
@@ -26,15 +26,21 @@ fn reading(select: &str) -> Reading {
     Reading { read, server, view: Arc::new(view()), rights: None, device: Vec::new() }
 }
 
+async fn read(computations: &Computations, select: &str) -> Result<ReadResult, FilterError> {
+    let reading = reading(select);
+    let is_short = reading.is_short();
+    computations.filter(&"a".into(), is_short, move |steps| answer_read(&reading, steps)).await
+}
+
 #[tokio::test]
 async fn a_filter_ends_when_its_budget_is_used_up() {
     for budget in [Duration::from_millis(1), Duration::from_millis(50)] {
-        let answer = computations(budget).answer(&"a".into(), reading(ENDLESS)).await;
+        let answer = read(&computations(budget), ENDLESS).await;
         assert_eq!(answer.err(), Some(FilterError::Budget(budget)));
     }
     let enough = computations(Duration::from_secs(3600));
     for select in ["/x", "//*", "//*[count(//*)>0]"] {
-        assert!(enough.answer(&"a".into(), reading(select)).await.is_ok(), "{select}");
+        assert!(read(&enough, select).await.is_ok(), "{select}");
     }
 }
 
@@ -44,7 +50,7 @@ async fn a_filter_ends_when_it_has_taken_too_long_by_the_clock() {
     let limit = Duration::from_millis(1);
     let computations =
         Computations { filter_clock_limit: limit, ..computations(Duration::from_secs(3600)) };
-    let answer = computations.answer(&"a".into(), reading(ENDLESS)).await;
+    let answer = read(&computations, ENDLESS).await;
     assert_eq!(answer.err(), Some(FilterError::Clock(limit)));
     // All places must be free again. Otherwise, this would wait forever.
     for queue in [&computations.medium_filters, &computations.long_filters] {

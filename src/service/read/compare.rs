@@ -8,13 +8,21 @@ use crate::service::ClientSession;
 use crate::yang::tree::Tree;
 use std::sync::Arc;
 
+/// The data that a `<compare>` compares.
+pub(crate) struct ComparedData {
+    /// The source and the target.
+    pub(crate) sides: [ComparedSide; 2],
+    /// The paths of the providers whose state is missing.
+    pub(crate) incomplete: Vec<String>,
+}
+
 impl ClientSession {
-    /// Returns the data of the source and of the target, and the paths of the providers whose state is missing.
+    /// Reads the source and the target of a comparison.
     pub(crate) async fn compared(
         &self,
         compare: &Compare,
         private: Option<Tree>,
-    ) -> Result<([ComparedSide; 2], Vec<String>), RequestError> {
+    ) -> Result<ComparedData, RequestError> {
         let record = self.record("compare");
         let result = self.read_sides(compare, private).await;
         record.finish(&result);
@@ -25,16 +33,20 @@ impl ClientSession {
         &self,
         compare: &Compare,
         private: Option<Tree>,
-    ) -> Result<([ComparedSide; 2], Vec<String>), RequestError> {
+    ) -> Result<ComparedData, RequestError> {
         let view = self.service.newest(Some(self.service.limits.reads.consistency)).await?;
         let access = self.authorize(&view, compare::MODULE, "compare").await?;
+        // The differences reveal the same data as a read.
         let access = self.also_permits(access, NMDA_MODULE, "get-data")?;
-        let (mut sides, mut incomplete) = (<[ComparedSide; 2]>::default(), Vec::new());
+
+        let mut sides = <[ComparedSide; 2]>::default();
+        let mut incomplete = Vec::new();
         for (side, read) in sides.iter_mut().zip(compare.reads()) {
             let Some(datastore) = read.datastore() else { continue };
-            let view = self.completed(Arc::clone(&view), datastore, private.clone()).await?;
+            let view = self.view_with(Arc::clone(&view), datastore, private.clone()).await?;
             let whole = view.datastore(datastore).cloned().unwrap_or_default();
             let configured = self.readable(&access, datastore, whole).await?;
+
             let is_operational = read.has_state();
             let answered = self.answer(access.clone(), read, view).await?;
             incomplete.extend(answered.incomplete);
@@ -46,7 +58,8 @@ impl ClientSession {
                 };
             }
         }
+
         incomplete.dedup();
-        Ok((sides, incomplete))
+        Ok(ComparedData { sides, incomplete })
     }
 }

@@ -36,7 +36,7 @@ impl ClientSession {
         }
     }
 
-    /// Does the same for the view of this member.
+    /// Returns the view of this member at a revision. It checks no rights.
     pub(in crate::service) async fn own_view_at(
         &self,
         name: RevisionName,
@@ -45,7 +45,7 @@ impl ClientSession {
         Ok((revision, running.view(&self.service.cluster().node_name)))
     }
 
-    /// Returns an earlier revision, if the user may use those.
+    /// Returns an earlier revision, if the user may see the history.
     pub(in crate::service) async fn earlier(
         &self,
         name: RevisionName,
@@ -66,6 +66,7 @@ impl ClientSession {
             message: format!("the revision before {revision} is needed, but {}", error.message),
             ..error
         })?;
+
         let view = self.service.agent.view();
         let access = self.authorize(&view, cluster::MODULE, get_changes::NAME).await?;
 
@@ -73,6 +74,7 @@ impl ClientSession {
         let divide = move || differences_by_owner(&schema, &old, &new, &view.cluster.node_name);
         let mut parts = Vec::new();
         for difference in self.work(divide).await {
+            // These trees count as a candidate, so that the readable tree of running stays cached.
             let before = self.readable(&access, Datastore::Candidate, difference.before).await?;
             let after = self.readable(&access, Datastore::Candidate, difference.after).await?;
 
@@ -90,7 +92,9 @@ impl ClientSession {
         &self,
         call: Call,
     ) -> Result<Container, RequestError> {
-        let changes = self.changes_of(get_changes::revision(&call)?).await?;
+        let revision = get_changes::revision(&call)?;
+        let changes = self.changes_of(revision).await?;
+
         let schema = Arc::clone(&self.service.server.schema);
         self.work(move || get_changes::output(&schema, call.operation, changes)).await
     }

@@ -1,7 +1,8 @@
 //! The requests of a session that read data.
 
-pub(super) mod compare;
+pub(crate) mod compare;
 pub(super) mod consistency;
 pub(super) mod get_changes;
-pub(super) mod history;
+mod history;
+pub(super) mod own_state;
 pub(crate) mod reads;

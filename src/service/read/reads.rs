@@ -2,6 +2,7 @@
 
 use crate::application::requests::ChangeSide;
 use crate::application::state::FailedProvider;
+use crate::base::steps::Steps;
 use crate::datastore::ages::ClientEtags;
 use crate::management::error::RequestError;
 use crate::management::etags::{ConditionalRead, UNCHANGED};
@@ -18,8 +19,7 @@ use crate::service::computations::filter_failed;
 use crate::service::write::resources::ResourceVersion;
 use crate::yang::origin::Provenance;
 use crate::yang::print::LateDefaults;
-use crate::yang::tree::KeyPath;
-use crate::yang::tree::Tree;
+use crate::yang::tree::{KeyPath, Tree};
 use crate::yang::xpath::Origins;
 use std::sync::Arc;
 
@@ -31,7 +31,7 @@ pub(crate) struct ReadOptions {
     pub(crate) scope: ViewScope,
     /// The private candidate of the session, if it has one.
     pub(crate) private: Option<Tree>,
-    /// The transaction ids of the data that the client has.
+    /// The etags of the data that the client has.
     pub(crate) etags: ClientEtags,
     /// The beginning of the URLs in the state.
     pub(crate) web_origin: Option<String>,
@@ -46,7 +46,7 @@ pub(crate) struct Answered {
     pub(crate) cluster: Arc<ClusterView>,
     /// The paths of the providers whose state is missing.
     pub(crate) incomplete: Vec<String>,
-    /// The transaction id of the root, if the client has asked for it.
+    /// The etag of the root, if the client has asked for it.
     pub(crate) etag: Option<String>,
     pub(crate) version: Option<ResourceVersion>,
 }
@@ -78,29 +78,22 @@ impl ClientSession {
     ) -> Result<Answered, RequestError> {
         let ReadOptions { consistency: stated, scope, private, etags, web_origin, resource } =
             options;
-        let wanted = stated.unwrap_or(self.service.limits.reads.consistency);
-        let mut consistency = read.reads_running(&self.service.server.schema).then_some(wanted);
-        let is_candidate = read.datastore() == Some(Datastore::Candidate);
-        if is_candidate && self.service.agent.view().shares_candidate {
-            consistency = Some(wanted);
-        } else if is_candidate && !self.is_recovery() {
-            // The candidate belongs to this node, but the rules for it do not.
-            consistency.get_or_insert(Consistency::Leased);
-        }
+        let consistency = self.consistency_for(&read, stated);
+
         // An operator who repairs a member that is cut off must see the data that it uses.
         let is_repair =
             scope.is_local && scope.member.is_none() && self.is_recovery() && stated.is_none();
-        let mut view = match self
-            .service
-            .usable_view()
-            .filter(|view| is_repair && view.cluster.leader.is_none())
-        {
+        let repair_view =
+            self.service.usable_view().filter(|view| is_repair && view.cluster.leader.is_none());
+        let mut view = match repair_view {
             Some(view) => view,
             None => self.service.newest(consistency).await?,
         };
+
         let (module, operation) = read.name();
         let access = self.authorize(&view, module, operation).await?;
-        if let Some(running) = view.provisional.clone().filter(|_| is_repair) {
+
+        if is_repair && let Some(running) = view.provisional.clone() {
             view = Arc::new(View { running, ..View::clone(&view) });
         }
         if scope != ViewScope::default() {
@@ -108,41 +101,64 @@ impl ClientSession {
         }
         if let Some(datastore @ (Datastore::Candidate | Datastore::Startup)) = read.datastore() {
             self.check_own_view(&scope)?;
-            view = Box::pin(self.completed(view, datastore, private)).await?;
+            view = Box::pin(self.view_with(view, datastore, private)).await?;
         }
         if web_origin.is_some() {
             view = Arc::new(View { web_origin, ..View::clone(&view) });
         }
-        if let Some((path, datastore)) = resource.zip(read.datastore()) {
-            let version = Some(Box::pin(self.version_of(&access, &view, datastore, path)).await?);
-            return Ok(Answered { version, ..self.answer(access, read, view).await? });
+
+        if let Some(path) = resource
+            && let Some(datastore) = read.datastore()
+        {
+            let version = Box::pin(self.version_of(&access, &view, datastore, path)).await?;
+            let answered = self.answer(access, read, view).await?;
+            return Ok(Answered { version: Some(version), ..answered });
         }
-        // Only `<get-config>` and `<get-data>` have ids, and state has none.
+
+        // Only `<get-config>` and `<get-data>` have etags, and state has none.
         if etags.is_empty() || read.has_state() || read.datastore().is_none() {
             return self.answer(access, read, view).await;
         }
         Box::pin(self.answer_changed(access, read, view, etags)).await
     }
 
-    /// Returns the view with a datastore that the agent does not have: startup, or a private candidate.
-    pub(in crate::service) async fn completed(
+    /// Returns how new the data of a read must be, or `None` if the state of this node is enough.
+    fn consistency_for(&self, read: &Read, stated: Option<Consistency>) -> Option<Consistency> {
+        let is_candidate = read.datastore() == Some(Datastore::Candidate);
+        let is_replicated = read.reads_running(self.schema())
+            || (is_candidate && self.service.agent.view().shares_candidate);
+
+        if is_replicated {
+            Some(stated.unwrap_or(self.service.limits.reads.consistency))
+        } else if is_candidate && !self.is_recovery() {
+            // The candidate belongs to this node, but the rules for it do not.
+            Some(Consistency::Leased)
+        } else {
+            None
+        }
+    }
+
+    /// Returns the view with a datastore that the agent does not have: startup, or a private
+    /// candidate.
+    pub(in crate::service) async fn view_with(
         &self,
         view: Arc<View>,
         datastore: Datastore,
         private: Option<Tree>,
     ) -> Result<Arc<View>, RequestError> {
-        Ok(match (datastore, private) {
-            (Datastore::Startup, _) => {
-                Arc::new(View { startup: self.startup(&view).await?, ..View::clone(&view) })
+        match datastore {
+            Datastore::Startup => {
+                let startup = self.startup(&view).await?;
+                Ok(Arc::new(View { startup, ..View::clone(&view) }))
             }
-            (Datastore::Candidate, candidate @ Some(_)) => {
-                Arc::new(View { candidate, ..View::clone(&view) })
+            Datastore::Candidate if private.is_some() => {
+                Ok(Arc::new(View { candidate: private, ..View::clone(&view) }))
             }
-            (Datastore::Candidate | Datastore::Running, _) => view,
-        })
+            Datastore::Candidate | Datastore::Running => Ok(view),
+        }
     }
 
-    /// Answers with the data that have changed since the client got its ids.
+    /// Answers with the data that have changed since the client got its etags.
     async fn answer_changed(
         &self,
         access: Authorized,
@@ -150,18 +166,21 @@ impl ClientSession {
         view: Arc<View>,
         etags: ClientEtags,
     ) -> Result<Answered, RequestError> {
-        let source =
-            read.datastore().and_then(|it| view.datastore(it)).cloned().unwrap_or_default();
-        let rules = nacm_node(self.schema()).filter(|_| !self.is_recovery()).map(Some);
+        let source = read.datastore().and_then(|datastore| view.datastore(datastore));
+        let source = source.cloned().unwrap_or_default();
+        // New access rules can show the user other data, although those have not changed.
+        let rules = if self.is_recovery() { None } else { nacm_node(self.schema()).map(Some) };
         let conditional = ConditionalRead {
             etags,
             versions: view.versions.clone(),
             rules,
             sides: [view.running.clone(), source],
         };
+
         let etag = conditional.root();
         if etag.as_deref() == Some(UNCHANGED) {
-            let (nothing, late) = (Tree::empty(view.running.seed), LateDefaults::default());
+            let nothing = Tree::empty(view.running.seed);
+            let late = LateDefaults::default();
             let output = match read {
                 Read::GetData { .. } => {
                     ReadOutput::Data(nothing, late, Origins::Hidden, Provenance::default())
@@ -176,6 +195,7 @@ impl ClientSession {
                 version: None,
             });
         }
+
         let mut answered = self.answer(access, read, view).await?;
         if let ReadOutput::Tree(tree, _) | ReadOutput::Data(tree, ..) = &mut answered.output {
             conditional.mark(tree);
@@ -191,25 +211,27 @@ impl ClientSession {
         &self,
         read: Read,
         link: &ApplicationLink,
-        (id, side): (u64, ChangeSide),
+        id: u64,
+        side: ChangeSide,
     ) -> Result<Answered, RequestError> {
         let (access, [before, after]) = Self::authorize_question(link, id)?;
         let running = if side == ChangeSide::Before { before } else { after };
-        self.answer(
-            access,
-            read,
-            Arc::new(View { running, ..View::clone(&self.service.agent.view()) }),
-        )
-        .await
+
+        let view = Arc::new(View { running, ..View::clone(&self.service.agent.view()) });
+        self.answer(access, read, view).await
     }
 
-    pub(in crate::service) async fn answer(
+    /// Answers an authorized read from `view`.
+    pub(super) async fn answer(
         &self,
         access: Authorized,
         read: Read,
         mut view: Arc<View>,
     ) -> Result<Answered, RequestError> {
-        if let Some(datastore) = access.rights().and(read.datastore()) {
+        if access.rights().is_some()
+            && let Some(datastore) = read.datastore()
+        {
+            // The other datastores are left out, so that the filter cannot reach hidden data.
             let running = Tree::empty(view.running.seed);
             let mut shown = View { running, candidate: None, startup: None, ..View::clone(&view) };
             if let Some(source) = view.datastore(datastore).cloned() {
@@ -222,51 +244,77 @@ impl ClientSession {
             }
             view = Arc::new(shown);
         }
-        let (server, rights) = (Arc::clone(&self.service.server), access.rights().cloned());
-        let (cluster, mut incomplete) = (Arc::clone(&view.cluster), Vec::new());
-        let mut reading = Reading { read, server, view, rights, device: Vec::new() };
+
+        let cluster = Arc::clone(&view.cluster);
+        let mut reading = Reading {
+            read,
+            server: Arc::clone(&self.service.server),
+            view,
+            rights: access.rights().cloned(),
+            device: Vec::new(),
+        };
+        let mut incomplete = Vec::new();
         if reading.read.has_state() && self.service.device.has_state() {
             // Other reads do not pay for the size of this future.
             (reading, incomplete) = Box::pin(self.with_device_state(reading)).await?;
         }
-        let output = self
-            .service
-            .computations
-            .answer(&self.user, reading)
-            .await
-            .map_err(filter_failed)??;
+
+        let is_short = reading.is_short();
+        let own_state = Arc::clone(&self.service.own_state);
+        let evaluate = move |steps: &Steps<'_>| {
+            reading.answer(|| own_state.tree(&reading.view, reading.read.filter()), steps)
+        };
+        let result = self.service.computations.filter(&self.user, is_short, evaluate).await;
+
+        let output = result.map_err(filter_failed)??;
         Ok(Answered { output, cluster, incomplete, etag: None, version: None })
     }
 
+    /// Adds the state of the device. Also returns the paths of the providers whose state is
+    /// missing.
     async fn with_device_state(
         &self,
         reading: Reading,
     ) -> Result<(Reading, Vec<String>), RequestError> {
-        let (schema, is_short) = (&*self.service.server.schema, reading.is_short());
+        let schema = &*self.service.server.schema;
+        let is_short = reading.is_short();
         let analyse = move || (reading.demand(), reading);
         let (demand, mut reading) = if is_short { analyse() } else { self.work(analyse).await };
+
         let rights = reading.rights.as_ref();
-        let omits_state = matches!(reading.read, Read::GetData { narrowing, .. } if narrowing.config == Some(true));
+        let omits_state = match &reading.read {
+            Read::GetData { narrowing, .. } => narrowing.config == Some(true),
+            _ => false,
+        };
         let is_wanted = |node| {
             rights.is_none_or(|rights| rights.may_read_all_of(node) != Some(false))
                 && (schema.node(node).config || !omits_state)
                 && (reading.read.is_operational() || schema.has_state(node))
         };
         let state = self.service.device.gather(&self.user, &demand, is_wanted).await;
-        let failed = state.failed.iter().map(|failed| &failed.path);
-        let missing: Vec<_> = failed
-            .clone()
-            .map(|path| path.node)
+
+        // A read fails only if it asks for nothing but the state of failed providers.
+        let missing: Vec<_> = state
+            .failed
+            .iter()
+            .map(|failed| failed.path.node)
             .filter(|node| !state.answered.contains(node))
             .collect();
         if demand.is_confined_to(schema, &missing) {
             self.check_providers(&state.failed, rights)?;
         }
-        let shown = |path: &KeyedPath| {
-            if hides_data(rights, path) { schema.path_names(path.node) } else { path.text.clone() }
-        };
-        let mut incomplete: Vec<_> = failed.chain(&state.partial).map(shown).collect();
+
+        let mut incomplete = Vec::new();
+        for path in state.failed.iter().map(|failed| &failed.path).chain(&state.partial) {
+            if hides_data(rights, path) {
+                // The keys in the path are data, too.
+                incomplete.push(schema.path_names(path.node));
+            } else {
+                incomplete.push(path.text.clone());
+            }
+        }
         incomplete.dedup();
+
         reading.device = state.reports;
         Ok((reading, incomplete))
     }

@@ -4,7 +4,8 @@ use crate::base::limits::EDIT_ATTEMPTS_MAX;
 use crate::management::error::RequestError;
 use crate::management::read::Consistency;
 use crate::management::view::View;
-use crate::service::write::resources::{conflict, for_writer};
+use crate::service::write::conflict;
+use crate::service::write::resources::for_writer;
 use crate::service::{ClientSession, SessionService};
 use std::sync::Arc;
 
@@ -22,7 +23,8 @@ impl ClientSession {
 }
 
 impl CommitAttempts<'_> {
-    /// Begins the next attempt. After a conflict, it waits until this member has all commits so far.
+    /// Begins the next attempt. After a conflict, it waits until this member has all commits so
+    /// far.
     ///
     /// # Errors
     /// The attempts are used up, or this member has no contact to a majority.
@@ -32,7 +34,7 @@ impl CommitAttempts<'_> {
     }
 
     /// Begins the next attempt, and returns the data on which it is made.
-    pub(in crate::service) async fn next_view(&mut self) -> Result<Arc<View>, RequestError> {
+    pub(super) async fn next_view(&mut self) -> Result<Arc<View>, RequestError> {
         if self.begun == EDIT_ATTEMPTS_MAX {
             return Err(conflict("others keep changing the same data: try again"));
         }
@@ -43,7 +45,8 @@ impl CommitAttempts<'_> {
         self.service.newest(Some(consistency)).await.map_err(for_writer)
     }
 
-    pub(in crate::service) fn is_first(&self) -> bool {
+    /// Returns whether the current attempt is the first one.
+    pub(super) fn is_first(&self) -> bool {
         self.begun == 1
     }
 }

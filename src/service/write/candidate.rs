@@ -22,10 +22,10 @@ use crate::management::request::{
 };
 use crate::management::view::{ClusterView, View};
 use crate::nacm::configuration::has_rules;
-use crate::service::ClientSession;
 use crate::service::access::Authorized;
 use crate::service::write::commit::Save;
 use crate::service::write::requests::{Accepted, NotAccepted, RequestOptions};
+use crate::service::{ClientSession, not_ready};
 use crate::yang::error::DataError;
 use crate::yang::schema::Schema;
 use crate::yang::tree::Tree;
@@ -49,6 +49,12 @@ pub(crate) struct PrivateCandidate<'a> {
     unconfirmed: Option<Box<UnconfirmedChanges>>,
 }
 
+/// The content of a private candidate, with the size of the edits that have led to it.
+struct SizedCandidate {
+    candidate: Candidate,
+    bytes: usize,
+}
+
 impl ClientSession {
     /// Returns a new private candidate whose edits may take so many bytes.
     pub(crate) fn candidate(&self, bytes_max: usize) -> PrivateCandidate<'_> {
@@ -68,7 +74,8 @@ impl ClientSession {
         &self,
         operation: &'static str,
     ) -> Result<Arc<ClusterView>, RequestError> {
-        Ok(Arc::clone(&self.authorize_newest(operation).await?.0.cluster))
+        let (view, _) = self.authorize_newest(operation).await?;
+        Ok(Arc::clone(&view.cluster))
     }
 
     async fn authorize_newest(
@@ -83,7 +90,7 @@ impl ClientSession {
 
 impl PrivateCandidate<'_> {
     /// Returns the new candidate for the view of any member. Its commit needs the same scope.
-    pub(in crate::service) fn in_view(self, scope: &ViewScope) -> Self {
+    pub(super) fn in_view(self, scope: &ViewScope) -> Self {
         Self { scope: ViewScope { member: scope.member.clone(), is_local: false }, ..self }
     }
 
@@ -110,7 +117,8 @@ impl PrivateCandidate<'_> {
 
     /// Removes all edits. Those of a pending commit will not return.
     pub(crate) fn discard(&mut self) {
-        (self.candidate, self.bytes) = Default::default();
+        self.candidate = Candidate::default();
+        self.bytes = 0;
         self.unconfirmed = None;
     }
 
@@ -130,20 +138,27 @@ impl PrivateCandidate<'_> {
         revision: Option<u64>,
     ) -> Result<Vec<TreeChange>, RequestError> {
         let earlier = match revision {
-            Some(number) => Some(self.session.earlier(RevisionName::Number(number)).await?.1),
+            Some(number) => {
+                let (_, running) = self.session.earlier(RevisionName::Number(number)).await?;
+                Some(running)
+            }
             None => None,
         };
         let (view, access) = self.begin("get-config").await?;
-        let (candidate, schema) = (self.candidate.clone(), Arc::clone(self.session.schema()));
+
+        let candidate = self.candidate.clone();
         let base = self.readable(&access, candidate.base()).await?;
         let new = self.readable(&access, candidate.tree()).await?;
         let old = match earlier {
             Some(earlier) => self.readable(&access, &earlier.view(&view.cluster.node_name)).await?,
             None => base.clone(),
         };
+
+        let schema = Arc::clone(self.session.schema());
         let compare = move || {
             // A `when` sees only readable data here, so that its result reveals no other data.
-            let is_decided = |node| access.rights().is_none_or(|it| it.reads_whens_of(node));
+            let is_decided =
+                |node| access.rights().is_none_or(|rights| rights.reads_whens_of(node));
             let is_stated = |path: &_| Ok(candidate.stated().has(path));
             let steps = Steps::only(SHELL_PREVIEW_STEPS_MAX);
             let new =
@@ -157,6 +172,8 @@ impl PrivateCandidate<'_> {
     pub(crate) async fn change(&mut self, edits: Vec<PathEdit>) -> Result<(), RequestError> {
         let (_, access) = self.begin("edit-config").await?;
         let schema = Arc::clone(self.session.schema());
+
+        // The deletion of a whole list concerns only the entries that the user may read.
         let clears = edits.iter().any(|edit| clears_list(&schema, edit));
         let visible = if clears {
             self.readable(&access, self.candidate.tree()).await?
@@ -164,16 +181,19 @@ impl PrivateCandidate<'_> {
             // It only says whether the copy of a key exists.
             self.candidate.tree().clone()
         };
+
         let is_short =
             !clears && edits.len() <= SHORT_EDIT_NODES && edits.iter().all(PathEdit::is_short);
         let combine = move || edit_of(&schema, &visible, edits);
         let edit = if is_short { combine() } else { self.session.work(combine).await };
+
         self.add(access, edit?, self.bytes).await
     }
 
     /// Makes an edit of the kind that `<edit-config>` has.
     pub(crate) async fn edit(&mut self, edit: Edit) -> Result<(), RequestError> {
         let (_, access) = self.begin("edit-config").await?;
+        // The extra byte makes even an empty edit count.
         self.add(access, edit, self.bytes + 1).await
     }
 
@@ -183,10 +203,13 @@ impl PrivateCandidate<'_> {
         if access.rights().is_none() {
             return self.add(access, edit, 1).await;
         }
+
         let shown = self.readable(&access, self.candidate.tree()).await?;
         let schema = Arc::clone(self.session.schema());
         let narrow = move || edit_between(&schema, &shown, &tree_of(&schema, shown.seed, &edit)?);
-        self.add(access, self.session.work(narrow).await?, self.bytes + 1).await
+        let edit = self.session.work(narrow).await?;
+
+        self.add(access, edit, self.bytes + 1).await
     }
 
     /// Drops the changes of node-local data, and keeps those of shared data.
@@ -217,16 +240,17 @@ impl PrivateCandidate<'_> {
         Ok(())
     }
 
-    /// Bases the changes on the newest revision. Where both have changed a value, the own one counts.
+    /// Bases the changes on the newest revision. Where both have changed a value, the own one
+    /// counts.
     pub(crate) async fn update(&mut self) -> Result<(), RequestError> {
         let (view, access) = self.begin("edit-config").await?;
-        let (own, newest, schema) = (
-            self.candidate.clone(),
-            unedited(&view, &self.scope)?,
-            Arc::clone(self.session.schema()),
-        );
+        let own = self.candidate.clone();
+        let newest = unedited(&view, &self.scope)?;
+
+        let schema = Arc::clone(self.session.schema());
         let update = move || updated(&schema, &own, newest.base_revision(), newest.tree());
-        self.candidate = self.session.work(update).await.map_err(|error| shown(error, &access))?;
+        self.candidate =
+            self.session.work(update).await.map_err(|error| without_hidden_data(error, &access))?;
         Ok(())
     }
 
@@ -235,22 +259,33 @@ impl PrivateCandidate<'_> {
         let (view, access) = self.begin("edit-config").await?;
         self.session.authorize_rollback(&view).await?;
         let (revision, earlier) = self.session.earlier(name).await?;
-        let (newest, schema) = (unedited(&view, &self.scope)?, Arc::clone(self.session.schema()));
         let revision = revision.0;
+        let newest = unedited(&view, &self.scope)?;
 
+        let schema = Arc::clone(self.session.schema());
         let prepare = move || -> Result<Edit, RequestError> {
             let member = &view.cluster.node_name;
             let edit = edit_back(&schema, &view.running, earlier.view(member))?;
-            if let Some(running) = view.members.as_ref().filter(|_| edit.nodes.is_empty()) {
+            if edit.nodes.is_empty()
+                && let Some(running) = &view.members
+            {
                 check_idle_rollback(&schema, revision, &earlier, running, member)?;
             }
             Ok(edit)
         };
-        let edit = self.session.work(prepare).await.map_err(|error| shown(error, &access))?;
-        self.apply(access, (newest, 0), edit, Candidate::restore).await.map(|()| revision)
+        let edit = self
+            .session
+            .work(prepare)
+            .await
+            .map_err(|error| without_hidden_data(error, &access))?;
+
+        let before = SizedCandidate { candidate: newest, bytes: 0 };
+        self.apply(access, before, edit, Candidate::restore).await?;
+        Ok(revision)
     }
 
-    /// Carries out `transaction` with this candidate. After a commit, it follows running again, and startup has it too.
+    /// Carries out `transaction` with this candidate. After a commit, it follows running again, and
+    /// startup has it too.
     pub(crate) async fn transact(
         &mut self,
         transaction: Transaction,
@@ -259,6 +294,7 @@ impl PrivateCandidate<'_> {
         // With nothing to commit or to confirm, it must not save the changes of others.
         let is_idle = has_no_edits && self.session.service.cluster().confirmed.is_none();
         let save = if is_idle { Save::No } else { Save::Yes };
+
         self.transact_with(transaction, RequestOptions::new(save)).await
     }
 
@@ -268,10 +304,9 @@ impl PrivateCandidate<'_> {
         transaction: Transaction,
     ) -> Result<Request, RequestError> {
         self.begin(transaction.kind.operation()).await?;
-        Ok(Request::Transact(Box::new(Transaction {
-            candidate: self.candidate.clone(),
-            ..transaction
-        })))
+
+        let transaction = Transaction { candidate: self.candidate.clone(), ..transaction };
+        Ok(Request::Transact(Box::new(transaction)))
     }
 
     async fn transact_with(
@@ -281,7 +316,9 @@ impl PrivateCandidate<'_> {
     ) -> Result<Accepted, NotAccepted> {
         let kind = transaction.kind;
         let needs_confirmation = transaction.needs_confirmation();
-        let accepted = self.session.request(self.request_for(transaction).await?, options).await?;
+
+        let request = self.request_for(transaction).await?;
+        let accepted = self.session.request(request, options).await?;
 
         if needs_confirmation {
             Box::pin(self.set_aside(&accepted)).await;
@@ -297,6 +334,7 @@ impl PrivateCandidate<'_> {
         operation: &'static str,
     ) -> Result<(Arc<View>, Authorized), RequestError> {
         let (view, access) = self.session.authorize_newest(operation).await?;
+
         if self.base() != Revision(view.cluster.revision) {
             self.candidate.forget_idle_edits(self.session.schema());
         }
@@ -310,6 +348,8 @@ impl PrivateCandidate<'_> {
         self.session.readable(access, Datastore::Candidate, tree.clone()).await
     }
 
+    /// Hashes the passwords of an edit, and applies it. `earlier_bytes` is the size of the edits
+    /// that still count.
     async fn add(
         &mut self,
         access: Authorized,
@@ -317,62 +357,81 @@ impl PrivateCandidate<'_> {
         earlier_bytes: usize,
     ) -> Result<(), RequestError> {
         let edit = self.session.hashed(edit).await?;
-        self.apply(access, (self.candidate.clone(), earlier_bytes), edit, Candidate::edit).await
+        let before = SizedCandidate { candidate: self.candidate.clone(), bytes: earlier_bytes };
+        self.apply(access, before, edit, Candidate::edit).await
     }
 
     /// Keeps the result of an edit, if the user may make it and it does not take too many bytes.
     async fn apply(
         &mut self,
         access: Authorized,
-        (before, earlier_bytes): (Candidate, usize),
+        before: SizedCandidate,
         edit: Edit,
         make: fn(&mut Candidate, &Schema, &Edit) -> Result<(), DataError>,
     ) -> Result<(), RequestError> {
-        let rights = access.rights().cloned();
         let session = self.session;
         let record =
             session.record("edit-config").on(TRACED_NAME).with_request(|text| text.edit(&edit));
-        let done = self.session.compute(move |service, steps| {
-            let make = |it: &mut Candidate| make(it, &service.server.schema, &edit);
-            let result = edited(make, &before, &edit, rights.as_deref(), steps)?;
-            Ok(result.map(|candidate| (candidate, earlier_bytes + edit.bytes())))
-        });
-        let result = done.await.map_err(|error| shown(self.session.noted(&access, error), &access));
-        if result.as_ref().is_ok_and(|(_, bytes)| *bytes > self.bytes_max) {
-            record.end(ErrorTag::TooBig.as_str());
-        } else {
-            record.finish(&result);
-        }
 
-        let (candidate, bytes) = result?;
-        if bytes > self.bytes_max {
-            let limit = self.bytes_max >> 20;
-            let message = format!(
-                "the changes would take more than {limit} MiB: commit them in parts, or use the shared candidate of NETCONF"
-            );
-            return Err(RequestError::new(ErrorType::Application, ErrorTag::TooBig, message));
+        let rights = access.rights().cloned();
+        let task = session.compute(move |service, steps| {
+            let make = |candidate: &mut Candidate| make(candidate, &service.server.schema, &edit);
+            let sized =
+                |candidate| SizedCandidate { candidate, bytes: before.bytes + edit.bytes() };
+            let result = edited(make, &before.candidate, &edit, rights.as_deref(), steps)?;
+            Ok(result.map(sized))
+        });
+        let result =
+            task.await.map_err(|error| without_hidden_data(session.noted(&access, error), &access));
+
+        if let Ok(after) = &result
+            && after.bytes > self.bytes_max
+        {
+            record.end(ErrorTag::TooBig.as_str());
+            return Err(too_big(self.bytes_max));
         }
-        (self.candidate, self.bytes) = (candidate, bytes);
+        record.finish(&result);
+
+        self.set_content(result?);
         Ok(())
     }
+
+    fn set_content(&mut self, content: SizedCandidate) {
+        self.candidate = content.candidate;
+        self.bytes = content.bytes;
+    }
+}
+
+fn too_big(bytes_max: usize) -> RequestError {
+    let limit = bytes_max >> 20;
+    let message = format!(
+        "the changes would take more than {limit} MiB: commit them in parts, or use the shared \
+         candidate of NETCONF"
+    );
+    RequestError::new(ErrorType::Application, ErrorTag::TooBig, message)
 }
 
 /// Returns a candidate that equals running.
 fn unedited(view: &View, scope: &ViewScope) -> Result<Candidate, RequestError> {
     // The view then has the content of another revision, which a commit would bring back.
     if view.cluster.before_unconfirmed.is_some() {
-        return Err(crate::service::not_ready(
+        return Err(not_ready(
             "this node uses an earlier revision for now: see the status of the cluster".to_owned(),
         ));
     }
+
     Ok(Candidate::new(Revision(view.cluster.revision), &view.running_in(scope)?))
 }
 
 /// Removes from an error what the user may not read. A rollback can name such data, too.
-fn shown(mut error: RequestError, access: &Authorized) -> RequestError {
+fn without_hidden_data(mut error: RequestError, access: &Authorized) -> RequestError {
     let Some(rights) = access.rights() else { return error };
-    if error.tag == ErrorTag::AccessDenied {
-        error.path.iter_mut().for_each(|path| path.0.truncate(rights.readable_steps(path)));
+
+    if error.tag == ErrorTag::AccessDenied
+        && let Some(path) = &mut error.path
+    {
+        let readable = rights.readable_steps(path);
+        path.0.truncate(readable);
     }
     conceal(&mut error, rights);
     error

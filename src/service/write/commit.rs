@@ -56,7 +56,7 @@ impl ClientSession {
     ///
     /// # Errors
     /// The request was not passed on.
-    pub(in crate::service) async fn ask_and_save(
+    pub(super) async fn ask_and_save(
         &self,
         event: SessionEvent,
         save: Save,
@@ -64,12 +64,10 @@ impl ClientSession {
     ) -> Result<Option<Answer>, RequestError> {
         let save = if self.owes_save(&event) { Save::Yes } else { save };
         let effect = StartupEffect::of(&event, save);
+
         // The confirmation of such a commit would be refused.
-        if effect == StartupEffect::BlocksSaves
-            && save == Save::Yes
-            && matches!(&event, SessionEvent::Request { request, .. } if request.changes_running())
-        {
-            self.startup_is_free(&self.service.agent.view())?;
+        if effect == StartupEffect::BlocksSaves && save == Save::Yes && changes_running(&event) {
+            self.check_startup_lock(&self.service.agent.view())?;
         }
 
         match (&self.service.startup, effect) {
@@ -83,7 +81,7 @@ impl ClientSession {
                 let view = self.service.agent.view();
                 // The locks that a member without a leader knows may have ended, and must not
                 // prevent its repair.
-                if let Err(error) = self.startup_is_free(&view)
+                if let Err(error) = self.check_startup_lock(&view)
                     && view.cluster.leader.is_some()
                 {
                     return Err(error);
@@ -91,16 +89,17 @@ impl ClientSession {
             }
             _ => {}
         }
+
         Ok(self.service.agent.ask_counted(event, memory).await)
     }
 
     /// Returns whether this continues a confirmed commit whose client expects it to be saved.
     fn owes_save(&self, event: &SessionEvent) -> bool {
         let Startup::Distinct(file) = &self.service.startup else { return false };
-        matches!(
-            event,
-            SessionEvent::Request { request: Request::Commit(_) | Request::Transact(_), .. }
-        ) && file.saves_confirmation.load(Ordering::SeqCst)
+        let SessionEvent::Request { request, .. } = event else { return false };
+
+        matches!(request, Request::Commit(_) | Request::Transact(_))
+            && file.saves_confirmation.load(Ordering::SeqCst)
             && self.service.agent.view().cluster.confirmed.is_some()
     }
 
@@ -111,7 +110,7 @@ impl ClientSession {
         memory: Option<Arc<MemoryReservation>>,
     ) -> Result<Option<Answer>, RequestError> {
         let open_commit = Arc::clone(&file.open_commits).read_owned().await;
-        self.startup_is_free(&self.service.agent.view())?;
+        self.check_startup_lock(&self.service.agent.view())?;
 
         let service = self.service.clone();
         let user = Arc::clone(&self.user);
@@ -143,11 +142,11 @@ impl ClientSession {
 
         let agent = self.service.agent.clone();
         let saves_confirmation = Arc::clone(&file.saves_confirmation);
-        let is_commit =
-            matches!(&event, SessionEvent::Request { request, .. } if request.changes_running());
+        let is_commit = changes_running(&event);
         let task = tokio::spawn(async move {
             // Keep both until the request is decided, even if the client leaves.
-            let _held = (no_commits, turn);
+            let _turn = turn;
+            let _no_commits = no_commits;
             let answer = agent.ask_counted(event, memory).await;
 
             if is_commit && matches!(answer, Some(Answer::Ok | Answer::Committed { .. })) {
@@ -159,6 +158,12 @@ impl ClientSession {
     }
 }
 
+/// Returns whether an event is a request of NETCONF that changes running.
+pub(super) fn changes_running(event: &SessionEvent) -> bool {
+    matches!(event, SessionEvent::Request { request, .. } if request.changes_running())
+}
+
+/// Saves running after a commit. The error says that the commit itself has succeeded.
 async fn save_running(
     service: &SessionService,
     file: Arc<StartupFile>,

@@ -3,8 +3,22 @@
 pub(crate) mod attempts;
 pub(crate) mod candidate;
 pub(crate) mod commit;
-pub(super) mod partial_lock;
+mod files;
+mod partial_lock;
 pub(crate) mod requests;
 pub(crate) mod resources;
 pub(crate) mod startup;
 pub(super) mod transfers;
+
+use crate::management::error::{ErrorTag, ErrorType, RequestError};
+
+/// The app tag of a change that has failed because others have changed the same data.
+const CONFLICT_TAG: &str = "quorate:conflict";
+
+fn conflict(message: &str) -> RequestError {
+    RequestError::new(ErrorType::Application, ErrorTag::InUse, message).tagged(CONFLICT_TAG)
+}
+
+fn is_conflict(error: &RequestError) -> bool {
+    error.app_tag.as_deref() == Some(CONFLICT_TAG)
+}

@@ -10,7 +10,7 @@ use crate::management::instances::{Instances, step_of};
 use crate::management::path_edit::key_of;
 use crate::management::request::{Datastore, Request};
 use crate::service::ClientSession;
-use crate::service::write::requests::{NotAccepted, RequestOptions};
+use crate::service::write::requests::{Accepted, NotAccepted, RequestOptions};
 use crate::yang::path::InstancePath;
 use crate::yang::schema::Schema;
 use crate::yang::tree::{KeyPath, Tree};
@@ -18,56 +18,74 @@ use crate::yang::xpath::{CompiledExpression, ReportedTree, selected_paths};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+/// A partial lock that a session has got.
+pub(crate) struct GrantedLock {
+    pub(crate) id: u32,
+    pub(crate) nodes: Vec<InstancePath>,
+}
+
 impl ClientSession {
-    /// Locks the nodes that the expressions select. Returns the id of the lock, and its nodes.
+    /// Locks the nodes that the expressions select.
     pub(crate) async fn lock_part(
         &self,
         selects: Vec<CompiledExpression>,
         options: RequestOptions,
-    ) -> Result<(u32, Vec<InstancePath>), NotAccepted> {
+    ) -> Result<GrantedLock, NotAccepted> {
         let view = self.service.leased().await?;
         let access = self.authorize(&view, PARTIAL_LOCK_MODULE, "partial-lock").await?;
         let tree = self.readable(&access, Datastore::Running, view.running.clone()).await?;
-        let (schema, searched) = (Arc::clone(self.schema()), tree.clone());
-        let nodes = self.work(move || selected(&schema, &searched, &selects)).await?;
+
+        let schema = Arc::clone(self.schema());
+        let searched = tree.clone();
+        let nodes = self.work(move || selected_nodes(&schema, &searched, &selects)).await?;
         let accepted = self.request(Request::Partial(PartialStep::Lock(nodes)), options).await?;
-        let view = self.service.agent.view();
-        let granted = || {
-            let id = accepted.output?.first()?.1.parse().ok()?;
-            let nodes = view.partial_locks.get(id)?.nodes.iter();
-            Some((id, nodes.map(|node| instance_path(self.schema(), node, &[&tree])).collect()))
+
+        let Some(lock) = self.granted_lock(&accepted, &tree) else {
+            let message = "the session is over";
+            let error = RequestError::new(ErrorType::Protocol, ErrorTag::OperationFailed, message);
+            return Err(error.into());
         };
-        Ok(granted().ok_or_else(|| {
-            RequestError::new(ErrorType::Protocol, ErrorTag::OperationFailed, "the session is over")
-        })?)
+        Ok(lock)
+    }
+
+    /// Returns the lock that the agent has granted, unless it has already ended with its session.
+    fn granted_lock(&self, accepted: &Accepted, tree: &Tree) -> Option<GrantedLock> {
+        let (_, id) = accepted.output.as_ref()?.first()?;
+        let id = id.parse().ok()?;
+
+        let view = self.service.agent.view();
+        let lock = view.partial_locks.get(id)?;
+        let nodes = lock.nodes.iter().map(|node| instance_path(self.schema(), node, &[tree]));
+        Some(GrantedLock { id, nodes: nodes.collect() })
     }
 }
 
-fn selected(
+fn selected_nodes(
     schema: &Schema,
     tree: &Tree,
     selects: &[CompiledExpression],
 ) -> Result<Vec<KeyPath>, RequestError> {
-    let (steps, mut nodes) = (Steps::only(PARTIAL_LOCK_STEPS_MAX), BTreeSet::new());
+    let steps = Steps::only(PARTIAL_LOCK_STEPS_MAX);
+    // One node above the limit is enough to know that there are too many.
+    let search_limit = PARTIAL_LOCK_NODES_MAX + 1;
     let denied =
         |message| RequestError::new(ErrorType::Protocol, ErrorTag::ResourceDenied, message);
+
+    let mut nodes = BTreeSet::new();
     for select in selects {
-        let paths = selected_paths(
-            &mut ReportedTree::explicit(schema, tree, &steps),
-            select,
-            PARTIAL_LOCK_NODES_MAX + 1,
-        );
-        nodes.extend(
-            paths
-                .map_err(|error| denied(format!("the expression cannot be evaluated: {error}")))?,
-        );
+        let mut reported = ReportedTree::explicit(schema, tree, &steps);
+        let paths = selected_paths(&mut reported, select, search_limit)
+            .map_err(|error| denied(format!("the expression cannot be evaluated: {error}")))?;
+        nodes.extend(paths);
+
         // The root has no instance identifier, so it stands for the top-level nodes.
         if nodes.remove(&KeyPath::default()) {
-            let top = Instances::of(tree.root.iter())
-                .take(PARTIAL_LOCK_NODES_MAX + 1)
-                .map(|it| step_of(schema, it));
-            nodes.extend(top.map(|step| KeyPath(vec![(step.node, key_of(schema, &step))])));
+            for instance in Instances::of(tree.root.iter()).take(search_limit) {
+                let step = step_of(schema, instance);
+                nodes.insert(KeyPath(vec![(step.node, key_of(schema, &step))]));
+            }
         }
+
         if nodes.len() > PARTIAL_LOCK_NODES_MAX {
             let message = format!(
                 "a partial lock can have {PARTIAL_LOCK_NODES_MAX} nodes: lock their parent"
@@ -75,5 +93,6 @@ fn selected(
             return Err(denied(message).tagged("quorate:too-many-locks"));
         }
     }
+
     Ok(Vec::from_iter(nodes))
 }

@@ -8,13 +8,15 @@ use crate::management::access::concealed;
 use crate::management::error::{ErrorTag, ErrorType, RequestError};
 use crate::management::etags::check_etags;
 use crate::management::request::{ClientName, ClusterRequest, Datastore, Request, ViewScope};
-use crate::peer::authority;
+use crate::peer::authority::{self, AuthorityError};
 use crate::runtime::admission::MemoryReservation;
 use crate::runtime::random;
 use crate::service::access::Authorized;
-use crate::service::write::commit::Save;
+use crate::service::auth::host_keys;
+use crate::service::write::commit::{Save, changes_running};
 use crate::service::write::startup::{STARTUP_NEEDS_SINGLE, Startup};
 use crate::service::{ClientSession, not_ready};
+use std::io;
 use std::sync::Arc;
 
 /// The properties of a request beside its content.
@@ -33,7 +35,8 @@ pub(crate) struct RequestOptions {
 }
 
 impl RequestOptions {
-    /// Returns the options of a plain request. There is no default, so that every front end states `save`.
+    /// Returns the options of a plain request. There is no default, so that every front end states
+    /// `save`.
     pub(crate) fn new(save: Save) -> Self {
         Self {
             save,
@@ -64,8 +67,8 @@ pub(crate) struct Accepted {
 /// The reason why a request has no ok.
 #[derive(Debug)]
 pub(crate) enum NotAccepted {
-    /// All errors, as far as the user may see them. There is at least one. Nothing has changed, unless
-    /// one of them is `quorate:outcome-unknown`.
+    /// All errors, as far as the user may see them. There is at least one. Nothing has changed,
+    /// unless one of them is `quorate:outcome-unknown`.
     Errors(Vec<RequestError>),
     /// The agent has ended. The request may still take effect.
     Unanswered,
@@ -93,7 +96,8 @@ impl NotAccepted {
 }
 
 impl ClientSession {
-    /// Carries out a request. The next `request` or `cluster` of this session must wait for the result.
+    /// Carries out a request. The next `request` or `cluster` of this session must wait for the
+    /// result.
     pub(crate) async fn request(
         &self,
         mut request: Request,
@@ -115,6 +119,7 @@ impl ClientSession {
         if request.touches_candidate() || request.names(Datastore::Startup) {
             self.check_own_view(&options.scope)?;
         }
+
         if !self.needs_transfer(&request, None) {
             return self.ask_agent(access, request, options).await;
         }
@@ -122,7 +127,7 @@ impl ClientSession {
     }
 
     /// Carries out a request that the agent understands as it is.
-    pub(in crate::service) async fn ask_agent(
+    pub(super) async fn ask_agent(
         &self,
         access: Authorized,
         request: Request,
@@ -130,26 +135,28 @@ impl ClientSession {
     ) -> Result<Accepted, NotAccepted> {
         let session = self.open().await?;
         if request.changes_running() {
-            self.begin_startup().await?;
+            self.ensure_startup().await?;
         }
         let request = self.hash_passwords(request).await?;
+
         let RequestOptions { save, message_id, transaction, scope, conditions, memory } = options;
         let event =
             SessionEvent::Request { session, message_id, request, transaction, scope, conditions };
         self.submit(access, event, save, memory).await
     }
 
-    /// Returns the transaction ids of running, as far as this node knows it.
+    /// Returns the etags of running, as far as this node knows it.
     pub(crate) fn versions(&self) -> Option<Versions> {
         self.service.agent.view().versions.clone()
     }
 
-    /// Checks transaction ids in advance.
+    /// Checks etags in advance.
     pub(crate) async fn check_conditions(&self, etags: &ClientEtags) -> Result<(), RequestError> {
         let view = self.service.leased().await?;
-        view.versions
-            .as_ref()
-            .map_or(Ok(()), |versions| check_etags(self.schema(), versions, etags))
+        match &view.versions {
+            Some(versions) => check_etags(self.schema(), versions, etags),
+            None => Ok(()),
+        }
     }
 
     /// Carries out an operation of the module `quorate-cluster`.
@@ -171,18 +178,23 @@ impl ClientSession {
     ) -> Result<Accepted, NotAccepted> {
         let session = self.open().await?;
         let access = self.authorize_cluster(&request).await?;
-        if let (ClusterRequest::Token { .. }, Startup::Distinct(_)) =
-            (&request, &self.service.startup)
+
+        // A token would let a second member join.
+        if matches!(request, ClusterRequest::Token { .. })
+            && matches!(self.service.startup, Startup::Distinct(_))
         {
             return Err(RequestError::not_supported(STARTUP_NEEDS_SINGLE).into());
         }
+
         let fresh = fresh_for(&request).map_err(|error| {
-            RequestError::new(ErrorType::Application, ErrorTag::OperationFailed, error)
+            RequestError::new(ErrorType::Application, ErrorTag::OperationFailed, error.to_string())
         })?;
+
         // Log the request and not its answer, because the operation may take effect without one.
         if !matches!(request, ClusterRequest::Outcome { .. }) {
             self.note_cluster_operation(&access);
         }
+
         let RequestOptions { save, message_id, transaction, scope, memory, .. } = options;
         let event =
             SessionEvent::Cluster { session, message_id, request, transaction, scope, fresh };
@@ -198,12 +210,11 @@ impl ClientSession {
         memory: Option<Arc<MemoryReservation>>,
     ) -> Result<Accepted, NotAccepted> {
         let awaited = self.id().and_then(|id| self.service.applications.begin_request(id));
-        let changes_running =
-            matches!(&event, SessionEvent::Request { request, .. } if request.changes_running());
-        // The empty commit of a reader must not save the changes of others. But a user may have given up
-        // its rights in the commit that it confirms.
-        let is_reader = access.rights().is_some_and(|rights| rights.are_read_only())
-            && self.service.cluster().confirmed.is_none();
+        let changes_running = changes_running(&event);
+
+        // The empty commit of a reader must not save the changes of others. But a user may have
+        // given up its rights in the commit that it confirms.
+        let is_reader = access.is_read_only() && self.service.cluster().confirmed.is_none();
         let save = if is_reader { Save::No } else { save };
 
         let may_end_login = changes_running || matches!(event, SessionEvent::Cluster { .. });
@@ -213,7 +224,8 @@ impl ClientSession {
         match self.ask_and_save(event, save, memory).await? {
             Some(Answer::Ok) => {}
             Some(Answer::Committed { revision, confirms }) => {
-                accepted = Accepted { revision, confirms, ..accepted }
+                accepted.revision = revision;
+                accepted.confirms = confirms;
             }
             Some(Answer::Provisional) => accepted.is_provisional = true,
             Some(Answer::Output(output)) => accepted.output = Some(output),
@@ -221,13 +233,14 @@ impl ClientSession {
             Some(Answer::Errors(mut errors)) => {
                 self.name_operation(&access, &mut errors);
                 self.note(&access, &errors);
-                return Err(NotAccepted::Errors(match access.rights() {
-                    Some(rights) => concealed(errors, rights),
-                    None => errors,
-                }));
+                if let Some(rights) = access.rights() {
+                    errors = concealed(errors, rights);
+                }
+                return Err(NotAccepted::Errors(errors));
             }
             _ => return Err(NotAccepted::Unanswered),
         }
+
         self.follow_own_password(accepted.revision).await;
         if let Some(awaited) = awaited {
             accepted.unapplied = awaited.unapplied(changes_running).await;
@@ -236,24 +249,29 @@ impl ClientSession {
     }
 }
 
+/// The reason why the random bytes or keys for an operation could not be created.
+#[derive(Debug, thiserror::Error)]
+enum FreshError {
+    #[error(transparent)]
+    Io(#[from] io::Error),
+    #[error(transparent)]
+    Authority(#[from] AuthorityError),
+}
+
 /// Creates the random bytes and keys that the agent cannot create.
-fn fresh_for(request: &ClusterRequest) -> Result<Fresh, String> {
-    let mut fresh = Fresh {
-        random: random::bytes().map_err(|error| error.to_string())?,
-        authority: None,
-        host_keys: None,
-    };
-    if let ClusterRequest::SetHostKeys { are_new: true } = request {
-        fresh.host_keys = Some(Arc::new(
-            crate::service::auth::host_keys::generate().map_err(|error| error.to_string())?,
-        ));
-    }
-    if let ClusterRequest::Init { name, .. } = request {
-        fresh.authority = Some(authority::create(name).map_err(|error| error.to_string())?);
+fn fresh_for(request: &ClusterRequest) -> Result<Fresh, FreshError> {
+    let mut fresh = Fresh { random: random::bytes()?, authority: None, host_keys: None };
+    match request {
+        ClusterRequest::SetHostKeys { are_new: true } => {
+            fresh.host_keys = Some(Arc::new(host_keys::generate()?));
+        }
+        ClusterRequest::Init { name, .. } => fresh.authority = Some(authority::create(name)?),
+        _ => {}
     }
     Ok(fresh)
 }
 
+/// Returns the first error in an answer of the agent. Without one, the outcome is unknown.
 pub(in crate::service) fn first_error(answer: Option<Answer>) -> RequestError {
     match answer {
         Some(Answer::Errors(mut errors)) if !errors.is_empty() => errors.swap_remove(0),

@@ -1,4 +1,5 @@
-//! Edits of clients that have no locks. They state conditions on the data instead, which hold until the commit.
+//! Edits of clients that have no locks. They state conditions on the data instead, which hold until
+//! the commit.
 
 use crate::base::compact::Compact;
 use crate::base::ids::Digest;
@@ -8,7 +9,7 @@ use crate::datastore::conditions::digest_at;
 use crate::datastore::edit::{Edit, EditNode, EditOperation};
 use crate::datastore::partial_locks::exists;
 use crate::management::access::BASE_MODULE;
-use crate::management::error::{ErrorTag, ErrorType, RequestError};
+use crate::management::error::{ErrorTag, RequestError};
 use crate::management::etags::check_contents;
 use crate::management::input::invalid_value;
 use crate::management::path_edit::in_sequence;
@@ -19,6 +20,7 @@ use crate::management::view::View;
 use crate::service::ClientSession;
 use crate::service::access::Authorized;
 use crate::service::write::requests::{Accepted, NotAccepted, RequestOptions};
+use crate::service::write::{conflict, is_conflict};
 use crate::yang::path::InstancePath;
 use crate::yang::tree::KeyPath;
 use ring::hmac;
@@ -45,10 +47,16 @@ pub(crate) struct ResourceEdit {
     pub(crate) resource: KeyPath,
     pub(crate) edits: Vec<Compact<Edit>>,
     pub(crate) precondition: Option<Precondition>,
-    /// A revision, and the subtrees that must not have changed since.
-    pub(crate) base: Option<(u64, Vec<KeyPath>)>,
+    pub(crate) base: Option<EditBase>,
     /// The commit, if a plain one is not enough. It needs a whole view of running.
     pub(crate) transaction: Option<Transaction>,
+}
+
+/// The data on which a client has based its edits.
+pub(crate) struct EditBase {
+    pub(crate) revision: u64,
+    /// The subtrees that must not have changed since that revision.
+    pub(crate) paths: Vec<KeyPath>,
 }
 
 /// The result of a `ResourceEdit`.
@@ -60,27 +68,35 @@ pub(crate) struct EditedResource {
     pub(crate) version: Option<ResourceVersion>,
 }
 
-/// The errors of a `ResourceEdit`, and the position of the edit that has them, if that is known.
-pub(crate) struct EditRefusal(pub(crate) Option<usize>, pub(crate) Vec<RequestError>);
+/// The reason why a `ResourceEdit` has failed.
+pub(crate) struct EditRefusal {
+    /// The position of the edit that has the errors, if that is known.
+    pub(crate) edit_index: Option<usize>,
+    pub(crate) errors: Vec<RequestError>,
+}
 
 impl<E: Into<NotAccepted>> From<E> for EditRefusal {
     fn from(errors: E) -> Self {
-        Self(None, errors.into().into_errors())
+        Self { edit_index: None, errors: errors.into().into_errors() }
     }
 }
 
 impl EditRefusal {
     fn is_conflict(&self) -> bool {
-        self.1.iter().any(|it| it.app_tag.as_deref() == Some("quorate:conflict"))
+        self.errors.iter().any(is_conflict)
     }
 }
 
 impl ClientSession {
     /// Returns whether the rules let the user read the node at `path`.
     pub(crate) async fn may_read(&self, path: &InstancePath) -> bool {
-        self.current_rights().await.is_none_or(|it| it.readable_steps(path) == path.0.len())
+        match self.current_rights().await {
+            Some(rights) => rights.readable_steps(path) == path.0.len(),
+            None => true,
+        }
     }
 
+    /// Returns the version of the data at `path` that the user may read.
     pub(in crate::service) async fn version_of(
         &self,
         access: &Authorized,
@@ -88,64 +104,70 @@ impl ClientSession {
         datastore: Datastore,
         path: KeyPath,
     ) -> Result<ResourceVersion, RequestError> {
-        let tree = self
-            .readable(access, datastore, view.datastore(datastore).cloned().unwrap_or_default())
-            .await?;
+        let whole = view.datastore(datastore).cloned().unwrap_or_default();
+        let tree = self.readable(access, datastore, whole).await?;
+
         // Running has its digests, and another tree may have none yet.
-        let is_short = match (tree.content_at(&path.0), view.running.content_at(&path.0)) {
-            (Some(own), whole) => {
-                own.leafs_alone().is_some() || whole.is_some_and(|it| it.same(own))
+        let is_short = match tree.content_at(&path.0) {
+            Some(content) if content.leafs_alone().is_some() => true,
+            Some(content) => {
+                view.running.content_at(&path.0).is_some_and(|running| running.same(content))
             }
-            (None, _) => tree.root.same(&view.running.root),
+            None => tree.root.same(&view.running.root),
         };
-        let (schema, secret) = (Arc::clone(self.schema()), self.service.secret("etag"));
-        let modified = view
-            .versions
-            .as_ref()
-            .filter(|_| datastore == Datastore::Running)
-            .map(|it| it.changed_at);
+        let modified = match &view.versions {
+            Some(versions) if datastore == Datastore::Running => Some(versions.changed_at),
+            _ => None,
+        };
+
+        let schema = Arc::clone(self.schema());
+        let secret = self.service.secret("etag");
         let version = move || {
-            let tag = hmac::sign(&secret, &digest_at(&schema, &tree, &path).0)
-                .as_ref()
-                .first_chunk()
-                .copied()
-                .map_or(0, u64::from_be_bytes);
+            let digest = digest_at(&schema, &tree, &path);
+            let signature = hmac::sign(&secret, &digest.0);
+            let tag = signature.as_ref().first_chunk().copied().map_or(0, u64::from_be_bytes);
             ResourceVersion { exists: exists(&schema, &tree, &path), tag, modified }
         };
+
         Ok(if is_short { version() } else { self.work(version).await })
     }
 
-    /// Makes the edits. If others change the same data meanwhile, it checks the conditions again and repeats them.
+    /// Makes the edits. If others change the same data meanwhile, it checks the conditions again
+    /// and repeats them.
     pub(crate) async fn edit_resource(
         &self,
         mut edit: ResourceEdit,
         mut options: RequestOptions,
     ) -> Result<EditedResource, EditRefusal> {
+        // A request that names this member is the same as one that names none.
         options.scope.member.take_if(|member| self.is_on_member(member));
+
         let is_whole_view = edit.datastore == Datastore::Running && !options.scope.is_local;
         if !is_whole_view && (edit.transaction.is_some() || edit.base.is_some()) {
-            return Err(invalid_value(
-                "the parameters of a commit cannot be used with the candidate or scope",
-            )
-            .into());
+            let message = "the parameters of a commit cannot be used with the candidate or scope";
+            return Err(invalid_value(message).into());
         }
+
+        // Without `:writable-running`, an edit goes through a candidate (RFC 8040, 1.4).
         let features = self.service.server.features;
-        if is_whole_view
-            && (edit.edits.len() > 1 || features.candidate && !features.writable_running)
-        {
+        let needs_candidate =
+            edit.edits.len() > 1 || (features.candidate && !features.writable_running);
+        if is_whole_view && needs_candidate {
             edit.transaction.get_or_insert_with(plain_commit);
         }
 
-        let (access, mut result) = self.edit_repeatedly(&mut edit, &options).await?;
+        let (access, mut edited) = self.edit_repeatedly(&mut edit, &options).await?;
+
+        // The version of a later revision would cover changes that the client has not seen.
         let view = self.service.agent.view();
         if is_whole_view
             && options.scope.member.is_none()
-            && result.accepted.revision.is_some_and(|it| it.0 == view.cluster.revision)
+            && edited.accepted.revision.is_some_and(|revision| revision.0 == view.cluster.revision)
         {
-            result.version =
+            edited.version =
                 self.version_of(&access, &view, edit.datastore, edit.resource).await.ok();
         }
-        Ok(result)
+        Ok(edited)
     }
 
     async fn edit_repeatedly(
@@ -156,138 +178,188 @@ impl ClientSession {
         let may_repeat =
             edit.transaction.is_some() || edit.precondition.is_some() || edit.base.is_some();
         let mut attempts = self.attempts();
+
         loop {
             let view = attempts.next_view().await?;
             let access = self.authorize(&view, BASE_MODULE, "edit-config").await?;
-            let edited = match edit.datastore {
-                Datastore::Running => view.running_in(&options.scope).ok(),
-                other => view.datastore(other).cloned(),
-            };
-            let is_new = !edited.is_some_and(|tree| exists(self.schema(), &tree, &edit.resource));
+            let is_new = !self.has_resource(&view, &options.scope, edit);
+
+            // The edits can be large, so they are kept only if another attempt may need them.
             let edits = if may_repeat {
                 Cow::Borrowed(edit.edits.as_slice())
             } else {
                 Cow::Owned(std::mem::take(&mut edit.edits))
             };
-            let result = match self.prepared(&access, &view, (&*edit, edits), options.clone()).await
-            {
-                Ok((request, options)) => {
-                    self.request(request, options).await.map_err(EditRefusal::from)
-                }
+            let mut conditional = options.clone();
+            let prepared = match self.add_conditions(&access, &view, edit, &mut conditional).await {
+                Ok(()) => self.request_for_edits(edit, edits, &options.scope).await,
+                Err(refusal) => Err(refusal),
+            };
+
+            let result = match prepared {
+                Ok(request) => self.request(request, conditional).await.map_err(EditRefusal::from),
                 // The client may know more than this member.
                 Err(_) if attempts.is_first() && may_repeat => continue,
                 Err(refusal) if options.transaction.is_none() => {
-                    if let Some(error) = refusal.1.first() {
+                    if let Some(error) = refusal.errors.first() {
                         self.note_refusal("edit-config", error.tag);
                     }
                     return Err(refusal);
                 }
-                Err(refusal) => Ok(self
-                    .repetition(options.clone())
-                    .await
-                    .map_err(|it| if it.is_conflict() { refusal } else { it })?),
+                // The edits may fail just because an earlier request with this idempotency key has
+                // made them.
+                Err(refusal) => match self.earlier_outcome(options.clone()).await {
+                    Ok(accepted) => Ok(accepted),
+                    Err(other) if other.is_conflict() => return Err(refusal),
+                    Err(other) => return Err(other),
+                },
             };
-            if !may_repeat || !result.as_ref().is_err_and(EditRefusal::is_conflict) {
-                return Ok((access, EditedResource { accepted: result?, is_new, version: None }));
+
+            match result {
+                Ok(accepted) => {
+                    return Ok((access, EditedResource { accepted, is_new, version: None }));
+                }
+                Err(refusal) if may_repeat && refusal.is_conflict() => {}
+                Err(refusal) => return Err(refusal),
             }
         }
     }
 
-    /// Succeeds if the change with this idempotency key has been made, and otherwise fails with a conflict.
-    async fn repetition(&self, mut options: RequestOptions) -> Result<Accepted, EditRefusal> {
-        // No tree has this digest.
+    fn has_resource(&self, view: &View, scope: &ViewScope, edit: &ResourceEdit) -> bool {
+        let tree = match edit.datastore {
+            Datastore::Running => view.running_in(scope).ok(),
+            other => view.datastore(other).cloned(),
+        };
+        tree.is_some_and(|tree| exists(self.schema(), &tree, &edit.resource))
+    }
+
+    /// Succeeds if the change with this idempotency key has been made, and otherwise fails with a
+    /// conflict.
+    async fn earlier_outcome(&self, mut options: RequestOptions) -> Result<Accepted, EditRefusal> {
+        // No tree has this digest, so the request itself never commits.
         options.conditions.contents.push((KeyPath::default(), Digest::default()));
+
         let request = self.candidate(0).in_view(&options.scope).request_for(plain_commit()).await?;
         Ok(self.request(request, options).await?)
     }
 
-    /// Checks the conditions here. Returns the request, with the conditions that the leader checks.
-    async fn prepared(
+    /// Checks the conditions of an edit on this member. Adds the digests to `options` by which the
+    /// leader checks that they still hold.
+    async fn add_conditions(
         &self,
         access: &Authorized,
         view: &View,
-        (edit, edits): (&ResourceEdit, Cow<'_, [Compact<Edit>]>),
-        mut options: RequestOptions,
-    ) -> Result<(Request, RequestOptions), EditRefusal> {
+        edit: &ResourceEdit,
+        options: &mut RequestOptions,
+    ) -> Result<(), EditRefusal> {
         if let Some(check) = &edit.precondition {
             let scoped = View { running: view.running_in(&options.scope)?, ..view.clone() };
-            check(&self.version_of(access, &scoped, edit.datastore, edit.resource.clone()).await?)?;
+            let version =
+                self.version_of(access, &scoped, edit.datastore, edit.resource.clone()).await?;
+            check(&version)?;
+
+            // The leader compares the whole view, including the data that the user cannot read.
             let whole = view.running_in(&ViewScope { is_local: false, ..options.scope.clone() })?;
-            let content =
-                || (edit.resource.clone(), digest_at(self.schema(), &whole, &edit.resource));
-            options
-                .conditions
-                .contents
-                .extend((edit.datastore == Datastore::Running).then(content));
+            if edit.datastore == Datastore::Running {
+                let digest = digest_at(self.schema(), &whole, &edit.resource);
+                options.conditions.contents.push((edit.resource.clone(), digest));
+            }
         }
-        if let Some((revision, paths)) = &edit.base {
-            let contents = self.unchanged_since(view, &options.scope, *revision, paths).await?;
+
+        if let Some(base) = &edit.base {
+            let contents = self.unchanged_since(view, &options.scope, base).await?;
             options.conditions.contents.extend(contents);
         }
-        if let Some(transaction) = &edit.transaction {
-            let mut candidate = self.candidate(PRIVATE_CANDIDATE_BYTES_MAX).in_view(&options.scope);
-            for (at, next) in edits.iter().enumerate() {
-                let next = next.get();
-                let is_removal = only_removes(&next.nodes);
-                // The resource must exist, but a node without a parent is removed already.
-                let is_done = |error: &RequestError| {
-                    is_removal
-                        && error.tag == ErrorTag::DataMissing
-                        && error.path.as_ref().is_some_and(|it| it.0.len() > edit.resource.0.len())
-                };
-                if let Some(error) = candidate.edit(next).await.err().filter(|it| !is_done(it)) {
-                    return Err(EditRefusal(Some(at), vec![error]));
-                }
-                tokio::task::consume_budget().await;
-            }
-            return Ok((candidate.request_for(transaction.clone()).await?, options));
-        }
-        let mut edits = edits.into_owned();
-        let mut whole = edits.pop().map(Compact::into_inner).unwrap_or_default();
-        if !edits.is_empty() {
-            let schema = Arc::clone(self.schema());
-            let last = std::mem::take(&mut whole.nodes);
-            let combine = move || {
-                let earlier = edits.into_iter().flat_map(|edit| edit.into_inner().nodes);
-                in_sequence(&schema, earlier.chain(last), EditOperation::Merge)
-            };
-            whole.nodes = self.work(combine).await.map_err(RequestError::from)?;
-        }
-        Ok((
-            Request::EditConfig {
-                target: edit.datastore,
-                test_option: TestOption::Unstated,
-                edit: whole,
-            },
-            options,
-        ))
+        Ok(())
     }
 
-    /// Returns the digests that subtrees had at a revision, if they still have them. Very many count as the whole tree.
+    /// Returns the request that makes `edits`: an `<edit-config>`, or the commit of a private
+    /// candidate.
+    async fn request_for_edits(
+        &self,
+        edit: &ResourceEdit,
+        edits: Cow<'_, [Compact<Edit>]>,
+        scope: &ViewScope,
+    ) -> Result<Request, EditRefusal> {
+        let Some(transaction) = &edit.transaction else {
+            let combined = self.combine_edits(edits.into_owned()).await?;
+            return Ok(Request::EditConfig {
+                target: edit.datastore,
+                test_option: TestOption::Unstated,
+                edit: combined,
+            });
+        };
+
+        let mut candidate = self.candidate(PRIVATE_CANDIDATE_BYTES_MAX).in_view(scope);
+        for (index, next) in edits.iter().enumerate() {
+            let next = next.get();
+            let is_removal = only_removes(&next.nodes);
+
+            match candidate.edit(next).await {
+                Ok(()) => {}
+                // The resource must exist, but a node without a parent is removed already.
+                Err(error) if is_removal && is_missing_below(&error, &edit.resource) => {}
+                Err(error) => {
+                    return Err(EditRefusal { edit_index: Some(index), errors: vec![error] });
+                }
+            }
+
+            // Short edits never wait, so many of them would keep other tasks from this thread.
+            tokio::task::consume_budget().await;
+        }
+
+        Ok(candidate.request_for(transaction.clone()).await?)
+    }
+
+    /// Returns one edit with the effect of all these, in their order.
+    async fn combine_edits(&self, mut edits: Vec<Compact<Edit>>) -> Result<Edit, RequestError> {
+        let mut combined = edits.pop().map(Compact::into_inner).unwrap_or_default();
+        if edits.is_empty() {
+            return Ok(combined);
+        }
+
+        let schema = Arc::clone(self.schema());
+        let last = std::mem::take(&mut combined.nodes);
+        let combine = move || {
+            let earlier = edits.into_iter().flat_map(|edit| edit.into_inner().nodes);
+            in_sequence(&schema, earlier.chain(last), EditOperation::Merge)
+        };
+
+        combined.nodes = self.work(combine).await?;
+        Ok(combined)
+    }
+
+    /// Returns the digests that the subtrees of `base` had at its revision, if they still have
+    /// them.
     async fn unchanged_since(
         &self,
         view: &View,
         scope: &ViewScope,
-        revision: u64,
-        paths: &[KeyPath],
+        base: &EditBase,
     ) -> Result<Vec<(KeyPath, Digest)>, RequestError> {
+        let revision = base.revision;
         let found = self.running_at(RevisionName::Number(revision)).await;
         let (_, earlier) = found.map_err(|error| conflict(&error.message))?;
         let earlier = earlier.view(scope.member.as_deref().unwrap_or(&view.cluster.node_name));
 
-        let paths = if paths.len() > FOOTPRINT_ROOTS_MAX {
+        // The leader checks each digest, so very many subtrees count as the whole tree.
+        let paths = if base.paths.len() > FOOTPRINT_ROOTS_MAX {
             vec![KeyPath::default()]
         } else {
-            paths.to_vec()
+            base.paths.clone()
         };
+
         let schema = Arc::clone(self.schema());
         let running = view.running_in(scope)?;
         let compare = move || {
-            let contents = Vec::from_iter(
-                paths.iter().map(|path| (path.clone(), digest_at(&schema, &earlier, path))),
-            );
+            let mut contents = Vec::with_capacity(paths.len());
+            for path in paths {
+                let digest = digest_at(&schema, &earlier, &path);
+                contents.push((path, digest));
+            }
             check_contents(&schema, &running, &contents).is_ok().then_some(contents)
         };
+
         self.work(compare).await.ok_or_else(|| {
             conflict(&format!("the same data have been changed since revision {revision}"))
         })
@@ -299,22 +371,29 @@ pub(crate) fn plain_commit() -> Transaction {
     Transaction { commit: Some(Commit::default()), ..Transaction::default() }
 }
 
-/// Returns whether the edit of one path has the operation `remove`. The recursion is as deep as the schema.
+/// Returns whether the edit of one path has the operation `remove`. The recursion is as deep as the
+/// schema.
 fn only_removes(nodes: &[EditNode]) -> bool {
-    nodes.last().is_some_and(|it| {
-        it.operation == EditOperation::Remove
-            || it.operation == EditOperation::None && only_removes(it.children())
-    })
+    let Some(last) = nodes.last() else { return false };
+    match last.operation {
+        EditOperation::Remove => true,
+        EditOperation::None => only_removes(last.children()),
+        _ => false,
+    }
 }
 
-/// Replaces the advice for a reader whose member is cut off.
+/// Returns whether an error is about a missing node below `resource`.
+fn is_missing_below(error: &RequestError, resource: &KeyPath) -> bool {
+    error.tag == ErrorTag::DataMissing
+        && error.path.as_ref().is_some_and(|path| path.0.len() > resource.0.len())
+}
+
+/// Adapts the error of a member without a majority to a change. Its advice is meant for reads.
 pub(crate) fn for_writer(mut error: RequestError) -> RequestError {
     if matches!(error.app_tag.as_deref(), Some("quorate:no-quorum" | "quorate:no-leader")) {
-        error.message = "nothing has changed, because this node has no contact to a majority: try again, or use another member".to_owned();
+        error.message = "nothing has changed, because this node has no contact to a majority: \
+                         try again, or use another member"
+            .to_owned();
     }
     error
-}
-
-pub(in crate::service) fn conflict(message: &str) -> RequestError {
-    RequestError::new(ErrorType::Application, ErrorTag::InUse, message).tagged("quorate:conflict")
 }

@@ -1,4 +1,5 @@
-//! The startup datastore (RFC 6241, 8.7). Only a single node has one of its own, so it is a file and not in the log.
+//! The startup datastore (RFC 6241, 8.7). Only a single node has one of its own, so it is a file
+//! and not in the log.
 
 use crate::base::limits::MESSAGE_BYTES_MAX;
 use crate::datastore::apply::tree_of;
@@ -10,13 +11,14 @@ use crate::management::view::View;
 use crate::runtime::lock;
 use crate::runtime::plain_files::PlainFiles;
 use crate::runtime::storage_keys::StorageKeys;
-use crate::service::write::transfers::{failed, write_config};
-use crate::service::{ClientSession, SessionService};
+use crate::service::write::files::{FileAction, write_config};
+use crate::service::{ClientSession, SessionService, not_ready};
 use crate::yang::print::Printer;
 use crate::yang::schema::Schema;
 use crate::yang::tree::Tree;
 use std::io;
 use std::path::Path;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex};
 use tokio::sync::{OwnedMutexGuard, RwLock};
 
@@ -24,8 +26,8 @@ use tokio::sync::{OwnedMutexGuard, RwLock};
 pub(crate) const STARTUP_FILE: &str = "startup.xml";
 
 /// The reason why a member of a cluster has no startup datastore of its own.
-pub(crate) const STARTUP_NEEDS_SINGLE: &str = "startup = true is for a single node, because the restart of a member \
-    must not undo the changes of all: set startup = \"mirror\"";
+pub(crate) const STARTUP_NEEDS_SINGLE: &str = "startup = true is for a single node, because the \
+    restart of a member must not undo the changes of all: set startup = \"mirror\"";
 
 /// The kind of startup that a node has.
 #[derive(Clone)]
@@ -44,13 +46,16 @@ pub(crate) struct StartupFile {
     content: Mutex<Option<Tree>>,
     /// Held while the file is written, or a lock on it is requested.
     turn: Arc<tokio::sync::Mutex<()>>,
-    /// Each commit that will be saved holds it for reading until it is saved. Take it before `turn`.
-    pub(in crate::service) open_commits: Arc<RwLock<()>>,
-    /// True if the last confirmed commit came from a front end that saves. Then any confirmation saves it.
-    pub(in crate::service) saves_confirmation: Arc<std::sync::atomic::AtomicBool>,
+    /// Each commit that will be saved holds it for reading until it is saved. Take it before
+    /// `turn`.
+    pub(super) open_commits: Arc<RwLock<()>>,
+    /// True if the last confirmed commit came from a front end that saves. Then any confirmation
+    /// saves it.
+    pub(super) saves_confirmation: Arc<AtomicBool>,
 }
 
 impl StartupFile {
+    /// Returns the file in this data directory, without reading it.
     pub(crate) fn new(data_directory: &Path, keys: &StorageKeys) -> Self {
         Self {
             directory: PlainFiles(data_directory.to_owned()),
@@ -64,12 +69,15 @@ impl StartupFile {
 
     /// Reads the file, if it exists. This blocks.
     pub(crate) fn read(&self, schema: &Schema) -> io::Result<Option<Edit>> {
-        match self.directory.read(STARTUP_FILE, MESSAGE_BYTES_MAX) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-            text => read_document(&self.keys.decrypted(text?)?, schema)
-                .map(Some)
-                .map_err(io::Error::other),
-        }
+        let stored = match self.directory.read(STARTUP_FILE, MESSAGE_BYTES_MAX) {
+            Ok(stored) => stored,
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+            Err(error) => return Err(error),
+        };
+
+        let text = self.keys.decrypted(stored)?;
+        let edit = read_document(&text, schema).map_err(io::Error::other)?;
+        Ok(Some(edit))
     }
 
     /// Replaces the content, durably. This blocks.
@@ -79,6 +87,7 @@ impl StartupFile {
         let printer = Printer::new(Arc::clone(schema), &tree);
         self.directory
             .replace(names, |file| cipher.write_file(file, |out| write_config(printer, out)))?;
+
         *lock(&self.content) = Some(tree);
         Ok(())
     }
@@ -88,21 +97,28 @@ impl StartupFile {
         if let Some(known) = lock(&self.content).clone() {
             return Ok(known);
         }
+
         let Some(edit) = self.read(schema)? else {
-            return self.write(schema, running.clone()).map(|()| running);
+            self.write(schema, running.clone())?;
+            return Ok(running);
         };
         let tree = tree_of(schema, running.seed, &edit)
             .map_err(|error| io::Error::other(error.message))?;
+
         // Equal trees should share their memory.
-        Ok(lock(&self.content).insert(if tree == running { running } else { tree }).clone())
+        let tree = if tree == running { running } else { tree };
+        *lock(&self.content) = Some(tree.clone());
+        Ok(tree)
     }
 
-    pub(in crate::service) async fn turn(&self) -> OwnedMutexGuard<()> {
+    /// Waits until nobody else writes the file, or requests a lock on it.
+    pub(super) async fn turn(&self) -> OwnedMutexGuard<()> {
         Arc::clone(&self.turn).lock_owned().await
     }
 
-    /// Replaces the content by `tree`, or else by running. The caller has checked the lock on startup.
-    pub(in crate::service) async fn save(
+    /// Replaces the content by `tree`, or else by running. The caller has checked the lock on
+    /// startup.
+    pub(super) async fn save(
         self: Arc<Self>,
         turn: OwnedMutexGuard<()>,
         service: &SessionService,
@@ -117,7 +133,7 @@ impl StartupFile {
                 .tagged("quorate:confirmed-commit-pending"));
         }
         if !view.is_open {
-            return Err(crate::service::not_ready("this node is starting".to_owned()));
+            return Err(not_ready("this node is starting".to_owned()));
         }
 
         let schema = Arc::clone(&service.server.schema);
@@ -128,7 +144,7 @@ impl StartupFile {
             self.write(&schema, tree)
         };
         let written = service.computations.work(user, write).await;
-        written.map_err(|error| failed("write", STARTUP_FILE, &error))?;
+        written.map_err(|error| FileAction::Write.failed(STARTUP_FILE, &error))?;
 
         tracing::info!(user = &**user, "startup saved");
         Ok(())
@@ -146,56 +162,63 @@ impl ClientSession {
             Startup::Mirror => return Ok(Some(view.running.clone())),
             Startup::Distinct(file) => Arc::clone(file),
         };
+
         if let Some(known) = lock(&file.content).clone() {
             return Ok(Some(known));
         }
         if !view.is_open {
-            return Err(crate::service::not_ready("this node is starting".to_owned()));
+            return Err(not_ready("this node is starting".to_owned()));
         }
-        let (turn, schema, running) =
-            (file.turn().await, Arc::clone(self.schema()), view.running.clone());
-        let loaded = self.work(move || (file.load(&schema, running), turn).0).await;
-        loaded.map(Some).map_err(|error| failed("read", STARTUP_FILE, &error))
+
+        let turn = file.turn().await;
+        let schema = Arc::clone(self.schema());
+        let running = view.running.clone();
+        let load = move || {
+            // Loading may write the file, so keep the turn even if the client leaves.
+            let _turn = turn;
+            file.load(&schema, running)
+        };
+
+        let loaded = self.work(load).await;
+        loaded.map(Some).map_err(|error| FileAction::Read.failed(STARTUP_FILE, &error))
     }
 
     /// Makes sure that a node which has no startup yet saves running before its first change.
-    pub(in crate::service) async fn begin_startup(&self) -> Result<(), RequestError> {
-        let (Startup::Distinct(file), view) = (&self.service.startup, self.service.agent.view())
-        else {
-            return Ok(());
-        };
+    pub(super) async fn ensure_startup(&self) -> Result<(), RequestError> {
+        let Startup::Distinct(file) = &self.service.startup else { return Ok(()) };
+        let view = self.service.agent.view();
         if lock(&file.content).is_some() || !view.is_open || file.directory.has(STARTUP_FILE) {
             return Ok(());
         }
+
         Box::pin(self.startup(&view)).await.map(drop)
     }
 
     /// Checks that no other session has locked startup.
-    pub(in crate::service) fn startup_is_free(&self, view: &View) -> Result<(), RequestError> {
-        if let Some(held) = view
-            .locks
-            .iter()
-            .find(|it| it.datastore == Datastore::Startup && Some(it.holder.session) != self.id())
-        {
-            return Err(RequestError::new(
-                ErrorType::Protocol,
-                ErrorTag::InUse,
-                format!("startup is locked by {}", held.holder),
-            ));
+    pub(super) fn check_startup_lock(&self, view: &View) -> Result<(), RequestError> {
+        for held in &view.locks {
+            if held.datastore == Datastore::Startup && Some(held.holder.session) != self.id() {
+                let message = format!("startup is locked by {}", held.holder);
+                return Err(RequestError::new(ErrorType::Protocol, ErrorTag::InUse, message));
+            }
         }
         Ok(())
     }
 
-    /// Replaces the content of startup by `tree`, or else by running, unless another session has locked it.
-    pub(in crate::service) async fn save(&self, tree: Option<Tree>) -> Result<(), RequestError> {
-        let file = if let Startup::Distinct(file) = &self.service.startup {
-            Some((Arc::clone(file), file.turn().await))
-        } else {
-            None
+    /// Replaces the content of startup by `tree`, or else by running, unless another session has
+    /// locked it.
+    pub(super) async fn save(&self, tree: Option<Tree>) -> Result<(), RequestError> {
+        let Startup::Distinct(file) = &self.service.startup else {
+            // A mirror needs no write, but its lock still counts.
+            let view = self.service.leased().await?;
+            return self.check_startup_lock(&view);
         };
+
+        // Take the turn first, so that nobody gets the lock between the check and the write.
+        let turn = file.turn().await;
         let view = self.service.leased().await?;
-        self.startup_is_free(&view)?;
-        let Some((file, turn)) = file else { return Ok(()) };
-        file.save(turn, &self.service, &self.user, tree).await
+        self.check_startup_lock(&view)?;
+
+        Arc::clone(file).save(turn, &self.service, &self.user, tree).await
     }
 }

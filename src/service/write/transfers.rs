@@ -1,51 +1,45 @@
-//! Requests that name startup, a file (RFC 6241, 8.7 and 8.8) or a private candidate as their source. The agent has
-//! none of these, so the session reads and writes them.
+//! Requests that name startup, a file (RFC 6241, 8.7 and 8.8) or a private candidate as their
+//! source. The agent has none of these, so the session reads and writes them.
 
-use crate::base::BASE_NAMESPACE;
 use crate::base::ids::Revision;
-use crate::base::limits::{MESSAGE_BYTES_MAX, REPLY_CHUNK_BYTES, URL_FILES_MAX};
-use crate::base::text::decode;
 use crate::datastore::apply::tree_of;
 use crate::datastore::candidate::Candidate;
 use crate::datastore::edit::{DefaultOperation, Edit};
-use crate::document::{DocumentError, Operations, read_text};
-use crate::management::access::{BASE_MODULE, check_operation, conceal};
+use crate::document::Operations;
+use crate::management::access::conceal;
 use crate::management::editing::edited;
 use crate::management::error::{ErrorTag, ErrorType, RequestError};
-use crate::management::export_mark::{marked_member, xml_mark};
 use crate::management::read::{Read, ReadOutput};
 use crate::management::request::{ConfigSource, Datastore, Request, UrlRequest};
-use crate::nacm::write::WriteDenied;
-use crate::runtime::plain_files::PlainFiles;
-use crate::runtime::random;
 use crate::service::ClientSession;
 use crate::service::access::Authorized;
 use crate::service::read::reads::ReadOptions;
 use crate::service::write::commit::Save;
 use crate::service::write::requests::{Accepted, NotAccepted, RequestOptions};
 use crate::service::write::startup::Startup;
-use crate::yang::path::InstancePath;
-use crate::yang::print::{PrintProgress, Printer};
+use crate::yang::print::Printer;
 use crate::yang::tree::Tree;
 use crate::yang::xpath::RetrievalMode;
-use std::io::{self, Write};
 use std::sync::Arc;
 
 impl ClientSession {
-    /// Returns whether `transfer` has something to do. `private` is the private candidate, if there is one.
+    /// Returns whether `transfer` has something to do. `private` is the private candidate, if there
+    /// is one.
     pub(in crate::service) fn needs_transfer(
         &self,
         request: &Request,
         private: Option<&Tree>,
     ) -> bool {
-        let source = request.source();
-        names_file(request)
-            || private.is_some() && source == Some(&ConfigSource::Datastore(Datastore::Candidate))
-            || !matches!(self.service.startup, Startup::Absent) && request.names(Datastore::Startup)
+        let reads_private = private.is_some()
+            && request.source() == Some(&ConfigSource::Datastore(Datastore::Candidate));
+        let names_startup =
+            !matches!(self.service.startup, Startup::Absent) && request.names(Datastore::Startup);
+
+        names_file(request) || reads_private || names_startup
     }
 
     /// Carries out a request for which `needs_transfer` is true.
-    pub(in crate::service) async fn request_with_transfer(
+    pub(super) async fn request_with_transfer(
         &self,
         access: Authorized,
         request: Request,
@@ -57,12 +51,13 @@ impl ClientSession {
             Ok(None) => Ok(Accepted::default()),
             Err(refusal) => Err(refusal),
         };
+
         if has_file { self.conceal_file(result).await } else { result }
     }
 
-    /// Removes hidden data from the errors of a request with a file. Other errors may repeat what the
-    /// request says, but somebody else may have written the file.
-    pub(in crate::service) async fn conceal_file(
+    /// Removes hidden data from the errors of a request with a file. Other errors may repeat what
+    /// the request says, but somebody else may have written the file.
+    pub(super) async fn conceal_file(
         &self,
         mut result: Result<Accepted, NotAccepted>,
     ) -> Result<Accepted, NotAccepted> {
@@ -76,7 +71,9 @@ impl ClientSession {
                     && let Some(mut path) = error.path.take()
                 {
                     path.0.truncate(rights.readable_steps(&path));
-                    error.path = Some(path).filter(|path| !path.0.is_empty());
+                    if !path.0.is_empty() {
+                        error.path = Some(path);
+                    }
                 }
             }
         }
@@ -84,7 +81,7 @@ impl ClientSession {
     }
 
     /// Returns the request with its source in it, or `None` if it has been carried out here.
-    pub(in crate::service) async fn transfer(
+    pub(super) async fn transfer(
         &self,
         access: &Authorized,
         request: Request,
@@ -92,8 +89,10 @@ impl ClientSession {
     ) -> Result<Option<Request>, NotAccepted> {
         let is_mirror = matches!(self.service.startup, Startup::Mirror);
         if self.saves_running(&request, private).await? {
-            return Ok(self.save(None).await.map(|()| None)?);
+            self.save(None).await?;
+            return Ok(None);
         }
+
         match request {
             Request::Url(UrlRequest::Edit { file, target, test_option, default_operation }) => {
                 let edit = self.import(file, Operations::Allowed(default_operation)).await?;
@@ -103,50 +102,41 @@ impl ClientSession {
                 let printer = self.printer_of(source, mode, private).await?;
                 self.export(access, file, printer).await?;
             }
-            Request::Url(UrlRequest::Delete { file }) => {
-                let files = self.files()?;
-                self.work(move || {
-                    files.remove(&file).map_err(|error| failed("delete", &file, &error))
-                })
-                .await?;
-            }
+            Request::Url(UrlRequest::Delete { file }) => self.delete_file(file).await?,
             Request::CopyConfig { target: Datastore::Startup, .. }
             | Request::DeleteConfig { .. }
                 if is_mirror =>
             {
-                return Err(RequestError::not_supported(
-                    "startup always equals running on this device: change running",
-                )
-                .into());
+                let message = "startup always equals running on this device: change running";
+                return Err(RequestError::not_supported(message).into());
             }
+            // Running already has the content of its mirror.
             Request::CopyConfig {
                 source: ConfigSource::Datastore(Datastore::Startup),
                 target: Datastore::Running,
             } if is_mirror => {}
             Request::CopyConfig { source, target: Datastore::Startup } => {
-                let tree =
-                    self.next_startup(access, self.brought(access, source, private).await?).await?;
+                let source = self.resolve_source(access, source, private).await?;
+                let tree = self.next_startup(access, source).await?;
                 self.save(Some(tree)).await?;
             }
             Request::DeleteConfig { .. } => self.save(Some(Tree::empty(self.seed()))).await?,
             Request::CopyConfig { source, target } => {
-                return Ok(Some(Request::CopyConfig {
-                    source: self.brought(access, source, private).await?,
-                    target,
-                }));
+                let source = self.resolve_source(access, source, private).await?;
+                return Ok(Some(Request::CopyConfig { source, target }));
             }
             Request::Validate { source } => {
-                return Ok(Some(Request::Validate {
-                    source: self.brought(access, source, private).await?,
-                }));
+                let source = self.resolve_source(access, source, private).await?;
+                return Ok(Some(Request::Validate { source }));
             }
             other => return Ok(Some(other)),
         }
         Ok(None)
     }
 
-    /// Returns whether the request copies running to startup, which needs no rights on data (RFC 8341, 3.2.6).
-    /// Ansible copies the candidate after its commit, so a candidate without changes counts too.
+    /// Returns whether the request copies running to startup, which needs no rights on data
+    /// (RFC 8341, 3.2.6). Ansible copies the candidate after its commit, so a candidate without
+    /// changes counts too.
     async fn saves_running(
         &self,
         request: &Request,
@@ -159,35 +149,38 @@ impl ClientSession {
         else {
             return Ok(false);
         };
+
         let view = self.service.leased().await?;
-        Ok(*source == Datastore::Running
-            || private
-                .or(view.datastore(*source))
-                .is_some_and(|it| it.root.known_equal(&view.running.root)))
+        if *source == Datastore::Running {
+            return Ok(true);
+        }
+
+        let content = private.or(view.datastore(*source));
+        Ok(content.is_some_and(|content| content.root.known_equal(&view.running.root)))
     }
 
     /// Returns a source that the agent knows.
-    async fn brought(
+    async fn resolve_source(
         &self,
         access: &Authorized,
         source: ConfigSource,
         private: Option<&Tree>,
     ) -> Result<ConfigSource, RequestError> {
-        match (source, &self.service.startup) {
-            (ConfigSource::Url(file), _) => {
-                self.import(file, Operations::Forbidden).await.map(ConfigSource::Inline)
+        let is_mirror = matches!(self.service.startup, Startup::Mirror);
+        let edit = match source {
+            ConfigSource::Url(file) => self.import(file, Operations::Forbidden).await?,
+            ConfigSource::Datastore(Datastore::Startup) if is_mirror => {
+                return Ok(ConfigSource::Datastore(Datastore::Running));
             }
-            (ConfigSource::Datastore(Datastore::Startup), Startup::Mirror) => {
-                Ok(ConfigSource::Datastore(Datastore::Running))
+            ConfigSource::Datastore(Datastore::Startup) => {
+                self.as_edit(access, Datastore::Startup, private).await?
             }
-            (ConfigSource::Datastore(store), _)
-                if store == Datastore::Startup
-                    || store == Datastore::Candidate && private.is_some() =>
-            {
-                self.as_edit(access, store, private).await.map(ConfigSource::Inline)
+            ConfigSource::Datastore(Datastore::Candidate) if private.is_some() => {
+                self.as_edit(access, Datastore::Candidate, private).await?
             }
-            (other, _) => Ok(other),
-        }
+            known => return Ok(known),
+        };
+        Ok(ConfigSource::Inline(edit))
     }
 
     /// Returns the edit that replaces everything by the part of a datastore that the user may read.
@@ -197,15 +190,17 @@ impl ClientSession {
         store: Datastore,
         private: Option<&Tree>,
     ) -> Result<Edit, RequestError> {
-        let view = self.completed(self.service.leased().await?, store, private.cloned()).await?;
-        let tree = self
-            .readable(access, store, view.datastore(store).cloned().unwrap_or_default())
-            .await?;
+        let view = self.service.leased().await?;
+        let view = self.view_with(view, store, private.cloned()).await?;
+        let whole = view.datastore(store).cloned().unwrap_or_default();
+        let tree = self.readable(access, store, whole).await?;
+
         let schema = Arc::clone(self.schema());
         Ok(self.work(move || Edit::of_data(&schema, &tree.root, DefaultOperation::Replace)).await)
     }
 
-    /// Returns the content for startup, if the user may make this change and the next start can use it.
+    /// Returns the content for startup, if the user may make this change and the next start can use
+    /// it.
     async fn next_startup(
         &self,
         access: &Authorized,
@@ -215,68 +210,25 @@ impl ClientSession {
             ConfigSource::Inline(edit) => self.hashed(edit).await?,
             _ => self.as_edit(access, Datastore::Candidate, None).await?,
         };
+        let validation = Request::Validate { source: ConfigSource::Inline(edit.clone()) };
+
+        // The leader never sees startup, so the session checks the rights to this change.
         let before = self.startup(&self.service.agent.view()).await?.unwrap_or_default();
-        let (before, rights, validated) =
-            (Candidate::new(Revision(0), &before), access.rights().cloned(), edit.clone());
+        let before = Candidate::new(Revision(0), &before);
+        let rights = access.rights().cloned();
         let after = self.compute(move |service, steps| {
-            edited(
-                |it| it.edit(&service.server.schema, &edit),
-                &before,
-                &edit,
-                rights.as_deref(),
-                steps,
-            )
+            let apply = |candidate: &mut Candidate| candidate.edit(&service.server.schema, &edit);
+            edited(apply, &before, &edit, rights.as_deref(), steps)
         });
         let after = after.await.map_err(|mut error| {
-            access.rights().into_iter().for_each(|rights| conceal(&mut error, rights));
+            if let Some(rights) = access.rights() {
+                conceal(&mut error, rights);
+            }
             self.noted(access, error)
         })?;
-        self.ask_agent(
-            access.clone(),
-            Request::Validate { source: ConfigSource::Inline(validated) },
-            RequestOptions::new(Save::No),
-        )
-        .await?;
+
+        self.ask_agent(access.clone(), validation, RequestOptions::new(Save::No)).await?;
         Ok(after.tree().clone())
-    }
-
-    fn files(&self) -> Result<Arc<PlainFiles>, RequestError> {
-        self.service
-            .files
-            .clone()
-            .ok_or_else(|| RequestError::not_supported("this agent has no files for <url>"))
-    }
-
-    async fn import(&self, file: String, operations: Operations) -> Result<Edit, RequestError> {
-        let (files, schema) = (self.files()?, Arc::clone(self.schema()));
-        let sees_all =
-            self.current_rights().await.is_none_or(|rights| rights.may_read_everything());
-        let read = move || {
-            let bytes = files
-                .read(&file, MESSAGE_BYTES_MAX)
-                .map_err(|error| failed("read", &file, &error))?;
-            let invalid = |why: String| {
-                RequestError::new(
-                    ErrorType::Application,
-                    ErrorTag::InvalidValue,
-                    format!("{file}: {why}"),
-                )
-            };
-            let text = decode(&bytes).map_err(|error| invalid(error.to_string()))?;
-            // A transfer that has failed must not delete everything.
-            if text.trim().is_empty() {
-                return Err(invalid("the file is empty".to_owned()));
-            }
-            match read_text(&text, &schema, operations) {
-                Ok(edit) => Ok((edit, marked_member(&text))),
-                Err(error) if sees_all => Err(invalid(error.to_string())),
-                Err(error) => Err(invalid(without_reason(&error))),
-            }
-        };
-
-        let (edit, member) = self.work(read).await?;
-        self.check_import(member.as_deref())?;
-        Ok(edit)
     }
 
     /// Returns the printer for the content of a new file.
@@ -286,111 +238,33 @@ impl ClientSession {
         mode: RetrievalMode,
         private: Option<&Tree>,
     ) -> Result<Printer, RequestError> {
-        let (schema, seed) = (Arc::clone(self.schema()), self.seed());
+        let schema = Arc::clone(self.schema());
+        let seed = self.seed();
+
         let edit = match source {
             ConfigSource::Inline(edit) => edit,
             ConfigSource::Url(file) => self.import(file, Operations::Forbidden).await?,
             ConfigSource::Datastore(source) => {
+                let read = Read::GetConfig { source, filter: None, mode };
                 let options = ReadOptions { private: private.cloned(), ..ReadOptions::default() };
-                return match self
-                    .read(Read::GetConfig { source, filter: None, mode }, options)
-                    .await?
-                    .output
-                {
-                    ReadOutput::Tree(tree, late) => Ok(Printer::new(schema, &tree).adding(late)),
-                    ReadOutput::Data(..) | ReadOutput::Schema(_) => {
-                        unreachable!("this read returns a tree")
-                    }
+                let ReadOutput::Tree(tree, late) = self.read(read, options).await?.output else {
+                    unreachable!("this read returns a tree")
                 };
+                return Ok(Printer::new(schema, &tree).adding(late));
             }
         };
-        let edit = self.hashed_unchecked(edit).await?;
-        self.work(move || Ok(Printer::new(Arc::clone(&schema), &tree_of(&schema, seed, &edit)?)))
-            .await
-    }
 
-    /// Writes a file. Somebody else may load it later, so a reader writes none, and to replace one is to delete it.
-    async fn export(
-        &self,
-        access: &Authorized,
-        file: String,
-        printer: Printer,
-    ) -> Result<(), RequestError> {
-        let (files, schema, rights) =
-            (self.files()?, Arc::clone(self.schema()), access.rights().cloned());
-        let mark = self.exporting_member().map(|member| xml_mark(&member) + "\n");
-        let write = move || {
-            let (is_new, cannot) = (!files.has(&file), |error| failed("write", &file, &error));
-            match rights {
-                Some(rights) if rights.are_read_only() => {
-                    return Err(WriteDenied { path: InstancePath::default() }.into());
-                }
-                Some(rights) if !is_new => {
-                    check_operation(&schema, &rights, BASE_MODULE, "delete-config")?
-                }
-                Some(_) | None => {}
-            }
-            if is_new && files.count().map_err(cannot)? >= URL_FILES_MAX {
-                let message = format!(
-                    "there are {URL_FILES_MAX} files already: remove some with <delete-config>"
-                );
-                return Err(RequestError::new(
-                    ErrorType::Application,
-                    ErrorTag::ResourceDenied,
-                    message,
-                ));
-            }
-            let temporary = format!(
-                ".{:016x}.tmp",
-                random::number().map_err(|error| cannot(io::Error::other(error)))?
-            );
-            let written = files.replace([&file, &temporary], |out| {
-                out.write_all(mark.unwrap_or_default().as_bytes())?;
-                write_config(printer, out)
-            });
-            written.map_err(cannot)
+        // Like a datastore, a file gets no passwords in clear text.
+        let edit = self.hashed_unchecked(edit).await?;
+        let build = move || -> Result<Printer, RequestError> {
+            let tree = tree_of(&schema, seed, &edit)?;
+            Ok(Printer::new(schema, &tree))
         };
-        self.work(write).await.map_err(|error| self.noted(access, error))
+        self.work(build).await
     }
 }
 
 /// Returns whether a request has a `<url>`.
 pub(in crate::service) fn names_file(request: &Request) -> bool {
-    matches!((request, request.source()), (Request::Url(_), _) | (_, Some(ConfigSource::Url(_))))
-}
-
-/// Returns only the line of an error in a file, because the reason can quote any of its data.
-fn without_reason(error: &DocumentError) -> String {
-    let text = error.to_string();
-    let (line, _) = text.split_once(':').unwrap_or_default();
-    format!("{line}: this is not valid. Only a user who may read all data gets the reason")
-}
-
-/// Writes a `<config>` element.
-pub(in crate::service) fn write_config(
-    mut printer: Printer,
-    out: &mut dyn Write,
-) -> io::Result<()> {
-    let mut piece = format!("<config xmlns=\"{BASE_NAMESPACE}\">").into_bytes();
-    while printer.fill(&mut piece, REPLY_CHUNK_BYTES) == PrintProgress::More {
-        out.write_all(&piece)?;
-        piece.clear();
-    }
-    out.write_all(&piece)?;
-    out.write_all(b"</config>\n")
-}
-
-/// Returns the error for an operation on a file.
-pub(in crate::service) fn failed(verb: &str, file: &str, error: &io::Error) -> RequestError {
-    let tag = match error.kind() {
-        io::ErrorKind::NotFound if verb != "write" => ErrorTag::DataMissing,
-        io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => ErrorTag::ResourceDenied,
-        io::ErrorKind::FileTooLarge => ErrorTag::TooBig,
-        _ => ErrorTag::OperationFailed,
-    };
-    RequestError::new(
-        ErrorType::Application,
-        tag,
-        format!("cannot {verb} the file {file}: {error}"),
-    )
+    matches!(request, Request::Url(_)) || matches!(request.source(), Some(ConfigSource::Url(_)))
 }

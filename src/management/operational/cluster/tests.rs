@@ -287,7 +287,8 @@ fn only_wanted_containers_are_added() {
         panic!("not implemented");
     };
     let mut tree = Tree::empty(Seed::default());
-    add_current(&server(NO_FEATURES), &leader(), |node| node == history, &mut tree.root);
+    let supplied = SuppliedState::default();
+    add_current(&server(NO_FEATURES), &leader(), &supplied, |node| node == history, &mut tree.root);
     assert_eq!(tree.root.iter().map(|(node, _)| node).collect::<Vec<_>>(), [history]);
 }
 

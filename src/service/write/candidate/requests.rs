@@ -1,6 +1,6 @@
 //! The operations of NETCONF on a private candidate (draft-ietf-netconf-privcand).
 
-use super::{PrivateCandidate, unedited};
+use super::{PrivateCandidate, SizedCandidate, unedited};
 use crate::datastore::edit::Edit;
 use crate::management::access::{PRIVATE_CANDIDATE_MODULE, concealed};
 use crate::management::error::{ErrorInfo, ErrorTag, ErrorType, RequestError};
@@ -10,10 +10,11 @@ use crate::management::request::{
 use crate::service::access::Authorized;
 use crate::service::write::requests::{Accepted, NotAccepted, RequestOptions};
 use crate::service::write::transfers::names_file;
+use crate::service::write::{CONFLICT_TAG, is_conflict};
 use crate::yang::tree::Tree;
 use std::sync::Arc;
 
-const CONFLICT: &str =
+const CONFLICT_ADVICE: &str =
     "running was changed here too: send <update> with prefer-candidate or prefer-running";
 const CANDIDATE: Datastore = Datastore::Candidate;
 
@@ -21,6 +22,7 @@ impl PrivateCandidate<'_> {
     /// Returns the whole content, for a read that checks the rights of the user.
     pub(crate) async fn content(&mut self) -> Result<Tree, RequestError> {
         self.take_back_undone().await;
+
         if !self.has_changes() {
             let service = &self.session.service;
             let view = service.newest(Some(service.limits.reads.consistency)).await?;
@@ -37,7 +39,7 @@ impl PrivateCandidate<'_> {
     ) -> Result<Accepted, NotAccepted> {
         let session = self.session;
         let has_file = names_file(&request);
-        // These get their records where the other front ends arrive too.
+        // These operations are recorded in the methods that all front ends share.
         let is_recorded_later =
             matches!(request.name(), "commit" | "edit-config" | "edit-data" | "validate");
         let record = (has_file || !is_recorded_later).then(|| session.record_request(&mut request));
@@ -46,6 +48,7 @@ impl PrivateCandidate<'_> {
         if has_file {
             result = session.conceal_file(result).await;
         }
+
         if let Some(record) = record {
             record.finish_request(&result);
         }
@@ -60,6 +63,7 @@ impl PrivateCandidate<'_> {
         let session = self.session;
         let access = session.authorize_request(&request).await?;
         let content = self.content().await?;
+
         if request == (Request::Validate { source: ConfigSource::Datastore(CANDIDATE) }) {
             return self.validate().await;
         }
@@ -69,6 +73,7 @@ impl PrivateCandidate<'_> {
             };
             request = rest;
         }
+
         match request {
             Request::EditConfig { target: CANDIDATE, test_option, edit } => {
                 self.tested_edit(access, edit, test_option).await?
@@ -82,64 +87,63 @@ impl PrivateCandidate<'_> {
             Request::CopyConfig { target: CANDIDATE, .. }
             | Request::DeleteConfig { .. }
             | Request::DiscardChanges => self.discard(),
-            Request::Lock { .. } if self.is_locked => {
-                let error = RequestError::new(
-                    ErrorType::Protocol,
-                    ErrorTag::LockDenied,
-                    "this session already holds the lock",
-                );
-                return Err(error
-                    .with(ErrorInfo::SessionId(session.id().map_or(0, |id| id.0)))
-                    .into());
-            }
-            Request::Unlock { .. } if !self.is_locked => {
-                return Err(RequestError::new(
-                    ErrorType::Protocol,
-                    ErrorTag::OperationFailed,
-                    "this session does not hold the lock",
-                )
-                .into());
-            }
-            Request::Lock { .. } => self.is_locked = true,
-            Request::Unlock { .. } => {
-                // The changes end with the lock, as in the shared candidate (RFC 6241, 8.3.5.2).
-                self.is_locked = false;
-                self.discard();
-            }
+            Request::Lock { .. } => self.lock()?,
+            Request::Unlock { .. } => self.unlock()?,
             Request::Commit(commit) => {
-                return self
-                    .transact_with(
-                        Transaction { commit: Some(commit), ..Transaction::default() },
-                        options,
-                    )
-                    .await
-                    .map_err(advising_update);
+                let transaction = Transaction { commit: Some(commit), ..Transaction::default() };
+                return self.transact_with(transaction, options).await.map_err(advising_update);
             }
             other => return session.ask_agent(access, other, options).await,
         }
         Ok(Accepted::default())
     }
 
-    async fn validate(&mut self) -> Result<Accepted, NotAccepted> {
-        self.transact(Transaction { kind: TransactionKind::Validate, ..Transaction::default() })
-            .await
+    fn lock(&mut self) -> Result<(), RequestError> {
+        if self.is_locked {
+            let message = "this session already holds the lock";
+            let holder = self.session.id().map_or(0, |id| id.0);
+            return Err(RequestError::new(ErrorType::Protocol, ErrorTag::LockDenied, message)
+                .with(ErrorInfo::SessionId(holder)));
+        }
+
+        self.is_locked = true;
+        Ok(())
     }
 
+    fn unlock(&mut self) -> Result<(), RequestError> {
+        if !self.is_locked {
+            let message = "this session does not hold the lock";
+            return Err(RequestError::new(ErrorType::Protocol, ErrorTag::OperationFailed, message));
+        }
+
+        // The changes end with the lock, as in the shared candidate (RFC 6241, 8.3.5.2).
+        self.is_locked = false;
+        self.discard();
+        Ok(())
+    }
+
+    async fn validate(&mut self) -> Result<Accepted, NotAccepted> {
+        let transaction = Transaction { kind: TransactionKind::Validate, ..Transaction::default() };
+        self.transact(transaction).await
+    }
+
+    /// Makes an edit with a `<test-option>` (RFC 6241, 7.2).
     async fn tested_edit(
         &mut self,
         access: Authorized,
         edit: Edit,
         test: TestOption,
     ) -> Result<(), NotAccepted> {
-        let before = (self.candidate.clone(), self.bytes);
+        let before = SizedCandidate { candidate: self.candidate.clone(), bytes: self.bytes };
         self.add(access, edit, self.bytes).await?;
+
         let tested = if matches!(test, TestOption::TestThenSet | TestOption::TestOnly) {
             self.validate().await.map(drop)
         } else {
             Ok(())
         };
         if tested.is_err() || test == TestOption::TestOnly {
-            (self.candidate, self.bytes) = before;
+            self.set_content(before);
         }
         tested
     }
@@ -149,30 +153,33 @@ impl PrivateCandidate<'_> {
         let session = self.session;
         let view = session.service.leased().await?;
         let access = session.authorize(&view, PRIVATE_CANDIDATE_MODULE, "update").await?;
+
         self.take_back_undone().await;
         if resolution == Resolution::PreferCandidate {
             return Ok(self.update().await?);
         }
-        let (own, newest, schema) =
-            (self.candidate.clone(), unedited(&view, &self.scope)?, Arc::clone(session.schema()));
+
+        let own = self.candidate.clone();
+        let newest = unedited(&view, &self.scope)?;
+        let schema = Arc::clone(session.schema());
         let update = move || match resolution {
             Resolution::PreferRunning => {
                 Ok(own.yielding_to(&schema, newest.base_revision(), newest.tree()))
             }
             _ => own.moved_to(&schema, newest.base_revision(), newest.tree()),
         };
+
         let conflict = |path| {
-            RequestError::new(ErrorType::Application, ErrorTag::OperationFailed, CONFLICT)
-                .tagged("quorate:conflict")
+            RequestError::new(ErrorType::Application, ErrorTag::OperationFailed, CONFLICT_ADVICE)
+                .tagged(CONFLICT_TAG)
                 .at(path)
         };
         self.candidate = session.work(update).await.map_err(|paths| {
-            let errors = paths.into_iter().map(conflict).collect();
-            NotAccepted::Errors(if let Some(rights) = access.rights() {
-                concealed(errors, rights)
-            } else {
-                errors
-            })
+            let mut errors = paths.into_iter().map(conflict).collect();
+            if let Some(rights) = access.rights() {
+                errors = concealed(errors, rights);
+            }
+            NotAccepted::Errors(errors)
         })?;
         Ok(())
     }
@@ -181,9 +188,11 @@ impl PrivateCandidate<'_> {
 /// Replaces the advice in conflicts, which is meant for the shared candidate.
 fn advising_update(mut refusal: NotAccepted) -> NotAccepted {
     if let NotAccepted::Errors(errors) = &mut refusal {
-        let conflicts =
-            errors.iter_mut().filter(|it| it.app_tag.as_deref() == Some("quorate:conflict"));
-        conflicts.for_each(|it| it.message = CONFLICT.to_owned());
+        for error in errors {
+            if is_conflict(error) {
+                error.message = CONFLICT_ADVICE.to_owned();
+            }
+        }
     }
     refusal
 }

@@ -26,23 +26,30 @@ impl PrivateCandidate<'_> {
     pub(super) async fn set_aside(&mut self, accepted: &Accepted) {
         let changes = std::mem::take(&mut self.candidate);
         let bytes = std::mem::take(&mut self.bytes);
-        let extended = self.unconfirmed.take().filter(|_| accepted.confirms);
 
-        self.unconfirmed = match extended {
-            _ if changes.footprint().is_empty() => extended,
-            Some(mut earlier) => {
-                let before = RevisionName::Number(earlier.revision.0.saturating_sub(1));
-                let base = self.session.own_view_at(before).await.unwrap_or_else(|_| {
-                    (earlier.changes.base_revision(), earlier.changes.base().clone())
-                });
-                earlier.changes = self.joined(base, earlier.changes, changes).await;
-                earlier.bytes = earlier.bytes.saturating_add(bytes);
-                Some(earlier)
-            }
-            None => accepted.revision.map(|revision| {
-                Box::new(UnconfirmedChanges { changes, bytes, revision, checked: revision })
-            }),
-        };
+        if !accepted.confirms {
+            // This begins a new confirmed commit, so the last one has ended.
+            self.unconfirmed = None;
+        }
+        if changes.footprint().is_empty() {
+            return;
+        }
+
+        if let Some(mut earlier) = self.unconfirmed.take() {
+            let before = RevisionName::Number(earlier.revision.0.saturating_sub(1));
+            let (revision, base) = match self.session.own_view_at(before).await {
+                Ok(found) => found,
+                // The history may no longer have that revision.
+                Err(_) => (earlier.changes.base_revision(), earlier.changes.base().clone()),
+            };
+
+            earlier.changes = self.joined(revision, base, earlier.changes, changes).await;
+            earlier.bytes = earlier.bytes.saturating_add(bytes);
+            self.unconfirmed = Some(earlier);
+        } else if let Some(revision) = accepted.revision {
+            let first = UnconfirmedChanges { changes, bytes, revision, checked: revision };
+            self.unconfirmed = Some(Box::new(first));
+        }
     }
 
     /// Takes back the changes of a confirmed commit that has been undone, and returns whether there
@@ -56,22 +63,26 @@ impl PrivateCandidate<'_> {
         kept.checked = Revision(cluster.revision);
 
         let undoing = RevisionName::Undoing(kept.revision.0);
-        let Ok(base) = self.session.own_view_at(undoing).await else {
+        let Ok((revision, base)) = self.session.own_view_at(undoing).await else {
             // Another session has confirmed it, unless it is still pending.
-            self.unconfirmed.take_if(|_| cluster.confirmed.is_none());
+            if cluster.confirmed.is_none() {
+                self.unconfirmed = None;
+            }
             return false;
         };
         let Some(undone) = self.unconfirmed.take() else { return false };
 
-        self.candidate = self.joined(base, undone.changes, self.candidate.clone()).await;
+        self.candidate = self.joined(revision, base, undone.changes, self.candidate.clone()).await;
         self.bytes = self.bytes.saturating_add(undone.bytes);
         self.has_changes()
     }
 
-    /// Returns a candidate on `base` with the changes of both, or `later` if they do not fit together.
+    /// Returns a candidate on `base` with the changes of both, or `later` if they do not fit
+    /// together.
     async fn joined(
         &self,
-        (revision, base): (Revision, Tree),
+        revision: Revision,
+        base: Tree,
         earlier: Candidate,
         later: Candidate,
     ) -> Candidate {

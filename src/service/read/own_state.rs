@@ -1,0 +1,47 @@
+//! The operational state of the agent itself, as opposed to that of the device.
+
+use crate::management::filter::Filter;
+use crate::management::operational::{SuppliedState, cluster, restconf, streams};
+use crate::management::read::operational;
+use crate::management::server::Server;
+use crate::management::view::View;
+use crate::service::alarms::AlarmState;
+use crate::service::applications::registry::Registry;
+use crate::service::events::EventStream;
+use crate::service::publisher::Publisher;
+use crate::yang::schema::NodeId;
+use crate::yang::tree::Tree;
+use std::sync::Arc;
+
+/// The parts of a node that have operational state. A long read takes them to another thread.
+#[derive(Clone)]
+pub(in crate::service) struct OwnState {
+    pub(in crate::service) server: Arc<Server>,
+    pub(in crate::service) applications: Registry,
+    pub(in crate::service) alarms: Arc<AlarmState>,
+    pub(in crate::service) events: EventStream,
+    pub(in crate::service) publisher: Arc<Publisher>,
+}
+
+impl OwnState {
+    /// Returns the state that `filter` can select. The rest is not computed.
+    pub(in crate::service) fn tree(&self, view: &View, filter: Option<&Filter>) -> Tree {
+        let server = &*self.server;
+        let wanted = |node: NodeId| filter.is_none_or(|filter| filter.can_select(node));
+
+        let mut supplied = SuppliedState::default();
+        if streams::node(&server.schema).is_some_and(wanted)
+            || restconf::node(server).is_some_and(wanted)
+        {
+            supplied.replay_log = Some(self.events.replay_log());
+        }
+        if cluster::state_node(&server.schema).is_some_and(wanted) {
+            supplied.applications = self.applications.shown();
+            supplied.alarms = self.alarms.dated(&view.cluster, &supplied.applications);
+        }
+
+        let mut tree = operational(server, view, &supplied, filter);
+        self.publisher.add_state(server, &wanted, &self.events, &mut tree.root);
+        tree
+    }
+}

@@ -1,0 +1,191 @@
+//! Reads, writes and deletes the files that a `<url>` names (RFC 6241, 8.8).
+
+use crate::base::BASE_NAMESPACE;
+use crate::base::limits::{MESSAGE_BYTES_MAX, REPLY_CHUNK_BYTES, URL_FILES_MAX};
+use crate::base::text::decode;
+use crate::datastore::edit::Edit;
+use crate::document::{DocumentError, Operations, read_text};
+use crate::management::access::{BASE_MODULE, check_operation};
+use crate::management::error::{ErrorTag, ErrorType, RequestError};
+use crate::management::export_mark::{marked_member, xml_mark};
+use crate::nacm::rights::Rights;
+use crate::nacm::write::WriteDenied;
+use crate::runtime::plain_files::PlainFiles;
+use crate::runtime::random;
+use crate::service::ClientSession;
+use crate::service::access::Authorized;
+use crate::yang::path::InstancePath;
+use crate::yang::print::{PrintProgress, Printer};
+use crate::yang::schema::Schema;
+use std::io::{self, Write};
+use std::sync::Arc;
+
+/// An action on a file.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum FileAction {
+    Read,
+    Write,
+    Delete,
+}
+
+impl FileAction {
+    /// Returns the error that the client gets if this action fails.
+    pub(super) fn failed(self, file: &str, error: &io::Error) -> RequestError {
+        let tag = match error.kind() {
+            // In a write, it is the directory that is missing.
+            io::ErrorKind::NotFound if self != Self::Write => ErrorTag::DataMissing,
+            io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => ErrorTag::ResourceDenied,
+            io::ErrorKind::FileTooLarge => ErrorTag::TooBig,
+            _ => ErrorTag::OperationFailed,
+        };
+        let verb = match self {
+            Self::Read => "read",
+            Self::Write => "write",
+            Self::Delete => "delete",
+        };
+
+        let message = format!("cannot {verb} the file {file}: {error}");
+        RequestError::new(ErrorType::Application, tag, message)
+    }
+}
+
+impl ClientSession {
+    /// Reads the configuration in a file.
+    pub(super) async fn import(
+        &self,
+        file: String,
+        operations: Operations,
+    ) -> Result<Edit, RequestError> {
+        let files = self.files()?;
+        let schema = Arc::clone(self.schema());
+        let sees_all =
+            self.current_rights().await.is_none_or(|rights| rights.may_read_everything());
+
+        let read = move || {
+            let bytes = files
+                .read(&file, MESSAGE_BYTES_MAX)
+                .map_err(|error| FileAction::Read.failed(&file, &error))?;
+            let text = decode(&bytes).map_err(|error| invalid_file(&file, &error.to_string()))?;
+
+            // A transfer that has failed must not delete everything.
+            if text.trim().is_empty() {
+                return Err(invalid_file(&file, "the file is empty"));
+            }
+
+            match read_text(&text, &schema, operations) {
+                Ok(edit) => Ok((edit, marked_member(&text))),
+                Err(error) if sees_all => Err(invalid_file(&file, &error.to_string())),
+                Err(error) => Err(invalid_file(&file, &without_reason(&error))),
+            }
+        };
+
+        let (edit, member) = self.work(read).await?;
+        self.check_import(member.as_deref())?;
+        Ok(edit)
+    }
+
+    /// Creates or replaces a file with the output of `printer`.
+    pub(super) async fn export(
+        &self,
+        access: &Authorized,
+        file: String,
+        printer: Printer,
+    ) -> Result<(), RequestError> {
+        let files = self.files()?;
+        let schema = Arc::clone(self.schema());
+        let rights = access.rights().cloned();
+        let mark = match self.exporting_member() {
+            Some(member) => xml_mark(&member) + "\n",
+            None => String::new(),
+        };
+
+        let write = move || {
+            check_export(&files, &file, &schema, rights.as_deref())?;
+
+            let failed = |error| FileAction::Write.failed(&file, &error);
+            let number = random::number().map_err(|error| failed(io::Error::other(error)))?;
+            let temporary = format!(".{number:016x}.tmp");
+            let written = files.replace([&file, &temporary], |out| {
+                out.write_all(mark.as_bytes())?;
+                write_config(printer, out)
+            });
+            written.map_err(failed)
+        };
+
+        self.work(write).await.map_err(|error| self.noted(access, error))
+    }
+
+    /// Deletes a file.
+    pub(super) async fn delete_file(&self, file: String) -> Result<(), RequestError> {
+        let files = self.files()?;
+        let delete =
+            move || files.remove(&file).map_err(|error| FileAction::Delete.failed(&file, &error));
+        self.work(delete).await
+    }
+
+    fn files(&self) -> Result<Arc<PlainFiles>, RequestError> {
+        match &self.service.files {
+            Some(files) => Ok(Arc::clone(files)),
+            None => Err(RequestError::not_supported("this agent has no files for <url>")),
+        }
+    }
+}
+
+/// Checks that the user may write a file, and that there are not too many. This blocks.
+fn check_export(
+    files: &PlainFiles,
+    file: &str,
+    schema: &Schema,
+    rights: Option<&Rights>,
+) -> Result<(), RequestError> {
+    let is_new = !files.has(file);
+
+    if let Some(rights) = rights {
+        // Somebody else may load the file later, so a reader writes none.
+        if rights.are_read_only() {
+            return Err(WriteDenied { path: InstancePath::default() }.into());
+        }
+        // Replacing a file deletes its content.
+        if !is_new {
+            check_operation(schema, rights, BASE_MODULE, "delete-config")?;
+        }
+    }
+
+    if is_new {
+        let count = files.count().map_err(|error| FileAction::Write.failed(file, &error))?;
+        if count >= URL_FILES_MAX {
+            let message = format!(
+                "there are {URL_FILES_MAX} files already: remove some with <delete-config>"
+            );
+            return Err(RequestError::new(
+                ErrorType::Application,
+                ErrorTag::ResourceDenied,
+                message,
+            ));
+        }
+    }
+    Ok(())
+}
+
+fn invalid_file(file: &str, why: &str) -> RequestError {
+    RequestError::new(ErrorType::Application, ErrorTag::InvalidValue, format!("{file}: {why}"))
+}
+
+/// Returns only the line of an error in a file, because the reason can quote any of its data.
+fn without_reason(error: &DocumentError) -> String {
+    let text = error.to_string();
+    let (line, _) = text.split_once(':').unwrap_or_default();
+    format!("{line}: this is not valid. Only a user who may read all data gets the reason")
+}
+
+/// Writes a `<config>` element.
+pub(super) fn write_config(mut printer: Printer, out: &mut dyn Write) -> io::Result<()> {
+    let mut piece = format!("<config xmlns=\"{BASE_NAMESPACE}\">").into_bytes();
+    while printer.fill(&mut piece, REPLY_CHUNK_BYTES) == PrintProgress::More {
+        out.write_all(&piece)?;
+        piece.clear();
+    }
+
+    out.write_all(&piece)?;
+    out.write_all(b"</config>\n")
+}

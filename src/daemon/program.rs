@@ -43,7 +43,8 @@ impl Program {
         let models = NodeModels::choose(&self.settings, self.models.take())?;
         let node = RunningNode::start(self, &models)?;
         self.models = Some(models);
-        match self.applications.drain(..).try_for_each(|it| it.start(&self.socket.connector)) {
+        match self.applications.drain(..).try_for_each(|linked| self.socket.connector.start(linked))
+        {
             Ok(()) => Ok(node),
             Err(error) => node.stop().and(Err(error)),
         }

@@ -18,8 +18,10 @@ pub(crate) const WHOLE_UPDATE_BYTES_MAX: usize = 64 << 10;
 pub(crate) const SHARED_UPDATES_BYTES_MAX: usize = 32 << 20;
 /// Steps, which are mostly bytes, of an update that the task of a session encodes itself.
 pub(crate) const SHORT_UPDATE_STEPS: u64 = 16 << 10;
-/// Milliseconds of the shortest period, and the same for data of providers.
-pub(crate) const PUSH_PERIOD_MS_MIN: [u64; 2] = [100, 1_000];
+/// Milliseconds of the shortest period.
+pub(crate) const PUSH_PERIOD_MS_MIN: u64 = 100;
+/// Milliseconds of the shortest period for data of providers.
+pub(crate) const PROVIDER_PERIOD_MS_MIN: u64 = 1_000;
 /// Milliseconds for which the data of a failed provider do not count as deleted.
 pub(crate) const LAST_ANSWER_MS: u64 = 60_000;
 /// Milliseconds of a dampening period.
@@ -32,8 +34,10 @@ pub(crate) const PUSH_QUEUE_MAX: usize = 256;
 pub(crate) const PUSH_QUEUE_MS: u64 = 2_000;
 /// Subtrees of one change that are selected again. If there are more, their parents are.
 pub(crate) const PUSH_ROOTS_MAX: usize = 1_024;
-/// Milliseconds without a read lease after which subscriptions end, and the same if the node has a leader.
-pub(crate) const CUT_OFF_MS: [u64; 2] = [3_000, 30_000];
+/// Milliseconds without a read lease after which subscriptions end.
+pub(crate) const CUT_OFF_MS: u64 = 3_000;
+/// Milliseconds without a read lease after which subscriptions end, if the node has a leader.
+pub(crate) const CUT_OFF_WITH_LEADER_MS: u64 = 30_000;
 /// Seconds for which a subscription of RESTCONF waits for its GET.
 #[cfg(feature = "http")]
 pub(crate) const UNCLAIMED_SUBSCRIPTION_S: u64 = 60;

@@ -92,7 +92,7 @@ pub(super) fn withdraw_cookie_key(state: &mut State) {
 #[cfg(test)]
 mod tests {
     use super::{LOGIN_EPOCHS_MAX, WallTime, WebLoginChange, WebLogins, raise_epoch};
-    use crate::base::limits::TICKET_MS;
+    use crate::base::limits::TICKET_RENEWABLE_MS;
 
     #[test]
     fn a_full_table_takes_another_user_only_when_the_ended_logins_have_expired() {
@@ -101,7 +101,7 @@ mod tests {
             raise_epoch(&mut logins, &user.to_string(), WallTime(0));
         }
 
-        let [_, last] = TICKET_MS;
+        let last = TICKET_RENEWABLE_MS;
         for (user, at, fits) in [("0", 0, true), ("new", last, false), ("new", last + 1, true)] {
             assert_eq!(WebLoginChange::EndAllOf(user.to_owned()).fits(&logins, WallTime(at)), fits);
         }

@@ -4,7 +4,7 @@
 use super::tls::receiver::ReceiverVerifier;
 use super::tls::trust::ClientTrust;
 use crate::base::limits::{CERTIFICATE_FILE_BYTES_MAX, SYSLOG_PATIENCE_MS};
-use crate::service::auth::certificates::{certificates, private_key};
+use crate::service::auth::certificates::{CredentialError, certificates, private_key};
 use rustix::net::sockopt;
 use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, ClientConnection, StreamOwned};
@@ -191,7 +191,7 @@ impl SyslogTlsFiles {
     }
 }
 
-fn read_file<T>(path: &Path, parse: fn(&[u8]) -> Result<T, String>) -> io::Result<T> {
+fn read_file<T>(path: &Path, parse: fn(&[u8]) -> Result<T, CredentialError>) -> io::Result<T> {
     let mut bytes = Vec::new();
     File::open(path)
         .and_then(|file| file.take(CERTIFICATE_FILE_BYTES_MAX).read_to_end(&mut bytes))

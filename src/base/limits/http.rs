@@ -28,10 +28,6 @@ pub(crate) const LOGIN_WAIT_MS: u64 = 3_000;
 pub(crate) const LOGIN_FLOOD_MS: u64 = 10_000;
 /// Logins that are remembered, so that their passwords need not be hashed again.
 pub(crate) const REMEMBERED_LOGINS_MAX: usize = 1024;
-/// Milliseconds for which a login is remembered, and the same if an application has checked it.
-pub(crate) const REMEMBERED_LOGIN_MS: [u64; 2] = [300_000, 10_000];
-/// Milliseconds for which the cookie of the web page is valid, and for which it can be renewed.
-pub(crate) const TICKET_MS: [u64; 2] = [15 * 60_000, 12 * 3_600_000];
 /// Bytes of a comment or a persist-id in a URI.
 pub(crate) const HTTP_COMMENT_BYTES_MAX: usize = super::COMMIT_COMMENT_BYTES_MAX;
 /// Open connections to the monitoring port. If there are more, the oldest is closed.

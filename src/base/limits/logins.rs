@@ -18,3 +18,11 @@ pub(crate) const RECHECKED_PASSWORDS_MAX: usize = 4096;
 pub(crate) const LOCKOUT_S: u64 = 600;
 /// Bytes of the banner.
 pub(crate) const BANNER_BYTES_MAX: usize = 8192;
+/// Milliseconds for which a login over HTTPS is remembered, if the agent has checked its password.
+pub(crate) const REMEMBERED_LOCAL_LOGIN_MS: u64 = 300_000;
+/// Milliseconds for which a login over HTTPS is remembered, if an application has checked it.
+pub(crate) const REMEMBERED_APPLICATION_LOGIN_MS: u64 = 10_000;
+/// Milliseconds for which the cookie of the web page is valid.
+pub(crate) const TICKET_VALID_MS: u64 = 15 * 60_000;
+/// Milliseconds after a login for which its cookie can be renewed.
+pub(crate) const TICKET_RENEWABLE_MS: u64 = 12 * 3_600_000;

@@ -20,6 +20,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use tokio::sync::OnceCell;
 
+/// The facts of one login, which are compared with the accounts while its session lasts.
 struct AccountLogin {
     accounts: Arc<Accounts>,
     identity: Identity,
@@ -33,7 +34,8 @@ struct AccountLogin {
 
 /// The proof with which a client has logged in.
 pub(crate) enum LoginProof {
-    /// The password is kept, because tools that write a whole configuration give it a new hash each time.
+    /// The password is kept, because tools that write a whole configuration give it a new hash each
+    /// time.
     Password {
         password: String,
         hash: String,
@@ -52,7 +54,7 @@ pub(crate) enum LoginProof {
 /// The results that the checks of all logins share.
 #[derive(Default)]
 pub(super) struct SharedChecks {
-    /// By a digest of a password and a hash: whether they match.
+    /// Whether a password matches a hash. The key is a digest of both.
     passwords: Mutex<BTreeMap<u64, Arc<OnceCell<bool>>>>,
     key_files: Mutex<BTreeMap<PathBuf, RecentRead<Arc<[AuthorizedKey]>>>>,
     revoked_keys: RecentRead<()>,
@@ -69,12 +71,14 @@ impl Accounts {
         self.with_login(user, Some(defined_in), proof)
     }
 
-    /// Returns the client whose certificate names this user. It needs no account, but gets the groups of one.
+    /// Returns the client whose certificate names this user. It needs no account, but gets the
+    /// groups of one.
     pub(crate) fn certified(self: &Arc<Self>, certified: &CertifiedUser) -> AuthenticatedClient {
         let user = &certified.user;
         let defined_in = self.account(user).map(|_| self.defined_in(user));
-        let client =
-            self.with_login(user, defined_in, LoginProof::TlsCertificate(certified.clone()));
+        let proof = LoginProof::TlsCertificate(certified.clone());
+
+        let client = self.with_login(user, defined_in, proof);
         AuthenticatedClient { transport: Transport::Tls, ..client }
     }
 
@@ -86,7 +90,10 @@ impl Accounts {
     ) -> AuthenticatedClient {
         let known = defined_in.clone().and_then(|place| self.client(user, place));
         let admin = known.as_ref().is_some_and(|client| client.admin);
-        let identity = known.map_or_else(|| Identity::of_user(user), |client| client.identity);
+        let identity = match known {
+            Some(client) => client.identity,
+            None => Identity::of_user(user),
+        };
 
         let epoch = self.login_epoch(user);
         let id = match &proof {
@@ -97,6 +104,7 @@ impl Accounts {
             }
             _ => self.digests.hash_one((&defined_in, epoch)).into(),
         };
+
         let check = AccountLogin {
             accounts: Arc::clone(self),
             identity: identity.clone(),
@@ -110,7 +118,8 @@ impl Accounts {
         AuthenticatedClient { identity, transport: Transport::Ssh, source_host: None, admin, login }
     }
 
-    /// Returns whether `[ssh] revoked-keys` names the key or the certificate of a login at the time `since`.
+    /// Returns whether `[ssh] revoked-keys` names the key or the certificate of a login at the time
+    /// `since`.
     pub(crate) async fn is_revoked(&self, proof: &LoginProof, since: Timestamp) -> bool {
         let Some(revoked) = self.fresh_revoked_keys(since).await else { return false };
         match proof {
@@ -120,7 +129,8 @@ impl Accounts {
         }
     }
 
-    /// Returns the list of `[ssh] revoked-keys`, as its file was a moment ago, and after the time `since`.
+    /// Returns the list of `[ssh] revoked-keys`, from a recent read of its file that began after
+    /// the time `since`.
     pub(in crate::service) async fn fresh_revoked_keys(
         &self,
         since: Timestamp,
@@ -143,7 +153,9 @@ impl Accounts {
             if results.len() >= RECHECKED_PASSWORDS_MAX {
                 results.clear();
             }
-            Arc::clone(results.entry(self.digests.hash_one((password, &hash.text))).or_default())
+
+            let digest = self.digests.hash_one((password, &hash.text));
+            Arc::clone(results.entry(digest).or_default())
         };
 
         let password = password.to_owned();
@@ -182,7 +194,7 @@ impl LoginCheck for AccountLogin {
 }
 
 impl AccountLogin {
-    /// Returns the end of a proof that has become worthless, whatever the account says.
+    /// Returns how the login has ended, if its proof is revoked or no longer trusted.
     async fn end_of_proof(&self) -> Option<LoginState> {
         match &self.proof {
             LoginProof::Password { .. } => None,
@@ -199,25 +211,26 @@ impl AccountLogin {
         }
     }
 
-    /// Returns whether the account still exists, with the same groups, and takes the proof.
+    /// Returns whether the account still exists, with the same groups, and accepts the proof.
     async fn fits_account(&self, place: &DefinedIn, own_hash: Option<&str>) -> bool {
         let user = &self.identity.user;
         let present = self.accounts.client(user, place.clone());
         if present.is_none_or(|client| client.identity != self.identity) {
             return false;
         }
+
         let Some(account) = self.accounts.account(user) else {
+            // The users of an application need no account here.
             return matches!(place, DefinedIn::Application(_));
         };
 
         match &self.proof {
-            LoginProof::Password { password, hash } => match account.password {
-                Some(stored) if stored.text == *hash || own_hash == Some(stored.text.as_str()) => {
-                    true
-                }
-                Some(stored) => self.accounts.has_hash(password, stored).await,
-                None => false,
-            },
+            LoginProof::Password { password, hash } => {
+                let Some(stored) = account.password else { return false };
+                let is_known = stored.text == *hash || own_hash == Some(stored.text.as_str());
+                // Another hash can be that of the same password, with a new salt.
+                is_known || self.accounts.has_hash(password, stored).await
+            }
             LoginProof::Key(key) => self.has_key(account, |known| known.admits(key)).await,
             LoginProof::SshCertificate(certificate) => {
                 self.has_key(account, |known| known.vouches_for(certificate, user)).await
@@ -243,6 +256,10 @@ impl AccountLogin {
             // A lack of file descriptors, for example, takes nobody's access away.
             Err(_) => None,
         };
-        file.get(self.since, read).await.is_none_or(|keys| keys.iter().any(admits))
+
+        match file.get(self.since, read).await {
+            Some(keys) => keys.iter().any(admits),
+            None => true,
+        }
     }
 }

@@ -22,21 +22,30 @@ pub(crate) fn generate() -> io::Result<HostKeys> {
 
 /// Returns these keys in the form for a cluster.
 pub(crate) fn encode(stored: &[PrivateKey]) -> io::Result<HostKeys> {
-    let private = stored.iter().map(|it| Ok(it.to_openssh(LineEnding::LF)?.to_string()));
+    let mut private = Vec::new();
+    for key in stored {
+        let text = key.to_openssh(LineEnding::LF).map_err(io::Error::other)?;
+        private.push(text.to_string());
+    }
+
+    // Each member derives this key itself, so only its public part is shared.
     let derived = derive(stored);
-    let public = stored
-        .iter()
-        .chain(&derived)
-        .map(|it| PublicKey::from(it.public_key().key_data().clone()).to_openssh());
-    Ok(HostKeys {
-        private: private.collect::<russh::keys::ssh_key::Result<_>>().map_err(io::Error::other)?,
-        public: public.collect::<Result<_, _>>().map_err(io::Error::other)?,
-    })
+    let mut public = Vec::new();
+    for key in stored.iter().chain(&derived) {
+        let without_comment = PublicKey::from(key.public_key().key_data().clone());
+        public.push(without_comment.to_openssh().map_err(io::Error::other)?);
+    }
+
+    Ok(HostKeys { private, public })
 }
 
 /// Returns the keys of a cluster.
 pub(crate) fn decode(shared: &HostKeys) -> io::Result<Vec<PrivateKey>> {
-    shared.private.iter().map(|it| PrivateKey::from_openssh(it).map_err(io::Error::other)).collect()
+    shared
+        .private
+        .iter()
+        .map(|text| PrivateKey::from_openssh(text).map_err(io::Error::other))
+        .collect()
 }
 
 /// Returns an ECDSA key if the only stored key is ed25519, which many clients in Java cannot use.
@@ -46,11 +55,13 @@ pub(crate) fn decode(shared: &HostKeys) -> io::Result<Vec<PrivateKey>> {
 pub(crate) fn derive(stored: &[PrivateKey]) -> Option<PrivateKey> {
     let [only] = stored else { return None };
     let seed = only.key_data().ed25519()?.private.to_bytes();
+
     // One hash in four billion is too large for the curve.
     let secret = (0..=u8::MAX).find_map(|round| {
         let hash = Sha256::new_with_prefix("quorate host key ecdsa-sha2-nistp256");
         p256::SecretKey::from_slice(&hash.chain_update([round]).chain_update(seed).finalize()).ok()
     })?;
+
     let public = secret.public_key().into();
     Some(PrivateKey::from(EcdsaKeypair::NistP256 { public, private: secret.into() }))
 }

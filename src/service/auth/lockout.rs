@@ -1,6 +1,7 @@
 //! Recognizes wrong passwords that come again, and locks a user out after too many different ones.
 //!
-//! A program that repeats an old password guesses nothing. So it must not keep out those who know the new one.
+//! A program that repeats an old password guesses nothing. So it must not keep out those who know
+//! the new one.
 
 use super::policy::LoginPolicy;
 use crate::base::limits::WRONG_PASSWORDS_MAX;
@@ -12,8 +13,15 @@ use std::collections::{BTreeMap, VecDeque};
 pub(super) struct WrongPasswords {
     /// The digests of the attempts, oldest first.
     known: VecDeque<u64>,
-    /// By the name and the hash, so that a new password ends a lockout. It has only users that exist.
-    users: BTreeMap<(String, String), UserFailures>,
+    /// Invariant: this has only users that exist, which limits its size.
+    users: BTreeMap<LockoutKey, UserFailures>,
+}
+
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct LockoutKey {
+    user: String,
+    /// The stored hash is part of the key, so that a new password ends a lockout.
+    hash: String,
 }
 
 struct UserFailures {
@@ -22,6 +30,7 @@ struct UserFailures {
 }
 
 impl WrongPasswords {
+    /// Returns whether the attempt with this digest has failed before.
     pub(super) fn knows(&self, attempt: u64) -> bool {
         self.known.contains(&attempt)
     }
@@ -31,6 +40,7 @@ impl WrongPasswords {
         if self.knows(attempt) {
             return false;
         }
+
         if self.known.len() >= WRONG_PASSWORDS_MAX {
             self.known.pop_front();
         }
@@ -47,12 +57,13 @@ impl WrongPasswords {
     pub(super) fn count(&mut self, now: Timestamp, policy: &LoginPolicy, user: &str, hash: &str) {
         self.users.retain(|_, failures| now < failures.forgotten_at);
 
-        let account = (user.to_owned(), hash.to_owned());
+        let account = LockoutKey { user: user.to_owned(), hash: hash.to_owned() };
         let count = self.users.get(&account).map_or(0, |failures| failures.count) + 1;
         let forgotten_at = now.plus_ms(policy.lockout_ms);
         self.users.insert(account, UserFailures { count, forgotten_at });
     }
 
+    /// Returns whether the user is locked out at the time `now`.
     pub(super) fn locks_out(
         &self,
         now: Timestamp,
@@ -60,10 +71,13 @@ impl WrongPasswords {
         user: &str,
         hash: &str,
     ) -> bool {
-        policy.lockout_failures > 0
-            && self.users.get(&(user.to_owned(), hash.to_owned())).is_some_and(|failures| {
-                failures.count >= policy.lockout_failures && now < failures.forgotten_at
-            })
+        if policy.lockout_failures == 0 {
+            return false;
+        }
+
+        let account = LockoutKey { user: user.to_owned(), hash: hash.to_owned() };
+        let Some(failures) = self.users.get(&account) else { return false };
+        failures.count >= policy.lockout_failures && now < failures.forgotten_at
     }
 }
 

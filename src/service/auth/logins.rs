@@ -4,7 +4,8 @@ use super::account_login::LoginProof;
 use super::accounts::{Accounts, DefinedIn};
 use super::backoff::Backoff;
 use crate::base::limits::{
-    KNOWN_REFUSAL_MS, REMEMBERED_LOGIN_MS, REMEMBERED_LOGINS_MAX, STRANGER_NAME_CHARS_MAX,
+    KNOWN_REFUSAL_MS, REMEMBERED_APPLICATION_LOGIN_MS, REMEMBERED_LOCAL_LOGIN_MS,
+    REMEMBERED_LOGINS_MAX, STRANGER_NAME_CHARS_MAX,
 };
 use crate::base::time::Timestamp;
 use crate::runtime::{clock, lock, random};
@@ -26,7 +27,7 @@ pub(crate) struct PasswordAttempt {
     source: IpAddr,
     user: String,
     /// The beginning of the user's name, for counting.
-    short: String,
+    short_name: String,
     password: String,
     /// The stored hash when the attempt began. It is empty if there is none.
     pub(crate) hash: String,
@@ -44,6 +45,7 @@ pub(crate) enum PasswordTurn {
     Counted,
     /// The same password has failed before.
     Repeated,
+    /// The user is locked out, so the password is not checked.
     LockedOut,
 }
 
@@ -74,7 +76,7 @@ impl PasswordAttempt {
             device: accounts.device_logins(user),
             source,
             user: user.to_owned(),
-            short: user.chars().take(STRANGER_NAME_CHARS_MAX).collect(),
+            short_name: user.chars().take(STRANGER_NAME_CHARS_MAX).collect(),
             password: password.to_owned(),
             digest: accounts.digests.hash_one((user, password, &hash)),
             hash,
@@ -90,7 +92,7 @@ impl PasswordAttempt {
                 return turn;
             }
 
-            let delay_ms = lock(self.backoff()).turn(clock::now(), self.source, &self.short);
+            let delay_ms = lock(self.backoff()).turn(clock::now(), self.source, &self.short_name);
             if delay_ms == 0 {
                 return PasswordTurn::Counted;
             }
@@ -117,6 +119,7 @@ impl PasswordAttempt {
             }
             admitted
         });
+
         check.await.unwrap_or(Err(PasswordRefusal::Wrong))
     }
 
@@ -151,6 +154,7 @@ impl PasswordAttempt {
         LoginProof::Password { password: self.password.clone(), hash: hash.to_owned() }
     }
 
+    /// Returns the turn of an attempt that is known to fail without computing a hash.
     fn known_refusal(&self) -> Option<PasswordTurn> {
         let wrong = lock(&self.accounts.wrong_passwords);
         if wrong.locks_out(clock::now(), self.accounts.policy(), &self.user, &self.hash) {
@@ -161,8 +165,10 @@ impl PasswordAttempt {
 
     fn succeeded(&self, turn: PasswordTurn) {
         match turn {
-            PasswordTurn::Counted => lock(self.backoff()).release(self.source, &self.short),
-            _ => lock(&self.accounts.wrong_passwords).remove(self.digest),
+            PasswordTurn::Counted => lock(self.backoff()).release(self.source, &self.short_name),
+            PasswordTurn::Repeated | PasswordTurn::LockedOut => {
+                lock(&self.accounts.wrong_passwords).remove(self.digest)
+            }
         }
     }
 
@@ -170,21 +176,24 @@ impl PasswordAttempt {
         if turn != PasswordTurn::Counted {
             return;
         }
+
         let now = clock::now();
         // After a change of the password, the result says nothing about the hash in the digest.
         let has_changed = self.accounts.password_stamp(&self.user) != self.hash;
         let mut wrong = lock(&self.accounts.wrong_passwords);
         if !has_changed && !wrong.add(self.digest) {
-            return lock(self.backoff()).release(self.source, &self.short);
+            // A parallel attempt with the same password has been counted.
+            lock(self.backoff()).release(self.source, &self.short_name);
+            return;
         }
-        lock(self.backoff()).failed(now, self.source, &self.short);
+        lock(self.backoff()).failed(now, self.source, &self.short_name);
 
         let policy = self.accounts.policy();
         if policy.lockout_failures > 0 && !self.hash.is_empty() {
             wrong.count(now, policy, &self.user, &self.hash);
             if wrong.locks_out(now, policy, &self.user, &self.hash) {
                 tracing::warn!(
-                    user = self.short,
+                    user = self.short_name,
                     seconds = policy.lockout_ms / 1000,
                     "locked a user out"
                 );
@@ -200,11 +209,17 @@ impl PasswordAttempt {
 /// Recent logins, for clients that send their password with each request.
 pub(crate) struct RememberedLogins {
     key: hmac::Key,
-    /// By a digest of the source, the user, the password and its stored hash, with the time at which each is forgotten.
-    known: Mutex<BTreeMap<Vec<u8>, (DefinedIn, Timestamp)>>,
+    /// The key is the result of `id_of`.
+    known: Mutex<BTreeMap<Vec<u8>, RememberedLogin>>,
+}
+
+struct RememberedLogin {
+    defined_in: DefinedIn,
+    forgotten_at: Timestamp,
 }
 
 impl RememberedLogins {
+    /// Returns an empty table with a random key.
     pub(crate) fn new() -> std::io::Result<Self> {
         Ok(Self {
             key: hmac::Key::new(hmac::HMAC_SHA256, &random::bytes::<32>()?),
@@ -212,8 +227,8 @@ impl RememberedLogins {
         })
     }
 
-    /// Does what `PasswordAttempt::check` does, and calls `on_new` for a login that was not remembered.
-    /// It needs a turn too, or else its speed would tell of a right guess.
+    /// Does what `PasswordAttempt::check` does, and calls `on_new` for a login that was not
+    /// remembered. It needs a turn too, or else its speed would tell of a right guess.
     pub(crate) async fn check(
         &self,
         mut attempt: PasswordAttempt,
@@ -223,29 +238,53 @@ impl RememberedLogins {
         // These clients have no session that could wait for the confirmation.
         attempt.may_confirm = true;
 
-        let PasswordAttempt { accounts, source, user, password, hash, .. } = &attempt;
-        let facts =
-            (source, user, password, hash, accounts.defined_in(user), accounts.login_epoch(user));
-        let id = hmac::sign(&self.key, format!("{facts:?}").as_bytes()).as_ref().to_vec();
+        let id = self.id_of(&attempt);
         let now = clock::now();
-        let remembered = lock(&self.known).get(&id).filter(|(_, end)| now < *end).cloned();
-        if let Some((defined_in, _)) = remembered.filter(|_| turn == PasswordTurn::Counted) {
+        if let Some(defined_in) = self.recall(&id, now)
+            && turn == PasswordTurn::Counted
+        {
             attempt.succeeded(turn);
-            return Ok((defined_in, attempt.proof(hash)));
+            return Ok((defined_in, attempt.proof(&attempt.hash)));
         }
 
         let (defined_in, proof) = attempt.check(turn).await?;
         on_new();
 
-        let is_current = matches!(&proof, LoginProof::Password { hash: proven, .. } if proven == hash)
-            && accounts.password_stamp(user) == *hash;
+        // The password may be the one from before a pending commit, or it may just have changed.
+        let is_current = match &proof {
+            LoginProof::Password { hash, .. } if *hash == attempt.hash => {
+                attempt.accounts.password_stamp(&attempt.user) == attempt.hash
+            }
+            _ => false,
+        };
+
         let mut known = lock(&self.known);
-        known.retain(|_, (_, end)| now < *end);
+        known.retain(|_, login| now < login.forgotten_at);
         if is_current && known.len() < REMEMBERED_LOGINS_MAX {
-            let [own_ms, foreign_ms] = REMEMBERED_LOGIN_MS;
-            let lifetime_ms = if attempt.device.is_some() { foreign_ms } else { own_ms };
-            known.insert(id, (defined_in.clone(), now.plus_ms(lifetime_ms)));
+            let lifetime_ms = match attempt.device {
+                Some(_) => REMEMBERED_APPLICATION_LOGIN_MS,
+                None => REMEMBERED_LOCAL_LOGIN_MS,
+            };
+            let forgotten_at = now.plus_ms(lifetime_ms);
+            known.insert(id, RememberedLogin { defined_in: defined_in.clone(), forgotten_at });
         }
+
         Ok((defined_in, proof))
+    }
+
+    /// Returns a digest of all facts whose change must cause a new check of the password.
+    fn id_of(&self, attempt: &PasswordAttempt) -> Vec<u8> {
+        let PasswordAttempt { accounts, source, user, password, hash, .. } = attempt;
+        let defined_in = accounts.defined_in(user);
+        let epoch = accounts.login_epoch(user);
+
+        let facts = format!("{:?}", (source, user, password, hash, defined_in, epoch));
+        hmac::sign(&self.key, facts.as_bytes()).as_ref().to_vec()
+    }
+
+    fn recall(&self, id: &[u8], now: Timestamp) -> Option<DefinedIn> {
+        let known = lock(&self.known);
+        let login = known.get(id)?;
+        (now < login.forgotten_at).then(|| login.defined_in.clone())
     }
 }

@@ -1,7 +1,7 @@
-//! Seals the private keys in the configuration, as passwords are hashed: before a request leaves its session. So
-//! neither a read, nor the history, nor an event has them in clear text.
+//! Seals the private keys in the configuration, as passwords are hashed: before a request leaves
+//! its session. So neither a read, nor the history, nor an event has them in clear text.
 
-use super::certificates::{check_pair, check_public, host_key, private_key};
+use super::certificates::{CredentialError, check_pair, check_public, host_key, private_key};
 use crate::datastore::edit::{Edit, EditNode, EditValue};
 use crate::management::error::{ErrorTag, ErrorType, RequestError};
 use crate::management::path_edit::removes;
@@ -23,64 +23,83 @@ const TOPS: [(&str, &str); 3] = [
     ("ietf-truststore", "truststore"),
 ];
 
+/// The names of the leafs with a key and with certificates (RFC 9640).
+const KEY_LEAF: &str = "cleartext-private-key";
+const CERTIFICATE_LEAF: &str = "cert-data";
+
 /// The places of keys and certificates in the models. The default has none.
 #[derive(Debug, Default)]
-pub(crate) struct KeyLeafs(Vec<NodeId>);
+pub(crate) struct KeyLeafs {
+    tops: Vec<NodeId>,
+}
 
 impl KeyLeafs {
+    /// Finds the containers that this schema has.
     pub(crate) fn of(schema: &Schema) -> Self {
-        Self(
-            TOPS.iter()
-                .filter_map(|(module, name)| schema.child_in_module(None, module, name).found())
-                .collect(),
-        )
+        let tops = TOPS
+            .iter()
+            .filter_map(|(module, name)| schema.child_in_module(None, module, name).found())
+            .collect();
+        Self { tops }
     }
 
     /// Returns the top-level nodes.
     pub(crate) fn tops(&self) -> &[NodeId] {
-        &self.0
+        &self.tops
     }
 
+    /// Returns whether the edit touches a container with keys or certificates.
     pub(crate) fn may_be_in(&self, edit: &Edit) -> bool {
-        !self.0.is_empty() && edit.nodes.iter().any(|it| self.0.contains(&it.node))
+        !self.tops.is_empty() && edit.nodes.iter().any(|top| self.tops.contains(&top.node))
     }
 
     /// Seals the private keys in an edit.
     ///
     /// # Errors
-    /// A key or a certificate cannot be read, or an endpoint gets a setting that would have no effect.
+    /// A key or a certificate cannot be read, or an endpoint gets a setting that would have no
+    /// effect.
     pub(crate) fn seal(
         &self,
         schema: &Schema,
         seed: Seed,
         edit: &mut Edit,
     ) -> Result<(), RequestError> {
-        let mut tops = edit.nodes.iter().filter(|top| self.0.contains(&top.node));
-        tops.try_for_each(|top| refuse_lacking(schema, &InstancePath::default(), top))?;
+        for top in edit.nodes.iter().filter(|top| self.tops.contains(&top.node)) {
+            refuse_lacking(schema, &InstancePath::default(), top)?;
+        }
+
         self.seal_stored(schema, seed, edit)
     }
 
-    /// Does the same for the configuration of a start. A setting without effect raises an alarm there.
+    /// Like `seal`, for the configuration that a node starts with. There, a setting without effect
+    /// raises an alarm instead of an error.
     pub(crate) fn seal_stored(
         &self,
         schema: &Schema,
         seed: Seed,
         edit: &mut Edit,
     ) -> Result<(), RequestError> {
-        let mut tops = edit.nodes.iter_mut().filter(|it| self.0.contains(&it.node));
-        tops.try_for_each(|top| seal_below(schema, &Seal::of(seed), &InstancePath::default(), top))
+        for top in edit.nodes.iter_mut().filter(|top| self.tops.contains(&top.node)) {
+            seal_below(schema, &Seal::of(seed), &InstancePath::default(), top)?;
+        }
+
+        Ok(())
     }
 }
 
-/// Refuses what an edit sets in a node that endpoints lack. The recursion is as deep as the schema.
+/// Refuses the settings of endpoints that the agent does not implement. The recursion is as deep as
+/// the schema.
 fn refuse_lacking(
     schema: &Schema,
     parent: &InstancePath,
     node: &EditNode,
 ) -> Result<(), RequestError> {
+    if removes(node.operation) {
+        return Ok(());
+    }
+
     let path = parent.child(node.node, node.selector());
     let children: &[EditNode] = match &node.value {
-        _ if removes(node.operation) => return Ok(()),
         EditValue::Absent => return Ok(()),
         EditValue::Container(children) => children,
         EditValue::Entry(entry) => entry.children(),
@@ -92,65 +111,81 @@ fn refuse_lacking(
         && let Some(name) = path.0.iter().find_map(|step| schema.lacking_setting(step.node))
     {
         let message = format!("{name} is not supported in the endpoints of this agent");
-        return Err(
-            RequestError::new(ErrorType::Application, ErrorTag::InvalidValue, message).at(path)
-        );
+        return Err(invalid_value(path, message));
     }
+
     children.iter().try_for_each(|child| refuse_lacking(schema, &path, child))
 }
 
-/// The recursion is as deep as the schema.
+fn invalid_value(path: InstancePath, message: String) -> RequestError {
+    RequestError::new(ErrorType::Application, ErrorTag::InvalidValue, message).at(path)
+}
+
+/// Checks the keys and certificates below a node, and seals the keys. The recursion is as deep as
+/// the schema.
 fn seal_below(
     schema: &Schema,
     seal: &Seal,
     parent: &InstancePath,
     node: &mut EditNode,
 ) -> Result<(), RequestError> {
-    let (path, name) = (parent.child(node.node, node.selector()), &*schema.node(node.node).name);
-    let invalid = |why| {
-        RequestError::new(
-            ErrorType::Application,
-            ErrorTag::InvalidValue,
-            format!("cannot use {name}: {why}"),
-        )
-        .at(path.clone())
-    };
+    let path = parent.child(node.node, node.selector());
+    let name = &*schema.node(node.node).name;
+    let invalid =
+        |error: CredentialError| invalid_value(path.clone(), format!("cannot use {name}: {error}"));
+
     let children = match &mut node.value {
         EditValue::Container(children) => children,
         EditValue::Entry(entry) => entry.children_mut(),
         EditValue::Leaf(_) if removes(node.operation) => return Ok(()),
-        EditValue::Leaf(text) if name == "cert-data" => {
+        EditValue::Leaf(text) if name == CERTIFICATE_LEAF => {
             return check_public(&binary(text)).map_err(invalid);
         }
-        EditValue::Leaf(text) if name == "cleartext-private-key" => {
+        EditValue::Leaf(text) if name == KEY_LEAF => {
             let key = seal.open(text).map_err(invalid)?;
-            private_key(&key)
-                .map(drop)
-                .or_else(|why| host_key(&key).map(drop).or(Err(why)))
-                .map_err(invalid)?;
+            // A key for SSH may have a format that TLS does not know.
+            if let Err(error) = private_key(&key)
+                && host_key(&key).is_err()
+            {
+                return Err(invalid(error));
+            }
+
             *text = seal.close(key).map_err(invalid)?.into();
             return Ok(());
         }
         _ => return Ok(()),
     };
-    children.iter_mut().try_for_each(|child| seal_below(schema, seal, &path, child))?;
-    let is_key = |child: &&EditNode| &*schema.node(child.node).name == "cleartext-private-key";
-    let Some(EditValue::Leaf(key)) = children.iter().find(is_key).map(|it| &it.value) else {
-        return Ok(());
-    };
-    check_pairs(schema, &seal.open(key).map_err(invalid)?, children).map_err(invalid)
+
+    for child in children.iter_mut() {
+        seal_below(schema, seal, &path, child)?;
+    }
+
+    let key_leaf = children.iter().find(|child| &*schema.node(child.node).name == KEY_LEAF);
+    if let Some(leaf) = key_leaf
+        && let EditValue::Leaf(sealed) = &leaf.value
+    {
+        let key = seal.open(sealed).map_err(invalid)?;
+        check_pairs(schema, &key, children).map_err(invalid)?;
+    }
+
+    Ok(())
 }
 
-/// Checks that the certificates beside a private key belong to it. The recursion is as deep as the schema.
-fn check_pairs(schema: &Schema, key: &[u8], nodes: &[EditNode]) -> Result<(), String> {
-    nodes.iter().filter(|it| !removes(it.operation)).try_for_each(|node| match &node.value {
-        EditValue::Container(children) => check_pairs(schema, key, children),
-        EditValue::Entry(entry) => check_pairs(schema, key, entry.children()),
-        EditValue::Leaf(text) if &*schema.node(node.node).name == "cert-data" => {
-            check_pair(key, &binary(text))
+/// Checks that the certificates beside a private key belong to it. The recursion is as deep as the
+/// schema.
+fn check_pairs(schema: &Schema, key: &[u8], nodes: &[EditNode]) -> Result<(), CredentialError> {
+    for node in nodes.iter().filter(|node| !removes(node.operation)) {
+        match &node.value {
+            EditValue::Container(children) => check_pairs(schema, key, children)?,
+            EditValue::Entry(entry) => check_pairs(schema, key, entry.children())?,
+            EditValue::Leaf(text) if &*schema.node(node.node).name == CERTIFICATE_LEAF => {
+                check_pair(key, &binary(text))?;
+            }
+            _ => {}
         }
-        _ => Ok(()),
-    })
+    }
+
+    Ok(())
 }
 
 /// Returns the bytes of a canonical value of the type `binary`.
@@ -158,52 +193,56 @@ pub(crate) fn binary(text: &str) -> Vec<u8> {
     STANDARD.decode(text).unwrap_or_default()
 }
 
-/// The secret with which a cluster seals private keys. It follows from the seed of its trees: a random number that all
-/// members and backups have, and that no client sees.
-pub(crate) struct Seal(hmac::Key);
+/// The secret with which a cluster seals private keys. It follows from the seed of its trees: a
+/// random number that all members and backups have, and that no client sees.
+pub(crate) struct Seal {
+    secret: hmac::Key,
+}
 
 impl Seal {
+    /// Derives the secret from the seed.
     pub(crate) fn of(seed: Seed) -> Self {
-        Self(hmac::Key::new(hmac::HMAC_SHA256, &seed.0.to_le_bytes()))
+        Self { secret: hmac::Key::new(hmac::HMAC_SHA256, &seed.0.to_le_bytes()) }
     }
 
-    fn cipher(&self) -> Option<LessSafeKey> {
-        UnboundKey::new(&CHACHA20_POLY1305, hmac::sign(&self.0, b"key").as_ref())
-            .ok()
-            .map(LessSafeKey::new)
-    }
-
-    /// Returns the value for a key. The nonce follows from the key, so that sending it again changes nothing.
-    fn close(&self, mut key: Vec<u8>) -> Result<String, String> {
-        let digest = hmac::sign(&self.0, &[b"nonce", key.as_slice()].concat());
-        let mut close = || {
-            let nonce = digest.as_ref().first_chunk::<NONCE_LEN>()?;
-            self.cipher()?
-                .seal_in_place_append_tag(
-                    Nonce::assume_unique_for_key(*nonce),
-                    Aad::empty(),
-                    &mut key,
-                )
-                .ok()?;
-            Some(STANDARD.encode([SEALED, nonce, &key].concat()))
-        };
-        close().ok_or_else(|| "it cannot be sealed".to_owned())
+    /// Returns the sealed value of the leaf for a key.
+    fn close(&self, key: Vec<u8>) -> Result<String, CredentialError> {
+        let sealed = self.encrypt(key).ok_or(CredentialError::SealingFailed)?;
+        Ok(STANDARD.encode([SEALED, sealed.as_slice()].concat()))
     }
 
     /// Returns the key in the value of a leaf, which may be sealed or not.
-    pub(crate) fn open(&self, value: &str) -> Result<Vec<u8>, String> {
+    pub(crate) fn open(&self, value: &str) -> Result<Vec<u8>, CredentialError> {
         let bytes = binary(value);
-        let Some(sealed) = bytes.strip_prefix(SEALED) else { return Ok(bytes) };
-        let open = || {
-            let (nonce, data) = sealed.split_first_chunk::<NONCE_LEN>()?;
-            let mut data = data.to_vec();
-            Some(
-                self.cipher()?
-                    .open_in_place(Nonce::assume_unique_for_key(*nonce), Aad::empty(), &mut data)
-                    .ok()?
-                    .to_vec(),
-            )
-        };
-        open().ok_or_else(|| "another cluster has sealed it: send the key itself".to_owned())
+        match bytes.strip_prefix(SEALED) {
+            Some(sealed) => self.decrypt(sealed).ok_or(CredentialError::ForeignSeal),
+            None => Ok(bytes),
+        }
+    }
+
+    /// Returns the nonce, followed by the ciphertext and its tag.
+    fn encrypt(&self, mut data: Vec<u8>) -> Option<Vec<u8>> {
+        // The nonce follows from the data, so that an edit with the same key changes nothing.
+        let digest = hmac::sign(&self.secret, &[b"nonce", data.as_slice()].concat());
+        let nonce_bytes = digest.as_ref().first_chunk::<NONCE_LEN>()?;
+        let nonce = Nonce::assume_unique_for_key(*nonce_bytes);
+
+        self.cipher()?.seal_in_place_append_tag(nonce, Aad::empty(), &mut data).ok()?;
+        Some([nonce_bytes.as_slice(), data.as_slice()].concat())
+    }
+
+    fn decrypt(&self, sealed: &[u8]) -> Option<Vec<u8>> {
+        let (nonce_bytes, ciphertext) = sealed.split_first_chunk::<NONCE_LEN>()?;
+        let nonce = Nonce::assume_unique_for_key(*nonce_bytes);
+
+        let mut data = ciphertext.to_vec();
+        let plaintext = self.cipher()?.open_in_place(nonce, Aad::empty(), &mut data).ok()?;
+        Some(plaintext.to_vec())
+    }
+
+    fn cipher(&self) -> Option<LessSafeKey> {
+        let bytes = hmac::sign(&self.secret, b"key");
+        let key = UnboundKey::new(&CHACHA20_POLY1305, bytes.as_ref()).ok()?;
+        Some(LessSafeKey::new(key))
     }
 }

@@ -1,4 +1,5 @@
-//! Follows the file of revoked SSH keys and certificates, which is that of `RevokedKeys` in sshd_config(5).
+//! Follows the file of revoked SSH keys and certificates, which is that of `RevokedKeys` in
+//! sshd_config(5).
 
 #[cfg(test)]
 mod fuzz;
@@ -30,18 +31,28 @@ pub(crate) struct RevokedKeys {
 /// Notices changes of the file.
 #[derive(Default)]
 struct KeyFileWatch {
-    /// Device, inode, length, and the time of the last change.
-    stamp: (u64, u64, u64, i64, i64),
+    stamp: KeyFileStamp,
     /// Until this time, another write may leave the stamp as it is.
     unsettled_until: Option<Timestamp>,
     digest: Vec<u8>,
+}
+
+/// The metadata that change when the file is written or replaced.
+#[derive(Default, PartialEq, Eq)]
+struct KeyFileStamp {
+    device: u64,
+    inode: u64,
+    len: u64,
+    changed_s: i64,
+    changed_ns: i64,
 }
 
 impl RevokedKeys {
     /// Reads a KRL of ssh-keygen, or a text with one public key in each line.
     ///
     /// # Errors
-    /// If the file cannot be read, is too long, or has anything else. The error does not name the file.
+    /// If the file cannot be read, is too long, or has anything else. The error does not name the
+    /// file.
     pub(crate) fn open(path: &Path) -> io::Result<Self> {
         let mut watch = KeyFileWatch::default();
         let bytes = watch.changed_content(path)?.unwrap_or_default();
@@ -55,13 +66,13 @@ impl RevokedKeys {
         })
     }
 
-    /// Reads the file again if it has changed. If it is unusable, the last list stays. This must not
-    /// run on an async thread.
+    /// Reads the file again if it has changed. If it is unusable, the last list stays. This must
+    /// not run on an async thread.
     pub(crate) fn refresh(&self) {
         let mut watch = lock(&self.watch);
         let parsed = match watch.changed_content(&self.path) {
             Ok(None) => return,
-            Ok(Some(bytes)) => KeyRevocations::parse(&bytes),
+            Ok(Some(bytes)) => KeyRevocations::parse(&bytes).map_err(|error| error.to_string()),
             Err(error) => {
                 // The same file may be readable next time.
                 *watch = KeyFileWatch::default();
@@ -80,7 +91,11 @@ impl RevokedKeys {
             Err(error) => {
                 let earlier = lock(&self.failure).replace(error.clone());
                 if earlier.as_ref() != Some(&error) {
-                    tracing::error!(%path, error, "could not read the revoked SSH keys, so all keys are refused");
+                    tracing::error!(
+                        %path,
+                        error,
+                        "could not read the revoked SSH keys, so all keys are refused"
+                    );
                 }
             }
         }
@@ -120,11 +135,18 @@ impl KeyFileWatch {
         }
 
         let now = clock::now();
-        let stamp = (file.dev(), file.ino(), file.len(), file.ctime(), file.ctime_nsec());
+        let stamp = KeyFileStamp {
+            device: file.dev(),
+            inode: file.ino(),
+            len: file.len(),
+            changed_s: file.ctime(),
+            changed_ns: file.ctime_nsec(),
+        };
         if stamp != self.stamp {
             self.stamp = stamp;
             self.unsettled_until = Some(now.plus_ms(FILE_TIME_STEP_MS));
         }
+
         match self.unsettled_until {
             None => return Ok(None),
             Some(end) if end <= now => self.unsettled_until = None,
@@ -139,8 +161,12 @@ impl KeyFileWatch {
             return Err(io::Error::new(io::ErrorKind::FileTooLarge, message));
         }
 
-        let earlier =
-            std::mem::replace(&mut self.digest, digest(&SHA256, &bytes).as_ref().to_vec());
-        Ok((earlier != self.digest).then_some(bytes))
+        let new_digest = digest(&SHA256, &bytes).as_ref().to_vec();
+        if new_digest == self.digest {
+            return Ok(None);
+        }
+
+        self.digest = new_digest;
+        Ok(Some(bytes))
     }
 }

@@ -21,9 +21,16 @@ pub(crate) struct SystemUsers {
     pub(super) agent: AgentHandle,
     /// If several lists have a name, the first one counts.
     lists: Vec<UserList>,
-    /// The parents of the lists at the last login, and the users in them.
-    known: Mutex<(Vec<Container>, Arc<Users>)>,
+    known: Mutex<KnownUsers>,
     unusable: RareLine,
+}
+
+/// The users at the last login.
+#[derive(Default)]
+struct KnownUsers {
+    /// The containers from which the users were read, one for each list.
+    parents: Vec<Container>,
+    users: Arc<Users>,
 }
 
 impl SystemUsers {
@@ -35,10 +42,12 @@ impl SystemUsers {
             match UserList::find(schema, UserModel::OpenConfig) {
                 Some(list) => lists.push(list),
                 None => tracing::warn!(
-                    "logins.openconfig-users has no effect: the served models lack the users of openconfig-system"
+                    "logins.openconfig-users has no effect: the served models lack the users of \
+                     openconfig-system"
                 ),
             }
         }
+
         Self {
             agent: sessions.agent.clone(),
             lists,
@@ -47,6 +56,7 @@ impl SystemUsers {
         }
     }
 
+    /// Returns whether the served models have a list of users.
     pub(super) fn are_modelled(&self) -> bool {
         !self.lists.is_empty()
     }
@@ -56,27 +66,30 @@ impl SystemUsers {
         self.account_in(&self.published()?, name)
     }
 
-    /// Returns all users. This reads them again after a change, so it must not run on an async thread.
+    /// Returns all users. This reads them again after a change, so it must not run on an async
+    /// thread.
     pub(super) fn all(&self) -> Arc<Users> {
-        let (known_parents, users) = &mut *lock(&self.known);
+        let mut known = lock(&self.known);
         let running = self.published().unwrap_or_default();
         let parent_of = |list: &UserList| list.parent_in(&running).cloned().unwrap_or_default();
         let parents: Vec<_> = self.lists.iter().map(parent_of).collect();
 
-        let is_known = known_parents.len() == parents.len()
-            && known_parents.iter().zip(&parents).all(|(known, parent)| known.known_equal(parent));
-        if !is_known {
-            let mut accounts = Vec::new();
-            // In `Users`, the later account of a name counts.
-            for (list, parent) in self.lists.iter().zip(&parents).rev() {
-                accounts.extend(
-                    list.accounts(parent, &|name, reason| self.ignore(list.model, name, reason)),
-                );
-            }
-            *users = Arc::new(Users::new(accounts));
-            *known_parents = parents;
+        let is_unchanged = known.parents.len() == parents.len()
+            && known.parents.iter().zip(&parents).all(|(old, new)| old.known_equal(new));
+        if is_unchanged {
+            return Arc::clone(&known.users);
         }
-        Arc::clone(users)
+
+        let mut accounts = Vec::new();
+        // In `Users`, the later account of a name counts.
+        for (list, parent) in self.lists.iter().zip(&parents).rev() {
+            let complain = |name: &str, reason: &str| self.ignore(list.model, name, reason);
+            accounts.extend(list.accounts(parent, &complain));
+        }
+
+        known.users = Arc::new(Users::new(accounts));
+        known.parents = parents;
+        Arc::clone(&known.users)
     }
 
     /// Returns the leaf for the password of a user that `running` has.
@@ -103,7 +116,10 @@ impl SystemUsers {
     /// Returns the hash from before a confirmed commit of this user, while that commit is pending.
     pub(super) async fn hash_before_own_commit(&self, name: &str) -> Option<PasswordHash> {
         let cluster = Arc::clone(&self.agent.view().cluster);
-        cluster.confirmed.as_ref().filter(|pending| pending.owner.user == name)?;
+        if cluster.confirmed.as_ref()?.owner.user != name {
+            return None;
+        }
+
         // The revision that ends a login is the last one that this login makes.
         self.hash_at(cluster.revision.checked_sub(1)?, name).await
     }
@@ -111,7 +127,9 @@ impl SystemUsers {
     async fn hash_at(&self, revision: u64, name: &str) -> Option<PasswordHash> {
         let answer = self.agent.ask(SessionEvent::Earlier(RevisionName::Number(revision))).await?;
         let Answer::Earlier(_, running) = answer else { return None };
-        self.account_in(&running.view(&self.agent.view().cluster.node_name), name)?.password
+
+        let own_view = running.view(&self.agent.view().cluster.node_name);
+        self.account_in(&own_view, name)?.password
     }
 
     fn account_in(&self, running: &Tree, name: &str) -> Option<Account> {

@@ -20,6 +20,7 @@ pub(super) struct UserList {
     list: NodeId,
 }
 
+/// The YANG module that defines a list of users.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum UserModel {
     Ietf,
@@ -45,6 +46,7 @@ impl UserList {
             UserModel::Ietf => &["system", "authentication", "user"],
             UserModel::OpenConfig => &["system", "aaa", "authentication", "users", "user"],
         };
+
         let mut parents = Vec::new();
         for name in names {
             let parent = parents.last().copied();
@@ -63,7 +65,10 @@ impl UserList {
     pub(super) fn account(&self, running: &Tree, name: &str) -> Option<Account> {
         let parent = self.parent_in(running)?;
         let key = self.schema.list_key(self.list, &[name.into()]);
-        self.read(parent, parent.list(self.list)?.get(&key)?, &|_, _| {})
+        let user = parent.list(self.list)?.get(&key)?;
+
+        // `accounts` reports the faults, once for each change of the list.
+        self.read(parent, user, &|_, _| {})
     }
 
     pub(super) fn accounts(&self, parent: &Container, complain: UserComplaint<'_>) -> Vec<Account> {
@@ -107,6 +112,7 @@ impl UserList {
             admin: false,
             groups: Vec::new(),
         };
+
         let hashes = match self.model {
             UserModel::Ietf => {
                 account.keys = self.ietf_keys(name, user, complain).unwrap_or_default();
@@ -116,7 +122,10 @@ impl UserList {
             UserModel::OpenConfig => {
                 let keys =
                     AuthorizedKeys::parse(self.configured(user, "ssh-key").unwrap_or_default());
-                keys.refused.iter().for_each(|line| complain(name, &line.reason));
+                for line in &keys.refused {
+                    complain(name, &line.reason);
+                }
+
                 account.keys = keys.keys;
                 account.groups.extend(self.configured(user, "role").and_then(group_of_role));
                 ["password", "password-hashed"].map(|leaf| self.configured(user, leaf))
@@ -127,6 +136,7 @@ impl UserList {
         if account.password.is_none() && hashes != [None, None] {
             complain(name, "the password hash is not $5$ or $6$ with a supported number of rounds");
         }
+
         Some(account)
     }
 
@@ -135,13 +145,14 @@ impl UserList {
     fn allows_passwords(&self, parent: &Container) -> bool {
         let order =
             self.parents.last().and_then(|node| self.child(*node, "user-authentication-order"));
-        let methods = order.and_then(|order| parent.leaf_list(order));
-        methods.is_none_or(|methods| {
-            methods.iter().any(|(_, method)| method == "ietf-system:local-users")
-        })
+        match order.and_then(|order| parent.leaf_list(order)) {
+            Some(methods) => methods.iter().any(|(_, method)| method == "ietf-system:local-users"),
+            None => true,
+        }
     }
 
-    /// Returns the keys of a user. The leaf `algorithm` is not needed, because `key-data` repeats it.
+    /// Returns the keys of a user. The leaf `algorithm` is not needed, because `key-data` repeats
+    /// it.
     fn ietf_keys(
         &self,
         name: &str,
@@ -172,8 +183,8 @@ impl UserList {
     }
 }
 
-/// Returns the group for a role of OpenConfig. That is a union which begins with a string, so an identity
-/// can come with any prefix.
+/// Returns the group for a role of OpenConfig. That is a union which begins with a string, so an
+/// identity can come with any prefix.
 fn group_of_role(role: &str) -> Option<String> {
     match role.rsplit(':').next() {
         Some("SYSTEM_ROLE_ADMIN") => Some(ADMIN_GROUP.to_owned()),

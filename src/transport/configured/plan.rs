@@ -247,9 +247,9 @@ impl<'a, S: Service> Planner<'a, S> {
         if let Some(ssh) = endpoint.at("ssh") {
             let keys = ssh.entries("ssh-server-parameters/server-identity/host-key").map(|entry| {
                 let reference = entry.leaf("public-key/central-keystore-reference");
-                host_key(&self.key_in(
-                    entry.at("public-key/inline-definition").or_else(|| self.stored_key(reference)),
-                )?)
+                let definition =
+                    entry.at("public-key/inline-definition").or_else(|| self.stored_key(reference));
+                host_key(&self.key_in(definition)?).map_err(String::from)
             });
             return Ok((
                 ssh,

@@ -89,11 +89,11 @@ impl TlsFileNames {
     }
 }
 
-fn read<T>(
+fn read<T, E: ToString>(
     names: &TlsFileNames,
     setting: &str,
     path: &Path,
-    parse: impl FnOnce(&[u8]) -> Result<T, String>,
+    parse: impl FnOnce(&[u8]) -> Result<T, E>,
 ) -> Result<T, String> {
     let table = names.usage.table();
     let mut bytes = Vec::new();
@@ -105,7 +105,7 @@ fn read<T>(
                 .storage_keys
                 .decrypted(bytes)
                 .map_err(|error| error.to_string())
-                .and_then(|clear| parse(&clear))
+                .and_then(|clear| parse(&clear).map_err(|error| error.to_string()))
         }
         Ok(_) => Err(format!("it has more than {CERTIFICATE_FILE_BYTES_MAX} bytes")),
         Err(error) => Err(error.to_string()),

@@ -60,7 +60,8 @@ fn certificate() {
         if let Ok(link) = ChainLink::parse(input) {
             drop(constraints::check(&link, &[&link]));
         }
-        let lists = revocation_lists(input).and_then(RevocationList::parse_all);
+        let lists =
+            revocation_lists(input).map_err(String::from).and_then(RevocationList::parse_all);
         drop(ClientTrust::default().read_anchors(input));
         drop(host_key(input));
         certificates(input).is_ok() || private_key(input).is_ok() || lists.is_ok()

@@ -23,20 +23,45 @@ const SERIAL_BITMAP: u8 = 0x22;
 const KEY_IDS: u8 = 0x23;
 const CERTIFICATE_EXTENSION: u8 = 0x39;
 
-const TRUNCATED: &str = "it is truncated";
-const UNKNOWN_SECTION: &str = "a section has an unknown type";
+/// The reason why a KRL is invalid.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum KrlError {
+    #[error("it is truncated")]
+    Truncated,
+    #[error("its format has an unknown version")]
+    UnknownVersion,
+    #[error("a section has an unknown type")]
+    UnknownSection,
+    #[error("a section is longer than its content")]
+    LongSection,
+    #[error("a hash has the wrong length")]
+    HashLength,
+    #[error("an authority is not a public key")]
+    InvalidAuthority,
+    #[error("a range ends before it begins")]
+    ReversedRange,
+    #[error("a serial is too large")]
+    LargeSerial,
+    #[error("it revokes the serial 0")]
+    ZeroSerial,
+    #[error("critical extensions are not supported")]
+    CriticalExtension,
+}
 
-type KrlResult<T> = Result<T, &'static str>;
+type KrlResult<T> = Result<T, KrlError>;
 
 /// The unread bytes of a list or section, with the data types of RFC 4251, 5.
-struct KrlReader<'a>(&'a [u8]);
+struct KrlReader<'a> {
+    rest: &'a [u8],
+}
 
 /// Parses the bytes after `MAGIC`.
 pub(super) fn parse(bytes: &[u8]) -> KrlResult<KeyRevocations> {
-    let mut reader = KrlReader(bytes);
+    let mut reader = KrlReader { rest: bytes };
     if u32::from_be_bytes(reader.array()?) != FORMAT_VERSION {
-        return Err("its format has an unknown version");
+        return Err(KrlError::UnknownVersion);
     }
+
     let _version_date_and_flags: [u8; 24] = reader.array()?;
     let _reserved = reader.string()?;
     let _comment = reader.string()?;
@@ -53,15 +78,17 @@ pub(super) fn parse(bytes: &[u8]) -> KrlResult<KeyRevocations> {
             SHA1_HASHES => read_hashes(&mut section, SHA1_OUTPUT_LEN, &mut list)?,
             SHA256_HASHES => read_hashes(&mut section, SHA256_OUTPUT_LEN, &mut list)?,
             SIGNATURE => {
-                // The section has the signer, and the signature follows. The file is trusted without them.
+                // The section has the signer, and the signature follows. The file is trusted
+                // without them.
                 reader.string()?;
                 continue;
             }
             EXTENSION => skip_extension(&mut section)?,
-            _ => return Err(UNKNOWN_SECTION),
+            _ => return Err(KrlError::UnknownSection),
         }
         section.finish()?;
     }
+
     Ok(list)
 }
 
@@ -73,7 +100,7 @@ fn read_hashes(
     while section.has_more() {
         let hash = section.string()?;
         if hash.len() != len {
-            return Err("a hash has the wrong length");
+            return Err(KrlError::HashLength);
         }
         list.hashes.insert(hash.to_vec());
     }
@@ -85,7 +112,7 @@ fn read_certificates(reader: &mut KrlReader<'_>, list: &mut KeyRevocations) -> K
         [] => Vec::new(),
         blob => {
             let canonical = PublicKey::from_bytes(blob).and_then(|key| key.to_bytes());
-            canonical.or(Err("an authority is not a public key"))?
+            canonical.or(Err(KrlError::InvalidAuthority))?
         }
     };
     let _reserved = reader.string()?;
@@ -102,7 +129,7 @@ fn read_certificates(reader: &mut KrlReader<'_>, list: &mut KeyRevocations) -> K
                 let first = serial(section.number()?)?;
                 let last = section.number()?;
                 if last < first {
-                    return Err("a range ends before it begins");
+                    return Err(KrlError::ReversedRange);
                 }
                 revoked.add_range(first, last);
             }
@@ -113,7 +140,7 @@ fn read_certificates(reader: &mut KrlReader<'_>, list: &mut KeyRevocations) -> K
                 }
             }
             CERTIFICATE_EXTENSION => skip_extension(&mut section)?,
-            _ => return Err(UNKNOWN_SECTION),
+            _ => return Err(KrlError::UnknownSection),
         }
         section.finish()?;
     }
@@ -125,7 +152,7 @@ fn read_bitmap(section: &mut KrlReader<'_>, revoked: &mut AuthorityRevocations) 
     // The bitmap is one big-endian number, whose lowest bit stands for the first serial.
     for (index, byte) in (0_u64..).zip(section.string()?.iter().rev()) {
         for bit in (0..8_u64).filter(|bit| byte & (1_u8 << bit) != 0) {
-            let number = first.checked_add(index * 8 + bit).ok_or("a serial is too large")?;
+            let number = first.checked_add(index * 8 + bit).ok_or(KrlError::LargeSerial)?;
             revoked.add_serial(serial(number)?);
         }
     }
@@ -136,22 +163,22 @@ fn skip_extension(section: &mut KrlReader<'_>) -> KrlResult<()> {
     let _name = section.string()?;
     let [critical] = section.array()?;
     let _content = section.string()?;
-    if critical == 0 { Ok(()) } else { Err("critical extensions are not supported") }
+    if critical == 0 { Ok(()) } else { Err(KrlError::CriticalExtension) }
 }
 
 /// Rejects 0, which means that a certificate has no serial.
 fn serial(number: u64) -> KrlResult<u64> {
-    if number == 0 { Err("it revokes the serial 0") } else { Ok(number) }
+    if number == 0 { Err(KrlError::ZeroSerial) } else { Ok(number) }
 }
 
 impl<'a> KrlReader<'a> {
     fn has_more(&self) -> bool {
-        !self.0.is_empty()
+        !self.rest.is_empty()
     }
 
     fn array<const LEN: usize>(&mut self) -> KrlResult<[u8; LEN]> {
-        let (array, rest) = self.0.split_first_chunk().ok_or(TRUNCATED)?;
-        self.0 = rest;
+        let (array, rest) = self.rest.split_first_chunk().ok_or(KrlError::Truncated)?;
+        self.rest = rest;
         Ok(*array)
     }
 
@@ -161,16 +188,16 @@ impl<'a> KrlReader<'a> {
 
     fn string(&mut self) -> KrlResult<&'a [u8]> {
         let len = usize::try_from(u32::from_be_bytes(self.array()?)).unwrap_or(usize::MAX);
-        self.0.split_off(..len).ok_or(TRUNCATED)
+        self.rest.split_off(..len).ok_or(KrlError::Truncated)
     }
 
     /// Returns the type and the content of the next section, if there is one.
     fn section(&mut self) -> KrlResult<Option<(u8, Self)>> {
-        let Some(kind) = self.0.split_off_first() else { return Ok(None) };
-        Ok(Some((*kind, Self(self.string()?))))
+        let Some(kind) = self.rest.split_off_first() else { return Ok(None) };
+        Ok(Some((*kind, Self { rest: self.string()? })))
     }
 
     fn finish(self) -> KrlResult<()> {
-        if self.has_more() { Err("a section is longer than its content") } else { Ok(()) }
+        if self.has_more() { Err(KrlError::LongSection) } else { Ok(()) }
     }
 }

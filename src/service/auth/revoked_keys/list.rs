@@ -29,14 +29,26 @@ pub(super) struct AuthorityRevocations {
     ranges: BTreeMap<u64, u64>,
 }
 
+/// The reason why a file of revoked keys is invalid.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum KeyRevocationsError {
+    #[error("invalid KRL: {0}")]
+    Krl(krl::KrlError),
+    #[error(transparent)]
+    NotText(#[from] text::NotText),
+    #[error("line {line}: not a public key; serials, ids and hashes need a KRL of ssh-keygen -k")]
+    NotAKey { line: usize },
+}
+
 impl KeyRevocations {
-    /// Parses a KRL or a text. Any mistake is an error, because a skipped entry would admit its key.
-    pub(super) fn parse(bytes: &[u8]) -> Result<Self, String> {
+    /// Parses a KRL or a text. Any mistake is an error, because a skipped entry would admit its
+    /// key.
+    pub(super) fn parse(bytes: &[u8]) -> Result<Self, KeyRevocationsError> {
         if let Some(content) = bytes.strip_prefix(krl::MAGIC) {
-            return krl::parse(content).map_err(|reason| format!("invalid KRL: {reason}"));
+            return krl::parse(content).map_err(KeyRevocationsError::Krl);
         }
 
-        let text = text::decode(bytes).map_err(|error| error.to_string())?;
+        let text = text::decode(bytes)?;
         let mut list = Self::default();
         for (index, line) in text.lines().enumerate() {
             // Files that were joined have byte order marks in the middle.
@@ -44,11 +56,11 @@ impl KeyRevocations {
             if line.is_empty() || line.starts_with('#') {
                 continue;
             }
-            let blob = blob_in(line).ok_or_else(|| {
-                format!("line {}: not a public key; serials, ids and hashes need a KRL of ssh-keygen -k", index + 1)
-            })?;
+
+            let blob = blob_in(line).ok_or(KeyRevocationsError::NotAKey { line: index + 1 })?;
             list.add_key(&blob);
         }
+
         Ok(list)
     }
 
@@ -61,6 +73,7 @@ impl KeyRevocations {
             return self.has_certificate(certificate);
         }
 
+        // A key that cannot be compared with the list is refused.
         let Some(blob) = blob_of(key) else { return true };
         [&SHA256, &SHA1_FOR_LEGACY_USE_ONLY]
             .into_iter()
@@ -87,6 +100,7 @@ impl AuthorityRevocations {
     }
 
     pub(super) fn add_range(&mut self, mut first: u64, mut last: u64) {
+        // The new range absorbs all ranges that it overlaps.
         while let Some((&other_first, &other_last)) = self.ranges.range(..=last).next_back()
             && other_last >= first
         {
@@ -94,6 +108,7 @@ impl AuthorityRevocations {
             first = first.min(other_first);
             last = last.max(other_last);
         }
+
         self.ranges.insert(first, last);
     }
 

@@ -14,6 +14,8 @@ mod sharing;
 mod telemetry;
 mod upgrades;
 
+use super::LOW_LIMITS;
+
 pub(crate) use {
     applications::*, audit::*, events::*, http::*, logins::*, netconf::*, operators::*,
     recovery::*, revoked_keys::*, sharing::*, telemetry::*, upgrades::*,
@@ -144,8 +146,7 @@ pub(crate) const AGENT_BATCH_MAX: usize = 512;
 pub(crate) const LOG_RECORD_BYTES_MAX: usize = 1 << 30;
 /// Bytes of one log entry, and so the size of one transaction. A larger one is refused (`too-big`).
 /// The limit is low in tests, so that they can reach it.
-pub(crate) const LOG_ENTRY_BYTES_MAX: usize =
-    if cfg!(any(test, feature = "sim")) { 1 << 20 } else { 256 << 20 };
+pub(crate) const LOG_ENTRY_BYTES_MAX: usize = if LOW_LIMITS { 1 << 20 } else { 256 << 20 };
 /// The minimum size of a preallocated log segment in bytes. A record that is longer than a segment
 /// gets its own segment.
 pub(crate) const LOG_SEGMENT_BYTES_MIN: u64 = 64 << 10;
@@ -275,17 +276,14 @@ pub(crate) const REPLY_CHUNK_BYTES: usize = 63 << 10;
 pub(crate) const RAFT_MESSAGE_BYTES: u64 = 1 << 20;
 /// Bytes of a log entry. A longer one is not part of the Raft message but travels beside it
 /// (PROTOCOL F12). The limit is low in tests, so that they cover both ways.
-pub(crate) const RAFT_LARGE_BYTES: usize =
-    if cfg!(any(test, feature = "sim")) { 256 } else { 1 << 20 };
+pub(crate) const RAFT_LARGE_BYTES: usize = if LOW_LIMITS { 256 } else { 1 << 20 };
 /// Bytes of Raft messages from one member that wait until the long entries before them are decoded.
 /// Beyond this, messages are dropped, and Raft sends them again. A single one is always accepted.
 /// The limit is low in tests, so that they reach it.
-pub(crate) const RAFT_WAITING_BYTES_MAX: usize =
-    if cfg!(any(test, feature = "sim")) { 4096 } else { 256 << 20 };
+pub(crate) const RAFT_WAITING_BYTES_MAX: usize = if LOW_LIMITS { 4096 } else { 256 << 20 };
 /// Bytes of the entries in one write to the log. A longer write happens on a thread of its own. The
 /// limit is low in tests, so that they cover both ways.
-pub(crate) const LONG_WRITE_BYTES: usize =
-    if cfg!(any(test, feature = "sim")) { 512 } else { 4 << 20 };
+pub(crate) const LONG_WRITE_BYTES: usize = if LOW_LIMITS { 512 } else { 4 << 20 };
 /// Long log entries that a member has read and not applied yet. It reads the others again.
 pub(crate) const LONG_ENTRIES_READ_MAX: usize = 4;
 /// Messages with entries that are on their way to one member.

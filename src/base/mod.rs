@@ -23,3 +23,11 @@ pub(crate) mod web_logins;
 
 /// The namespace of all elements of NETCONF (RFC 6241, 3.1).
 pub(crate) const BASE_NAMESPACE: &str = "urn:ietf:params:xml:ns:netconf:base:1.0";
+
+/// True if some limits are so low that unit tests and simulated clusters reach them.
+///
+/// The feature `sim` alone must not lower them, because `--all-features` also gives it to the
+/// program. So `tools/simulate` sets a variable for its build. Unlike a flag for the compiler, that
+/// does not make cargo compile the dependencies again.
+pub(crate) const LOW_LIMITS: bool =
+    cfg!(test) || (cfg!(feature = "sim") && option_env!("QUORATE_SIMULATOR").is_some());

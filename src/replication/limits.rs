@@ -1,6 +1,7 @@
 //! Limits on which the result of `apply` depends. All members must have the same values, so a change
 //! of a value needs a new feature level (`base/level.rs`).
 
+use crate::base::LOW_LIMITS;
 use crate::base::web_logins::SignOutLimits;
 
 /// Commits in the history.
@@ -14,8 +15,7 @@ pub(crate) const NAMES_KEPT_S: u64 = 600;
 pub(crate) const NAMES_SPARE_S: u64 = 30;
 /// Bytes of memory for these names. Beyond this, the oldest names are forgotten. In a snapshot, the
 /// names need less than half of this size. The limit is low in tests, so that they can reach it.
-pub(crate) const NAMES_BYTES_MAX: usize =
-    if cfg!(any(test, feature = "sim")) { 32 } else { 16_384 } * NAME_BYTES;
+pub(crate) const NAMES_BYTES_MAX: usize = if LOW_LIMITS { 32 } else { 16_384 } * NAME_BYTES;
 /// The maximum memory for one name in bytes, in the index by name and in the list by age. The
 /// highest measured value is 88, while names were added and removed.
 pub(crate) const NAME_BYTES: usize = 96;
@@ -33,8 +33,7 @@ pub(crate) const LOGIN_EPOCH_KEPT_H: u64 = 12;
 pub(crate) const SESSION_ID_BLOCK: u32 = 1 << 10;
 /// Bytes of changes between the revisions of running that are kept. The limit is low in tests, so
 /// that they can reach it.
-pub(crate) const KEPT_BYTES_MAX: u64 =
-    if cfg!(any(test, feature = "sim")) { 512 << 10 } else { 64 << 20 };
+pub(crate) const KEPT_BYTES_MAX: u64 = if LOW_LIMITS { 512 << 10 } else { 64 << 20 };
 /// Reserved session-ids of each member, for sessions that are opened before the log has assigned a
 /// block to its boot.
 pub(crate) const EARLY_SESSION_IDS: u32 = 1 << 12;

@@ -30,8 +30,12 @@ class Cluster:
     def __init__(self, directory):
         self.directory = directory
         os.environ.update(QUICKSTART_PROGRAM=str(PROGRAM), QUICKSTART_CLUSTER_DIR=str(directory))
-        self.process = subprocess.Popen([QUICKSTART, "--cluster"], stdout=subprocess.PIPE, text=True)
-        printed = "".join(itertools.takewhile(lambda line: "is ready" not in line, self.process.stdout))
+        self.process = subprocess.Popen(
+            [QUICKSTART, "--cluster"], stdout=subprocess.PIPE, text=True
+        )
+        printed = "".join(
+            itertools.takewhile(lambda line: "is ready" not in line, self.process.stdout)
+        )
         self.password = re.search(r"Password: (\S+)", printed)[1]
 
     def certificate(self, member):
@@ -39,7 +43,11 @@ class Cluster:
 
     def netconf(self, member):
         return manager.connect(
-            host="127.0.0.1", port=8300 + member, username="admin", password=self.password, hostkey_verify=False
+            host="127.0.0.1",
+            port=8300 + member,
+            username="admin",
+            password=self.password,
+            hostkey_verify=False,
         )
 
     def await_status(self, holds):
@@ -57,7 +65,9 @@ class Cluster:
             if text:
                 (self.directory / f"n{member}/models/{module}.yang").write_text(text)
             settings = self.directory / f"n{member}/quorate.toml"
-            settings.write_text(settings.read_text().replace("modules = [", f'modules = ["{module}", '))
+            settings.write_text(
+                settings.read_text().replace("modules = [", f'modules = ["{module}", ')
+            )
             subprocess.run([QUICKSTART, "--start", f"n{member}"], check=True)
 
 
@@ -77,17 +87,32 @@ def with_curl(cluster, member, names):
     for name in names:
         body = json.dumps({"ietf-interfaces:interface": [{"name": name, "type": ETHERNET}]})
         command = ["curl", "--fail", "--silent", "--cacert", cluster.certificate(member)]
-        command += ["--user", f"admin:{cluster.password}", "--header", "Content-Type: application/yang-data+json"]
-        command += ["--data", body, f"https://127.0.0.1:{8443 + member}/restconf/data/ietf-interfaces:interfaces"]
+        command += [
+            "--user",
+            f"admin:{cluster.password}",
+            "--header",
+            "Content-Type: application/yang-data+json",
+        ]
+        command += [
+            "--data",
+            body,
+            f"https://127.0.0.1:{8443 + member}/restconf/data/ietf-interfaces:interfaces",
+        ]
         subprocess.run(command, check=True, timeout=60)
         yield name
 
 
 def with_pygnmi(cluster, member, names):
-    login = {"username": "admin", "password": cluster.password, "path_cert": cluster.certificate(member)}
+    login = {
+        "username": "admin",
+        "password": cluster.password,
+        "path_cert": cluster.certificate(member),
+    }
     with gNMIclient(target=("127.0.0.1", 8443 + member), **login) as client:
         for name in names:
-            client.set(update=[(f"/interfaces/interface[name={name}]", {"name": name, "type": ETHERNET})])
+            client.set(
+                update=[(f"/interfaces/interface[name={name}]", {"name": name, "type": ETHERNET})]
+            )
             yield name
 
 
@@ -109,7 +134,10 @@ def update(cluster, module, text, has_ended):
     """Rolls a module out under load, and returns the acknowledged names."""
     stop = threading.Event()
     ledgers = {client: {} for client in (with_ncclient, with_curl, with_pygnmi)}
-    threads = [threading.Thread(target=write, args=(client, cluster, ledgers[client], stop, module)) for client in ledgers]
+    threads = [
+        threading.Thread(target=write, args=(client, cluster, ledgers[client], stop, module))
+        for client in ledgers
+    ]
     for thread in threads:
         thread.start()
     try:
@@ -117,7 +145,9 @@ def update(cluster, module, text, has_ended):
         cluster.roll_out(module, text)
         cluster.await_status(has_ended)
         ended = time.monotonic()
-        while not all(max(ledger.copy().values(), default=0) > ended for ledger in ledgers.values()):
+        while not all(
+            max(ledger.copy().values(), default=0) > ended for ledger in ledgers.values()
+        ):
             assert time.monotonic() < ended + 60, "a client cannot write any more"
             time.sleep(0.1)
     finally:
@@ -126,19 +156,33 @@ def update(cluster, module, text, has_ended):
             thread.join()
 
     together = {name: at for ledger in ledgers.values() for name, at in ledger.items()}
-    for title, ledger in [*((client.__name__, ledgers[client]) for client in ledgers), ("together", together)]:
-        pause = max(later - earlier for earlier, later in itertools.pairwise(sorted(ledger.values())))
+    for title, ledger in [
+        *((client.__name__, ledgers[client]) for client in ledgers),
+        ("together", together),
+    ]:
+        pause = max(
+            later - earlier for earlier, later in itertools.pairwise(sorted(ledger.values()))
+        )
         print(f"{module}, {title}: {len(ledger)} writes, longest pause {pause:.2f} s")
     return set(together)
 
 
 def check(cluster):
-    names = update(cluster, "ietf-ip", None, lambda status: status.returncode == 0 and "models-" not in status.stdout)
-    names |= update(cluster, "strict", STRICT, lambda status: "n1, n2 and n3 would lose" in status.stdout)
+    names = update(
+        cluster,
+        "ietf-ip",
+        None,
+        lambda status: status.returncode == 0 and "models-" not in status.stdout,
+    )
+    names |= update(
+        cluster, "strict", STRICT, lambda status: "n1, n2 and n3 would lose" in status.stdout
+    )
 
     for member in MEMBERS:
         with cluster.netconf(member) as session:
-            lost = names - set(re.findall("<name>(.*?)</name>", session.get_config("running").data_xml))
+            lost = names - set(
+                re.findall("<name>(.*?)</name>", session.get_config("running").data_xml)
+            )
             assert not lost, f"n{member} lacks {lost}"
             library = session.get(("xpath", "/yang-library/module-set/module/name")).data_xml
             assert ">ietf-ip<" in library and ">strict<" not in library, library

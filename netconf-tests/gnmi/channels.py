@@ -68,7 +68,9 @@ def set_ports(client, numbers, note):
 def long_reads(client):
     ports, leafs = set_ports(client, range(600), "é" * 50)
     for encoding, name in [("json", "port"), ("json_ietf", "openconfig-lab:port")]:
-        first, short, again = client.notifications(["/ports", "@p0000/name", "/ports"], encoding=encoding)
+        first, short, again = client.notifications(
+            ["/ports", "@p0000/name", "/ports"], encoding=encoding
+        )
         values = [getattr(one.update[0].val, encoding + "_val") for one in (first, short, again)]
         assert list(map(json.loads, values)) == [{name: ports}, "p0000", {name: ports}]
 
@@ -81,7 +83,12 @@ def long_changes(client):
     client.subscribe("on_change", "/ports")
     before = {}
     # Up to 1,024 changed entries are found in another way than more.
-    for numbers, note in [(range(300), "a"), (range(9, 310), "b" * 200), (range(1400), "c"), (range(0, 1400, 9), "d")]:
+    for numbers, note in [
+        (range(300), "a"),
+        (range(9, 310), "b" * 200),
+        (range(1400), "c"),
+        (range(0, 1400, 9), "d"),
+    ]:
         _, after = set_ports(client, numbers, note)
         missing = after.items() - before.items()
         missing |= {(path.partition("]")[0] + "]", None) for path in before.keys() - after.keys()}

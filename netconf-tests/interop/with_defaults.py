@@ -41,8 +41,24 @@ add_keys("1234567")
 commit("seven", password=PASSWORD)
 
 (SSH / "edit.xml").write_text(server("console"))
-run(Path(sys.executable).with_name("netconf-console2"), "--host", "127.0.0.1", "--port", PORT, "-u", USER,
-    "-p", PASSWORD, "--db", "candidate", "--edit-config", SSH / "edit.xml", "--commit", "confirmed", "--commit")
+run(
+    Path(sys.executable).with_name("netconf-console2"),
+    "--host",
+    "127.0.0.1",
+    "--port",
+    PORT,
+    "-u",
+    USER,
+    "-p",
+    PASSWORD,
+    "--db",
+    "candidate",
+    "--edit-config",
+    SSH / "edit.xml",
+    "--commit",
+    "confirmed",
+    "--commit",
+)
 
 add_keys(["8", "9", "id_ed25519"])
 commit("ten", password=PASSWORD)

@@ -16,6 +16,8 @@ ROUTE = f"""<routing xmlns="{YANG}:ietf-routing"><control-plane-protocols><contr
 </route></ipv4></static-routes></control-plane-protocol></control-plane-protocols></routing>"""
 
 for node, content in [("1", ADDRESS + ROUTE), ("2", ADDRESS), ("3", ADDRESS)]:
-    with manager.connect(host=f"10.77.0.{node}", username=sys.argv[1], password=sys.argv[2], hostkey_verify=False) as session:
+    with manager.connect(
+        host=f"10.77.0.{node}", username=sys.argv[1], password=sys.argv[2], hostkey_verify=False
+    ) as session:
         session.edit_config(f"<config>{content.replace('NODE', node)}</config>")
         session.commit()

@@ -13,11 +13,17 @@ def bars(title: str, rates: dict[int, dict[str, float]]) -> str:
     most = max(rate for group in rates.values() for rate in group.values())
     lines, y = [f'<text class="title" x="12" y="26">{escape(title)}</text>'], TOP
     for clients, group in rates.items():
-        lines.append(f'<text x="{LEFT - 10}" y="{y + BAR + 4}" text-anchor="end">{clients} client{"s" * (clients > 1)}</text>')
+        lines.append(
+            f'<text x="{LEFT - 10}" y="{y + BAR + 4}" text-anchor="end">{clients} client{"s" * (clients > 1)}</text>'
+        )
         for (name, rate), color in zip(group.items(), COLORS, strict=True):
             width = (WIDTH - LEFT - RIGHT) * rate / most
-            lines.append(f'<rect x="{LEFT}" y="{y}" width="{width:.0f}" height="{BAR - 3}" fill="{color}"/>')
-            lines.append(f'<text class="small" x="{LEFT + width + 6:.0f}" y="{y + BAR - 7}">{escape(name)} {round(rate, -1):,.0f}</text>')
+            lines.append(
+                f'<rect x="{LEFT}" y="{y}" width="{width:.0f}" height="{BAR - 3}" fill="{color}"/>'
+            )
+            lines.append(
+                f'<text class="small" x="{LEFT + width + 6:.0f}" y="{y + BAR - 7}">{escape(name)} {round(rate, -1):,.0f}</text>'
+            )
             y += BAR
         y += GAP
     head = [

@@ -57,4 +57,8 @@ class BaselineBench(InstructionsBench):
             raise Failed(f"there is none for {machine}: run `tools/bench --baseline record`")
         for name, value in recorded[machine].items():
             if measured[name] > ALLOWED * value:
-                self.failed(None, name, f"{measured[name] / value - 1:.1%} above {value}; if that is intended, run `tools/bench --baseline record`")
+                self.failed(
+                    None,
+                    name,
+                    f"{measured[name] / value - 1:.1%} above {value}; if that is intended, run `tools/bench --baseline record`",
+                )

@@ -36,15 +36,23 @@ class EncryptionBench(Rows):
             ratios = [times["encrypted"] / times["clear"] for times in rounds]
             clear_ms = statistics.median(times["clear"] for times in rounds) * 1000
             note = f"{min(ratios):.3f} to {max(ratios):.3f} in {ROUNDS} rounds; {clear_ms:.3f} ms without"
-            self.row(entries, "commit with a key, against one without, p50", statistics.median(ratios), "x",
-                     BUDGET, note=note)
+            self.row(
+                entries,
+                "commit with a key, against one without, p50",
+                statistics.median(ratios),
+                "x",
+                BUDGET,
+                note=note,
+            )
 
     @contextlib.contextmanager
     def session(self, kind: str, number: int) -> Iterator[socket.socket]:
         """Starts an agent, and opens a session."""
         agent = Agent(self.options.agent, self.options.work / f"{kind}-{number}")
         (agent.directory / "key").write_text(secrets.token_hex(32))
-        (agent.directory / "quorate.toml").write_text('[storage]\nkey-file = "key"\n' if kind == "encrypted" else "")
+        (agent.directory / "quorate.toml").write_text(
+            '[storage]\nkey-file = "key"\n' if kind == "encrypted" else ""
+        )
         agent.start()
         try:
             agent.wait()
@@ -63,8 +71,10 @@ class EncryptionBench(Rows):
         while time.monotonic() < deadline:
             self.changes += 1
             routes = "".join(route(number, 1 + self.changes % 100) for number in range(entries))
-            request = (f'<rpc xmlns="{BASE}" message-id="1"><edit-config><target><running/></target><config>'
-                       f'<routes xmlns="urn:bench:routes">{routes}</routes></config></edit-config></rpc>')
+            request = (
+                f'<rpc xmlns="{BASE}" message-id="1"><edit-config><target><running/></target><config>'
+                f'<routes xmlns="urn:bench:routes">{routes}</routes></config></edit-config></rpc>'
+            )
             for kind, session in sessions.items():
                 began = time.perf_counter()
                 reply = exchange(session, request)

@@ -66,7 +66,9 @@ class GoalsBench(ApplicationsBench):
 
     def write(self, server: Any, clients: int, seconds: float) -> dict[str, float]:
         await_idle_machine()
-        numbers = self.load(server.target, "write", entries=ENTRIES, sessions=clients, seconds=seconds)
+        numbers = self.load(
+            server.target, "write", entries=ENTRIES, sessions=clients, seconds=seconds
+        )
         if numbers["errors"]:
             raise Failed(f"{numbers['errors']:.0f} writes failed")
         return numbers
@@ -78,10 +80,26 @@ class GoalsBench(ApplicationsBench):
                 measured[name].append(self.write(server, clients, self.options.seconds))
         return measured
 
-    def ratio(self, name: str, one: Rounds, other: Rounds, goal: float | None, number: str = "per_s", entries: int = ENTRIES) -> None:
+    def ratio(
+        self,
+        name: str,
+        one: Rounds,
+        other: Rounds,
+        goal: float | None,
+        number: str = "per_s",
+        entries: int = ENTRIES,
+    ) -> None:
         ratios = [a[number] / b[number] for a, b in zip(one, other, strict=True)]
         note = f"{median(one, number):.5g} against {median(other, number):.5g}; {min(ratios):.2f} to {max(ratios):.2f}"
-        self.row(entries, name, statistics.median(ratios), "times", goal, rate=number == "per_s", note=note)
+        self.row(
+            entries,
+            name,
+            statistics.median(ratios),
+            "times",
+            goal,
+            rate=number == "per_s",
+            note=note,
+        )
 
     def started(self, system: Any) -> Any:
         """Starts a cluster, and returns its leader."""
@@ -101,33 +119,58 @@ class GoalsBench(ApplicationsBench):
         if not etcd:
             raise Failed("etcd is neither installed nor available as Debian's etcd-server")
         self.say(etcd.version())
-        both = {"Quorate": self.started(self.nodes(agent)), "etcd": self.started(EtcdMembers(etcd.path, self.options.work))}
+        both = {
+            "Quorate": self.started(self.nodes(agent)),
+            "etcd": self.started(EtcdMembers(etcd.path, self.options.work)),
+        }
         leaders = [self.started(self.nodes(agent, self.options.participant))]
         with mock.patch.dict(os.environ, ONE_AT_A_TIME="1"):
             leaders.append(self.started(self.nodes(agent, self.options.participant)))
         leaders.append(self.started(nodes := self.nodes(agent)))
-        self.in_service(leaders[-1], [self.application(it.applications, "C", "voter") for it in nodes.members])
+        self.in_service(
+            leaders[-1], [self.application(it.applications, "C", "voter") for it in nodes.members]
+        )
         voters, rates = dict(zip(VOTERS, leaders, strict=True)), {}
         for clients in (1, 8, 32, 128):
             measured = self.turns(both | voters if clients >= 32 else both, clients)
             ours, theirs = measured["Quorate"], measured["etcd"]
             rates[clients] = {name: median(measured[name]) for name in both}
-            self.ratio(f"three nodes, {clients} clients, against etcd", ours, theirs, ETCD.get(clients))
+            self.ratio(
+                f"three nodes, {clients} clients, against etcd", ours, theirs, ETCD.get(clients)
+            )
             if clients == 1:
                 self.ratio("three nodes, time of one write, against etcd", ours, theirs, 0.9, "p50")
             for name in (it for it in voters if it in measured):
-                self.ratio(f"{name}, {clients} clients", measured[name], ours, VOTERS[name].get(clients))
+                self.ratio(
+                    f"{name}, {clients} clients", measured[name], ours, VOTERS[name].get(clients)
+                )
         if not self.options.quick:
-            (ROOT / "src/docs/images/etcd.svg").write_text(bars("Durable writes a second, three nodes", rates))
+            (ROOT / "src/docs/images/etcd.svg").write_text(
+                bars("Durable writes a second, three nodes", rates)
+            )
         if self.options.earlier:
             both["earlier"] = self.started(self.nodes(self.options.earlier))
         for name, leader in both.items():
-            numbers = self.write(leader, 8, self.options.seconds if self.options.quick else STEADY_S)
-            self.row(ENTRIES, f"longest write with 8 clients, {name}", numbers["max"], "ms", note=f"p99 {numbers['p99']:.1f} ms")
+            numbers = self.write(
+                leader, 8, self.options.seconds if self.options.quick else STEADY_S
+            )
+            self.row(
+                ENTRIES,
+                f"longest write with 8 clients, {name}",
+                numbers["max"],
+                "ms",
+                note=f"p99 {numbers['p99']:.1f} ms",
+            )
 
     def observed(self, arguments: Iterable[int]) -> Agent:
         agent = self.agent(ENTRIES)
-        self.in_service(agent, [self.application(agent.applications, "C", "observer", ROUTES, *arguments) for _ in range(OBSERVERS)])
+        self.in_service(
+            agent,
+            [
+                self.application(agent.applications, "C", "observer", ROUTES, *arguments)
+                for _ in range(OBSERVERS)
+            ],
+        )
         return agent
 
     def one_node(self) -> None:
@@ -135,16 +178,23 @@ class GoalsBench(ApplicationsBench):
         edits, syncs = [], []
         for _ in range(ROUNDS):
             await_idle_machine()
-            edits.append(self.load(agents["plain"].target, "edit", entries=ENTRIES, reps=self.options.reps))
+            edits.append(
+                self.load(agents["plain"].target, "edit", entries=ENTRIES, reps=self.options.reps)
+            )
             syncs.append({"p50": self.load([], "floor", reps=self.options.reps)["fdatasync_p50"]})
         self.ratio("one node, time of one edit, against fdatasync", edits, syncs, 2, "p50")
         if self.options.earlier:
             with mock.patch.object(self.options, "agent", self.options.earlier):
                 agents["earlier"] = self.agent(ENTRIES)
-        observers = {f"{OBSERVERS} observers with merge-ms {MERGE_MS}": self.observed([MERGE_MS]), f"{OBSERVERS} observers": self.observed([])}
+        observers = {
+            f"{OBSERVERS} observers with merge-ms {MERGE_MS}": self.observed([MERGE_MS]),
+            f"{OBSERVERS} observers": self.observed([]),
+        }
         measured = self.turns(agents | observers, 32)
         if self.options.earlier:
-            self.ratio("one node, 32 clients, against --earlier", measured["plain"], measured["earlier"], 2)
+            self.ratio(
+                "one node, 32 clients, against --earlier", measured["plain"], measured["earlier"], 2
+            )
         for name in observers:
             self.ratio(f"one node, 32 clients, {name}", measured[name], measured["plain"], 0.5)
 
@@ -154,8 +204,16 @@ class GoalsBench(ApplicationsBench):
         self.load(agent.target, "fill-running", entries=self.many)
         peak = agent.memory("VmHWM") - before
         time.sleep(0 if self.options.quick else REST_S)
-        self.row(self.many, "memory of an entry after the load", (agent.memory("VmRSS") - before) / self.many, "bytes", 120)
-        self.row(self.many, "memory of an entry at the peak of the load", peak / self.many, "bytes", 350)
+        self.row(
+            self.many,
+            "memory of an entry after the load",
+            (agent.memory("VmRSS") - before) / self.many,
+            "bytes",
+            120,
+        )
+        self.row(
+            self.many, "memory of an entry at the peak of the load", peak / self.many, "bytes", 350
+        )
         agent.stop(signal.SIGKILL)
 
     def validation(self) -> None:
@@ -167,5 +225,9 @@ class GoalsBench(ApplicationsBench):
             if took_ms is None:
                 raise Failed("yanglint is missing")
             theirs.append({"p50": took_ms})
-            ours.append(self.load(agent.target, "validate", entries=self.many, reps=1, **{"from": 1}))
-        self.ratio("validation of changed services, against libyang", ours, theirs, 0.25, "p50", self.many)
+            ours.append(
+                self.load(agent.target, "validate", entries=self.many, reps=1, **{"from": 1})
+            )
+        self.ratio(
+            "validation of changed services, against libyang", ours, theirs, 0.25, "p50", self.many
+        )

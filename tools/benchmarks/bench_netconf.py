@@ -21,8 +21,10 @@ NETCONF_ENTRIES = [1000, 1_000_000]
 ROUNDS, LOCKS, HOLDERS = 9, 1000, 10
 ROUTES = "urn:bench:routes"
 PARTIAL_LOCK = "urn:ietf:params:xml:ns:netconf:partial-lock:1.0"
-COMPARE = ('<compare xmlns="urn:ietf:params:xml:ns:yang:ietf-nmda-compare" xmlns:ds="urn:ietf:params:xml:ns:yang:ietf-datastores">'
-           "<source>ds:running</source><target>ds:candidate</target></compare>")
+COMPARE = (
+    '<compare xmlns="urn:ietf:params:xml:ns:yang:ietf-nmda-compare" xmlns:ds="urn:ietf:params:xml:ns:yang:ietf-datastores">'
+    "<source>ds:running</source><target>ds:candidate</target></compare>"
+)
 WITH_ETAG = '<with-etag xmlns="urn:ietf:params:xml:ns:yang:ietf-netconf-txid">true</with-etag>'
 
 
@@ -36,7 +38,9 @@ class NetconfBench(Rows):
         self.attempt(None, "TLS", self.tls)
         self.attempt(2 * LOCKS, "partial locks", self.locks)
         for entries in self.options.entries:
-            self.attempt(entries, "compare and transaction ids", functools.partial(self.differences, entries))
+            self.attempt(
+                entries, "compare and transaction ids", functools.partial(self.differences, entries)
+            )
 
     def tls(self) -> None:
         server, client = (self_signed(self.options.work, name) for name in ("server", "client"))
@@ -48,16 +52,34 @@ class NetconfBench(Rows):
                 context.load_cert_chain(client, f"{client}.key")
                 context.maximum_version = version
                 took_ms = self.median_ms(functools.partial(open_tls, context, port))
-                self.row(None, f"TLS {name}, from connect to both hellos, p50", took_ms, "ms", 10, note="P-256, no resumption")
+                self.row(
+                    None,
+                    f"TLS {name}, from connect to both hellos, p50",
+                    took_ms,
+                    "ms",
+                    10,
+                    note="P-256, no resumption",
+                )
 
     def differences(self, entries: int) -> None:
         with self.agent(f"routes-{entries}") as agent:
             session = Session.local(agent)
             etag = session.fill(entries)
             read = f'<get-config xmlns:txid="urn:ietf:params:xml:ns:netconf:txid:1.0" txid:etag="{etag}"><source><running/></source></get-config>'
-            self.row(entries, '"has anything changed?", p50', self.median_ms(lambda: session.request(read, 'etag="="')), "ms")
+            self.row(
+                entries,
+                '"has anything changed?", p50',
+                self.median_ms(lambda: session.request(read, 'etag="="')),
+                "ms",
+            )
             session.change(entries // 2, "compared")
-            self.row(entries, "compare of one change, p50", self.median_ms(lambda: session.request(COMPARE, ">compared<")), "ms", 1)
+            self.row(
+                entries,
+                "compare of one change, p50",
+                self.median_ms(lambda: session.request(COMPARE, ">compared<")),
+                "ms",
+                1,
+            )
 
     def locks(self) -> None:
         """Locks the even entries, and changes the odd ones."""
@@ -81,8 +103,14 @@ class NetconfBench(Rows):
                     locked.append(self.median_ms(commit))
         ratios = [beside / alone for beside, alone in zip(locked, free, strict=True)]
         self.row(2 * LOCKS, "edit and commit without locks, p50", statistics.median(free), "ms")
-        self.row(2 * LOCKS, f"the same beside {LOCKS} partial locks", statistics.median(ratios), "times", 1.1,
-                 note=f"{min(ratios):.2f} to {max(ratios):.2f} in {ROUNDS} rounds")
+        self.row(
+            2 * LOCKS,
+            f"the same beside {LOCKS} partial locks",
+            statistics.median(ratios),
+            "times",
+            1.1,
+            note=f"{min(ratios):.2f} to {max(ratios):.2f} in {ROUNDS} rounds",
+        )
 
     def median_ms(self, action: Callable[[], object]) -> float:
         times = []
@@ -137,18 +165,30 @@ class Session:
 
     def fill(self, entries: int) -> str:
         """Creates the entries in running, and returns the transaction id."""
-        routes = "".join(f"<route><id>{number:07}</id><next-hop>10.0.0.1</next-hop></route>" for number in range(entries))
+        routes = "".join(
+            f"<route><id>{number:07}</id><next-hop>10.0.0.1</next-hop></route>"
+            for number in range(entries)
+        )
         return self.request(edit("running", routes, WITH_ETAG), 'etag="([^"]+)"')[1]
 
     def change(self, entry: int, description: str) -> None:
-        self.request(edit("candidate", f"<route><id>{entry:07}</id><description>{description}</description></route>"))
+        self.request(
+            edit(
+                "candidate",
+                f"<route><id>{entry:07}</id><description>{description}</description></route>",
+            )
+        )
 
     @contextlib.contextmanager
     def locked(self, entry: int) -> Iterator[None]:
         select = f'<select xmlns:r="{ROUTES}">/r:routes/r:route[r:id="{entry:07}"]</select>'
-        lock = self.request(f'<partial-lock xmlns="{PARTIAL_LOCK}">{select}</partial-lock>', r">(\d+)</lock-id>")[1]
+        lock = self.request(
+            f'<partial-lock xmlns="{PARTIAL_LOCK}">{select}</partial-lock>', r">(\d+)</lock-id>"
+        )[1]
         yield
-        self.request(f'<partial-unlock xmlns="{PARTIAL_LOCK}"><lock-id>{lock}</lock-id></partial-unlock>')
+        self.request(
+            f'<partial-unlock xmlns="{PARTIAL_LOCK}"><lock-id>{lock}</lock-id></partial-unlock>'
+        )
 
 
 def edit(target: str, routes: str, parameter: str = "") -> str:
@@ -165,7 +205,29 @@ def open_tls(context: ssl.SSLContext, port: int) -> None:
 def self_signed(directory: pathlib.Path, name: str) -> pathlib.Path:
     """Creates a certificate, and returns its file. The name of the key's file has `.key` appended."""
     path = directory / f"{name}.pem"
-    subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-days", "365",
-                    "-subj", f"/CN={name}", "-addext", "basicConstraints=CA:FALSE", "-keyout", f"{path}.key", "-out", str(path)],
-                   check=True, capture_output=True, timeout=COMMAND_TIMEOUT_S)
+    subprocess.run(
+        [
+            "openssl",
+            "req",
+            "-x509",
+            "-newkey",
+            "ec",
+            "-pkeyopt",
+            "ec_paramgen_curve:P-256",
+            "-nodes",
+            "-days",
+            "365",
+            "-subj",
+            f"/CN={name}",
+            "-addext",
+            "basicConstraints=CA:FALSE",
+            "-keyout",
+            f"{path}.key",
+            "-out",
+            str(path),
+        ],
+        check=True,
+        capture_output=True,
+        timeout=COMMAND_TIMEOUT_S,
+    )
     return path

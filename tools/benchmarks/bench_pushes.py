@@ -31,7 +31,14 @@ class PushBench(Rows):
             finally:
                 agent.stop()
             note = f"{first / 2**20:.1f} MiB, then {last / 2**20:.1f} MiB"
-            self.row(ENTRIES, f"memory after {PUSHES} {name}, against the first", last / first, "x", 2, note=note)
+            self.row(
+                ENTRIES,
+                f"memory after {PUSHES} {name}, against the first",
+                last / first,
+                "x",
+                2,
+                note=note,
+            )
 
 
 def push_all(agent: Agent, request: str) -> tuple[int, int]:
@@ -44,7 +51,9 @@ def push_all(agent: Agent, request: str) -> tuple[int, int]:
         for number in range(PUSHES):
             routes[number] = route(number, 2)
             config = f'<config><routes xmlns="urn:bench:routes">{"".join(routes)}</routes></config>'
-            reply = exchange(session, f'<rpc xmlns="{BASE}" message-id="1">{request.format(config)}</rpc>')
+            reply = exchange(
+                session, f'<rpc xmlns="{BASE}" message-id="1">{request.format(config)}</rpc>'
+            )
             if "<ok/>" not in reply:
                 raise Failed(reply)
             memory.append(agent.memory("VmRSS"))

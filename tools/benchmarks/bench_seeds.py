@@ -15,9 +15,11 @@ from bench_pushes import BASE, END, HELLO
 from bench_rows import TASK_TIMEOUT_S, Rows
 
 ROUNDS, SETTLE_S, IDLE_S = 9, 3, 5
-WRITE = (f'<rpc xmlns="{BASE}" message-id="1"><edit-config><target><running/></target><config>'
-         '<nacm xmlns="urn:ietf:params:xml:ns:yang:ietf-netconf-acm"><groups><group><name>bench</name></group></groups></nacm>'
-         "</config></edit-config></rpc>").encode()
+WRITE = (
+    f'<rpc xmlns="{BASE}" message-id="1"><edit-config><target><running/></target><config>'
+    '<nacm xmlns="urn:ietf:params:xml:ns:yang:ietf-netconf-acm"><groups><group><name>bench</name></group></groups></nacm>'
+    "</config></edit-config></rpc>"
+).encode()
 
 
 class SeedsBench(Rows):
@@ -28,7 +30,14 @@ class SeedsBench(Rows):
 
     def run(self) -> None:
         times = [self.first_write_ms(number) for number in range(ROUNDS)]
-        self.row(None, "three starts to the first write, p50", statistics.median(times), "ms", 2000, note=f"worst {max(times):.0f} ms")
+        self.row(
+            None,
+            "three starts to the first write, p50",
+            statistics.median(times),
+            "ms",
+            2000,
+            note=f"worst {max(times):.0f} ms",
+        )
         for size in (3, 8, 16, 32):
             with self.cluster(f"idle-{size}", size) as nodes:
                 for node in nodes:
@@ -36,7 +45,12 @@ class SeedsBench(Rows):
                 time.sleep(SETTLE_S)
                 before = sum(map(processor_s, nodes))
                 time.sleep(IDLE_S)
-                self.row(None, f"{size} idle members, of one core", 100 * (sum(map(processor_s, nodes)) - before) / IDLE_S, "%")
+                self.row(
+                    None,
+                    f"{size} idle members, of one core",
+                    100 * (sum(map(processor_s, nodes)) - before) / IDLE_S,
+                    "%",
+                )
 
     def first_write_ms(self, number: int) -> float:
         began = time.monotonic()
@@ -47,7 +61,10 @@ class SeedsBench(Rows):
 
     @contextlib.contextmanager
     def cluster(self, name: str, size: int) -> Iterator[list[Node]]:
-        nodes = [Node(self.options.agent, self.options.work / f"{name}-{it}", f"n{it}") for it in range(size)]
+        nodes = [
+            Node(self.options.agent, self.options.work / f"{name}-{it}", f"n{it}")
+            for it in range(size)
+        ]
         secret = self.options.work / "secret"
         secret.write_text(secrets.token_hex())
         for number, node in enumerate(nodes, 2):
@@ -55,7 +72,9 @@ class SeedsBench(Rows):
             node.address = node.address.replace(".1:", f".{number}:")
         try:
             for node in nodes:
-                node.start("--seeds", ",".join(it.address for it in nodes[:3]), "--secret-file", secret)
+                node.start(
+                    "--seeds", ",".join(it.address for it in nodes[:3]), "--secret-file", secret
+                )
             yield nodes
         finally:
             for node in nodes:

@@ -40,23 +40,44 @@ class StalledBench(TelemetryBench):
     """The rows of --stalled."""
 
     def run(self) -> None:
-        subscription = field(LIST_SUBSCRIPTION, field(SUBSCRIPTION_PATH, PATH) + field(SUBSCRIPTION_MODE, ON_CHANGE))
+        subscription = field(
+            LIST_SUBSCRIPTION, field(SUBSCRIPTION_PATH, PATH) + field(SUBSCRIPTION_MODE, ON_CHANGE)
+        )
         readers: dict[str, Callable[[Publisher], Receiver]] = {
-            "get-config": functools.partial(netconf, "<get-config><source><running/></source></get-config>"),
+            "get-config": functools.partial(
+                netconf, "<get-config><source><running/></source></get-config>"
+            ),
             "YANG push, on change": functools.partial(push, "<yp:on-change/>"),
-            "YANG push, periodic": functools.partial(push, "<yp:periodic><yp:period>360000</yp:period></yp:periodic>"),
-            "gNMI Get, JSON_IETF": functools.partial(gnmi, "Get", field(GET_PATH, PATH) + field(GET_ENCODING, JSON_IETF)),
-            "gNMI Get, PROTO": functools.partial(gnmi, "Get", field(GET_PATH, PATH) + field(GET_ENCODING, PROTO)),
-            "gNMI Subscribe": functools.partial(gnmi, "Subscribe", field(REQUEST_SUBSCRIBE, subscription + field(LIST_ENCODING, PROTO))),
+            "YANG push, periodic": functools.partial(
+                push, "<yp:periodic><yp:period>360000</yp:period></yp:periodic>"
+            ),
+            "gNMI Get, JSON_IETF": functools.partial(
+                gnmi, "Get", field(GET_PATH, PATH) + field(GET_ENCODING, JSON_IETF)
+            ),
+            "gNMI Get, PROTO": functools.partial(
+                gnmi, "Get", field(GET_PATH, PATH) + field(GET_ENCODING, PROTO)
+            ),
+            "gNMI Subscribe": functools.partial(
+                gnmi,
+                "Subscribe",
+                field(REQUEST_SUBSCRIBE, subscription + field(LIST_ENCODING, PROTO)),
+            ),
         }
         for name, begin in readers.items():
             self.with_agent(ENTRIES, name, functools.partial(self.stall, name, begin))
 
-    def stall(self, name: str, begin: Callable[[Publisher], Receiver], agent: Publisher, entries: int) -> None:
+    def stall(
+        self, name: str, begin: Callable[[Publisher], Receiver], agent: Publisher, entries: int
+    ) -> None:
         writer = Session.local(agent)
         # Short edits leave little free memory behind, in which that of the readers could hide.
         for first in range(0, entries, 100):
-            writer.request(edit("running", "".join(route(number, DESCRIPTION) for number in range(first, first + 100))))
+            writer.request(
+                edit(
+                    "running",
+                    "".join(route(number, DESCRIPTION) for number in range(first, first + 100)),
+                )
+            )
         agent.settle()
         before = agent.memory("RssAnon")
 
@@ -68,7 +89,12 @@ class StalledBench(TelemetryBench):
                     pass
                 writer.request(edit("running", route(number, "changed")))
             agent.settle()
-            self.row(entries, f"{count} stalled readers: {name}", (agent.memory("RssAnon") - before) / 2**20, "MiB")
+            self.row(
+                entries,
+                f"{count} stalled readers: {name}",
+                (agent.memory("RssAnon") - before) / 2**20,
+                "MiB",
+            )
 
 
 def route(number: int, description: str) -> str:
@@ -82,9 +108,12 @@ def netconf(operation: str, agent: Publisher) -> Receiver:
 
 
 def push(trigger: str, agent: Publisher) -> Receiver:
-    return netconf(f'<establish-subscription xmlns="{SUBSCRIPTIONS}" xmlns:yp="urn:ietf:params:xml:ns:yang:ietf-yang-push">'
-                   '<yp:datastore xmlns:ds="urn:ietf:params:xml:ns:yang:ietf-datastores">ds:operational</yp:datastore>'
-                   f"<yp:datastore-xpath-filter>/bench-routes:routes</yp:datastore-xpath-filter>{trigger}</establish-subscription>", agent)
+    return netconf(
+        f'<establish-subscription xmlns="{SUBSCRIPTIONS}" xmlns:yp="urn:ietf:params:xml:ns:yang:ietf-yang-push">'
+        '<yp:datastore xmlns:ds="urn:ietf:params:xml:ns:yang:ietf-datastores">ds:operational</yp:datastore>'
+        f"<yp:datastore-xpath-filter>/bench-routes:routes</yp:datastore-xpath-filter>{trigger}</establish-subscription>",
+        agent,
+    )
 
 
 def gnmi(method: str, fields: bytes, agent: Publisher) -> Receiver:

@@ -41,7 +41,7 @@ class Receiver:
     def count(self, mark: bytes) -> int:
         """Reads once, and returns how often `mark` has arrived. It may have begun in the read before."""
         received = self.tail + self.receive()
-        self.tail = received[1 - len(mark):]
+        self.tail = received[1 - len(mark) :]
         return received.count(mark)
 
     def close(self) -> None:
@@ -54,41 +54,71 @@ class PushSubscriber(Receiver):
     def __init__(self, agent: Agent, paths: list[str], period_s: int = 0) -> None:
         session = Session.local(agent)
         super().__init__(session.connection)
-        trigger = (f"<yp:periodic><yp:period>{100 * period_s}</yp:period></yp:periodic>" if period_s
-                   else "<yp:on-change><yp:sync-on-start>false</yp:sync-on-start></yp:on-change>")
+        trigger = (
+            f"<yp:periodic><yp:period>{100 * period_s}</yp:period></yp:periodic>"
+            if period_s
+            else "<yp:on-change><yp:sync-on-start>false</yp:sync-on-start></yp:on-change>"
+        )
         for path in paths:
-            session.request(f'<establish-subscription xmlns="{SUBSCRIPTIONS}" xmlns:yp="urn:ietf:params:xml:ns:yang:ietf-yang-push">'
-                            '<yp:datastore xmlns:ds="urn:ietf:params:xml:ns:yang:ietf-datastores">ds:operational</yp:datastore>'
-                            f"<yp:datastore-xpath-filter>{path}</yp:datastore-xpath-filter>{trigger}</establish-subscription>", r"\d</id>")
+            session.request(
+                f'<establish-subscription xmlns="{SUBSCRIPTIONS}" xmlns:yp="urn:ietf:params:xml:ns:yang:ietf-yang-push">'
+                '<yp:datastore xmlns:ds="urn:ietf:params:xml:ns:yang:ietf-datastores">ds:operational</yp:datastore>'
+                f"<yp:datastore-xpath-filter>{path}</yp:datastore-xpath-filter>{trigger}</establish-subscription>",
+                r"\d</id>",
+            )
 
 
 class GnmiCall(Receiver):
     """One call on its own TLS connection."""
 
-    def __init__(self, http: RestconfClient, method: str, request: bytes, window: bytes = WINDOW) -> None:
+    def __init__(
+        self, http: RestconfClient, method: str, request: bytes, window: bytes = WINDOW
+    ) -> None:
         host, port = http.address.split(":")
         context = ssl.create_default_context(cafile=http.directory / "data/https.crt")
         context.set_alpn_protocols(["h2"])
-        super().__init__(context.wrap_socket(socket.create_connection((host, int(port)), COMMAND_TIMEOUT_S), server_hostname=host))
+        super().__init__(
+            context.wrap_socket(
+                socket.create_connection((host, int(port)), COMMAND_TIMEOUT_S), server_hostname=host
+            )
+        )
         self.connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self.frames = b""
-        headers = {":method": "POST", ":scheme": "https", ":authority": http.address, ":path": f"/gnmi.gNMI/{method}",
-                   "content-type": "application/grpc", "te": "trailers", "authorization": f"Basic {http.login}"}
+        headers = {
+            ":method": "POST",
+            ":scheme": "https",
+            ":authority": http.address,
+            ":path": f"/gnmi.gNMI/{method}",
+            "content-type": "application/grpc",
+            "te": "trailers",
+            "authorization": f"Basic {http.login}",
+        }
         self.connection.sendall(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n")
         self.send(SETTINGS, INITIAL_WINDOW_SIZE.to_bytes(2, "big") + window)
         self.send(WINDOW_UPDATE, WINDOW)
-        self.send(HEADERS, b"".join(b"\0" + literal(name) + literal(value) for name, value in headers.items()), END_HEADERS)
+        self.send(
+            HEADERS,
+            b"".join(b"\0" + literal(name) + literal(value) for name, value in headers.items()),
+            END_HEADERS,
+        )
         self.send(DATA, request, 0 if method == "Subscribe" else END_STREAM)
 
     def send(self, kind: int, payload: bytes, flags: int = 0) -> None:
         stream = 1 if kind in (HEADERS, DATA) else 0
-        self.connection.sendall(len(payload).to_bytes(3, "big") + bytes([kind, flags]) + stream.to_bytes(4, "big") + payload)
+        self.connection.sendall(
+            len(payload).to_bytes(3, "big")
+            + bytes([kind, flags])
+            + stream.to_bytes(4, "big")
+            + payload
+        )
 
     def receive(self) -> bytes:
         """Reads once, and returns the data in the frames that are complete."""
         self.frames += super().receive()
         data = b""
-        while (end := FRAME_HEAD_BYTES + int.from_bytes(self.frames[:3], "big")) <= len(self.frames):
+        while (end := FRAME_HEAD_BYTES + int.from_bytes(self.frames[:3], "big")) <= len(
+            self.frames
+        ):
             kind, flags = self.frames[3:5]
             payload, self.frames = self.frames[FRAME_HEAD_BYTES:end], self.frames[end:]
             if kind == DATA:
@@ -114,10 +144,14 @@ def rpc(operation: str) -> bytes:
 
 
 def subscribe_request(paths: list[str], period_s: int) -> bytes:
-    pace = field(SUBSCRIPTION_MODE, SAMPLE if period_s else ON_CHANGE) + field(SUBSCRIPTION_INTERVAL, period_s * 10**9)
+    pace = field(SUBSCRIPTION_MODE, SAMPLE if period_s else ON_CHANGE) + field(
+        SUBSCRIPTION_INTERVAL, period_s * 10**9
+    )
     fields = field(LIST_ENCODING, PROTO) + field(LIST_UPDATES_ONLY, True)
     for path in paths:
-        elements = b"".join(field(PATH_ELEM, field(ELEM_NAME, name.encode())) for name in path.split("/")[1:])
+        elements = b"".join(
+            field(PATH_ELEM, field(ELEM_NAME, name.encode())) for name in path.split("/")[1:]
+        )
         fields += field(LIST_SUBSCRIPTION, field(SUBSCRIPTION_PATH, elements) + pace)
     return message(field(REQUEST_SUBSCRIBE, fields))
 
@@ -136,7 +170,9 @@ def field(number: int, value: int | bytes) -> bytes:
 
 def literal(text: str) -> bytes:
     """Returns a string of HPACK (RFC 7541, 5.2)."""
-    return (bytes([len(text)]) if len(text) < 0x7F else b"\x7f" + varint(len(text) - 0x7F)) + text.encode()
+    return (
+        bytes([len(text)]) if len(text) < 0x7F else b"\x7f" + varint(len(text) - 0x7F)
+    ) + text.encode()
 
 
 def varint(number: int) -> bytes:

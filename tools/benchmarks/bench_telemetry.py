@@ -49,21 +49,37 @@ class Publisher(Agent):
         self.http = RestconfClient(self)
 
     def spawn(self, command: list[object], settings: dict[str, str] | None = None) -> None:
-        super().spawn([*command, "--yang-dir", pathlib.Path(__file__).parent, "--module", "bench-counters"], settings)
+        super().spawn(
+            [*command, "--yang-dir", pathlib.Path(__file__).parent, "--module", "bench-counters"],
+            settings,
+        )
 
-    def subscribe(self, protocol: str, paths: list[str], period_s: int = 0) -> contextlib.closing[Receiver]:
-        return contextlib.closing(GnmiSubscriber(self.http, paths, period_s) if protocol == "gNMI" else PushSubscriber(self, paths, period_s))
+    def subscribe(
+        self, protocol: str, paths: list[str], period_s: int = 0
+    ) -> contextlib.closing[Receiver]:
+        return contextlib.closing(
+            GnmiSubscriber(self.http, paths, period_s)
+            if protocol == "gNMI"
+            else PushSubscriber(self, paths, period_s)
+        )
 
     def processor_s(self) -> float:
-        user, system = pathlib.Path(f"/proc/{self.process.pid}/stat").read_text().rpartition(")")[2].split()[11:13]
+        user, system = (
+            pathlib.Path(f"/proc/{self.process.pid}/stat")
+            .read_text()
+            .rpartition(")")[2]
+            .split()[11:13]
+        )
         return (int(user) + int(system)) / os.sysconf("SC_CLK_TCK")
 
     def settle(self) -> None:
         """Waits until the work for earlier requests is done, such as a snapshot."""
+
         def is_idle() -> bool:
             before = self.processor_s()
             time.sleep(0.2)
             return self.processor_s() - before < 0.015
+
         self.wait_until("idle", is_idle)
 
 
@@ -76,30 +92,52 @@ class TelemetryBench(Rows):
     def run(self) -> None:
         divisor = 10 if self.options.quick else 1
         for entries in self.options.entries:
-            self.with_agent(entries, "one subscriber", functools.partial(self.latency, sessions=1, each=1, budget_ms=1))
-        self.with_agent(min(self.options.entries), "equal subscriptions",
-                        functools.partial(self.latency, sessions=SESSIONS // divisor, each=EQUAL // SESSIONS, budget_ms=20))
+            self.with_agent(
+                entries,
+                "one subscriber",
+                functools.partial(self.latency, sessions=1, each=1, budget_ms=1),
+            )
+        self.with_agent(
+            min(self.options.entries),
+            "equal subscriptions",
+            functools.partial(
+                self.latency, sessions=SESSIONS // divisor, each=EQUAL // SESSIONS, budget_ms=20
+            ),
+        )
         self.with_agent(OTHERS // divisor + 1, "other subscriptions", self.beside)
         for each in (10, 1):
-            self.with_agent(COUNTERS // divisor // each, "counters", functools.partial(self.counters, each=each))
+            self.with_agent(
+                COUNTERS // divisor // each, "counters", functools.partial(self.counters, each=each)
+            )
 
     @contextlib.contextmanager
     def publisher(self, name: str) -> Iterator[Publisher]:
         agent = Publisher(self.options.agent, self.options.work / f"{name}-{len(self.rows)}")
         try:
             agent.start()
-            agent.wait_until("open", lambda: all(line in agent.log.read_text() for line in ("NETCONF is open", "listening for HTTPS")))
+            agent.wait_until(
+                "open",
+                lambda: all(
+                    line in agent.log.read_text()
+                    for line in ("NETCONF is open", "listening for HTTPS")
+                ),
+            )
             yield agent
         finally:
             agent.stop(signal.SIGKILL)
 
-    def with_agent(self, entries: int, name: str, measure: Callable[[Publisher, int], None]) -> None:
+    def with_agent(
+        self, entries: int, name: str, measure: Callable[[Publisher, int], None]
+    ) -> None:
         def attempt() -> None:
             with self.publisher("agent") as agent:
                 measure(agent, entries)
+
         self.attempt(entries, name, attempt)
 
-    def latency(self, agent: Publisher, entries: int, sessions: int, each: int, budget_ms: float) -> None:
+    def latency(
+        self, agent: Publisher, entries: int, sessions: int, each: int, budget_ms: float
+    ) -> None:
         """Changes single entries, while each session has `each` subscriptions to the whole list."""
         session = Session.local(agent)
         session.fill(entries)
@@ -107,14 +145,31 @@ class TelemetryBench(Rows):
         whom = "one subscriber" if sessions == 1 else f"the last of {sessions * each:,}"
         for protocol in PROTOCOLS:
             with contextlib.ExitStack() as stack:
-                subscribers = [stack.enter_context(agent.subscribe(protocol, [LIST] * each)) for _ in range(sessions)]
+                subscribers = [
+                    stack.enter_context(agent.subscribe(protocol, [LIST] * each))
+                    for _ in range(sessions)
+                ]
                 agent.settle()
-                times = [delivery_ms(writer, subscribers, each, number * entries // reps) for number in range(reps)]
+                times = [
+                    delivery_ms(writer, subscribers, each, number * entries // reps)
+                    for number in range(reps)
+                ]
             from_edit, from_ok, client = zip(*times, strict=True)
-            self.row(entries, f"{protocol}: from the edit to {whom}, p50", statistics.median(from_edit), "ms",
-                     note=f"sessions: {sessions}; processor time of the client: {statistics.median(client):.2f} ms")
-            self.row(entries, f"{protocol}: from its ok to {whom}, p50", statistics.median(from_ok), "ms", budget_ms,
-                     note=f"p99 {sorted(from_ok)[reps * 99 // 100]:.2f} ms")
+            self.row(
+                entries,
+                f"{protocol}: from the edit to {whom}, p50",
+                statistics.median(from_edit),
+                "ms",
+                note=f"sessions: {sessions}; processor time of the client: {statistics.median(client):.2f} ms",
+            )
+            self.row(
+                entries,
+                f"{protocol}: from its ok to {whom}, p50",
+                statistics.median(from_ok),
+                "ms",
+                budget_ms,
+                note=f"p99 {sorted(from_ok)[reps * 99 // 100]:.2f} ms",
+            )
 
     def beside(self, agent: Publisher, entries: int) -> None:
         """Changes the first entry. In every second turn, each other entry has a subscription of YANG push."""
@@ -125,10 +180,18 @@ class TelemetryBench(Rows):
         def relative_time(other: Session) -> float:
             """Returns the time of a commit against that of an agent without subscriptions, because the speed of a machine drifts."""
             agent.settle()
-            return statistics.median(edit_ms(session, ["0000000"] * 5) / edit_ms(other, ["0000000"] * 5) for _ in range(self.options.reps))
+            return statistics.median(
+                edit_ms(session, ["0000000"] * 5) / edit_ms(other, ["0000000"] * 5)
+                for _ in range(self.options.reps)
+            )
 
         def has_no_subscriptions() -> bool:
-            return "<id>" not in session.request(f'<get><filter><subscriptions xmlns="{SUBSCRIPTIONS}"/></filter></get>', "<data").string
+            return (
+                "<id>"
+                not in session.request(
+                    f'<get><filter><subscriptions xmlns="{SUBSCRIPTIONS}"/></filter></get>', "<data"
+                ).string
+            )
 
         ratios = []
         with self.publisher("reference") as reference:
@@ -142,7 +205,14 @@ class TelemetryBench(Rows):
                         stack.enter_context(agent.subscribe("YANG push", paths[first::SESSIONS]))
                     ratios.append(relative_time(other) / alone)
         name = f"commit beside {len(paths):,} other subscriptions / none"
-        self.row(entries, name, statistics.median(ratios), "times", 1.05, note=f"{min(ratios):.2f} to {max(ratios):.2f} in {ROUNDS} rounds")
+        self.row(
+            entries,
+            name,
+            statistics.median(ratios),
+            "times",
+            1.05,
+            note=f"{min(ratios):.2f} to {max(ratios):.2f} in {ROUNDS} rounds",
+        )
 
     def counters(self, agent: Publisher, entries: int, each: int) -> None:
         """Divides the processor time by the samples that have arrived, so that an agent gains nothing if it skips some."""
@@ -151,22 +221,41 @@ class TelemetryBench(Rows):
             for protocol, mark in zip(PROTOCOLS, (b"</counter-", b"counter-"), strict=True):
                 agent.settle()
                 with agent.subscribe(protocol, [LINKS], period_s=1) as subscriber:
-                    ends = [(time.monotonic(), agent.processor_s()) for _ in sample_ends(subscriber, mark, entries * each, samples + 2)]
+                    ends = [
+                        (time.monotonic(), agent.processor_s())
+                        for _ in sample_ends(subscriber, mark, entries * each, samples + 2)
+                    ]
                 # The first two samples only warm up.
-                period_s, used_s = ((last - first) / samples for first, last in zip(ends[1], ends[-1], strict=True))
-                self.row(entries, f"{protocol}: {entries * each:,} counters each second", used_s, "cores", 0.25,
-                         note=f"{each} in each entry; a sample arrived every {period_s:.2f} s")
+                period_s, used_s = (
+                    (last - first) / samples for first, last in zip(ends[1], ends[-1], strict=True)
+                )
+                self.row(
+                    entries,
+                    f"{protocol}: {entries * each:,} counters each second",
+                    used_s,
+                    "cores",
+                    0.25,
+                    note=f"{each} in each entry; a sample arrived every {period_s:.2f} s",
+                )
 
 
-def delivery_ms(writer: Receiver, subscribers: list[Receiver], each: int, entry: int) -> tuple[float, float, float]:
+def delivery_ms(
+    writer: Receiver, subscribers: list[Receiver], each: int, entry: int
+) -> tuple[float, float, float]:
     """Returns the time to the last update from the edit and from its ok, and the processor time of this client."""
     value = next(VALUES)
-    request = rpc(edit("running", f"<route><id>{entry:07}</id><description>{value}</description></route>"))
+    request = rpc(
+        edit("running", f"<route><id>{entry:07}</id><description>{value}</description></route>")
+    )
     missing = collections.Counter([writer, *subscribers * each])
     arrivals: dict[Receiver, float] = {}
     with selectors.DefaultSelector() as selector:
         for receiver in missing:
-            selector.register(receiver.connection, selectors.EVENT_READ, (receiver, b"<ok/>" if receiver is writer else value.encode()))
+            selector.register(
+                receiver.connection,
+                selectors.EVENT_READ,
+                (receiver, b"<ok/>" if receiver is writer else value.encode()),
+            )
         used, began = time.thread_time(), time.perf_counter()
         writer.connection.sendall(request)
         while len(arrivals) < len(missing):
@@ -176,7 +265,11 @@ def delivery_ms(writer: Receiver, subscribers: list[Receiver], each: int, entry:
                 if missing[receiver] == 0:
                     arrivals.setdefault(receiver, time.perf_counter())
             if time.perf_counter() - began > COMMAND_TIMEOUT_S:
-                raise Failed("the edit got no ok" if missing[writer] else f"{missing.total()} updates are missing")
+                raise Failed(
+                    "the edit got no ok"
+                    if missing[writer]
+                    else f"{missing.total()} updates are missing"
+                )
         used = time.thread_time() - used
     ok = arrivals.pop(writer)
     last = max(arrivals.values())
@@ -199,8 +292,14 @@ def sample_ends(subscriber: Receiver, mark: bytes, counters: int, samples: int) 
 @contextlib.contextmanager
 def provider(agent: Agent, entries: int, each: int) -> Iterator[None]:
     """Provides counters that all grow with each read. The answers are prepared, so that the provider takes little from the agent."""
-    links = [{"name": f"link{number}", **{f"counter-{at}": f"#{number:06}{at}" for at in range(each)}} for number in range(entries)]
-    parts = [json.dumps(links[first:first + PART], separators=(",", ":")).encode() for first in range(0, entries, PART)]
+    links = [
+        {"name": f"link{number}", **{f"counter-{at}": f"#{number:06}{at}" for at in range(each)}}
+        for number in range(entries)
+    ]
+    parts = [
+        json.dumps(links[first : first + PART], separators=(",", ":")).encode()
+        for first in range(0, entries, PART)
+    ]
 
     def answer() -> None:
         # The end of the measurement can interrupt an answer.
@@ -210,13 +309,19 @@ def provider(agent: Agent, entries: int, each: int) -> Iterator[None]:
                     number = request["id"]
                     for part in parts:
                         data = part.replace(b"#", b"%d" % (100 + number))
-                        connection.sendall(b'{"jsonrpc":"2.0","method":"part","params":{"response":%d,"data":%b}}\n' % (number, data))
+                        connection.sendall(
+                            b'{"jsonrpc":"2.0","method":"part","params":{"response":%d,"data":%b}}\n'
+                            % (number, data)
+                        )
                     connection.sendall(b'{"jsonrpc":"2.0","id":%d,"result":{"data":[]}}\n' % number)
 
     with socket.socket(socket.AF_UNIX) as connection, connection.makefile("rb") as lines:
         connection.connect(str(agent.applications))
         settings = {"protocol": 1, "application": "counters", "providers": [{"path": LINKS}]}
-        connection.sendall(json.dumps({"jsonrpc": "2.0", "id": 1, "method": "attach", "params": settings}).encode() + b"\n")
+        connection.sendall(
+            json.dumps({"jsonrpc": "2.0", "id": 1, "method": "attach", "params": settings}).encode()
+            + b"\n"
+        )
         if "error" in (reply := json.loads(lines.readline())):
             raise Failed(f"attach: {reply['error']}")
         thread = threading.Thread(target=answer)

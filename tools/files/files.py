@@ -34,7 +34,11 @@ class Directory:
         """Replaces a file, unless it has this content and mode. A link is replaced, not followed."""
         target, unfinished = self._file(name), self.path / UNFINISHED
         self.wanted.add(name)
-        if os.path.lexists(target) and target.lstat().st_mode == stat.S_IFREG | mode and target.read_bytes() == content:
+        if (
+            os.path.lexists(target)
+            and target.lstat().st_mode == stat.S_IFREG | mode
+            and target.read_bytes() == content
+        ):
             return
         unfinished.unlink(missing_ok=True)
         with open(os.open(unfinished, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "wb") as file:
@@ -74,7 +78,9 @@ class Directory:
 def main() -> None:
     """Follows the configuration for ever."""
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("directory", type=Path, help="an empty directory, or one that this program has used before")
+    parser.add_argument(
+        "directory", type=Path, help="an empty directory, or one that this program has used before"
+    )
     try:
         directory = Directory(parser.parse_args().directory)
     except OSError as error:
@@ -86,8 +92,14 @@ def main() -> None:
         if after is None:
             directory.remove(before["name"])
             return
-        content, readers = (after["secret"], 0o700) if "secret" in after else (after["content"], 0o755)
-        directory.write(after["name"], base64.b64decode(content), readers if after["executable"] else readers & 0o666)
+        content, readers = (
+            (after["secret"], 0o700) if "secret" in after else (after["content"], 0o755)
+        )
+        directory.write(
+            after["name"],
+            base64.b64decode(content),
+            readers if after["executable"] else readers & 0o666,
+        )
 
     @app.applied
     def applied(first: bool) -> None:

@@ -1,4 +1,5 @@
 """Prints a default value and whom it has overtaken, and ends. installed.c does the same."""
+
 import sys
 
 import quorate

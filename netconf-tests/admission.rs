@@ -121,7 +121,7 @@ fn silent_connections_do_not_use_up_the_file_descriptors() {
     session.set_running("<order xmlns=\"urn:quorate:test\">x</order>");
     agent.session().close();
     assert!(!agent.log().contains("could not accept connections"), "{}", agent.log());
-    assert!(agent.log().contains("the limit of open files allows fewer sessions"));
+    agent.await_log("the limit of open files allows fewer sessions");
     drop(silent);
 }
 
@@ -223,6 +223,7 @@ fn one_unfinished_message_is_refused_so_that_others_fit() {
     let end = format!("\n#{}\n{}\n##\n", refused.end.len(), refused.end);
     refused.session.wire.send(end.as_bytes());
     refused.session.ok("<discard-changes/>");
+    agent.await_log("use too much memory");
     assert_eq!(agent.log().matches("use too much memory").count(), 1, "{}", agent.log());
 }
 

@@ -198,7 +198,7 @@ fn a_damaged_backup_does_not_prevent_a_return_to_earlier_modules() {
     std::fs::write(&backup, text.trim_end().trim_end_matches('>')).expect("a file");
     device.run_with(EARLIER);
     device.agent.session().holds("running", "<c xmlns=\"urn:changing\"><b>500</b></c>");
-    assert!(device.agent.log().contains("not restoring the backup"));
+    device.agent.await_log("not restoring the backup");
 }
 
 /// The device stops during a trial under the new modules. The confirmed commit is not confirmed, so

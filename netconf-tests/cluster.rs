@@ -35,6 +35,7 @@ use crate::support::eventually;
 use crate::support::routes::{read_ids, read_routes, routes};
 use crate::support::scenario::{self, WRITE_METHODS};
 use crate::support::session::{Session, edit_config};
+use crate::support::timer::with_short_timer;
 use crate::support::xml::with_prefixes;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -282,31 +283,37 @@ fn a_confirmed_commit_survives_its_member_only_with_persist() {
 
 #[test]
 fn a_confirmed_commit_survives_the_leader() {
-    let mut cluster = Cluster::start(3);
-    let (leader, origin) = (cluster.leader(), cluster.follower());
-    let mut session = cluster.session(origin);
-    let timeout = format!("<confirm-timeout>3</confirm-timeout>{PERSIST}");
-    commit_to_be_confirmed(&mut session, &[1], &timeout);
-    cluster.nodes[leader].agent.kill();
-    cluster.leader();
-    session.ok(CONFIRM);
-    assert_eq!(read_ids(&mut session), BTreeSet::from([1]));
-    cluster.nodes[leader].agent.run();
-    // The same again, but without a confirmation.
-    let leader = cluster.leader();
-    commit_to_be_confirmed(&mut session, &[2], &timeout);
-    if leader == origin {
-        cluster.nodes[leader].agent.kill();
-        session = cluster.session(cluster.follower());
-    } else {
-        cluster.nodes[leader].agent.kill();
-    }
-    eventually("the rollback by the next leader", || {
-        (read_ids(&mut session) == BTreeSet::from([1])).then_some(())
+    with_short_timer(3, |timer| {
+        let mut cluster = Cluster::start(3);
+        let (leader, origin) = (cluster.leader(), cluster.follower());
+        let mut session = cluster.session(origin);
+        let timeout = format!("<confirm-timeout>{}</confirm-timeout>{PERSIST}", timer.seconds);
+        timer.before_end(|| {
+            commit_to_be_confirmed(&mut session, &[1], &timeout);
+            cluster.nodes[leader].agent.kill();
+            cluster.leader();
+            session.ok(CONFIRM);
+        })?;
+
+        assert_eq!(read_ids(&mut session), BTreeSet::from([1]));
+        cluster.nodes[leader].agent.run();
+        // The same again, but without a confirmation.
+        let leader = cluster.leader();
+        commit_to_be_confirmed(&mut session, &[2], &timeout);
+        if leader == origin {
+            cluster.nodes[leader].agent.kill();
+            session = cluster.session(cluster.follower());
+        } else {
+            cluster.nodes[leader].agent.kill();
+        }
+        eventually("the rollback by the next leader", || {
+            (read_ids(&mut session) == BTreeSet::from([1])).then_some(())
+        });
+        cluster.nodes[leader].agent.run();
+        assert_eq!(read_ids(&mut cluster.session(leader)), BTreeSet::from([1]));
+        cluster.await_same_data();
+        Some(())
     });
-    cluster.nodes[leader].agent.run();
-    assert_eq!(read_ids(&mut cluster.session(leader)), BTreeSet::from([1]));
-    cluster.await_same_data();
 }
 
 #[test]

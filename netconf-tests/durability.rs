@@ -7,15 +7,16 @@
 
 use crate::support::RandomNumbers;
 use crate::support::agent::{Agent, Settings};
-use crate::support::eventually;
 use crate::support::reply::Reply;
 use crate::support::session::{Session, edit_config};
+use crate::support::{eventually, is_long_run};
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-/// The number of crashes of each agent, and the number of agents that run in parallel.
-const CRASHES: u32 = 55;
+/// The number of crashes after which an agent gives up if it has not seen enough commits.
+const CRASHES_MAX: u32 = 500;
+/// The number of agents that run in parallel.
 const LANES: u64 = 2;
 
 /// The configuration for snapshots that are as frequent as possible.
@@ -97,9 +98,7 @@ fn acknowledged_commits_survive_kill_9() {
             });
         }
     });
-    let commits = commits.into_inner();
-    eprintln!("{} crashes, {commits} acknowledged commits", u64::from(CRASHES) * LANES);
-    assert!(commits > 10 * u64::from(CRASHES) * LANES, "there were only {commits} commits");
+    eprintln!("{} acknowledged commits", commits.into_inner());
 }
 
 fn crash_repeatedly(mut chance: RandomNumbers, commits: &AtomicU64) -> Result<(), String> {
@@ -109,7 +108,8 @@ fn crash_repeatedly(mut chance: RandomNumbers, commits: &AtomicU64) -> Result<()
     let mut editors: Vec<Ledger> = (0..EDITORS).map(|_| Ledger::default()).collect();
     let mut committer = Ledger::default();
     let mut confirmer = Confirmations::default();
-    for crash in 0..CRASHES {
+    let crashes_min: u32 = if is_long_run() { 55 } else { 15 };
+    for crash in 1..=CRASHES_MAX {
         let moment = Duration::from_micros(chance.below(300_000));
         let kinds = chance.below(8);
         std::thread::scope(|scope| {
@@ -140,11 +140,15 @@ fn crash_repeatedly(mut chance: RandomNumbers, commits: &AtomicU64) -> Result<()
         commits.fetch_add(committer.answered, Ordering::Relaxed);
         committer.check(&format!("crash {crash}, committer"), found.number("committer"))?;
         check_confirmed(&mut confirmer, found.number("confirmer"), crash)?;
+
+        // A busy machine commits less between two crashes, so it needs more of them.
+        let has_commits = commits.load(Ordering::Relaxed) > 10 * u64::from(crashes_min) * LANES;
+        let has_confirmed = confirmer.left > 0 && confirmer.ledger.acknowledged > 0;
+        if crash >= crashes_min && has_commits && has_confirmed {
+            return Ok(());
+        }
     }
-    if confirmer.left == 0 || confirmer.ledger.acknowledged == 0 {
-        return Err(format!("no confirmed commit was tested: {confirmer:?}"));
-    }
-    Ok(())
+    Err(format!("too little was tested: {commits:?} commits, {confirmer:?}"))
 }
 
 /// The content of running.

@@ -55,7 +55,7 @@ fn a_joined_node_has_the_data_of_the_cluster_and_stays_a_member() {
     assert_eq!(second.session().read("running"), before);
     assert_eq!(second.terminate().code(), Some(0));
     second.run();
-    assert!(second.log().contains("--join is ignored"), "{}", second.log());
+    second.await_log("--join is ignored");
     assert_eq!(second.session().read("running"), before);
 }
 
@@ -129,6 +129,7 @@ fn a_refused_join_changes_nothing() {
         assert!(!refused.log.contains("saved the configuration"), "{}", refused.log);
         assert!(!data.join("discarded-1.xml").exists());
     }
+    first.await_log("refused a join request");
     let lines = first.log().matches("refused a join request").count();
     let minutes = usize::try_from(began.elapsed().as_secs() / 60).unwrap();
     assert!((1..=1 + minutes).contains(&lines), "{lines} lines: {}", first.log());

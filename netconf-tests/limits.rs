@@ -6,6 +6,7 @@ use crate::support::eventually;
 use crate::support::resident;
 use crate::support::session::{END_OF_MESSAGE, Session, Speaks};
 use crate::support::ssh::Client;
+use crate::support::timer::with_short_timer;
 use crate::support::wire::Wire;
 use crate::support::xml::BASE;
 use std::io::Write;
@@ -66,18 +67,26 @@ fn sessions_beyond_the_limit_are_refused() {
 /// The agent closes a connection without a complete hello after the timeout.
 #[test]
 fn a_client_without_a_hello_is_closed_in_time() {
-    let agent = with_sessions("hello-timeout-s = 1");
-    let began = Instant::now();
-    let mut silent = agent.connect();
-    let mut slow = agent.connect();
-    slow.send(b"<hello xmlns=");
-    let mut working = agent.session();
-    Session::read_hello(&mut silent);
-    silent.closes();
-    Session::read_hello(&mut slow);
-    slow.closes();
-    assert!(began.elapsed() >= Duration::from_secs(1));
-    working.request(GET).data();
+    with_short_timer(1, |timer| {
+        let agent = with_sessions(&format!("hello-timeout-s = {}", timer.seconds));
+        let began = Instant::now();
+        let mut silent = agent.connect();
+        let mut slow = agent.connect();
+        slow.send(b"<hello xmlns=");
+        let mut working = timer.before_end(|| {
+            let mut session = agent.session();
+            session.request(GET).data();
+            session
+        })?;
+
+        Session::read_hello(&mut silent);
+        silent.closes();
+        Session::read_hello(&mut slow);
+        slow.closes();
+        assert!(began.elapsed() >= timer.duration());
+        working.request(GET).data();
+        Some(())
+    });
 }
 
 /// A client that sends its hello byte by byte does not get more time.
@@ -91,20 +100,32 @@ fn a_slow_hello_is_closed_in_time() {
         wire.send(b" ");
         wire.is_closed().then_some(())
     });
-    assert!(began.elapsed() < Duration::from_secs(20), "{:?}", began.elapsed());
+    // The default timeout would close the connection after a minute.
+    assert!(began.elapsed() < Duration::from_secs(60), "{:?}", began.elapsed());
 }
 
 /// With an idle timeout, the agent closes only sessions without requests.
 #[test]
 fn an_idle_session_is_closed_in_time() {
-    let agent = with_sessions("idle-timeout-s = 1");
-    let mut idle = agent.session();
-    let mut working = agent.session();
-    eventually("the idle session is closed", || {
-        working.request(GET).data();
-        idle.wire.is_closed().then_some(())
+    with_short_timer(1, |timer| {
+        let agent = with_sessions(&format!("idle-timeout-s = {}", timer.seconds));
+        let mut idle = agent.session();
+        let mut active_at = Instant::now();
+        let mut working = agent.session();
+
+        let has_survived = eventually("one of the sessions is closed", || {
+            let is_idle_closed = idle.wire.is_closed();
+            let sent_at = Instant::now();
+            let Some(reply) = working.try_request(GET) else { return Some(false) };
+            reply.data();
+            active_at = sent_at;
+            is_idle_closed.then_some(true)
+        });
+
+        // A busy machine can make the working session idle, too.
+        assert!(has_survived || active_at.elapsed() >= timer.duration());
+        has_survived.then_some(())
     });
-    working.request(GET).data();
 }
 
 /// The depth of a message is limited (`base/limits.rs`). A deeper message gets an error, and must

@@ -6,6 +6,7 @@ use crate::support::cluster::Cluster;
 use crate::support::eventually;
 use crate::support::routes::routes;
 use crate::support::session::edit_config;
+use crate::support::wire::PATIENCE;
 use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::process::Command;
@@ -14,11 +15,12 @@ use std::time::{Duration, Instant};
 const LISTEN: &str = "[monitor]\nlisten = \"127.0.0.1:0\"\n";
 
 fn connect(agent: &Agent) -> TcpStream {
+    agent.await_log("health checks");
     let log = agent.log();
     let line = log.lines().rfind(|line| line.contains("health checks")).expect("a log line");
     let address = line.split("address=").nth(1).expect("an address").trim();
     let stream = TcpStream::connect(address).expect("a connection");
-    stream.set_read_timeout(Some(Duration::from_secs(20))).expect("a timeout");
+    stream.set_read_timeout(Some(PATIENCE)).expect("a timeout");
     stream
 }
 
@@ -78,10 +80,12 @@ fn wrong_requests_get_an_error_and_silent_clients_block_nobody() {
     assert_eq!(ask(&agent, "HEAD /livez HTTP/1.1"), (200, String::new()));
     assert_eq!(get(&agent, "/metrics?name=a").0, 200);
     // The oldest ones are closed at once, before their time to send a request is over.
-    let silent: Vec<TcpStream> = (0..40).map(|_| connect(&agent)).collect();
-    let mut first = &silent[0];
-    first.set_read_timeout(Some(Duration::from_millis(300))).expect("a timeout");
-    assert_eq!(first.read(&mut [0]).expect("the end of the connection"), 0);
+    let _silent = eventually("the oldest connection is closed early", || {
+        let began = Instant::now();
+        let mut silent: Vec<TcpStream> = (0..40).map(|_| connect(&agent)).collect();
+        let count = silent[0].read(&mut [0]).expect("the end of the connection");
+        (count == 0 && began.elapsed() < Duration::from_secs(1)).then_some(silent)
+    });
     assert_eq!(get(&agent, "/livez").0, 200);
 }
 

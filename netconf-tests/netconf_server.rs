@@ -405,7 +405,7 @@ fn a_call_leaves_a_manager_that_stays_silent_or_hangs_up() {
             eventually("the next call", || listener.accept().ok());
         }
     }
-    assert!(agent.log().contains("stays silent"));
+    agent.await_log("stays silent");
 }
 
 /// Returns the truststore with the output of a command as its anchor.

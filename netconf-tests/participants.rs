@@ -3,7 +3,8 @@
 use crate::support::agent::{Settings, instead, root};
 use crate::support::cluster::{Cluster, free_address};
 use crate::support::session::{Session, Speaks, edit_config};
-use crate::support::wire::Wire;
+use crate::support::timer::with_short_timer;
+use crate::support::wire::{PATIENCE, Wire};
 use quorate::{
     Agent, Alarm, Change, Configuration, ItemKind, Participant, Refusal, Registration, RunningAgent,
 };
@@ -20,6 +21,7 @@ type Calls = Arc<Mutex<Vec<String>>>;
 /// callback. `amend` is replaced by `amended`.
 struct Recorder {
     name: &'static str,
+    deadline: Duration,
     calls: Calls,
 }
 
@@ -65,7 +67,7 @@ impl Participant for Recorder {
         match Self::value(change).as_str() {
             "no-prepare" if self.name == "second" => Err(Refusal("no room".to_owned())),
             "slow" => {
-                std::thread::sleep(Duration::from_millis(2_300));
+                std::thread::sleep(self.deadline * 3 / 2);
                 Ok(())
             }
             _ => Ok(()),
@@ -93,13 +95,19 @@ impl Participant for Recorder {
 struct Embedded {
     directory: tempfile::TempDir,
     agent: Option<RunningAgent>,
+    /// The time that the participants have for each call.
+    deadline: Duration,
     calls: Calls,
 }
 
 impl Embedded {
     fn start() -> Self {
+        Self::with_deadline(PATIENCE)
+    }
+
+    fn with_deadline(deadline: Duration) -> Self {
         let directory = tempfile::tempdir().unwrap();
-        let mut embedded = Self { directory, agent: None, calls: Calls::default() };
+        let mut embedded = Self { directory, agent: None, deadline, calls: Calls::default() };
         embedded.run();
         embedded
     }
@@ -123,11 +131,12 @@ impl Embedded {
     }
 
     fn run(&mut self) {
-        let recorder = |name| Recorder { name, calls: Arc::clone(&self.calls) };
+        let recorder =
+            |name| Recorder { name, deadline: self.deadline, calls: Arc::clone(&self.calls) };
         let registration = |name: &str| {
             Registration::new(name)
                 .path("/ietf-interfaces:interfaces/interface")
-                .deadline(Duration::from_millis(2_000))
+                .deadline(self.deadline)
                 .awaited()
         };
         let agent = self
@@ -230,13 +239,16 @@ fn a_refusal_in_validate_refuses_commits_and_validate() {
 
 #[test]
 fn a_timeout_or_panic_refuses_only_one_change() {
-    let embedded = Embedded::start();
-    let mut session = embedded.session();
-    for value in ["slow", "panic"] {
-        session.edit("running", &interface(value)).fails_with("operation-failed");
-    }
-    session.edit("running", &interface("fine")).ok();
-    drop(embedded.stop_and_take_calls());
+    with_short_timer(1, |timer| {
+        let embedded = Embedded::with_deadline(timer.duration());
+        let mut session = embedded.session();
+        for value in ["slow", "panic"] {
+            session.edit("running", &interface(value)).fails_with("operation-failed");
+        }
+        let in_time = timer.before_end(|| session.edit("running", &interface("fine")).ok());
+        drop(embedded.stop_and_take_calls());
+        in_time
+    });
 }
 
 #[test]
@@ -361,6 +373,7 @@ fn check_pipeline(flags: &[&str]) {
     let mut embedded = Embedded {
         directory: tempfile::tempdir().unwrap(),
         agent: None,
+        deadline: PATIENCE,
         calls: Arc::clone(&calls),
     };
     let pipeline = Pipeline { calls, applied: String::new(), prepared: [].into() };

@@ -9,6 +9,7 @@ use crate::support::events::{
 use crate::support::eventually;
 use crate::support::session::Session;
 use crate::support::small_disk::{SmallDisk, disk_usage};
+use crate::support::timer::with_short_timer;
 use crate::support::xml::Element;
 use std::path::PathBuf;
 use std::process::Command;
@@ -194,13 +195,20 @@ fn a_subscription_ends_at_its_stop_time_and_the_session_can_subscribe_again() {
 
 #[test]
 fn a_subscriber_is_never_idle() {
-    let mut settings = settings();
-    settings.file += "[sessions]\nidle-timeout-s = 1\n";
-    let agent = Agent::start_with(settings);
-    let mut subscriber = SlowReader::subscribe(&agent, "<filter><netconf-session-end/></filter>");
-    let idle = agent.session();
-    let expected = format!("username=root session-id={} termination-reason=timeout", idle.id);
-    assert_eq!(subscriber.read_up_to(1)[0].text(), format!("netconf-session-end{{{expected}}}"));
+    with_short_timer(1, |timer| {
+        let mut settings = settings();
+        settings.file += &format!("[sessions]\nidle-timeout-s = {}\n", timer.seconds);
+        let agent = Agent::start_with(settings);
+        let filter = "<filter><netconf-session-end/></filter>";
+        let mut subscriber = timer.before_end(|| SlowReader::subscribe(&agent, filter))?;
+        let idle = agent.session();
+        let expected = format!("username=root session-id={} termination-reason=timeout", idle.id);
+        assert_eq!(
+            subscriber.read_up_to(1)[0].text(),
+            format!("netconf-session-end{{{expected}}}")
+        );
+        Some(())
+    });
 }
 
 #[test]

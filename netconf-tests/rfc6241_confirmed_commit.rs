@@ -4,6 +4,7 @@
 use crate::support::agent::Agent;
 use crate::support::eventually;
 use crate::support::session::Session;
+use crate::support::timer::{ShortTimer, with_short_timer};
 use std::time::{Duration, Instant};
 
 const NS: &str = "xmlns=\"urn:quorate:test\"";
@@ -18,6 +19,10 @@ fn commit(parameters: &str) -> String {
 
 fn confirmed(parameters: &str) -> String {
     commit(&format!("<confirmed/>{parameters}"))
+}
+
+fn timeout(timer: ShortTimer) -> String {
+    format!("<confirm-timeout>{}</confirm-timeout>", timer.seconds)
 }
 
 fn cancel(persist_id: &str) -> String {
@@ -62,29 +67,38 @@ fn nothing_is_pending(session: &mut Session) {
 /// 8.4.1: a confirming commit makes the change permanent.
 #[test]
 fn a_confirming_commit_keeps_the_change() {
-    let (agent, mut session) = prepared();
-    commit_during(&mut session, "<confirm-timeout>1</confirm-timeout>");
-    session.ok("<commit/>");
-    nothing_is_pending(&mut session);
-    let began = Instant::now();
-    eventually("two timeouts have passed", || {
-        (began.elapsed() > Duration::from_secs(2)).then_some(())
+    with_short_timer(1, |timer| {
+        let (agent, mut session) = prepared();
+        timer.before_end(|| {
+            commit_during(&mut session, &timeout(timer));
+            session.ok("<commit/>");
+        })?;
+
+        nothing_is_pending(&mut session);
+        let began = Instant::now();
+        eventually("two timeouts have passed", || {
+            (began.elapsed() > 2 * timer.duration()).then_some(())
+        });
+        let expected = format!("{}<tag {NS}>free</tag>", name("during"));
+        session.holds("running", &expected);
+        drop(session);
+        agent.session().holds("running", &expected);
+        Some(())
     });
-    let expected = format!("{}<tag {NS}>free</tag>", name("during"));
-    session.holds("running", &expected);
-    drop(session);
-    agent.session().holds("running", &expected);
 }
 
 /// 8.4.1: without a confirming commit, running is rolled back after the timeout, and not earlier.
 #[test]
 fn a_confirmed_commit_is_rolled_back_after_its_timeout() {
-    let (_agent, mut session) = prepared();
-    let began = Instant::now();
-    commit_during(&mut session, "<confirm-timeout>1</confirm-timeout>");
-    becomes(&mut session, &name("before"));
-    assert!(began.elapsed() >= Duration::from_secs(1), "{:?}", began.elapsed());
-    nothing_is_pending(&mut session);
+    with_short_timer(1, |timer| {
+        let (_agent, mut session) = prepared();
+        let began = Instant::now();
+        timer.before_end(|| commit_during(&mut session, &timeout(timer)))?;
+        becomes(&mut session, &name("before"));
+        assert!(began.elapsed() >= timer.duration(), "{:?}", began.elapsed());
+        nothing_is_pending(&mut session);
+        Some(())
+    });
 }
 
 /// 8.4.1: the default timeout is 600 seconds.
@@ -192,13 +206,17 @@ fn a_persistent_commit_survives_its_session() {
 /// 8.4.1: a persistent commit also has a timeout.
 #[test]
 fn a_persistent_commit_is_rolled_back_after_its_timeout() {
-    let (agent, mut observer) = prepared();
-    let mut session = agent.session();
-    commit_during(&mut session, "<persist>p</persist><confirm-timeout>1</confirm-timeout>");
-    session.close();
-    becomes(&mut observer, &name("before"));
-    observer.request(&commit("<persist-id>p</persist-id>")).fails_with("invalid-value");
-    nothing_is_pending(&mut observer);
+    with_short_timer(1, |timer| {
+        let (agent, mut observer) = prepared();
+        let mut session = agent.session();
+        let parameters = format!("<persist>p</persist>{}", timeout(timer));
+        timer.before_end(|| commit_during(&mut session, &parameters))?;
+        session.close();
+        becomes(&mut observer, &name("before"));
+        observer.request(&commit("<persist-id>p</persist-id>")).fails_with("invalid-value");
+        nothing_is_pending(&mut observer);
+        Some(())
+    });
 }
 
 /// 8.4.1: every session with the token can cancel the commit.
@@ -228,20 +246,29 @@ fn the_session_of_a_persistent_commit_needs_the_token() {
 /// the configuration before the first commit.
 #[test]
 fn a_rollback_after_a_follow_up_undoes_all_commits() {
-    let (_agent, mut session) = prepared();
-    commit_during(&mut session, "<confirm-timeout>1</confirm-timeout>");
-    session.edit("candidate", &format!("<tag {NS}>second</tag>")).ok();
-    session.ok(&confirmed("<confirm-timeout>600</confirm-timeout>"));
-    let both = format!("{}<tag {NS}>second</tag>", name("during"));
-    let began = Instant::now();
-    eventually("the first timeout has passed", || {
-        (began.elapsed() > Duration::from_millis(1500)).then_some(())
+    with_short_timer(1, |timer| {
+        let (_agent, mut session) = prepared();
+        timer.before_end(|| {
+            commit_during(&mut session, &timeout(timer));
+            session.edit("candidate", &format!("<tag {NS}>second</tag>")).ok();
+            session.ok(&confirmed("<confirm-timeout>600</confirm-timeout>"));
+        })?;
+
+        let both = format!("{}<tag {NS}>second</tag>", name("during"));
+        let began = Instant::now();
+        eventually("the first timeout has passed", || {
+            (began.elapsed() > timer.duration() * 3 / 2).then_some(())
+        });
+        session.holds("running", &both);
+
+        timer.before_end(|| {
+            session.ok(&confirmed(&timeout(timer)));
+            session.holds("running", &both);
+        })?;
+        becomes(&mut session, &name("before"));
+        nothing_is_pending(&mut session);
+        Some(())
     });
-    session.holds("running", &both);
-    session.ok(&confirmed("<confirm-timeout>1</confirm-timeout>"));
-    session.holds("running", &both);
-    becomes(&mut session, &name("before"));
-    nothing_is_pending(&mut session);
 }
 
 /// 8.4.1: a follow-up commit keeps the token, unless it sets a new one.
@@ -294,21 +321,27 @@ fn a_confirmed_commit_without_changes_is_pending() {
 /// A failed follow-up commit changes neither the timer nor the token.
 #[test]
 fn a_failed_follow_up_changes_nothing() {
-    let (agent, mut other) = prepared();
-    let mut session = agent.session();
-    commit_during(&mut session, "<persist>p</persist><confirm-timeout>2</confirm-timeout>");
-    let bounds = format!("<bounds {NS}><low>2</low><high>1</high></bounds>");
-    session.edit("candidate", &bounds).ok();
-    let began = Instant::now();
-    session
-        .request(&confirmed(
-            "<persist-id>p</persist-id><persist>q</persist><confirm-timeout>600</confirm-timeout>",
-        ))
-        .fails("operation-failed [bounds-order] at /t:bounds/t:high");
-    session.request(&commit("<persist-id>q</persist-id>")).fails_with("invalid-value");
-    becomes(&mut other, &name("before"));
-    assert!(began.elapsed() < Duration::from_secs(60));
-    nothing_is_pending(&mut other);
+    with_short_timer(1, |timer| {
+        let (agent, mut other) = prepared();
+        let mut session = agent.session();
+        let parameters = format!("<persist>p</persist>{}", timeout(timer));
+        let follow_up =
+            "<persist-id>p</persist-id><persist>q</persist><confirm-timeout>600</confirm-timeout>";
+        timer.before_end(|| {
+            commit_during(&mut session, &parameters);
+            let bounds = format!("<bounds {NS}><low>2</low><high>1</high></bounds>");
+            session.edit("candidate", &bounds).ok();
+            session
+                .request(&confirmed(follow_up))
+                .fails("operation-failed [bounds-order] at /t:bounds/t:high");
+            session.request(&commit("<persist-id>q</persist-id>")).fails_with("invalid-value");
+        })?;
+
+        // This would not wait for the 600 s of the follow-up.
+        becomes(&mut other, &name("before"));
+        nothing_is_pending(&mut other);
+        Some(())
+    });
 }
 
 /// After a failed first confirmed commit, nothing is pending.
@@ -444,10 +477,14 @@ fn a_confirming_commit_may_contain_changes() {
 /// A rollback also changes a locked running, and the lock stays.
 #[test]
 fn a_rollback_ignores_locks() {
-    let (agent, mut session) = prepared();
-    session.ok("<lock><target><running/></target></lock>");
-    commit_during(&mut session, "<persist>p</persist><confirm-timeout>1</confirm-timeout>");
-    becomes(&mut session, &name("before"));
-    agent.session().edit("running", &name("x")).fails_with("in-use");
-    session.ok("<unlock><target><running/></target></unlock>");
+    with_short_timer(1, |timer| {
+        let (agent, mut session) = prepared();
+        session.ok("<lock><target><running/></target></lock>");
+        let parameters = format!("<persist>p</persist>{}", timeout(timer));
+        timer.before_end(|| commit_during(&mut session, &parameters))?;
+        becomes(&mut session, &name("before"));
+        agent.session().edit("running", &name("x")).fails_with("in-use");
+        session.ok("<unlock><target><running/></target></unlock>");
+        Some(())
+    });
 }

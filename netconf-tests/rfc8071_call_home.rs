@@ -69,8 +69,8 @@ fn only_the_leader_calls_and_it_hangs_up_when_it_hands_over() {
 #[test]
 fn the_pauses_between_calls_grow() {
     let agent = Agent::start_with(calling(&[free_address()]));
-    eventually("three attempts", || agent.log().contains("pause_s=4").then_some(()));
-    assert_eq!(agent.log().matches("could not call home").count(), 3);
+    let third = eventually("three attempts", || agent.log().find("pause_s=4"));
+    assert_eq!(agent.log()[..third].matches("could not call home").count(), 3);
 }
 
 #[test]

@@ -212,7 +212,7 @@ fn passwords_are_hashed_and_the_audit_names_the_operation() {
     let mut people = People::at(&agent);
     people.check("boss edit-data running config{a:login{password=$0$sesame}} => ok");
     assert!(people.ask("boss", "get-data operational").raw.contains("<password>$6$"));
-    assert!(agent.log().contains("operation=\"edit-data\""), "{}", agent.log());
+    agent.await_log("operation=\"edit-data\"");
 }
 
 #[test]

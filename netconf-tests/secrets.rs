@@ -342,7 +342,7 @@ fn readable_secrets_and_wrong_paths_are_reported() {
     let mut agent = Agent::stopped(settings());
     agent.settings().file = settings().file.replace("box/pair", "box/typo");
     agent.run();
-    assert!(agent.log().contains("box/typo\" hides nothing"));
+    agent.await_log("box/typo\" hides nothing");
 
     let check = |paths: &str| {
         let file = settings().file.replace(SECRET_PATHS, &format!("secret-paths = [{paths}]\n"));

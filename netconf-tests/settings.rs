@@ -51,7 +51,7 @@ fn environment_variables_are_sufficient() {
     agent.run();
     assert!(agent.path("elsewhere").is_dir());
     TcpStream::connect(("127.0.0.1", agent.ssh_port())).expect("SSH listens");
-    assert!(agent.log().contains("DEBUG"), "{}", agent.log());
+    agent.await_log("DEBUG");
     let mut session = agent.session();
     session.holds("running", initial);
     let user = "<users><user><name>fred</name></user></users>";

@@ -439,7 +439,7 @@ fn a_recording_does_not_fill_the_disk() {
     for n in 0..60 {
         session.ok(&blob(100_000 + 4 * n));
     }
-    assert!(agent.log().contains("the recording has ended"), "{}", agent.log());
+    agent.await_log("the recording has ended");
     assert!(std::fs::metadata(&file).expect("a recording").len() < 4 << 20);
 
     // If there is no space even for its beginning, the agent runs without a recording.
@@ -448,7 +448,7 @@ fn a_recording_does_not_fill_the_disk() {
     assert!(agent.terminate().success());
     std::fs::remove_file(&file).expect("removed");
     agent.run();
-    assert!(agent.log().contains("not recording"), "{}", agent.log());
+    agent.await_log("not recording");
     assert!(!file.exists());
     agent.session();
 }

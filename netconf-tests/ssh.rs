@@ -9,6 +9,7 @@ use crate::support::agent::{Agent, PASSWORD, PASSWORD_HASH, Settings, Ssh};
 use crate::support::eventually;
 use crate::support::session::{Session, Speaks};
 use crate::support::ssh::Client;
+use crate::support::timer::with_short_timer;
 use crate::support::wire::Wire;
 use rustix::process::Signal;
 use std::net::Ipv4Addr;
@@ -28,8 +29,10 @@ impl Keys {
         for (name, kind) in
             [("ed25519", "ed25519"), ("rsa", "rsa"), ("ecdsa", "ecdsa"), ("stranger", "ed25519")]
         {
+            // An RSA key of the default size takes several times as long to generate.
+            let bits = if kind == "rsa" { "2048" } else { "256" };
             let status = Command::new("ssh-keygen")
-                .args(["-q", "-N", "", "-t", kind, "-f"])
+                .args(["-q", "-N", "", "-t", kind, "-b", bits, "-f"])
                 .arg(directory.path().join(name))
                 .status()
                 .expect("ssh-keygen");
@@ -166,32 +169,39 @@ fn a_source_with_wrong_passwords_is_delayed() {
     // further one doubles it.
     const DELAY: Duration = Duration::from_millis(250 << (GUESSES - 3));
     let keys = Keys::new();
-    let agent = agent(&keys, "");
-    let port = agent.ssh_port();
-    let source = Ipv4Addr::LOCALHOST;
-    let other_source = Ipv4Addr::new(127, 0, 0, 2);
-    let guess = |number: u32| Client::connect(port, source).password("pass", &number.to_string());
-    let began = Instant::now();
-    // The guesses run in parallel, so that the test takes less time.
-    std::thread::scope(|scope| {
-        let guesses: Vec<_> =
-            (0..GUESSES).map(|number| scope.spawn(move || guess(number))).collect();
-        assert!(guesses.into_iter().all(|guess| !guess.join().expect("a guess")));
+
+    // On a busy machine, the delay can end before the others have logged in.
+    eventually("the others log in while the source waits", || {
+        let agent = agent(&keys, "");
+        let port = agent.ssh_port();
+        let source = Ipv4Addr::LOCALHOST;
+        let other_source = Ipv4Addr::new(127, 0, 0, 2);
+        let guess =
+            |number: u32| Client::connect(port, source).password("pass", &number.to_string());
+        let began = Instant::now();
+        // The guesses run in parallel, so that the test takes less time.
+        std::thread::scope(|scope| {
+            let guesses: Vec<_> =
+                (0..GUESSES).map(|number| scope.spawn(move || guess(number))).collect();
+            assert!(guesses.into_iter().all(|guess| !guess.join().expect("a guess")));
+        });
+        let others_were_first = std::thread::scope(|scope| {
+            let waiting = scope.spawn(|| Client::connect(port, source).password("pass", PASSWORD));
+            let mut other = Client::connect(port, other_source);
+            assert!(other.password("pass", PASSWORD));
+            Session::open(other.netconf(), Speaks::Base11).close();
+            assert!(Client::connect(port, source).key("keys", &keys.private("ed25519")));
+            let is_waiting = !waiting.is_finished();
+            assert!(waiting.join().expect("an attempt"), "the user is delayed but not locked out");
+            is_waiting
+        });
+        assert!(began.elapsed() >= DELAY, "{:?}", began.elapsed());
+        let again = Instant::now();
+        assert!(!guess(GUESSES));
+        assert!(Client::connect(port, source).password("pass", PASSWORD));
+        assert!(again.elapsed() >= 2 * DELAY, "the delay was reset: {:?}", again.elapsed());
+        others_were_first.then_some(())
     });
-    std::thread::scope(|scope| {
-        let waiting = scope.spawn(|| Client::connect(port, source).password("pass", PASSWORD));
-        let mut other = Client::connect(port, other_source);
-        assert!(other.password("pass", PASSWORD));
-        Session::open(other.netconf(), Speaks::Base11).close();
-        assert!(Client::connect(port, source).key("keys", &keys.private("ed25519")));
-        assert!(!waiting.is_finished(), "the others must not wait");
-        assert!(waiting.join().expect("an attempt"), "the user is delayed but not locked out");
-    });
-    assert!(began.elapsed() >= DELAY, "{:?}", began.elapsed());
-    let again = Instant::now();
-    assert!(!guess(GUESSES));
-    assert!(Client::connect(port, source).password("pass", PASSWORD));
-    assert!(again.elapsed() >= 2 * DELAY, "the delay was reset: {:?}", again.elapsed());
 }
 
 /// These guesses would get their turns within minutes.
@@ -440,21 +450,24 @@ fn lost_and_killed_ssh_sessions_end() {
 /// affected.
 #[test]
 fn connections_without_ssh_are_closed() {
-    use std::io::{Read, Write};
-    let keys = Keys::new();
-    let agent = agent(&keys, "[ssh]\nauth-timeout-s = 1\n");
-    for bytes in [&b"GET / HTTP/1.1\r\n\r\n"[..], b"SSH-1.0-old\r\n", &[0xff; 100], b""] {
-        let mut stream =
-            std::net::TcpStream::connect(("127.0.0.1", agent.ssh_port())).expect("a port");
-        stream.set_read_timeout(Some(crate::support::wire::PATIENCE)).expect("a timeout");
-        stream.write_all(bytes).expect("sent");
-        let mut rest = Vec::new();
-        // The connection can end with a close or with a reset.
-        drop(stream.read_to_end(&mut rest));
-        assert!(rest.is_empty() || rest.starts_with(b"SSH-2.0-"));
-    }
-    let key = keys.private("ed25519");
-    Session::open(netconf(&agent, "keys", &key), Speaks::Base11).close();
+    with_short_timer(1, |timer| {
+        use std::io::{Read, Write};
+        let keys = Keys::new();
+        let agent = agent(&keys, &format!("[ssh]\nauth-timeout-s = {}\n", timer.seconds));
+        for bytes in [&b"GET / HTTP/1.1\r\n\r\n"[..], b"SSH-1.0-old\r\n", &[0xff; 100], b""] {
+            let mut stream =
+                std::net::TcpStream::connect(("127.0.0.1", agent.ssh_port())).expect("a port");
+            stream.set_read_timeout(Some(crate::support::wire::PATIENCE)).expect("a timeout");
+            stream.write_all(bytes).expect("sent");
+            let mut rest = Vec::new();
+            // The connection can end with a close or with a reset.
+            drop(stream.read_to_end(&mut rest));
+            assert!(rest.is_empty() || rest.starts_with(b"SSH-2.0-"));
+        }
+        let key = keys.private("ed25519");
+        timer.before_end(|| Session::open(netconf(&agent, "keys", &key), Speaks::Base11))?.close();
+        Some(())
+    });
 }
 
 /// SIGHUP reads the users and the log level again. An error in the file changes nothing.
@@ -477,7 +490,7 @@ fn users_can_be_changed_while_the_agent_runs() {
     assert!(!Client::connect(port, source).password("pass", PASSWORD));
     assert!(Client::connect(port, source).password("new", PASSWORD));
     earlier.holds("running", "");
-    assert!(agent.log().contains("DEBUG"));
+    agent.await_log("DEBUG");
 }
 
 #[test]

@@ -454,7 +454,7 @@ fn a_recording_contains_the_requests_and_is_never_replaced() {
     let mode = std::fs::metadata(&file).expect("a file").permissions().mode();
     assert_eq!(mode & 0o777, 0o600);
     agent.run();
-    assert!(agent.log().contains("not recording: the file exists"), "{}", agent.log());
+    agent.await_log("not recording: the file exists");
     agent.session().holds("running", named);
     assert!(std::fs::read(&file).expect("a recording") == recording);
 }

@@ -119,7 +119,9 @@ fn missing_state_is_always_reported() {
     check_failed(&session.reply(), "disconnected");
     check_failed(&get(&mut session, "health{sensor{id=1}}"), "not connected");
     has(&get(&mut session, "health"), "", Some(SENSOR));
-    assert_eq!(agent.log().matches("a provider has failed").count(), 3, "the log is limited");
+    let lines = || agent.log().matches("a provider has failed").count();
+    eventually("three lines in the log", || (lines() >= 3).then_some(()));
+    assert_eq!(lines(), 3, "the log is limited");
     let _without_provider = Socket::attach(&agent, "sensors", json!({ "states": [LOAD] }));
     has(&get(&mut session, "health"), "", None);
 }

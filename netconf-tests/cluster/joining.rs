@@ -321,6 +321,7 @@ fn a_join_is_not_shown_as_a_commit_and_logs_no_leader_without_a_name() {
     std::thread::sleep(Duration::from_secs(1));
     let new = cluster.join(0);
     assert_eq!(last_commit(&cluster), before);
+    cluster.nodes[new].agent.await_log("a leader was elected");
     let log = cluster.nodes[new].agent.log();
     assert!(log.contains("a leader was elected") && !log.contains("leader=\"\""), "{log}");
 }

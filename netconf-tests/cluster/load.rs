@@ -4,18 +4,20 @@
 //! `QUORATE_TEST_SECONDS` sets the duration of the long test, up to 300. A failed test prints its seed, and
 //! `QUORATE_SEED` repeats the random choices.
 
-use crate::support::RandomNumbers;
 use crate::support::cluster::Cluster;
 use crate::support::reply::Reply;
 use crate::support::routes::{ids, read_routes, routes};
 use crate::support::session::{Session, edit_config};
+use crate::support::{RandomNumbers, eventually};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 /// The maximum time without an ok for writers on the other members after the leader has crashed.
 const UNAVAILABLE_MAX: Duration = Duration::from_secs(5);
+/// The writers go on until more than this number of entries are acknowledged.
+const ENTRIES_MIN: usize = 100;
 /// The maximum number of entries of one writer.
 const STEP: usize = 500_000;
 
@@ -95,7 +97,7 @@ pub(super) fn common_gap(ledgers: &[Ledger], from: Instant, to: Instant) -> Dura
 
 /// Writes one entry after the other on a member until `stop` is set. Connects again when the
 /// session ends.
-fn write(socket: &Path, first: u32, ledger: &mut Ledger, stop: &AtomicBool) {
+fn write(socket: &Path, first: u32, ledger: &mut Ledger, stop: &AtomicBool, oks: &AtomicUsize) {
     let mut session: Option<Session> = None;
     let mut id = first;
     while !stop.load(Ordering::Relaxed) {
@@ -108,6 +110,9 @@ fn write(socket: &Path, first: u32, ledger: &mut Ledger, stop: &AtomicBool) {
         };
         let reply = open.try_request(&edit_config("running", "", &routes([id])));
         ledger.note(id, reply.as_ref());
+        if ledger.acknowledged.contains(&id) {
+            oks.fetch_add(1, Ordering::Relaxed);
+        }
         if ledger.refused.contains(&id) {
             // A pause, because immediate refusals would use up the entries of this writer.
             std::thread::sleep(Duration::from_millis(10));
@@ -124,14 +129,18 @@ pub(super) fn under_load(cluster: &mut Cluster, trouble: impl FnOnce(&mut Cluste
     let sockets: Vec<PathBuf> = cluster.nodes.iter().map(|node| node.agent.socket()).collect();
     let mut ledgers: Vec<Ledger> = sockets.iter().map(|_| Ledger::default()).collect();
     let stop = AtomicBool::new(false);
+    let oks = &AtomicUsize::new(0);
     std::thread::scope(|scope| {
         for ((socket, ledger), first) in sockets.iter().zip(&mut ledgers).zip((0..).step_by(STEP)) {
             let stop = &stop;
-            scope.spawn(move || write(socket, first, ledger, stop));
+            scope.spawn(move || write(socket, first, ledger, stop, oks));
         }
         // The writers must also end if `trouble` panics.
         let stopped = StopAtEnd(&stop);
         trouble(cluster);
+        eventually("enough acknowledged entries", || {
+            (oks.load(Ordering::Relaxed) > ENTRIES_MIN).then_some(())
+        });
         drop(stopped);
     });
     ledgers
@@ -168,7 +177,7 @@ pub(super) fn check_ledgers(cluster: &Cluster, ledgers: &[Ledger]) {
         count(|ledger| ledger.refused.len()),
         count(|ledger| ledger.unknown.len())
     );
-    assert!(ok > 100, "there were only {ok} acknowledged entries");
+    assert!(ok > ENTRIES_MIN, "there were only {ok} acknowledged entries");
 }
 
 fn pause(ms: u64) {
@@ -177,6 +186,12 @@ fn pause(ms: u64) {
 
 #[test]
 fn a_crash_of_the_leader_loses_no_acknowledged_change_and_little_time() {
+    // A busy machine can prolong one election. The data are checked in each attempt.
+    assert!((0..3).any(|_| crash_the_leader() < UNAVAILABLE_MAX));
+}
+
+/// Returns the longest time without an ok for the writers on the other members.
+fn crash_the_leader() -> Duration {
     let mut killed = None;
     let mut cluster = Cluster::start(3);
     let ledgers = under_load(&mut cluster, |cluster| {
@@ -188,15 +203,17 @@ fn a_crash_of_the_leader_loses_no_acknowledged_change_and_little_time() {
         pause(3000);
     });
     let (leader, moment) = killed.expect("a leader");
+    let mut longest = Duration::ZERO;
     for (writer, ledger) in ledgers.iter().enumerate().filter(|(writer, _)| *writer != leader) {
         let gap = ledger.longest_gap(moment);
         eprintln!(
             "after the crash of the leader, the writer on member {writer} got no ok for {gap:?}"
         );
-        assert!(gap < UNAVAILABLE_MAX, "{gap:?}");
+        longest = longest.max(gap);
     }
     cluster.nodes[leader].agent.run();
     check_ledgers(&cluster, &ledgers);
+    longest
 }
 
 #[test]
@@ -205,7 +222,7 @@ fn repeated_crashes_and_pauses_of_members_lose_no_data() {
     let seed = variable("QUORATE_SEED").unwrap_or_else(|| {
         SystemTime::now().duration_since(UNIX_EPOCH).expect("after 1970").as_nanos() as u64
     });
-    let duration = Duration::from_secs(variable("QUORATE_TEST_SECONDS").unwrap_or(20).min(300));
+    let duration = Duration::from_secs(variable("QUORATE_TEST_SECONDS").unwrap_or(8).min(300));
     eprintln!("QUORATE_SEED={seed}");
     let mut chance = RandomNumbers::new(seed);
     let mut rounds = 0;

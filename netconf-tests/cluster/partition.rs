@@ -3,10 +3,10 @@
 use super::load::{check_ledgers, under_load};
 use crate::support::alarms::{await_alarm, await_no_alarm};
 use crate::support::cluster::{Cluster, Node};
-use crate::support::eventually;
 use crate::support::network::Network;
 use crate::support::routes::{read_ids, read_routes, routes};
 use crate::support::session::edit_config;
+use crate::support::{eventually, is_long_run};
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
@@ -62,7 +62,8 @@ fn partitions_under_load_lose_no_data() {
     let Some(network) = Network::new(3) else { return };
     let mut cluster = network.cluster();
     let ledgers = under_load(&mut cluster, |cluster| {
-        for round in 0..6 {
+        let rounds = if is_long_run() { 6 } else { 3 };
+        for round in 0..rounds {
             std::thread::sleep(Duration::from_millis(300));
             let (leader, follower) = (cluster.leader(), cluster.follower());
             match round % 3 {

@@ -4,6 +4,7 @@ use crate::support::alarms::await_alarm;
 use crate::support::cluster::Cluster;
 use crate::support::eventually;
 use crate::support::routes::{read_ids, routes};
+use crate::support::timer::with_short_timer;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
@@ -38,40 +39,46 @@ fn fully_synchronous_needs_all_members() {
     });
 }
 
-const LEASE: Duration = Duration::from_secs(1);
-
 #[test]
 fn the_locks_of_a_lost_member_are_released_after_the_session_lease() {
-    let file = format!("[cluster]\nsession-lease-s = {}\n", LEASE.as_secs());
-    let mut cluster = Cluster::start_with(3, &file);
-    let lock = "<lock><target><running/></target></lock>";
-    for killed in [true, false] {
-        let (leader, lost) = (cluster.leader(), cluster.follower());
-        let mut holder = cluster.session(lost);
-        let mut idle = cluster.session(lost);
-        holder.ok(lock);
-        let mut other = cluster.session(leader);
-        let since = Instant::now();
-        if killed {
-            cluster.nodes[lost].agent.kill();
-        } else {
-            cluster.nodes[lost].pause();
+    with_short_timer(1, |timer| {
+        let file = format!("[cluster]\nsession-lease-s = {}\n", timer.seconds);
+        let mut cluster = Cluster::start_with(3, &file);
+        let lock = "<lock><target><running/></target></lock>";
+        for killed in [true, false] {
+            let (leader, lost) = (cluster.leader(), cluster.follower());
+            let mut holder = cluster.session(lost);
+            let mut idle = cluster.session(lost);
+            let mut other = cluster.session(leader);
+
+            // The lease begins at the last contact, which is the request for the lock or later.
+            let since = Instant::now();
+            timer.before_end(|| {
+                holder.ok(lock);
+                if killed {
+                    cluster.nodes[lost].agent.kill();
+                } else {
+                    cluster.nodes[lost].pause();
+                }
+                let denied = other.request(lock).fails_with("lock-denied");
+                assert_eq!(denied.info("session-id"), Some(holder.id.to_string()));
+            })?;
+
+            eventually("the lock is released", || other.request(lock).is_ok().then_some(()));
+            let took = since.elapsed();
+            assert!(took >= timer.duration() - Duration::from_millis(100), "{took:?}");
+            other.ok("<unlock><target><running/></target></unlock>");
+            if killed {
+                cluster.nodes[lost].agent.run();
+            } else {
+                cluster.nodes[lost].resume();
+                holder.wire.closes();
+                // This session had no locks, so it is still open.
+                eventually("the member serves clients again", || {
+                    idle.edit("running", &routes([1])).is_ok().then_some(())
+                });
+            }
         }
-        let denied = other.request(lock).fails_with("lock-denied");
-        assert_eq!(denied.info("session-id"), Some(holder.id.to_string()));
-        eventually("the lock is released", || other.request(lock).is_ok().then_some(()));
-        // The last contact was about 50 ms before the end of the member.
-        assert!(since.elapsed() >= LEASE - Duration::from_millis(100), "{:?}", since.elapsed());
-        other.ok("<unlock><target><running/></target></unlock>");
-        if killed {
-            cluster.nodes[lost].agent.run();
-        } else {
-            cluster.nodes[lost].resume();
-            holder.wire.closes();
-            // This session had no locks, so it is still open.
-            eventually("the member serves clients again", || {
-                idle.edit("running", &routes([1])).is_ok().then_some(())
-            });
-        }
-    }
+        Some(())
+    });
 }

@@ -144,5 +144,5 @@ fn a_member_that_does_not_listen_is_warned_at_its_start() {
     let flag = arguments.iter().position(|argument| argument == "--peer").expect("the flag");
     arguments.drain(flag..flag + 2);
     agent.run();
-    assert!(agent.log().contains("no address to listen for members"), "{}", agent.log());
+    agent.await_log("no address to listen for members");
 }

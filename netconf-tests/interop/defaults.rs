@@ -3,6 +3,7 @@
 use super::{USER, agent, output_text, program};
 use crate::ssh::Keys;
 use crate::support::agent::{Agent, PASSWORD, PASSWORD_HASH, Settings, Ssh, root};
+use crate::support::eventually;
 use std::path::PathBuf;
 use std::process::Command;
 
@@ -38,7 +39,9 @@ fn ncclient_and_netconf_console2_commit_after_unrelated_keys() {
     let mut client = Command::new("ssh-agent");
     client.arg(python).arg(source("with_defaults.py")).args(login(&agent)).arg(keys.private("rsa"));
     check(&agent, &mut client, &["console", "key", "seven", "ten"]);
-    assert!(agent.log().matches("refused a key").count() >= 7 + 3 * 10, "{}", agent.log());
+    eventually("a line for each refused key", || {
+        (agent.log().matches("refused a key").count() >= 7 + 3 * 10).then_some(())
+    });
 }
 
 #[test]

@@ -116,7 +116,7 @@ fn a_missing_part_of_the_protocol_is_not_announced() {
             && announced.contains("xpath"),
         "{announced}"
     );
-    assert!(agent.log().contains("does not announce them: ietf-netconf:url"), "{}", agent.log());
+    agent.await_log("does not announce them: ietf-netconf:url");
 }
 
 #[test]
@@ -166,7 +166,7 @@ fn faults_that_other_tools_tolerate_cause_a_warning() {
         "m.yang:3: the pattern",
         "m.yang:4: rc:yang-data",
     ] {
-        assert!(agent.log().contains(place), "{place}: {}", agent.log());
+        agent.await_log(place);
     }
     ["<a>y</a><b>b]</b>", "<b>x:</b>", "<b>-]</b>"]
         .into_iter()

@@ -5,6 +5,7 @@ use super::{Logins, Outcome, cli, script};
 use crate::support::RandomNumbers;
 use crate::support::access::settings;
 use crate::support::agent::{Agent, Settings};
+use crate::support::timer::with_short_timer;
 use std::io::{Read, Write};
 use std::os::unix::net::UnixStream;
 use std::process::Stdio;
@@ -43,15 +44,20 @@ fn the_request_for_a_command_line_has_a_limit() {
 
 #[test]
 fn a_client_that_does_not_read_delays_nobody_and_is_disconnected_when_idle() {
-    let file = "[sessions]\nidle-timeout-s = 2\n".to_owned();
-    let agent = Agent::start_with(Settings { file, ..settings() });
-    let mut sleeper = cli(&agent).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
-    sleeper.stdin.as_mut().unwrap().write_all("show schema\n".repeat(1000).as_bytes()).unwrap();
-    let idle = Terminal::open(&cli(&agent), 80, 24);
-    script(&agent, "configure; set box name a; commit").ok();
-    idle.ends_with("status 1");
-    sleeper.kill().unwrap();
-    sleeper.wait().unwrap();
+    with_short_timer(2, |timer| {
+        let file = format!("[sessions]\nidle-timeout-s = {}\n", timer.seconds);
+        let agent = Agent::start_with(Settings { file, ..settings() });
+        let mut sleeper = cli(&agent).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+        sleeper.stdin.as_mut().unwrap().write_all("show schema\n".repeat(1000).as_bytes()).unwrap();
+        let idle = Terminal::open(&cli(&agent), 80, 24);
+        let in_time = timer.before_end(|| {
+            script(&agent, "configure; set box name a; commit").ok();
+        });
+        idle.ends_with("status 1");
+        sleeper.kill().unwrap();
+        sleeper.wait().unwrap();
+        in_time
+    });
 }
 
 #[test]

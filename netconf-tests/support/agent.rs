@@ -382,6 +382,12 @@ impl Agent {
         self.log.text().clone()
     }
 
+    /// Waits until the log contains this text. A reply can overtake an earlier line.
+    #[track_caller]
+    pub(crate) fn await_log(&self, text: &str) {
+        super::eventually(&format!("{text:?} in the log"), || self.log.text().find(text));
+    }
+
     /// Returns the complete log after the end of the process.
     fn whole_log(&self) -> String {
         super::eventually("the log ends", || (Arc::strong_count(&self.log) == 1).then_some(()));

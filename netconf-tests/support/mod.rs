@@ -20,6 +20,7 @@ pub(crate) mod slow_link;
 pub(crate) mod small_disk;
 pub(crate) mod socket;
 pub(crate) mod ssh;
+pub(crate) mod timer;
 pub(crate) mod tls;
 pub(crate) mod transcript;
 pub(crate) mod wire;
@@ -49,6 +50,12 @@ pub(crate) fn may_take(duration: Duration) -> bool {
         eprintln!("this test takes {duration:?}: run it with a higher QUORATE_TEST_SECONDS");
     }
     may
+}
+
+/// Returns whether tests that repeat random faults should make many rounds, as they do in
+/// `tools/check --long`.
+pub(crate) fn is_long_run() -> bool {
+    std::env::var_os("QUORATE_TEST_SECONDS").is_some()
 }
 
 /// Returns the resident memory of a process in bytes.

@@ -4,7 +4,7 @@ use std::io::{self, Read, Write};
 use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
-use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, TryRecvError, channel};
 use std::time::Duration;
 
 /// The time that a test waits for anything before it fails.
@@ -143,12 +143,15 @@ impl Wire {
     /// Returns whether the server has closed the connection. Stores the bytes that have arrived,
     /// without waiting.
     pub(crate) fn is_closed(&mut self) -> bool {
-        while let Ok(block) = self.incoming.recv_timeout(Duration::ZERO) {
-            self.buffer.extend(block);
+        loop {
+            match self.incoming.try_recv() {
+                Ok(block) => self.buffer.extend(block),
+                Err(error) => {
+                    self.closed |= error == TryRecvError::Disconnected;
+                    return self.closed;
+                }
+            }
         }
-        let gone = self.incoming.recv_timeout(Duration::ZERO);
-        self.closed |= gone == Err(RecvTimeoutError::Disconnected);
-        self.closed
     }
 
     fn more(&mut self) -> bool {

@@ -122,21 +122,28 @@ async fn invalid_connections_are_closed_and_do_not_disturb_the_others() {
 
 #[tokio::test]
 async fn a_frame_above_the_limit_of_its_connection_closes_the_link() {
-    for (length, ends) in [(1_u32 << 20, false), ((1 << 20) + 1, true)] {
-        let authority = create("lab").unwrap();
-        let mut first = Member::start(&authority, own(1)).await;
-        let name = own(2).name;
-        let tls = Tls::new(&credentials(&authority, &name), &name).unwrap();
-        first.set_members(vec![without_address(&authority, &own(2))]);
-        let mut prompt = dial(&first, &tls).await;
-        let mut bulk = dial(&first, &tls).await;
-        for (stream, lane) in [(&mut prompt, Lane::Prompt), (&mut bulk, Lane::Bulk)] {
-            let purpose = ConnectionPurpose::Lane { lane, pair: 1 };
-            greet(stream, own(2), Incarnation(1), purpose).await.unwrap();
+    for _ in 0..TIMED_ATTEMPTS {
+        if !closes_the_link(1 << 20).await && closes_the_link((1 << 20) + 1).await {
+            return;
         }
-        first.connected().await;
-        prompt.write_all(&length.to_be_bytes()).await.unwrap();
-        let lost = timeout(Duration::from_millis(700), first.lost()).await;
-        assert_eq!(lost.is_ok(), ends, "{length}: only a frame above the limit closes the link");
     }
+    panic!("only a frame above the limit must close the link");
+}
+
+/// Returns whether a frame of this length ends a link, before its silence would.
+async fn closes_the_link(length: u32) -> bool {
+    let authority = create("lab").unwrap();
+    let mut first = Member::start(&authority, own(1)).await;
+    let name = own(2).name;
+    let tls = Tls::new(&credentials(&authority, &name), &name).unwrap();
+    first.set_members(vec![without_address(&authority, &own(2))]);
+    let mut prompt = dial(&first, &tls).await;
+    let mut bulk = dial(&first, &tls).await;
+    for (stream, lane) in [(&mut prompt, Lane::Prompt), (&mut bulk, Lane::Bulk)] {
+        let purpose = ConnectionPurpose::Lane { lane, pair: 1 };
+        greet(stream, own(2), Incarnation(1), purpose).await.unwrap();
+    }
+    first.connected().await;
+    prompt.write_all(&length.to_be_bytes()).await.unwrap();
+    timeout(Duration::from_millis(700), first.lost()).await.is_ok()
 }

@@ -2,7 +2,7 @@
 //!
 //! `cargo run --example manual -- DIRECTORY`
 
-#[path = "../linux/arguments.rs"]
+#[path = "../../src/bin/quorate-linux/arguments.rs"]
 mod linux;
 #[path = "../../src/bin/quorate-pam/arguments.rs"]
 mod pam;

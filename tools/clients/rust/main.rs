@@ -1,108 +1,57 @@
-//! An application of Quorate in Rust, with only serde_json: `cargo run --example application`.
+//! An application of Quorate in Rust: `cargo run --example application`.
 //!
 //! It refuses to disable eth0, applies all other changes of interfaces, and provides their state.
-#![allow(
-    clippy::print_stdout,
-    clippy::indexing_slicing,
-    clippy::disallowed_methods,
-    reason = "it prints and sleeps, and the index of a JSON value returns null instead of a panic"
-)]
+#![allow(clippy::print_stdout, reason = "it prints instead of driving hardware")]
 
+use quorate_client::{Application, Entry, Failure, Transaction};
+use serde::Deserialize;
 use serde_json::{Value, json};
-use std::collections::{BTreeMap, BTreeSet};
-use std::io::{self, BufRead, BufReader, Write};
-use std::os::unix::net::UnixStream;
+use std::collections::BTreeMap;
+use std::sync::{Mutex, PoisonError};
+
+const INTERFACE: &str = "/ietf-interfaces:interfaces/interface";
 
 /// Stands for the hardware. It has the status of each port.
-type Ports = BTreeMap<String, &'static str>;
+static PORTS: Mutex<BTreeMap<String, &str>> = Mutex::new(BTreeMap::new());
 
-/// The results of the parts of a long request.
-#[derive(Default)]
-struct Change {
-    is_refused: bool,
-    seen: BTreeSet<String>,
+#[derive(Deserialize)]
+struct Interface {
+    name: String,
+    enabled: bool,
 }
 
-impl Change {
-    fn add(&mut self, phase: &Value, entry: &Value, ports: &mut Ports) {
-        let (before, after) = (&entry["before"], &entry["after"]);
-        if phase != "commit" {
-            self.is_refused |= after["name"] == "eth0" && after["enabled"] == false;
-        } else if let Some(name) = after["name"].as_str() {
-            let status = if after["enabled"] == true { "up" } else { "down" };
-            self.seen.insert(name.to_owned());
-            if ports.insert(name.to_owned(), status) != Some(status) {
-                println!("{name} {status}");
-            }
-        } else if let Some(name) = before["name"].as_str() {
-            ports.remove(name);
-            println!("{name} removed");
-        }
+fn check(entry: Entry<Interface>, _: &Transaction<'_>) -> Result<(), Failure> {
+    if entry.after.is_some_and(|after| after.name == "eth0" && !after.enabled) {
+        return Err(Failure::new("eth0 carries the management connection and must stay enabled"));
     }
-
-    /// Returns "result" or "error" with its value.
-    fn finish(self, parameters: &Value, ports: &mut Ports) -> (&'static str, Value) {
-        if self.is_refused {
-            let message = "eth0 carries the management connection and must stay enabled";
-            return ("error", json!({"code": 1, "message": message}));
-        }
-        // The whole content does not mention the entries that were deleted while we were away.
-        if parameters["first"] == true {
-            for name in ports.keys().filter(|name| !self.seen.contains(*name)) {
-                println!("{name} removed");
-            }
-            ports.retain(|name, _| self.seen.contains(name));
-        }
-        ("result", json!({}))
-    }
+    Ok(())
 }
 
-fn elements(array: &Value) -> impl Iterator<Item = &Value> {
-    array.as_array().into_iter().flatten()
+fn apply(entry: Entry<Interface>, _: &Transaction<'_>) -> Result<(), Failure> {
+    let mut ports = PORTS.lock().unwrap_or_else(PoisonError::into_inner);
+
+    if let Some(Interface { name, enabled }) = entry.after {
+        let status = if enabled { "up" } else { "down" };
+        if ports.insert(name.clone(), status) != Some(status) {
+            println!("{name} {status}");
+        }
+    } else if let Some(Interface { name, .. }) = entry.before {
+        ports.remove(&name);
+        println!("{name} removed");
+    }
+    Ok(())
 }
 
-/// Answers the agent until the connection ends. Returns the reason if it refuses this application.
-fn serve(path: &str, ports: &mut Ports) -> io::Result<String> {
-    let socket = UnixStream::connect(path)?;
-    let send = |message: Value| (&socket).write_all(format!("{message}\n").as_bytes());
-    send(json!({"jsonrpc": "2.0", "id": 1, "method": "attach", "params": {
-        "protocol": 1, "application": "interfaces", "phases": ["prepare", "commit"],
-        "subscriptions": [{"path": "/ietf-interfaces:interfaces/interface"}],
-        "providers": [{"path": "/ietf-interfaces:interfaces-state/interface"}],
-    }}))?;
-    let mut change = Change::default();
-    for line in BufReader::new(&socket).lines() {
-        let message: Value = serde_json::from_str(&line?)?;
-        if let Some(reason) = message["error"]["message"].as_str() {
-            return Ok(reason.to_owned());
-        }
-        let (method, parameters) = (&message["method"], &message["params"]);
-        let phase = if method == "part" { &parameters["method"] } else { method };
-        for entry in elements(&parameters["changes"]).flat_map(|one| elements(&one["entries"])) {
-            change.add(phase, entry, ports);
-        }
-        let (Some(method), Some(id)) = (method.as_str(), message.get("id")) else { continue };
-        let (member, value) = match method {
-            "prepare" | "commit" => std::mem::take(&mut change).finish(parameters, ports),
-            "read" => {
-                let row = |(name, status)| json!({"name": name, "oper-status": status});
-                ("result", json!({"data": ports.iter().map(row).collect::<Value>()}))
-            }
-            _ => ("error", json!({"code": -32601, "message": "unknown method"})),
-        };
-        send(json!({"jsonrpc": "2.0", "id": id, member: value}))?;
-    }
-    Err(io::ErrorKind::UnexpectedEof.into())
+fn state(_request: &Value) -> Result<Value, Failure> {
+    let ports = PORTS.lock().unwrap_or_else(PoisonError::into_inner);
+    Ok(ports.iter().map(|(name, status)| json!({ "name": name, "oper-status": status })).collect())
 }
 
 pub(crate) fn main() -> Result<(), String> {
-    let path = std::env::var("QUORATE_SOCKET");
-    let path = path.as_deref().unwrap_or("/run/quorate/applications.sock");
-    let mut ports = Ports::new();
-    loop {
-        match serve(path, &mut ports) {
-            Ok(reason) => return Err(format!("the agent refused this application: {reason}")),
-            Err(_) => std::thread::sleep(std::time::Duration::from_millis(250)),
-        }
-    }
+    Application::new("interfaces")
+        .prepare(INTERFACE, check)
+        .commit(INTERFACE, apply)
+        .provide("/ietf-interfaces:interfaces-state/interface", state)
+        .run()
+        .map_err(|reason| format!("the agent refused this application: {reason}"))
 }

@@ -1,7 +1,6 @@
 //! The configuration, as the agent sends it (RFC 8343, RFC 8344, RFC 8349).
 
 use serde::Deserialize;
-use serde_json::value::RawValue;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::net::IpAddr;
@@ -19,24 +18,8 @@ pub(crate) const IPV6_ROUTE: &str = "/ietf-routing:routing/control-plane-protoco
 /// The interfaces by their names.
 pub(crate) type Interfaces = BTreeMap<String, Arc<Interface>>;
 
-/// The parameters of a request with a change, or of its part.
-#[derive(Deserialize)]
-pub(crate) struct Changes {
-    #[serde(default)]
-    pub(crate) first: bool,
-    #[serde(default)]
-    pub(crate) changes: Vec<Change>,
-}
-
-/// The change of one subscription.
-#[derive(Deserialize)]
-pub(crate) struct Change {
-    pub(crate) path: String,
-    #[serde(alias = "items")]
-    pub(crate) entries: Box<RawValue>,
-}
-
-/// A list entry or leaf that differs.
+/// A list entry or leaf that differs. It is smaller than the library's type, because a commit can
+/// have very many routes.
 #[derive(Deserialize)]
 pub(crate) struct Entry<T> {
     /// The control-plane protocol of a route.
@@ -136,13 +119,6 @@ pub(crate) enum SpecialNextHop {
     Unreachable,
     Prohibit,
     Receive,
-}
-
-impl Change {
-    /// Parses the entries or items.
-    pub(crate) fn entries<'a, T: Deserialize<'a>>(&'a self) -> serde_json::Result<Vec<Entry<T>>> {
-        serde_json::from_str(self.entries.get())
-    }
 }
 
 impl Interface {

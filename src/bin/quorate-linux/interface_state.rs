@@ -1,7 +1,6 @@
 //! The interfaces in the operational datastore (RFC 8343, RFC 8344). The agent leaves out members that are `null`.
 
 use crate::addresses::Address;
-use crate::agent::Rows;
 use crate::configuration::{Interface, Interfaces, Ip};
 use crate::links::Link;
 use crate::neighbours::Neighbour;
@@ -10,6 +9,7 @@ use crate::settings::Setting;
 use netlink_packet_route::address::{AddressFlags, AddressProtocol};
 use netlink_packet_route::link::Stats64;
 use netlink_packet_route::neighbour::NeighbourState;
+use quorate_client::Rows;
 use serde::Serialize;
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;

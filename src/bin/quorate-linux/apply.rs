@@ -1,9 +1,9 @@
 //! The job that applies commits, and restores what the kernel has dropped.
 
-use crate::agent::{Agent, Job, failure};
 use crate::configuration::{
-    Changes, Entry, HOSTNAME, INTERFACE, IPV4_ROUTE, IPV6_ROUTE, Interface, Interfaces, StaticRoute,
+    Entry, HOSTNAME, INTERFACE, IPV4_ROUTE, IPV6_ROUTE, Interface, Interfaces, StaticRoute,
 };
+use crate::job::{Job, wait};
 use crate::links::Link;
 use crate::neighbours::Neighbour;
 use crate::netlink::{Netlink, Packet};
@@ -17,7 +17,8 @@ use nix::libc::{
     RTM_DELNEIGH, RTM_DELROUTE, RTM_NEWNEIGH, RTM_NEWROUTE, RTNLGRP_IPV4_IFADDR,
     RTNLGRP_IPV4_ROUTE, RTNLGRP_IPV6_IFADDR, RTNLGRP_IPV6_ROUTE, RTNLGRP_LINK, RTNLGRP_NEIGH,
 };
-use serde_json::{Value, json};
+use quorate_client::protocol::{Answer, Attach, Connection, Message};
+use quorate_client::{Failure, Subscription};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -48,13 +49,18 @@ struct Commit {
 }
 
 impl Job for Applier {
-    fn attach(&self) -> Value {
-        let subscriptions =
-            [HOSTNAME, INTERFACE, IPV4_ROUTE, IPV6_ROUTE].map(|path| json!({ "path": path }));
-        json!({ "protocol": 1, "application": "linux", "subscriptions": subscriptions, "wait": true, "pipeline": true, "deadline-ms": 30_000 })
+    fn attach(&self) -> Attach {
+        let paths = [HOSTNAME, INTERFACE, IPV4_ROUTE, IPV6_ROUTE];
+        Attach {
+            subscriptions: paths.map(Subscription::from).into(),
+            wait: true,
+            pipeline: true,
+            deadline_ms: Some(30_000),
+            ..Attach::new("linux")
+        }
     }
 
-    fn serve(&mut self, agent: &mut Agent) -> Result<()> {
+    fn serve(&mut self, agent: &mut Connection) -> Result<()> {
         let mut events = Netlink::open(&[
             RTNLGRP_LINK,
             RTNLGRP_NEIGH,
@@ -76,13 +82,17 @@ impl Job for Applier {
             if let Some((id, commit)) = commit {
                 self.configure(commit);
                 self.synchronize();
-                agent
-                    .answer(id, self.fault().map_or(Ok(json!({})), |fault| Err(failure(&fault))))?;
+                let answer = match self.fault() {
+                    Some(fault) => Answer::Failed(Failure::new(fault)),
+                    None => Answer::Done,
+                };
+                agent.writer().answer(id, &answer)?;
             } else if self.due.is_some_and(|due| due <= clock::uptime()) {
                 self.synchronize();
             }
-            has_message = agent
-                .wait(&events.socket, self.due.map(|due| due.saturating_sub(clock::uptime())))?;
+
+            let time = self.due.map(|due| due.saturating_sub(clock::uptime()));
+            has_message = wait(agent, &events.socket, time)?;
         }
     }
 }
@@ -192,23 +202,25 @@ impl Applier {
 
 impl Commit {
     /// Reads the next commit, and returns it with the id of its request. Returns `None` for `voting`.
-    fn read(agent: &mut Agent) -> Result<Option<(u64, Self)>> {
+    fn read(agent: &mut Connection) -> Result<Option<(u64, Self)>> {
         let mut commit = Self::default();
         loop {
-            let message = agent.next()?;
-            let Changes { first, changes } = message.params()?;
-            commit.is_first = first;
-            for change in changes {
+            let part = match agent.receive()? {
+                Message::Change(part) => part,
+                Message::Voting => return Ok(None),
+                _ => continue,
+            };
+
+            commit.is_first = part.params.first;
+            for change in part.params.changes {
                 match &*change.path {
                     HOSTNAME => commit.hostname.extend(change.entries()?),
                     INTERFACE => commit.interfaces.extend(change.entries()?),
                     _ => commit.routes.extend(change.entries()?),
                 }
             }
-            match message.id {
-                Some(id) => return Ok(Some((id, commit))),
-                None if message.method == "voting" => return Ok(None),
-                None => {}
+            if part.is_last {
+                return Ok(Some((part.id, commit)));
             }
         }
     }

@@ -1,16 +1,17 @@
-//! `quorate-linux`: an application that applies interfaces, static routes and the host name to the kernel.
+//! `quorate-linux`: an application that applies interfaces, static routes and the host name to the
+//! kernel. Its model is in `tools/linux`.
 //!
-//! It uses nothing of the agent but the application protocol. Its four jobs have a thread and a connection each,
-//! so that none waits for another.
+//! It uses nothing of the agent but the client library. Its four jobs have a thread and a
+//! connection each, so that none waits for another.
 
 mod addresses;
-mod agent;
 mod apply;
 mod arguments;
 mod checks;
 mod clock;
 mod configuration;
 mod interface_state;
+mod job;
 mod link_events;
 mod links;
 mod neighbours;
@@ -32,7 +33,7 @@ fn main() -> anyhow::Result<()> {
         .with_target(false)
         .init();
     let intended = Arc::default();
-    let jobs: [Box<dyn agent::Job>; 4] = [
+    let jobs: [Box<dyn job::Job>; 4] = [
         Box::new(apply::Applier::new(
             settings::Settings::open(&state_dir)?,
             Arc::clone(&intended),
@@ -45,7 +46,7 @@ fn main() -> anyhow::Result<()> {
     for mut job in jobs {
         let (socket, ended) = (socket.clone(), ended.clone());
         std::thread::spawn(move || {
-            let run = std::panic::AssertUnwindSafe(|| agent::run(&socket, &mut *job));
+            let run = std::panic::AssertUnwindSafe(|| job::run(&socket, &mut *job));
             ended.send(
                 std::panic::catch_unwind(run)
                     .unwrap_or_else(|_| anyhow::anyhow!("a thread has panicked")),

@@ -1,13 +1,16 @@
 //! The job that pushes the status of links when it changes, and sends `link-change`.
 
-use crate::agent::{Agent, Job};
 use crate::clock;
 use crate::configuration::INTERFACE;
+use crate::job::{Job, wait};
 use crate::links::Link;
 use crate::netlink::Netlink;
 use anyhow::Result;
 use nix::libc::{RTM_DELLINK, RTNLGRP_LINK};
-use serde_json::{Value, json};
+use quorate_client::protocol::{Attach, Connection, RequestError};
+use quorate_client::{Edit, Operation};
+use serde::Serialize;
+use serde_json::json;
 use std::collections::BTreeMap;
 
 /// The job.
@@ -28,41 +31,59 @@ struct LinkStatus {
     counted_since: String,
 }
 
+/// The pushed state of an interface.
+#[derive(Serialize)]
+#[serde(rename_all = "kebab-case")]
+struct PushedInterface<'a> {
+    name: &'a str,
+    oper_status: &'a str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    last_change: Option<&'a str>,
+    statistics: PushedStatistics<'a>,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "kebab-case")]
+struct PushedStatistics<'a> {
+    discontinuity_time: &'a str,
+}
+
 const GONE: &str = "not-present";
 
 impl Job for LinkWatcher {
-    fn attach(&self) -> Value {
+    fn attach(&self) -> Attach {
         // The last two fail at once if the agent lacks the feature or the module.
-        let states = [
+        let states = vec![
             INTERFACE.to_owned(),
             format!("{INTERFACE}/admin-status"),
             format!("{INTERFACE}/quorate-linux:kind"),
         ];
-        json!({ "protocol": 1, "application": "linux-links", "states": states })
+        Attach { states, ..Attach::new("linux-links") }
     }
 
-    fn serve(&mut self, agent: &mut Agent) -> Result<()> {
-        let (mut events, mut kernel, mut is_complete) =
-            (Netlink::open(&[RTNLGRP_LINK])?, Netlink::open(&[])?, false);
+    fn serve(&mut self, agent: &mut Connection) -> Result<()> {
+        let mut events = Netlink::open(&[RTNLGRP_LINK])?;
+        let mut kernel = Netlink::open(&[])?;
+        let mut is_complete = false;
+
         loop {
             if !is_complete {
                 self.compare(&mut kernel)?;
             }
             if !is_complete || self.changes.iter().any(|it| it.oper == GONE) {
-                push(agent, "replace", self.known.values())?;
+                push(agent, Operation::Replace, self.known.values())?;
             } else if !self.changes.is_empty() {
                 let newest: BTreeMap<_, _> = self.changes.iter().map(|it| (&it.name, it)).collect();
-                push(agent, "merge", newest.into_values())?;
+                push(agent, Operation::Merge, newest.into_values())?;
             }
             for LinkStatus { name, admin, oper, .. } in self.changes.drain(..) {
-                send(
-                    agent,
-                    "notify",
-                    &json!({ "event": { "quorate-linux:link-change": { "name": name, "admin-status": admin, "oper-status": oper } } }),
-                )?;
+                let change = json!({ "name": name, "admin-status": admin, "oper-status": oper });
+                let event = json!({ "quorate-linux:link-change": change });
+                log_rejection("notify", agent.notify("/", &event))?;
             }
-            if agent.wait(&events.socket, None)? {
-                agent.next()?;
+
+            if wait(agent, &events.socket, None)? {
+                agent.receive()?;
             }
             is_complete = events.drain(|event| match Link::parse(event.payload()) {
                 Some(link) if event.message_type() == RTM_DELLINK => self.forget(link.index),
@@ -130,36 +151,28 @@ impl LinkWatcher {
 }
 
 fn push<'a>(
-    agent: &mut Agent,
-    op: &str,
+    agent: &mut Connection,
+    operation: Operation,
     links: impl Iterator<Item = &'a LinkStatus>,
 ) -> Result<()> {
-    let row = |LinkStatus { name, oper, last_change, counted_since, .. }: &LinkStatus| {
-        let members = [
-            ("name", json!(name)),
-            ("oper-status", json!(oper)),
-            ("statistics", json!({ "discontinuity-time": counted_since })),
-        ];
-        members
-            .into_iter()
-            .chain(last_change.as_ref().map(|time| ("last-change", json!(time))))
-            .collect::<Value>()
-            .to_string()
-    };
-    let rows: Vec<String> = links.map(row).collect();
-    send(
-        agent,
-        "state",
-        &format!(
-            "{{\"edits\":[{{\"path\":\"{INTERFACE}\",\"op\":\"{op}\",\"value\":[{}]}}]}}",
-            rows.join(",")
-        ),
-    )
+    let mut interfaces = Vec::new();
+    for link in links {
+        interfaces.push(PushedInterface {
+            name: &link.name,
+            oper_status: link.oper,
+            last_change: link.last_change.as_deref(),
+            statistics: PushedStatistics { discontinuity_time: &link.counted_since },
+        });
+    }
+
+    log_rejection("state", agent.push(&[Edit::new(operation, INTERFACE, Some(interfaces))]))
 }
 
-fn send(agent: &mut Agent, method: &str, params: &impl std::fmt::Display) -> Result<()> {
-    if let Err(error) = agent.request(method, params)? {
+/// Lets the job go on after a rejection, which a new connection would only repeat.
+fn log_rejection(method: &str, result: Result<(), RequestError>) -> Result<()> {
+    if let Err(RequestError::Rejected(error)) = &result {
         tracing::warn!(method, %error, "the agent has rejected the change of a link");
+        return Ok(());
     }
-    Ok(())
+    Ok(result?)
 }

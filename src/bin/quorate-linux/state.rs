@@ -1,7 +1,7 @@
 //! The job that answers reads. It asks the kernel each time.
 
-use crate::agent::{Agent, Job, Rows};
 use crate::configuration::{HOSTNAME, INTERFACE, IPV4_ROUTE, IPV6_ROUTE, Interfaces, Prefix};
+use crate::job::Job;
 use crate::links::Link;
 use crate::netlink::Netlink;
 use crate::routes::{Hop, OWN, Route};
@@ -9,6 +9,8 @@ use crate::{clock, interface_state};
 use anyhow::Result;
 use netlink_packet_route::AddressFamily;
 use netlink_packet_route::route::RouteProtocol;
+use quorate_client::Rows;
+use quorate_client::protocol::{Answer, Attach, Connection, Message, Offer, Request, Writer};
 use serde_json::{Value, json};
 use smol_str::SmolStr;
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,6 +21,9 @@ const SYSTEM: &str = "/ietf-system:system-state";
 const RIB: &str = "/ietf-routing:routing/ribs/rib";
 const IPV4_RIB: &str = "/ietf-routing:routing/ribs/rib[name='ipv4-main']/routes/route";
 const IPV6_RIB: &str = "/ietf-routing:routing/ribs/rib[name='ipv6-main']/routes/route";
+
+/// The length at which an answer is divided.
+const PART_BYTES: usize = 24 << 10;
 
 /// The job.
 pub(crate) struct Reporter(pub(crate) Arc<Mutex<Intended>>);
@@ -33,38 +38,54 @@ pub(crate) struct Intended {
 }
 
 impl Job for Reporter {
-    fn attach(&self) -> Value {
-        let providers =
-            [HOSTNAME, SYSTEM, INTERFACE, IPV4_ROUTE, IPV6_ROUTE, RIB, IPV4_RIB, IPV6_RIB]
-                .map(|path| json!({ "path": path }));
-        json!({ "protocol": 1, "application": "linux-state", "providers": providers })
+    fn attach(&self) -> Attach {
+        let paths = [HOSTNAME, SYSTEM, INTERFACE, IPV4_ROUTE, IPV6_ROUTE, RIB, IPV4_RIB, IPV6_RIB];
+        Attach { providers: paths.map(Offer::new).into(), ..Attach::new("linux-state") }
     }
 
-    fn serve(&mut self, agent: &mut Agent) -> Result<()> {
-        let kernel = &mut Netlink::open(&[])?;
+    fn serve(&mut self, agent: &mut Connection) -> Result<()> {
+        let mut kernel = Netlink::open(&[])?;
         loop {
-            let message = agent.next()?;
-            let params: Value = message.params()?;
-            let text = |pointer| params.pointer(pointer).and_then(Value::as_str);
-            if message.method == "invalid" {
-                tracing::warn!(reason = text("/message"), "the agent has left out some state");
-            }
-            let Some((id, path)) = message.id.zip(text("/path")) else { continue };
-            let intended = self.0.lock().unwrap_or_else(PoisonError::into_inner).clone();
-            match path {
-                HOSTNAME => agent.answer(id, Ok(json!({ "data": hostname() }))),
-                SYSTEM => agent.answer(id, Ok(json!({ "data": system() }))),
-                RIB => agent.answer(id, Ok(json!({ "data": [rib("ipv4"), rib("ipv6")] }))),
-                INTERFACE => agent.answer_rows(id, |rows| {
-                    interface_state::report(kernel, &intended.interfaces, text("/keys/name"), rows)
-                }),
-                IPV4_RIB => agent.answer_rows(id, |rows| routes(kernel, AddressFamily::Inet, rows)),
-                IPV6_RIB => {
-                    agent.answer_rows(id, |rows| routes(kernel, AddressFamily::Inet6, rows))
+            match agent.receive()? {
+                Message::Read(read) => self.answer(&mut kernel, agent.writer(), &read)?,
+                Message::Invalid { reason, .. } => {
+                    tracing::warn!(reason, "the agent has left out some state");
                 }
-                _ => agent.answer_rows(id, |rows| missing_routes(&intended, path, rows)),
-            }?;
+                _ => {}
+            }
         }
+    }
+}
+
+impl Reporter {
+    fn answer(&self, kernel: &mut Netlink, agent: &Writer, read: &Request) -> io::Result<()> {
+        let answer = match read.text("path").unwrap_or_default() {
+            HOSTNAME => Answer::Data(json!(hostname())),
+            SYSTEM => Answer::Data(system()),
+            RIB => Answer::Data(json!([rib("ipv4"), rib("ipv6")])),
+            _ => match self.send_rows(kernel, agent, read) {
+                Ok(()) => return Ok(()),
+                Err(error) => Answer::Failed(error.into()),
+            },
+        };
+        agent.answer(read.id, &answer)
+    }
+
+    fn send_rows(&self, kernel: &mut Netlink, agent: &Writer, read: &Request) -> io::Result<()> {
+        let intended = self.0.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let mut rows = agent.rows(read.id);
+        rows.set_part_bytes(PART_BYTES);
+
+        match read.text("path").unwrap_or_default() {
+            INTERFACE => {
+                let name = read.key("name").and_then(Value::as_str);
+                interface_state::report(kernel, &intended.interfaces, name, &mut rows)?;
+            }
+            IPV4_RIB => routes(kernel, AddressFamily::Inet, &mut rows)?,
+            IPV6_RIB => routes(kernel, AddressFamily::Inet6, &mut rows)?,
+            path => missing_routes(&intended, path, &mut rows)?,
+        }
+        rows.finish()
     }
 }
 

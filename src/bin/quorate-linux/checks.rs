@@ -1,12 +1,13 @@
 //! The job that refuses changes which the links of this machine cannot take.
 
-use crate::agent::{Agent, Job};
-use crate::configuration::{Changes, Entry, INTERFACE, Interface};
+use crate::configuration::{Entry, INTERFACE, Interface};
+use crate::job::Job;
 use crate::links::{Link, is_name};
 use crate::netlink::Netlink;
 use anyhow::Result;
 use netlink_packet_route::link::LinkLayerType;
-use serde_json::{Value, json};
+use quorate_client::Failure;
+use quorate_client::protocol::{Answer, Attach, Connection, Message, Phase};
 
 /// Below this MTU, the kernel removes IPv6 from a link (RFC 8200, 5).
 const IPV6_MTU_MIN: u32 = 1280;
@@ -17,40 +18,57 @@ const ETHERNET_MTU: u32 = 1500;
 pub(crate) struct Checker;
 
 impl Job for Checker {
-    fn attach(&self) -> Value {
-        json!({ "protocol": 1, "application": "linux-checks", "phases": ["validate"], "subscriptions": [{ "path": INTERFACE }] })
+    fn attach(&self) -> Attach {
+        Attach {
+            subscriptions: vec![INTERFACE.into()],
+            phases: [Phase::Validate].into(),
+            ..Attach::new("linux-checks")
+        }
     }
 
-    fn serve(&mut self, agent: &mut Agent) -> Result<()> {
-        let (mut kernel, mut refusal) = (Netlink::open(&[])?, None);
+    fn serve(&mut self, agent: &mut Connection) -> Result<()> {
+        let mut kernel = Netlink::open(&[])?;
+        let mut refusal = None;
+
         loop {
-            let message = agent.next()?;
-            for change in message.params::<Changes>()?.changes {
-                for Entry { before, after, .. } in change.entries::<Interface>()? {
-                    let Some(after) = after.filter(|_| refusal.is_none()) else { continue };
-                    let mut link = Link::named(&mut kernel, &after.name)?;
-                    // A fault that came with other hardware must not block other changes.
-                    let known = before
-                        .as_ref()
-                        .map(|before| faults(before, link.as_ref()))
-                        .unwrap_or_default();
-                    if let Some(link) =
-                        link.as_mut().filter(|_| before.is_some_and(|it| it.ipv4.mtu.is_some()))
-                    {
-                        // The MTU that would come back is probably the usual one.
-                        link.mtu = ETHERNET_MTU;
+            let Message::Change(part) = agent.receive()? else { continue };
+            for change in part.params.changes {
+                for entry in change.entries()? {
+                    if refusal.is_none() {
+                        refusal = refusal_of(&mut kernel, entry)?;
                     }
-                    refusal = faults(&after, link.as_ref()).into_iter().find(|it| !known.contains(it)).map(|(node, message)| {
-                        let path = format!("{INTERFACE}[name='{}']/{node}", after.name);
-                        json!({ "code": 1, "message": message, "data": { "tag": "invalid-value", "path": path } })
-                    });
                 }
             }
-            if let Some(id) = message.id {
-                agent.answer(id, refusal.take().map_or(Ok(json!({})), Err))?;
+
+            if part.is_last {
+                let answer = refusal.take().map_or(Answer::Done, Answer::Refused);
+                agent.writer().answer(part.id, &answer)?;
             }
         }
     }
+}
+
+/// Returns the first fault that a change adds to an interface.
+fn refusal_of(kernel: &mut Netlink, entry: Entry<Interface>) -> Result<Option<Failure>> {
+    let Some(after) = entry.after else { return Ok(None) };
+    let mut link = Link::named(kernel, &after.name)?;
+
+    // A fault that came with other hardware must not block other changes.
+    let mut known = Vec::new();
+    if let Some(before) = &entry.before {
+        known = faults(before, link.as_ref());
+        if let Some(link) = &mut link
+            && before.ipv4.mtu.is_some()
+        {
+            // The MTU that would come back is probably the usual one.
+            link.mtu = ETHERNET_MTU;
+        }
+    }
+
+    let new = faults(&after, link.as_ref()).into_iter().find(|fault| !known.contains(fault));
+    let Some((node, message)) = new else { return Ok(None) };
+    let path = format!("{INTERFACE}[name='{}']/{node}", after.name);
+    Ok(Some(Failure::new(message).with_tag("invalid-value").with_path(path)))
 }
 
 /// Returns the nodes of an interface that cannot be applied, each with the reason.

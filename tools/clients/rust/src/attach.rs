@@ -1,0 +1,132 @@
+//! The first request of a connection.
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use std::collections::BTreeSet;
+
+/// The parameters of `attach`. Set those that you need, and take the rest from [`Attach::new`].
+#[derive(Debug, Clone, Default, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct Attach {
+    /// The name of the application.
+    pub application: String,
+    /// The parts of the configuration that it follows.
+    pub subscriptions: Vec<Subscription>,
+    /// The requests that it gets about them. Without any, it gets `commit`.
+    pub phases: BTreeSet<Phase>,
+    /// The applications of a node are asked in ascending order.
+    pub priority: i32,
+    /// The applications that get each commit before this one.
+    pub after: Vec<String>,
+    /// The time for each vote and login, and for `wait`.
+    pub deadline_ms: Option<u64>,
+    /// True if the ok of a client waits for the answer to `commit`.
+    pub wait: bool,
+    /// True if several requests with changes may come at once.
+    pub pipeline: bool,
+    /// The time for which revisions are merged into one commit.
+    pub merge_ms: u64,
+    /// The state that it is asked for.
+    pub providers: Vec<Offer>,
+    /// The rpcs and actions that it answers.
+    pub operations: Vec<Offer>,
+    /// The paths of the state that it pushes.
+    pub states: Vec<String>,
+    /// The paths of the state that it pushes to all members.
+    pub replicated_states: Vec<String>,
+    /// The time for which the state in `states` outlasts the connection.
+    pub linger_ms: u64,
+    /// The paths, streams or modules whose events it gets.
+    pub notifications: Vec<String>,
+    /// True if it checks logins.
+    pub logins: bool,
+}
+
+impl Attach {
+    /// Returns the parameters of an application that only sends requests.
+    #[must_use]
+    pub fn new(application: impl Into<String>) -> Self {
+        Self { application: application.into(), ..Self::default() }
+    }
+
+    /// Returns whether the application offers state, operations or logins.
+    pub(crate) fn has_offers(&self) -> bool {
+        self.logins
+            || !self.providers.is_empty()
+            || !self.operations.is_empty()
+            || !self.states.is_empty()
+            || !self.replicated_states.is_empty()
+    }
+}
+
+/// The kind of a request with a change.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Phase {
+    /// Add edits to the change.
+    Amend,
+    /// Check the change, and reserve nothing.
+    Validate,
+    /// Check the change, and reserve what the commit needs.
+    Prepare,
+    /// Apply the change, which is durable.
+    Commit,
+}
+
+/// A part of the configuration that an application follows.
+///
+/// A path converts to it. A list then comes as entries, and any other node as items.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct Subscription {
+    path: String,
+    form: Option<Form>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+enum Form {
+    Entries,
+    Items,
+}
+
+impl Subscription {
+    /// Asks for each list entry or container at `path` that differs, as a whole.
+    #[must_use]
+    pub fn entries(path: impl Into<String>) -> Self {
+        Self { path: path.into(), form: Some(Form::Entries) }
+    }
+
+    /// Asks for each single node at or below `path` that differs.
+    #[must_use]
+    pub fn items(path: impl Into<String>) -> Self {
+        Self { path: path.into(), form: Some(Form::Items) }
+    }
+}
+
+impl<P: Into<String>> From<P> for Subscription {
+    fn from(path: P) -> Self {
+        Self { path: path.into(), form: None }
+    }
+}
+
+/// A provider of state, or an operation.
+#[derive(Debug, Clone, Serialize)]
+pub struct Offer(Value);
+
+impl Offer {
+    /// Offers the node at `path`.
+    #[must_use]
+    pub fn new(path: &str) -> Self {
+        Self::with_options(path, json!({}))
+    }
+
+    /// Does the same with an object that has `deadline-ms`, `parallel` or `cache-ms`. The agent
+    /// checks it.
+    #[must_use]
+    pub fn with_options(path: &str, mut options: Value) -> Self {
+        if let Value::Object(members) = &mut options {
+            members.insert("path".to_owned(), path.into());
+        }
+        Self(options)
+    }
+}

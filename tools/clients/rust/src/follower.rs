@@ -1,0 +1,282 @@
+//! Calls the functions for changes of the configuration, one after the other.
+
+use crate::applied::AppliedEntries;
+use crate::attach::Phase;
+use crate::catch_panic;
+use crate::client::member;
+use crate::edit::Edit;
+use crate::entry::{Entry, RawEntry};
+use crate::failure::Failure;
+use crate::message::{ChangeParameters, ChangePart, Changes, Message};
+use crate::session::Session;
+use crate::sessions::Sessions;
+use crate::writer::Answer;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+use std::io::ErrorKind;
+
+/// The functions for changes, and the changes that they have begun.
+#[derive(Default)]
+pub(crate) struct Follower {
+    /// One for each subscription, by its index in `attach`.
+    pub(crate) subscribers: BTreeMap<usize, Subscriber>,
+    pub(crate) after_commit: Option<AfterCommit>,
+    /// The entries that an abort must undo, by the id of their `prepare`.
+    prepared: BTreeMap<u64, Vec<PreparedEntry>>,
+    progress: Progress,
+}
+
+/// The functions for one subscription.
+#[derive(Default)]
+pub(crate) struct Subscriber {
+    functions: BTreeMap<Phase, ChangeFunction>,
+    abort: Option<AbortFunction>,
+    applied: AppliedEntries,
+}
+
+/// Returns its amendments. The error is `Answer::Refused` or `Answer::Failed`.
+type ChangeFunction =
+    Box<dyn FnMut(&RawEntry, &Transaction<'_>) -> Result<Vec<Edit>, Answer> + Send>;
+type AbortFunction = Box<dyn FnMut(&RawEntry) -> Result<(), Failure> + Send>;
+type AfterCommit = Box<dyn FnMut(&Transaction<'_>) -> Result<(), Failure> + Send>;
+
+struct PreparedEntry {
+    subscription: usize,
+    entry: RawEntry,
+}
+
+/// The results of the parts of the current request.
+#[derive(Default)]
+struct Progress {
+    first_error: Option<Answer>,
+    edits: Vec<Edit>,
+}
+
+/// The change to which an [`Entry`] belongs.
+pub struct Transaction<'a> {
+    part: &'a ChangePart,
+    session: &'a Session,
+}
+
+/// One of the two configurations around a change.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Side {
+    /// The configuration without the change.
+    Before,
+    /// The configuration with the change.
+    After,
+}
+
+impl Follower {
+    /// Follows one session after the other, until the application stops.
+    pub(crate) fn run(mut self, sessions: &Sessions) {
+        while let Some(session) = sessions.next_to_follow() {
+            while let Some(message) = session.next_change() {
+                match message {
+                    Message::Change(part) => {
+                        self.handle(&Transaction { part: &part, session: &session });
+                    }
+                    Message::Abort(id) => self.abort(id),
+                    Message::Committed(id) => drop(self.prepared.remove(&id)),
+                    _ => unreachable!("the backlog has only messages about changes"),
+                }
+            }
+
+            // If one of these changes is committed after all, the next whole content shows it.
+            while let Some((&id, _)) = self.prepared.last_key_value() {
+                self.abort(id);
+            }
+            self.end_request();
+        }
+    }
+
+    /// Handles each part as it arrives, so that a long change needs little memory.
+    fn handle(&mut self, transaction: &Transaction<'_>) {
+        let part = transaction.part;
+        if let (Phase::Commit, Some(id)) = (part.phase, part.params.question) {
+            self.prepared.remove(&id);
+        }
+
+        for changes in &part.params.changes {
+            let result = self.handle_changes(changes, transaction);
+            self.progress.note(result);
+        }
+
+        if part.is_last {
+            if part.phase == Phase::Commit {
+                self.complete_commit(transaction);
+            }
+            self.answer(part.id, transaction.session);
+        }
+    }
+
+    fn handle_changes(
+        &mut self,
+        changes: &Changes,
+        transaction: &Transaction<'_>,
+    ) -> Result<(), Answer> {
+        let ChangePart { id, phase, .. } = *transaction.part;
+        let subscription = changes.subscription;
+        let Some(subscriber) = self.subscribers.get_mut(&subscription) else {
+            return Err(Answer::Failed(Failure::new("the application has no such subscription")));
+        };
+        // The agent sends each phase for all subscriptions.
+        let Some(function) = subscriber.functions.get_mut(&phase) else { return Ok(()) };
+        let entries = changes
+            .entries::<RawEntry>()
+            .map_err(|error| Answer::Failed(unreadable(&changes.path, &error)))?;
+
+        // A commit applies as much as it can, but a vote ends at the first refusal.
+        if phase == Phase::Commit {
+            subscriber.commit(entries, transaction, &mut self.progress);
+        } else if self.progress.first_error.is_none() {
+            for entry in entries {
+                self.progress.edits.extend(function(&entry, transaction)?);
+                if phase == Phase::Prepare && subscriber.abort.is_some() {
+                    let prepared = self.prepared.entry(id).or_default();
+                    prepared.push(PreparedEntry { subscription, entry });
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Applies the entries that need a call although the commit has not mentioned them.
+    fn complete_commit(&mut self, transaction: &Transaction<'_>) {
+        // Later subscriptions usually depend on earlier ones, so their entries are deleted first.
+        for subscriber in self.subscribers.values_mut().rev() {
+            let entries = if transaction.parameters().first {
+                subscriber.applied.deletions()
+            } else {
+                subscriber.applied.retries()
+            };
+            subscriber.commit(entries, transaction, &mut self.progress);
+        }
+
+        if let Some(function) = &mut self.after_commit {
+            self.progress.note(attempt(|| function(transaction)));
+        }
+    }
+
+    fn answer(&mut self, id: u64, session: &Session) {
+        let Progress { first_error, edits } = self.end_request();
+        let answer = match first_error {
+            Some(error) => {
+                self.abort(id);
+                error
+            }
+            None if edits.is_empty() => Answer::Done,
+            None => Answer::Edits(edits),
+        };
+
+        // After any other error, the reader finds the connection closed.
+        let sent = session.writer.answer(id, &answer);
+        if sent.is_err_and(|error| error.kind() == ErrorKind::InvalidInput) {
+            let failure = Failure::new("its amendment is too long for one message");
+            drop(session.writer.answer(id, &Answer::Refused(failure.with_tag("too-big"))));
+        }
+    }
+
+    fn end_request(&mut self) -> Progress {
+        for subscriber in self.subscribers.values_mut() {
+            subscriber.applied.end_round();
+        }
+        std::mem::take(&mut self.progress)
+    }
+
+    fn abort(&mut self, id: u64) {
+        let prepared = self.prepared.remove(&id).unwrap_or_default();
+        for PreparedEntry { subscription, entry } in prepared.into_iter().rev() {
+            if let Some(subscriber) = self.subscribers.get_mut(&subscription)
+                && let Some(abort) = &mut subscriber.abort
+                && let Err(error) = abort(&entry)
+            {
+                tracing::error!(%error, "could not abort a change");
+            }
+        }
+    }
+}
+
+impl Subscriber {
+    pub(crate) fn set_function<T: DeserializeOwned>(
+        &mut self,
+        phase: Phase,
+        mut function: impl FnMut(Entry<T>, &Transaction<'_>) -> Result<Vec<Edit>, Failure>
+        + Send
+        + 'static,
+    ) {
+        let untyped: ChangeFunction = Box::new(move |entry, transaction| {
+            let entry = typed(entry).map_err(Answer::Failed)?;
+            attempt(|| function(entry, transaction))
+        });
+        self.functions.insert(phase, untyped);
+    }
+
+    pub(crate) fn set_abort<T: DeserializeOwned>(
+        &mut self,
+        mut function: impl FnMut(Entry<T>) + Send + 'static,
+    ) {
+        self.abort = Some(Box::new(move |entry| {
+            let entry = typed(entry)?;
+            catch_panic(|| function(entry))
+        }));
+    }
+
+    fn commit(
+        &mut self,
+        entries: Vec<RawEntry>,
+        transaction: &Transaction<'_>,
+        progress: &mut Progress,
+    ) {
+        let Some(function) = self.functions.get_mut(&Phase::Commit) else { return };
+        for entry in entries {
+            let apply = |entry: &RawEntry| function(entry, transaction).map(drop);
+            progress.note(self.applied.commit(entry, apply));
+        }
+    }
+}
+
+impl Progress {
+    fn note(&mut self, result: Result<(), Answer>) {
+        if let Err(error) = result {
+            self.first_error.get_or_insert(error);
+        }
+    }
+}
+
+impl Transaction<'_> {
+    /// Returns the facts about the change, such as its user and its revision.
+    #[must_use]
+    pub fn parameters(&self) -> &ChangeParameters {
+        &self.part.params
+    }
+
+    /// Returns the configuration at `path` without or with the change, as an object from the root.
+    ///
+    /// # Errors
+    /// The path is wrong, or the agent does not wait for this vote. A commit is no vote.
+    pub fn get(&self, side: Side, path: &str) -> Result<Value, Failure> {
+        // The id means nothing on a later connection, so this does not use the `Client`.
+        let params = json!({ "question": self.part.id, "side": side, "path": path });
+        Ok(member(self.session.request("get", &params)?, "data"))
+    }
+}
+
+/// Calls a function of the application. Its error is a refusal, and its panic a failure.
+fn attempt<T>(function: impl FnOnce() -> Result<T, Failure>) -> Result<T, Answer> {
+    catch_panic(function).map_err(Answer::Failed)?.map_err(Answer::Refused)
+}
+
+fn typed<T: DeserializeOwned>(entry: &RawEntry) -> Result<Entry<T>, Failure> {
+    // `Deserialize` is code of the application, too.
+    catch_panic(|| entry.parse())?.map_err(|error| unreadable(&entry.path, &error))
+}
+
+fn unreadable(path: &str, error: &serde_json::Error) -> Failure {
+    // The error can quote a value that the client has no right to read. Only the log gets it.
+    tracing::debug!(path, %error, "data do not fit the type of a function");
+    Failure::new(format!("{path} does not fit the type that the application has for it"))
+}

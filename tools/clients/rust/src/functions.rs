@@ -1,0 +1,143 @@
+//! Calls the functions for reads, operations, logins and notifications.
+
+use crate::failure::Failure;
+use crate::limits::THREADS_MAX;
+use crate::message::Request;
+use crate::session::Session;
+use crate::writer::{Answer, Rows};
+use crate::{catch_panic, spawn};
+use serde_json::Value;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// The functions that the reader of one connection calls or starts.
+#[derive(Default)]
+pub(crate) struct Functions {
+    /// By their path.
+    pub(crate) providers: BTreeMap<String, Responder>,
+    /// By their path.
+    pub(crate) operations: BTreeMap<String, Responder>,
+    /// By the name of their proof.
+    pub(crate) logins: BTreeMap<String, Responder>,
+    /// In the order of `notifications` in `attach`.
+    pub(crate) listeners: Vec<Listener>,
+    pub(crate) connected: Option<Arc<dyn Fn() + Send + Sync>>,
+    /// Each running responder holds a clone.
+    running: Arc<()>,
+}
+
+/// Gets the parameters of a request. It either sends the answer, or returns an error.
+pub(crate) type Responder = Arc<dyn Fn(&Value, Reply<'_>) -> Result<(), Failure> + Send + Sync>;
+
+/// A function for notifications.
+pub(crate) struct Listener {
+    pub(crate) wanted: String,
+    pub(crate) receive: Box<dyn FnMut(&Value) + Send>,
+}
+
+/// The way to answer one request, on the connection on which it came.
+#[derive(Clone, Copy)]
+pub(crate) struct Reply<'a> {
+    session: &'a Session,
+    id: u64,
+}
+
+impl Functions {
+    pub(crate) fn on_connect(&self) {
+        if let Some(connected) = self.connected.clone() {
+            spawn_or_warn(move || connected());
+        }
+    }
+
+    pub(crate) fn on_read(&self, session: &Arc<Session>, request: Request) {
+        let provider = request.text("path").and_then(|path| self.providers.get(path));
+        self.start(provider, session, request);
+    }
+
+    pub(crate) fn on_call(&self, session: &Arc<Session>, request: Request) {
+        let operation = request.text("operation").and_then(|path| self.operations.get(path));
+        self.start(operation, session, request);
+    }
+
+    pub(crate) fn on_login(&self, session: &Arc<Session>, request: Request) {
+        let check = request.text("proof").and_then(|proof| self.logins.get(proof));
+        self.start(check, session, request);
+    }
+
+    pub(crate) fn on_notification(&mut self, notification: &Value) {
+        let Some(Value::Array(matches)) = notification.get("matches") else { return };
+
+        for (index, Listener { wanted, receive }) in self.listeners.iter_mut().enumerate() {
+            if matches.contains(&index.into()) && catch_panic(|| receive(notification)).is_err() {
+                tracing::error!(wanted, "a function for notifications has panicked");
+            }
+        }
+    }
+
+    /// Answers a request on a new thread.
+    fn start(&self, responder: Option<&Responder>, session: &Arc<Session>, request: Request) {
+        let Request { id, params } = request;
+        let responder = match responder {
+            Some(responder) if Arc::strong_count(&self.running) <= THREADS_MAX => responder,
+            _ => {
+                let reason = "the application has no function for this path, \
+                              or too many of them are running";
+                return Reply { session, id }.refuse(Failure::new(reason));
+            }
+        };
+
+        session.want(id);
+        let responder = Arc::clone(responder);
+        let session = Arc::clone(session);
+        let running = Arc::clone(&self.running);
+        spawn_or_warn(move || {
+            let _running = running;
+            let reply = Reply { session: &session, id };
+            if let Ok(Err(failure)) | Err(failure) = catch_panic(|| responder(&params, reply)) {
+                reply.refuse(failure);
+            }
+            session.forget(id);
+        });
+    }
+}
+
+impl Reply<'_> {
+    pub(crate) fn send(self, answer: &Answer) -> Result<(), Failure> {
+        Ok(self.session.writer.answer(self.id, answer)?)
+    }
+
+    /// Sends state. An array is divided, so it may be longer than one message.
+    pub(crate) fn send_data(self, data: Value) -> Result<(), Failure> {
+        let Value::Array(entries) = data else { return self.send(&Answer::Data(data)) };
+
+        self.send_rows(|rows| {
+            for entry in entries {
+                rows.add(&entry)?;
+            }
+            Ok(())
+        })
+    }
+
+    pub(crate) fn send_rows(
+        self,
+        write: impl FnOnce(&mut Rows<'_>) -> Result<(), Failure>,
+    ) -> Result<(), Failure> {
+        let is_wanted = || self.session.is_wanted(self.id);
+        let mut rows = self.session.writer.rows(self.id);
+        rows.is_wanted = &is_wanted;
+
+        write(&mut rows)?;
+        Ok(rows.finish()?)
+    }
+
+    fn refuse(self, failure: Failure) {
+        // Without a connection, nobody waits for the answer.
+        drop(self.send(&Answer::Refused(failure)));
+    }
+}
+
+fn spawn_or_warn(work: impl FnOnce() + Send + 'static) {
+    if let Err(error) = spawn(work) {
+        tracing::warn!(%error, "could not start a thread for an application");
+    }
+}

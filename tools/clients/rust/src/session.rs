@@ -1,0 +1,151 @@
+//! The state of one connection that several threads share.
+
+use crate::failure::Failure;
+use crate::limits::{BACKLOG_BYTES_MAX, OPEN_REQUESTS_MAX, READ_AHEAD_BYTES};
+use crate::message::Message;
+use crate::writer::Writer;
+use crate::{lock, lock_when};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::value::RawValue;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::io::{self, ErrorKind};
+use std::sync::mpsc::{SyncSender, sync_channel};
+use std::sync::{Condvar, Mutex};
+
+/// One connection. Its reader hands responses and changes to the threads that wait for them.
+pub(crate) struct Session {
+    pub(crate) writer: Writer,
+    state: Mutex<SessionState>,
+    changed: Condvar,
+}
+
+type Response = Result<Box<RawValue>, Failure>;
+
+#[derive(Default)]
+struct SessionState {
+    is_closed: bool,
+    last_id: u64,
+    /// Invariant: it is empty once the session is closed.
+    open_requests: BTreeMap<u64, SyncSender<Response>>,
+    /// The reads, calls and logins for whose answer the agent waits.
+    wanted: BTreeSet<u64>,
+    /// The messages about changes that the follower has not taken.
+    backlog: VecDeque<Message>,
+    backlog_bytes: usize,
+}
+
+impl Session {
+    pub(crate) fn new(writer: Writer) -> Self {
+        Self { writer, state: Mutex::default(), changed: Condvar::new() }
+    }
+
+    pub(crate) fn is_open(&self) -> bool {
+        !lock(&self.state).is_closed
+    }
+
+    /// Ends the connection, and lets the open requests fail. The backlog stays.
+    pub(crate) fn close(&self) {
+        let mut state = lock(&self.state);
+        state.is_closed = true;
+        state.open_requests.clear();
+        state.wanted.clear();
+
+        self.writer.shut_down();
+        self.changed.notify_all();
+    }
+
+    /// Sends a request once, and waits for its response or for the end of the connection.
+    pub(crate) fn request<T: DeserializeOwned>(
+        &self,
+        method: &str,
+        params: &impl Serialize,
+    ) -> Result<T, Failure> {
+        let (sender, response) = sync_channel(1);
+        let id = self.open_request(sender)?;
+
+        if let Err(error) = self.writer.request(id, method, params) {
+            let failure = match error.kind() {
+                ErrorKind::InvalidInput => error.into(),
+                _ => Failure::not_running(),
+            };
+            self.end_request(id, Err(failure.clone()));
+            return Err(failure);
+        }
+
+        let Ok(result) = response.recv() else {
+            return Err(Failure::outcome_unknown("the session has ended"));
+        };
+        serde_json::from_str(result?.get())
+            .map_err(|error| Failure::outcome_unknown(&format!("cannot read the result ({error})")))
+    }
+
+    fn open_request(&self, sender: SyncSender<Response>) -> Result<u64, Failure> {
+        let mut state = lock_when(&self.state, &self.changed, |state| {
+            state.open_requests.len() < OPEN_REQUESTS_MAX
+        });
+        if state.is_closed {
+            return Err(Failure::not_running());
+        }
+
+        state.last_id += 1;
+        let id = state.last_id;
+        state.open_requests.insert(id, sender);
+        // The reader may be pausing because of the backlog.
+        self.changed.notify_all();
+        Ok(id)
+    }
+
+    /// Hands a response to the thread that has sent the request.
+    pub(crate) fn end_request(&self, id: u64, response: Response) {
+        if let Some(sender) = lock(&self.state).open_requests.remove(&id) {
+            // This fails only if that thread has panicked.
+            drop(sender.send(response));
+            self.changed.notify_all();
+        }
+    }
+
+    /// Notes that the agent waits for the answer to its request.
+    pub(crate) fn want(&self, id: u64) {
+        lock(&self.state).wanted.insert(id);
+    }
+
+    /// Notes that a request of the agent is answered or cancelled.
+    pub(crate) fn forget(&self, id: u64) {
+        lock(&self.state).wanted.remove(&id);
+    }
+
+    pub(crate) fn is_wanted(&self, id: u64) -> bool {
+        lock(&self.state).wanted.contains(&id)
+    }
+
+    /// Adds a message to the backlog, when there is room for it.
+    pub(crate) fn queue_change(&self, message: Message) -> io::Result<()> {
+        // The follower itself may wait for a response, so reading must go on while one is due.
+        let mut state = lock_when(&self.state, &self.changed, |state| {
+            state.backlog_bytes < READ_AHEAD_BYTES
+                || !state.open_requests.is_empty()
+                || state.is_closed
+        });
+        if state.backlog_bytes > BACKLOG_BYTES_MAX {
+            return Err(io::Error::other("too many changes came before a response"));
+        }
+
+        state.backlog_bytes += message.bytes();
+        state.backlog.push_back(message);
+        self.changed.notify_all();
+        Ok(())
+    }
+
+    /// Takes the oldest message of the backlog. Returns `None` after the last one of the session.
+    pub(crate) fn next_change(&self) -> Option<Message> {
+        let mut state = lock_when(&self.state, &self.changed, |state| {
+            !state.backlog.is_empty() || state.is_closed
+        });
+
+        let message = state.backlog.pop_front()?;
+        state.backlog_bytes -= message.bytes();
+        self.changed.notify_all();
+        Some(message)
+    }
+}

@@ -2,10 +2,18 @@
 //!
 //! Programs in C run under AddressSanitizer and UndefinedBehaviorSanitizer.
 
+#[allow(clippy::print_stdout, reason = "the tests read its output")]
+mod card;
 mod examples;
 mod files;
+#[allow(clippy::print_stdout, reason = "the tests read its output")]
+mod probe;
 mod program;
+mod rust;
 mod scripted;
+
+#[path = "../../tools/clients/rust/main.rs"]
+mod rust_example;
 
 use super::device::{get, has, xml};
 use super::logins;
@@ -15,7 +23,7 @@ use crate::support::eventually;
 use crate::support::routes::routes;
 use crate::support::session::Session;
 use crate::support::socket::await_listed;
-use program::{Language, Program};
+use program::{Language, Program, RUST_PROGRAM};
 
 const PORTS: &str = r#"<get><filter><ports xmlns="urn:bench:device"/></filter></get>"#;
 const HEALTH: &str = r#"<get><filter><health xmlns="urn:bench:device"/></filter></get>"#;
@@ -98,9 +106,20 @@ fn the_c_library_votes_applies_provides_and_calls() {
     check_features(Language::C);
 }
 
+/// The programs in Rust are processes that run this test again, so that they need no build.
+#[test]
+fn the_rust_library_votes_applies_provides_and_calls() {
+    match std::env::var(RUST_PROGRAM).as_deref() {
+        Ok("probe") => probe::application().run().unwrap(),
+        Ok("card") => card::application().run().unwrap(),
+        Ok(_) => rust_example::main().unwrap(),
+        Err(_) => check_features(Language::Rust),
+    }
+}
+
 #[test]
 fn the_libraries_own_an_entry_amend_check_logins_and_listen() {
-    for language in [Language::Python, Language::C] {
+    for language in Language::ALL {
         let agent = logins::agent();
         let card = Program::start(language.card(), &agent.path("applications.sock"));
         await_listed(&agent, "users", "presence", "present".into());
@@ -160,7 +179,7 @@ fn large_lists_need_little_memory() {
     // The whole answer of the provider has 7 MB, and the whole content has 13 MB.
     const PROVIDER_KIB_MAX: u64 = 3 * 1024;
     const REMEMBERED_ENTRY_BYTES_MAX: u64 = 500;
-    for language in [Language::Python, Language::C] {
+    for language in Language::ALL {
         let mut agent = agent();
         let mut command = language.probe();
         // Otherwise the sanitizer keeps freed memory.

@@ -1,8 +1,5 @@
 //! Runs the examples as the manual shows them.
 
-#[path = "../../../tools/clients/rust/main.rs"]
-mod in_rust;
-
 use super::edit_when_voting;
 use super::program::{Language, Program, python};
 use crate::support::agent::{Agent, PASSWORD, PASSWORD_HASH, Settings, Ssh, root};
@@ -31,16 +28,15 @@ fn interfaces(names: &str) -> String {
     format!("<interfaces xmlns=\"{INTERFACES}\">{entries}</interfaces>")
 }
 
-/// Checks an example, which prints `greeting` first, and `removed` when eth1 is deleted. Returns
-/// the state that it provides in the end.
-fn check(command: Command, greeting: &[&str], removed: &str) -> String {
+/// Checks an example, which prints `removed` when eth1 is deleted. Returns the state that it
+/// provides in the end.
+fn check(command: Command, removed: &str) -> String {
     let mut agent = Agent::stopped(Settings {
         file: REQUIRED.to_owned(),
         modules: Some(["ietf-interfaces", "iana-if-type"].map(str::to_owned).to_vec()),
         ..Settings::default()
     });
     let example = Program::start(command, &agent.path("applications.sock"));
-    example.prints(greeting);
     agent.run();
     let mut session = agent.session();
     edit_when_voting(&mut session, &interfaces("eth0 eth1 eth2"));
@@ -70,24 +66,17 @@ fn check_state(state: &str) {
 
 #[test]
 fn the_python_example_works() {
-    check(Language::Python.example(), &[], "eth1 removed");
+    check(Language::Python.example(), "eth1 removed");
 }
 
 #[test]
 fn the_c_example_works() {
-    check_state(&check(Language::C.example(), &[], "eth1 down"));
+    check_state(&check(Language::C.example(), "eth1 down"));
 }
 
-/// The process of the example runs this test again, because cargo does not always build examples.
 #[test]
 fn the_rust_example_works() {
-    const VARIABLE: &str = "RUN_THE_RUST_EXAMPLE";
-    if std::env::var_os(VARIABLE).is_some() {
-        return in_rust::main().unwrap();
-    }
-    let mut command = Command::new(std::env::current_exe().unwrap());
-    command.args(["::the_rust_example_works", "--nocapture", "--quiet"]).env(VARIABLE, "yes");
-    check_state(&check(command, &["", "running 1 test"], "eth1 removed"));
+    check_state(&check(Language::Rust.example(), "eth1 removed"));
 }
 
 #[test]
@@ -98,7 +87,7 @@ fn the_go_example_works() {
     let mut build = Command::new("go");
     build.args(["build", "-o"]).arg(&program).arg(root().join("tools/clients/go/main.go"));
     assert!(build.env("GOCACHE", directory.path().join("cache")).status().unwrap().success());
-    check_state(&check(Command::new(program), &[], "eth1 removed"));
+    check_state(&check(Command::new(program), "eth1 removed"));
 }
 
 #[test]

@@ -13,19 +13,29 @@ use tempfile::NamedTempFile;
 /// The directory with the programs that only these tests use.
 const SOURCES: &str = "netconf-tests/applications/clients";
 
+/// The variable that names the program in Rust that a process of the tests runs.
+pub(super) const RUST_PROGRAM: &str = "QUORATE_TEST_RUST_PROGRAM";
+
+/// The lines that the test harness prints before such a program begins.
+const HARNESS_LINES: [&str; 2] = ["", "running 1 test"];
+
 /// A language that has a library.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Language {
     Python,
     C,
+    Rust,
 }
 
 impl Language {
+    pub(super) const ALL: [Self; 3] = [Self::Python, Self::C, Self::Rust];
+
     /// Returns the command for the program that uses every feature of the library.
     pub(super) fn probe(self) -> Command {
         match self {
             Self::Python => python(&format!("{SOURCES}/probe.py")),
             Self::C => Command::new(compiled().join("probe")),
+            Self::Rust => rust("probe"),
         }
     }
 
@@ -34,6 +44,7 @@ impl Language {
         match self {
             Self::Python => python(&format!("{SOURCES}/card.py")),
             Self::C => Command::new(compiled().join("card")),
+            Self::Rust => rust("card"),
         }
     }
 
@@ -46,6 +57,7 @@ impl Language {
                 command
             }
             Self::C => Command::new(compiled().join("example")),
+            Self::Rust => rust("example"),
         }
     }
 }
@@ -55,6 +67,15 @@ pub(super) fn python(script: &str) -> Command {
     let mut command = Command::new("python3");
     command.args(["-B", "-S", "-Xutf8", "-Werror"]).arg(root().join(script));
     command.env("PYTHONPATH", root().join("tools/clients/python"));
+    command
+}
+
+fn rust(program: &str) -> Command {
+    let mut command = Command::new(std::env::current_exe().unwrap());
+    command.arg("::the_rust_library_votes_applies_provides_and_calls");
+    // With several threads, the harness would also print that the test takes long.
+    command.args(["--nocapture", "--quiet", "--test-threads=1"]);
+    command.env(RUST_PROGRAM, program).env("RUST_BACKTRACE", "0");
     command
 }
 
@@ -97,7 +118,11 @@ impl Program {
         let mut child = command.stderr(errors.reopen().unwrap()).spawn().expect("a program");
         let (output, (sender, lines)) = (BufReader::new(child.stdout.take().unwrap()), channel());
         std::thread::spawn(move || {
-            output.lines().map_while(Result::ok).try_for_each(|line| sender.send(line))
+            output
+                .lines()
+                .map_while(Result::ok)
+                .skip_while(|line| HARNESS_LINES.contains(&line.as_str()))
+                .try_for_each(|line| sender.send(line))
         });
         Self { child, lines, errors }
     }

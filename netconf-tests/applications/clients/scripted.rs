@@ -95,7 +95,7 @@ impl Script {
 }
 
 fn check(steps: impl Fn(&mut Script)) {
-    for language in [Language::Python, Language::C] {
+    for language in Language::ALL {
         eprintln!("{language:?}");
         steps(&mut Script::start(language.probe()));
     }
@@ -208,13 +208,16 @@ fn a_name_in_use_is_tried_again_and_an_unknown_method_is_reported() {
 }
 
 #[test]
-fn a_stuck_provider_in_python_does_not_delay_a_vote() {
-    let mut command = Language::Python.probe();
-    command.env("STUCK", "yes");
-    let mut script = Script::start(command);
-    script
-        .send(&json!({"id": 1, "method": "read", "params": {"path": "/bench-device:ports/port"}}));
-    assert_eq!(script.ask(2, "prepare", "1=refuse", &json!({})), 1);
+fn a_stuck_provider_in_python_or_rust_does_not_delay_a_vote() {
+    for language in [Language::Python, Language::Rust] {
+        let mut command = language.probe();
+        command.env("STUCK", "yes");
+        let mut script = Script::start(command);
+        script.send(
+            &json!({"id": 1, "method": "read", "params": {"path": "/bench-device:ports/port"}}),
+        );
+        assert_eq!(script.ask(2, "prepare", "1=refuse", &json!({})), 1);
+    }
 }
 
 #[test]

@@ -1,4 +1,6 @@
-//! The replicated state of the applications of all members (PROTOCOL E3). The agent holds it as bytes.
+//! The replicated state of the applications of all members (PROTOCOL E3).
+//!
+//! The agent holds each copy as bytes. This module decodes them for readers.
 
 use super::{GatheredState, StateWorker, lock};
 use crate::agent::event::{Answer, SessionEvent};
@@ -12,7 +14,7 @@ use crate::runtime::clock;
 use crate::runtime::handle::AgentHandle;
 use crate::service::not_ready;
 use crate::yang::path::InstancePath;
-use crate::yang::schema::NodeId;
+use crate::yang::schema::{NodeId, Schema};
 use crate::yang::tree::{Container, KeyPath, Tree};
 use std::sync::{Arc, Mutex, Weak};
 use tokio::sync::OnceCell;
@@ -27,6 +29,7 @@ pub(super) struct ReplicatedState {
 
 /// A copy that a read has seen. Its data are decoded when the first read needs them.
 struct KnownCopy {
+    /// Identifies the copy by its address, and does not keep its content in memory.
     bytes: Weak<Vec<u8>>,
     nodes: Vec<NodeId>,
     /// Contains `None` if the data do not fit the models of this member.
@@ -108,27 +111,26 @@ impl ReplicatedState {
             if writer.0 == view.cluster.incarnation || name != application || copy.is_adopted() {
                 continue;
             }
+
             let root = known.root.get_or_init(|| self.decode(name, Arc::clone(&copy.bytes))).await;
             let tree = Tree { root: root.clone().unwrap_or_default(), seed: self.worker.seed };
             let Some((path, _)) = missed.iter().find(|(_, keys)| tree.has(keys)) else { continue };
 
-            let message =
-                match view.cluster.members.iter().find(|member| member.incarnation == writer.0) {
-                    Some(member) => format!(
-                        "the node belongs to {}: if that member is dead, adopt its state first",
-                        member.name
-                    ),
-                    None => {
-                        "the node belongs to a removed member, whose state ends soon".to_owned()
-                    }
-                };
+            let owner = view.cluster.members.iter().find(|member| member.incarnation == writer.0);
+            let message = match owner {
+                Some(member) => format!(
+                    "the node belongs to {}: if that member is dead, adopt its state first",
+                    member.name
+                ),
+                None => "the node belongs to a removed member, whose state ends soon".to_owned(),
+            };
             return Err(RequestError::new(ErrorType::Application, ErrorTag::InUse, message)
                 .at(path.clone()));
         }
         Ok(())
     }
 
-    /// Adds the copies that have a node which a read `needs`. The newest comes first, so that its values count.
+    /// Adds the copies that have a node which a read `needs`.
     pub(super) async fn gather(&self, state: &mut GatheredState, needs: impl Fn(&NodeId) -> bool) {
         let copies = Arc::clone(&self.agent.view().copies);
         self.gather_of(&copies, state, needs).await;
@@ -136,39 +138,42 @@ impl ReplicatedState {
 
     /// Returns the nodes that the copies have.
     pub(super) fn nodes(&self) -> Vec<NodeId> {
-        self.agent
-            .view()
-            .copies
-            .values()
-            .flat_map(|it| nodes_of_copy(&self.worker.schema, &it.bytes))
-            .collect()
+        let view = self.agent.view();
+        let schema = &self.worker.schema;
+        view.copies.values().flat_map(|copy| nodes_of_copy(schema, &copy.bytes)).collect()
     }
 
+    /// Does the same as `gather`, with the copies of a given view.
     pub(super) async fn gather_of(
         &self,
         copies: &StateCopies,
         state: &mut GatheredState,
         needs: impl Fn(&NodeId) -> bool,
     ) {
+        // The newest comes first, so that its values count.
         let now = clock::now();
         let mut all: Vec<_> = copies.iter().collect();
         all.sort_by_key(|(_, copy)| copy.age_ms(now));
         let known = self.known(all.iter().map(|(_, copy)| &copy.bytes));
+
         for (((_, application), copy), known) in all.into_iter().zip(known) {
             if !known.nodes.iter().any(&needs) {
                 continue;
             }
+
             state.sources.extend(&known.nodes);
-            match known.root.get_or_init(|| self.decode(application, Arc::clone(&copy.bytes))).await
-            {
+            let decode = || self.decode(application, Arc::clone(&copy.bytes));
+            match known.root.get_or_init(decode).await {
                 Some(root) => state.reports.push(DeviceReport {
                     root: root.clone(),
                     nodes: known.nodes.clone(),
                     ..DeviceReport::default()
                 }),
                 None => {
-                    let lacking = known.nodes.iter().filter(|it| needs(it));
-                    state.partial.extend(lacking.map(|it| KeyedPath::of(&self.worker.schema, *it)));
+                    let lacking = known.nodes.iter().filter(|node| needs(node));
+                    state
+                        .partial
+                        .extend(lacking.map(|node| KeyedPath::of(&self.worker.schema, *node)));
                 }
             }
         }
@@ -178,13 +183,18 @@ impl ReplicatedState {
     fn known<'a>(&self, present: impl Iterator<Item = &'a Arc<Vec<u8>>>) -> Vec<Arc<KnownCopy>> {
         let mut known = lock(&self.known);
         let mut rest = std::mem::take(&mut *known);
+
         for bytes in present {
-            let found = rest.iter().position(|it| it.bytes.as_ptr() == Arc::as_ptr(bytes));
-            known.push(found.map(|at| rest.swap_remove(at)).unwrap_or_else(|| {
-                let nodes = nodes_of_copy(&self.worker.schema, bytes);
-                Arc::new(KnownCopy { bytes: Arc::downgrade(bytes), nodes, root: OnceCell::new() })
-            }));
+            match rest.iter().position(|copy| copy.bytes.as_ptr() == Arc::as_ptr(bytes)) {
+                Some(index) => known.push(rest.swap_remove(index)),
+                None => known.push(Arc::new(KnownCopy {
+                    bytes: Arc::downgrade(bytes),
+                    nodes: nodes_of_copy(&self.worker.schema, bytes),
+                    root: OnceCell::new(),
+                })),
+            }
         }
+
         if !rest.is_empty() {
             drop(self.worker.computations.with_deferred_drop(rest));
         }
@@ -192,17 +202,21 @@ impl ReplicatedState {
     }
 
     async fn decode(&self, application: &str, bytes: Arc<Vec<u8>>) -> Option<Container> {
-        let (seed, length) = (self.worker.seed, bytes.len());
-        let root =
-            self.worker.run(application, length, move |it| decode_copy(it, seed, &bytes)).await;
-        root.inspect_err(|reason| {
-            tracing::warn!(
-                application,
-                reason,
-                "replicated state does not fit the models of this member"
-            );
-        })
-        .ok()
+        let seed = self.worker.seed;
+        let length = bytes.len();
+        let decode = move |schema: &Schema| decode_copy(schema, seed, &bytes);
+
+        match self.worker.run(application, length, decode).await {
+            Ok(root) => Some(root),
+            Err(reason) => {
+                tracing::warn!(
+                    application,
+                    reason,
+                    "replicated state does not fit the models of this member"
+                );
+                None
+            }
+        }
     }
 }
 

@@ -1,4 +1,4 @@
-//! The application that executes an rpc or action (APPLICATIONS P17).
+//! The application that executes an rpc or action.
 
 use crate::application::calls::refusal;
 use crate::application::message::ResponsePiece;
@@ -21,7 +21,7 @@ impl Handler {
     /// Sends the request `call`, and returns its result. Dropping the future sends `cancel`.
     ///
     /// # Errors
-    /// The error of the application, or one that says whether the operation may have been executed.
+    /// The error of the application, or one that says whether it may have executed the operation.
     pub(crate) async fn call(
         &self,
         schema: &Schema,
@@ -29,24 +29,27 @@ impl Handler {
     ) -> Result<String, RequestError> {
         let mut asking = self.link.ask("call", params);
         let piece = timeout(Duration::from_millis(self.deadline_ms), asking.next()).await;
-        let (app_tag, what) = match piece {
-            Ok(ResponsePiece::Done(result)) => return Ok(result),
-            Ok(ResponsePiece::Failed(failure)) => return Err(refusal(schema, failure)),
+
+        let unanswered = |app_tag: &str, what: &str| {
+            let outcome = if asking.is_sent() { "may have been" } else { "was not" };
+            self.failed(app_tag, &format!("{what}: the operation {outcome} executed"))
+        };
+        match piece {
+            Ok(ResponsePiece::Done(result)) => Ok(result),
+            Ok(ResponsePiece::Failed(failure)) => Err(refusal(schema, failure)),
             Ok(ResponsePiece::Part(_)) => {
-                return Err(self.invalid_output("output cannot be sent in parts"));
+                Err(self.invalid_output("output cannot be sent in parts"))
             }
-            Ok(ResponsePiece::Gone) if !asking.is_sent() => return Err(no_handler()),
-            Ok(ResponsePiece::Gone) => ("quorate:outcome-unknown", "has disconnected".to_owned()),
+            Ok(ResponsePiece::Gone) if !asking.is_sent() => Err(no_handler()),
+            Ok(ResponsePiece::Gone) => {
+                Err(unanswered("quorate:outcome-unknown", "has disconnected"))
+            }
             Err(_) => {
                 self.link.note_missed_deadline();
-                (
-                    "quorate:handler-timeout",
-                    format!("has not answered within {} ms", self.deadline_ms),
-                )
+                let what = format!("has not answered within {} ms", self.deadline_ms);
+                Err(unanswered("quorate:handler-timeout", &what))
             }
-        };
-        let outcome = if asking.is_sent() { "may have been" } else { "was not" };
-        Err(self.failed(app_tag, &format!("{what}: the operation {outcome} executed")))
+        }
     }
 
     /// Returns the error for an output that does not fit the schema.
@@ -59,6 +62,7 @@ impl Handler {
         let application = self.link.name();
         self.link.note_error(what);
         tracing::warn!(application, reason = what, "an operation has failed");
+
         let message = format!("the application {application} {what}");
         RequestError::new(ErrorType::Application, ErrorTag::OperationFailed, message)
             .tagged(app_tag)

@@ -10,7 +10,7 @@ use crate::service::auth::backoff::Backoff;
 use crate::service::auth::logins::PasswordRefusal;
 use crate::service::fair_queue::FairQueue;
 use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::json;
 use smol_str::SmolStr;
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex};
@@ -41,6 +41,19 @@ pub(crate) enum Credential {
     Key(String),
 }
 
+/// The reason why the application has neither admitted nor refused a user.
+#[derive(Debug, thiserror::Error)]
+enum CheckError {
+    #[error("it is not connected")]
+    NotConnected,
+    #[error("it has disconnected")]
+    Disconnected,
+    #[error("it has not answered within {deadline_ms} ms")]
+    Timeout { deadline_ms: u64 },
+    #[error("its result needs groups, an array of up to {} names", LOGIN_GROUPS_MAX)]
+    InvalidGroups,
+}
+
 #[derive(Deserialize)]
 struct LoginResult {
     groups: Vec<SmolStr>,
@@ -59,28 +72,35 @@ impl DeviceLogins {
         credential: Credential,
         source: IpAddr,
     ) -> Result<Vec<SmolStr>, PasswordRefusal> {
-        let answer = match self.device.login_checker() {
-            _ if !is_name(user) => Ok(None),
-            None => Err("it is not connected".to_owned()),
-            Some(checker) => {
-                let answer =
-                    checker.ask(user, credential, source.to_canonical().to_string().into()).await;
-                answer.inspect_err(|reason| {
-                    checker.link.note_error(&format!("could not check a login: {reason}"))
-                })
-            }
+        if !is_name(user) {
+            return Err(PasswordRefusal::ByApplication);
+        }
+        let Some(checker) = self.device.login_checker() else {
+            return Err(self.failed(&CheckError::NotConnected));
         };
-        let groups = answer.map_err(|reason| {
-            if let Some(suppressed) = self.failures.admit(clock::now()) {
-                tracing::warn!(
-                    reason,
-                    suppressed,
-                    "refused a login, because its application has failed"
-                );
+
+        let source = source.to_canonical().to_string().into();
+        match checker.ask(user, credential, source).await {
+            Ok(Some(groups)) => Ok(groups),
+            Ok(None) => Err(PasswordRefusal::ByApplication),
+            Err(error) => {
+                checker.link.note_error(&format!("could not check a login: {error}"));
+                Err(self.failed(&error))
             }
-            PasswordRefusal::ApplicationFailed
-        })?;
-        groups.ok_or(PasswordRefusal::ByApplication)
+        }
+    }
+
+    /// Logs a failure of the application, and returns the refusal for it.
+    fn failed(&self, error: &CheckError) -> PasswordRefusal {
+        if let Some(suppressed) = self.failures.admit(clock::now()) {
+            let reason = error.to_string();
+            tracing::warn!(
+                reason,
+                suppressed,
+                "refused a login, because its application has failed"
+            );
+        }
+        PasswordRefusal::ApplicationFailed
     }
 }
 
@@ -93,17 +113,25 @@ impl LoginChecker {
         }
     }
 
+    /// Returns the groups of the user, or `None` if the application refuses the login.
     async fn ask(
         &self,
         user: &str,
         credential: Credential,
         source: Arc<str>,
-    ) -> Result<Option<Vec<SmolStr>>, String> {
+    ) -> Result<Option<Vec<SmolStr>>, CheckError> {
         let (name, proof) = match credential {
             Credential::Password(password) => ("password", password),
             Credential::Key(key) => ("key", key),
         };
-        let params: Value = json!({ "user": user, "proof": name, name: proof, "source": *source, "deadline-ms": self.deadline_ms });
+        let params = json!({
+            "user": user,
+            "proof": name,
+            name: proof,
+            "source": *source,
+            "deadline-ms": self.deadline_ms,
+        });
+
         let answer = async {
             // The limit of unauthenticated connections is that of this queue.
             let Ok(turn) = self.turns.enter(&source).await else { return ResponsePiece::Gone };
@@ -111,26 +139,30 @@ impl LoginChecker {
             asking.keep(Arc::new(turn));
             asking.next().await
         };
+
         match timeout(Duration::from_millis(self.deadline_ms), answer).await {
-            Ok(ResponsePiece::Done(result)) => groups_in(&result).map(Some).ok_or_else(|| {
-                format!("its result needs groups, an array of up to {LOGIN_GROUPS_MAX} names")
-            }),
+            Ok(ResponsePiece::Done(result)) => groups_in(&result).map(Some),
             Ok(ResponsePiece::Failed(_) | ResponsePiece::Part(_)) => Ok(None),
-            Ok(ResponsePiece::Gone) => Err("it has disconnected".to_owned()),
+            Ok(ResponsePiece::Gone) => Err(CheckError::Disconnected),
             Err(_) => {
                 self.link.note_missed_deadline();
-                Err(format!("it has not answered within {} ms", self.deadline_ms))
+                Err(CheckError::Timeout { deadline_ms: self.deadline_ms })
             }
         }
     }
 }
 
-fn groups_in(result: &str) -> Option<Vec<SmolStr>> {
-    let LoginResult { groups } = serde_json::from_str(result).ok()?;
+fn groups_in(result: &str) -> Result<Vec<SmolStr>, CheckError> {
+    let Ok(LoginResult { groups }) = serde_json::from_str(result) else {
+        return Err(CheckError::InvalidGroups);
+    };
+
     // A name with `*` could make an administrator.
-    (groups.len() <= LOGIN_GROUPS_MAX
-        && groups.iter().all(|it| is_name(it) && !it.starts_with('*')))
-    .then_some(groups)
+    let is_group = |name: &SmolStr| is_name(name) && !name.starts_with('*');
+    if groups.len() > LOGIN_GROUPS_MAX || !groups.iter().all(is_group) {
+        return Err(CheckError::InvalidGroups);
+    }
+    Ok(groups)
 }
 
 fn is_name(name: &str) -> bool {

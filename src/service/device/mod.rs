@@ -1,44 +1,38 @@
-//! The table of the state and the operations that applications offer (APPLICATIONS P13 to P17).
+//! The table of the state and the operations that applications offer.
 
 mod adoption;
 mod copies;
+mod gathering;
 pub(crate) mod handler;
 pub(crate) mod logins;
+mod offered;
 mod provider;
 mod watching;
 
 pub(crate) use self::copies::UnconfirmedPush;
+pub(crate) use self::gathering::GatheredState;
+pub(crate) use self::offered::Offered;
 
 use self::copies::ReplicatedState;
 use self::handler::Handler;
+use self::logins::LoginChecker;
 use self::provider::Provider;
 use super::applications::link::ApplicationLink;
 use super::computations::Computations;
-use crate::application::copy::encode_copy;
 use crate::application::offers::Offers;
-use crate::application::state::{
-    FailedProvider, ProvidedState, PushedTrees, member_to_adopt, pushed,
-};
 use crate::application::state_tree::StateTree;
-use crate::base::limits::PUSH_QUEUE_MAX;
-use crate::base::limits::{OPERATION_CALLS_MAX, PUSHED_STATE_BYTES_MAX, SHORT_MESSAGE_BYTES};
+use crate::base::limits::{OPERATION_CALLS_MAX, PUSH_QUEUE_MAX, SHORT_MESSAGE_BYTES};
 use crate::management::call::Call;
 use crate::management::error::{ErrorTag, ErrorType, RequestError};
-use crate::management::filter::demand::Demand;
 use crate::management::keyed_path::KeyedPath;
 use crate::management::operational::device::DeviceReport;
 use crate::runtime::handle::AgentHandle;
 use crate::runtime::random;
-use crate::service::device::logins::LoginChecker;
 use crate::yang::schema::{NodeId, Schema};
-use crate::yang::tree::{Seed, Tree};
+use crate::yang::tree::Seed;
 use std::collections::BTreeMap;
-use std::future::poll_fn;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::task::Poll;
-use std::time::Duration;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-use tokio::sync::{broadcast, watch};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, broadcast, watch};
 use tokio::time::Instant;
 
 /// The state and the operations of the device. Clones share them.
@@ -83,29 +77,6 @@ struct PushedState {
     expires: Option<Instant>,
 }
 
-/// The offers of a connected application. Dropping the value withdraws them.
-pub(crate) struct Offered {
-    device: Device,
-    name: Arc<str>,
-    offers: Arc<Offers>,
-    /// The replicated state that the application has pushed on this connection. Readers get it from the agent.
-    replicated: Mutex<StateTree>,
-}
-
-/// The state that a request needs.
-#[derive(Default)]
-pub(crate) struct GatheredState {
-    /// One for each source.
-    pub(crate) reports: Vec<DeviceReport>,
-    /// The providers of whose answer a part is left out.
-    pub(crate) partial: Vec<KeyedPath>,
-    /// The nodes of the providers that have answered.
-    pub(crate) answered: Vec<NodeId>,
-    pub(crate) failed: Vec<FailedProvider>,
-    /// The nodes for which sources were consulted.
-    pub(crate) sources: Vec<NodeId>,
-}
-
 impl StateWorker {
     /// Runs a task for an application, on another thread if it has many bytes to process.
     async fn run<T: Send + 'static>(
@@ -117,6 +88,7 @@ impl StateWorker {
         if bytes <= SHORT_MESSAGE_BYTES {
             return task(&self.schema);
         }
+
         let schema = Arc::clone(&self.schema);
         self.computations.work(&Arc::from(application), move || task(&schema)).await
     }
@@ -128,6 +100,7 @@ impl Device {
         // The seed only keeps others from choosing keys that make a list slow.
         let seed = Seed(random::bytes().map(u128::from_le_bytes).unwrap_or_default());
         let worker = StateWorker { schema, seed, computations };
+
         Self {
             copies: ReplicatedState::new(agent, worker.clone()),
             worker,
@@ -146,50 +119,31 @@ impl Device {
         link: &ApplicationLink,
         offers: Offers,
     ) -> Result<Offered, RequestError> {
-        let (mut table, name) = (lock(&self.table), link.name());
-        let providers = table
-            .providers
-            .iter()
-            .filter(|it| it.is_connected())
-            .map(|it| (&it.offer.path, &it.link));
-        let wanted = offers
-            .providers
-            .iter()
-            .map(|it| &it.path)
-            .chain(offers.operations.iter().map(|(path, _)| path));
-        let is_wanted = |path: &KeyedPath| wanted.clone().any(|it| it.overlaps(path));
-        if let Some((path, owner)) = providers
-            .chain(table.handlers.iter().map(|it| (&it.path, &it.link)))
-            .find(|(path, _)| is_wanted(path))
-        {
-            let message = format!("{} belongs to the application {}", path.text, owner.name());
-            return Err(RequestError::new(ErrorType::Protocol, ErrorTag::InUse, message));
-        }
-        table.providers.retain(|it| it.link.name() != name && !is_wanted(&it.offer.path));
+        let name = link.name();
+        let mut table = lock(&self.table);
+        table.check_free(&offers)?;
+
+        // The offers replace the providers that applications have left behind.
+        table.providers.retain(|provider| {
+            provider.link.name() != name && !overlaps(&offers, &provider.offer.path)
+        });
         for offer in &offers.providers {
-            table.providers.retain(|it| it.offer.path != offer.path);
-            table.providers.push(Arc::new(Provider::new(
-                offer.clone(),
-                link.clone(),
-                self.worker.clone(),
-            )));
+            table.providers.retain(|provider| provider.offer.path != offer.path);
+            let provider = Provider::new(offer.clone(), link.clone(), self.worker.clone());
+            table.providers.push(Arc::new(provider));
         }
         // The state of an inner node is merged last.
-        table.providers.sort_by_key(|it| it.offer.path.node);
-        table.handlers.extend(
-            offers.operations.iter().cloned().map(|(path, deadline_ms)| Handler {
-                link: link.clone(),
-                path,
-                deadline_ms,
-            }),
-        );
+        table.providers.sort_by_key(|provider| provider.offer.path.node);
+
+        for (path, deadline_ms) in offers.operations.iter().cloned() {
+            table.handlers.push(Handler { link: link.clone(), path, deadline_ms });
+        }
         if let Some(deadline_ms) = offers.logins {
             table.logins = Some(LoginChecker::new(link.clone(), deadline_ms));
         }
-        table.announced.insert(
-            name.to_owned(),
-            offers.states.iter().chain(&offers.replicated_states).map(|it| it.node).collect(),
-        );
+        let states = offers.states.iter().chain(&offers.replicated_states);
+        table.announced.insert(name.to_owned(), states.map(|path| path.node).collect());
+
         self.attachments.send_replace(());
         Ok(Offered {
             device: self.clone(),
@@ -208,22 +162,18 @@ impl Device {
     /// Returns whether data are provided or pushed at a node that `is_wanted`.
     pub(super) fn has_source(&self, is_wanted: impl Fn(NodeId) -> bool) -> bool {
         let table = lock(&self.table);
-        table
-            .providers
-            .iter()
-            .map(|it| &it.offer.path.node)
-            .chain(table.pushed.values().flat_map(|it| &it.nodes))
-            .copied()
-            .any(is_wanted)
+        let provided = table.providers.iter().map(|provider| &provider.offer.path.node);
+        let pushed = table.pushed.values().flat_map(|state| &state.nodes);
+        provided.chain(pushed).copied().any(is_wanted)
     }
 
     /// Returns the handler of a call.
     pub(super) fn handler(&self, call: &Call) -> Option<Handler> {
-        let is_it = |it: &&Handler| {
-            it.path.node == call.operation
-                && it.path.keys.are_in(&self.worker.schema, &call.instance)
+        let is_responsible = |handler: &&Handler| {
+            handler.path.node == call.operation
+                && handler.path.keys.are_in(&self.worker.schema, &call.instance)
         };
-        lock(&self.table).handlers.iter().rfind(is_it).cloned()
+        lock(&self.table).handlers.iter().rfind(is_responsible).cloned()
     }
 
     /// Returns the application that checks logins, if it is connected.
@@ -231,16 +181,18 @@ impl Device {
         lock(&self.table).logins.clone()
     }
 
-    /// Returns a place for a call of a user, so that one user cannot keep a handler from the others.
+    /// Returns a place for a call, so that one user cannot keep a handler from the others.
     ///
     /// # Errors
     /// The user has too many open calls.
     pub(crate) fn admit_call(&self, user: &str) -> Result<OwnedSemaphorePermit, RequestError> {
         let calls = &mut lock(&self.table).calls;
+        // Each permit holds its semaphore, so this forgets the users without an open call.
         calls.retain(|_, places| Arc::strong_count(places) > 1);
         let places = calls
             .entry(user.to_owned())
             .or_insert_with(|| Semaphore::new(OPERATION_CALLS_MAX).into());
+
         Arc::clone(places).try_acquire_owned().map_err(|_full| {
             let message =
                 format!("this user has {OPERATION_CALLS_MAX} open operations: try again later");
@@ -251,8 +203,10 @@ impl Device {
 
     /// Frees the pushed state whose `linger-ms` are over.
     pub(crate) fn remove_expired(&self) {
-        let (now, mut table) = (Instant::now(), lock(&self.table));
+        let now = Instant::now();
+        let mut table = lock(&self.table);
         let before = table.pushed.len();
+
         table.pushed.retain(|_, state| {
             let is_over = state.expires.is_some_and(|end| end <= now);
             if is_over {
@@ -260,98 +214,32 @@ impl Device {
             }
             !is_over
         });
+
         if table.pushed.len() < before {
             self.tell_push(&table);
         }
     }
+}
 
-    /// Returns the state that `demand` needs, without that of the other applications with keys. Returns `None`
-    /// unless this application has keys itself.
-    pub(super) async fn gather_near(
-        &self,
-        application: &str,
-        user: &str,
-        demand: &Demand,
-    ) -> Option<GatheredState> {
-        let has_keys = |it: &Provider| !it.offer.path.keys.0.is_empty();
-        lock(&self.table)
-            .providers
-            .iter()
-            .find(|it| it.link.name() == application && has_keys(it))?;
-        Some(
-            self.gather_from(
-                user,
-                demand,
-                |_| true,
-                |it| it.link.name() == application || !has_keys(it),
-            )
-            .await,
-        )
-    }
+impl DeviceTable {
+    /// Checks that no connected application has a provider or operation that overlaps the offers.
+    fn check_free(&self, offers: &Offers) -> Result<(), RequestError> {
+        let connected = self.providers.iter().filter(|provider| provider.is_connected());
+        let providers = connected.map(|provider| (&provider.offer.path, &provider.link));
+        let handlers = self.handlers.iter().map(|handler| (&handler.path, &handler.link));
 
-    /// Returns the state that `demand` needs, from the sources whose node `is_wanted`. All providers
-    /// are asked at once.
-    pub(super) async fn gather(
-        &self,
-        user: &str,
-        demand: &Demand,
-        is_wanted: impl Fn(NodeId) -> bool,
-    ) -> GatheredState {
-        self.gather_from(user, demand, is_wanted, |_| true).await
-    }
-
-    async fn gather_from(
-        &self,
-        user: &str,
-        demand: &Demand,
-        is_wanted: impl Fn(NodeId) -> bool,
-        is_asked: impl Fn(&Provider) -> bool,
-    ) -> GatheredState {
-        let StateWorker { schema, seed, .. } = &self.worker;
-        let needs = |node: &NodeId| demand.needs(schema, *node) && is_wanted(*node);
-        let mut state = GatheredState::default();
-        self.remove_expired();
-        for pushed in lock(&self.table).pushed.values().filter(|it| it.nodes.iter().any(needs)) {
-            state.reports.push(pushed.report());
-            state.sources.extend(&pushed.nodes);
-        }
-        let is_asked = |it: &Provider| needs(&it.offer.path.node) && is_asked(it);
-        let (paths, reads): (Vec<_>, _) =
-            self.provider_reads(user, demand, &is_asked).into_iter().unzip();
-        for (path, answer) in paths.into_iter().zip(all_of(reads).await) {
-            state.sources.push(path.node);
-            match answer {
-                Ok(provided) => {
-                    state.answered.push(path.node);
-                    state.partial.extend(provided.loss.map(|_| path));
-                    state.reports.push(provided.report);
-                }
-                Err(failed) => state.failed.push(failed),
+        for (path, owner) in providers.chain(handlers) {
+            if overlaps(offers, path) {
+                let message = format!("{} belongs to the application {}", path.text, owner.name());
+                return Err(RequestError::new(ErrorType::Protocol, ErrorTag::InUse, message));
             }
         }
-        self.copies.gather(&mut state, needs).await;
-        state.reports.iter_mut().for_each(|it| it.root = demand.narrow(schema, *seed, &it.root));
-        state
+        Ok(())
     }
 
-    /// Returns the reads of the providers. Each begins when it is polled.
-    fn provider_reads(
-        &self,
-        user: &str,
-        demand: &Demand,
-        is_asked: &dyn Fn(&Provider) -> bool,
-    ) -> Vec<(KeyedPath, impl Future<Output = Result<ProvidedState, FailedProvider>> + use<>)> {
-        let mut reads = Vec::new();
-        for provider in lock(&self.table).providers.iter().filter(|it| is_asked(it)) {
-            let path = provider.offer.path.clone();
-            let mut keys = demand.keys_at(&self.worker.schema, path.node);
-            if path.keys.agree_with(&keys) {
-                keys.extend(path.keys.0.clone());
-                let (user, provider) = (Arc::from(user), Arc::clone(provider));
-                reads.push((path, async move { provider.read(user, keys).await }));
-            }
-        }
-        reads
+    /// Returns the state that each application has pushed.
+    fn pushed_reports(&self) -> Vec<DeviceReport> {
+        self.pushed.values().map(PushedState::report).collect()
     }
 }
 
@@ -362,113 +250,10 @@ impl PushedState {
     }
 }
 
-impl Offered {
-    /// Carries out the request `state`. The next one must wait for the end of this one. If it has changed
-    /// replicated state, its response must also wait for the result.
-    ///
-    /// # Errors
-    /// An edit is wrong, or the state would be too large. Nothing is changed.
-    pub(crate) async fn push(
-        &self,
-        params: String,
-    ) -> Result<Option<UnconfirmedPush>, RequestError> {
-        if let Some(member) = member_to_adopt(&params) {
-            return self.adopt(&member).await.map(Some);
-        }
-
-        let Device { worker, table, copies, .. } = &self.device;
-        self.device.remove_expired();
-        let own = |table: &DeviceTable| {
-            let current = table.pushed.get(&*self.name).filter(|it| it.expires.is_none());
-            current.map(|it| it.tree.clone()).unwrap_or_default()
-        };
-        let (local, replicated) = (own(&lock(table)), lock(&self.replicated).clone());
-        let (offers, seed) = (Arc::clone(&self.offers), worker.seed);
-        // A short request can remove much, and lets all replicated state be encoded.
-        let bytes =
-            params.len().max(local.bytes() / BYTES_FREED_PER_BYTE_PARSED).max(replicated.bytes());
-        let apply = move |schema: &Schema| {
-            let old = PushedTrees { local, replicated, ..PushedTrees::default() };
-            let new = pushed(schema, seed, &offers, old, &params)?;
-            let tree = || Tree { root: new.replicated.root.clone(), seed };
-            let copy =
-                new.replicates.then(|| encode_copy(schema, &offers.replicated_states, &tree()));
-            copy.transpose().map(|copy| (new, copy))
-        };
-        let (new, copy) = worker.run(&self.name, bytes, apply).await?;
-        copies.check_removals(&self.name, &new.missed).await?;
-        let mut unconfirmed = None;
-        if let Some(copy) = copy {
-            self.check_room(&lock(table), &new.local)?;
-            unconfirmed = Some(copies.push(&self.name, copy).await?);
-            let old = std::mem::replace(&mut *lock(&self.replicated), new.replicated);
-            drop(worker.computations.with_deferred_drop(old));
-        }
-        let mut table = lock(table);
-        if unconfirmed.is_none() {
-            self.check_room(&table, &new.local)?;
-        }
-        let state = PushedState {
-            tree: new.local,
-            nodes: self.offers.states.iter().map(|it| it.node).collect(),
-            expires: None,
-        };
-        let old = table.pushed.insert(self.name.to_string(), state);
-        self.device.tell_push(&table);
-        drop(table);
-        if old.as_ref().is_some_and(|old| old.expires.is_some() || bytes > SHORT_MESSAGE_BYTES) {
-            drop(worker.computations.with_deferred_drop(old));
-        }
-        Ok(unconfirmed)
-    }
-
-    fn check_room(&self, table: &DeviceTable, own: &StateTree) -> Result<(), RequestError> {
-        let others = table.pushed.iter().filter(|(name, _)| **name != *self.name);
-        if others.map(|(_, it)| it.tree.bytes()).sum::<usize>() + own.bytes()
-            <= PUSHED_STATE_BYTES_MAX
-        {
-            return Ok(());
-        }
-        let limit = PUSHED_STATE_BYTES_MAX >> 20;
-        let message = format!("all pushed state together would take more than {limit} MiB");
-        Err(RequestError::new(ErrorType::Application, ErrorTag::ResourceDenied, message))
-    }
-}
-
-/// The bytes of state that are freed in the time in which one byte of JSON is parsed, roughly.
-const BYTES_FREED_PER_BYTE_PARSED: usize = 32;
-
-impl Drop for Offered {
-    fn drop(&mut self) {
-        let mut table = lock(&self.device.table);
-        table.announced.remove(&*self.name);
-        table.logins.take_if(|_| self.offers.logins.is_some());
-        table.handlers.retain(|handler| *handler.link.name() != *self.name);
-        let own = table.providers.iter().filter(|it| *it.link.name() == *self.name);
-        own.for_each(|provider| provider.disconnect());
-        if let Some(state) = table.pushed.get_mut(&*self.name) {
-            state
-                .expires
-                .get_or_insert(Instant::now() + Duration::from_millis(self.offers.linger_ms));
-        }
-        drop(table);
-        self.device.remove_expired();
-    }
-}
-
-/// Runs the futures at the same time in this task, and returns their outputs in their order.
-async fn all_of<F: Future>(futures: Vec<F>) -> Vec<F::Output> {
-    let mut all: Vec<_> = futures.into_iter().map(|future| (Box::pin(future), None)).collect();
-    poll_fn(|context| {
-        for (future, output) in all.iter_mut().filter(|(_, output)| output.is_none()) {
-            if let Poll::Ready(ready) = future.as_mut().poll(context) {
-                *output = Some(ready);
-            }
-        }
-        if all.iter().all(|(_, output)| output.is_some()) { Poll::Ready(()) } else { Poll::Pending }
-    })
-    .await;
-    all.into_iter().filter_map(|(_, output)| output).collect()
+/// Returns whether an offered provider or operation overlaps a path.
+fn overlaps(offers: &Offers, path: &KeyedPath) -> bool {
+    offers.providers.iter().any(|provider| provider.path.overlaps(path))
+        || offers.operations.iter().any(|(operation, _)| operation.overlaps(path))
 }
 
 /// Locks a value. No code that holds such a lock leaves the value half changed.

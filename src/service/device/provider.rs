@@ -1,4 +1,4 @@
-//! One provider with its queue, its open reads and its cache (APPLICATIONS P14 and P15).
+//! One provider with its queue, its open reads and its cache.
 
 use super::{StateWorker, lock};
 use crate::application::message::ResponsePiece;
@@ -10,6 +10,7 @@ use crate::runtime::clock;
 use crate::runtime::rare_line::RareLine;
 use crate::service::applications::link::ApplicationLink;
 use crate::service::fair_queue::{FairQueue, QueuePermit};
+use crate::yang::schema::Schema;
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -18,13 +19,13 @@ use std::time::Duration;
 use tokio::sync::{Semaphore, SetOnce};
 use tokio::time::{Instant, timeout_at};
 
-/// The bytes of JSON that are parsed in the time in which one instance is put into a tree, roughly.
+/// The bytes of JSON that are parsed while one instance is put into a tree, roughly.
 const BYTES_PER_INSTANCE: usize = 128;
 
-/// The answer for all identical reads. The first of them that gets a turn asks the provider. If that
-/// one gives up, the next one asks again.
+/// The answer for all identical reads. The first of them that gets a turn asks the provider. If
+/// that one gives up, the next one asks again.
 struct SharedAnswer {
-    answer: SetOnce<Result<ProvidedState, String>>,
+    answer: SetOnce<Result<ProvidedState, ReadError>>,
     /// The read that asks the provider holds this permit.
     asker: Semaphore,
     was_asked: AtomicBool,
@@ -39,17 +40,56 @@ pub(super) struct Provider {
     turns: FairQueue,
     is_gone: AtomicBool,
     open: Mutex<BTreeMap<KeyValues, Weak<SharedAnswer>>>,
-    /// The last answer, with its keys and the end of its use.
-    cache: Mutex<Option<(KeyValues, Instant, ProvidedState)>>,
+    cache: Mutex<Option<CachedAnswer>>,
     log: Mutex<RareLine>,
+}
+
+/// The last answer of a provider with `cache-ms`.
+struct CachedAnswer {
+    keys: KeyValues,
+    expires: Instant,
+    state: ProvidedState,
+}
+
+/// The reason why a provider has returned no state.
+#[derive(Debug, Clone, thiserror::Error)]
+enum ReadError {
+    #[error("it is not connected")]
+    NotConnected,
+    #[error("it has disconnected")]
+    Disconnected,
+    #[error("it was busy with other reads for {deadline_ms} ms")]
+    Busy { deadline_ms: u64 },
+    #[error("it has not answered within {deadline_ms} ms")]
+    Timeout { deadline_ms: u64 },
+    #[error("its answer has more than {} MiB", PROVIDER_ANSWER_BYTES_MAX >> 20)]
+    TooLong,
+    /// The application has answered with this error.
+    #[error("{0}")]
+    Failed(String),
+    /// Its data do not fit the models.
+    #[error("{0}")]
+    Invalid(String),
 }
 
 impl Provider {
     pub(super) fn new(offer: ProviderOffer, link: ApplicationLink, worker: StateWorker) -> Self {
         let turns = FairQueue::new(usize::try_from(offer.parallel).unwrap_or(1), usize::MAX);
-        let (is_gone, open, cache) = Default::default();
-        let log = Mutex::new(RareLine::up_to(PROVIDER_FAILURES_LOGGED));
-        Self { offer, link, worker, turns, is_gone, open, cache, log }
+        Self {
+            offer,
+            link,
+            worker,
+            turns,
+            is_gone: AtomicBool::new(false),
+            open: Mutex::default(),
+            cache: Mutex::default(),
+            log: Mutex::new(RareLine::up_to(PROVIDER_FAILURES_LOGGED)),
+        }
+    }
+
+    /// Returns whether it provides only some entries of a list.
+    pub(super) fn has_keys(&self) -> bool {
+        !self.offer.path.keys.0.is_empty()
     }
 
     pub(super) fn is_connected(&self) -> bool {
@@ -71,6 +111,7 @@ impl Provider {
         if let Some(tree) = self.cached(&keys) {
             return Ok(tree);
         }
+
         let deadline_ms = self.offer.deadline_ms;
         let deadline = Instant::now() + Duration::from_millis(deadline_ms);
         let shared = self.shared_answer(&keys);
@@ -82,17 +123,18 @@ impl Provider {
             }
             shared.answer.wait().await
         };
-        let reason = match timeout_at(deadline, answer).await {
+
+        let error = match timeout_at(deadline, answer).await {
             Ok(Ok(tree)) => return Ok(tree.clone()),
-            Ok(Err(reason)) => reason.clone(),
-            Err(_) if !shared.was_asked.load(Ordering::Relaxed) => {
-                format!("it was busy with other reads for {deadline_ms} ms")
-            }
+            Ok(Err(error)) => error.clone(),
+            Err(_) if !shared.was_asked.load(Ordering::Relaxed) => ReadError::Busy { deadline_ms },
             Err(_) => {
                 self.link.note_missed_deadline();
-                format!("it has not answered within {deadline_ms} ms")
+                ReadError::Timeout { deadline_ms }
             }
         };
+
+        let reason = error.to_string();
         self.note_failure(&reason);
         Err(FailedProvider {
             path: self.offer.path.clone(),
@@ -104,14 +146,14 @@ impl Provider {
     /// Tells the application that the agent has not taken all of an answer.
     fn tell_invalid(&self, question: u64, reason: &str) {
         let path = &self.offer.path.text;
-        self.link.hint(
-            "invalid",
-            &json!({ "question": question, "path": path, "message": reason }).to_string(),
-        );
+        let params = json!({ "question": question, "path": path, "message": reason });
+        self.link.hint("invalid", &params.to_string());
     }
 
     fn note_failure(&self, reason: &str) {
-        let (application, path) = (self.link.name(), &self.offer.path.text);
+        let application = self.link.name();
+        let path = &self.offer.path.text;
+
         if self.is_connected() {
             self.link.note_error(&format!("could not provide {path}: {reason}"));
         }
@@ -123,21 +165,28 @@ impl Provider {
     fn shared_answer(&self, keys: &KeyValues) -> Arc<SharedAnswer> {
         let mut open = lock(&self.open);
         open.retain(|_, answer| answer.strong_count() > 0);
-        let unanswered =
-            open.get(keys).and_then(Weak::upgrade).filter(|it| !it.answer.initialized());
-        unanswered.unwrap_or_else(|| {
-            let (answer, was_asked) = Default::default();
-            let answer = Arc::new(SharedAnswer { answer, asker: Semaphore::new(1), was_asked });
-            open.insert(keys.clone(), Arc::downgrade(&answer));
-            answer
-        })
+        if let Some(shared) = open.get(keys).and_then(Weak::upgrade)
+            && !shared.answer.initialized()
+        {
+            return shared;
+        }
+
+        let shared = Arc::new(SharedAnswer {
+            answer: SetOnce::new(),
+            asker: Semaphore::new(1),
+            was_asked: AtomicBool::new(false),
+        });
+        open.insert(keys.clone(), Arc::downgrade(&shared));
+        shared
     }
 
     fn cached(&self, keys: &KeyValues) -> Option<ProvidedState> {
         let cache = lock(&self.cache);
-        let (asked, end, tree) = cache.as_ref()?;
-        let covers = asked.iter().all(|(key, value)| keys.get(key) == Some(value));
-        (covers && Instant::now() < *end).then(|| tree.clone())
+        let cached = cache.as_ref()?;
+
+        // An answer for fewer keys contains the entries for more keys.
+        let covers = cached.keys.iter().all(|(key, value)| keys.get(key) == Some(value));
+        if covers && Instant::now() < cached.expires { Some(cached.state.clone()) } else { None }
     }
 
     /// Sets the shared answer, when it is the user's turn and no identical read is asking.
@@ -160,6 +209,8 @@ impl Provider {
                 }
                 return;
             }
+
+            // An identical read is asking. Other reads can have the turn until that one ends.
             drop(turn);
             drop(shared.asker.acquire().await);
         }
@@ -170,18 +221,20 @@ impl Provider {
         keys: &KeyValues,
         deadline: Instant,
         turn: &Arc<QueuePermit>,
-    ) -> Result<ProvidedState, String> {
+    ) -> Result<ProvidedState, ReadError> {
         if !self.is_connected() {
-            return Err("it is not connected".to_owned());
+            return Err(ReadError::NotConnected);
         }
         // The read that had the turn before may cover this one.
         if let Some(tree) = self.cached(keys) {
             return Ok(tree);
         }
+
         let tree = self.ask(keys, deadline, turn).await?;
         if self.offer.cache_ms > 0 && self.is_connected() {
-            let end = Instant::now() + Duration::from_millis(self.offer.cache_ms);
-            let old = lock(&self.cache).replace((keys.clone(), end, tree.clone()));
+            let expires = Instant::now() + Duration::from_millis(self.offer.cache_ms);
+            let cached = CachedAnswer { keys: keys.clone(), expires, state: tree.clone() };
+            let old = lock(&self.cache).replace(cached);
             drop(self.worker.computations.with_deferred_drop(old));
         }
         Ok(tree)
@@ -192,46 +245,54 @@ impl Provider {
         keys: &KeyValues,
         deadline: Instant,
         turn: &Arc<QueuePermit>,
-    ) -> Result<ProvidedState, String> {
-        let (worker, name, path) = (&self.worker, self.link.name(), &self.offer.path);
+    ) -> Result<ProvidedState, ReadError> {
+        let worker = &self.worker;
+        let name = self.link.name();
+        let path = &self.offer.path;
+
         let left_ms = deadline.saturating_duration_since(Instant::now()).as_millis().max(1);
-        let mut asking =
-            self.link.ask("read", read_parameters(&worker.schema, path, keys, left_ms));
+        let params = read_parameters(&worker.schema, path, keys, left_ms);
+        let mut asking = self.link.ask("read", params);
+        // A cancelled read keeps its turn until it is answered, so a provider that hangs gets no
+        // more of them.
         asking.keep(Arc::clone(turn));
-        let (mut answer, mut bytes) =
-            (ProviderAnswer::new(path.node, path.keys.clone(), worker.seed), 0);
-        loop {
-            let (text, is_last) = match asking.next().await {
-                ResponsePiece::Part(text) => (text, false),
-                ResponsePiece::Done(text) => (text, true),
-                ResponsePiece::Failed(failure) => return Err(failure.message),
-                ResponsePiece::Gone => return Err("it has disconnected".to_owned()),
+
+        let mut answer = ProviderAnswer::new(path.node, path.keys.clone(), worker.seed);
+        let mut total_bytes = 0;
+        let mut is_complete = false;
+        while !is_complete {
+            let piece = asking.next().await;
+            is_complete = matches!(piece, ResponsePiece::Done(_));
+            let text = match piece {
+                ResponsePiece::Part(text) | ResponsePiece::Done(text) => text,
+                ResponsePiece::Failed(failure) => return Err(ReadError::Failed(failure.message)),
+                ResponsePiece::Gone => return Err(ReadError::Disconnected),
             };
-            bytes += text.len();
-            if bytes > PROVIDER_ANSWER_BYTES_MAX {
-                return Err(format!(
-                    "its answer has more than {} MiB",
-                    PROVIDER_ANSWER_BYTES_MAX >> 20
-                ));
+
+            let bytes = text.len();
+            total_bytes += bytes;
+            if total_bytes > PROVIDER_ANSWER_BYTES_MAX {
+                return Err(ReadError::TooLong);
             }
-            let (len, tell) =
-                (text.len(), |reason: &String| self.tell_invalid(asking.id(), reason));
-            answer = worker
-                .run(name, len, move |it| answer.add(it, &text).map(|()| answer))
-                .await
-                .inspect_err(tell)?;
-            if is_last {
-                let bytes = answer.instances() * BYTES_PER_INSTANCE;
-                let state = worker
-                    .run(name, bytes, |schema| answer.finish(schema))
-                    .await
-                    .inspect_err(tell)?;
-                if let Some(reason) = &state.loss {
-                    tell(reason);
-                    self.note_failure(reason);
-                }
-                return Ok(state);
-            }
+
+            let add = move |schema: &Schema| answer.add(schema, &text).map(|()| answer);
+            let added = worker.run(name, bytes, add).await;
+            answer = added.map_err(|reason| self.reject(asking.id(), reason))?;
         }
+
+        let bytes = answer.instances() * BYTES_PER_INSTANCE;
+        let finished = worker.run(name, bytes, |schema| answer.finish(schema)).await;
+        let state = finished.map_err(|reason| self.reject(asking.id(), reason))?;
+        if let Some(reason) = &state.loss {
+            self.tell_invalid(asking.id(), reason);
+            self.note_failure(reason);
+        }
+        Ok(state)
+    }
+
+    /// Tells the application that its whole answer is invalid, and returns the error for the read.
+    fn reject(&self, question: u64, reason: String) -> ReadError {
+        self.tell_invalid(question, &reason);
+        ReadError::Invalid(reason)
     }
 }

@@ -1,6 +1,7 @@
 //! The sources of state one by one, for the publisher.
 
-use super::{Device, DeviceTable, GatheredState, PushedState, all_of, lock};
+use super::gathering::all_of;
+use super::{Device, DeviceTable, GatheredState, lock};
 use crate::application::state::ProvidedState;
 use crate::management::filter::demand::Demand;
 use crate::management::keyed_path::KeyedPath;
@@ -14,14 +15,13 @@ use tokio::sync::{broadcast, watch};
 impl Device {
     /// Returns the nodes at which there is state.
     pub(crate) fn sources(&self) -> StateSources {
-        let (mut pushed, table) = (self.copies.nodes(), lock(&self.table));
-        pushed.extend(
-            table.pushed.values().map(|it| &it.nodes).chain(table.announced.values()).flatten(),
-        );
-        StateSources {
-            provided: table.providers.iter().map(|it| it.offer.path.node).collect(),
-            pushed,
-        }
+        let mut pushed = self.copies.nodes();
+        let table = lock(&self.table);
+        pushed.extend(table.pushed.values().flat_map(|state| &state.nodes));
+        pushed.extend(table.announced.values().flatten());
+
+        let provided = table.providers.iter().map(|provider| provider.offer.path.node).collect();
+        StateSources { provided, pushed }
     }
 
     /// Returns a signal for new sources.
@@ -34,18 +34,19 @@ impl Device {
         &self,
     ) -> (Vec<DeviceReport>, broadcast::Receiver<Vec<DeviceReport>>) {
         let table = lock(&self.table);
-        (table.pushed.values().map(PushedState::report).collect(), self.pushes.subscribe())
+        (table.pushed_reports(), self.pushes.subscribe())
     }
 
+    /// Sends the pushed state to the publisher. The lock on the table keeps the versions in order.
     pub(super) fn tell_push(&self, table: &DeviceTable) {
         // There is a receiver only while there are subscriptions.
-        drop(self.pushes.send(table.pushed.values().map(PushedState::report).collect()));
+        drop(self.pushes.send(table.pushed_reports()));
     }
 
     /// Returns the pushed state of this moment.
     pub(in crate::service) fn pushed(&self) -> Vec<DeviceReport> {
         self.remove_expired();
-        lock(&self.table).pushed.values().map(PushedState::report).collect()
+        lock(&self.table).pushed_reports()
     }
 
     /// Returns the replicated state of a view, from the copies with a node that `is_wanted`.
@@ -59,21 +60,25 @@ impl Device {
         state
     }
 
-    /// Asks the providers whose node `is_wanted` for the state that `demand` needs. There is no answer from
-    /// one that has failed, or that takes longer than `patience`.
+    /// Asks the providers whose node `is_wanted` for the state that `demand` needs. There is no
+    /// answer from one that has failed, or that takes longer than `timeout`.
     pub(in crate::service) async fn provided(
         &self,
         user: &str,
         demand: &Demand,
         is_wanted: impl Fn(&NodeId) -> bool,
-        patience: Duration,
+        timeout: Duration,
     ) -> Vec<(KeyedPath, Option<ProvidedState>)> {
-        let reads = self.provider_reads(user, demand, &|it| is_wanted(&it.offer.path.node));
-        // The tasks need no owner. Each ends at the deadline of its provider, and until then it keeps the
-        // question open for the next sample.
+        let reads =
+            self.provider_reads(user, demand, &|provider| is_wanted(&provider.offer.path.node));
+
+        // The tasks need no owner. Each ends at the deadline of its provider, and until then it
+        // keeps the question open for the next sample.
         let answers = reads.into_iter().map(|(path, read)| async move {
-            let answer = tokio::time::timeout(patience, tokio::spawn(read)).await;
-            (path, answer.ok().and_then(|it| it.ok()?.ok()))
+            match tokio::time::timeout(timeout, tokio::spawn(read)).await {
+                Ok(Ok(answer)) => (path, answer.ok()),
+                Ok(Err(_)) | Err(_) => (path, None),
+            }
         });
         all_of(answers.collect()).await
     }

@@ -57,7 +57,7 @@ pub use api::change::{Change, Configuration, Item, ItemKind};
 pub use api::participant::{Alarm, Participant, Refusal, Registration};
 pub use daemon::embed::{Agent, RunningAgent};
 pub use daemon::linked::Application;
-pub use daemon::linked::client::{Client, Failure};
+pub use quorate_client::{self as client, Client, Failure};
 
 /// Lets the tests compile the example in the manual.
 #[cfg(doctest)]

@@ -67,8 +67,6 @@ pub(crate) const OPERATION_DEADLINE_MS: u64 = 30_000;
 pub(crate) const OPERATION_DEADLINE_MS_MAX: u64 = 3_600_000;
 /// Open rpcs and actions of the device for one user, unless the session is a recovery session.
 pub(crate) const OPERATION_CALLS_MAX: usize = 8;
-/// Functions of a linked application that run at once.
-pub(crate) const LINKED_THREADS_MAX: usize = 256;
 /// Logins that an application has not answered.
 pub(crate) const APPLICATION_LOGINS_MAX: usize = 16;
 /// Groups that an application can give to a user.

@@ -1,6 +1,6 @@
 //! The agent's side of the connections of linked applications.
 
-use super::line::Connector;
+use super::Connector;
 use crate::base::limits::APPLICATION_CONNECTIONS_MAX;
 use crate::frontend::application::ApplicationService;
 use crate::management::view::Transport;
@@ -13,8 +13,8 @@ use std::sync::Arc;
 use tokio::sync::{Mutex, mpsc};
 use tokio::task::JoinSet;
 
-/// The place where linked applications connect. They wait here while the node starts again, and stop when the
-/// last copy is dropped.
+/// The place where linked applications connect. They wait here while the node starts again, and
+/// stop when the last copy is dropped.
 #[derive(Clone)]
 pub(crate) struct LinkedSocket {
     pub(in crate::daemon) connector: Connector,
@@ -23,8 +23,8 @@ pub(crate) struct LinkedSocket {
 
 impl Default for LinkedSocket {
     fn default() -> Self {
-        let (connector, streams) = mpsc::channel(APPLICATION_CONNECTIONS_MAX);
-        Self { connector, streams: Arc::new(Mutex::new(streams)) }
+        let (sender, streams) = mpsc::channel(APPLICATION_CONNECTIONS_MAX);
+        Self { connector: Connector(sender), streams: Arc::new(Mutex::new(streams)) }
     }
 }
 
@@ -35,13 +35,20 @@ impl LinkedSocket {
         service: ApplicationService,
         mut shutdown: Shutdown,
     ) {
-        let (mut streams, mut connections) = (self.streams.lock_owned().await, JoinSet::new());
-        while let Some(stream) =
-            tokio::select! { stream = streams.recv() => stream, () = shutdown.requested() => None }
-        {
+        let mut streams = self.streams.lock_owned().await;
+        let mut connections = JoinSet::new();
+
+        loop {
+            let stream = tokio::select! {
+                stream = streams.recv() => stream,
+                () = shutdown.requested() => None,
+            };
+            let Some(stream) = stream else { break };
+
             while connections.try_join_next().is_some() {}
             connections.spawn(serve(service.clone(), stream));
         }
+
         drop(streams);
         while connections.join_next().await.is_some() {}
     }

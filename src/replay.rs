@@ -3,8 +3,8 @@
 
 use crate::agent::Agent;
 use crate::agent::effects::{Effects, StartedEvaluation};
+use crate::agent::evaluation::queue::EvaluationId;
 use crate::agent::input::SnapshotContent;
-use crate::agent::leader::evaluations::EvaluationId;
 use crate::agent::recording::read::{Records, state_of};
 use crate::agent::recording::{Outline, Record};
 use crate::base::steps::{Steps, Stopped};

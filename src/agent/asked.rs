@@ -1,11 +1,12 @@
 //! The requests that an origin sends to the leader, and their form in messages.
 
-use crate::agent::{Agent, fault};
+use crate::agent::fault;
+use crate::agent::head::Head;
 use crate::base::identity::Identity;
 use crate::base::ids::{Incarnation, LogIndex, Revision, SessionKey, Term, TxId};
 use crate::base::limits::{EVALUATION_STEPS_AT_ONCE, LOG_ENTRY_BYTES_MAX};
 use crate::base::steps::{Steps, Stopped};
-use crate::base::time::Now;
+use crate::base::time::{Now, Timestamp};
 use crate::datastore::apply::tree_of;
 use crate::datastore::candidate::Candidate;
 use crate::datastore::conditions::ChangeConditions;
@@ -309,13 +310,12 @@ impl LeaderRequest {
     /// Returns the request of a member without its content, and the content.
     pub(super) fn from_wire(
         now: Now,
-        agent: &Agent,
+        head: &Head,
         request: TxRequest,
         view: Option<SmolStr>,
     ) -> (Self, RequestBody) {
-        let TxRequest { head, identity, held, age, test_only, comment, body, conditions, .. } =
-            request;
-        let age = agent.leader.age_from_member(now, age);
+        let age = head.age_from_member(now, request.age);
+        let TxRequest { head, identity, held, test_only, comment, body, conditions, .. } = request;
         let content = RequestContent::Logged;
         (
             Self {
@@ -332,6 +332,12 @@ impl LeaderRequest {
             },
             body,
         )
+    }
+
+    /// Returns the age of the request at `now`.
+    pub(super) fn age_at(&self, now: Timestamp) -> Age {
+        let ms = self.age.ms.saturating_add(now.ms_since(self.age.at));
+        Age { ms, at: now, ..self.age }
     }
 }
 
@@ -501,4 +507,22 @@ pub(super) fn decode_tree(bytes: &[u8], schema: &Schema, seed: Seed) -> Result<T
     let mut decoder = TreeDecoder::new(schema, seed);
     let pushed = decoder.push(bytes);
     pushed.and_then(|()| decoder.finish()).map_err(|error| error.to_string())
+}
+
+/// The result of a request that is not written to the log.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) enum Conclusion {
+    /// The request failed. This is final: this leader writes nothing of it to the log.
+    Abort(Vec<RequestError>),
+    /// The request would not change the data as they are at this log index.
+    Unchanged(LogIndex),
+}
+
+/// A commit that waits until the members have applied it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(in crate::agent) struct Ack {
+    pub(in crate::agent) index: LogIndex,
+    pub(in crate::agent) txid: TxId,
+    /// The time at which the leader tells the origin which members have not applied the entry yet.
+    pub(in crate::agent) until: Timestamp,
 }

@@ -5,8 +5,8 @@
 //! program uses.
 
 use crate::agent::evaluation::Evaluation;
+use crate::agent::evaluation::queue::EvaluationId;
 use crate::agent::event::{Answer, End, ReplyTo};
-use crate::agent::leader::evaluations::EvaluationId;
 use crate::api::hook::HookCall;
 use crate::base::ids::Lineage;
 use crate::base::ids::{Digest, Incarnation, LogIndex, Revision, Term};

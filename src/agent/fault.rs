@@ -1,6 +1,6 @@
 //! Errors that the agent returns to clients (RFC 6241, 7 and appendix A).
 
-use crate::agent::leader::head::NotProposed;
+use crate::agent::head::NotProposed;
 use crate::base::ids::{SessionId, SessionKey, TxId};
 use crate::management::access::operation_denied;
 use crate::management::error::{ErrorInfo, ErrorTag, ErrorType, RequestError};

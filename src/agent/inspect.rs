@@ -75,7 +75,7 @@ impl Agent {
             term: self.node.term(),
             leads: self.node.is_leader().then(|| self.node.term()),
             seats: self.node.conf_state(),
-            decides: self.leader.head().is_some(),
+            decides: self.head.state().is_some(),
             asked_in: self.member.asked_in(),
             pending: self.session.pending_ids().len(),
             connected: self.peers.connected(),

@@ -14,12 +14,13 @@ mod asked;
 mod evaluated;
 pub(crate) mod evaluation;
 mod fault;
+mod head;
 pub(crate) mod input;
 #[cfg(any(test, feature = "sim"))]
 pub(crate) mod inspect;
 pub(crate) mod leader;
 pub(crate) mod member;
-mod own_data;
+mod origin;
 mod parameters;
 mod peers;
 mod question;
@@ -36,7 +37,23 @@ mod views;
 #[cfg(test)]
 mod tests;
 
-use self::own_data::OwnData;
+use crate::agent::asked::{Ack, Conclusion};
+use crate::agent::effects::{Effects, Persist};
+use crate::agent::evaluation::queue::Evaluations;
+use crate::agent::event::{Answer, ReplyTo, Sender, SessionEvent};
+use crate::agent::head::Head;
+use crate::agent::input::{AgentStart, SnapshotContent};
+use crate::agent::leader::LeaderRole;
+use crate::agent::member::MemberRole;
+use crate::agent::member::long_entries::RaftFrame;
+use crate::agent::member::participants::Participants;
+use crate::agent::origin::Origin;
+use crate::agent::peers::Peers;
+use crate::agent::peers::claims::Claim;
+use crate::agent::question::{ArrivedQuestion, QuestionId};
+use crate::agent::session::SessionRole;
+use crate::agent::sharing::{ShareEvent, Sharing};
+use crate::agent::views::Indexes;
 use crate::api::hook::{CallId, HookAnswer};
 use crate::base::ids::{Incarnation, LogIndex, Revision, Term};
 use crate::base::limits::ACK_TIMEOUT_MS;
@@ -45,27 +62,14 @@ use crate::base::time::{Now, Timestamp};
 use crate::management::view::JoinProgress;
 use crate::raft::{Delivery, LogPosition, RaftNode, RaftStartError, Ready, SnapshotMeta};
 use crate::replication::entry::Entry;
-use crate::replication::message::{PeerMessage, Room};
+use crate::replication::message::{PeerMessage, Room, Verdict};
 use crate::replication::state::State;
 use crate::yang::schema::Schema;
 use crate::yang::tree::Tree;
-use effects::{Effects, Persist};
-use event::Sender;
-use event::{Answer, ReplyTo, SessionEvent};
+use crate::yang::validate::Index;
 pub(crate) use fault::UNFOUNDED;
-use input::AgentStart;
-use input::SnapshotContent;
-use leader::LeaderRole;
-use leader::decisions::{Ack, Conclusion};
-use member::MemberRole;
-use member::divergence::Claim;
-use member::long_entries::RaftFrame;
-use member::participants::Participants;
 pub(crate) use parameters::{KeptAcrossSwitch, ModelParameters, Parameters, SeedParameters};
-use peers::Peers;
-use question::{ArrivedQuestion, QuestionId};
-use session::SessionRole;
-use sharing::{ShareEvent, Sharing};
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 const RESTORED: &str = "the log contains a later boot of this member, so its disk is an older copy";
@@ -114,7 +118,18 @@ pub(crate) struct Agent {
     session: SessionRole,
     leader: LeaderRole,
     member: MemberRole,
-    own_data: OwnData,
+    head: Head,
+    /// The validation indexes of running. On the leader, they belong to the head.
+    indexes: Indexes,
+    evaluations: Evaluations,
+    origin: Origin,
+    /// The answers of the participants of this leader that are not counted yet.
+    own_votes: VecDeque<(QuestionId, Verdict)>,
+    /// The log index of the last commit that started or extended the pending confirmed commit, and
+    /// the time at which this node applied it.
+    confirmed_since: Option<(LogIndex, Timestamp)>,
+    /// True while the member role applies no entries, because its data differ from the log.
+    is_diverged: bool,
     switchover: switchover::Switchover,
     sharing: Sharing,
     rights: access::KnownRights,
@@ -152,9 +167,15 @@ impl Agent {
         let running = (state.revision, &view);
         Ok(Self {
             session: SessionRole::new(parameters.datastores.may_commit().then_some(running)),
-            leader: LeaderRole::new(seed),
+            leader: LeaderRole::default(),
             member: MemberRole::new(participants, conversion),
-            own_data: OwnData::default(),
+            head: Head::default(),
+            indexes: Indexes { own: Index::empty(seed), others: BTreeMap::new() },
+            evaluations: Evaluations::default(),
+            origin: Origin::new(),
+            own_votes: VecDeque::new(),
+            confirmed_since: None,
+            is_diverged: false,
             switchover: switchover::Switchover::new(
                 parameters.incarnation,
                 schema.schema_id,
@@ -504,11 +525,12 @@ impl Agent {
         let previous = std::mem::replace(&mut self.watched, seen);
         let own = Some(self.parameters.incarnation);
         if previous.1 == own {
-            self.stop_leading(now);
+            self.stop_leading();
             self.vacate_address();
         }
         if seen.1 == own {
-            self.leader.elected(now.monotonic);
+            self.head.elected(now.monotonic);
+            self.leader.elected();
         }
         if let Some(leader) = seen.1
             && self.facts.last_leader != Some((seen.0, leader))
@@ -540,13 +562,14 @@ impl Agent {
     }
 
     /// Discards everything that this node keeps as the leader of this term (PROTOCOL L1).
-    fn stop_leading(&mut self, _now: Now) {
+    fn stop_leading(&mut self) {
         if !self.rules.hold(Rule::HeadEnds) {
             return;
         }
-        self.leader.stop_deciding();
+        self.stop_deciding();
         self.stop_leading_evaluations();
         self.leader.new_decisions();
+        self.own_votes.clear();
         self.switchover.stop_leading();
         self.member.forget_transfers();
     }
@@ -598,5 +621,11 @@ impl Agent {
 
     fn answer(&mut self, reply: ReplyTo, answer: Answer) {
         self.effects.answers.push((reply, answer));
+    }
+
+    /// Stops deciding. Entries that were proposed may still be committed.
+    fn stop_deciding(&mut self) {
+        self.head.end();
+        self.indexes.others.clear();
     }
 }

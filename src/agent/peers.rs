@@ -7,6 +7,7 @@
 //! `LEASE_MS` before it assumes that a member without contact answers no reads.
 
 mod address;
+pub(in crate::agent) mod claims;
 mod contacts;
 mod disks;
 mod links;
@@ -15,7 +16,7 @@ mod settings;
 
 use crate::agent::access::UnloggedChanges;
 use crate::agent::effects::{Lease, MemberList, ToPeer};
-use crate::agent::member::MemberRole;
+use crate::agent::peers::claims::Heard;
 use crate::agent::sharing::ShareEvent;
 use crate::agent::{Agent, Phase};
 use crate::base::ids::{Boot, Incarnation, LogIndex, Term, TxId};
@@ -44,6 +45,8 @@ pub(in crate::agent) struct Peers {
     pub(in crate::agent) settings: settings::SettingsExchange,
     /// The ends of the logs that members have reported since this node has last known a leader.
     pub(in crate::agent) logs: BTreeMap<Incarnation, LogPosition>,
+    /// The other members that have reported diverged data.
+    pub(in crate::agent) claims: BTreeMap<Incarnation, Heard>,
     /// Only a leader uses it.
     pub(in crate::agent) unlogged: UnloggedChanges,
     /// True if a member whose key is not known here has tried to connect since the last connection
@@ -106,6 +109,7 @@ impl Peers {
             settings: settings::SettingsExchange::default(),
             preferences: preference::Preferences::default(),
             logs: BTreeMap::new(),
+            claims: BTreeMap::new(),
             strangers: false,
             keepalive_at: Timestamp::default(),
             heard: None,
@@ -334,7 +338,7 @@ impl Agent {
         let speaks = self.phase == Phase::Ready || self.node.lacks_room();
         if self.peers.alone
             || !speaks
-            || self.member.is_diverged()
+            || self.is_diverged
             || now.monotonic < self.peers.keepalive_at
         {
             return;
@@ -352,7 +356,7 @@ impl Agent {
         let keepalive = Keepalive {
             sent: now.monotonic,
             applied: self.applied,
-            confirmed: self.member.confirmed_age(now),
+            confirmed: self.confirmed_age(now),
             overloaded: self.is_overloaded() || self.writes_long(),
             room: Room { is_short: self.node.lacks_room() || cannot_read, ..self.room },
             heard: self.peers.heard.filter(|(of, _)| *of == term),
@@ -368,7 +372,7 @@ impl Agent {
         keepalive: &Keepalive,
     ) {
         // A diverged member sends no keepalives, so the sender is in service.
-        if self.member.serves_again(from) {
+        if self.peers.serves_again(from) {
             self.may_give_leadership_away(now);
         }
         if !self.node.is_leader() || self.state.member(from).is_none() {
@@ -573,17 +577,11 @@ impl Peers {
     }
 }
 
-impl MemberRole {
+impl Agent {
     /// Returns the `generation` of the pending confirmed commit, and the milliseconds since this
     /// node applied the entry with this index.
     fn confirmed_age(&self, now: Now) -> Option<(LogIndex, u64)> {
-        let (generation, since) = self.confirmed_since()?;
+        let (generation, since) = self.confirmed_since?;
         Some((generation, now.monotonic.ms_since(since)))
-    }
-
-    /// Returns whether readers may see the data of this node, under a read lease or with a read
-    /// index.
-    pub(in crate::agent) fn may_answer_reads(&self) -> bool {
-        !self.is_diverged() && !self.is_departing()
     }
 }

@@ -8,9 +8,9 @@ pub(crate) mod read;
 
 use crate::agent::Parameters;
 use crate::agent::effects::Effects;
+use crate::agent::evaluation::queue::EvaluationId;
 use crate::agent::event::SessionEvent;
 use crate::agent::input::{AgentStart, Input};
-use crate::agent::leader::evaluations::EvaluationId;
 use crate::base::ids::{Digest, Incarnation, Revision};
 use crate::base::time::Now;
 use crate::datastore::candidate::Candidate;

@@ -91,7 +91,7 @@ impl Agent {
         View {
             running: shown(&running),
             provisional: self
-                .own_data
+                .member
                 .is_provisional()
                 .then(|| shown(&self.with_provisional(running.clone()))),
             members: self
@@ -210,7 +210,7 @@ impl Agent {
             Phase::Starting if self.awaits_configuration() => NodePhase::Unconfigured,
             Phase::Starting => NodePhase::Subscribers,
             Phase::Unfounded => NodePhase::Unfounded,
-            Phase::Ready if self.member.is_diverged() => NodePhase::Diverged,
+            Phase::Ready if self.is_diverged => NodePhase::Diverged,
             Phase::Ready if self.node.lacks_room() => NodePhase::Syncing,
             Phase::Ready
                 if !self.is_open

@@ -155,7 +155,7 @@ impl Agent {
             self.node.conf_state().is_majority(|voter| self.takes_part_here(now, voter));
         let message = if self.state.member(self.parameters.incarnation).is_none() {
             "this node has no data of a cluster, so it cannot take over"
-        } else if !self.has_sound_data() {
+        } else if self.is_diverged {
             "the data of this node differ from its log: restart it, or take over on another member"
         } else if !self.rules.hold(Rule::NoMajorityHeard) {
             return Ok(());
@@ -227,7 +227,7 @@ impl Agent {
                  the lost members may have used these numbers.",
             ),
             (
-                self.own_data.is_provisional(),
+                self.member.is_provisional(),
                 "The provisional change or `fall-back` of this node is taken back.",
             ),
             (

@@ -5,7 +5,7 @@
 
 use crate::agent::effects::StartedEvaluation;
 use crate::agent::evaluation::Outcome;
-use crate::agent::leader::evaluations::EvaluationId;
+use crate::agent::evaluation::queue::EvaluationId;
 use crate::base::limits::{AGENT_STACK_BYTES, EVALUATIONS_MAX};
 use crate::base::steps::{Steps, Stopped};
 use std::collections::BTreeMap;
@@ -112,7 +112,7 @@ impl Drop for EvaluationThreads {
 #[cfg(test)]
 mod tests {
     use super::{EvaluationThreads, Stopped};
-    use crate::agent::leader::evaluations::EvaluationId;
+    use crate::agent::evaluation::queue::EvaluationId;
     use crate::base::limits::EVALUATIONS_MAX;
 
     /// During the last attempt to evaluate a change, all other changes wait. So its end must be

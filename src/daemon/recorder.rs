@@ -4,9 +4,9 @@
 use crate::agent::Agent;
 use crate::agent::effects::Effects;
 use crate::agent::evaluation::Outcome;
+use crate::agent::evaluation::queue::EvaluationId;
 use crate::agent::input::SnapshotContent;
 use crate::agent::input::{AgentStart, Input};
-use crate::agent::leader::evaluations::EvaluationId;
 use crate::agent::recording::{self, Outline, Record, RecordingError};
 use crate::base::ids::Incarnation;
 use crate::base::limits::RECORDING_BYTES_MAX;

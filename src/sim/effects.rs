@@ -8,8 +8,8 @@ use crate::agent::effects::{
     DivergedData, Lease, MemberList, ModelsNote, NextStart, Persist, Rejoin, SendSnapshot,
     StartedEvaluation, ToPeer,
 };
+use crate::agent::evaluation::queue::EvaluationId;
 use crate::agent::event::{Answer, End, ReplyTo};
-use crate::agent::leader::evaluations::EvaluationId;
 use crate::api::hook::HookCall;
 use crate::base::ids::Incarnation;
 use crate::management::view::View;

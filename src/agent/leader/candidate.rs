@@ -1,9 +1,9 @@
 //! Decides the requests on the candidate of the cluster, one after the other (PROTOCOL Q1, Q2).
 
-use super::evaluations::EvaluationPurpose;
-use super::transactions::holds_its_locks;
 use crate::agent::asked::{LeaderRequest, RequestContent, RequestedChange, ValidatedContent};
+use crate::agent::evaluation::purpose::LeaderPurpose;
 use crate::agent::evaluation::{CandidateEdit, Outcome, Subject};
+use crate::agent::leader::transactions::holds_its_locks;
 use crate::agent::status::lock_holder;
 use crate::agent::views::Views;
 use crate::agent::{Agent, fault};
@@ -86,9 +86,9 @@ fn as_change(
 impl Agent {
     /// Begins the requests on the candidate of the cluster whose turn it is.
     pub(in crate::agent) fn go_on_with_shared(&mut self, now: Now) {
-        while let Some(asked) = self.leader.next_on_candidate() {
+        while let Some(asked) = self.leader.next_on_candidate(&self.head) {
             let (Some(head), RequestContent::Shared(request)) =
-                (self.leader.head(), asked.content.clone())
+                (self.head.state(), asked.content.clone())
             else {
                 continue;
             };
@@ -142,9 +142,9 @@ impl Agent {
                     evaluation.requester = self.rights.requester(head, &asked.identity);
                     match evaluation.run(&Steps::only(self.parameters.steps_at_once)) {
                         Ok(outcome) => self.shared_was_edited(now, &asked, outcome),
-                        Err(Stopped) => self.evaluate_beside(
+                        Err(Stopped) => self.evaluate_request_beside(
                             now,
-                            EvaluationPurpose::Shared(Box::new(asked)),
+                            LeaderPurpose::Shared(Box::new(asked)),
                             evaluation,
                         ),
                     }
@@ -155,7 +155,7 @@ impl Agent {
 
     /// Proposes the result of an edit.
     pub(super) fn shared_was_edited(&mut self, now: Now, asked: &LeaderRequest, outcome: Outcome) {
-        let Some(head) = self.leader.head() else { return };
+        let Some(head) = self.head.state() else { return };
         // The session may have lost its lock during a long evaluation, and the earlier edits with it.
         let candidate = match (outcome, may_change(head, asked)) {
             (_, Err(error)) => return self.abort(now, asked.txid(), vec![error]),
@@ -195,7 +195,7 @@ impl Agent {
         asked: &LeaderRequest,
         step: Option<CandidateStep>,
     ) {
-        let is_empty = self.leader.head().is_some_and(|head| head.candidate.is_none());
+        let is_empty = self.head.state().is_some_and(|head| head.candidate.is_none());
         if step.is_none() && is_empty && !self.switchover.has_lost_shared_edits() {
             return self.unchanged(now, asked.txid());
         }

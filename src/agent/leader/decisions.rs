@@ -3,14 +3,17 @@
 //!
 //! All state in this file belongs to one term of leadership, and is discarded at its end.
 
-use crate::agent::asked::{ForwardedRequest, LeaderRequest, RequestContent, read_body};
+use crate::agent::asked::{
+    Ack, Conclusion, ForwardedRequest, LeaderRequest, RequestContent, read_body,
+};
 use crate::agent::effects::ToPeer;
+use crate::agent::head::Head;
 use crate::agent::leader::LeaderRole;
 use crate::agent::leader::candidate::CandidateTurns;
-use crate::agent::leader::slot_queue::SlotQueue;
+use crate::agent::leader::queue::WaitingRequest;
 use crate::agent::read_index::ReadIndex;
 use crate::agent::{Agent, fault};
-use crate::base::ids::{Incarnation, LogIndex, SessionKey, Term, TxId};
+use crate::base::ids::{Incarnation, LogIndex, Term, TxId};
 use crate::base::limits::{ACK_TIMEOUT_MS, LEASE_MS, RAFT_LARGE_BYTES, TX_QUEUE_MAX};
 use crate::base::rules::Rule;
 use crate::base::time::{Now, Timestamp};
@@ -18,15 +21,6 @@ use crate::management::error::RequestError;
 use crate::replication::message::{Control, PeerMessage, TxRequest};
 use smol_str::SmolStr;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-
-/// The result of a request that is not written to the log.
-#[derive(Debug, Clone, PartialEq)]
-pub(crate) enum Conclusion {
-    /// The request failed. This is final: this leader writes nothing of it to the log.
-    Abort(Vec<RequestError>),
-    /// The request would not change the data as they are at this log index.
-    Unchanged(LogIndex),
-}
 
 /// The state of a request, as the leader knows it.
 #[derive(Debug)]
@@ -47,18 +41,13 @@ pub(in crate::agent) struct Barrier {
     after: LogIndex,
 }
 
-/// A commit that waits until the members have applied it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(in crate::agent) struct Ack {
-    pub(in crate::agent) index: LogIndex,
-    pub(in crate::agent) txid: TxId,
-    /// The time at which the leader tells the origin which members have not applied the entry yet.
-    pub(in crate::agent) until: Timestamp,
-}
-
 /// The state that a leader keeps for one term.
-pub(in crate::agent) struct Decisions {
-    pub(in crate::agent) slots: SlotQueue,
+#[derive(Default)]
+pub(super) struct Decisions {
+    /// The requests that arrived while the queue was closed.
+    ///
+    /// Invariant: between events, it is empty unless the queue is closed.
+    pub(super) waiting: VecDeque<WaitingRequest>,
     /// Requests of other members that arrived before this leader could decide anything.
     early: Vec<(Incarnation, TxRequest, Option<SmolStr>)>,
     known: BTreeMap<TxId, Known>,
@@ -79,24 +68,9 @@ pub(in crate::agent) struct Decisions {
 }
 
 impl Decisions {
-    pub(in crate::agent) fn new(slots: SlotQueue) -> Self {
-        Self {
-            slots,
-            early: Vec::new(),
-            known: BTreeMap::new(),
-            floors: BTreeMap::new(),
-            barriers: ReadIndex::default(),
-            acks: BTreeSet::new(),
-            confirmations: VecDeque::new(),
-            waits_for_second: None,
-            has_marks: false,
-            shared: CandidateTurns::default(),
-        }
-    }
-
     /// Returns the number of requests that wait to be evaluated.
     pub(in crate::agent) fn queue_length(&self) -> usize {
-        self.slots.waiting().saturating_add(self.confirmations.len())
+        self.waiting.len().saturating_add(self.confirmations.len())
     }
 
     /// Returns the oldest commit that waits until the members have applied it.
@@ -126,7 +100,7 @@ impl Agent {
         if !is_for_this_term || txid.incarnation != from {
             return;
         }
-        if self.leader.head.state().is_none() {
+        if self.head.state().is_none() {
             // Without a head, this node does not lead, or has not applied the first entry of its
             // term yet.
             if self.node.is_leader() && self.leader.decisions.early.len() < TX_QUEUE_MAX {
@@ -142,7 +116,7 @@ impl Agent {
             let conclusion = conclusion.clone();
             return self.deliver(now, txid, conclusion);
         }
-        let (asked, body) = LeaderRequest::from_wire(now, self, request, view);
+        let (asked, body) = LeaderRequest::from_wire(now, &self.head, request, view);
         let (base, conflicts) = match body.candidate() {
             Some(change) => {
                 (self.view_at(change.base, &asked, Rule::ConflictsInOwnView), change.conflicts)
@@ -174,7 +148,7 @@ impl Agent {
             Ok(Some(content)) => self.lead(now, LeaderRequest { content, ..asked }),
             Ok(None) | Err(_)
                 if self.leader.decisions.known.contains_key(&txid)
-                    || self.leader.has_outcome(txid) => {}
+                    || self.head.has_outcome(txid) => {}
             Ok(None) if conflicts => self.abort(now, txid, vec![fault::conflict_with_forgotten()]),
             // This node does not know the base revision of the candidate yet, or does not keep it
             // any more. The origin sends the candidate again, on a newer revision.
@@ -207,7 +181,7 @@ impl Agent {
 
     /// Evaluates a request, unless the leader knows it already (PROTOCOL L2).
     pub(in crate::agent) fn lead(&mut self, now: Now, asked: LeaderRequest) {
-        let Some(head) = self.leader.head.state() else { return };
+        let Some(head) = self.head.state() else { return };
         let Some(asked) = self.switchover.let_pass(asked) else { return };
         let txid = asked.txid();
         if self.is_working_on(txid) {
@@ -253,7 +227,7 @@ impl Agent {
     /// Ends a request without a log entry. The conclusion is sent when nothing that it depends on
     /// can be lost any more.
     pub(super) fn conclude(&mut self, now: Now, txid: TxId, conclusion: Conclusion) {
-        let seen = self.leader.head.last_index();
+        let seen = self.head.last_index();
         let proven = self.rules.hold(Rule::ProvenConclusions);
         if (self.peers.alone || !proven) && seen.is_none() {
             return self.deliver(now, txid, conclusion);
@@ -270,7 +244,7 @@ impl Agent {
     /// Ends a request that changes nothing. The client gets ok when the data that the request was
     /// compared with are durable (PROTOCOL F5).
     pub(in crate::agent) fn unchanged(&mut self, now: Now, txid: TxId) {
-        let index = self.leader.head.last_index().unwrap_or(self.applied);
+        let index = self.head.last_index().unwrap_or(self.applied);
         self.conclude(now, txid, Conclusion::Unchanged(index));
     }
 
@@ -354,7 +328,7 @@ impl Agent {
 
     /// Returns the term in which this node leads, or `None` if it may not decide requests.
     pub(in crate::agent) fn leading_term(&self) -> Option<Term> {
-        self.leader.head.state().map(|_| self.node.term())
+        self.head.state().map(|_| self.node.term())
     }
 }
 
@@ -368,19 +342,11 @@ impl LeaderRole {
     }
 
     /// Returns the next request on the candidate of the cluster, if the one before is proposed or has ended.
-    pub(super) fn next_on_candidate(&mut self) -> Option<LeaderRequest> {
-        let current = self.decisions.shared.current().filter(|txid| !self.has_outcome(*txid));
+    pub(super) fn next_on_candidate(&mut self, head: &Head) -> Option<LeaderRequest> {
+        let current = self.decisions.shared.current().filter(|txid| !head.has_outcome(*txid));
         let is_busy = current
             .is_some_and(|txid| matches!(self.decisions.known.get(&txid), Some(Known::Working)));
         if is_busy { None } else { self.decisions.shared.next() }
-    }
-
-    /// Returns whether the request is committed, or proposed.
-    fn has_outcome(&self, txid: TxId) -> bool {
-        let head = self.head.state();
-        head.is_some_and(|head| {
-            head.outcomes.contains_key(&txid) || head.applied_requests.contains(&txid)
-        })
     }
 
     /// Forgets the conclusions for requests below `low`, because their origin has received them.
@@ -412,11 +378,5 @@ impl LeaderRole {
     /// `None` if no commit waits for one.
     pub(in crate::agent) fn last_ack_due(&self) -> Option<Timestamp> {
         self.decisions.acks.iter().map(|ack| ack.until).min()
-    }
-
-    /// Returns whether the session has ended according to the head. Returns true if this node does
-    /// not lead.
-    pub(in crate::agent) fn is_over(&self, session: SessionKey) -> bool {
-        self.head.state().is_none_or(|head| !head.is_alive(session))
     }
 }

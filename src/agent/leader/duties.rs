@@ -56,7 +56,7 @@ impl Agent {
             return None;
         }
         // If this node has just applied the commit, only others may know its age.
-        let pending = self.leader.head.state()?.confirmed.as_ref()?;
+        let pending = self.head.state()?.confirmed.as_ref()?;
         let timeout_ms = u64::from(pending.timeout_s).saturating_mul(1000);
         let age_ms = self.age_of_confirmed(now, pending.generation);
         Some(now.monotonic.plus_ms(timeout_ms.saturating_sub(age_ms)))
@@ -65,16 +65,15 @@ impl Agent {
     /// Returns whether the age of the confirmed commit is lost: no member that has counted it is
     /// left, or this leader has no contact with any of them (PROTOCOL F29).
     fn nobody_knows_its_age(&self, now: Now) -> bool {
-        let Some(pending) = self.leader.head.state().and_then(|head| head.confirmed.as_ref())
-        else {
+        let Some(pending) = self.head.state().and_then(|head| head.confirmed.as_ref()) else {
             return false;
         };
         let own = (self.parameters.incarnation, self.parameters.boot.counter);
         let is_heard = |(member, _): &(Incarnation, u64)| {
-            self.peers.heard_at(*member).is_some_and(|at| at > self.leader.since)
+            self.peers.heard_at(*member).is_some_and(|at| at > self.head.since())
         };
         let silent = !pending.alive.iter().any(|alive| *alive == own || is_heard(alive));
-        let waited = now.monotonic.ms_since(self.leader.since) >= START_WAIT_MS;
+        let waited = now.monotonic.ms_since(self.head.since()) >= START_WAIT_MS;
         pending.alive.is_empty() || silent && waited
     }
 
@@ -87,7 +86,7 @@ impl Agent {
         }
         self.roll_back_when_due(now);
         let own = (self.parameters.incarnation, self.parameters.boot.counter);
-        self.leader.head.state().and_then(|head| head.confirmed.as_ref()).is_none_or(|pending| {
+        self.head.state().and_then(|head| head.confirmed.as_ref()).is_none_or(|pending| {
             let knows = |alive: &(Incarnation, u64)| {
                 *alive == own || self.peers.has_reported_age(alive.0, pending.generation)
             };
@@ -106,14 +105,13 @@ impl Agent {
     }
 
     pub(in crate::agent) fn roll_back_when_due(&mut self, now: Now) {
-        let Some(pending) = self.leader.head.state().and_then(|head| head.confirmed.as_ref())
-        else {
+        let Some(pending) = self.head.state().and_then(|head| head.confirmed.as_ref()) else {
             return;
         };
         // The commit is an orphan if the boot of its session is over. In all other cases, the entry
         // that ends the session also rolls the commit back (PROTOCOL A5).
         let is_orphan = pending.ends_with(pending.owner)
-            && self.leader.head.state().is_some_and(|head| !head.is_alive(pending.owner));
+            && self.head.state().is_some_and(|head| !head.is_alive(pending.owner));
         let cause = if self.nobody_knows_its_age(now) {
             RollbackCause::Restart
         } else if is_orphan {

@@ -18,7 +18,7 @@ impl Agent {
         asked: &LeaderRequest,
         change: LayoutChange,
     ) -> Result<Option<LayoutChange>, RequestError> {
-        let head = self.leader.head.state().ok_or_else(fault::no_leader)?;
+        let head = self.head.state().ok_or_else(fault::no_leader)?;
         // The end of an unconfirmed commit would restore the earlier layout.
         nobody_blocks(head, asked.session())?;
         match change {
@@ -52,7 +52,7 @@ impl Agent {
         }
         // A member that is away may be using provisional data.
         if let Some(member) = self.absent_member(head) {
-            let why = if self.member.has_diverged(member.incarnation) {
+            let why = if self.peers.has_diverged(member.incarnation) {
                 "has other data than the leader"
             } else {
                 "is not connected"
@@ -72,8 +72,7 @@ impl Agent {
     /// Makes the nodes node-local that the YANG modules mark, once in each term. This only copies data,
     /// so it does not wait for members.
     pub(super) fn adopt_marks(&mut self, now: Now) {
-        let Some(head) = self.leader.head.state().filter(|_| !self.leader.decisions.has_marks)
-        else {
+        let Some(head) = self.head.state().filter(|_| !self.leader.decisions.has_marks) else {
             return;
         };
         let is_up = head

@@ -27,10 +27,7 @@ impl Agent {
     /// Leaves a joint configuration, or gives their votes to learners that are up and have caught
     /// up (PROTOCOL L8). Removes learners that stay silent (G3).
     pub(super) fn look_after_votes(&mut self, now: Now) {
-        if self.peers.alone
-            || self.leader.head.state().is_none()
-            || self.node.has_pending_membership()
-        {
+        if self.peers.alone || self.head.state().is_none() || self.node.has_pending_membership() {
             return;
         }
         let conf = self.node.conf_state();
@@ -85,7 +82,7 @@ impl Agent {
     /// this could be the last change that the cluster can commit.
     fn may_vote(&self, now: Now, learner: Incarnation) -> bool {
         let last_keepalive = self.peers.heard_at(learner);
-        let member = self.leader.head.state().and_then(|head| head.member(learner));
+        let member = self.head.state().and_then(|head| head.member(learner));
         let matched = self.node.matched(learner).map_or(0, |matched| matched.0);
         member.is_some_and(|member| member.up)
             && self.peers.connected().contains(&learner)

@@ -78,7 +78,7 @@ impl Agent {
     /// Returns whether a session is open, as far as this node knows.
     fn is_open(&self, session: SessionKey) -> bool {
         let own = session.incarnation == self.parameters.incarnation;
-        !self.leader.is_over(session) && (!own || self.session.is_open(session.id))
+        !self.head.is_over(session) && (!own || self.origin.is_open(session.id))
     }
 
     /// Handles a request to unlock a datastore (RFC 6241, 7.6).

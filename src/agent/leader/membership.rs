@@ -2,8 +2,7 @@
 //! membership, leadership and policy.
 
 use crate::agent::asked::{LeaderRequest, RequestContent};
-use crate::agent::leader::LeaderRole;
-use crate::agent::leader::head::NotProposed;
+use crate::agent::head::{Head, NotProposed};
 use crate::agent::leader::silence::Place;
 use crate::agent::status::{lock_holder, pending_commit};
 use crate::agent::{Agent, fault};
@@ -36,7 +35,7 @@ impl Agent {
     pub(super) fn evaluate_control(&mut self, now: Now, asked: LeaderRequest) {
         let RequestContent::Control(body) = &asked.content else { return };
         let request = asked.head.clone();
-        let keys = self.leader.head().and_then(|it| it.host_keys.as_ref());
+        let keys = self.head.state().and_then(|it| it.host_keys.as_ref());
         let body = match (**body).clone() {
             Control::NodeUp { boot, name, address, participants, schema_id, key, newest_level } => {
                 let arrival =
@@ -61,7 +60,7 @@ impl Agent {
             }
             Control::HostKeys(it) if keys == Some(&it) => return self.unchanged(now, request.txid),
             Control::HostKeys(keys) => Body::HostKeys { request, keys },
-            Control::Logins(change) if !self.leader.has_room_for(&change, request.at) => {
+            Control::Logins(change) if !self.head.has_room_for(&change, request.at) => {
                 return self.abort(now, request.txid, vec![fault::too_many_ended_logins()]);
             }
             Control::Logins(change) => Body::Logins { request, change },
@@ -71,7 +70,7 @@ impl Agent {
             Control::Invite(token, it) if it.is_seed => Body::Token { request, token },
             Control::Invite(token, _) => Body::LearnerToken { request, token },
             Control::Policy(policy) => {
-                if self.leader.head.state().is_some_and(|head| head.policy == policy) {
+                if self.head.state().is_some_and(|head| head.policy == policy) {
                     return self.unchanged(now, request.txid);
                 }
                 Body::Policy { request, policy }
@@ -87,7 +86,7 @@ impl Agent {
                 Ok(None) => return self.unchanged(now, request.txid),
                 Err(error) => return self.abort(now, request.txid, vec![error]),
             },
-            Control::Switch(switch) => match self.leader.changes(request.txid, switch) {
+            Control::Switch(switch) => match self.head.changes(request.txid, switch) {
                 Ok(true) => Body::Switch { request, switch },
                 Ok(false) => return self.unchanged(now, request.txid),
                 Err(error) => return self.abort(now, request.txid, vec![error]),
@@ -125,7 +124,7 @@ impl Agent {
         arrival: StartedMember,
     ) {
         let txid = asked.txid();
-        let Some(head) = self.leader.head.state() else { return };
+        let Some(head) = self.head.state() else { return };
         let seat = self.node.conf_state().contains(txid.incarnation);
         let removed = head.member(txid.incarnation).is_none()
             && self.state.member(txid.incarnation).is_some();
@@ -166,7 +165,7 @@ impl Agent {
     /// Returns whether the name and the address of the node are free. If a silent member has them, removes it, and
     /// the origin asks again (PROTOCOL G2).
     fn has_place(&mut self, now: Now, txid: TxId, invitee: &Invitee) -> bool {
-        let members = self.leader.head.state().map_or(&[][..], |head| &head.members);
+        let members = self.head.state().map_or(&[][..], |head| &head.members);
         match self.leader.silence.place_of(now.monotonic, members, invitee) {
             Place::Free => return true,
             Place::Taken(why) => self.abort(now, txid, vec![fault::operation_failed(why)]),
@@ -179,7 +178,7 @@ impl Agent {
     }
 
     fn may_init(&self, name: &str, address: &str) -> Result<(), RequestError> {
-        let Some(head) = self.leader.head.state() else { return Err(fault::no_leader()) };
+        let Some(head) = self.head.state() else { return Err(fault::no_leader()) };
         if let Some(cluster_identity) = &head.cluster_identity {
             let message =
                 format!("this node is already a member of cluster {}", cluster_identity.name);
@@ -198,16 +197,16 @@ impl Agent {
     }
 
     fn evaluate_join(&mut self, now: Now, asked: &LeaderRequest, applicant: Applicant) {
-        if let Some(earlier) = self.leader.joined_without_start(&applicant) {
+        if let Some(earlier) = self.head.joined_without_start(&applicant) {
             // The origin sends the request again until the earlier member is removed.
             self.order_removal(now, earlier);
             return self.leader.decisions.forget(asked.txid());
         }
-        if let Err(error) = self.leader.may_join(now, &applicant) {
+        if let Err(error) = self.head.may_join(now, &applicant) {
             return self.abort(now, asked.txid(), vec![error]);
         }
         let Applicant { token, name, address, key, .. } = applicant;
-        let Some(head) = self.leader.head.state() else { return };
+        let Some(head) = self.head.state() else { return };
         let incarnation = Incarnation(head.next_incarnation);
         let change = Seat::Joined { incarnation, name, address, token, key };
         self.propose_seat(now, asked, RoleChange::Learner(incarnation), change);
@@ -217,7 +216,7 @@ impl Agent {
     /// newer one than the cluster uses. A member that is away counts too: it must find formats that
     /// it can read.
     fn next_level(&self) -> Result<Option<FeatureLevel>, RequestError> {
-        let Some(head) = self.leader.head.state() else { return Err(fault::no_leader()) };
+        let Some(head) = self.head.state() else { return Err(fault::no_leader()) };
         let next = head.level.next();
         let is_older = |member: &&Member| member.newest_level < next;
         let older: Vec<&str> =
@@ -247,7 +246,7 @@ impl Agent {
 
     fn evaluate_remove(&mut self, now: Now, asked: &LeaderRequest, member: Incarnation) {
         let txid = asked.txid();
-        if !self.leader.has_member(member) {
+        if !self.head.has_member(member) {
             // An origin that is behind may have taken the name of a present member for an earlier
             // one. So ok could be wrong.
             return match asked.session() {
@@ -268,7 +267,7 @@ impl Agent {
         member: Incarnation,
         stays_learner: bool,
     ) {
-        match self.leader.head.state().and_then(|head| head.member(member)) {
+        match self.head.state().and_then(|head| head.member(member)) {
             None => self.abort(now, asked.txid(), vec![fault::member_gone()]),
             Some(known) if known.role.stays_learner == stays_learner => {
                 self.unchanged(now, asked.txid())
@@ -297,7 +296,7 @@ impl Agent {
             return self.abort(now, txid, vec![error]);
         }
         if member == self.parameters.incarnation {
-            if self.leader.leads_lately(now) {
+            if self.head.leads_lately(now) {
                 return self.leader.decisions.forget(txid);
             }
             // A leader never proposes its own removal. It transfers leadership, and the next leader
@@ -342,7 +341,7 @@ impl Agent {
         if to == self.parameters.incarnation || asked.session().is_none() {
             return self.unchanged(now, txid);
         }
-        if !self.leader.has_member(to) {
+        if !self.head.has_member(to) {
             return self.abort(now, txid, vec![fault::member_gone()]);
         }
         if !self.peers.connected().contains(&to) {
@@ -358,11 +357,11 @@ impl Agent {
             let message = "the disk of this member is full, so it cannot become the leader now";
             return self.abort(now, txid, vec![fault::operation_failed(message)]);
         }
-        if self.member.has_diverged(to) {
+        if self.peers.has_diverged(to) {
             let message = "this member has diverged, so it cannot become the leader now";
             return self.abort(now, txid, vec![fault::operation_failed(message)]);
         }
-        if self.leader.leads_lately(now) {
+        if self.head.leads_lately(now) {
             return self.leader.decisions.forget(txid);
         }
         match self.node.transfer_leader(to) {
@@ -390,10 +389,10 @@ impl Agent {
     }
 }
 
-impl LeaderRole {
+impl Head {
     /// Returns whether the switch is in another position now.
     fn changes(&self, txid: TxId, switch: Switch) -> Result<bool, RequestError> {
-        let head = self.head.state().ok_or_else(fault::no_leader)?;
+        let head = self.state().ok_or_else(fault::no_leader)?;
         match (switch, pending_commit(head)) {
             // Nobody could confirm the commit.
             (Switch::ReadOnly(true), Some(pending)) => {
@@ -405,24 +404,24 @@ impl LeaderRole {
     }
 
     fn has_room_for(&self, change: &WebLoginChange, at: WallTime) -> bool {
-        self.head.state().is_none_or(|head| change.fits(&head.web_logins, at))
+        self.state().is_none_or(|head| change.fits(&head.web_logins, at))
     }
 
     fn has_member(&self, member: Incarnation) -> bool {
-        self.head.state().is_some_and(|head| head.member(member).is_some())
+        self.state().is_some_and(|head| head.member(member).is_some())
     }
 
     /// Returns the member as which the owner of this token has joined before, if it was interrupted
     /// before it could start.
     fn joined_without_start(&self, applicant: &Applicant) -> Option<Incarnation> {
-        let head = self.head.state()?;
+        let head = self.state()?;
         let known = head.tokens.iter().find(|known| known.digest == applicant.token)?;
         let member = head.member(known.replaces?)?;
         (member.has_not_started() && member.name == *applicant.name).then_some(member.incarnation)
     }
 
     fn may_join(&self, now: Now, applicant: &Applicant) -> Result<(), RequestError> {
-        let Some(head) = self.head.state() else { return Err(fault::no_leader()) };
+        let Some(head) = self.state() else { return Err(fault::no_leader()) };
         let Applicant { token, name, schema_id, newest_level, .. } = applicant;
         let known = head.tokens.iter().find(|known| known.digest == *token);
         // One node can join with a token. Until that node has started, it can do so again.
@@ -464,6 +463,6 @@ impl LeaderRole {
     /// contradicting requests do not move leadership back and forth for ever. The origin asks
     /// again.
     fn leads_lately(&self, now: Now) -> bool {
-        now.monotonic.ms_since(self.since) < LEADER_STAYS_MS
+        now.monotonic.ms_since(self.since()) < LEADER_STAYS_MS
     }
 }

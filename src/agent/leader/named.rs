@@ -2,12 +2,11 @@
 //! place only once (PROTOCOL F4).
 
 use crate::agent::asked::LeaderRequest;
-use crate::agent::leader::LeaderRole;
 use crate::agent::status::pending_commit;
 use crate::agent::{Agent, fault};
 use crate::base::ids::{Revision, SessionKey};
 use crate::base::rules::Rule;
-use crate::base::time::{LogTime, Now, Timestamp};
+use crate::base::time::Now;
 use crate::management::error::RequestError;
 use crate::replication::confirmed::{ConfirmedCommit, NotYours};
 use crate::replication::message::Age;
@@ -30,7 +29,7 @@ pub(super) enum ByName {
 impl Agent {
     /// Looks up a change by its name among all committed and proposed changes.
     pub(super) fn look_up(&self, now: Now, asked: &LeaderRequest) -> ByName {
-        let (Some(head), Some(named)) = (self.leader.head.state(), &asked.head.transaction) else {
+        let (Some(head), Some(named)) = (self.head.state(), &asked.head.transaction) else {
             return ByName::New;
         };
         if asked.test_only {
@@ -53,7 +52,7 @@ impl Agent {
                 None => ByName::TookPlace,
             };
         }
-        let time = self.leader.log_time(now);
+        let time = self.head.log_time(now);
         let Age { ms, on_way_ms, .. } = asked.age_at(now.monotonic);
         let is_new = head.names.knows_since(time, ms.saturating_add(on_way_ms));
         if is_new || !self.rules.hold(Rule::AgeOfNames) {
@@ -81,27 +80,4 @@ fn may_end(pending: &ConfirmedCommit, known: Revision, asking: Option<SessionKey
     known > pending.base_revision
         && pending.ends_with(pending.owner)
         && asking != Some(pending.owner)
-}
-
-impl LeaderRequest {
-    /// Returns the age of the request at `now`.
-    fn age_at(&self, now: Timestamp) -> Age {
-        let ms = self.age.ms.saturating_add(now.ms_since(self.age.at));
-        Age { ms, at: now, ..self.age }
-    }
-}
-
-impl LeaderRole {
-    /// Returns the current log time, which this leader writes into the log entries of its
-    /// decisions. Log time is the number of milliseconds for which the cluster has had a leader.
-    pub(super) fn log_time(&self, now: Now) -> LogTime {
-        self.head.began().plus_ms(now.monotonic.ms_since(self.since))
-    }
-
-    /// Returns the age of a request that arrives at the leader, by the leader's clock. A request to
-    /// the leader of this term cannot have been sent before the leader was elected.
-    pub(in crate::agent) fn age_from_member(&self, now: Now, age: Age) -> Age {
-        let on_way_ms = now.monotonic.ms_since(age.at.max(self.since));
-        Age { ms: age.ms, on_way_ms, at: now.monotonic }
-    }
 }

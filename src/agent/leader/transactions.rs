@@ -3,15 +3,16 @@
 
 use crate::agent::asked::{LeaderRequest, RequestContent, RequestedChange};
 use crate::agent::evaluated::{Difference, Evaluated};
+use crate::agent::evaluation::purpose::{Attempt, LeaderPurpose};
 use crate::agent::evaluation::{Evaluation, Outcome, Subject};
-use crate::agent::leader::evaluations::{Attempt, EvaluationPurpose};
-use crate::agent::leader::head::NotProposed;
+use crate::agent::head::NotProposed;
 use crate::agent::leader::named::ByName;
 use crate::agent::leader::partial;
 use crate::agent::status::{lock_holder, pending_commit};
 use crate::agent::views::Views;
 use crate::agent::{Agent, fault};
 use crate::base::ids::{LogIndex, Revision, SessionKey};
+use crate::base::policy::Policy;
 use crate::base::rules::{Rule, Rules};
 use crate::base::steps::{Steps, Stopped};
 use crate::base::time::Now;
@@ -22,7 +23,7 @@ use crate::nacm::write::WriteDenied;
 use crate::replication::confirmed::{ConfirmedStep, NotYours, cancel_step, commit_step};
 use crate::replication::entry::{Author, Body, Decision};
 use crate::replication::message::Room;
-use crate::replication::state::{FIRST_APPLICATION, LockTarget, State};
+use crate::replication::state::{FIRST_APPLICATION, LockTarget, Member, State};
 use crate::yang::path::InstancePath;
 use crate::yang::tree::Tree;
 use smol_str::SmolStr;
@@ -94,9 +95,11 @@ impl Agent {
                 | Outcome::Content(_)
                 | Outcome::Arrived(_),
             ) => {}
-            Err(Stopped) => {
-                self.evaluate_beside(now, EvaluationPurpose::Change(Box::new(attempt)), evaluation)
-            }
+            Err(Stopped) => self.evaluate_request_beside(
+                now,
+                LeaderPurpose::Change(Box::new(attempt)),
+                evaluation,
+            ),
         }
     }
 
@@ -187,7 +190,7 @@ impl Agent {
     ) -> Result<Subject, RequestError> {
         let mut restored = None;
         if let RequestedChange::Restore(revision) = &**change {
-            let newest = self.leader.head.state().unwrap_or(&self.state).revision;
+            let newest = self.head.state().unwrap_or(&self.state).revision;
             let message = || match *revision > newest {
                 true => format!("there is no revision {revision}: the newest one is {newest}"),
                 false => format!("revision {revision} is not kept any more"),
@@ -236,7 +239,7 @@ impl Agent {
         subject: Subject,
     ) -> Evaluation {
         let (schema, before, indexes) =
-            (Arc::clone(&self.schema), views.view(), self.leader.indexes.clone());
+            (Arc::clone(&self.schema), views.view(), self.indexes.clone());
         Evaluation {
             schema,
             base,
@@ -267,7 +270,7 @@ impl Agent {
         asked: &LeaderRequest,
         rule: Rule,
     ) -> Option<Tree> {
-        let head = self.leader.head.state().unwrap_or(&self.state);
+        let head = self.head.state().unwrap_or(&self.state);
         Some(head.running_at(revision)?.view(self.member_for(head, asked, rule)))
     }
 
@@ -333,7 +336,7 @@ impl Agent {
             schema_id: self.schema.schema_id,
             held: asked.held.clone(),
             confirmed: step,
-            time: self.leader.log_time(now),
+            time: self.head.log_time(now),
             view: member.clone().filter(|member| *member != origin),
             origin,
             comment: asked.comment.clone(),
@@ -349,8 +352,8 @@ impl Agent {
                     other_indexes.into_iter().map(|(member, index)| (Some(member), index));
                 for (member, index) in indexes.chain(index.map(|index| (member, index))) {
                     match member.filter(|member| *member != self.parameters.name) {
-                        Some(other) => drop(self.leader.indexes.others.insert(other, index)),
-                        None => self.leader.indexes.own = index,
+                        Some(other) => drop(self.indexes.others.insert(other, index)),
+                        None => self.indexes.own = index,
                     }
                 }
                 Decided::Proposed
@@ -387,7 +390,7 @@ impl Agent {
         asked: LeaderRequest,
         session: SessionKey,
     ) {
-        let known = self.leader.head.state().and_then(|head| head.member(session.incarnation));
+        let known = self.head.state().and_then(|head| head.member(session.incarnation));
         if known.is_none_or(|member| member.boot.counter != session.boot) {
             return self.session_is_over(now, &asked, session);
         }
@@ -415,6 +418,58 @@ impl Agent {
         } else {
             self.unchanged(now, asked.txid());
         }
+    }
+
+    /// Checks the condition of the policy `fully-synchronous`: every member is connected and has
+    /// not diverged.
+    pub(in crate::agent::leader) fn all_members_are_connected(&self) -> Result<(), RequestError> {
+        let Some(head) = self.head.state() else { return Ok(()) };
+        if head.policy != Policy::FullySynchronous {
+            return Ok(());
+        }
+        self.absent_member(head)
+            .map_or(Ok(()), |member| Err(fault::member_unreachable(&member.name)))
+    }
+
+    /// Returns a member that is not connected, or has diverged.
+    pub(in crate::agent::leader) fn absent_member<'a>(
+        &self,
+        head: &'a State,
+    ) -> Option<&'a Member> {
+        let own = self.parameters.incarnation;
+        head.members.iter().find(|member| {
+            member.incarnation != own
+                && (!self.peers.contact_is_fresh(member.incarnation)
+                    || self.peers.has_diverged(member.incarnation))
+        })
+    }
+
+    /// Proposes a log entry for an evaluated change, or refuses the change. Returns whether it was
+    /// proposed.
+    pub(in crate::agent::leader) fn decide_change(
+        &mut self,
+        now: Now,
+        asked: LeaderRequest,
+        evaluated: Arc<Evaluated>,
+        step: Option<ConfirmedStep>,
+    ) -> bool {
+        let txid = asked.txid();
+        if asked.test_only {
+            self.unchanged(now, txid);
+            return false;
+        }
+        match self.decide(now, &asked, evaluated, step) {
+            Decided::Proposed => {
+                self.logged(txid);
+                return true;
+            }
+            Decided::Unchanged if asked.empties_candidate => self.propose_step(now, &asked, None),
+            Decided::Unchanged => self.unchanged(now, txid),
+            Decided::Refused(error) => self.abort(now, txid, vec![error]),
+            Decided::HeadMoved => self.begin(now, asked),
+            Decided::Lost => self.leader.decisions.forget(txid),
+        }
+        false
     }
 }
 

@@ -26,7 +26,7 @@ impl Agent {
         committed.iter().for_each(|it| self.apply_committed(now, it));
         // Followers keep the validation index current, so that a new leader can validate at once.
         // The index of a leader belongs to its head, which is newer than this revision.
-        let follows = self.phase == Phase::Ready && self.leader.head().is_none();
+        let follows = self.phase == Phase::Ready && self.head.state().is_none();
         if follows && self.state.revision != revision {
             self.follow_with_index();
         }
@@ -84,7 +84,7 @@ impl Agent {
         };
         let previous = std::mem::replace(&mut self.state, received.state);
         self.feed(meta.position.index, None);
-        let is_rebuilt = self.member.is_rebuilt(now);
+        let is_rebuilt = self.is_rebuilt(now);
         self.applied = meta.position.index;
         self.member.received = meta.position.index;
         self.applied_term = meta.position.term;
@@ -152,7 +152,7 @@ impl Agent {
         mut read: Option<ReadEntry>,
     ) {
         let is_settled = self.member.settled.is_some();
-        let (entry, state, applied) = match self.leader.take_proposed(position) {
+        let (entry, state, applied) = match self.head.take(position) {
             Some(ours) => (ours.entry, ours.state, ours.applied),
             None => {
                 let result = read.as_mut().and_then(|read| self.result_of(read));
@@ -226,8 +226,8 @@ impl Agent {
             return None;
         }
         // The index of a leader belongs to its head.
-        if self.leader.head().is_none() {
-            self.leader.set_index(index);
+        if self.head.state().is_none() {
+            self.indexes.own = index;
         }
         Some(after)
     }
@@ -424,8 +424,8 @@ impl Agent {
     /// applied the commit.
     fn watch_confirmed(&mut self, now: Now) {
         let generation = self.state.confirmed.as_ref().map(|pending| pending.generation);
-        if self.member.confirmed_since.map(|(watched, _)| watched) != generation {
-            self.member.confirmed_since = generation.map(|generation| (generation, now.monotonic));
+        if self.confirmed_since.map(|(watched, _)| watched) != generation {
+            self.confirmed_since = generation.map(|generation| (generation, now.monotonic));
         }
     }
 }

@@ -17,6 +17,7 @@
 use crate::agent::Agent;
 use crate::agent::effects::{DivergedData, ToPeer};
 use crate::agent::member::MemberRole;
+use crate::agent::peers::claims::{Claim, Heard};
 use crate::base::ids::{Digest, Incarnation, LogIndex};
 use crate::base::limits::{DIVERGED_AGAIN_MS, DIVERGED_COUNTS_MS, REBUILD_PAUSE_MS};
 use crate::base::time::{Now, Timestamp};
@@ -24,21 +25,6 @@ use crate::raft::{CommittedEntry, EntryToApply};
 use crate::replication::entry::{Body, Entry};
 use crate::replication::message::PeerMessage;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-
-/// The report of a member that its data differ from what an entry states.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(in crate::agent) struct Claim {
-    pub(in crate::agent) index: LogIndex,
-    pub(in crate::agent) found: Digest,
-}
-
-/// The last report of another member.
-pub(super) struct Heard {
-    pub(super) claim: Claim,
-    pub(super) at: Timestamp,
-    /// True if the member is still diverged. False if it has continued with the data of a majority.
-    pub(super) stands: bool,
-}
 
 /// The state of a member that has diverged.
 pub(super) struct Divergence {
@@ -56,7 +42,7 @@ pub(super) struct Divergence {
 impl Agent {
     /// Returns whether the state may be stored as a snapshot.
     pub(crate) fn has_sound_data(&self) -> bool {
-        self.member.divergence.is_none()
+        !self.is_diverged
     }
 
     /// Handles an entry at `index` that states other data than this member has. The other members
@@ -95,7 +81,7 @@ impl Agent {
     /// Applies no entries from now on, until a snapshot or the other members have settled the data.
     fn hold_from(&mut self, now: Now, claim: Claim, lacks_others_than: Option<Digest>) {
         self.abort_prepared();
-        self.stop_leading(now);
+        self.stop_leading();
         self.doubt_applied(claim.index);
         self.member.divergence = Some(Divergence {
             claim,
@@ -104,6 +90,7 @@ impl Agent {
             lacks_others_than,
             may_resync: false,
         });
+        self.is_diverged = true;
         self.view_is_stale = true;
     }
 
@@ -117,7 +104,7 @@ impl Agent {
         // diverged.
         let stands = self.member.passed.is_none_or(|(passed, _)| passed != claim);
         let heard = Heard { claim, at: now.monotonic, stands };
-        let previous = self.member.claims.insert(from, heard);
+        let previous = self.peers.claims.insert(from, heard);
         if previous.is_none_or(|known| known.claim != claim) {
             let Claim { index, found } = claim;
             tracing::error!(
@@ -238,7 +225,8 @@ impl Agent {
             "digest mismatch, but a majority has the same data: continuing with the data of the \
              majority"
         );
-        self.member.claims.clear();
+        self.is_diverged = false;
+        self.peers.claims.clear();
         // The other members need the report of this one to see the majority. It may not have been
         // sent yet.
         self.say_claim(claim);
@@ -255,7 +243,7 @@ impl Agent {
 
     /// Returns the report in which more than half of the voters agree.
     fn claim_of_majority(&self, now: Now) -> Option<Claim> {
-        if self.member.claims.is_empty() {
+        if self.peers.claims.is_empty() {
             return None;
         }
         let mut groups: BTreeMap<Claim, BTreeSet<Incarnation>> = BTreeMap::new();
@@ -269,14 +257,14 @@ impl Agent {
         let own = self.member.divergence.as_ref().filter(|own| own.lacks_others_than.is_none());
         let own = own.map(|own| (self.parameters.incarnation, own.claim));
         let counts = move |heard: &Heard| now.monotonic.ms_since(heard.at) < DIVERGED_COUNTS_MS;
-        let others = self.member.claims.iter().filter(move |(_, heard)| counts(heard));
+        let others = self.peers.claims.iter().filter(move |(_, heard)| counts(heard));
         others.map(|(member, heard)| (*member, heard.claim)).chain(own)
     }
 
     /// Returns the best voter to lead after this node. Diverged members and witnesses are left
     /// out, because they would not decide anything.
     pub(in crate::agent) fn best_successor(&self) -> Option<Incarnation> {
-        self.node.best_voter_of(|voter| !self.member.has_diverged(voter) && !self.is_witness(voter))
+        self.node.best_voter_of(|voter| !self.peers.has_diverged(voter) && !self.is_witness(voter))
     }
 
     /// Returns whether the log is right at `index`: more than half of the voters have the data that
@@ -292,7 +280,7 @@ impl Agent {
         let agrees = |member: &Incarnation| {
             *member == self.parameters.incarnation
                 || !heard.contains_key(member)
-                    && !self.member.has_diverged(*member)
+                    && !self.peers.has_diverged(*member)
                     && self.peers.applied_by(*member) >= index
         };
         let agree: BTreeSet<Incarnation> = voters.iter().copied().filter(agrees).collect();
@@ -304,6 +292,17 @@ impl Agent {
 
     fn is_majority(&self, group: &BTreeSet<Incarnation>) -> bool {
         self.node.conf_state().is_majority(|voter| group.contains(&voter))
+    }
+
+    /// Ends the divergence after a snapshot has replaced the data. Returns whether this member had
+    /// diverged.
+    pub(super) fn is_rebuilt(&mut self, now: Now) -> bool {
+        let Some(Divergence { claim, .. }) = self.member.divergence.take() else { return false };
+        tracing::warn!(index = %claim.index, "resync complete, serving reads again");
+        self.is_diverged = false;
+        self.peers.claims.clear();
+        self.member.rebuilt_at = Some(now.monotonic);
+        true
     }
 }
 
@@ -324,20 +323,5 @@ impl MemberRole {
             }
             None => false,
         }
-    }
-
-    /// Ends the divergence after a snapshot has replaced the data. Returns whether this member had
-    /// diverged.
-    pub(super) fn is_rebuilt(&mut self, now: Now) -> bool {
-        let Some(Divergence { claim, .. }) = self.divergence.take() else { return false };
-        tracing::warn!(index = %claim.index, "resync complete, serving reads again");
-        self.claims.clear();
-        self.rebuilt_at = Some(now.monotonic);
-        true
-    }
-
-    /// Returns whether the member has reported that it diverged, and is not in service again.
-    pub(in crate::agent) fn has_diverged(&self, member: Incarnation) -> bool {
-        self.claims.get(&member).is_some_and(|heard| heard.stands)
     }
 }

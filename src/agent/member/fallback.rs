@@ -16,8 +16,7 @@ use crate::yang::tree::Tree;
 impl Agent {
     /// Falls back if there is no leader, and the pending confirmed commit has timed out.
     pub(in crate::agent) fn fall_back_when_due(&mut self, now: Now) {
-        let Some(((_, since), pending)) =
-            self.member.confirmed_since.zip(self.state.confirmed.as_ref())
+        let Some(((_, since), pending)) = self.confirmed_since.zip(self.state.confirmed.as_ref())
         else {
             return;
         };

@@ -14,6 +14,7 @@ pub(in crate::agent) mod long_entries;
 mod long_write;
 pub(in crate::agent) mod opening;
 pub(crate) mod overload;
+mod own_data;
 pub(crate) mod participants;
 mod quarantine;
 mod questions;
@@ -22,35 +23,33 @@ mod shortage;
 pub(crate) mod start;
 mod witness;
 
-use super::event::ReplyTo;
+use crate::agent::event::ReplyTo;
 use crate::agent::input::SnapshotContent;
+use crate::agent::member::commit_index::CommitIndex;
+use crate::agent::member::divergence::Divergence;
+use crate::agent::member::long_entries::LongEntries;
+use crate::agent::member::long_write::LongWrite;
+use crate::agent::member::overload::Overload;
+use crate::agent::member::own_data::OwnData;
+use crate::agent::member::participants::Participants;
+use crate::agent::member::start::Conversion;
+use crate::agent::peers::claims::Claim;
 use crate::api::hook::CallId;
 use crate::base::ids::{Digest, Incarnation, LogIndex};
 use crate::base::time::Timestamp;
 use crate::raft::EntryToApply;
-use commit_index::CommitIndex;
-use divergence::{Claim, Divergence, Heard};
-use long_entries::LongEntries;
-use long_write::LongWrite;
-use overload::Overload;
-use participants::Participants;
-use start::Conversion;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
 /// The state of this member and of its contact to the others.
 pub(super) struct MemberRole {
     participants: Participants,
     /// The `cluster-init` that founded the cluster here. It is answered when NETCONF opens.
     founder: Option<ReplyTo>,
-    /// The log index of the last commit that started or extended the pending confirmed commit, and
-    /// the time at which this node applied it.
-    confirmed_since: Option<(LogIndex, Timestamp)>,
+    own_data: OwnData,
     divergence: Option<Divergence>,
     /// The committed removal of this node and the entries after it. They are applied when another
     /// voter knows of the removal (PROTOCOL A8).
     departure: VecDeque<EntryToApply>,
-    /// The other members that have reported diverged data.
-    claims: BTreeMap<Incarnation, Heard>,
     /// The time of the last resync of this member.
     rebuilt_at: Option<Timestamp>,
     /// The time since which the disk of this member has had no room for the next log entry. On the
@@ -89,10 +88,9 @@ impl MemberRole {
         Self {
             participants,
             founder: None,
-            confirmed_since: None,
+            own_data: OwnData::default(),
             divergence: None,
             departure: VecDeque::new(),
-            claims: BTreeMap::new(),
             rebuilt_at: None,
             short_since: None,
             lacked_room_at: None,
@@ -109,21 +107,6 @@ impl MemberRole {
             commit_index: CommitIndex::default(),
             overload: Overload::new(),
         }
-    }
-
-    pub(super) fn is_diverged(&self) -> bool {
-        self.divergence.is_some()
-    }
-
-    /// Returns the `generation` of the pending confirmed commit, which is a log index, and the time at
-    /// which this node applied the entry there.
-    pub(super) fn confirmed_since(&self) -> Option<(LogIndex, Timestamp)> {
-        self.confirmed_since
-    }
-
-    /// Records that another member serves clients. Returns whether it was diverged until now.
-    pub(super) fn serves_again(&mut self, member: Incarnation) -> bool {
-        self.claims.get_mut(&member).is_some_and(|claim| std::mem::take(&mut claim.stands))
     }
 
     /// Keeps a received snapshot until Raft installs it.
@@ -177,9 +160,20 @@ impl MemberRole {
         self.participants.applications.awaited()
     }
 
-    /// Returns whether the log states which participants have started.
-    pub(super) fn participants_are_known(&self) -> bool {
-        self.participants.delivered.as_ref().is_none_or(|delivered| delivered.is_known)
+    /// Returns whether readers may see the data of this node, under a read lease or with a read
+    /// index.
+    pub(in crate::agent) fn may_answer_reads(&self) -> bool {
+        self.divergence.is_none() && !self.is_departing()
+    }
+
+    /// Returns whether the participants use a change that is not in the log.
+    pub(super) fn is_provisional(&self) -> bool {
+        self.own_data.is_provisional()
+    }
+
+    /// Returns whether the participants have got a configuration in this boot.
+    pub(super) fn has_delivered(&self) -> bool {
+        self.participants.delivered.is_some()
     }
 }
 
@@ -201,18 +195,5 @@ mod tests {
         assert_eq!(note(10, WaitForSync::No), Some(Timestamp(10)));
         assert_eq!(note(20, WaitForSync::No), Some(Timestamp(10)));
         assert_eq!(note(30, WaitForSync::Yes), None);
-    }
-
-    #[test]
-    fn a_member_serves_again_only_once() {
-        let mut member = MemberRole::new(Participants::new(Vec::new(), Vec::new()), None);
-        let other = Incarnation(2);
-        assert!(!member.serves_again(other));
-        let claim = Claim { index: LogIndex(7), found: Digest::default() };
-        member.claims.insert(other, Heard { claim, at: Timestamp(0), stands: true });
-        assert!(member.has_diverged(other));
-        assert!(member.serves_again(other));
-        assert!(!member.serves_again(other));
-        assert!(!member.has_diverged(other));
     }
 }

@@ -36,9 +36,6 @@ pub(in crate::agent) struct Delivered {
     pub(super) without: Option<LogIndex>,
     /// The participants that have not processed the full configuration yet.
     starting: BTreeMap<CallId, ParticipantId>,
-    /// True if the log states which participants have started. Until then, this member sends no
-    /// requests to the leader, because the leader would not ask the participants about them.
-    pub(in crate::agent) is_known: bool,
 }
 
 impl Delivered {
@@ -94,9 +91,9 @@ impl Agent {
         // Nothing waits for applications, so this call needs no id of its own.
         let call = Hook::Start { id: CallId(0), revision, tree: tree.clone(), stale };
         self.effects.hooks.push(HookCall { participant: ParticipantId::APPLICATIONS, call });
-        let (at, is_known) = (now.monotonic, false);
         self.member.participants.delivered =
-            Some(Delivered { at, tree, without, starting, is_known });
+            Some(Delivered { at: now.monotonic, tree, without, starting });
+        self.origin.are_participants_known = false;
         self.register_participants(now);
     }
 
@@ -134,8 +131,8 @@ impl Agent {
         if is_up && !is_announced && logged != Some(&own) {
             self.announce(now);
         }
-        let delivered = self.member.participants.delivered.as_mut();
-        if delivered.is_some_and(|delivered| !std::mem::replace(&mut delivered.is_known, is_known))
+        if self.member.has_delivered()
+            && !std::mem::replace(&mut self.origin.are_participants_known, is_known)
             && is_known
         {
             self.give_all(now);
@@ -170,8 +167,8 @@ impl Agent {
         let Some(delivered) = &self.member.participants.delivered else { return };
         let is_late = now.monotonic.ms_since(delivered.at) >= START_TIMEOUT_MS;
         let is_up = goes_on_without_leader || self.phase == Phase::Ready;
-        let has_started =
-            delivered.starting.is_empty() && (goes_on_without_leader || delivered.is_known);
+        let has_started = delivered.starting.is_empty()
+            && (goes_on_without_leader || self.origin.are_participants_known);
         let may_open = is_up && (has_started || is_late);
         if !may_open || self.parameters.seeds.are_awaited(&self.state, &self.node.conf_state()) {
             return;

@@ -170,7 +170,7 @@ impl Agent {
     /// (PROTOCOL L10). If that voter does not take over, this node steps down, and every voter may
     /// stand for election.
     pub(in crate::agent) fn hand_over_if_overloaded(&mut self, now: Now) {
-        let led_ms = now.monotonic.ms_since(self.leader.since());
+        let led_ms = now.monotonic.ms_since(self.head.since());
         // A new leader takes all members for fit, until their keepalives have come or are overdue.
         let least_ms = self.attend_trouble().map_or(LEAD_AT_LEAST_MS, |_| 3 * KEEPALIVE_MS);
         let is_new = led_ms < least_ms && !self.member.overload.ends && self.parameters.leads;
@@ -188,7 +188,7 @@ impl Agent {
         }
         let since = Timestamp(now.monotonic.0.saturating_sub(2 * KEEPALIVE_MS));
         let is_fit =
-            |voter| self.peers.is_fit_to_lead(voter, since) && !self.member.has_diverged(voter);
+            |voter| self.peers.is_fit_to_lead(voter, since) && !self.peers.has_diverged(voter);
         let best = self.node.best_voter_of(is_fit).or_else(|| self.take_last_resort(now));
         let why = self.why_strained().unwrap_or_default();
         if let Some(best) = best

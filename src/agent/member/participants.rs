@@ -398,7 +398,7 @@ impl Agent {
         }
         let participants = &self.member.participants;
         // The participants have voted on running, but they use other data.
-        let is_provisional = self.own_data.is_provisional();
+        let is_provisional = self.member.own_data.is_provisional();
         let vote = participants.vote_for(txid, &change.after).filter(|_| !is_provisional);
         let overtakes = vote.is_none() && !participants.answering.is_empty();
         let mut concerned = Vec::new();

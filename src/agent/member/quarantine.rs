@@ -11,7 +11,7 @@
 use crate::agent::asked::RequestContent;
 use crate::agent::effects::{Rejoin, ToPeer};
 use crate::agent::event::{Answer, ReplyTo, SessionEvent};
-use crate::agent::session::pending::Order;
+use crate::agent::origin::Order;
 use crate::agent::{Agent, Phase, fault};
 use crate::base::advice::shell_operand;
 use crate::base::ids::{Digest, Incarnation};
@@ -71,7 +71,7 @@ impl Agent {
         let former = self.parameters.incarnation;
         self.effects.rejoin = Some(Rejoin { former, token, members });
         self.abort_prepared();
-        self.leader.stop_deciding();
+        self.stop_deciding();
         self.phase = Phase::Quarantined;
         self.view_is_stale = true;
         self.answer_open_requests();
@@ -133,7 +133,7 @@ impl Agent {
         let why =
             "it is quarantined, because its disk, or that of another member, is an older copy";
         self.peer_refused(now, from, why.to_owned());
-        let Some(head) = self.leader.head() else { return };
+        let Some(head) = self.head.state() else { return };
         if head.member(from).is_none() || from == self.parameters.incarnation {
             return;
         }
@@ -183,8 +183,7 @@ impl Agent {
         let answer = match event {
             SessionEvent::Open(client) => return self.open_session(now, reply, client),
             SessionEvent::Ended(session) => {
-                self.session.forget_session(session.id);
-                self.view_is_stale = true;
+                self.forget_session(session.id);
                 Answer::Ok
             }
             SessionEvent::Attend(report) => return self.attend(now, reply, report),

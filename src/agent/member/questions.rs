@@ -76,7 +76,7 @@ impl Agent {
                 .map_err(|reason| Verdict::No { participant: String::new(), reason })?,
         };
         let is_current =
-            base == self.state.revision && !is_stacked && !self.own_data.is_provisional();
+            base == self.state.revision && !is_stacked && !self.member.own_data.is_provisional();
         let before = match &self.member.participants.delivered {
             Some(delivered) if is_current => delivered.tree.clone(),
             Some(_) | None => running.view(self.own_name()),
@@ -197,7 +197,7 @@ impl Agent {
     /// Sends the answer of this member to the leader, which may be this member.
     pub(super) fn send_verdict(&mut self, to: Incarnation, question: QuestionId, verdict: Verdict) {
         if to == self.parameters.incarnation {
-            return self.leader.add_own_vote(question, verdict);
+            return self.own_votes.push_back((question, verdict));
         }
         let verdict = match verdict {
             Verdict::RefusesWithTag(refusal, _) if self.state.level < AMENDMENTS => {

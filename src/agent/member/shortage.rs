@@ -38,7 +38,7 @@ impl Agent {
         let is_short = match leads {
             true => self.has_short_member(),
             // A diverged member requests a snapshot when it may.
-            false => self.node.lacks_room() && !self.room.is_full() && !self.member.is_diverged(),
+            false => self.node.lacks_room() && !self.room.is_full() && !self.is_diverged,
         };
         if !is_short {
             self.member.short_since = None;

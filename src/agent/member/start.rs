@@ -2,12 +2,11 @@
 //! `NodeUp` of this boot is applied, a confirmed commit that the restart ends is rolled back, and
 //! the initial configuration is committed.
 
-use crate::agent::asked::{self, RequestContent};
+use crate::agent::asked::RequestContent;
 use crate::agent::effects::ModelsNote;
 use crate::agent::event::{Answer, ReplyTo};
-use crate::agent::fault;
-use crate::agent::session::pending::Order;
-use crate::agent::{Agent, Phase};
+use crate::agent::origin::Order;
+use crate::agent::{Agent, Phase, asked, fault};
 use crate::base::ids::{Digest, LogIndex, Revision, TxId};
 use crate::base::rules::Rule;
 use crate::base::time::Now;
@@ -63,7 +62,7 @@ impl Agent {
     /// Begins to decide requests, because this node leads and has applied everything before its
     /// term (PROTOCOL L1).
     pub(in crate::agent) fn begin_to_lead(&mut self, now: Now) {
-        self.leader.begin_deciding(self.state.clone());
+        self.head.begin(self.state.clone());
         self.begin_contacts(now);
         let schema_id = self.schema.schema_id;
         if self.state.schema_id != schema_id {
@@ -142,10 +141,10 @@ impl Agent {
 
     /// Updates the validation index to running, or to the head if this node leads.
     pub(super) fn follow_with_index(&mut self) {
-        let state = self.leader.head().unwrap_or(&self.state);
+        let state = self.head.state().unwrap_or(&self.state);
         if state.former.is_none() {
             let running = state.view(self.parameters.incarnation);
-            self.leader.follow_with_index(&self.schema, &running);
+            self.indexes.own = self.indexes.own.at(&self.schema, &running);
         }
     }
 
@@ -285,7 +284,7 @@ impl Agent {
 
     /// Handles the `NodeUp` of this boot. This node has now applied all entries before it.
     pub(in crate::agent) fn is_up(&mut self, now: Now) {
-        self.session.forget_pending(RequestContent::announces_boot);
+        self.forget_pending(RequestContent::announces_boot);
         let is_new = self.phase == Phase::Recovering;
         if is_new {
             self.take_session_ids();
@@ -341,7 +340,7 @@ impl Agent {
 
     /// Handles a new block of session-ids from the log for this boot.
     pub(super) fn has_session_ids(&mut self) {
-        self.session.forget_pending(RequestContent::asks_session_ids);
+        self.forget_pending(RequestContent::asks_session_ids);
         self.take_session_ids();
     }
 
@@ -367,7 +366,7 @@ impl Agent {
         };
         if self.phase != Phase::Starting
             || undecided
-            || self.peers.alone && self.leader.has_proposed()
+            || self.peers.alone && self.head.has_proposed()
             || self.session.has_pending(initial)
         {
             return;

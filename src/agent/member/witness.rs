@@ -5,7 +5,7 @@
 //! may lead, the setting has no effect, because nobody could decide anything.
 
 use crate::agent::asked::RequestContent;
-use crate::agent::session::pending::Order;
+use crate::agent::origin::Order;
 use crate::agent::{Agent, Phase};
 use crate::base::ids::Incarnation;
 use crate::base::level::ROLES;
@@ -33,13 +33,13 @@ impl Agent {
             members.map(|member| member.incarnation).filter(|it| self.is_witness(*it)).collect();
         let is_witness = witnesses.contains(&self.parameters.incarnation);
         let is_fit = |voter| {
-            self.reaches(voter) && !witnesses.contains(&voter) && !self.member.has_diverged(voter)
+            self.reaches(voter) && !witnesses.contains(&voter) && !self.peers.has_diverged(voter)
         };
         let successor = is_witness.then(|| self.node.best_voter_of(is_fit)).flatten();
         // Without a successor, clients would wait for a leader that never decides.
         let abstains = is_witness && (successor.is_none() || !self.rules.hold(Rule::WitnessStands));
         self.node.set_witnesses(witnesses, abstains);
-        let only_passes_log = is_witness && self.node.is_leader() && self.leader.head().is_none();
+        let only_passes_log = is_witness && self.node.is_leader() && self.head.state().is_none();
         if !only_passes_log || self.node.transferring_to().is_some() {
             return;
         }

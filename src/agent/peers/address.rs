@@ -84,7 +84,7 @@ impl Agent {
         let is_vacated = self.peers.address.vacated.is_some_and(|vacated| {
             vacated.0.saturating_add(1) >= term.0 || !self.rules.hold(Rule::EachTermVacates)
         });
-        let is_outlasted = now.monotonic.ms_since(self.leader.since()) >= EARLIER_HOLDERS_MS;
+        let is_outlasted = now.monotonic.ms_since(self.head.since()) >= EARLIER_HOLDERS_MS;
         if !is_vacated && !is_outlasted && self.rules.hold(Rule::AddressOutlasted) {
             return 0;
         }
@@ -126,7 +126,7 @@ impl Agent {
     /// is not fit either, but it may be able to hold them (VA5).
     pub(in crate::agent) fn take_last_resort(&mut self, now: Now) -> Option<Incarnation> {
         let AddressState { able_at, has_passed_on, .. } = self.peers.address;
-        let missed_ms = now.monotonic.ms_since(able_at.max(self.leader.since()));
+        let missed_ms = now.monotonic.ms_since(able_at.max(self.head.since()));
         if self.attend_trouble().is_none() || has_passed_on || missed_ms < ADDRESS_MISSED_MS {
             return None;
         }
@@ -134,7 +134,7 @@ impl Agent {
         let may_lead = |it: &Incarnation| {
             self.peers.connected.contains(it)
                 && !self.is_witness(*it)
-                && !self.member.has_diverged(*it)
+                && !self.peers.has_diverged(*it)
                 && !disks_full.contains(it)
         };
         let next = self

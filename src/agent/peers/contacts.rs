@@ -75,7 +75,7 @@ impl Agent {
         for member in others {
             // Keep what the member has reported since the election.
             let contact = self.peers.contacts.entry(member.incarnation).or_default();
-            contact.heard = contact.heard.max(self.leader.since());
+            contact.heard = contact.heard.max(self.head.since());
             contact.leased = leased;
         }
         for (member, at) in &self.peers.removed {
@@ -97,7 +97,7 @@ impl Agent {
     /// member that applied it first (PROTOCOL F30).
     pub(in crate::agent) fn age_of_confirmed(&self, now: Now, generation: LogIndex) -> u64 {
         let reported = self.peers.contacts.values().filter_map(|contact| contact.confirmed);
-        let own = self.member.confirmed_age(now);
+        let own = self.confirmed_age(now);
         let any = !self.rules.hold(Rule::AgeOfGeneration);
         let ages = reported.chain(own).filter(|(of, _)| *of == generation || any);
         ages.map(|(_, elapsed)| elapsed).max().unwrap_or(0)

@@ -223,7 +223,7 @@ impl Agent {
         let is_fit = |voter: &Incarnation| {
             self.peers.is_fit_to_lead(*voter, lately)
                 && self.can_store(*voter)
-                && !self.member.has_diverged(*voter)
+                && !self.peers.has_diverged(*voter)
         };
         let best = voters.iter().copied().filter(is_fit).max_by_key(links)?;
         (links(&best) > links(&self.parameters.incarnation)).then_some(best)

@@ -1,9 +1,8 @@
 //! The wait between the commit of a request of this node and its answer (PROTOCOL N3, ACK).
 
-use super::pending::{Pending, PendingStage};
-use crate::agent::asked::RequestContent;
+use crate::agent::asked::{Ack, RequestContent};
 use crate::agent::effects::ToPeer;
-use crate::agent::leader::decisions::Ack;
+use crate::agent::session::pending::{Pending, PendingStage};
 use crate::agent::{Agent, fault};
 use crate::base::ids::{Incarnation, LogIndex, TxId};
 use crate::base::limits::ACK_TIMEOUT_MS;

@@ -1,11 +1,9 @@
 //! The candidate of this node (RFC 6241, 8.3). All sessions of the node share it. After a restart
 //! it is unmodified.
 
-use crate::agent::evaluation::CandidateEdit;
-use crate::agent::evaluation::{Outcome, Subject};
-use crate::agent::event::Sender;
-use crate::agent::event::{Answer, ReplyTo};
-use crate::agent::leader::evaluations::EvaluationPurpose;
+use crate::agent::evaluation::purpose::EvaluationPurpose;
+use crate::agent::evaluation::{CandidateEdit, Outcome, Subject};
+use crate::agent::event::{Answer, ReplyTo, Sender};
 use crate::agent::session::SessionRole;
 use crate::agent::status::blocker;
 use crate::agent::{Agent, fault};
@@ -197,7 +195,7 @@ impl Agent {
         from: Sender,
         at: WallTime,
     ) -> Result<(), Vec<RequestError>> {
-        let user = self.session.user(from.session.id);
+        let user = self.origin.user(from.session.id);
         let holder = blocker(&self.state, from.session, &user, Some(at));
         let own = self.session.node_candidate()?;
         if let Some((held_by, holder)) = &own.lock {

@@ -1,12 +1,10 @@
 //! The operations of the cluster module, and the requests that the agent makes for the membership.
 
-use super::Leaving;
 use crate::agent::asked::{LeaderRequest, RequestContent, RequestedChange};
 use crate::agent::effects::MemberList;
-use crate::agent::event::Sender;
-use crate::agent::event::{Admission, Answer, Fresh, JoinRequest, ReplyTo};
-use crate::agent::session::SessionRole;
-use crate::agent::session::pending::Order;
+use crate::agent::event::{Admission, Answer, Fresh, JoinRequest, ReplyTo, Sender};
+use crate::agent::origin::Order;
+use crate::agent::session::{Leaving, SessionRole};
 use crate::agent::{Agent, Phase, fault};
 use crate::base::ids::{Digest, Incarnation, Revision, SessionId, TxId};
 use crate::base::level::{LOCAL_DATA, ONE_DEVICE, ROLES, SAFE_UPDATES, SEEDS, WEB_LOGINS};
@@ -18,8 +16,7 @@ use crate::base::web_logins::CookieSecret;
 use crate::management::error::RequestError;
 use crate::management::operational::cluster::NAMESPACE;
 use crate::management::request::{ClusterRequest, TransactionName};
-use crate::replication::entry::Task;
-use crate::replication::entry::{Author, LayoutChange, Switch};
+use crate::replication::entry::{Author, LayoutChange, Switch, Task};
 use crate::replication::message::{Applicant, Control, Invitee};
 use crate::replication::state::{ClusterIdentity, Token};
 use crate::replication::web_logins::WebLoginChange;
@@ -130,7 +127,7 @@ impl Agent {
             }
             ClusterRequest::TakeSnapshot => return self.take_snapshot().map(Some),
             ClusterRequest::TakeOver { lost, is_test } => {
-                let operator = (!is_test).then(|| self.session.user(from.session.id));
+                let operator = (!is_test).then(|| self.origin.user(from.session.id));
                 return self.take_over(now, &lost, operator, fresh.random).map(Some);
             }
             ClusterRequest::FallBack { revision } => {
@@ -139,12 +136,12 @@ impl Agent {
             ClusterRequest::Rollback { revision } => {
                 let content = RequestContent::of(RequestedChange::Restore(Revision(revision)));
                 let comment = Some(format!("rollback to revision {revision}"));
-                self.order(now, Order { comment, ..Order::of_session(self, now, from, content) });
+                self.order(now, Order { comment, ..self.order_of(now, from, content) });
                 return Ok(None);
             }
         };
         let content = RequestContent::Control(Box::new(body));
-        self.order(now, Order::of_session(self, now, from, content));
+        self.order(now, self.order_of(now, from, content));
         Ok(None)
     }
 
@@ -181,7 +178,7 @@ impl Agent {
 
     /// Begins a snapshot with everything that is applied, unless the newest one has that.
     fn take_snapshot(&mut self) -> Result<Answer, RequestError> {
-        if self.state.revision == Revision(0) || !self.has_sound_data() {
+        if self.state.revision == Revision(0) || self.is_diverged {
             return Err(fault::operation_failed(
                 "this node has no configuration, or it has diverged: see `quorate cluster status`",
             ));

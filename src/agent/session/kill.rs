@@ -9,10 +9,8 @@
 
 use crate::agent::asked::RequestContent;
 use crate::agent::effects::ToPeer;
-use crate::agent::event::Sender;
-use crate::agent::event::{Answer, End, EndCause};
+use crate::agent::event::{Answer, End, EndCause, Sender};
 use crate::agent::session::SessionRole;
-use crate::agent::session::pending::Order;
 use crate::agent::{Agent, fault};
 use crate::base::ids::{Incarnation, SessionId, SessionKey};
 use crate::base::limits::SESSION_QUERY_MS;
@@ -86,7 +84,7 @@ impl Agent {
     }
 
     fn request_session_end(&mut self, now: Now, kill: &Kill) {
-        let order = Order::of_session(self, now, kill.by, RequestContent::SessionEnd(kill.session));
+        let order = self.order_of(now, kill.by, RequestContent::SessionEnd(kill.session));
         self.order(now, order);
     }
 

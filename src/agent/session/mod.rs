@@ -11,21 +11,20 @@ pub(in crate::agent) mod requests;
 pub(in crate::agent) mod sessions;
 mod undone;
 
-use super::access::RequestSource;
-use super::asked::RequestContent;
+use crate::agent::access::RequestSource;
+use crate::agent::asked::RequestContent;
+use crate::agent::session::candidate::NodeCandidate;
+use crate::agent::session::kill::Kill;
+use crate::agent::session::pending::Pending;
+use crate::agent::session::reads::Reads;
+use crate::agent::session::sessions::{EarlyIds, OpenSession};
+use crate::agent::session::undone::UndoneCommits;
 use crate::base::ids::{Digest, Revision, SessionId, TxId};
 use crate::management::view::SessionState;
 use crate::yang::tree::Tree;
-use candidate::NodeCandidate;
-use kill::Kill;
-use pending::Pending;
-use reads::Reads;
-use sessions::{EarlyIds, OpenSession};
-use smol_str::SmolStr;
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
-use undone::UndoneCommits;
 
 /// The sessions of this member and their requests.
 pub(super) struct SessionRole {
@@ -43,7 +42,6 @@ pub(super) struct SessionRole {
     /// which the leader has compared them.
     unchanged: Vec<TxId>,
     undone: UndoneCommits,
-    next_seq: u64,
     /// The secrets of join tokens that this node is creating.
     token_secrets: BTreeMap<Digest, [u8; 16]>,
     /// Set if this member has requested its removal. The answer can come before the removal is applied here.
@@ -76,30 +74,11 @@ impl SessionRole {
             pending: BTreeMap::new(),
             unchanged: Vec::new(),
             undone: UndoneCommits::default(),
-            next_seq: 1,
             token_secrets: BTreeMap::new(),
             leaving: None,
             shown: Arc::default(),
             is_changed: true,
         }
-    }
-
-    /// Returns whether a session is open on this member.
-    pub(super) fn is_open(&self, session: SessionId) -> bool {
-        self.open.contains_key(&session)
-    }
-
-    /// Returns the user of a session. The text is empty if the session is not open.
-    pub(super) fn user(&self, session: SessionId) -> SmolStr {
-        let open = self.open.get(&session);
-        open.map(|open| open.client.identity.user.clone()).unwrap_or_default()
-    }
-
-    /// Forgets a session that has ended.
-    pub(super) fn forget_session(&mut self, session: SessionId) {
-        self.open.remove(&session);
-        self.early_ids.closing.remove(&session);
-        self.is_changed = true;
     }
 
     /// Returns the open sessions as readers see them.
@@ -135,12 +114,6 @@ impl SessionRole {
 
     pub(super) fn has_pending(&self, is_wanted: impl Fn(&RequestContent) -> bool) -> bool {
         self.pending.values().any(|pending| is_wanted(&pending.asked.content))
-    }
-
-    /// Forgets the pending requests for whose content `is_done` returns true. No client waits for
-    /// them.
-    pub(super) fn forget_pending(&mut self, is_done: impl Fn(&RequestContent) -> bool) {
-        self.pending.retain(|_, pending| !is_done(&pending.asked.content));
     }
 
     /// Returns where a pending request of a client came from.

@@ -2,31 +2,28 @@
 //! again and again, until the log or the leader states the outcome (PROTOCOL O1 to O3, N3).
 
 use crate::agent::access::RequestSource;
-use crate::agent::asked::LocalRunning;
 use crate::agent::asked::{
-    ForLeader, LeaderRequest, OnWay, RequestContent, RequestedChange, is_too_big,
+    Ack, Conclusion, ForLeader, LeaderRequest, LocalRunning, OnWay, RequestContent,
+    RequestedChange, is_too_big,
 };
 use crate::agent::effects::ToPeer;
 use crate::agent::evaluation::Outcome;
-use crate::agent::event::Sender;
-use crate::agent::event::{Answer, ReplyTo};
-use crate::agent::leader::decisions::{Ack, Conclusion};
-use crate::agent::leader::head::NotProposed;
+use crate::agent::event::{Answer, ReplyTo, Sender};
+use crate::agent::head::NotProposed;
+use crate::agent::origin::Order;
 use crate::agent::session::SessionRole;
 use crate::agent::{Agent, Phase, fault};
-use crate::base::identity::Identity;
 use crate::base::ids::{LogIndex, SessionKey, Term, TxId};
 use crate::base::limits::{
     ACK_REPORT_MS, NO_LEADER_WAIT_MS, RESEND_LONG_MS, RESEND_MAX_MS, RESEND_MS,
 };
 use crate::base::rules::Rule;
 use crate::base::steps::{Steps, Stopped};
-use crate::base::time::{Now, Timestamp, WallTime};
+use crate::base::time::{Now, Timestamp};
 use crate::management::error::RequestError;
-use crate::replication::entry::{Author, RequestHead, Task};
+use crate::replication::entry::Author;
 use crate::replication::message::{Age, Control, PeerMessage};
 use crate::replication::state::LockTarget;
-use smol_str::SmolStr;
 
 /// A request of this node that is not finished.
 #[derive(Debug)]
@@ -61,30 +58,13 @@ pub(super) enum PendingStage {
     Applied(LogIndex, Timestamp),
 }
 
-/// A new request of this node.
-pub(in crate::agent) struct Order {
-    pub(in crate::agent) reply: Option<ReplyTo>,
-    pub(in crate::agent) author: Author,
-    pub(in crate::agent) identity: Identity,
-    pub(in crate::agent) at: WallTime,
-    pub(in crate::agent) candidate: bool,
-    pub(in crate::agent) test_only: bool,
-    pub(in crate::agent) comment: Option<String>,
-    pub(in crate::agent) content: RequestContent,
-}
-
-impl Order {
+impl Agent {
     /// Returns a request of a session.
-    pub(super) fn of_session(
-        agent: &Agent,
-        now: Now,
-        from: Sender,
-        content: RequestContent,
-    ) -> Self {
-        Self {
+    pub(super) fn order_of(&self, now: Now, from: Sender, content: RequestContent) -> Order {
+        Order {
             reply: Some(from.reply),
             author: Author::Session(from.session),
-            identity: agent.session.identity_of(from.session),
+            identity: self.session.identity_of(from.session),
             at: now.wall,
             candidate: false,
             test_only: false,
@@ -93,30 +73,17 @@ impl Order {
         }
     }
 
-    /// Returns a request of the agent itself.
-    pub(in crate::agent) fn of_agent(now: Now, task: Task, content: RequestContent) -> Self {
-        Self {
-            reply: None,
-            author: Author::Agent(task),
-            identity: Identity::default(),
-            at: now.wall,
-            candidate: false,
-            test_only: false,
-            comment: None,
-            content,
-        }
-    }
-}
-
-impl Agent {
     /// Adds a request to the pending ones, and sends it to the leader.
     pub(in crate::agent) fn order(&mut self, now: Now, order: Order) {
         let Order { reply, author, identity, at, candidate, test_only, comment, content } = order;
-        let head = self.request_head(author, identity.user.clone(), at);
+        let mut head = self.request_head(author, identity.user.clone(), at);
         let txid = head.txid;
         let session = author.session();
         let held = session.map(|session| self.held_by(session)).unwrap_or_default();
         let open = session.and_then(|session| self.session.open.get(&session.id));
+        head.message_id = open.and_then(|open| open.message_id.clone());
+        head.transaction = open.and_then(|open| open.transaction.clone());
+
         let is_new = Age { ms: 0, on_way_ms: 0, at: now.monotonic };
         let age = open.and_then(|open| open.age).unwrap_or(is_new);
         let view =
@@ -152,25 +119,27 @@ impl Agent {
             stage: PendingStage::Open,
         };
         self.session.pending.insert(txid, pending);
+        self.note_oldest_pending();
         self.give(now, txid);
     }
 
-    /// Returns the head for the next request of this boot.
-    pub(in crate::agent) fn request_head(
-        &mut self,
-        author: Author,
-        user: SmolStr,
-        at: WallTime,
-    ) -> RequestHead {
-        let (incarnation, boot) = (self.parameters.incarnation, self.parameters.boot.counter);
-        let seq = self.session.next_seq;
-        self.session.next_seq = seq.saturating_add(1);
-        let low = self.session.pending.keys().next().map_or(seq, |oldest| oldest.seq);
-        let txid = TxId { incarnation, boot, seq };
-        let open = author.session().and_then(|session| self.session.open.get(&session.id));
-        let message_id = open.and_then(|open| open.message_id.clone());
-        let transaction = open.and_then(|open| open.transaction.clone());
-        RequestHead { txid, low, author, user, at, message_id, transaction }
+    /// Removes a request that is finished.
+    fn take_pending(&mut self, txid: TxId) -> Option<Pending> {
+        let pending = self.session.pending.remove(&txid)?;
+        self.note_oldest_pending();
+        Some(pending)
+    }
+
+    /// Forgets the pending requests for whose content `is_done` returns true. No client waits for
+    /// them.
+    pub(in crate::agent) fn forget_pending(&mut self, is_done: impl Fn(&RequestContent) -> bool) {
+        self.session.pending.retain(|_, pending| !is_done(&pending.asked.content));
+        self.note_oldest_pending();
+    }
+
+    /// Call this after each change of the set of pending requests.
+    fn note_oldest_pending(&mut self) {
+        self.origin.oldest_pending = self.session.pending.keys().next().map(|oldest| oldest.seq);
     }
 
     /// Returns the locks that the session holds, as far as this node has applied the log (PROTOCOL
@@ -183,9 +152,9 @@ impl Agent {
     /// Sends a request to the leader, if there is one (PROTOCOL O1).
     fn give(&mut self, now: Now, txid: TxId) {
         let term = self.node.term();
-        let leads = self.leader.head().is_some();
+        let leads = self.head.state().is_some();
         let leader = self.node.leader().filter(|leader| *leader != self.parameters.incarnation);
-        let is_known = self.member.participants_are_known();
+        let is_known = self.origin.are_participants_known;
         let is_up = self.phase != Phase::Recovering && is_known;
         let Some(pending) = self.session.pending.get_mut(&txid) else { return };
         if pending.stage != PendingStage::Open || !leads && leader.is_none() {
@@ -424,7 +393,7 @@ impl Agent {
     }
 
     pub(in crate::agent) fn succeed(&mut self, txid: TxId) {
-        let Some(pending) = self.session.pending.remove(&txid) else { return };
+        let Some(pending) = self.take_pending(txid) else { return };
         if pending.asked.head.author.is_provisional() {
             self.provisional_was_decided(Ok(()));
         }
@@ -440,7 +409,7 @@ impl Agent {
     }
 
     pub(super) fn fail(&mut self, txid: TxId, errors: Vec<RequestError>) {
-        let Some(pending) = self.session.pending.remove(&txid) else { return };
+        let Some(pending) = self.take_pending(txid) else { return };
         self.facts.failed = self.facts.failed.saturating_add(1);
         self.view_is_stale = true;
         if let RequestContent::Control(body) = &pending.asked.content {

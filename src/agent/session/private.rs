@@ -2,7 +2,8 @@
 
 use crate::agent::asked::{RequestContent, RequestedChange, ValidatedContent};
 use crate::agent::event::{Answer, ReplyTo, Sender};
-use crate::agent::session::pending::{Order, Pending};
+use crate::agent::origin::Order;
+use crate::agent::session::pending::Pending;
 use crate::agent::session::requests::parameters_of;
 use crate::agent::status::pending_commit;
 use crate::agent::{Agent, fault};
@@ -20,12 +21,8 @@ impl Agent {
         if kind == TransactionKind::Validate {
             let content =
                 ValidatedContent::Tree(candidate.tree().clone(), candidate.stated().clone());
-            let order = Order::of_session(
-                self,
-                now,
-                from,
-                RequestContent::of(RequestedChange::Validate(content)),
-            );
+            let order =
+                self.order_of(now, from, RequestContent::of(RequestedChange::Validate(content)));
             return self.order(now, Order { test_only: true, ..order });
         }
         if let Some(parameters) = commit.map(parameters_of) {
@@ -34,7 +31,7 @@ impl Agent {
                 self.knows_name(from.session) || self.may_confirm(from.session, &parameters);
             let change =
                 RequestedChange::Candidate { candidate: Box::new(candidate), parameters, confirms };
-            let order = Order::of_session(self, now, from, RequestContent::of(change));
+            let order = self.order_of(now, from, RequestContent::of(change));
             return self
                 .order(now, Order { comment, test_only: kind == TransactionKind::Check, ..order });
         }
@@ -72,7 +69,7 @@ impl Agent {
             let parameters = CommitParameters { confirmed, persist_id };
             RequestedChange::Candidate { candidate: Box::new(candidate), parameters, confirms }
         };
-        let order = Order::of_session(self, now, from, RequestContent::of(change));
+        let order = self.order_of(now, from, RequestContent::of(change));
         self.order(now, Order { comment, test_only: kind == TransactionKind::Check, ..order });
     }
 

@@ -63,7 +63,7 @@ impl Agent {
                 Err(NoLeader) => self.session.reads.new.leader_changed(),
             }
         }
-        if self.leader.head().is_some()
+        if self.head.state().is_some()
             && !self.peers.alone
             && let Some(question) = self.leader.barriers().question(at)
         {
@@ -102,7 +102,7 @@ impl Agent {
             }
             self.finish_reads();
         } else if context == self.context_of(QuestionPurpose::Conclusions, question)
-            && self.leader.head().is_some()
+            && self.head.state().is_some()
         {
             self.leader.barriers().received(question);
         }

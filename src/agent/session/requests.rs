@@ -2,7 +2,7 @@
 
 use crate::agent::asked::{RequestContent, RequestedChange, ValidatedContent};
 use crate::agent::event::{Answer, Sender};
-use crate::agent::session::pending::Order;
+use crate::agent::origin::Order;
 use crate::agent::{Agent, Phase, fault};
 use crate::base::ids::SessionKey;
 use crate::base::level::{LOCAL_DATA, PARTIAL_LOCKS};
@@ -13,8 +13,7 @@ use crate::datastore::partial_locks::PartialStep;
 use crate::datastore::stated::Stated;
 use crate::datastore::store::Datastore;
 use crate::management::error::RequestError;
-use crate::management::request::ViewScope;
-use crate::management::request::{Commit, ConfigSource, Request, TestOption};
+use crate::management::request::{Commit, ConfigSource, Request, TestOption, ViewScope};
 use crate::nacm::configuration::{changed_rules, names_nacm};
 use crate::replication::candidate::SharedRequest;
 use crate::replication::confirmed::{CommitParameters, commit_step};
@@ -134,7 +133,7 @@ impl Agent {
             return Err(vec![fault::not_upgraded("partial lock")]);
         }
         let content = RequestContent::Control(Box::new(Control::Partial(step)));
-        self.order(now, Order::of_session(self, now, from, content));
+        self.order(now, self.order_of(now, from, content));
         Ok(())
     }
 
@@ -191,10 +190,7 @@ impl Agent {
         };
         self.order(
             now,
-            Order {
-                test_only,
-                ..Order::of_session(self, now, from, RequestContent::Shared(shared))
-            },
+            Order { test_only, ..self.order_of(now, from, RequestContent::Shared(shared)) },
         );
         Ok(None)
     }
@@ -232,7 +228,7 @@ impl Agent {
                 return Err(vec![fault::invalid_value(message)]);
             }
         }
-        let is_alone = self.leaderless_since.is_some() && !self.member.is_diverged();
+        let is_alone = self.leaderless_since.is_some() && !self.is_diverged;
         if is_repair && is_alone && !test_only && member.is_none_or(|name| name == self.own_name())
         {
             self.edit_provisionally(now, from, edit);
@@ -251,7 +247,7 @@ impl Agent {
 
     /// Requests a change of running for a session.
     fn order_change(&mut self, now: Now, from: Sender, change: RequestedChange, test_only: bool) {
-        let mut order = Order::of_session(self, now, from, RequestContent::of(change));
+        let mut order = self.order_of(now, from, RequestContent::of(change));
         order.test_only = test_only;
         self.order(now, order);
     }
@@ -259,7 +255,7 @@ impl Agent {
     /// Requests a change of running that commits the whole candidate. The candidate is busy until
     /// there is an outcome. If the change takes place, the candidate has no changes afterwards.
     fn order_commit(&mut self, now: Now, from: Sender, change: RequestedChange) {
-        let mut order = Order::of_session(self, now, from, RequestContent::of(change));
+        let mut order = self.order_of(now, from, RequestContent::of(change));
         order.candidate = true;
         self.session.set_candidate_busy();
         self.order(now, order);
@@ -292,7 +288,7 @@ impl Agent {
     }
 
     pub(super) fn may_confirm(&self, session: SessionKey, parameters: &CommitParameters) -> bool {
-        let pending = self.leader.head().unwrap_or(&self.state).confirmed.as_ref();
+        let pending = self.head.state().unwrap_or(&self.state).confirmed.as_ref();
         pending.is_some() && commit_step(pending, session, parameters).is_ok()
     }
 
@@ -381,7 +377,7 @@ impl Agent {
 
     fn lock(&mut self, now: Now, from: Sender, target: Datastore) -> Result<(), Vec<RequestError>> {
         let Some(target) = logged_lock(target) else { return self.lock_candidate(from, now.wall) };
-        self.order(now, Order::of_session(self, now, from, RequestContent::Lock(target)));
+        self.order(now, self.order_of(now, from, RequestContent::Lock(target)));
         Ok(())
     }
 
@@ -392,7 +388,7 @@ impl Agent {
         target: Datastore,
     ) -> Result<(), Vec<RequestError>> {
         let Some(target) = logged_lock(target) else { return self.unlock_candidate(from) };
-        self.order(now, Order::of_session(self, now, from, RequestContent::Unlock(target)));
+        self.order(now, self.order_of(now, from, RequestContent::Unlock(target)));
         Ok(())
     }
 }

@@ -3,16 +3,15 @@
 use crate::agent::access::RequestSource;
 use crate::agent::asked::RequestContent;
 use crate::agent::event::{Answer, Client, End, EndCause, ReplyTo};
+use crate::agent::origin::Order;
 use crate::agent::session::SessionRole;
-use crate::agent::session::pending::Order;
 use crate::agent::{Agent, Phase};
 use crate::base::identity::Identity;
 use crate::base::ids::{SessionId, SessionKey};
 use crate::base::limits::EARLY_SESSIONS_MAX;
 use crate::base::time::Now;
 use crate::datastore::conditions::ChangeConditions;
-use crate::management::request::ClientName;
-use crate::management::request::ViewScope;
+use crate::management::request::{ClientName, ViewScope};
 use crate::management::view::SessionState;
 use crate::nacm::configuration::Nacm;
 use crate::replication::entry::{NamedRequest, Task};
@@ -93,7 +92,7 @@ impl Agent {
         let boot = self.parameters.boot.counter;
         let is_left = |session: &SessionKey| {
             session.is_of(own, boot)
-                && !self.session.is_open(session.id)
+                && !self.origin.is_open(session.id)
                 && !self.session.is_ending(*session)
         };
         // For sessions that another member has ended, this member must confirm that it sends no
@@ -197,6 +196,7 @@ impl Agent {
     fn enter(&mut self, reply: ReplyTo, id: SessionId, client: Client) {
         let host = client.source_host.as_deref().unwrap_or("local").into();
         let source = RequestSource { host, transport: client.transport.name(), operation: "" };
+        self.origin.users.insert(id, client.identity.user.clone());
         self.session.open.insert(
             id,
             OpenSession {
@@ -216,7 +216,7 @@ impl Agent {
     }
 
     pub(in crate::agent) fn session_key(&self, id: SessionId) -> SessionKey {
-        let Self { parameters, .. } = self;
+        let parameters = &self.parameters;
         SessionKey { incarnation: parameters.incarnation, boot: parameters.boot.counter, id }
     }
 
@@ -243,7 +243,7 @@ impl Agent {
         reply: ReplyTo,
     ) {
         self.end_session(now, session, Some(reply));
-        self.session.early_ids.closing.remove(&session.id);
+        self.session.free_early_id(session.id);
     }
 
     /// Ends a session: drops its undecided requests, rolls back its unconfirmed commit, discards
@@ -255,24 +255,22 @@ impl Agent {
         session: SessionKey,
         reply: Option<ReplyTo>,
     ) {
-        let Some(ended) = self.session.open.remove(&session.id) else {
+        let Some(identity) = self.close_session(session.id) else {
             if let Some(reply) = reply {
                 self.answer(reply, Answer::Ok);
             }
             return;
         };
-        self.session.early_ids.closing.insert(session.id);
-        self.session.is_changed = true;
-        self.view_is_stale = true;
+
         if self.leading_term().is_some() {
             self.drop_undecided(now, session);
         }
-        self.stop_candidate_edit(session);
+        self.evaluations.stop_candidate_edit(&mut self.effects, session);
         let holds = self.state.holders().any(|holder| holder == session);
         if holds || self.session.has_open_request(session) {
             let mut order =
                 Order::of_agent(now, Task::SessionEnd, RequestContent::SessionEnd(session));
-            order.identity = ended.client.identity;
+            order.identity = identity;
             order.reply = reply;
             self.order(now, order);
             return self.release_candidate(session);
@@ -287,14 +285,28 @@ impl Agent {
     /// killed it (PROTOCOL N2).
     pub(in crate::agent) fn ended_by_log(&mut self, session: SessionKey, by: Option<SessionId>) {
         self.end_pending_of(session);
-        if self.session.open.remove(&session.id).is_some() {
-            self.session.early_ids.closing.insert(session.id);
-            self.stop_candidate_edit(session);
-            self.session.is_changed = true;
-            self.view_is_stale = true;
+        if self.close_session(session.id).is_some() {
+            self.evaluations.stop_candidate_edit(&mut self.effects, session);
             self.effects.ends.push(End { session: session.id, cause: EndCause::Killed(by) });
             self.release_candidate(session);
         }
+    }
+
+    /// Takes no more requests of a session. Returns the identity of its client, if it was open.
+    pub(in crate::agent) fn close_session(&mut self, id: SessionId) -> Option<Identity> {
+        let ended = self.session.open.remove(&id)?;
+        self.origin.users.remove(&id);
+        self.session.early_ids.closing.insert(id);
+        self.session.is_changed = true;
+        self.view_is_stale = true;
+        Some(ended.client.identity)
+    }
+
+    /// Forgets a session whose connection has ended, without releasing what it holds.
+    pub(in crate::agent) fn forget_session(&mut self, id: SessionId) {
+        self.close_session(id);
+        self.session.free_early_id(id);
+        self.view_is_stale = true;
     }
 }
 
@@ -339,5 +351,10 @@ impl SessionRole {
     pub(super) fn identity_of(&self, session: SessionKey) -> Identity {
         let open = self.open.get(&session.id);
         open.map_or_else(Identity::default, |open| open.client.identity.clone())
+    }
+
+    /// Lets a new session have this id, because the connection of the last one has ended.
+    pub(in crate::agent) fn free_early_id(&mut self, id: SessionId) {
+        self.early_ids.closing.remove(&id);
     }
 }

@@ -26,7 +26,7 @@ enum SwitchObstacle {
 impl Agent {
     /// Handles a command to switch. It is answered when the switch is decided or refused.
     pub(in crate::agent) fn force_switch(&mut self, now: Now, txid: TxId, on_loss: OnLoss) {
-        let head = self.leader.head().unwrap_or(&self.state);
+        let head = self.head.state().unwrap_or(&self.state);
         if let Some(member) = self.switchover.dissenter(head, |member| self.reaches(member)) {
             let error = self.refusal_of_switch(SwitchObstacle::OtherFiles(member.incarnation));
             return self.abort(now, txid, vec![error]);
@@ -45,7 +45,7 @@ impl Agent {
 
     /// Takes the next step of a switch to these models, if this member leads.
     pub(super) fn lead_switch(&mut self, now: Now, schema_id: Digest) {
-        let Some(head) = self.leader.head() else { return };
+        let Some(head) = self.head.state() else { return };
         let obstacle = self.switch_obstacle(head);
         let facts = SwitchFacts { is_possible: obstacle.is_none(), ..self.switch_facts(now, head) };
         let is_due = self.switchover.plan.advance(now.monotonic, facts);
@@ -138,7 +138,7 @@ impl Agent {
     }
 
     fn refusal_of_switch(&self, obstacle: SwitchObstacle) -> RequestError {
-        let head = self.leader.head().unwrap_or(&self.state);
+        let head = self.head.state().unwrap_or(&self.state);
         let message = match obstacle {
             SwitchObstacle::OtherFiles(member) => format!(
                 "{} and {} have different YANG modules in their files: install the same ones on both",

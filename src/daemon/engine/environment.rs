@@ -5,9 +5,9 @@ use crate::agent::effects::{
     DivergedData, Environment, Lease, MemberList, ModelsNote, NextStart, Persist, Rejoin,
     SendSnapshot, SnapshotPurpose, StartedEvaluation, ToPeer,
 };
+use crate::agent::evaluation::queue::EvaluationId;
 use crate::agent::event::{Answer, End, ReplyTo};
 use crate::agent::input::Input;
-use crate::agent::leader::evaluations::EvaluationId;
 use crate::agent::member::overload::Measured;
 use crate::api::hook::HookCall;
 use crate::base::ids::Incarnation;

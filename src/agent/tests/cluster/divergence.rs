@@ -16,8 +16,8 @@ impl Cluster {
         let edited =
             crate::datastore::apply::apply_edit(&self.schema, &agent.state.running.shared, &edit);
         agent.state.running.shared = edited.unwrap().tree;
-        if agent.leader.head().is_some() {
-            agent.leader.begin_deciding(agent.state.clone());
+        if agent.head.state().is_some() {
+            agent.head.begin(agent.state.clone());
         }
     }
 

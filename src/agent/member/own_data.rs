@@ -5,11 +5,10 @@ use crate::agent::asked::{
     LeaderRequest, RequestContent, RequestedChange, ValidatedContent, decode_tree,
 };
 use crate::agent::evaluated::Evaluated;
+use crate::agent::evaluation::purpose::EvaluationPurpose;
 use crate::agent::evaluation::{Outcome, Subject};
-use crate::agent::event::Answer;
-use crate::agent::event::Sender;
-use crate::agent::leader::evaluations::EvaluationPurpose;
-use crate::agent::session::pending::Order;
+use crate::agent::event::{Answer, Sender};
+use crate::agent::origin::Order;
 use crate::agent::views::Views;
 use crate::agent::{Agent, Phase, fault};
 use crate::api::hook::Proposed;
@@ -85,7 +84,7 @@ struct Validity {
 }
 
 impl OwnData {
-    pub(super) fn is_provisional(&self) -> bool {
+    pub(in crate::agent) fn is_provisional(&self) -> bool {
         self.provisional.is_some()
     }
 }
@@ -107,11 +106,13 @@ impl ProvisionalRecord {
 
 impl Agent {
     /// Continues with the provisional change of an earlier boot.
-    pub(super) fn load_provisional(&mut self) {
+    pub(in crate::agent) fn load_provisional(&mut self) {
         let bytes = std::mem::take(&mut self.parameters.provisional);
         let (lineage, user, sides, back_to) = match ProvisionalRecord::decode(&bytes) {
             _ if bytes.is_empty() => return,
-            ProvisionalRecord::TakenBack(reason) => return self.own_data.refusal = Some(reason),
+            ProvisionalRecord::TakenBack(reason) => {
+                return self.member.own_data.refusal = Some(reason);
+            }
             ProvisionalRecord::InUse { lineage, user, sides } => (lineage, user, sides, None),
             ProvisionalRecord::FallenBack { lineage, user, sides, to } => {
                 (lineage, user, sides, Some(to))
@@ -133,7 +134,7 @@ impl Agent {
         match sides.map(read) {
             [Ok(before), Ok(after)] => {
                 let change = Overlay::new(&self.schema, [before, after]);
-                self.own_data.provisional =
+                self.member.own_data.provisional =
                     Some(Provisional { user, change, back_to, proposal: Proposal::Due });
             }
             [Err(reason), _] | [_, Err(reason)] => {
@@ -145,16 +146,16 @@ impl Agent {
     }
 
     /// Returns a view of this member with its provisional change.
-    pub(super) fn with_provisional(&self, view: Tree) -> Tree {
-        match self.own_data.provisional.as_ref().filter(|_| self.state.former.is_none()) {
+    pub(in crate::agent) fn with_provisional(&self, view: Tree) -> Tree {
+        match self.member.own_data.provisional.as_ref().filter(|_| self.state.former.is_none()) {
             Some(provisional) => provisional.change.applied(&self.schema, view),
             None => view,
         }
     }
 
     /// Returns what operators are told about the node-local data of this member.
-    pub(super) fn own_data_state(&self) -> OwnDataState {
-        let OwnData { provisional, refusal, validity, .. } = &self.own_data;
+    pub(in crate::agent) fn own_data_state(&self) -> OwnDataState {
+        let OwnData { provisional, refusal, validity, .. } = &self.member.own_data;
         let invalid = validity.error.clone().filter(|_| !self.is_own_view_valid());
         let back_to = provisional.as_ref().and_then(|it| it.back_to).map(|revision| revision.0);
         OwnDataState {
@@ -166,7 +167,7 @@ impl Agent {
     }
 
     /// Changes the node-local data of this member without the log. The edit must touch only these data.
-    pub(super) fn edit_provisionally(&mut self, now: Now, from: Sender, edit: Edit) {
+    pub(in crate::agent) fn edit_provisionally(&mut self, now: Now, from: Sender, edit: Edit) {
         let change = Arc::new(RequestedChange::Edit(edit));
         self.change_provisionally(
             now,
@@ -180,7 +181,7 @@ impl Agent {
     ///
     /// # Errors
     /// If there is a leader, or if the revision is not kept.
-    pub(super) fn fall_back(
+    pub(in crate::agent) fn fall_back(
         &mut self,
         now: Now,
         from: Sender,
@@ -193,7 +194,7 @@ impl Agent {
                 self.state.name_of(leader)
             )));
         }
-        if self.state.former.is_some() || self.member.is_diverged() {
+        if self.state.former.is_some() || self.is_diverged {
             return Err(fault::not_ready());
         }
         let kept = self.state.running_at(revision).ok_or_else(|| {
@@ -235,7 +236,7 @@ impl Agent {
     }
 
     /// Lets the participants use a provisional change, if it is valid.
-    pub(super) fn provisional_was_evaluated(
+    pub(in crate::agent) fn provisional_was_evaluated(
         &mut self,
         Sender { reply, session }: Sender,
         back_to: Option<Revision>,
@@ -266,11 +267,11 @@ impl Agent {
         evaluated: &Evaluated,
     ) -> Answer {
         let Evaluated { before, after, views, .. } = evaluated;
-        if evaluated.difference.is_empty() && !self.own_data.is_provisional() {
+        if evaluated.difference.is_empty() && !self.member.own_data.is_provisional() {
             self.end_provisional(None);
             return Answer::Ok;
         }
-        let earlier = self.own_data.provisional.as_ref();
+        let earlier = self.member.own_data.provisional.as_ref();
         let back_to = back_to.or(earlier.and_then(|it| it.back_to));
         let side = |view: Tree| match back_to {
             Some(_) => view,
@@ -286,7 +287,7 @@ impl Agent {
         };
         let change = Overlay::new(&self.schema, [side(base), side(after.clone())]);
         let provisional =
-            Provisional { user: self.session.user(session.id), change, back_to, proposal };
+            Provisional { user: self.origin.user(session.id), change, back_to, proposal };
         if !self.store(&self.record_of(&provisional)) {
             return Answer::Errors(vec![fault::storage_full()]);
         }
@@ -296,7 +297,8 @@ impl Agent {
             back_to = back_to.map(|revision| revision.0),
             "configuration changed provisionally: the change is proposed when there is a leader"
         );
-        (self.own_data.provisional, self.own_data.refusal) = (Some(provisional), None);
+        (self.member.own_data.provisional, self.member.own_data.refusal) =
+            (Some(provisional), None);
         self.view_is_stale = true;
         let (before, after, origin) = (before.clone(), after.clone(), views.member.clone());
         self.tell_outside_log(Proposed {
@@ -334,8 +336,8 @@ impl Agent {
     }
 
     /// Returns when `look_after_own_data` has something to do.
-    pub(super) fn own_data_due(&self) -> Option<Timestamp> {
-        let OwnData { provisional, validity, not_before, .. } = &self.own_data;
+    pub(in crate::agent) fn own_data_due(&self) -> Option<Timestamp> {
+        let OwnData { provisional, validity, not_before, .. } = &self.member.own_data;
         let has_work = match provisional {
             Some(provisional) => {
                 matches!(provisional.proposal, Proposal::Due | Proposal::InConflict)
@@ -354,15 +356,15 @@ impl Agent {
     }
 
     /// Proposes the provisional change, or checks the view of this member.
-    pub(super) fn look_after_own_data(&mut self, now: Now) {
+    pub(in crate::agent) fn look_after_own_data(&mut self, now: Now) {
         if self.own_data_due().is_none_or(|due| now.monotonic < due) {
             return;
         }
-        self.own_data.not_before = now.monotonic.plus_ms(OWN_DATA_RETRY_MS);
-        if self.own_data.is_provisional() {
+        self.member.own_data.not_before = now.monotonic.plus_ms(OWN_DATA_RETRY_MS);
+        if self.member.own_data.is_provisional() {
             return self.propose_provisional(now);
         }
-        (self.own_data.validity.revision, self.own_data.validity.is_checking) =
+        (self.member.own_data.validity.revision, self.member.own_data.validity.is_checking) =
             (self.state.revision, true);
         let change = Arc::new(RequestedChange::Validate(ValidatedContent::Tree(
             self.own_view(),
@@ -379,22 +381,24 @@ impl Agent {
     }
 
     /// Handles the result of checking the view of this member.
-    pub(super) fn own_view_was_checked(&mut self, now: Now, outcome: &Outcome) {
+    pub(in crate::agent) fn own_view_was_checked(&mut self, now: Now, outcome: &Outcome) {
         let error =
             if let Outcome::Errors(errors) = outcome { Some(self.first(errors)) } else { None };
-        if error.is_some() && self.own_data.validity.error.is_none() {
+        if error.is_some() && self.member.own_data.validity.error.is_none() {
             tracing::warn!(
                 "the configuration of this member is not valid yet: see `quorate cluster status`"
             );
         }
-        (self.own_data.validity.error, self.own_data.validity.is_checking) = (error, false);
-        self.own_data.not_before = now.monotonic.plus_ms(OWN_DATA_RETRY_MS);
+        (self.member.own_data.validity.error, self.member.own_data.validity.is_checking) =
+            (error, false);
+        self.member.own_data.not_before = now.monotonic.plus_ms(OWN_DATA_RETRY_MS);
         self.view_is_stale = true;
     }
 
     fn propose_provisional(&mut self, now: Now) {
         let view = self.own_view();
-        let Some(Provisional { user, change, back_to, proposal }) = &mut self.own_data.provisional
+        let Some(Provisional { user, change, back_to, proposal }) =
+            &mut self.member.own_data.provisional
         else {
             return;
         };
@@ -428,8 +432,11 @@ impl Agent {
     }
 
     /// Handles the outcome of the proposal.
-    pub(super) fn provisional_was_decided(&mut self, outcome: Result<(), Vec<RequestError>>) {
-        let Some(provisional) = &mut self.own_data.provisional else { return };
+    pub(in crate::agent) fn provisional_was_decided(
+        &mut self,
+        outcome: Result<(), Vec<RequestError>>,
+    ) {
+        let Some(provisional) = &mut self.member.own_data.provisional else { return };
         match (std::mem::replace(&mut provisional.proposal, Proposal::Due), outcome) {
             (Proposal::Overtaken(mut committed), Ok(())) => {
                 if provisional.back_to.is_none() {
@@ -439,7 +446,7 @@ impl Agent {
                 }
                 provisional.change =
                     Overlay::new(&self.schema, [committed, provisional.change.sides()[1].clone()]);
-                let record = self.own_data.provisional.as_ref().map(|it| self.record_of(it));
+                let record = self.member.own_data.provisional.as_ref().map(|it| self.record_of(it));
                 // Without space, the older record stays, which is only worse after a crash.
                 if let Some(record) = record {
                     self.store(&record);
@@ -463,12 +470,12 @@ impl Agent {
     }
 
     /// Forgets why a provisional change was taken back, if this request has changed the same data since.
-    pub(super) fn forget_refusal(&mut self, asked: &LeaderRequest) {
+    pub(in crate::agent) fn forget_refusal(&mut self, asked: &LeaderRequest) {
         let is_repair = |session| {
             self.session.scope_of(session).is_local && asked.member(&self.state) == self.own_name()
                 || self.state.running.layout().is_none() && asked.content.change().is_some()
         };
-        if self.own_data.refusal.is_some()
+        if self.member.own_data.refusal.is_some()
             && !asked.test_only
             && asked.session().is_some_and(is_repair)
         {
@@ -484,7 +491,7 @@ impl Agent {
             tracing::error!("the provisional change is taken back: see `quorate cluster status`");
             self.store(&ProvisionalRecord::TakenBack(reason.clone()));
         }
-        (self.own_data.provisional, self.own_data.refusal) = (None, refusal);
+        (self.member.own_data.provisional, self.member.own_data.refusal) = (None, refusal);
         self.view_is_stale = true;
         if before != after && self.rules.hold(Rule::ProvisionalEnds) {
             let (user, origin) = Default::default();

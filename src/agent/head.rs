@@ -2,13 +2,14 @@
 //! evaluates every decision on the head (PROTOCOL F8).
 
 use crate::agent::Agent;
-use crate::base::ids::{Incarnation, LogIndex, Term};
+use crate::base::ids::{Incarnation, LogIndex, SessionKey, Term, TxId};
 use crate::base::limits::LOG_ENTRY_BYTES_MAX;
 use crate::base::rules::Rule;
-use crate::base::time::LogTime;
+use crate::base::time::{LogTime, Now, Timestamp};
 use crate::raft::{MembershipChange, MembershipError, ProposeError, RaftNode};
 use crate::replication::apply::{Applied, Knowledge, Position, apply};
 use crate::replication::entry::{Body, Entry};
+use crate::replication::message::Age;
 use crate::replication::state::State;
 use crate::yang::tree::Tree;
 use std::collections::VecDeque;
@@ -24,11 +25,13 @@ pub(in crate::agent) struct Head {
     in_flight: VecDeque<InFlight>,
     /// The log time of the last decision before this term.
     began: LogTime,
+    /// The time at which this node was elected.
+    since: Timestamp,
 }
 
 /// A proposed entry that is not applied yet.
 pub(in crate::agent) struct InFlight {
-    position: Position,
+    pub(in crate::agent) position: Position,
     /// It lacks its diff if that is long.
     pub(in crate::agent) entry: Entry,
     pub(in crate::agent) state: State,
@@ -47,11 +50,6 @@ impl Head {
         let participants = member.map(|member| &*member.participants).unwrap_or_default();
         let deadlines = participants.iter().map(|participant| participant.deadline_ms);
         deadlines.fold(0_u64, |sum, ms| sum.saturating_add(ms.saturating_mul(2)))
-    }
-
-    /// Returns the log time at which this leader began to count.
-    pub(super) fn began(&self) -> LogTime {
-        self.began
     }
 
     /// Returns the index of the last proposed entry that is not applied yet.
@@ -79,6 +77,54 @@ impl Head {
         let is_next = self.in_flight.front().is_some_and(|entry| entry.position == position);
         if is_next { self.in_flight.pop_front() } else { None }
     }
+
+    /// Returns whether a proposed entry is not applied yet.
+    pub(super) fn has_proposed(&self) -> bool {
+        self.last_index().is_some()
+    }
+
+    /// Returns whether the request is committed, or proposed.
+    pub(super) fn has_outcome(&self, txid: TxId) -> bool {
+        let head = self.state();
+        head.is_some_and(|head| {
+            head.outcomes.contains_key(&txid) || head.applied_requests.contains(&txid)
+        })
+    }
+
+    /// Returns whether the session has ended according to the head. Returns true if this node does
+    /// not lead.
+    pub(in crate::agent) fn is_over(&self, session: SessionKey) -> bool {
+        self.state().is_none_or(|head| !head.is_alive(session))
+    }
+
+    /// Returns the current log time, which this leader writes into the log entries of its
+    /// decisions. Log time is the number of milliseconds for which the cluster has had a leader.
+    pub(super) fn log_time(&self, now: Now) -> LogTime {
+        self.began.plus_ms(now.monotonic.ms_since(self.since))
+    }
+
+    /// Returns the age of a request that arrives at the leader, by the leader's clock. A request to
+    /// the leader of this term cannot have been sent before the leader was elected.
+    pub(in crate::agent) fn age_from_member(&self, now: Now, age: Age) -> Age {
+        let on_way_ms = now.monotonic.ms_since(age.at.max(self.since));
+        Age { ms: age.ms, on_way_ms, at: now.monotonic }
+    }
+
+    /// Records that this node was elected.
+    pub(super) fn elected(&mut self, now: Timestamp) {
+        self.since = now;
+    }
+
+    /// Returns the time at which this node was elected.
+    pub(super) fn since(&self) -> Timestamp {
+        self.since
+    }
+
+    /// Moves the head on to the result of a proposed entry.
+    pub(super) fn push(&mut self, proposed: InFlight) {
+        self.state = Some(proposed.state.clone());
+        self.in_flight.push_back(proposed);
+    }
 }
 
 /// The reason why an entry was not proposed. The head is unchanged.
@@ -99,7 +145,7 @@ impl Agent {
     /// decide. Unless the simulator disables the rule, this is the head.
     pub(super) fn to_decide_on(&self) -> Option<&State> {
         let on_head = self.rules.hold(Rule::DecidesOnHead);
-        self.leader.head.state().map(|head| if on_head { head } else { &self.state })
+        self.head.state().map(|head| if on_head { head } else { &self.state })
     }
 
     /// Proposes an entry, if it takes effect on the head, and moves the head on to the result
@@ -149,7 +195,7 @@ impl Agent {
         append: impl FnOnce(&mut RaftNode, Term, Vec<u8>) -> Result<LogIndex, NotProposed>,
     ) -> Result<LogIndex, NotProposed> {
         let term: Term = self.node.term();
-        let state = self.leader.head.state.as_ref().ok_or(NotProposed::NoLeader)?;
+        let state = self.head.state().ok_or(NotProposed::NoLeader)?;
         if !self.node.is_leader() || self.node.transferring_to().is_some() {
             return Err(NotProposed::NoLeader);
         }
@@ -175,13 +221,28 @@ impl Agent {
         if !takes_effect {
             return Ok(index);
         }
-        self.leader.head.state = Some(after.clone());
-        self.leader.head.in_flight.push_back(InFlight {
-            position: expected,
-            entry,
-            state: after,
-            applied,
-        });
+        self.head.push(InFlight { position: expected, entry, state: after, applied });
         Ok(index)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::base::time::WallTime;
+
+    fn at(ms: u64) -> Now {
+        Now { monotonic: Timestamp(ms), wall: WallTime(0) }
+    }
+
+    #[test]
+    fn a_request_cannot_have_been_sent_to_a_leader_before_its_election() {
+        let mut head = Head::default();
+        head.elected(Timestamp(10_000));
+
+        let sent = |ms| Age { ms: 7, on_way_ms: 0, at: Timestamp(ms) };
+        let arrived = |on_way_ms| Age { ms: 7, on_way_ms, at: Timestamp(10_300) };
+        assert_eq!(head.age_from_member(at(10_300), sent(2_000)), arrived(300));
+        assert_eq!(head.age_from_member(at(10_300), sent(10_200)), arrived(100));
     }
 }

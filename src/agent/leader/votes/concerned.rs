@@ -16,26 +16,26 @@ use std::collections::BTreeSet;
 /// A participant that votes on changes, because it has started according to the log. After a
 /// restart of its member, it counts as another voter.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Voter {
+pub(in crate::agent::leader) struct Voter {
     priority: i32,
-    pub(super) member: Incarnation,
+    pub(in crate::agent::leader) member: Incarnation,
     boot: u64,
-    pub(super) participant: u32,
-    pub(super) rewrites: bool,
-    pub(super) is_requirement: bool,
+    pub(in crate::agent::leader) participant: u32,
+    pub(in crate::agent::leader) rewrites: bool,
+    pub(in crate::agent::leader) is_requirement: bool,
 }
 
 /// The voters on a change, by priority.
-pub(super) type Voters = BTreeSet<Voter>;
+pub(in crate::agent::leader) type Voters = BTreeSet<Voter>;
 
 impl Voter {
     /// Returns whether it may be asked to amend a change. Linked participants rely on valid data.
-    pub(super) fn may_amend(&self, change: &Evaluated) -> bool {
+    pub(in crate::agent::leader) fn may_amend(&self, change: &Evaluated) -> bool {
         self.rewrites && (change.faults.is_empty() || self.is_application())
     }
 
     /// Returns whether it is an application or votes like one: it can have prepared several changes at once.
-    pub(super) fn is_application(&self) -> bool {
+    pub(in crate::agent::leader) fn is_application(&self) -> bool {
         self.participant >= FIRST_APPLICATION
     }
 }
@@ -79,7 +79,7 @@ fn concerned<'a>(
 
 impl Concern<'_> {
     /// Returns the participant as a voter, if it has started.
-    pub(super) fn voter(&self) -> Option<Voter> {
+    pub(in crate::agent::leader) fn voter(&self) -> Option<Voter> {
         let (member, boot) = (self.member.incarnation, self.member.boot.counter);
         let RegisteredParticipant { number, priority, rewrites, has_started, .. } =
             *self.participant;
@@ -99,20 +99,20 @@ impl Agent {
     /// Returns the participants that changes at these paths concern, according to the head. Members
     /// that are not connected or have diverged are left out.
     pub(in crate::agent) fn concerned(&self, changed: &ChangedPaths) -> Vec<Concern<'_>> {
-        let Some(head) = self.leader.head.state() else { return Vec::new() };
+        let Some(head) = self.head.state() else { return Vec::new() };
         let in_reach = |member| self.is_in_reach(member);
         concerned(&self.schema, head, changed, &in_reach)
     }
 
     /// Returns the concerned participants that have started.
-    pub(super) fn voters(&self, changed: &ChangedPaths) -> Voters {
+    pub(in crate::agent::leader) fn voters(&self, changed: &ChangedPaths) -> Voters {
         self.concerned(changed).iter().filter_map(Concern::voter).collect()
     }
 
     /// Returns whether the participants have changed since the vote began: one has started that was
     /// not asked, or one whose member has not voted yet is not registered any more (PROTOCOL L6,
     /// F13).
-    pub(super) fn has_other_voters(
+    pub(in crate::agent::leader) fn has_other_voters(
         &self,
         changed: &ChangedPaths,
         voters: &Voters,
@@ -127,28 +127,27 @@ impl Agent {
     fn is_in_reach(&self, member: Incarnation) -> bool {
         member == self.parameters.incarnation
             || (self.peers.connected().contains(&member)
-                || self.leader.reconnecting.contains_key(&member))
-                && !self.member.has_diverged(member)
+                || self.leader.votes.reconnecting.contains_key(&member))
+                && !self.peers.has_diverged(member)
     }
 
     /// Lets votes wait a moment for a member with applications whose connection was lost. Otherwise
     /// changes would pass them while the member only reconnects (PROTOCOL M7).
-    pub(in crate::agent) fn await_reconnect(&mut self, now: Now, member: Incarnation) {
+    pub(in crate::agent::leader) fn expect_reconnect(&mut self, now: Now, member: Incarnation) {
         let is_application = |it: &RegisteredParticipant| !it.is_linked();
         if self.state.member(member).is_some_and(|it| it.participants.iter().any(is_application)) {
-            self.leader.reconnecting.insert(member, now.monotonic.plus_ms(VOTER_RECONNECT_MS));
+            self.leader
+                .votes
+                .reconnecting
+                .insert(member, now.monotonic.plus_ms(VOTER_RECONNECT_MS));
         }
     }
 
-    /// Lets the votes go on without the members that have not reconnected in time.
-    pub(super) fn end_reconnects(&mut self, now: Now) {
-        while let Some((&member, _)) =
-            self.leader.reconnecting.iter().find(|(_, until)| now.monotonic >= **until)
-        {
-            self.leader.reconnecting.remove(&member);
-            if !self.peers.connected().contains(&member) {
-                self.ask_again_without(now, member);
-            }
-        }
+    /// Ends the wait for a member whose time to reconnect is over, and returns this member.
+    pub(in crate::agent::leader) fn end_reconnect(&mut self, now: Now) -> Option<Incarnation> {
+        let (&member, _) =
+            self.leader.votes.reconnecting.iter().find(|(_, until)| now.monotonic >= **until)?;
+        self.leader.votes.reconnecting.remove(&member);
+        Some(member)
     }
 }

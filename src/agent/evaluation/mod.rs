@@ -4,6 +4,9 @@
 //! An evaluation reads only its own input, which never changes. So it can run on any thread. The
 //! caller limits its steps.
 
+pub(super) mod purpose;
+pub(crate) mod queue;
+
 use crate::agent::access::{Requester, check_operation_of};
 use crate::agent::asked::{
     ForLeader, LeaderRequest, LocalRunning, OnWay, RequestContent, RequestedChange, read_body,

@@ -1,5 +1,5 @@
 //! The vote of participants on a change, on this member and on others (PROTOCOL L5, L6, F13 to
-//! F17). `placement.rs` opens the slot for it, and `slot_end.rs` closes it.
+//! F17). `placement.rs` opens the slot for it, and `ending.rs` closes it.
 //!
 //! The leader first asks the participants that may amend the change, one after the other in
 //! ascending priority. Then it asks all members with participants on the changed paths at the same
@@ -7,12 +7,11 @@
 
 use crate::agent::effects::ToPeer;
 use crate::agent::evaluated::Evaluated;
+use crate::agent::evaluation::purpose::{Attempt, LeaderPurpose, VotePurpose};
+use crate::agent::evaluation::queue::refused_outcome;
 use crate::agent::evaluation::{Evaluation, Outcome, Subject};
-use crate::agent::leader::LeaderRole;
-use crate::agent::leader::concerned::{Voter, Voters};
-use crate::agent::leader::decisions::Decisions;
-use crate::agent::leader::evaluations::{Attempt, EvaluationPurpose};
-use crate::agent::leader::slot_queue::{Slot, SlotQueue, VoteStage};
+use crate::agent::leader::votes::concerned::{Voter, Voters};
+use crate::agent::leader::votes::{Slot, VoteEnd, VoteStage};
 use crate::agent::question::{ArrivedQuestion, QuestionId};
 use crate::agent::{Agent, fault};
 use crate::base::ids::Incarnation;
@@ -56,36 +55,31 @@ impl Slot {
 
 impl Agent {
     /// Begins the vote on a change.
-    pub(super) fn open_slot(&mut self, now: Now, slot: Slot) {
-        let slots = &mut self.leader.decisions.slots;
-        let number = slots.next_number;
-        slots.next_number = number.saturating_add(1);
+    pub(super) fn open_slot(&mut self, now: Now, slot: Slot) -> Option<VoteEnd> {
+        let number = self.leader.votes.last_number.saturating_add(1);
+        self.leader.votes.last_number = number;
         if self.state.level < SEPARATE_VOTES || slot.attempt.overtaken >= VOTES_OVERTAKEN_MAX {
-            slots.exclusive = Some(number);
+            self.leader.votes.exclusive = Some(number);
         }
-        let may_rewrite = slot.voters.iter().any(|voter| voter.rewrites);
-        slots.open.insert(number, slot);
-        if may_rewrite { self.ask_next_rewriter(now, number) } else { self.begin_vote(now, number) }
-    }
 
-    /// Moves the first slot of each stack on, as far as possible.
-    pub(super) fn advance_slots(&mut self, now: Now) {
-        loop {
-            let slots = &self.leader.decisions.slots;
-            let count = slots.open.len();
-            for number in slots.numbers(|slot| slot.below.is_none()) {
-                self.advance_slot(now, number);
-            }
-            if self.leader.decisions.slots.open.len() >= count {
-                return;
-            }
+        let may_rewrite = slot.voters.iter().any(|voter| voter.rewrites);
+        self.leader.votes.open.insert(number, slot);
+        if may_rewrite {
+            return self.ask_next_rewriter(now, number);
         }
+
+        self.begin_vote(now, number);
+        None
     }
 
     /// Asks the next participants, or ends the vote.
-    pub(super) fn advance_slot(&mut self, now: Now, number: u64) {
-        let slots = &self.leader.decisions.slots;
-        let Some(slot) = slots.open.get(&number).filter(|slot| !slot.is_busy) else { return };
+    pub(in crate::agent::leader) fn advance_slot(
+        &mut self,
+        now: Now,
+        number: u64,
+    ) -> Option<VoteEnd> {
+        // The end of another vote may have closed this slot.
+        let slot = self.leader.votes.open.get(&number).filter(|slot| !slot.is_busy)?;
         let changed = &slot.evaluated.difference.paths;
         match &slot.stage {
             VoteStage::Rewrite { waits_for: Some((asked, _)), .. } => {
@@ -95,80 +89,76 @@ impl Agent {
                     self.restart_vote(now, number);
                 }
             }
-            VoteStage::Rewrite { .. } => self.ask_next_rewriter(now, number),
+            VoteStage::Rewrite { .. } => return self.ask_next_rewriter(now, number),
             VoteStage::Vote { missing, .. } => {
                 if self.has_other_voters(changed, &slot.voters, missing) {
                     self.restart_vote(now, number);
-                } else if missing.is_empty() && slots.may_decide(number) {
-                    self.end_vote(now, number);
+                } else if missing.is_empty() && self.leader.votes.may_decide(number) {
+                    return self.end_vote(now, number);
                 }
             }
             VoteStage::Refused(error) => {
                 let error = (**error).clone();
-                self.fail_slot(now, number, vec![error]);
+                return Some(self.fail_slot(now, number, vec![error]));
             }
         }
+        None
     }
 
-    /// Decides a change that nobody has refused, unless a starting application has no stand-in
+    /// Ends a vote that nobody has refused, unless a starting application has no stand-in
     /// (PROTOCOL M8).
-    fn end_vote(&mut self, now: Now, number: u64) {
-        let slot = self.leader.decisions.slots.open.get(&number);
-        let lacking = slot
-            .zip(self.leader.head.state())
-            .and_then(|(slot, head)| without_stand_in(&slot.turnouts, head))
-            .filter(|_| self.rules.hold(Rule::StandInVotes));
-        let Some((member, name)) = lacking else { return self.close_slot(now, number) };
+    fn end_vote(&mut self, now: Now, number: u64) -> Option<VoteEnd> {
+        let turnouts = &self.leader.votes.slot(number).turnouts;
+        let lacking = self.head.state().and_then(|head| without_stand_in(turnouts, head));
+        let Some((member, name)) = lacking.filter(|_| self.rules.hold(Rule::StandInVotes)) else {
+            return Some(VoteEnd::Agreed(number));
+        };
 
         let refusal = DetailedRefusal { participant: name.to_owned(), ..fault::AWAY.into() };
         self.refuse_slot(now, number, member, refusal);
-        self.advance_slot(now, number);
+        self.advance_slot(now, number)
     }
 
     /// Asks the next participant that may amend the change. If none is left, begins the vote.
-    fn ask_next_rewriter(&mut self, now: Now, number: u64) {
-        let slots = &self.leader.decisions.slots;
-        let Some(slot) = slots.open.get(&number) else { return };
+    fn ask_next_rewriter(&mut self, now: Now, number: u64) -> Option<VoteEnd> {
+        let slot = self.leader.votes.slot(number);
         // An amendment can concern further voters. Their open votes must give way.
         let voters = Arc::new(self.voters(&slot.evaluated.difference.paths));
-        let rivals = slots.numbers(|other| !other.voters.is_disjoint(&voters));
+        let rivals = self.leader.votes.numbers(|other| !other.voters.is_disjoint(&voters));
         for rival in rivals.into_iter().rev().filter(|rival| *rival != number) {
             self.restart_vote(now, rival);
         }
-        let Some(slot) = self.leader.decisions.slots.open.get_mut(&number) else { return };
+        let slot = self.leader.votes.slot_mut(number);
         slot.voters = voters;
-        let VoteStage::Rewrite { asked, waits_for } = &mut slot.stage else { return };
+        let VoteStage::Rewrite { asked, waits_for } = &mut slot.stage else {
+            unreachable!("amendments come before the vote")
+        };
         let Some(&next) =
             slot.voters.iter().find(|it| it.may_amend(&slot.evaluated) && !asked.contains(it))
         else {
             if !slot.evaluated.faults.is_empty() {
                 let errors = slot.evaluated.faults.clone();
-                return self.fail_slot(now, number, errors);
+                return Some(self.fail_slot(now, number, errors));
             }
+
+            // The amendments may have left no voter. Then no answer would end the vote.
+            let is_unopposed = slot.voters.is_empty();
             self.begin_vote(now, number);
-            return self.advance_if_unopposed(now, number);
+            return if is_unopposed { self.advance_slot(now, number) } else { None };
         };
-        let timeout_ms = self.leader.head.voting_ms(next.member).saturating_add(PREPARE_TIMEOUT_MS);
+        let timeout_ms = self.head.voting_ms(next.member).saturating_add(PREPARE_TIMEOUT_MS);
         asked.insert(next);
         *waits_for = Some((next, now.monotonic.plus_ms(timeout_ms)));
         let ask = PrepareAsk::Rewrite { participant: next.participant };
         self.ask_member(now, number, next.member, ask);
-    }
-
-    /// Ends the vote if the amendments have left no voter.
-    fn advance_if_unopposed(&mut self, now: Now, number: u64) {
-        let slot = self.leader.decisions.slots.open.get(&number);
-        if slot.is_some_and(|slot| slot.voters.is_empty()) {
-            self.advance_slot(now, number);
-        }
+        None
     }
 
     fn begin_vote(&mut self, now: Now, number: u64) {
-        let slots = &mut self.leader.decisions.slots;
-        let height = slots.open.get(&number).map_or(1, |slot| slots.height(slot));
-        let Some(slot) = slots.open.get_mut(&number) else { return };
+        let height = self.leader.votes.height(self.leader.votes.slot(number));
+        let slot = self.leader.votes.slot_mut(number);
         let members: BTreeSet<Incarnation> = slot.voters.iter().map(|voter| voter.member).collect();
-        let voting_ms = members.iter().map(|member| self.leader.head.voting_ms(*member)).max();
+        let voting_ms = members.iter().map(|member| self.head.voting_ms(*member)).max();
         // The voters answer for the changes below this one first.
         let all_ms = voting_ms.unwrap_or(0).saturating_mul(u64::try_from(height).unwrap_or(1));
         let until = now.monotonic.plus_ms(all_ms.saturating_add(PREPARE_TIMEOUT_MS));
@@ -182,7 +172,7 @@ impl Agent {
 
     /// Sends a question to one member, which may be this one.
     fn ask_member(&mut self, now: Now, number: u64, to: Incarnation, ask: PrepareAsk) {
-        let Some(slot) = self.leader.decisions.slots.open.get_mut(&number) else { return };
+        let slot = self.leader.votes.slot_mut(number);
         slot.asked.insert(to);
         let (asked, evaluated) = (&slot.attempt.asked, &slot.evaluated);
         let is_own = to == self.parameters.incarnation;
@@ -221,27 +211,17 @@ impl Agent {
         self.effects.sends.push(ToPeer { to, message });
     }
 
-    /// Counts the answers of this member. They wait until now, so that the end of one vote never
-    /// runs in the middle of the beginning of another. Returns whether there were any.
-    pub(in crate::agent) fn count_own_votes(&mut self, now: Now) -> bool {
-        let has_votes = !self.leader.decisions.slots.own_votes.is_empty();
-        while let Some((question, verdict)) = self.leader.decisions.slots.own_votes.pop_front() {
-            self.handle_vote(now, self.parameters.incarnation, question, verdict);
-        }
-        has_votes
-    }
-
-    /// Handles the answer of the participants of a member.
-    pub(in crate::agent) fn handle_vote(
+    /// Counts the answer of the participants of a member. Returns whether a slot may move on now.
+    pub(in crate::agent::leader) fn count_vote(
         &mut self,
         now: Now,
         member: Incarnation,
         QuestionId { term, slot: number, ask }: QuestionId,
         verdict: Verdict,
-    ) {
+    ) -> bool {
         let leads = self.leading_term() == Some(term);
-        let slot = self.leader.decisions.slots.open.get_mut(&number);
-        let Some(slot) = slot.filter(|_| leads) else { return };
+        let slot = self.leader.votes.open.get_mut(&number);
+        let Some(slot) = slot.filter(|_| leads) else { return false };
         let expected = match (&mut slot.stage, ask) {
             (VoteStage::Rewrite { waits_for, .. }, PrepareAsk::Rewrite { participant }) => {
                 let is_it = |of: &Voter| (of.member, of.participant) == (member, participant);
@@ -256,13 +236,13 @@ impl Agent {
             }
         };
         match verdict {
-            _ if !expected => return,
-            Verdict::Yes if slot.deadline().is_some() || slot.below.is_some() => return,
+            _ if !expected => return false,
+            Verdict::Yes if slot.deadline().is_some() || slot.below.is_some() => return false,
             Verdict::Yes => {}
             Verdict::YesWith(turnout) => {
                 slot.turnouts.insert(member, turnout);
                 if slot.deadline().is_some() || slot.below.is_some() {
-                    return;
+                    return false;
                 }
             }
             Verdict::Amend(edit) if matches!(ask, PrepareAsk::Rewrite { .. }) => {
@@ -282,17 +262,17 @@ impl Agent {
             Verdict::RefusesWithTag(refusal, tag) => {
                 self.refuse_slot(now, number, member, *refusal);
                 if let Some(Slot { stage: VoteStage::Refused(error), .. }) =
-                    self.leader.decisions.slots.open.get_mut(&number)
+                    self.leader.votes.open.get_mut(&number)
                 {
                     error.tag = ErrorTag::of_application(&tag);
                 }
             }
         }
-        self.next_work(now);
+        true
     }
 
     fn amend(&mut self, now: Now, number: u64, member: Incarnation, edit: Edit) {
-        let Some(slot) = self.leader.decisions.slots.open.get_mut(&number) else { return };
+        let slot = self.leader.votes.slot_mut(number);
         slot.is_busy = true;
         slot.amendments.push(Arc::new(edit));
         let evaluated = Arc::clone(&slot.evaluated);
@@ -308,15 +288,23 @@ impl Agent {
         match evaluation.run(&Steps::only(self.parameters.steps_at_once)) {
             Ok(outcome) => self.amended(now, number, member, outcome),
             Err(Stopped) => {
-                let purpose = EvaluationPurpose::Amendment { slot: number, member };
-                self.evaluate_beside(now, purpose, evaluation);
+                let purpose = VotePurpose::Amendment { slot: number, member };
+                if self.start_evaluation(LeaderPurpose::Vote(purpose), evaluation).is_err() {
+                    self.amended(now, number, member, refused_outcome());
+                }
             }
         }
     }
 
     /// Handles the result of evaluating an amendment to the change in a slot.
-    pub(super) fn amended(&mut self, now: Now, number: u64, member: Incarnation, outcome: Outcome) {
-        let Some(slot) = self.leader.decisions.slots.open.get_mut(&number) else { return };
+    pub(in crate::agent::leader) fn amended(
+        &mut self,
+        now: Now,
+        number: u64,
+        member: Incarnation,
+        outcome: Outcome,
+    ) {
+        let slot = self.leader.votes.slot_mut(number);
         slot.is_busy = false;
         let (earlier, owner) = (&slot.evaluated.result, &slot.evaluated.views.member);
         match outcome {
@@ -341,8 +329,8 @@ impl Agent {
 
     /// Begins the votes again that wait for this member. The connection to the member is new or
     /// lost, so the question or the answer may be lost too.
-    pub(in crate::agent) fn ask_again_without(&mut self, now: Now, member: Incarnation) {
-        let waiting = self.leader.decisions.slots.numbers(|slot| match &slot.stage {
+    pub(in crate::agent::leader) fn restart_waiting_for(&mut self, now: Now, member: Incarnation) {
+        let waiting = self.leader.votes.numbers(|slot| match &slot.stage {
             VoteStage::Rewrite { waits_for, .. } => {
                 waits_for.is_some_and(|(of, _)| of.member == member)
             }
@@ -350,26 +338,13 @@ impl Agent {
             VoteStage::Refused(_) => false,
         });
         waiting.into_iter().rev().for_each(|number| self.restart_vote(now, number));
-        self.next_work(now);
-    }
-
-    /// Handles members that do not answer in time.
-    pub(in crate::agent) fn slot_deadline(&mut self, now: Now) {
-        self.end_reconnects(now);
-        let is_due = |slot: &Slot| {
-            slot.below.is_none() && slot.deadline().is_some_and(|until| now.monotonic >= until)
-        };
-        while let Some(&number) = self.leader.decisions.slots.numbers(is_due).first() {
-            self.time_out(now, number);
-            self.next_work(now);
-        }
     }
 
     /// With `fully-synchronous`, a missing answer counts as a refusal. Otherwise the change goes on
     /// if a majority of the voters has agreed or was not asked (PROTOCOL F17). But it does not pass
     /// the required application of a member that is alive, and only late (M7).
-    fn time_out(&mut self, now: Now, number: u64) {
-        let Some(slot) = self.leader.decisions.slots.open.get_mut(&number) else { return };
+    pub(in crate::agent::leader) fn time_out(&mut self, now: Now, number: u64) {
+        let slot = self.leader.votes.slot_mut(number);
         match &mut slot.stage {
             VoteStage::Rewrite { waits_for, .. } => {
                 if let Some((voter, _)) = waits_for.take() {
@@ -408,13 +383,13 @@ impl Agent {
 
     /// Records a refusal. The changes on top of the slot are voted on again.
     fn refuse_slot(&mut self, now: Now, number: u64, member: Incarnation, why: DetailedRefusal) {
-        let member = self.leader.head.state().and_then(|head| head.member(member));
+        let member = self.head.state().and_then(|head| head.member(member));
         let member = member.map_or("", |member| &member.name);
         let mut error = fault::refused(member, &why.participant, &why.reason);
         error.app_tag = why.app_tag.or(error.app_tag);
         error.path = why.path;
         self.restart_above(now, number);
-        let Some(slot) = self.leader.decisions.slots.open.get_mut(&number) else { return };
+        let slot = self.leader.votes.slot_mut(number);
         slot.stage = VoteStage::Refused(Box::new(error));
         let asked = std::mem::take(&mut slot.asked);
         self.release(now, number, &asked);
@@ -424,19 +399,4 @@ impl Agent {
 fn messages(errors: &[RequestError]) -> String {
     let texts: Vec<&str> = errors.iter().map(|error| error.message.as_str()).collect();
     texts.join("; ")
-}
-
-impl LeaderRole {
-    /// Keeps an answer of this member for `count_own_votes`.
-    pub(in crate::agent) fn add_own_vote(&mut self, question: QuestionId, verdict: Verdict) {
-        self.decisions.slots.own_votes.push_back((question, verdict));
-    }
-
-    /// Discards the decisions of this term, because this node has lost leadership and the next
-    /// leader decides the requests. What this member has prepared is released when the first entry
-    /// of that leader is applied.
-    pub(in crate::agent) fn new_decisions(&mut self) {
-        let next_number = self.decisions.slots.next_number;
-        self.decisions = Decisions::new(SlotQueue { next_number, ..SlotQueue::new() });
-    }
 }

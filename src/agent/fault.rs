@@ -335,3 +335,6 @@ pub(super) fn is_passing(error: &RequestError) -> bool {
         || error.app_tag.as_deref() == Some("quorate:outcome-unknown")
         || error.info.iter().any(nobody_decided)
 }
+
+/// The error text for the readers of a quarantined member.
+pub(super) const QUARANTINED: &str = "this member is quarantined";

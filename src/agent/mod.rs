@@ -208,7 +208,7 @@ impl Agent {
         self.feed(self.applied, None);
         self.load_provisional();
         self.members_changed();
-        self.pass_time(now);
+        self.pass_time(now, self.condition());
         self.leaderless_since = Some(now.monotonic);
         if self.peers.alone {
             self.node.campaign();
@@ -252,7 +252,10 @@ impl Agent {
             SessionEvent::Share(request) => self.share(now, ShareEvent::Request(reply, request)),
             SessionEvent::Logins(change) => self.change_logins(now, reply, change),
             SessionEvent::Earlier(name) => self.tell_earlier(reply, name),
-            SessionEvent::Ended(session) => self.connection_ended(now, session, reply),
+            SessionEvent::Ended(session) => {
+                self.end_session(now, session, reply);
+                self.session.free_early_id(session.id);
+            }
         }
         self.look_around(now);
     }
@@ -290,7 +293,11 @@ impl Agent {
             }
             PeerMessage::Keepalive(keepalive) => self.heard_keepalive(now, from, &keepalive),
             PeerMessage::KeepaliveOk(ok) => self.heard_keepalive_ok(now, &ok),
-            PeerMessage::Applied { index } => self.heard_applied(now, from, index),
+            PeerMessage::Applied { index } => {
+                if self.heard_applied(from, index) {
+                    self.look_after_acks(now);
+                }
+            }
             PeerMessage::Request(request) => self.take_request(now, from, *request, None),
             PeerMessage::RequestFor(member, request) => {
                 self.take_request(now, from, *request, Some(member))
@@ -359,7 +366,16 @@ impl Agent {
 
     /// Handles the loss of a connection: it was closed, or no message arrived in time.
     pub(crate) fn peer_lost(&mut self, now: Now, peer: Incarnation) {
-        self.lose(now, peer);
+        // A new leader does not wait for its predecessor, because that would delay every failover.
+        if self.peers.connected().contains(&peer) && self.node.leader() != Some(peer) {
+            self.await_reconnect(now, peer);
+        }
+        self.lose(peer);
+        self.audit_for(peer, 0);
+
+        self.ask_again_without(now, peer);
+        self.kill_without(now, peer);
+        self.share(now, ShareEvent::LinkChanged(peer));
         self.look_around(now);
     }
 
@@ -386,7 +402,7 @@ impl Agent {
         if delivery == Delivery::Arrived {
             self.facts.refused.remove(&to);
         }
-        self.delivered(to, delivery);
+        self.node.snapshot_sent(to, delivery);
         self.look_around(now);
     }
 
@@ -398,6 +414,7 @@ impl Agent {
 
     /// Handles the answer of a participant to a call.
     pub(crate) fn hook_answered(&mut self, now: Now, call: CallId, answer: HookAnswer) {
+        self.participant_started(now, call);
         self.participant_answered(now, call, answer);
     }
 
@@ -407,8 +424,9 @@ impl Agent {
             self.peers.ticked_to(now);
             return self.say_quarantined(now);
         }
-        self.look_after_witnesses(now);
-        self.pass_time(now);
+        self.report_setting(now);
+        self.look_after_witnesses();
+        self.pass_time(now, self.condition());
         self.slot_deadline(now);
         self.participant_deadline(now);
         self.look_around(now);
@@ -419,7 +437,9 @@ impl Agent {
         self.look_after_reads(now);
         self.look_after_divergence(now);
         self.look_after_shortage(now);
-        self.look_after_links(now);
+        if let Some(silent) = self.look_after_links(now, self.condition()) {
+            self.leader.note_silent(now.monotonic, silent.into_iter());
+        }
         self.fall_back_when_due(now);
         self.share(now, ShareEvent::Tick);
         self.duties(now);
@@ -473,7 +493,7 @@ impl Agent {
             self.effects.view = Some(Arc::new(self.view(now)));
             self.view_is_stale = false;
         }
-        self.keep_up_peers(now);
+        self.keep_up_peers(now, self.condition());
         self.say_quarantined(now);
         self.take_finished_effects()
     }
@@ -481,13 +501,22 @@ impl Agent {
     /// Does the work that waits for the end of an event. A vote can free the candidate, and a commit
     /// of the candidate can begin a vote.
     fn go_on_after_events(&mut self, now: Now) {
-        self.go_on_with_candidate(now);
-        self.go_on_with_shared(now);
-        while self.count_own_votes(now) {
-            self.go_on_with_candidate(now);
+        loop {
+            while self.begin_waiting_request(now) {}
             self.go_on_with_shared(now);
+            if self.own_votes.is_empty() {
+                break;
+            }
+
+            // The answers of this member have waited until now, so that the end of one vote never runs
+            // in the middle of the beginning of another.
+            while let Some((question, verdict)) = self.own_votes.pop_front() {
+                self.handle_vote(now, self.parameters.incarnation, question, verdict);
+            }
         }
-        self.ask_read_index(now);
+
+        self.ask_for_reads(now);
+        self.ask_for_conclusions(now);
     }
 
     /// Elects this node if it is the only member. An entry that was just applied may have removed
@@ -511,6 +540,7 @@ impl Agent {
         self.apply_all(now, &ready.committed);
         for read in &ready.read_states {
             self.read_index_came(&read.context, read.index);
+            self.leadership_proven(&read.context);
         }
         self.release_barriers(now);
     }
@@ -552,6 +582,7 @@ impl Agent {
         };
         self.view_is_stale = true;
         self.session.ask_reads_again();
+        self.member.forget_long_entry();
         self.end_contacts(now);
         if seen.1.is_some() && seen.1 != own {
             self.give_all(now);
@@ -567,8 +598,7 @@ impl Agent {
             return;
         }
         self.stop_deciding();
-        self.stop_leading_evaluations();
-        self.leader.new_decisions();
+        self.end_decisions();
         self.own_votes.clear();
         self.switchover.stop_leading();
         self.member.forget_transfers();

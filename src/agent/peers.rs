@@ -23,7 +23,7 @@ use crate::base::ids::{Boot, Incarnation, LogIndex, Term, TxId};
 use crate::base::limits::{KEEPALIVE_MS, LEASE_MS, TICK_MS};
 use crate::base::rules::Rule;
 use crate::base::time::{Now, Timestamp};
-use crate::raft::{Delivery, LogPosition, MessageKind, Outgoing};
+use crate::raft::{LogPosition, MessageKind, Outgoing};
 use crate::replication::message::{Keepalive, KeepaliveOk, Lane, PeerMessage, Room};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -78,6 +78,16 @@ pub(in crate::agent) struct Peers {
     disks_full: Vec<Incarnation>,
     /// The time since when full disks prevent that a majority stores anything.
     pub(in crate::agent) stuck_since: Option<Timestamp>,
+}
+
+/// What this member can do at the moment.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct MemberCondition {
+    /// True while a long write is not durable. Raft rests meanwhile.
+    pub(super) writes_long: bool,
+    /// True if this member should not lead.
+    pub(super) is_overloaded: bool,
+    pub(super) may_answer_reads: bool,
 }
 
 /// The state of a member, as the leader knows it.
@@ -222,8 +232,8 @@ impl Agent {
     }
 
     /// Passes the elapsed time to Raft, in ticks.
-    pub(in crate::agent) fn pass_time(&mut self, now: Now) {
-        if self.peers.alone || self.writes_long() {
+    pub(in crate::agent) fn pass_time(&mut self, now: Now, own: MemberCondition) {
+        if self.peers.alone || own.writes_long {
             self.peers.ticked = now.monotonic;
             return;
         }
@@ -248,10 +258,17 @@ impl Agent {
             self.say_goodbye(peer);
         }
         self.greet(now, peer);
+
+        // Send again what may have been lost.
+        self.share(now, ShareEvent::LinkChanged(peer));
+        self.ask_again_without(now, peer);
+        if self.node.leader() == Some(peer) {
+            self.give_all(now);
+        }
         self.look_around(now);
     }
 
-    /// Begins a new connection: sends `Hello`, and sends again what may have been lost.
+    /// Begins a new connection with `Hello`.
     pub(super) fn greet(&mut self, now: Now, peer: Incarnation) {
         self.peers.connected.insert(peer);
         if self.rules.hold(Rule::SettingsAgain) {
@@ -265,11 +282,8 @@ impl Agent {
         if self.switchover.is_eager(&self.state, self.node.leader().is_some()) && has_majority {
             self.node.hurry();
         }
-        self.share(now, ShareEvent::LinkChanged(peer));
-        self.ask_again_without(now, peer);
         if self.node.leader() == Some(peer) {
             self.peers.keepalive_at = now.monotonic;
-            self.give_all(now);
         }
     }
 
@@ -282,23 +296,16 @@ impl Agent {
     }
 
     /// Handles a lost connection. This is a hint that a leader is gone, but never a proof.
-    pub(in crate::agent) fn lose(&mut self, now: Now, peer: Incarnation) {
-        // A new leader does not wait for its predecessor, because that would delay every failover.
-        if self.peers.connected.remove(&peer) && self.node.leader() != Some(peer) {
-            self.await_reconnect(now, peer);
-        }
+    pub(in crate::agent) fn lose(&mut self, peer: Incarnation) {
+        self.peers.connected.remove(&peer);
         self.view_is_stale = true;
         self.peers.boots.remove(&peer);
         self.peers.preferences.forget(peer);
         self.node.unreachable(peer);
-        self.audit_for(peer, 0);
         if self.node.leader() == Some(peer) && !self.node.is_leader() {
             self.node.forget_leader();
             self.node.hurry();
         }
-        self.ask_again_without(now, peer);
-        self.kill_without(now, peer);
-        self.share(now, ShareEvent::LinkChanged(peer));
     }
 
     pub(in crate::agent) fn heard_hello(
@@ -334,7 +341,7 @@ impl Agent {
     }
 
     /// Asks the leader for a read lease, and reports the state of this member to it.
-    fn keep_alive(&mut self, now: Now) {
+    fn keep_alive(&mut self, now: Now, own: MemberCondition) {
         let speaks = self.phase == Phase::Ready || self.node.lacks_room();
         if self.peers.alone
             || !speaks
@@ -351,13 +358,13 @@ impl Agent {
         // During a long write, this member cannot catch up. So it could not use a lease, but the
         // others would wait for it.
         let cannot_read =
-            self.writes_long() && self.peers.catch_up.is_some_and(|index| self.applied < index);
+            own.writes_long && self.peers.catch_up.is_some_and(|index| self.applied < index);
         let term = self.node.term();
         let keepalive = Keepalive {
             sent: now.monotonic,
             applied: self.applied,
             confirmed: self.confirmed_age(now),
-            overloaded: self.is_overloaded() || self.writes_long(),
+            overloaded: own.is_overloaded || own.writes_long,
             room: Room { is_short: self.node.lacks_room() || cannot_read, ..self.room },
             heard: self.peers.heard.filter(|(of, _)| *of == term),
         };
@@ -375,22 +382,33 @@ impl Agent {
         if self.peers.serves_again(from) {
             self.may_give_leadership_away(now);
         }
-        if !self.node.is_leader() || self.state.member(from).is_none() {
+        if !self.note_keepalive(now, from, keepalive) {
             return;
+        }
+
+        let delays_commits = self.leader.delays_ack(now, self.peers.applied_by(from));
+        self.answer_keepalive(now, from, keepalive, delays_commits);
+        self.look_after_acks(now);
+    }
+
+    /// Records the state that a member reports. Returns whether this node may give it a lease.
+    fn note_keepalive(&mut self, now: Now, from: Incarnation, keepalive: &Keepalive) -> bool {
+        if !self.node.is_leader() || self.state.member(from).is_none() {
+            return false;
         }
         // A new leader needs to know of full disks even if it cannot commit its first entry.
         let contact = self.peers.contacts.entry(from).or_default();
         (contact.heard, contact.room) = (now.monotonic, keepalive.room);
         let term = self.node.term();
-        let disks_full: Vec<Incarnation> = self.disks_full().into_iter().collect();
         if self.leading_term().is_none() {
+            let disks_full: Vec<Incarnation> = self.disks_full().into_iter().collect();
             if !disks_full.is_empty() {
                 let (sent, commit, at) = (keepalive.sent, self.node.committed(), now.monotonic);
                 let answer = KeepaliveOk { sent, term, commit, valid_for_ms: 0, at, disks_full };
                 let message = PeerMessage::KeepaliveOk(answer);
                 self.effects.sends.push(ToPeer { to: from, message });
             }
-            return;
+            return false;
         }
         let contact = self.peers.contacts.entry(from).or_default();
         contact.applied = contact.applied.max(keepalive.applied);
@@ -401,7 +419,17 @@ impl Agent {
         {
             contact.answered = contact.answered.max(Some(at));
         }
-        let is_behind = self.leader.delays_ack(now, contact.applied);
+        true
+    }
+
+    /// Gives a member a read lease. One that is behind gets none, so that commits need not wait for it.
+    fn answer_keepalive(
+        &mut self,
+        now: Now,
+        from: Incarnation,
+        keepalive: &Keepalive,
+        is_behind: bool,
+    ) {
         let proven = self.proven().filter(|_| !keepalive.room.is_short && !is_behind);
         let until = proven.map_or(Timestamp::default(), |proven| proven.plus_ms(LEASE_MS));
         let valid_for_ms = if self.rules.hold(Rule::LeaseIsProven) {
@@ -416,14 +444,13 @@ impl Agent {
         }
         let answer = KeepaliveOk {
             sent: keepalive.sent,
-            term,
+            term: self.node.term(),
             commit: self.node.committed(),
             valid_for_ms,
             at: now.monotonic,
-            disks_full,
+            disks_full: self.disks_full().into_iter().collect(),
         };
         self.effects.sends.push(ToPeer { to: from, message: PeerMessage::KeepaliveOk(answer) });
-        self.look_after_acks(now);
     }
 
     /// Handles the answer of the leader to a keepalive.
@@ -477,8 +504,8 @@ impl Agent {
     }
 
     /// Returns the time until which readers may use the view of this node.
-    fn lease(&self, now: Now) -> Lease {
-        if self.phase != Phase::Ready || !self.member.may_answer_reads() {
+    fn lease(&self, now: Now, own: MemberCondition) -> Lease {
+        if self.phase != Phase::Ready || !own.may_answer_reads {
             return Lease::Until(Timestamp::default());
         }
         if self.peers.alone {
@@ -497,12 +524,12 @@ impl Agent {
 
     /// Publishes the results of a step: the applied entries to the leader, the lease to readers,
     /// and the members to the transport.
-    pub(in crate::agent) fn keep_up_peers(&mut self, now: Now) {
+    pub(in crate::agent) fn keep_up_peers(&mut self, now: Now, own: MemberCondition) {
         if let Some(list) = &mut self.effects.peers {
             list.at = self.applied;
         }
-        self.keep_alive(now);
-        let lease = self.lease(now);
+        self.keep_alive(now, own);
+        let lease = self.lease(now, own);
         if self.peers.shown_lease != Some(lease) {
             self.peers.shown_lease = Some(lease);
             self.effects.lease = Some(lease);
@@ -547,7 +574,6 @@ impl Agent {
 
     /// Clears what belongs to the earlier leader, because there is another leader or none.
     pub(in crate::agent) fn end_contacts(&mut self, now: Now) {
-        self.member.forget_long_entry();
         self.peers.contacts.clear();
         self.peers.logs.clear();
         self.peers.preferences = preference::Preferences::default();
@@ -555,11 +581,6 @@ impl Agent {
         self.peers.disks_full.clear();
         self.peers.keepalive_at = now.monotonic;
         self.peers.said_applied = LogIndex(0);
-    }
-
-    /// Passes the result of sending a snapshot to Raft.
-    pub(in crate::agent) fn delivered(&mut self, to: Incarnation, delivery: Delivery) {
-        self.node.snapshot_sent(to, delivery);
     }
 }
 

@@ -5,6 +5,7 @@
 //! answer to any later question serves them too. This module decides when to ask, and which
 //! requests an answer serves. It knows neither the requests nor the members.
 
+use crate::agent::Agent;
 use crate::base::limits::{READ_INDEX_AGAIN_MS, READ_INDEX_QUESTIONS_MAX};
 use crate::base::time::Timestamp;
 use std::collections::VecDeque;
@@ -100,6 +101,49 @@ impl<T> ReadIndex<T> {
 
     fn again_at(&self) -> Option<Timestamp> {
         self.asked_at.map(|at| at.plus_ms(READ_INDEX_AGAIN_MS))
+    }
+}
+
+/// The kind of requests that need a read index. It is a part of the question, so that the answers
+/// are not mixed up.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum QuestionPurpose {
+    Reads,
+    /// The conclusions of this node as the leader of its term.
+    Conclusions,
+}
+
+impl Agent {
+    /// Asks the leader for a read index. Returns false if there is no leader.
+    pub(in crate::agent) fn ask_read_index(
+        &mut self,
+        purpose: QuestionPurpose,
+        question: u64,
+    ) -> bool {
+        let context = self.context_of(purpose, question);
+        self.node.read_index(context).is_ok()
+    }
+
+    /// Returns the number of the question with this context, if it was asked for this purpose.
+    pub(in crate::agent) fn question_in(
+        &self,
+        purpose: QuestionPurpose,
+        context: &[u8],
+    ) -> Option<u64> {
+        let (_, question) = context.split_last_chunk()?;
+        let question = u64::from_le_bytes(*question);
+        (context == self.context_of(purpose, question)).then_some(question)
+    }
+
+    /// Returns a context for the question that is unique in the cluster.
+    fn context_of(&self, purpose: QuestionPurpose, question: u64) -> Vec<u8> {
+        let (purpose, term) = match purpose {
+            QuestionPurpose::Reads => (0, 0),
+            QuestionPurpose::Conclusions => (1, self.node.term().0),
+        };
+        let (incarnation, boot) = (self.parameters.incarnation, self.parameters.boot);
+        let numbers = [purpose, incarnation.0, boot.counter, term, question];
+        numbers.map(u64::to_le_bytes).concat()
     }
 }
 

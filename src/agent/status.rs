@@ -155,6 +155,7 @@ impl Agent {
     /// Returns the state of the cluster. It is computed only when somebody reads it.
     fn cluster_view(&self, now: Now) -> ClusterView {
         let parameters = &self.parameters;
+        let reports = self.sharing.reports();
         let snapshot = Snapshot {
             cluster_id: parameters.cluster.0,
             lineage: parameters.lineage.0,
@@ -177,11 +178,11 @@ impl Agent {
             differences: self.peers.settings.differences(),
             served_models: self.switchover.served(&self.state, self.applied),
             learner_timeout_ms: self.parameters.seeds.learner_timeout_ms,
-            excused_applications: self.excused_applications(),
-            awaited_applications: self.awaited_applications(),
+            excused_applications: self.excused_applications(&reports),
+            awaited_applications: self.applications_elsewhere(&reports),
             seed_count: self.parameters.seeds.count,
             offers: self.switchover.offers(&self.state),
-            reports: self.sharing.reports(),
+            reports,
             copies: self.sharing.copies(),
             own_data: self.own_data_state(),
             before_unconfirmed: self.before_unconfirmed(),

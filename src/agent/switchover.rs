@@ -217,15 +217,14 @@ impl Switchover {
 impl Agent {
     /// Makes the offer of this member, and takes the next step of a switch.
     pub(super) fn look_after_models(&mut self, now: Now) {
-        let Self { switchover, peers, .. } = self;
-        switchover.others.keep_of(peers.boots());
-        if let Some((order, until)) = switchover.ordered {
+        self.switchover.others.keep_of(self.peers.boots());
+        if let Some((order, until)) = self.switchover.ordered {
             if self.applied >= order.last.index || now.monotonic >= until {
                 self.switch_models(order, false);
             }
             return;
         }
-        let Some(schema_id) = switchover.offer.as_ref().map(|offer| offer.schema_id) else {
+        let Some(schema_id) = self.switchover.offer.as_ref().map(|offer| offer.schema_id) else {
             return;
         };
 

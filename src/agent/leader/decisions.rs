@@ -7,11 +7,12 @@ use crate::agent::asked::{
     Ack, Conclusion, ForwardedRequest, LeaderRequest, RequestContent, read_body,
 };
 use crate::agent::effects::ToPeer;
+use crate::agent::evaluation::purpose::EvaluationPurpose;
 use crate::agent::head::Head;
 use crate::agent::leader::LeaderRole;
 use crate::agent::leader::candidate::CandidateTurns;
 use crate::agent::leader::queue::WaitingRequest;
-use crate::agent::read_index::ReadIndex;
+use crate::agent::read_index::{QuestionPurpose, ReadIndex};
 use crate::agent::{Agent, fault};
 use crate::base::ids::{Incarnation, LogIndex, Term, TxId};
 use crate::base::limits::{ACK_TIMEOUT_MS, LEASE_MS, RAFT_LARGE_BYTES, TX_QUEUE_MAX};
@@ -34,7 +35,7 @@ enum Known {
 /// (PROTOCOL F5). It waits until a read index proves that this node was still the leader, and until
 /// the entries that it depends on are applied.
 #[derive(Debug)]
-pub(in crate::agent) struct Barrier {
+struct Barrier {
     txid: TxId,
     conclusion: Conclusion,
     /// The last entry that the head contained.
@@ -54,7 +55,7 @@ pub(super) struct Decisions {
     /// For each origin and boot: the highest `low` that it has stated, which is the number of its
     /// lowest open request.
     floors: BTreeMap<(Incarnation, u64), u64>,
-    pub(in crate::agent) barriers: ReadIndex<Barrier>,
+    barriers: ReadIndex<Barrier>,
     /// Commits that wait until the members have applied them.
     acks: BTreeSet<Ack>,
     /// Commits that may confirm a pending confirmed commit. They wait until its age is known
@@ -267,6 +268,29 @@ impl Agent {
         self.effects.sends.push(ToPeer { to: txid.incarnation, message });
     }
 
+    /// Asks for the read index that waiting conclusions need.
+    pub(in crate::agent) fn ask_for_conclusions(&mut self, now: Now) {
+        if self.head.state().is_none() || self.peers.alone {
+            return;
+        }
+
+        let Some(question) = self.leader.decisions.barriers.question(now.monotonic) else { return };
+        if self.ask_read_index(QuestionPurpose::Conclusions, question) {
+            self.leader.decisions.barriers.asked(now.monotonic, question);
+        } else {
+            self.leader.decisions.barriers.leader_changed();
+        }
+    }
+
+    /// Handles a read index, which proves that this node still led at the time of its question.
+    pub(in crate::agent) fn leadership_proven(&mut self, context: &[u8]) {
+        if self.head.state().is_some()
+            && let Some(question) = self.question_in(QuestionPurpose::Conclusions, context)
+        {
+            self.leader.decisions.barriers.received(question);
+        }
+    }
+
     /// Sends the conclusions that depend on nothing that can be lost any more, in their order.
     pub(in crate::agent) fn release_barriers(&mut self, now: Now) {
         if self.peers.alone {
@@ -329,6 +353,15 @@ impl Agent {
     /// Returns the term in which this node leads, or `None` if it may not decide requests.
     pub(in crate::agent) fn leading_term(&self) -> Option<Term> {
         self.head.state().map(|_| self.node.term())
+    }
+
+    /// Discards the decisions of this term, because this node has lost leadership and the next
+    /// leader decides the requests. What this member has prepared is released when the first entry
+    /// of that leader is applied.
+    pub(in crate::agent) fn end_decisions(&mut self) {
+        self.stop_evaluations(|purpose| matches!(purpose, EvaluationPurpose::Leader(_)));
+        self.leader.decisions = Decisions::default();
+        self.leader.votes.end_term();
     }
 }
 

@@ -1,5 +1,4 @@
-//! Carries out duties that nobody requests: those of the leader (PROTOCOL L8) and those of every
-//! member (PROTOCOL N2).
+//! The duties of the leader, which nobody requests (PROTOCOL L8).
 
 use crate::agent::Agent;
 use crate::agent::asked::{LeaderRequest, RequestContent, RequestedChange};
@@ -15,13 +14,15 @@ use crate::replication::message::Age;
 use smol_str::SmolStr;
 
 impl Agent {
-    /// Carries out the duties that are due. It is called after each event, so it must be fast when
-    /// there is nothing to do.
+    /// Carries out the duties that nobody requests (PROTOCOL N2, L8). It is called after each event,
+    /// so it must be fast when there is nothing to do.
     pub(in crate::agent) fn duties(&mut self, now: Now) {
         if !self.takes_part() {
             return;
         }
-        self.depart_when_known(now);
+        for committed in self.take_departure() {
+            self.apply_committed(now, &committed);
+        }
         self.end_leftovers(now);
         self.write_commit_index(now);
         self.resync();
@@ -30,7 +31,14 @@ impl Agent {
         if self.leading_term().is_none() {
             return;
         }
-        self.hand_over_if_overloaded(now);
+        if self.hand_over_if_overloaded(now) {
+            self.look_around(now);
+        }
+        self.leader_duties(now);
+    }
+
+    /// Carries out the duties that are due (PROTOCOL L8).
+    pub(in crate::agent) fn leader_duties(&mut self, now: Now) {
         self.roll_back_when_due(now);
         self.take_confirmations(now);
         self.adopt_marks(now);

@@ -222,9 +222,4 @@ impl Agent {
         self.stop_evaluations(|purpose| purpose.change().is_some_and(is_its));
         stopped
     }
-
-    /// Stops all evaluations that only a leader needs.
-    pub(in crate::agent) fn stop_leading_evaluations(&mut self) {
-        self.stop_evaluations(|purpose| matches!(purpose, EvaluationPurpose::Leader(_)));
-    }
 }

@@ -101,6 +101,14 @@ impl Agent {
         self.propose_control(now, &asked, body);
     }
 
+    fn force_switch(&mut self, now: Now, txid: TxId, on_loss: OnLoss) {
+        match self.command_switch(txid, on_loss) {
+            Some(Ok(())) => self.unchanged(now, txid),
+            Some(Err(error)) => self.abort(now, txid, vec![error]),
+            None => {}
+        }
+    }
+
     fn propose_control(&mut self, now: Now, asked: &LeaderRequest, body: Body) {
         let asks_ids = asked.content.asks_session_ids();
         match self.propose(body) {

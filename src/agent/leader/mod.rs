@@ -17,9 +17,8 @@ mod transactions;
 mod vote_ends;
 mod votes;
 
-use crate::agent::leader::decisions::{Barrier, Decisions};
+use crate::agent::leader::decisions::Decisions;
 use crate::agent::leader::votes::Votes;
-use crate::agent::read_index::ReadIndex;
 use crate::base::ids::{Incarnation, LogIndex, TxId};
 use crate::base::time::Timestamp;
 
@@ -70,19 +69,5 @@ impl LeaderRole {
     /// Returns when an open vote, or the wait for a member, times out.
     pub(super) fn vote_deadline(&self) -> Option<Timestamp> {
         self.votes.deadline()
-    }
-
-    /// Returns the conclusions that wait for a read index. The session role asks for it, together with
-    /// that for its reads.
-    pub(super) fn barriers(&mut self) -> &mut ReadIndex<Barrier> {
-        &mut self.decisions.barriers
-    }
-
-    /// Discards the decisions of this term, because this node has lost leadership and the next
-    /// leader decides the requests. What this member has prepared is released when the first entry
-    /// of that leader is applied.
-    pub(super) fn new_decisions(&mut self) {
-        self.decisions = Decisions::default();
-        self.votes.end_term();
     }
 }

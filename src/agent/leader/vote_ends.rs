@@ -11,16 +11,6 @@ use crate::base::time::Now;
 use crate::replication::message::Verdict;
 
 impl Agent {
-    /// Counts the answers of this member. They wait until now, so that the end of one vote never
-    /// runs in the middle of the beginning of another. Returns whether there were any.
-    pub(in crate::agent) fn count_own_votes(&mut self, now: Now) -> bool {
-        let has_votes = !self.own_votes.is_empty();
-        while let Some((question, verdict)) = self.own_votes.pop_front() {
-            self.handle_vote(now, self.parameters.incarnation, question, verdict);
-        }
-        has_votes
-    }
-
     /// Moves the first slot of each stack on, as far as possible.
     pub(super) fn advance_slots(&mut self, now: Now) {
         loop {

@@ -162,13 +162,23 @@ impl Agent {
     pub(crate) fn voter_event(&mut self, now: Now, connection: ParticipantId, event: VoterEvent) {
         match event {
             VoterEvent::Present(registration) => {
-                self.disconnect(now, |it| it.registration.name == registration.name);
-                self.member.participants.applications.attach(now, connection, registration);
+                self.application_came(now, connection, registration);
                 self.register_participants(now);
             }
-            VoterEvent::Gone => self.disconnect(now, |it| it.connection == connection),
+            VoterEvent::Gone => self.application_left(now, connection),
         }
         self.go_on_asking(now);
+    }
+
+    /// Adds an application, in place of an earlier connection with its name.
+    fn application_came(&mut self, now: Now, connection: ParticipantId, registration: Attached) {
+        self.disconnect(now, |known| known.registration.name == registration.name);
+        self.member.participants.applications.attach(now, connection, registration);
+    }
+
+    /// Handles the end of the connection of an application.
+    fn application_left(&mut self, now: Now, connection: ParticipantId) {
+        self.disconnect(now, |known| known.connection == connection);
     }
 
     fn disconnect(&mut self, now: Now, is_it: impl Fn(&Application) -> bool) {

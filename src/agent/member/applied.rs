@@ -1,5 +1,4 @@
-//! Applies committed entries and snapshots, and does what follows from them: answers clients,
-//! updates the candidate and tells participants (PROTOCOL N1 to N3).
+//! Applies committed entries and snapshots to the replicated state (PROTOCOL N1).
 
 use crate::agent::asked::RequestContent;
 use crate::agent::effects::NextStart;
@@ -18,6 +17,13 @@ use crate::replication::confirmed::ConfirmedStep;
 use crate::replication::entry::{Body, Entry, Seat};
 use crate::replication::message::Control;
 use crate::yang::tree::Tree;
+
+/// An entry that this member has applied.
+pub(in crate::agent) struct AppliedEntry {
+    pub(in crate::agent) entry: Entry,
+    /// `None` if the entry was void, or a copy of an earlier one.
+    pub(in crate::agent) effect: Option<Effect>,
+}
 
 impl Agent {
     /// Applies committed and durable entries.
@@ -43,7 +49,7 @@ impl Agent {
         let position = Position { index: committed.index, term: committed.term };
         match &committed.entry {
             CommittedEntry::Data(bytes) => {
-                let read = self.member.long_entries.take(bytes);
+                let read = self.member.take_read_entry(bytes);
                 self.apply_entry(now, position, bytes, read);
             }
             CommittedEntry::Membership(change) => {
@@ -79,12 +85,29 @@ impl Agent {
     /// Replaces the state with a snapshot. If the snapshot shows that requests of this node are
     /// committed, answers them.
     pub(in crate::agent) fn install(&mut self, now: Now, meta: &SnapshotMeta) {
-        let Some(received) = self.member.incoming.take_if(|it| it.meta == *meta) else {
+        let was_diverged = self.is_diverged;
+        let Some(previous) = self.replace_state(now, meta) else {
             return self.give_up("installed a snapshot that was not received".to_owned());
         };
+        self.watch_confirmed(now);
+        self.finish_decided(now, previous);
+
+        let has_other_data = was_diverged || previous != self.state.revision;
+        self.participants_follow_snapshot(now, has_other_data);
+        self.look_after_own_record(now);
+        self.prepare_early(now);
+        self.finish_unchanged(now);
+        self.finish_reads();
+        self.view_is_stale = true;
+    }
+
+    /// Replaces the state with the received snapshot. Returns the revision before it, or `None` if
+    /// this snapshot was not received.
+    fn replace_state(&mut self, now: Now, meta: &SnapshotMeta) -> Option<Revision> {
+        let received = self.member.incoming.take_if(|received| received.meta == *meta)?;
         let previous = std::mem::replace(&mut self.state, received.state);
         self.feed(meta.position.index, None);
-        let is_rebuilt = self.is_rebuilt(now);
+        self.end_divergence(now);
         self.applied = meta.position.index;
         self.member.received = meta.position.index;
         self.applied_term = meta.position.term;
@@ -98,6 +121,11 @@ impl Agent {
             }
         }
         self.members_changed();
+        Some(previous.revision)
+    }
+
+    /// Finishes the requests that a snapshot shows to be committed. `previous` is the revision before it.
+    fn finish_decided(&mut self, now: Now, previous: Revision) {
         let own = self.session.pending_ids();
         let decided = |txid: &TxId| {
             self.state.outcomes.contains_key(txid) || self.state.applied_requests.contains(txid)
@@ -105,21 +133,13 @@ impl Agent {
         let decided: Vec<TxId> = own.into_iter().filter(decided).collect();
         let candidate = decided.iter().any(|txid| self.session.commits_candidate(*txid));
         self.candidate_follows(candidate);
-        self.watch_confirmed(now);
         for txid in decided {
             let revision = self.state.outcomes.get(&txid).copied();
-            if let Some(revision) = revision.filter(|revision| *revision > previous.revision) {
+            if let Some(revision) = revision.filter(|revision| *revision > previous) {
                 self.log_commit(revision, Some(txid));
             }
-            self.committed(now, txid, meta.position.index, revision.is_some());
+            self.committed(now, txid, self.applied, revision.is_some());
         }
-        let has_other_data = is_rebuilt || previous.revision != self.state.revision;
-        self.participants_follow_snapshot(now, has_other_data);
-        self.look_after_own_record(now);
-        self.prepare_early(now);
-        self.finish_unchanged(now);
-        self.finish_reads();
-        self.view_is_stale = true;
     }
 
     /// Does for this node what the entries that the snapshot replaces would have done: closes ended
@@ -130,10 +150,7 @@ impl Agent {
         let Some(record) = record.filter(|record| record.boot == self.parameters.boot) else {
             return;
         };
-        let ended: Vec<_> = record.ended.keys().map(|id| self.session_key(*id)).collect();
-        for session in ended {
-            self.ended_by_log(session, None);
-        }
+        self.close_ended_sessions();
         self.has_session_ids();
         if record.up {
             self.is_up(now);
@@ -144,13 +161,31 @@ impl Agent {
     }
 
     /// Applies an entry. `read` is the decoded entry, if it was decoded when it arrived.
-    fn apply_entry(
+    fn apply_entry(&mut self, now: Now, position: Position, bytes: &[u8], read: Option<ReadEntry>) {
+        match self.apply_to_state(now, position, bytes, read) {
+            Some(AppliedEntry { entry, effect: Some(effect) }) => {
+                self.took_effect(now, position, &entry, effect)
+            }
+            Some(AppliedEntry { entry, effect: None }) => {
+                tracing::debug!(index = position.index.0, "log entry had no effect");
+                if let Some(request) = entry.body.request() {
+                    // Forget the request, so that the leader can decide another copy of it.
+                    self.leader.forget_request(request.txid);
+                }
+            }
+            None => {}
+        }
+    }
+
+    /// Applies an entry to the replicated state. Returns `None` if that fails: then this member has
+    /// diverged, or it stops.
+    fn apply_to_state(
         &mut self,
         now: Now,
         position: Position,
         bytes: &[u8],
         mut read: Option<ReadEntry>,
-    ) {
+    ) -> Option<AppliedEntry> {
         let is_settled = self.member.settled.is_some();
         let (entry, state, applied) = match self.head.take(position) {
             Some(ours) => (ours.entry, ours.state, ours.applied),
@@ -159,7 +194,10 @@ impl Agent {
                 let entry = read.map_or_else(|| Entry::decode(bytes), |read| Ok(read.entry));
                 let entry = match entry {
                     Ok(entry) => entry,
-                    Err(error) => return self.stop(position.index, &error.to_string()),
+                    Err(error) => {
+                        self.stop(position.index, &error.to_string());
+                        return None;
+                    }
                 };
                 let result = result.or_else(|| self.voted_result(&entry.body));
                 let knowledge = Knowledge {
@@ -177,15 +215,9 @@ impl Agent {
         match applied {
             Applied::Done(effect) => {
                 self.switchover.follow_candidate(&before, &entry.body);
-                self.took_effect(now, position, &entry, effect);
+                return Some(AppliedEntry { entry, effect: Some(effect) });
             }
-            Applied::Void | Applied::Known => {
-                tracing::debug!(index = position.index.0, "log entry had no effect");
-                if let Some(request) = entry.body.request() {
-                    // Forget the request, so that the leader can decide another copy of it.
-                    self.leader.forget_request(request.txid);
-                }
-            }
+            Applied::Void | Applied::Known => return Some(AppliedEntry { entry, effect: None }),
             Applied::Diverged { stated, found } if self.peers.alone => {
                 let why = format!("it states the digest {stated}, but the data have {found}");
                 self.stop(position.index, &why);
@@ -211,6 +243,7 @@ impl Agent {
                 _ => self.stop(position.index, &reason),
             },
         }
+        None
     }
 
     /// Returns the view that a long entry leads to. This is quick if the entry was already applied to the
@@ -273,7 +306,9 @@ impl Agent {
                 self.overtake_slots(now, revision);
             }
             self.audit(position.index, revision, &before.shared, &entry.body);
-            self.has_new_revision(now, committed_candidate, &before, &entry.body);
+            self.candidate_follows(committed_candidate);
+            self.note_undone(&entry.body);
+            self.deliver_revision(now, &before, &entry.body);
             tracing::debug!(revision = revision.0, index = position.index.0, "revision committed");
         }
         if let Some(why) = self.state.level.too_new_for(self.parameters.newest_level) {
@@ -295,15 +330,8 @@ impl Agent {
         self.progress(now, &entry.body);
     }
 
-    fn has_new_revision(
-        &mut self,
-        now: Now,
-        committed_candidate: bool,
-        before: &Running,
-        body: &Body,
-    ) {
-        self.candidate_follows(committed_candidate);
-        self.note_undone(body);
+    /// Tells the participants about the revision that an entry has made.
+    fn deliver_revision(&mut self, now: Now, before: &Running, body: &Body) {
         self.facts.committed = self.facts.committed.saturating_add(1);
         let (user, session) = author(body);
         let change = Proposed {
@@ -329,16 +357,7 @@ impl Agent {
             Body::NodeDown { incarnation, boot, .. }
                 if *incarnation == own && *boot == self.parameters.boot.counter =>
             {
-                let ended: Vec<_> = self
-                    .state
-                    .member(own)
-                    .into_iter()
-                    .flat_map(|member| member.ended.keys().copied())
-                    .map(|id| self.session_key(id))
-                    .collect();
-                for session in ended {
-                    self.ended_by_log(session, None);
-                }
+                self.close_ended_sessions();
                 tracing::warn!(
                     "the cluster had lost contact with this node, so it has released the locks of \
                      this node's sessions, and undone their unconfirmed commits"

@@ -2,6 +2,7 @@
 
 use crate::agent::Agent;
 use crate::agent::question::{Question, RequiredData};
+use crate::agent::sharing::KnownReports;
 use crate::base::level::SAFE_UPDATES;
 use crate::base::policy::Policy;
 use crate::base::rules::Rule;
@@ -35,19 +36,19 @@ impl Agent {
     }
 
     /// Returns the required applications whose absence blocks no change of shared data.
-    pub(in crate::agent) fn excused_applications(&self) -> Vec<String> {
+    pub(in crate::agent) fn excused_applications(&self, reports: &KnownReports) -> Vec<String> {
         let is_excused = |name: &&String| {
             self.is_new_learner_without(name)
-                || self.allows_stand_ins(self.state.policy) && self.runs_elsewhere(name)
+                || self.allows_stand_ins(self.state.policy) && self.runs_elsewhere(reports, name)
         };
         self.unseen_applications().iter().filter(is_excused).cloned().collect()
     }
 
     /// Returns the required applications because of which clients should use another member.
-    pub(in crate::agent) fn awaited_applications(&self) -> Vec<String> {
+    pub(in crate::agent) fn applications_elsewhere(&self, reports: &KnownReports) -> Vec<String> {
         self.unseen_applications()
             .iter()
-            .filter(|name| self.runs_elsewhere(name))
+            .filter(|name| self.runs_elsewhere(reports, name))
             .cloned()
             .collect()
     }
@@ -64,8 +65,7 @@ impl Agent {
     }
 
     /// The reports can be late, so no vote depends on this.
-    fn runs_elsewhere(&self, name: &str) -> bool {
-        let reports = self.sharing.reports();
+    fn runs_elsewhere(&self, reports: &KnownReports, name: &str) -> bool {
         stand_ins(&self.state, self.parameters.incarnation, name).any(|other| {
             self.peers.connected().contains(&other.incarnation)
                 && !reports.has_alarm(other.incarnation, APPLICATION_MISSING, name)

@@ -217,7 +217,6 @@ impl Agent {
         call: CallId,
         answer: HookAnswer,
     ) {
-        self.participant_started(now, call);
         let participants = &mut self.member.participants;
         let asked = participants.answering.iter_mut().find_map(|(slot, answering)| {
             let open = answering.asked.take_if(|open| open.id == call)?;

@@ -10,8 +10,8 @@
 use crate::agent::Agent;
 use crate::agent::member::MemberRole;
 use crate::base::ids::LogIndex;
-use crate::base::time::Now;
 use crate::raft::{CommittedEntry, EntryToApply, MembershipChange, RoleChange};
+use std::collections::VecDeque;
 
 impl Agent {
     /// Keeps the entry for later if the others do not know yet that this node was removed. Returns
@@ -31,14 +31,12 @@ impl Agent {
         true
     }
 
-    /// Applies the kept entries when another voter has applied the removal. Call it after each
-    /// event.
-    pub(in crate::agent) fn depart_when_known(&mut self, now: Now) {
-        if self.member.departure.front().is_some_and(|first| self.another_voter_has(first.index)) {
-            for committed in std::mem::take(&mut self.member.departure) {
-                self.apply_committed(now, &committed);
-            }
-        }
+    /// Returns the kept entries, to be applied, once another voter has applied the removal. Call it
+    /// after each event.
+    pub(in crate::agent) fn take_departure(&mut self) -> VecDeque<EntryToApply> {
+        let is_known =
+            self.member.departure.front().is_some_and(|first| self.another_voter_has(first.index));
+        if is_known { std::mem::take(&mut self.member.departure) } else { VecDeque::new() }
     }
 
     fn another_voter_has(&self, index: LogIndex) -> bool {

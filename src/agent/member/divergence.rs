@@ -100,6 +100,13 @@ impl Agent {
         if self.state.member(from).is_none() {
             return;
         }
+        self.note_claim(now, from, claim);
+        self.look_after_divergence(now);
+        self.answer_claim(now, from, claim);
+    }
+
+    /// Records the report of another member that it has diverged.
+    fn note_claim(&mut self, now: Now, from: Incarnation, claim: Claim) {
         // A member that repeats the claim of the majority is in service again. Do not treat it as
         // diverged.
         let stands = self.member.passed.is_none_or(|(passed, _)| passed != claim);
@@ -114,7 +121,10 @@ impl Agent {
                 "another member has diverged: its data differ from the log"
             );
         }
-        self.look_after_divergence(now);
+    }
+
+    /// Tells a diverged member how to go on, if this member knows that.
+    fn answer_claim(&mut self, now: Now, from: Incarnation, claim: Claim) {
         if self.member.divergence.is_none()
             && let Some((passed, said)) = self.member.passed
             && passed == claim
@@ -161,9 +171,23 @@ impl Agent {
         if !self.takes_part() {
             return;
         }
-        if self.member.divergence.as_ref().is_some_and(|own| own.lacks_others_than.is_some()) {
-            return self.say_divergence(now);
+        if let Some(held) = self.compare_claims(now) {
+            for committed in held {
+                self.apply_committed(now, &committed);
+            }
+            self.held_entries_applied();
         }
+    }
+
+    /// Compares the data of this member with the reports of the others. If a majority has diverged
+    /// in the same way, returns the entries that were held back. The caller applies them, and then
+    /// calls `held_entries_applied`.
+    fn compare_claims(&mut self, now: Now) -> Option<VecDeque<EntryToApply>> {
+        if self.member.divergence.as_ref().is_some_and(|own| own.lacks_others_than.is_some()) {
+            self.say_divergence(now);
+            return None;
+        }
+
         let own = self.member.divergence.as_ref().map(|own| own.claim);
         match (own, self.claim_of_majority(now)) {
             (Some(own), Some(claim)) if own == claim => return self.go_on_with(now, claim),
@@ -175,11 +199,11 @@ impl Agent {
                     && self.member.passed.is_none_or(|(passed, _)| passed != claim) =>
             {
                 let found = self.state.running.digest(self.state.models(&self.schema));
-                return self.diverge(now, claim.index, claim.found, found);
+                self.diverge(now, claim.index, claim.found, found);
             }
-            (Some(_) | None, _) => {}
+            (Some(_) | None, _) => self.say_divergence(now),
         }
-        self.say_divergence(now);
+        None
     }
 
     fn say_divergence(&mut self, now: Now) {
@@ -217,8 +241,8 @@ impl Agent {
 
     /// Continues with the data of this member, because a majority has the same data, although the
     /// log states others.
-    fn go_on_with(&mut self, now: Now, claim: Claim) {
-        let Some(Divergence { held, .. }) = self.member.divergence.take() else { return };
+    fn go_on_with(&mut self, now: Now, claim: Claim) -> Option<VecDeque<EntryToApply>> {
+        let held = self.member.divergence.take()?.held;
         tracing::error!(
             index = %claim.index,
             digest = %claim.found,
@@ -232,9 +256,11 @@ impl Agent {
         self.say_claim(claim);
         self.member.passed = Some((claim, now.monotonic));
         self.member.settled = Some(claim.found);
-        for committed in held {
-            self.apply_committed(now, &committed);
-        }
+        Some(held)
+    }
+
+    /// Completes the return to service that `compare_claims` has begun.
+    fn held_entries_applied(&mut self) {
         self.member.settled = None;
         self.view_is_stale = true;
         // With a snapshot, a restart does not apply this entry again.
@@ -294,15 +320,13 @@ impl Agent {
         self.node.conf_state().is_majority(|voter| group.contains(&voter))
     }
 
-    /// Ends the divergence after a snapshot has replaced the data. Returns whether this member had
-    /// diverged.
-    pub(super) fn is_rebuilt(&mut self, now: Now) -> bool {
-        let Some(Divergence { claim, .. }) = self.member.divergence.take() else { return false };
+    /// Ends the divergence after a snapshot has replaced the data, if there was one.
+    pub(super) fn end_divergence(&mut self, now: Now) {
+        let Some(Divergence { claim, .. }) = self.member.divergence.take() else { return };
         tracing::warn!(index = %claim.index, "resync complete, serving reads again");
         self.is_diverged = false;
         self.peers.claims.clear();
         self.member.rebuilt_at = Some(now.monotonic);
-        true
     }
 }
 

@@ -23,6 +23,7 @@ mod shortage;
 pub(crate) mod start;
 mod witness;
 
+use crate::agent::evaluated::ReadEntry;
 use crate::agent::event::ReplyTo;
 use crate::agent::input::SnapshotContent;
 use crate::agent::member::commit_index::CommitIndex;
@@ -37,7 +38,7 @@ use crate::agent::peers::claims::Claim;
 use crate::api::hook::CallId;
 use crate::base::ids::{Digest, Incarnation, LogIndex};
 use crate::base::time::Timestamp;
-use crate::raft::EntryToApply;
+use crate::raft::{EntryPayload, EntryToApply};
 use std::collections::VecDeque;
 
 /// The state of this member and of its contact to the others.
@@ -174,6 +175,16 @@ impl MemberRole {
     /// Returns whether the participants have got a configuration in this boot.
     pub(super) fn has_delivered(&self) -> bool {
         self.participants.delivered.is_some()
+    }
+
+    /// Removes and returns a long entry, if it was decoded when it arrived.
+    pub(super) fn take_read_entry(&mut self, payload: &EntryPayload) -> Option<ReadEntry> {
+        self.long_entries.take(payload)
+    }
+
+    /// Keeps the `cluster-init` that has founded the cluster, until NETCONF opens.
+    pub(super) fn set_founder(&mut self, reply: Option<ReplyTo>) {
+        self.founder = reply;
     }
 }
 

@@ -110,7 +110,7 @@ impl Agent {
     }
 
     /// Handles the answer to a call, if that call has started a participant.
-    pub(super) fn participant_started(&mut self, now: Now, call: CallId) {
+    pub(in crate::agent) fn participant_started(&mut self, now: Now, call: CallId) {
         let delivered = self.member.participants.delivered.as_mut();
         if delivered.and_then(|delivered| delivered.starting.remove(&call)).is_some() {
             self.register_participants(now);
@@ -188,6 +188,11 @@ impl Agent {
         self.is_open = true;
         self.effects.ready = true;
         self.view_is_stale = true;
+        self.answer_founder();
+    }
+
+    /// Answers the `cluster-init` that has founded the cluster here, if it still waits.
+    pub(super) fn answer_founder(&mut self) {
         if let Some(reply) = self.member.founder.take() {
             self.answer(reply, Answer::Ok);
         }

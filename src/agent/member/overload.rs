@@ -11,6 +11,7 @@
 
 use crate::agent::Agent;
 use crate::agent::member::MemberRole;
+use crate::agent::peers::MemberCondition;
 use crate::base::limits::{KEEPALIVE_MS, LEAD_AT_LEAST_MS, SLOW_DISK_MS, SLOW_THREAD_MS};
 use crate::base::time::{Now, Timestamp};
 use crate::replication::message::Room;
@@ -168,15 +169,15 @@ impl Agent {
 
     /// Transfers leadership to the best voter that is fit to lead, if this node should not lead
     /// (PROTOCOL L10). If that voter does not take over, this node steps down, and every voter may
-    /// stand for election.
-    pub(in crate::agent) fn hand_over_if_overloaded(&mut self, now: Now) {
+    /// stand for election. Returns whether it has stepped down.
+    pub(in crate::agent) fn hand_over_if_overloaded(&mut self, now: Now) -> bool {
         let led_ms = now.monotonic.ms_since(self.head.since());
         // A new leader takes all members for fit, until their keepalives have come or are overdue.
         let least_ms = self.attend_trouble().map_or(LEAD_AT_LEAST_MS, |_| 3 * KEEPALIVE_MS);
         let is_new = led_ms < least_ms && !self.member.overload.ends && self.parameters.leads;
         let idle = self.peers.alone || !self.is_overloaded() || is_new;
         if idle || self.node.transferring_to().is_some() {
-            return;
+            return false;
         }
         if self.member.overload.offered {
             tracing::warn!(
@@ -184,7 +185,7 @@ impl Agent {
                  leader"
             );
             self.node.step_down();
-            return self.look_around(now);
+            return true;
         }
         let since = Timestamp(now.monotonic.0.saturating_sub(2 * KEEPALIVE_MS));
         let is_fit =
@@ -204,6 +205,16 @@ impl Agent {
             tracing::warn!(
                 "this node is {why}, but remains the leader, because no other voter is fit to lead"
             );
+        }
+        false
+    }
+
+    /// Returns what this member can do now, for its contact with the others.
+    pub(in crate::agent) fn condition(&self) -> MemberCondition {
+        MemberCondition {
+            writes_long: self.writes_long(),
+            is_overloaded: self.is_overloaded(),
+            may_answer_reads: self.member.may_answer_reads(),
         }
     }
 }

@@ -1,9 +1,7 @@
 //! Provisional changes while there is no leader: of the node-local data of this member (PROTOCOL D8),
 //! or back to an earlier revision (U5). Also checks whether the view of this member is valid (D4).
 
-use crate::agent::asked::{
-    LeaderRequest, RequestContent, RequestedChange, ValidatedContent, decode_tree,
-};
+use crate::agent::asked::{RequestContent, RequestedChange, ValidatedContent, decode_tree};
 use crate::agent::evaluated::Evaluated;
 use crate::agent::evaluation::purpose::EvaluationPurpose;
 use crate::agent::evaluation::{Outcome, Subject};
@@ -127,7 +125,7 @@ impl Agent {
         let read = |bytes: Vec<u8>| {
             let tree = decode_tree(&bytes, &self.schema, self.state.running.shared.seed)?;
             match check_values(&self.schema, &tree.root, &Steps::only(u64::MAX)) {
-                Ok(Err(error)) => Err(self.first(&fault::of_data(vec![error]))),
+                Ok(Err(error)) => Err(self.first_error(&fault::of_data(vec![error]))),
                 Ok(Ok(())) | Err(Stopped) => Ok(tree),
             }
         };
@@ -382,8 +380,11 @@ impl Agent {
 
     /// Handles the result of checking the view of this member.
     pub(in crate::agent) fn own_view_was_checked(&mut self, now: Now, outcome: &Outcome) {
-        let error =
-            if let Outcome::Errors(errors) = outcome { Some(self.first(errors)) } else { None };
+        let error = if let Outcome::Errors(errors) = outcome {
+            Some(self.first_error(errors))
+        } else {
+            None
+        };
         if error.is_some() && self.member.own_data.validity.error.is_none() {
             tracing::warn!(
                 "the configuration of this member is not valid yet: see `quorate cluster status`"
@@ -464,21 +465,14 @@ impl Agent {
             (_, Err(mut errors)) => {
                 let conflicts = errors.iter_mut().filter(|it| is_conflict(it));
                 conflicts.for_each(|it| CHANGED_BY_OTHERS.clone_into(&mut it.message));
-                self.end_provisional(Some(self.first(&errors)));
+                self.end_provisional(Some(self.first_error(&errors)));
             }
         }
     }
 
-    /// Forgets why a provisional change was taken back, if this request has changed the same data since.
-    pub(in crate::agent) fn forget_refusal(&mut self, asked: &LeaderRequest) {
-        let is_repair = |session| {
-            self.session.scope_of(session).is_local && asked.member(&self.state) == self.own_name()
-                || self.state.running.layout().is_none() && asked.content.change().is_some()
-        };
-        if self.member.own_data.refusal.is_some()
-            && !asked.test_only
-            && asked.session().is_some_and(is_repair)
-        {
+    /// Forgets why a provisional change was taken back, because a session has changed the same data since.
+    pub(in crate::agent) fn forget_refusal(&mut self) {
+        if self.member.own_data.refusal.is_some() {
             self.end_provisional(None);
         }
     }

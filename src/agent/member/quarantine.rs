@@ -11,6 +11,7 @@
 use crate::agent::asked::RequestContent;
 use crate::agent::effects::{Rejoin, ToPeer};
 use crate::agent::event::{Answer, ReplyTo, SessionEvent};
+use crate::agent::fault::QUARANTINED;
 use crate::agent::origin::Order;
 use crate::agent::{Agent, Phase, fault};
 use crate::base::advice::shell_operand;
@@ -24,9 +25,6 @@ use crate::replication::message::{Control, PeerMessage};
 use crate::replication::state::Token;
 use sha2::Digest as _;
 
-/// The error text for readers.
-const QUARANTINED: &str = "this member is quarantined";
-
 impl Agent {
     /// Returns whether this member takes part in the cluster.
     pub(in crate::agent) fn takes_part(&self) -> bool {
@@ -36,19 +34,31 @@ impl Agent {
     /// Quarantines this member, because its disk is an older copy. If there are no other members,
     /// the node ends.
     pub(in crate::agent) fn quarantine(&mut self, why: &str) {
-        if !self.takes_part() {
+        if !self.takes_part() || !self.prepare_rejoin(why) {
             return;
         }
+
+        self.abort_prepared();
+        self.stop_deciding();
+        self.phase = Phase::Quarantined;
+        self.view_is_stale = true;
+        self.answer_open_requests();
+    }
+
+    /// Stores the token with which this node joins again. If there is nobody to join, ends the node and
+    /// returns false.
+    fn prepare_rejoin(&mut self, why: &str) -> bool {
         let others =
             self.state.members.iter().filter(|it| it.incarnation != self.parameters.incarnation);
         let members: Vec<String> = others.map(|member| member.address.to_string()).collect();
         let Some(cluster_identity) =
             self.state.cluster_identity.as_ref().filter(|_| !members.is_empty())
         else {
-            return self.give_up(format!(
+            self.give_up(format!(
                 "{why}. Remove this member with `quorate cluster remove` on another member, then \
                  start it again with --join, --token and --discard-local-data"
             ));
+            return false;
         };
         let name = &self.parameters.name;
         let voters = self.node.conf_state().voters;
@@ -70,11 +80,7 @@ impl Agent {
         let token = JoinToken { secret: self.parameters.rejoin_secret, authority };
         let former = self.parameters.incarnation;
         self.effects.rejoin = Some(Rejoin { former, token, members });
-        self.abort_prepared();
-        self.stop_deciding();
-        self.phase = Phase::Quarantined;
-        self.view_is_stale = true;
-        self.answer_open_requests();
+        true
     }
 
     /// Handles the claim of another member that the disk of this one is an older copy. After a

@@ -64,22 +64,9 @@ impl Agent {
     pub(in crate::agent) fn begin_to_lead(&mut self, now: Now) {
         self.head.begin(self.state.clone());
         self.begin_contacts(now);
-        let schema_id = self.schema.schema_id;
-        if self.state.schema_id != schema_id {
-            if self.parameters.models.cannot_convert {
-                return self.take_switch_back();
-            }
-            match self.new_data(now) {
-                Ok(data) => self.propose_own(Body::Schema { schema_id, data }),
-                Err(why) => {
-                    // The conversion is outdated, so the next start has a better one.
-                    let models = self.switchover.served(&self.state, self.applied);
-                    let on_loss = self.parameters.models.note.unwrap_or_default().on_loss;
-                    let note = ModelsNote { models, on_loss, ..ModelsNote::default() };
-                    self.effects.models = self.member.conversion.as_ref().map(|_| note);
-                    return self.give_up(why);
-                }
-            }
+        if self.state.schema_id != self.schema.schema_id {
+            let Some(body) = self.entry_for_own_models(now) else { return };
+            self.propose_own(body);
         }
         self.follow_with_index();
         // A learner without data needs a snapshot. The leader that added the learner may have
@@ -93,6 +80,28 @@ impl Agent {
         self.give_all(now);
         self.take_early_requests(now);
         self.duties(now);
+    }
+
+    /// Returns the entry that puts the YANG modules of this node in force. If the data cannot be
+    /// converted, ends the agent instead.
+    fn entry_for_own_models(&mut self, now: Now) -> Option<Body> {
+        if self.parameters.models.cannot_convert {
+            self.take_switch_back();
+            return None;
+        }
+
+        match self.new_data(now) {
+            Ok(data) => Some(Body::Schema { schema_id: self.schema.schema_id, data }),
+            Err(why) => {
+                // The conversion is outdated, so the next start has a better one.
+                let models = self.switchover.served(&self.state, self.applied);
+                let on_loss = self.parameters.models.note.unwrap_or_default().on_loss;
+                let note = ModelsNote { models, on_loss, ..ModelsNote::default() };
+                self.effects.models = self.member.conversion.as_ref().map(|_| note);
+                self.give_up(why);
+                None
+            }
+        }
     }
 
     /// Returns running in its new form for the YANG modules of this node, or `None` if the data fit
@@ -155,13 +164,15 @@ impl Agent {
         self.effects.fatal.get_or_insert(why);
     }
 
-    pub(in crate::agent) fn first(&self, errors: &[RequestError]) -> String {
+    /// Returns the first of these errors as a text for people, with its path.
+    pub(in crate::agent) fn first_error(&self, errors: &[RequestError]) -> String {
         let Some(first) = errors.first() else { return String::new() };
         let path = first.path.as_ref();
         let path = path.map(|path| crate::yang::path_text::print(&self.schema, path));
         path.map_or_else(|| first.message.clone(), |path| format!("{path}: {}", first.message))
     }
 
+    /// Proposes an entry without which this node cannot start.
     fn propose_own(&mut self, body: Body) {
         if let Err(error) = self.propose(body) {
             self.give_up(format!("the node cannot start: {error}"));
@@ -331,7 +342,7 @@ impl Agent {
         if self.phase != Phase::Unfounded {
             return;
         }
-        self.member.founder = self.session.take_reply(txid);
+        self.member.set_founder(self.session.take_reply(txid));
         self.phase = Phase::Starting;
         self.register_participants(now);
         self.order_initial(now);
@@ -349,12 +360,7 @@ impl Agent {
     pub(in crate::agent) fn ready_when_started(&mut self, now: Now) {
         if self.awaits_configuration() {
             // The founder of the cluster may have to start the application first.
-            return self
-                .member
-                .founder
-                .take()
-                .into_iter()
-                .for_each(|reply| self.answer(reply, Answer::Ok));
+            return self.answer_founder();
         }
         let undecided =
             self.state.confirmed.as_ref().is_some_and(|pending| pending.alive.is_empty());
@@ -376,7 +382,7 @@ impl Agent {
         }
         self.phase = Phase::Ready;
         self.view_is_stale = true;
-        if self.member.participants.delivered.is_none() {
+        if !self.member.has_delivered() {
             self.start_participants(now);
         }
         self.duties(now);

@@ -25,9 +25,8 @@ impl Agent {
         is_witness(member) && !self.node.conf_state().voters.into_iter().all(is_witness)
     }
 
-    /// Brings the setting of this member into the log, and lets it take its part in elections.
-    pub(in crate::agent) fn look_after_witnesses(&mut self, now: Now) {
-        self.report_setting(now);
+    /// Lets this member take its part in elections.
+    pub(in crate::agent) fn look_after_witnesses(&mut self) {
         let members = self.state.members.iter().filter(|member| member.role.is_witness);
         let witnesses: Vec<Incarnation> =
             members.map(|member| member.incarnation).filter(|it| self.is_witness(*it)).collect();
@@ -59,7 +58,8 @@ impl Agent {
         }
     }
 
-    fn report_setting(&mut self, now: Now) {
+    /// Brings the setting `leads` of this member into the log.
+    pub(in crate::agent) fn report_setting(&mut self, now: Now) {
         let leads = self.parameters.leads;
         let is_report = |content: &RequestContent| matches!(content, RequestContent::Control(body) if matches!(**body, Control::Switch(Switch::Leads(_))));
         if self.state.role_of(self.parameters.incarnation).is_witness == leads

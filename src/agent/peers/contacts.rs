@@ -12,14 +12,15 @@ use crate::replication::state::{Member, State};
 use std::collections::BTreeMap;
 
 impl Agent {
-    /// Records that the readers on a member see everything up to `index`.
-    pub(in crate::agent) fn heard_applied(&mut self, now: Now, from: Incarnation, index: LogIndex) {
+    /// Records that the readers on a member see everything up to `index`. Returns false if that
+    /// does not concern this node.
+    pub(in crate::agent) fn heard_applied(&mut self, from: Incarnation, index: LogIndex) -> bool {
         if !self.node.is_leader() || self.state.member(from).is_none() {
-            return;
+            return false;
         }
         let contact = self.peers.contacts.entry(from).or_default();
         contact.applied = contact.applied.max(index);
-        self.look_after_acks(now);
+        true
     }
 
     /// Returns the other members for which commits wait under the policy: those that may answer

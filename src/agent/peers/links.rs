@@ -4,6 +4,7 @@
 
 use crate::agent::Agent;
 use crate::agent::effects::ToPeer;
+use crate::agent::peers::MemberCondition;
 use crate::base::ids::Incarnation;
 use crate::base::level;
 use crate::base::limits::{
@@ -128,9 +129,14 @@ impl KnownLinks {
 
 impl Agent {
     /// Tells the other members whom this one reaches, and evaluates their reports, if that is due.
-    pub(in crate::agent) fn look_after_links(&mut self, now: Now) {
+    /// Then returns the members that nobody reaches.
+    pub(in crate::agent) fn look_after_links(
+        &mut self,
+        now: Now,
+        condition: MemberCondition,
+    ) -> Option<Vec<Incarnation>> {
         if self.state.level < level::LINKS || now.monotonic < self.peers.links.report_at {
-            return;
+            return None;
         }
         self.peers.links.report_at = now.monotonic.plus_ms(LINKS_REPORT_MS);
         let own = self.parameters.incarnation;
@@ -152,9 +158,11 @@ impl Agent {
         if let Some(resting) = self.peers.links.rest(own, &self.state) {
             self.effects.resting = Some(resting);
         }
-        let silent =
-            members.iter().copied().filter(|it| self.peers.links.reacher_of(*it).is_none());
-        self.leader.note_silent(now.monotonic, silent);
+        let silent = members
+            .iter()
+            .copied()
+            .filter(|it| self.peers.links.reacher_of(*it).is_none())
+            .collect();
         if self.state.level >= level::SEEDS && !self.parameters.common.is_empty() {
             if self.rules.hold(Rule::SettingsAgain) {
                 self.peers.settings.repeat();
@@ -169,13 +177,14 @@ impl Agent {
         }
         let preference = self.parameters.preference;
         let wants_to_lead =
-            preference > 0 && self.state.level >= level::ONE_DEVICE && !self.is_overloaded();
+            preference > 0 && self.state.level >= level::ONE_DEVICE && !condition.is_overloaded;
         if let Some(to) = self.node.leader().filter(|it| wants_to_lead && *it != own) {
             self.effects.sends.push(ToPeer { to, message: PeerMessage::Prefers(preference) });
         }
         if self.rules.hold(Rule::BestConnectedLeads) {
             self.hand_over_if_outdone(now);
         }
+        Some(silent)
     }
 
     fn hand_over_if_outdone(&mut self, now: Now) {

@@ -63,14 +63,15 @@ impl NodeCandidate {
 }
 
 impl Agent {
-    /// Runs the requests that waited for the candidate, in their order. Call it only between two
-    /// steps, because within a step an entry may be only partly applied.
-    pub(in crate::agent) fn go_on_with_candidate(&mut self, now: Now) {
-        while let Some(own) = self.session.candidate.as_mut().filter(|own| !own.busy)
-            && let Some((from, request)) = own.waiting.pop_front()
-        {
-            self.begin_request(now, from, request);
-        }
+    /// Begins the oldest request that waits for the candidate. Returns false if none can begin. Call
+    /// it only between two steps, because within a step an entry may be only partly applied.
+    pub(in crate::agent) fn begin_waiting_request(&mut self, now: Now) -> bool {
+        let free = self.session.candidate.as_mut().filter(|own| !own.busy);
+        let Some((from, request)) = free.and_then(|own| own.waiting.pop_front()) else {
+            return false;
+        };
+        self.begin_request(now, from, request);
+        true
     }
 
     /// Updates the candidate to the new revision of running, if it is unmodified or if its changes

@@ -49,7 +49,7 @@ impl Agent {
             self.effects
                 .ends
                 .push(End { session: target, cause: EndCause::Killed(Some(by.session.id)) });
-            self.end_session(now, self.session_key(target), Some(by.reply));
+            self.end_session(now, self.session_key(target), by.reply);
             return Ok(());
         }
         let known = self.state.session(target).filter(|session| self.state.is_alive(*session));

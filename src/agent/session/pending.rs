@@ -392,12 +392,23 @@ impl Agent {
         }
     }
 
+    /// Returns whether a session has asked to change the data that a provisional change can have.
+    fn changes_own_data(&self, asked: &LeaderRequest) -> bool {
+        let Some(session) = asked.session().filter(|_| !asked.test_only) else { return false };
+        self.state.running.layout().is_none() && asked.content.change().is_some()
+            || self.session.scope_of(session).is_local
+                && asked.member(&self.state) == self.own_name()
+    }
+
+    /// Finishes a request with ok.
     pub(in crate::agent) fn succeed(&mut self, txid: TxId) {
         let Some(pending) = self.take_pending(txid) else { return };
         if pending.asked.head.author.is_provisional() {
             self.provisional_was_decided(Ok(()));
         }
-        self.forget_refusal(&pending.asked);
+        if self.changes_own_data(&pending.asked) {
+            self.forget_refusal();
+        }
         if let Some(reply) = pending.reply {
             let answer =
                 self.transaction_answer(&pending).unwrap_or_else(|| self.answer_of(&pending.asked));
@@ -408,6 +419,7 @@ impl Agent {
         }
     }
 
+    /// Finishes a request with errors.
     pub(super) fn fail(&mut self, txid: TxId, errors: Vec<RequestError>) {
         let Some(pending) = self.take_pending(txid) else { return };
         self.facts.failed = self.facts.failed.saturating_add(1);
@@ -427,14 +439,14 @@ impl Agent {
         if let (Some(RequestedChange::Initial(_)), None) =
             (pending.asked.content.change(), pending.reply)
         {
-            let why = self.first(&errors);
+            let why = self.first_error(&errors);
             return self.give_up(format!("the initial configuration was refused: {why}"));
         }
         if let (Some(RequestedChange::Replace(..)), None) =
             (pending.asked.content.change(), pending.reply)
         {
             return tracing::error!(
-                error = self.first(&errors),
+                error = self.first_error(&errors),
                 "startup is not valid, so running stays as it was"
             );
         }
@@ -443,7 +455,7 @@ impl Agent {
         } else {
             tracing::warn!(
                 %txid,
-                error = self.first(&errors),
+                error = self.first_error(&errors),
                 "a request that this node made by itself was refused"
             );
         }

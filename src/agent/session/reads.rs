@@ -3,7 +3,7 @@
 
 use crate::agent::Agent;
 use crate::agent::event::{Answer, ReplyTo};
-use crate::agent::read_index::ReadIndex;
+use crate::agent::read_index::{QuestionPurpose, ReadIndex};
 use crate::agent::session::SessionRole;
 use crate::base::ids::LogIndex;
 use crate::base::time::{Now, Timestamp};
@@ -23,18 +23,6 @@ pub(super) struct Reads {
     indexed: Vec<(LogIndex, WaitingRead)>,
 }
 
-/// The kind of requests that need a read index. It is a part of the question, so that the answers
-/// are not mixed up.
-#[derive(Debug, Clone, Copy)]
-enum QuestionPurpose {
-    Reads,
-    /// The conclusions of this node as the leader of its term.
-    Conclusions,
-}
-
-/// The error if there is no leader to ask.
-struct NoLeader;
-
 impl Agent {
     /// Handles a linearizable read. It is answered with ok as soon as the published view contains
     /// everything that was acknowledged before.
@@ -45,6 +33,11 @@ impl Agent {
             let why = "this node does not answer reads now".to_owned();
             return self.answer(reply, Answer::Refused(why));
         }
+        self.await_read_index(now, reply, wait_ms);
+    }
+
+    /// Answers a read when its read index is applied. A single member needs none.
+    pub(in crate::agent) fn await_read_index(&mut self, now: Now, reply: ReplyTo, wait_ms: u64) {
         if self.peers.alone {
             return self.answer(reply, Answer::Ok);
         }
@@ -54,58 +47,25 @@ impl Agent {
             .add_request(WaitingRead { reply, until: now.monotonic.plus_ms(wait_ms) });
     }
 
-    /// Asks for the read indexes that reads and conclusions need.
-    pub(in crate::agent) fn ask_read_index(&mut self, now: Now) {
-        let at = now.monotonic;
-        if let Some(question) = self.session.reads.new.question(at) {
-            match self.ask(QuestionPurpose::Reads, question) {
-                Ok(()) => self.session.reads.new.asked(at, question),
-                Err(NoLeader) => self.session.reads.new.leader_changed(),
-            }
+    /// Asks for the read index that waiting reads need.
+    pub(in crate::agent) fn ask_for_reads(&mut self, now: Now) {
+        let Some(question) = self.session.reads.new.question(now.monotonic) else { return };
+        if self.ask_read_index(QuestionPurpose::Reads, question) {
+            self.session.reads.new.asked(now.monotonic, question);
+        } else {
+            self.session.reads.new.leader_changed();
         }
-        if self.head.state().is_some()
-            && !self.peers.alone
-            && let Some(question) = self.leader.barriers().question(at)
-        {
-            match self.ask(QuestionPurpose::Conclusions, question) {
-                Ok(()) => self.leader.barriers().asked(at, question),
-                Err(NoLeader) => self.leader.barriers().leader_changed(),
-            }
-        }
-    }
-
-    fn ask(&mut self, purpose: QuestionPurpose, question: u64) -> Result<(), NoLeader> {
-        let context = self.context_of(purpose, question);
-        self.node.read_index(context).map_err(|_no_leader| NoLeader)
-    }
-
-    /// Returns a context for the question that is unique in the cluster.
-    fn context_of(&self, purpose: QuestionPurpose, question: u64) -> Vec<u8> {
-        let (purpose, term) = match purpose {
-            QuestionPurpose::Reads => (0, 0),
-            QuestionPurpose::Conclusions => (1, self.node.term().0),
-        };
-        let (incarnation, boot) = (self.parameters.incarnation, self.parameters.boot);
-        let numbers = [purpose, incarnation.0, boot.counter, term, question];
-        numbers.map(u64::to_le_bytes).concat()
     }
 
     /// Handles a read index: everything up to `index` was committed at the time of the question,
     /// and the leader was still the leader.
     pub(in crate::agent) fn read_index_came(&mut self, context: &[u8], index: LogIndex) {
-        let Some((_, question)) = context.split_last_chunk() else { return };
-        let question = u64::from_le_bytes(*question);
-        if context == self.context_of(QuestionPurpose::Reads, question) {
-            self.session.reads.new.received(question);
-            while let Some(read) = self.session.reads.new.advance(|_| true) {
-                self.session.reads.indexed.push((index, read));
-            }
-            self.finish_reads();
-        } else if context == self.context_of(QuestionPurpose::Conclusions, question)
-            && self.head.state().is_some()
-        {
-            self.leader.barriers().received(question);
+        let Some(question) = self.question_in(QuestionPurpose::Reads, context) else { return };
+        self.session.reads.new.received(question);
+        while let Some(read) = self.session.reads.new.advance(|_| true) {
+            self.session.reads.indexed.push((index, read));
         }
+        self.finish_reads();
     }
 
     /// Answers the reads whose read index is applied.

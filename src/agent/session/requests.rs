@@ -92,7 +92,7 @@ impl Agent {
             Request::Lock { target } => self.lock(now, from, target),
             Request::Unlock { target } => self.unlock(now, from, target),
             Request::CloseSession => {
-                self.end_session(now, from.session, Some(from.reply));
+                self.end_session(now, from.session, from.reply);
                 Ok(())
             }
             Request::KillSession { session } => {

@@ -235,48 +235,27 @@ impl Agent {
         );
     }
 
-    /// Handles the end of a connection. Its session ends too, if it has not ended before.
-    pub(in crate::agent) fn connection_ended(
-        &mut self,
-        now: Now,
-        session: SessionKey,
-        reply: ReplyTo,
-    ) {
-        self.end_session(now, session, Some(reply));
-        self.session.free_early_id(session.id);
-    }
-
     /// Ends a session: drops its undecided requests, rolls back its unconfirmed commit, discards
     /// the candidate if the session has locked it, and releases its locks. Answers when this is
     /// durable, or at once if the session has already ended.
-    pub(in crate::agent) fn end_session(
-        &mut self,
-        now: Now,
-        session: SessionKey,
-        reply: Option<ReplyTo>,
-    ) {
+    pub(in crate::agent) fn end_session(&mut self, now: Now, session: SessionKey, reply: ReplyTo) {
         let Some(identity) = self.close_session(session.id) else {
-            if let Some(reply) = reply {
-                self.answer(reply, Answer::Ok);
-            }
-            return;
+            return self.answer(reply, Answer::Ok);
         };
-
         if self.leading_term().is_some() {
             self.drop_undecided(now, session);
         }
         self.evaluations.stop_candidate_edit(&mut self.effects, session);
+
         let holds = self.state.holders().any(|holder| holder == session);
-        if holds || self.session.has_open_request(session) {
-            let mut order =
-                Order::of_agent(now, Task::SessionEnd, RequestContent::SessionEnd(session));
-            order.identity = identity;
-            order.reply = reply;
-            self.order(now, order);
-            return self.release_candidate(session);
+        let needs_entry = holds || self.session.has_open_request(session);
+        if needs_entry {
+            let order = Order::of_agent(now, Task::SessionEnd, RequestContent::SessionEnd(session));
+            self.order(now, Order { identity, reply: Some(reply), ..order });
         }
+
         self.release_candidate(session);
-        if let Some(reply) = reply {
+        if !needs_entry {
             self.answer(reply, Answer::Ok);
         }
     }
@@ -307,6 +286,16 @@ impl Agent {
         self.close_session(id);
         self.session.free_early_id(id);
         self.view_is_stale = true;
+    }
+
+    /// Closes all sessions of this boot that the applied log has ended.
+    pub(in crate::agent) fn close_ended_sessions(&mut self) {
+        let record = self.state.member(self.parameters.incarnation);
+        let ids = record.into_iter().flat_map(|member| member.ended.keys());
+        let ended: Vec<SessionKey> = ids.map(|id| self.session_key(*id)).collect();
+        for session in ended {
+            self.ended_by_log(session, None);
+        }
     }
 }
 

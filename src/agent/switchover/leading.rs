@@ -24,23 +24,29 @@ enum SwitchObstacle {
 }
 
 impl Agent {
-    /// Handles a command to switch. It is answered when the switch is decided or refused.
-    pub(in crate::agent) fn force_switch(&mut self, now: Now, txid: TxId, on_loss: OnLoss) {
+    /// Handles a command to switch. Returns `None` if its answer waits until the switch is decided or
+    /// refused, and ok if there are no new models.
+    pub(in crate::agent) fn command_switch(
+        &mut self,
+        txid: TxId,
+        on_loss: OnLoss,
+    ) -> Option<Result<(), RequestError>> {
         let head = self.head.state().unwrap_or(&self.state);
         if let Some(member) = self.switchover.dissenter(head, |member| self.reaches(member)) {
             let error = self.refusal_of_switch(SwitchObstacle::OtherFiles(member.incarnation));
-            return self.abort(now, txid, vec![error]);
+            return Some(Err(error));
         }
         if self.switchover.offer.is_none() {
-            return self.unchanged(now, txid);
+            return Some(Ok(()));
         }
         if self.switchover.command.is_some() {
             let error = fault::in_use("another command waits for the switch".to_owned());
-            return self.abort(now, txid, vec![error]);
+            return Some(Err(error));
         }
 
         self.switchover.command = Some(txid);
         self.switchover.plan.forced = Some(on_loss);
+        None
     }
 
     /// Takes the next step of a switch to these models, if this member leads.

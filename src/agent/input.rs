@@ -113,6 +113,7 @@ impl Agent {
             Input::Tick => self.tick(now),
             Input::PrepareToEnd => self.prepare_to_end(),
         }
+        self.pass_on(now);
     }
 }
 

@@ -20,6 +20,7 @@ pub(crate) mod input;
 pub(crate) mod inspect;
 pub(crate) mod leader;
 pub(crate) mod member;
+mod notice;
 mod origin;
 mod parameters;
 mod peers;
@@ -27,6 +28,7 @@ mod question;
 mod read_index;
 pub(crate) mod recording;
 pub(crate) mod replay;
+mod routing;
 mod session;
 pub(crate) mod sharing;
 mod status;
@@ -47,6 +49,7 @@ use crate::agent::leader::LeaderRole;
 use crate::agent::member::MemberRole;
 use crate::agent::member::long_entries::RaftFrame;
 use crate::agent::member::participants::Participants;
+use crate::agent::notice::Notice;
 use crate::agent::origin::Origin;
 use crate::agent::peers::Peers;
 use crate::agent::peers::claims::Claim;
@@ -119,6 +122,8 @@ pub(crate) struct Agent {
     leader: LeaderRole,
     member: MemberRole,
     head: Head,
+    /// Invariant: empty between two inputs of the agent.
+    notices: Vec<Notice>,
     /// The validation indexes of running. On the leader, they belong to the head.
     indexes: Indexes,
     evaluations: Evaluations,
@@ -170,6 +175,7 @@ impl Agent {
             leader: LeaderRole::default(),
             member: MemberRole::new(participants, conversion),
             head: Head::default(),
+            notices: Vec::new(),
             indexes: Indexes { own: Index::empty(seed), others: BTreeMap::new() },
             evaluations: Evaluations::default(),
             origin: Origin::new(),
@@ -257,6 +263,7 @@ impl Agent {
                 self.session.free_early_id(session.id);
             }
         }
+        self.pass_on(now);
         self.look_around(now);
     }
 
@@ -278,6 +285,7 @@ impl Agent {
             return self.say_goodbye(from);
         }
         self.dispatch_peer(now, from, message);
+        self.pass_on(now);
         self.look_around(now);
     }
 
@@ -374,7 +382,9 @@ impl Agent {
         self.audit_for(peer, 0);
 
         self.ask_again_without(now, peer);
+        self.pass_on(now);
         self.kill_without(now, peer);
+        self.pass_on(now);
         self.share(now, ShareEvent::LinkChanged(peer));
         self.look_around(now);
     }
@@ -389,6 +399,7 @@ impl Agent {
         frame: &[u8],
     ) {
         self.consensus_came(now, from, frame, Vec::new());
+        self.pass_on(now);
         // Keep the state only if Raft will install this snapshot. It may prefer one of an earlier
         // leader, which can be newer.
         if self.node.pending_snapshot() == Some(snapshot.meta.position) {
@@ -415,6 +426,7 @@ impl Agent {
     /// Handles the answer of a participant to a call.
     pub(crate) fn hook_answered(&mut self, now: Now, call: CallId, answer: HookAnswer) {
         self.participant_started(now, call);
+        self.pass_on(now);
         self.participant_answered(now, call, answer);
     }
 
@@ -425,15 +437,21 @@ impl Agent {
             return self.say_quarantined(now);
         }
         self.report_setting(now);
+        self.pass_on(now);
         self.look_after_witnesses();
         self.pass_time(now, self.condition());
         self.slot_deadline(now);
+        self.pass_on(now);
         self.participant_deadline(now);
+        self.pass_on(now);
         self.look_around(now);
         self.look_after_pending(now);
+        self.pass_on(now);
         self.look_after_acks(now);
         self.look_after_late_acks(now);
+        self.pass_on(now);
         self.look_after_kills(now);
+        self.pass_on(now);
         self.look_after_reads(now);
         self.look_after_divergence(now);
         self.look_after_shortage(now);
@@ -469,6 +487,7 @@ impl Agent {
 
     /// Returns the effects of all events since the last call.
     pub(crate) fn take_effects(&mut self, now: Now) -> Effects {
+        debug_assert!(self.notices.is_empty(), "each input passes its notices on");
         self.go_on_after_events(now);
         self.ready_after_startup(now);
         while self.takes_part()
@@ -485,6 +504,7 @@ impl Agent {
         // A switch ends this agent, so it comes after all entries that Raft has ready.
         if self.takes_part() && !self.writes_long() && self.effects.persist.is_empty() {
             self.look_after_models(now);
+            self.pass_on(now);
         }
         if self.node.take_snapshot_wanted() {
             self.effects.snapshot_wanted = true;
@@ -502,8 +522,11 @@ impl Agent {
     /// of the candidate can begin a vote.
     fn go_on_after_events(&mut self, now: Now) {
         loop {
-            while self.begin_waiting_request(now) {}
+            while self.begin_waiting_request(now) {
+                self.pass_on(now);
+            }
             self.go_on_with_shared(now);
+            self.pass_on(now);
             if self.own_votes.is_empty() {
                 break;
             }
@@ -512,6 +535,7 @@ impl Agent {
             // in the middle of the beginning of another.
             while let Some((question, verdict)) = self.own_votes.pop_front() {
                 self.handle_vote(now, self.parameters.incarnation, question, verdict);
+                self.pass_on(now);
             }
         }
 
@@ -543,6 +567,7 @@ impl Agent {
             self.leadership_proven(&read.context);
         }
         self.release_barriers(now);
+        self.pass_on(now);
     }
 
     /// Handles a change of the term or of the leader, if there was one since the last call. Sends
@@ -586,6 +611,7 @@ impl Agent {
         self.end_contacts(now);
         if seen.1.is_some() && seen.1 != own {
             self.give_all(now);
+            self.pass_on(now);
         }
         if seen.1 == own && !self.rules.hold(Rule::NoOpFirst) {
             self.begin_to_lead(now);

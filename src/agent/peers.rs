@@ -262,8 +262,10 @@ impl Agent {
         // Send again what may have been lost.
         self.share(now, ShareEvent::LinkChanged(peer));
         self.ask_again_without(now, peer);
+        self.pass_on(now);
         if self.node.leader() == Some(peer) {
             self.give_all(now);
+            self.pass_on(now);
         }
         self.look_around(now);
     }

@@ -12,6 +12,7 @@ use crate::agent::head::Head;
 use crate::agent::leader::LeaderRole;
 use crate::agent::leader::candidate::CandidateTurns;
 use crate::agent::leader::queue::WaitingRequest;
+use crate::agent::notice::Notice;
 use crate::agent::read_index::{QuestionPurpose, ReadIndex};
 use crate::agent::{Agent, fault};
 use crate::base::ids::{Incarnation, LogIndex, Term, TxId};
@@ -254,7 +255,7 @@ impl Agent {
         let own = txid.incarnation == self.parameters.incarnation;
         if own {
             self.leader.decisions.known.remove(&txid);
-            return self.concluded(now, txid, term, conclusion);
+            return self.notices.push(Notice::Concluded { txid, term, conclusion });
         }
         let message = match &conclusion {
             Conclusion::Abort(errors) => {
@@ -343,7 +344,7 @@ impl Agent {
         let missing = self.not_shown_by(now, index);
         let to = txid.incarnation;
         if to == self.parameters.incarnation {
-            self.acknowledged(now, txid, Some(&missing));
+            self.notices.push(Notice::Acknowledged { txid, missing });
         } else {
             let message = PeerMessage::AckDone { txid, missing };
             self.effects.sends.push(ToPeer { to, message });

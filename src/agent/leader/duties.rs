@@ -24,10 +24,13 @@ impl Agent {
             self.apply_committed(now, &committed);
         }
         self.end_leftovers(now);
+        self.pass_on(now);
         self.write_commit_index(now);
         self.resync();
         self.open_netconf_when_due(now);
+        self.pass_on(now);
         self.look_after_own_data(now);
+        self.pass_on(now);
         if self.leading_term().is_none() {
             return;
         }
@@ -35,6 +38,7 @@ impl Agent {
             self.look_around(now);
         }
         self.leader_duties(now);
+        self.pass_on(now);
     }
 
     /// Carries out the duties that are due (PROTOCOL L8).

@@ -10,6 +10,7 @@ use crate::agent::evaluation::purpose::{Attempt, EvaluationPurpose, LeaderPurpos
 use crate::agent::evaluation::queue::{EvaluationId, refused_outcome};
 use crate::agent::evaluation::{Evaluation, Outcome, Subject};
 use crate::agent::leader::queue::WaitingRequest;
+use crate::agent::notice::Notice;
 use crate::agent::views::Views;
 use crate::agent::{Agent, fault};
 use crate::base::ids::{Incarnation, SessionKey, TxId};
@@ -28,7 +29,7 @@ impl Agent {
         evaluation: Evaluation,
     ) {
         if let Err(purpose) = self.evaluations.start(&mut self.effects, purpose, evaluation) {
-            self.use_outcome(now, purpose, refused_outcome());
+            self.notices.push(Notice::EvaluationRefused(purpose));
         }
     }
 
@@ -126,6 +127,7 @@ impl Agent {
             Some(purpose) => self.use_outcome(now, purpose, outcome),
             None => {}
         }
+        self.pass_on(now);
         self.look_around(now);
     }
 

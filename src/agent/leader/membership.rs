@@ -4,6 +4,7 @@
 use crate::agent::asked::{LeaderRequest, RequestContent};
 use crate::agent::head::{Head, NotProposed};
 use crate::agent::leader::silence::Place;
+use crate::agent::notice::Notice;
 use crate::agent::status::{lock_holder, pending_commit};
 use crate::agent::{Agent, fault};
 use crate::base::advice::{LISTEN_LINE, TOKEN_REFUSED};
@@ -207,7 +208,7 @@ impl Agent {
     fn evaluate_join(&mut self, now: Now, asked: &LeaderRequest, applicant: Applicant) {
         if let Some(earlier) = self.head.joined_without_start(&applicant) {
             // The origin sends the request again until the earlier member is removed.
-            self.order_removal(now, earlier);
+            self.notices.push(Notice::JoinRepeated(earlier));
             return self.leader.decisions.forget(asked.txid());
         }
         if let Err(error) = self.head.may_join(now, &applicant) {

@@ -8,6 +8,7 @@ use crate::agent::evaluation::{Evaluation, Outcome, Subject};
 use crate::agent::head::NotProposed;
 use crate::agent::leader::named::ByName;
 use crate::agent::leader::partial;
+use crate::agent::notice::Notice;
 use crate::agent::status::{lock_holder, pending_commit};
 use crate::agent::views::Views;
 use crate::agent::{Agent, fault};
@@ -460,7 +461,7 @@ impl Agent {
         }
         match self.decide(now, &asked, evaluated, step) {
             Decided::Proposed => {
-                self.logged(txid);
+                self.notices.push(Notice::Proposed(txid));
                 return true;
             }
             Decided::Unchanged if asked.empties_candidate => self.propose_step(now, &asked, None),

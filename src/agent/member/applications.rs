@@ -4,6 +4,7 @@
 //! answers for those that are away. So an application that restarts in a loop writes no log entry.
 
 use crate::agent::Agent;
+use crate::agent::notice::Notice;
 use crate::agent::question::RequiredData;
 use crate::api::hook::{Attached, CallId, Hook, HookCall, ParticipantId, VoterEvent};
 use crate::base::limits::{PARTICIPANTS_MAX, VOTER_AWAY_MS, VOTER_QUICK_MS};
@@ -245,7 +246,7 @@ impl Agent {
                 self.refuse_for(number, &reason);
             } else {
                 attached.remove(&number);
-                self.register_participants(now);
+                self.notices.push(Notice::ParticipantsChanged);
             }
         }
     }

@@ -78,8 +78,10 @@ impl Agent {
         }
         self.end_prepared_before(now, committed.term);
         self.finish_unchanged(now);
+        self.pass_on(now);
         self.finish_reads();
         self.release_barriers(now);
+        self.pass_on(now);
     }
 
     /// Replaces the state with a snapshot. If the snapshot shows that requests of this node are
@@ -91,12 +93,15 @@ impl Agent {
         };
         self.watch_confirmed(now);
         self.finish_decided(now, previous);
+        self.pass_on(now);
 
         let has_other_data = was_diverged || previous != self.state.revision;
         self.participants_follow_snapshot(now, has_other_data);
+        self.pass_on(now);
         self.look_after_own_record(now);
         self.prepare_early(now);
         self.finish_unchanged(now);
+        self.pass_on(now);
         self.finish_reads();
         self.view_is_stale = true;
     }
@@ -151,6 +156,7 @@ impl Agent {
             return;
         };
         self.close_ended_sessions();
+        self.pass_on(now);
         self.has_session_ids();
         if record.up {
             self.is_up(now);
@@ -162,7 +168,10 @@ impl Agent {
 
     /// Applies an entry. `read` is the decoded entry, if it was decoded when it arrived.
     fn apply_entry(&mut self, now: Now, position: Position, bytes: &[u8], read: Option<ReadEntry>) {
-        match self.apply_to_state(now, position, bytes, read) {
+        let applied = self.apply_to_state(now, position, bytes, read);
+        self.pass_on(now);
+
+        match applied {
             Some(AppliedEntry { entry, effect: Some(effect) }) => {
                 self.took_effect(now, position, &entry, effect)
             }
@@ -304,6 +313,7 @@ impl Agent {
         if let Some((revision, before)) = effect.revision {
             if undoes(&entry.body) {
                 self.overtake_slots(now, revision);
+                self.pass_on(now);
             }
             self.audit(position.index, revision, &before.shared, &entry.body);
             self.candidate_follows(committed_candidate);
@@ -322,11 +332,14 @@ impl Agent {
             }
             self.leader.forget_request(txid);
             self.committed(now, txid, position.index, changed_data);
+            self.pass_on(now);
         }
         self.look_after_sessions(now, &entry.body);
         self.look_after_seats(now, &entry.body);
+        self.pass_on(now);
         self.prepare_early(now);
         self.next_work(now);
+        self.pass_on(now);
         self.progress(now, &entry.body);
     }
 
@@ -352,12 +365,14 @@ impl Agent {
             Body::SessionEnd { session, request } if session.incarnation == own => {
                 if session.boot == self.parameters.boot.counter {
                     self.ended_by_log(*session, request.session().map(|by| by.id));
+                    self.pass_on(now);
                 }
             }
             Body::NodeDown { incarnation, boot, .. }
                 if *incarnation == own && *boot == self.parameters.boot.counter =>
             {
                 self.close_ended_sessions();
+                self.pass_on(now);
                 tracing::warn!(
                     "the cluster had lost contact with this node, so it has released the locks of \
                      this node's sessions, and undone their unconfirmed commits"

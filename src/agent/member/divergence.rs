@@ -17,6 +17,7 @@
 use crate::agent::Agent;
 use crate::agent::effects::{DivergedData, ToPeer};
 use crate::agent::member::MemberRole;
+use crate::agent::notice::Notice;
 use crate::agent::peers::claims::{Claim, Heard};
 use crate::base::ids::{Digest, Incarnation, LogIndex};
 use crate::base::limits::{DIVERGED_AGAIN_MS, DIVERGED_COUNTS_MS, REBUILD_PAUSE_MS};
@@ -81,8 +82,7 @@ impl Agent {
     /// Applies no entries from now on, until a snapshot or the other members have settled the data.
     fn hold_from(&mut self, now: Now, claim: Claim, lacks_others_than: Option<Digest>) {
         self.abort_prepared();
-        self.stop_leading();
-        self.doubt_applied(claim.index);
+        self.notices.push(Notice::Diverged(claim.index));
         self.member.divergence = Some(Divergence {
             claim,
             held: VecDeque::new(),
@@ -177,6 +177,7 @@ impl Agent {
             }
             self.held_entries_applied();
         }
+        self.pass_on(now);
     }
 
     /// Compares the data of this member with the reports of the others. If a majority has diverged

@@ -13,6 +13,7 @@
 
 use crate::agent::asked::RequestContent;
 use crate::agent::event::Answer;
+use crate::agent::notice::Notice;
 use crate::agent::{Agent, Phase};
 use crate::api::hook::{CallId, Hook, HookCall, ParticipantId};
 use crate::base::ids::LogIndex;
@@ -94,7 +95,7 @@ impl Agent {
         self.member.participants.delivered =
             Some(Delivered { at: now.monotonic, tree, without, starting });
         self.origin.are_participants_known = false;
-        self.register_participants(now);
+        self.notices.push(Notice::ParticipantsChanged);
     }
 
     /// Handles a snapshot that has replaced the state. The participants get the full configuration
@@ -113,13 +114,13 @@ impl Agent {
     pub(in crate::agent) fn participant_started(&mut self, now: Now, call: CallId) {
         let delivered = self.member.participants.delivered.as_mut();
         if delivered.and_then(|delivered| delivered.starting.remove(&call)).is_some() {
-            self.register_participants(now);
+            self.notices.push(Notice::ParticipantsChanged);
         }
     }
 
     /// Requests a log entry that lists the participants and states which have started, unless the
     /// log states it already or such a request is pending.
-    pub(super) fn register_participants(&mut self, now: Now) {
+    pub(in crate::agent) fn register_participants(&mut self, now: Now) {
         let is_up = matches!(self.phase, Phase::Starting | Phase::Ready);
         let is_announced = self.session.has_pending(RequestContent::announces_boot);
         let own = self.registered_participants();
@@ -136,6 +137,7 @@ impl Agent {
             && is_known
         {
             self.give_all(now);
+            self.pass_on(now);
         }
     }
 

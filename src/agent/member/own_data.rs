@@ -6,6 +6,7 @@ use crate::agent::evaluated::Evaluated;
 use crate::agent::evaluation::purpose::EvaluationPurpose;
 use crate::agent::evaluation::{Outcome, Subject};
 use crate::agent::event::{Answer, Sender};
+use crate::agent::notice::Notice;
 use crate::agent::origin::Order;
 use crate::agent::views::Views;
 use crate::agent::{Agent, Phase, fault};
@@ -429,7 +430,7 @@ impl Agent {
             Some(revision) => format!("rollback to revision {revision}, made without a leader"),
             None => "provisional change, made without a leader".to_owned(),
         });
-        self.order(now, order);
+        self.notices.push(Notice::ProvisionalDue(Box::new(order)));
     }
 
     /// Handles the outcome of the proposal.

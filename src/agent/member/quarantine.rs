@@ -12,6 +12,7 @@ use crate::agent::asked::RequestContent;
 use crate::agent::effects::{Rejoin, ToPeer};
 use crate::agent::event::{Answer, ReplyTo, SessionEvent};
 use crate::agent::fault::QUARANTINED;
+use crate::agent::notice::Notice;
 use crate::agent::origin::Order;
 use crate::agent::{Agent, Phase, fault};
 use crate::base::advice::shell_operand;
@@ -92,7 +93,7 @@ impl Agent {
         if is_accepted && self.node.conf_state().voters.len() > 1 {
             return tracing::warn!("a member contradicts the majority: according to it, {why}");
         }
-        self.quarantine(why);
+        self.notices.push(Notice::DiskIsOlder(why.to_owned()));
     }
 
     /// Answers all open requests, because this node learns of no further decisions.

@@ -2,6 +2,7 @@
 //! log that contradicts the log of this member.
 
 use crate::agent::Agent;
+use crate::agent::notice::Notice;
 use crate::base::ids::Incarnation;
 use crate::base::time::Now;
 use crate::raft::{EntryPayload, StepError};
@@ -29,7 +30,7 @@ impl Agent {
                 | StepError::CommittedConflict { .. }
                 | StepError::TwoLeaders { .. }),
             ) => {
-                self.quarantine(&error.to_string());
+                self.notices.push(Notice::DiskIsOlder(error.to_string()));
             }
             Err(error @ StepError::OtherHistory { .. }) => {
                 self.peer_refused(now, from, error.to_string());

@@ -78,7 +78,9 @@ impl Agent {
             self.roll_back_when_due(now);
         }
         self.give_all(now);
+        self.pass_on(now);
         self.take_early_requests(now);
+        self.pass_on(now);
         self.duties(now);
     }
 
@@ -203,6 +205,7 @@ impl Agent {
                     RequestContent::of(asked::RequestedChange::Replace(tree, Stated::Everything));
                 let order = Order::of_agent(now, Task::InitialConfiguration, content);
                 self.order(now, Order { comment: Some("loaded startup".to_owned()), ..order });
+                self.pass_on(now);
                 self.ready_when_started(now);
             }
             Err(error) => self.give_up(format!("startup cannot be loaded: {}", error.message)),
@@ -304,12 +307,14 @@ impl Agent {
             {
                 self.phase = Phase::Unfounded;
                 self.order_first_host_keys(now);
+                self.pass_on(now);
                 let body =
                     Control::Init { cluster_identity, address: self.parameters.address.clone() };
-                return self.order(
+                self.order(
                     now,
                     Order::of_agent(now, Task::Membership, RequestContent::Control(Box::new(body))),
                 );
+                return self.pass_on(now);
             }
             if self.is_unfounded() {
                 self.phase = Phase::Unfounded;
@@ -324,7 +329,9 @@ impl Agent {
         self.register_participants(now);
         if is_new {
             self.order_initial(now);
+            self.pass_on(now);
             self.give_all(now);
+            self.pass_on(now);
         }
     }
 
@@ -346,7 +353,9 @@ impl Agent {
         self.phase = Phase::Starting;
         self.register_participants(now);
         self.order_initial(now);
+        self.pass_on(now);
         self.give_all(now);
+        self.pass_on(now);
     }
 
     /// Handles a new block of session-ids from the log for this boot.
@@ -384,6 +393,7 @@ impl Agent {
         self.view_is_stale = true;
         if !self.member.has_delivered() {
             self.start_participants(now);
+            self.pass_on(now);
         }
         self.duties(now);
     }

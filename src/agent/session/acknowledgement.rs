@@ -2,6 +2,7 @@
 
 use crate::agent::asked::{Ack, RequestContent};
 use crate::agent::effects::ToPeer;
+use crate::agent::notice::Notice;
 use crate::agent::session::pending::{Pending, PendingStage};
 use crate::agent::{Agent, fault};
 use crate::base::ids::{Incarnation, LogIndex, TxId};
@@ -73,7 +74,7 @@ impl Agent {
     /// Asks the leader to report when the members have applied a commit.
     pub(super) fn await_ack(&mut self, now: Now, ack: Ack) {
         if self.node.is_leader() {
-            return self.wait_for_members(now, ack);
+            return self.notices.push(Notice::AwaitsMembers(ack));
         }
         if let Some(to) = self.node.leader() {
             let Ack { txid, index, until } = ack;

@@ -3,6 +3,7 @@
 use crate::agent::asked::{LeaderRequest, RequestContent, RequestedChange};
 use crate::agent::effects::MemberList;
 use crate::agent::event::{Admission, Answer, Fresh, JoinRequest, ReplyTo, Sender};
+use crate::agent::notice::Notice;
 use crate::agent::origin::Order;
 use crate::agent::session::{Leaving, SessionRole};
 use crate::agent::{Agent, Phase, fault};
@@ -128,10 +129,17 @@ impl Agent {
             ClusterRequest::TakeSnapshot => return self.take_snapshot().map(Some),
             ClusterRequest::TakeOver { lost, is_test } => {
                 let operator = (!is_test).then(|| self.origin.user(from.session.id));
-                return self.take_over(now, &lost, operator, fresh.random).map(Some);
+                self.notices.push(Notice::TakeOverAsked {
+                    reply: from.reply,
+                    lost,
+                    operator,
+                    random: fresh.random,
+                });
+                return Ok(None);
             }
             ClusterRequest::FallBack { revision } => {
-                return self.fall_back(now, from, Revision(revision)).map(|()| None);
+                self.notices.push(Notice::FallBackAsked(from, Revision(revision)));
+                return Ok(None);
             }
             ClusterRequest::Rollback { revision } => {
                 let content = RequestContent::of(RequestedChange::Restore(Revision(revision)));
@@ -426,6 +434,7 @@ impl Agent {
             now,
             Order::of_agent(now, Task::Membership, RequestContent::Control(Box::new(body))),
         );
+        self.pass_on(now);
     }
 }
 

@@ -10,6 +10,7 @@
 use crate::agent::asked::RequestContent;
 use crate::agent::effects::ToPeer;
 use crate::agent::event::{Answer, End, EndCause, Sender};
+use crate::agent::notice::Notice;
 use crate::agent::session::SessionRole;
 use crate::agent::{Agent, fault};
 use crate::base::ids::{Incarnation, SessionId, SessionKey};
@@ -49,7 +50,8 @@ impl Agent {
             self.effects
                 .ends
                 .push(End { session: target, cause: EndCause::Killed(Some(by.session.id)) });
-            self.end_session(now, self.session_key(target), by.reply);
+            let session = self.session_key(target);
+            self.notices.push(Notice::SessionEnds(session, by.reply));
             return Ok(());
         }
         let known = self.state.session(target).filter(|session| self.state.is_alive(*session));

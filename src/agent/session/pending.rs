@@ -10,6 +10,7 @@ use crate::agent::effects::ToPeer;
 use crate::agent::evaluation::Outcome;
 use crate::agent::event::{Answer, ReplyTo, Sender};
 use crate::agent::head::NotProposed;
+use crate::agent::notice::Notice;
 use crate::agent::origin::Order;
 use crate::agent::session::SessionRole;
 use crate::agent::{Agent, Phase, fault};
@@ -173,11 +174,12 @@ impl Agent {
             return self.fail(txid, vec![fault::storage_full()]);
         }
         pending.given = now.monotonic;
-        let asked = pending.asked.clone();
         if leads {
             pending.term = term;
-            return self.lead(now, asked);
+            return self.notices.push(Notice::Requested(txid));
         }
+
+        let asked = pending.asked.clone();
         let Some(to) = leader else { return };
         let on_way = OnWay { to, to_term: term, age: self.age_for_leader(now, &asked), is_new };
         let tree = &self.state.running.view(asked.member(&self.state));
@@ -404,10 +406,10 @@ impl Agent {
     pub(in crate::agent) fn succeed(&mut self, txid: TxId) {
         let Some(pending) = self.take_pending(txid) else { return };
         if pending.asked.head.author.is_provisional() {
-            self.provisional_was_decided(Ok(()));
+            self.notices.push(Notice::ProvisionalDecided(Ok(())));
         }
         if self.changes_own_data(&pending.asked) {
-            self.forget_refusal();
+            self.notices.push(Notice::OwnDataChanged);
         }
         if let Some(reply) = pending.reply {
             let answer =
@@ -434,7 +436,7 @@ impl Agent {
             self.session.leaving.take_if(|_| **body == Control::Remove(txid.incarnation));
         }
         if pending.asked.head.author.is_provisional() {
-            return self.provisional_was_decided(Err(errors));
+            return self.notices.push(Notice::ProvisionalDecided(Err(errors)));
         }
         if let (Some(RequestedChange::Initial(_)), None) =
             (pending.asked.content.change(), pending.reply)
@@ -531,5 +533,11 @@ impl SessionRole {
             | RequestContent::Logged => false,
         };
         self.pending.values().any(ends)
+    }
+
+    /// Returns a request for the leader on this node, unless it has its outcome.
+    pub(in crate::agent) fn open_request(&self, txid: TxId) -> Option<LeaderRequest> {
+        let pending = self.pending.get(&txid)?;
+        (pending.stage == PendingStage::Open).then(|| pending.asked.clone())
     }
 }

@@ -2,6 +2,7 @@
 
 use crate::agent::asked::{RequestContent, RequestedChange, ValidatedContent};
 use crate::agent::event::{Answer, Sender};
+use crate::agent::notice::Notice;
 use crate::agent::origin::Order;
 use crate::agent::{Agent, Phase, fault};
 use crate::base::ids::SessionKey;
@@ -92,7 +93,7 @@ impl Agent {
             Request::Lock { target } => self.lock(now, from, target),
             Request::Unlock { target } => self.unlock(now, from, target),
             Request::CloseSession => {
-                self.end_session(now, from.session, from.reply);
+                self.notices.push(Notice::SessionEnds(from.session, from.reply));
                 Ok(())
             }
             Request::KillSession { session } => {
@@ -231,7 +232,7 @@ impl Agent {
         let is_alone = self.leaderless_since.is_some() && !self.is_diverged;
         if is_repair && is_alone && !test_only && member.is_none_or(|name| name == self.own_name())
         {
-            self.edit_provisionally(now, from, edit);
+            self.notices.push(Notice::RepairAsked(from, Box::new(edit)));
             return Ok(());
         }
         self.order_change(now, from, RequestedChange::Edit(edit), test_only);

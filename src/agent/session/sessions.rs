@@ -244,6 +244,7 @@ impl Agent {
         };
         if self.leading_term().is_some() {
             self.drop_undecided(now, session);
+            self.pass_on(now);
         }
         self.evaluations.stop_candidate_edit(&mut self.effects, session);
 
@@ -252,6 +253,7 @@ impl Agent {
         if needs_entry {
             let order = Order::of_agent(now, Task::SessionEnd, RequestContent::SessionEnd(session));
             self.order(now, Order { identity, reply: Some(reply), ..order });
+            self.pass_on(now);
         }
 
         self.release_candidate(session);

@@ -60,6 +60,7 @@ impl Agent {
             && let Some(txid) = self.switchover.command.take()
         {
             self.abort(now, txid, vec![self.refusal_of_switch(obstacle)]);
+            self.pass_on(now);
         }
 
         if self.switchover.plan.is_decided()
@@ -67,6 +68,7 @@ impl Agent {
         {
             // The switch waits for this answer, as for any open request.
             self.unchanged(now, txid);
+            self.pass_on(now);
         } else if is_due {
             self.order_switch(schema_id);
         } else if self.switchover.plan.awaits_dry_runs() {
@@ -74,6 +76,7 @@ impl Agent {
         } else if !self.switchover.plan.holds_requests() {
             for asked in std::mem::take(&mut self.switchover.held) {
                 self.lead(now, asked);
+                self.pass_on(now);
             }
         }
     }

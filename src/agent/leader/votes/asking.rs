@@ -12,6 +12,7 @@ use crate::agent::evaluation::queue::refused_outcome;
 use crate::agent::evaluation::{Evaluation, Outcome, Subject};
 use crate::agent::leader::votes::concerned::{Voter, Voters};
 use crate::agent::leader::votes::{Slot, VoteEnd, VoteStage};
+use crate::agent::notice::Notice;
 use crate::agent::question::{ArrivedQuestion, QuestionId};
 use crate::agent::{Agent, fault};
 use crate::base::ids::Incarnation;
@@ -199,7 +200,8 @@ impl Agent {
         if is_own {
             let (result, arrived) =
                 (Some(evaluated.result.clone()), ArrivedQuestion::new(now, to, prepare, scope));
-            return self.prepare(now, ArrivedQuestion { result, ..arrived });
+            let question = Box::new(ArrivedQuestion { result, ..arrived });
+            return self.notices.push(Notice::Asked(question));
         }
         let message = match scope {
             Some(scope) if evaluated.result.layout().is_some() => {

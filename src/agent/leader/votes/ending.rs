@@ -11,6 +11,7 @@ use crate::agent::evaluated::Evaluated;
 use crate::agent::evaluation::Outcome;
 use crate::agent::evaluation::purpose::{LeaderPurpose, VotePurpose};
 use crate::agent::leader::votes::{BlockedRequest, Slot, VoteEnd};
+use crate::agent::notice::Notice;
 use crate::agent::views::ChangedPaths;
 use crate::base::ids::{Incarnation, Revision};
 use crate::base::rules::Rule;
@@ -148,7 +149,7 @@ impl Agent {
         let term = self.node.term();
         for member in asked {
             if *member == self.parameters.incarnation {
-                self.slot_aborted(now, term, slot);
+                self.notices.push(Notice::SlotAborted { term, slot });
             } else {
                 let message = PeerMessage::SlotAbort { term, slot };
                 self.effects.sends.push(ToPeer { to: *member, message });

@@ -1,23 +1,17 @@
-//! The part of access control (RFC 8341) that the agent decides: whose changes are checked, and
-//! what the log says about changes. Sessions check protocol operations and reads themselves.
+//! The part of access control (RFC 8341) that the agent decides: whose changes are checked.
+//! Sessions check protocol operations and reads themselves.
 
 use crate::agent::asked::RequestedChange;
-use crate::agent::{Agent, Phase};
 use crate::base::identity::Identity;
 use crate::base::ids::{Incarnation, LogIndex, Revision, TxId};
-use crate::base::limits::{KNOWN_RIGHTS_BYTES_MAX, UNLOGGED_CHANGES_MAX, USER_CLASSES_MAX};
+use crate::base::limits::{KNOWN_RIGHTS_BYTES_MAX, USER_CLASSES_MAX};
 use crate::base::steps::{Steps, Stopped};
 use crate::datastore::edit::DefaultOperation;
-use crate::datastore::running::Running;
 use crate::management::access::{BASE_MODULE, Enforcement, check_operation};
-use crate::management::audit::AUDIT;
-use crate::management::audit::paths::changed_paths;
 use crate::management::error::RequestError;
 use crate::management::operational::cluster;
-use crate::nacm::configuration::{Nacm, changed_rules, has_rules};
+use crate::nacm::configuration::Nacm;
 use crate::nacm::rights::Rights;
-use crate::nacm::rule::locks_everybody_out;
-use crate::replication::entry::Body;
 use crate::replication::state::State;
 use crate::yang::schema::Schema;
 use crate::yang::tree::Tree;
@@ -116,9 +110,9 @@ pub(super) struct RequestSource {
 /// A committed change that its origin may not have applied and logged yet.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct UnloggedChange {
-    index: LogIndex,
-    revision: Revision,
-    txid: TxId,
+    pub(super) index: LogIndex,
+    pub(super) revision: Revision,
+    pub(super) txid: TxId,
 }
 
 /// For each origin, at most `UNLOGGED_CHANGES_MAX` changes, oldest first.
@@ -128,104 +122,6 @@ pub(super) type UnloggedChanges = BTreeMap<Incarnation, VecDeque<UnloggedChange>
 pub(super) fn enforcement(state: &State, own: &Schema) -> Enforcement {
     let nacm = Nacm::of(state.models(own), &state.running.shared);
     Enforcement::of(nacm.filter(|_| state.has_access_control()))
-}
-
-impl Agent {
-    /// Logs a new revision, if this member is its origin. The leader logs it if there is no origin, or
-    /// if the origin is away or far behind. Entries that are applied again after a start are not logged.
-    pub(super) fn audit(
-        &mut self,
-        index: LogIndex,
-        revision: Revision,
-        before: &Tree,
-        body: &Body,
-    ) {
-        let txid = body.request().map(|request| request.txid);
-        let own = (self.parameters.incarnation, self.parameters.boot.counter);
-        let is_origin = txid.is_some_and(|txid| (txid.incarnation, txid.boot) == own);
-        // A member can be elected before it is ready. Only a single one leads while it repeats its log.
-        let leads = self.node.is_leader() && (self.phase == Phase::Ready || !self.peers.alone);
-        if !is_origin && !leads {
-            return;
-        }
-        if let Some(txid) = txid.filter(|txid| self.peers.has_origin_of(*txid)) {
-            self.unlogged_by(txid.incarnation).push_back(UnloggedChange { index, revision, txid });
-            return self.audit_for(txid.incarnation, UNLOGGED_CHANGES_MAX);
-        }
-        self.log_commit_after(matches!(body, Body::Decision(_)).then_some(before), revision, txid);
-        if let Body::Level { .. } = body {
-            tracing::warn!(
-                "access control is in force now: users without `admin = true` can read, but cannot \
-                 change the configuration until rules in /nacm permit it"
-            );
-        }
-        if has_rules(&self.schema, before) && !has_rules(&self.schema, &self.state.running.shared) {
-            tracing::warn!(
-                "a commit has deleted the access rules: only administrators can write now"
-            );
-        }
-        if changed_rules(&self.schema, before, &self.state.running.shared)
-            .is_some_and(locks_everybody_out)
-        {
-            tracing::warn!(
-                "no rule permits changes of /nacm any more: only a recovery session (root on the \
-                 local socket) can change the access rules"
-            );
-        }
-    }
-
-    /// Logs the changes of an origin that is lost or far behind, except for the newest `kept` ones. If
-    /// the origin logs one of them, too, that change has two lines.
-    pub(super) fn audit_for(&mut self, origin: Incarnation, kept: usize) {
-        while self.unlogged_by(origin).len() > kept
-            && let Some(UnloggedChange { revision, txid, .. }) =
-                self.unlogged_by(origin).pop_front()
-        {
-            self.log_commit(revision, Some(txid));
-        }
-    }
-
-    fn unlogged_by(&mut self, origin: Incarnation) -> &mut VecDeque<UnloggedChange> {
-        let applied = self.peers.applied_by(origin);
-        let changes = self.peers.unlogged.entry(origin).or_default();
-        changes.drain(..changes.partition_point(|change| change.index <= applied));
-        changes
-    }
-
-    /// Writes the line for a committed change. It contains no values other than keys.
-    pub(super) fn log_commit(&self, revision: Revision, txid: Option<TxId>) {
-        self.log_commit_after(None, revision, txid);
-    }
-
-    /// `before` has the shared data before the change. The history lacks them after a very large one.
-    fn log_commit_after(&self, before: Option<&Tree>, revision: Revision, txid: Option<TxId>) {
-        let paths = || {
-            let schema = self.state.models(&self.schema);
-            let after = self.state.running_at(revision)?;
-            if let Some(before) = self.state.running_at(Revision(revision.0.checked_sub(1)?)) {
-                return Some(changed_paths(schema, before, after));
-            }
-            let [before, after] = [before?, &after.shared].map(|tree| Running::from(tree.clone()));
-            Some(changed_paths(schema, &before, &after))
-        };
-
-        let line = self.state.history.iter().rev().find(|line| line.revision == revision);
-        let source = txid.and_then(|txid| self.session.source_of(txid));
-        let comment = line.and_then(|line| line.comment.as_deref());
-        tracing::info!(
-            target: AUDIT,
-            user = line.map(|line| line.user.as_str()).filter(|user| !user.is_empty()),
-            source = source.map(|source| source.host.as_str()),
-            transport = source.map(|source| source.transport),
-            transaction = txid.map(tracing::field::display),
-            revision = revision.0,
-            operation = source.map(|source| source.operation),
-            comment,
-            result = "ok",
-            paths = paths(),
-            "change committed"
-        );
-    }
 }
 
 #[cfg(test)]

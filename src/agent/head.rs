@@ -1,17 +1,13 @@
 //! The head of a leader: the state after everything that it has proposed in its term. The leader
 //! evaluates every decision on the head (PROTOCOL F8).
 
-use crate::agent::Agent;
-use crate::base::ids::{Incarnation, LogIndex, SessionKey, Term, TxId};
+use crate::base::ids::{Incarnation, LogIndex, SessionKey, TxId};
 use crate::base::limits::LOG_ENTRY_BYTES_MAX;
-use crate::base::rules::Rule;
 use crate::base::time::{LogTime, Now, Timestamp};
-use crate::raft::{MembershipChange, MembershipError, ProposeError, RaftNode};
-use crate::replication::apply::{Applied, Knowledge, Position, apply};
-use crate::replication::entry::{Body, Entry};
+use crate::replication::apply::{Applied, Position};
+use crate::replication::entry::Entry;
 use crate::replication::message::Age;
 use crate::replication::state::State;
-use crate::yang::tree::Tree;
 use std::collections::VecDeque;
 
 /// The speculative state of a leader.
@@ -138,92 +134,6 @@ pub(in crate::agent) enum NotProposed {
     TooBig,
     #[error("a condition for this request does not hold any more")]
     Void,
-}
-
-impl Agent {
-    /// Returns the state on which changes and locks are decided, if this node is the leader and may
-    /// decide. Unless the simulator disables the rule, this is the head.
-    pub(super) fn to_decide_on(&self) -> Option<&State> {
-        let on_head = self.rules.hold(Rule::DecidesOnHead);
-        self.head.state().map(|head| if on_head { head } else { &self.state })
-    }
-
-    /// Proposes an entry, if it takes effect on the head, and moves the head on to the result
-    /// (PROTOCOL L7, F8).
-    pub(in crate::agent) fn propose(&mut self, body: Body) -> Result<LogIndex, NotProposed> {
-        self.propose_knowing(body, None)
-    }
-
-    /// Proposes an entry as `propose` does. `result` is running after the entry, if the caller has
-    /// already computed it.
-    pub(super) fn propose_knowing(
-        &mut self,
-        body: Body,
-        result: Option<&Tree>,
-    ) -> Result<LogIndex, NotProposed> {
-        let propose = |node: &mut RaftNode, term, bytes| {
-            node.propose(term, bytes).map_err(|error| match error {
-                ProposeError::NotLeader { .. } => NotProposed::NoLeader,
-                ProposeError::Dropped => NotProposed::Refused(error.to_string()),
-            })
-        };
-        self.propose_with(body, result, propose)
-    }
-
-    /// Proposes a change of the Raft configuration together with `body`, which changes the records
-    /// of the members (PROTOCOL A6).
-    pub(super) fn propose_membership(
-        &mut self,
-        change: impl FnOnce(Vec<u8>) -> MembershipChange,
-        body: Body,
-    ) -> Result<LogIndex, NotProposed> {
-        self.propose_with(body, None, |node, term, context| {
-            node.propose_membership(term, &change(context)).map_err(|error| match error {
-                MembershipError::NotLeader => NotProposed::NoLeader,
-                MembershipError::Pending
-                | MembershipError::Dropped
-                | MembershipError::OwnRole
-                | MembershipError::Impossible(_) => NotProposed::Refused(error.to_string()),
-            })
-        })
-    }
-
-    fn propose_with(
-        &mut self,
-        body: Body,
-        result: Option<&Tree>,
-        append: impl FnOnce(&mut RaftNode, Term, Vec<u8>) -> Result<LogIndex, NotProposed>,
-    ) -> Result<LogIndex, NotProposed> {
-        let term: Term = self.node.term();
-        let state = self.head.state().ok_or(NotProposed::NoLeader)?;
-        if !self.node.is_leader() || self.node.transferring_to().is_some() {
-            return Err(NotProposed::NoLeader);
-        }
-        let mut entry = Entry { level: state.level, term, body };
-        let next = LogIndex(self.node.last_index().0.saturating_add(1));
-        let expected = Position { index: next, term };
-        let knowledge =
-            Knowledge { schema: &self.schema, result, settled: None, rules: self.rules };
-        let (after, applied) = apply(state, expected, &entry, knowledge);
-        let takes_effect = matches!(applied, Applied::Done(_));
-        let decides =
-            matches!(entry.body, Body::Decision(_) | Body::Lock { .. } | Body::Unlock { .. });
-        if !takes_effect && (!decides || self.rules.hold(Rule::DecidesOnHead)) {
-            return Err(NotProposed::Void);
-        }
-        let bytes =
-            entry.take_encoded().map_err(|error| NotProposed::Refused(error.to_string()))?;
-        if bytes.len() > LOG_ENTRY_BYTES_MAX {
-            return Err(NotProposed::TooBig);
-        }
-        let index = append(&mut self.node, term, bytes)?;
-        assert_eq!(index, next, "a proposal must become the next entry of the leader's log");
-        if !takes_effect {
-            return Ok(index);
-        }
-        self.head.push(InFlight { position: expected, entry, state: after, applied });
-        Ok(index)
-    }
 }
 
 #[cfg(test)]

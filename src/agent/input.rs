@@ -87,33 +87,34 @@ pub(crate) enum Input {
 impl Agent {
     /// Passes an input to the method for it.
     pub(crate) fn take_in(&mut self, now: Now, input: Input) {
+        self.around.now = now;
         match input {
             Input::Start => self.start(now),
             Input::Session(reply, event) => self.step(now, reply, event),
             Input::Peer(from, message) => self.peer(now, from, message),
             Input::PeerConnected(peer) => self.peer_connected(now, peer),
             Input::PeerLost(peer) => self.peer_lost(now, peer),
-            Input::PeerRefused { peer, why } => self.peer_refused(now, peer, why),
+            Input::PeerRefused { peer, why } => self.around.peer_refused(peer, why),
             Input::TakenOver(by) => self.was_taken_over(by),
             Input::OtherModels(models) => {
                 self.serve_other_models(ModelsNote { models, ..ModelsNote::default() })
             }
-            Input::DryRun(result) => self.switchover.dry_run_ended(now.monotonic, result),
-            Input::ForeignMember(address) => self.met_foreign_member(now, address),
-            Input::Stranger(peer) => self.stranger_came(peer),
+            Input::DryRun(result) => self.around.switchover.dry_run_ended(now.monotonic, result),
+            Input::ForeignMember(address) => self.around.met_foreign_member(address),
+            Input::Stranger(peer) => self.around.stranger_came(peer),
             Input::SnapshotSent(to, delivery) => self.snapshot_sent(now, to, delivery),
-            Input::SnapshotProgress { arrived, of } => self.snapshot_progress(arrived, of),
+            Input::SnapshotProgress { arrived, of } => self.around.snapshot_progress(arrived, of),
             Input::SnapshotWritten(meta) => self.snapshot_written(meta),
             Input::Participant(call, answer) => self.hook_answered(now, call, answer),
             Input::Voter(connection, event) => self.voter_event(now, connection, event),
-            Input::Persisted(number) => self.persisted(number),
-            Input::Measured(measured) => self.measured(measured),
+            Input::Persisted(number) => self.member.persisted(&mut self.around, number),
+            Input::Measured(measured) => self.member.measured(&mut self.around, measured),
             Input::Room(room) => self.set_room(room),
-            Input::SetAside(files) => self.set_aside(files),
+            Input::SetAside(files) => self.around.set_aside(files),
             Input::Tick => self.tick(now),
-            Input::PrepareToEnd => self.prepare_to_end(),
+            Input::PrepareToEnd => self.member.prepare_to_end(),
         }
-        self.pass_on(now);
+        self.pass_on();
     }
 }
 

@@ -1,6 +1,7 @@
 //! Shows the simulator the state of an agent.
 
 use crate::agent::Agent;
+use crate::agent::leader::duties::rollback_due;
 use crate::base::ids::{Incarnation, Term};
 use crate::base::time::Now;
 use crate::raft::{ConfState, LogPosition};
@@ -34,11 +35,11 @@ impl Agent {
         format!(
             "now {:?}, tick {:?}, rollback {:?}, slot {:?}, participant {:?}, pending {:?}, ack {:?}",
             now.monotonic,
-            self.peers.tick_due(),
-            self.rollback_due(now),
+            self.around.peers.tick_due(),
+            rollback_due(&self.around, now),
             self.leader.vote_deadline(),
             self.member.participants_deadline(),
-            self.pending_due(),
+            self.session.pending_due(&self.around,),
             self.ack_due(now)
         )
     }
@@ -48,13 +49,13 @@ impl Agent {
         format!(
             "term {}, leader {:?}, transfers to {:?}, log to {} committed to {} applied to {}, \
              {:?}, waits for {:?}",
-            self.node.term(),
-            self.node.leader(),
-            self.node.transferring_to(),
-            self.node.last_index(),
-            self.node.committed(),
-            self.applied,
-            self.node.conf_state(),
+            self.around.node.term(),
+            self.around.node.leader(),
+            self.around.node.transferring_to(),
+            self.around.node.last_index(),
+            self.around.node.committed(),
+            self.around.applied,
+            self.around.node.conf_state(),
             self.session.pending_ids()
         )
     }
@@ -62,7 +63,7 @@ impl Agent {
     /// Handles a proposal of an earlier leader as if the `raft` crate had forwarded it
     /// (`Rule::ProposalsStay`).
     pub(crate) fn forwarded(&mut self, entry: Vec<u8>) {
-        if let Err(error) = self.node.propose(self.node.term(), entry) {
+        if let Err(error) = self.around.node.propose(self.around.node.term(), entry) {
             tracing::debug!(%error, "the forwarded proposal was dropped");
         }
     }
@@ -70,15 +71,15 @@ impl Agent {
     /// Returns the current state.
     pub(crate) fn inspect(&self) -> Inspection<'_> {
         Inspection {
-            applied: LogPosition { index: self.applied, term: self.applied_term },
-            state: &self.state,
-            term: self.node.term(),
-            leads: self.node.is_leader().then(|| self.node.term()),
-            seats: self.node.conf_state(),
-            decides: self.head.state().is_some(),
+            applied: LogPosition { index: self.around.applied, term: self.around.applied_term },
+            state: &self.around.state,
+            term: self.around.node.term(),
+            leads: self.around.node.is_leader().then(|| self.around.node.term()),
+            seats: self.around.node.conf_state(),
+            decides: self.around.head.state().is_some(),
             asked_in: self.member.asked_in(),
             pending: self.session.pending_ids().len(),
-            connected: self.peers.connected(),
+            connected: self.around.peers.connected(),
         }
     }
 }

@@ -1,8 +1,8 @@
 //! This member as the origin of requests. Every role makes requests, and all are numbered together.
 
-use crate::agent::Agent;
 use crate::agent::asked::RequestContent;
 use crate::agent::event::ReplyTo;
+use crate::agent::surroundings::Surroundings;
 use crate::base::identity::Identity;
 use crate::base::ids::{SessionId, TxId};
 use crate::base::time::{Now, WallTime};
@@ -43,7 +43,7 @@ impl Origin {
     }
 }
 
-impl Agent {
+impl Surroundings {
     /// Returns the head for the next request of this boot.
     pub(super) fn request_head(
         &mut self,

@@ -1,30 +1,26 @@
 //! The other members: their connections, their read leases, and the entries that they have applied
 //! (PROTOCOL M2, ACK, F20).
-//!
-//! A member asks the leader for a read lease every `KEEPALIVE_MS`. The leader knows a time Q of its
-//! own clock such that a majority has answered, in this term, something that the leader sent at or
-//! after Q. So no other leader was elected before Q. After its election, each leader waits for
-//! `LEASE_MS` before it assumes that a member without contact answers no reads.
 
 mod address;
 pub(in crate::agent) mod claims;
 mod contacts;
 mod disks;
+mod leases;
 mod links;
 mod preference;
+mod refusals;
 mod settings;
 
 use crate::agent::access::UnloggedChanges;
 use crate::agent::effects::{Lease, MemberList, ToPeer};
 use crate::agent::peers::claims::Heard;
-use crate::agent::sharing::ShareEvent;
-use crate::agent::{Agent, Phase};
+use crate::agent::surroundings::{Phase, Surroundings};
 use crate::base::ids::{Boot, Incarnation, LogIndex, Term, TxId};
 use crate::base::limits::{KEEPALIVE_MS, LEASE_MS, TICK_MS};
 use crate::base::rules::Rule;
 use crate::base::time::{Now, Timestamp};
 use crate::raft::{LogPosition, MessageKind, Outgoing};
-use crate::replication::message::{Keepalive, KeepaliveOk, Lane, PeerMessage, Room};
+use crate::replication::message::{Lane, PeerMessage, Room};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The maximum number of missed ticks that Raft gets at once. After a pause, a member must not
@@ -212,9 +208,9 @@ fn lease_is_over_at(leased: Timestamp) -> Timestamp {
     leased.plus_ms(LEASE_MS.saturating_add(LEASE_MS / 100 + 1))
 }
 
-impl Agent {
+impl Surroundings {
     /// Sends a Raft message.
-    pub(in crate::agent) fn consensus(&mut self, outgoing: Outgoing, early: bool) {
+    pub(super) fn consensus(&mut self, outgoing: Outgoing, early: bool) {
         let Outgoing { to, kind, frame, large } = outgoing;
         let lane = match kind {
             MessageKind::Snapshot(index) => {
@@ -232,14 +228,14 @@ impl Agent {
     }
 
     /// Passes the elapsed time to Raft, in ticks.
-    pub(in crate::agent) fn pass_time(&mut self, now: Now, own: MemberCondition) {
+    pub(super) fn pass_time(&mut self, own: MemberCondition) {
         if self.peers.alone || own.writes_long {
-            self.peers.ticked = now.monotonic;
+            self.peers.ticked = self.now.monotonic;
             return;
         }
-        let passed = now.monotonic.ms_since(self.peers.ticked) / TICK_MS;
+        let passed = self.now.monotonic.ms_since(self.peers.ticked) / TICK_MS;
         if passed > TICKS_AT_ONCE {
-            self.peers.ticked = now.monotonic;
+            self.peers.ticked = self.now.monotonic;
         } else {
             self.peers.ticked = self.peers.ticked.plus_ms(passed.saturating_mul(TICK_MS));
         }
@@ -248,30 +244,8 @@ impl Agent {
         }
     }
 
-    /// Handles a new connection to a member. Both of its lanes (`Lane`) are open.
-    pub(crate) fn peer_connected(&mut self, now: Now, peer: Incarnation) {
-        // Tell a removed member again. The first `Removed` message is lost if the removal closes
-        // the connection too early.
-        let is_member = |incarnation| self.state.member(incarnation).is_some();
-        let had_a_seat = peer.0 < self.state.next_incarnation;
-        if is_member(self.parameters.incarnation) && had_a_seat && !is_member(peer) {
-            self.say_goodbye(peer);
-        }
-        self.greet(now, peer);
-
-        // Send again what may have been lost.
-        self.share(now, ShareEvent::LinkChanged(peer));
-        self.ask_again_without(now, peer);
-        self.pass_on(now);
-        if self.node.leader() == Some(peer) {
-            self.give_all(now);
-            self.pass_on(now);
-        }
-        self.look_around(now);
-    }
-
     /// Begins a new connection with `Hello`.
-    pub(super) fn greet(&mut self, now: Now, peer: Incarnation) {
+    pub(super) fn greet(&mut self, peer: Incarnation) {
         self.peers.connected.insert(peer);
         if self.rules.hold(Rule::SettingsAgain) {
             self.peers.settings.tell_again(peer);
@@ -285,7 +259,7 @@ impl Agent {
             self.node.hurry();
         }
         if self.node.leader() == Some(peer) {
-            self.peers.keepalive_at = now.monotonic;
+            self.peers.keepalive_at = self.now.monotonic;
         }
     }
 
@@ -298,7 +272,7 @@ impl Agent {
     }
 
     /// Handles a lost connection. This is a hint that a leader is gone, but never a proof.
-    pub(in crate::agent) fn lose(&mut self, peer: Incarnation) {
+    pub(super) fn lose(&mut self, peer: Incarnation) {
         self.peers.connected.remove(&peer);
         self.view_is_stale = true;
         self.peers.boots.remove(&peer);
@@ -310,13 +284,7 @@ impl Agent {
         }
     }
 
-    pub(in crate::agent) fn heard_hello(
-        &mut self,
-        now: Now,
-        peer: Incarnation,
-        boot: Boot,
-        you_acked: LogPosition,
-    ) {
+    pub(super) fn heard_hello(&mut self, peer: Incarnation, boot: Boot, you_acked: LogPosition) {
         self.peers.boots.insert(peer, boot.counter);
         let known = self.state.member(peer).map(|member| member.boot);
         let restored = known.is_some_and(|known| {
@@ -327,7 +295,7 @@ impl Agent {
                 peer = peer.0,
                 "a member runs from an older copy of its disk, so it is quarantined"
             );
-            self.peer_refused(now, peer, "its disk is an older copy".to_owned());
+            self.peer_refused(peer, "its disk is an older copy".to_owned());
             self.effects.sends.push(ToPeer { to: peer, message: PeerMessage::Restored });
         }
         // A position from an earlier term does not count: the leader of this term may have replaced
@@ -342,196 +310,14 @@ impl Agent {
         }
     }
 
-    /// Asks the leader for a read lease, and reports the state of this member to it.
-    fn keep_alive(&mut self, now: Now, own: MemberCondition) {
-        let speaks = self.phase == Phase::Ready || self.node.lacks_room();
-        if self.peers.alone
-            || !speaks
-            || self.is_diverged
-            || now.monotonic < self.peers.keepalive_at
-        {
-            return;
-        }
-        self.peers.keepalive_at = now.monotonic.plus_ms(KEEPALIVE_MS);
-        if self.node.is_leader() {
-            return;
-        }
-        let Some(to) = self.node.leader() else { return };
-        // During a long write, this member cannot catch up. So it could not use a lease, but the
-        // others would wait for it.
-        let cannot_read =
-            own.writes_long && self.peers.catch_up.is_some_and(|index| self.applied < index);
-        let term = self.node.term();
-        let keepalive = Keepalive {
-            sent: now.monotonic,
-            applied: self.applied,
-            confirmed: self.confirmed_age(now),
-            overloaded: own.is_overloaded || own.writes_long,
-            room: Room { is_short: self.node.lacks_room() || cannot_read, ..self.room },
-            heard: self.peers.heard.filter(|(of, _)| *of == term),
-        };
-        self.effects.sends.push(ToPeer { to, message: PeerMessage::Keepalive(keepalive) });
-    }
-
-    /// Handles the keepalive of a member that asks for a read lease.
-    pub(in crate::agent) fn heard_keepalive(
-        &mut self,
-        now: Now,
-        from: Incarnation,
-        keepalive: &Keepalive,
-    ) {
-        // A diverged member sends no keepalives, so the sender is in service.
-        if self.peers.serves_again(from) {
-            self.may_give_leadership_away(now);
-        }
-        if !self.note_keepalive(now, from, keepalive) {
-            return;
-        }
-
-        let delays_commits = self.leader.delays_ack(now, self.peers.applied_by(from));
-        self.answer_keepalive(now, from, keepalive, delays_commits);
-        self.look_after_acks(now);
-    }
-
-    /// Records the state that a member reports. Returns whether this node may give it a lease.
-    fn note_keepalive(&mut self, now: Now, from: Incarnation, keepalive: &Keepalive) -> bool {
-        if !self.node.is_leader() || self.state.member(from).is_none() {
-            return false;
-        }
-        // A new leader needs to know of full disks even if it cannot commit its first entry.
-        let contact = self.peers.contacts.entry(from).or_default();
-        (contact.heard, contact.room) = (now.monotonic, keepalive.room);
-        let term = self.node.term();
-        if self.leading_term().is_none() {
-            let disks_full: Vec<Incarnation> = self.disks_full().into_iter().collect();
-            if !disks_full.is_empty() {
-                let (sent, commit, at) = (keepalive.sent, self.node.committed(), now.monotonic);
-                let answer = KeepaliveOk { sent, term, commit, valid_for_ms: 0, at, disks_full };
-                let message = PeerMessage::KeepaliveOk(answer);
-                self.effects.sends.push(ToPeer { to: from, message });
-            }
-            return false;
-        }
-        let contact = self.peers.contacts.entry(from).or_default();
-        contact.applied = contact.applied.max(keepalive.applied);
-        contact.confirmed = keepalive.confirmed;
-        contact.overloaded = keepalive.overloaded;
-        if let Some((of, at)) = keepalive.heard
-            && of == term
-        {
-            contact.answered = contact.answered.max(Some(at));
-        }
-        true
-    }
-
-    /// Gives a member a read lease. One that is behind gets none, so that commits need not wait for it.
-    fn answer_keepalive(
-        &mut self,
-        now: Now,
-        from: Incarnation,
-        keepalive: &Keepalive,
-        is_behind: bool,
-    ) {
-        let proven = self.proven().filter(|_| !keepalive.room.is_short && !is_behind);
-        let until = proven.map_or(Timestamp::default(), |proven| proven.plus_ms(LEASE_MS));
-        let valid_for_ms = if self.rules.hold(Rule::LeaseIsProven) {
-            until.ms_since(now.monotonic)
-        } else {
-            LEASE_MS
-        };
-        if valid_for_ms > 0
-            && let Some(contact) = self.peers.contacts.get_mut(&from)
-        {
-            contact.leased = now.monotonic;
-        }
-        let answer = KeepaliveOk {
-            sent: keepalive.sent,
-            term: self.node.term(),
-            commit: self.node.committed(),
-            valid_for_ms,
-            at: now.monotonic,
-            disks_full: self.disks_full().into_iter().collect(),
-        };
-        self.effects.sends.push(ToPeer { to: from, message: PeerMessage::KeepaliveOk(answer) });
-    }
-
-    /// Handles the answer of the leader to a keepalive.
-    pub(in crate::agent) fn heard_keepalive_ok(&mut self, now: Now, ok: &KeepaliveOk) {
-        if ok.term != self.node.term() || self.node.is_leader() {
-            return;
-        }
-        self.peers.disks_full.clone_from(&ok.disks_full);
-        self.peers.heard =
-            self.peers.heard.filter(|(of, _)| *of == ok.term).max(Some((ok.term, ok.at)));
-        if self.node.lacks_room() {
-            return;
-        }
-        if ok.valid_for_ms == 0 {
-            // The leader does not have answers from a majority yet. The next keepalive of this
-            // member helps, so send it early.
-            self.peers.keepalive_at = self.peers.keepalive_at.min(now.monotonic.plus_ms(TICK_MS));
-            return;
-        }
-        // After the end of the last lease, changes may have been committed without waiting for this
-        // member.
-        let is_new = self.peers.leased_in != ok.term || now.monotonic >= self.peers.lease_end;
-        if is_new && self.rules.hold(Rule::CatchUpFirst) {
-            self.peers.catch_up = Some(ok.commit);
-        }
-        self.peers.leased_in = ok.term;
-        let end = ok.sent.plus_ms(ok.valid_for_ms.min(LEASE_MS));
-        self.peers.lease_end = self.peers.lease_end.max(end);
-    }
-
-    /// Returns Q, the latest time for which it is certain that no other leader was elected before
-    /// it. Returns `None` until a majority has answered in this term.
-    fn proven(&self) -> Option<Timestamp> {
-        let conf = self.node.conf_state();
-        let own = self.parameters.incarnation;
-        let of = |voters: &[Incarnation]| {
-            let mut answered: Vec<Option<Timestamp>> = voters
-                .iter()
-                .map(|voter| {
-                    if *voter == own {
-                        return Some(Timestamp(u64::MAX));
-                    }
-                    self.peers.contacts.get(voter).and_then(|contact| contact.answered)
-                })
-                .collect();
-            answered.sort_unstable_by(|a, b| b.cmp(a));
-            answered.get(voters.len() / 2).copied().flatten()
-        };
-        let current = of(&conf.voters)?;
-        if conf.is_joint() { Some(current.min(of(&conf.voters_outgoing)?)) } else { Some(current) }
-    }
-
-    /// Returns the time until which readers may use the view of this node.
-    fn lease(&self, now: Now, own: MemberCondition) -> Lease {
-        if self.phase != Phase::Ready || !own.may_answer_reads {
-            return Lease::Until(Timestamp::default());
-        }
-        if self.peers.alone {
-            return Lease::Unlimited;
-        }
-        if self.leading_term().is_some() {
-            let proven = self.proven().map(|proven| proven.min(now.monotonic));
-            let end = proven.map_or(Timestamp::default(), |proven| proven.plus_ms(LEASE_MS));
-            return Lease::Until(end.max(self.peers.lease_end));
-        }
-        match self.peers.catch_up {
-            Some(index) if self.applied < index => Lease::Until(Timestamp::default()),
-            Some(_) | None => Lease::Until(self.peers.lease_end),
-        }
-    }
-
     /// Publishes the results of a step: the applied entries to the leader, the lease to readers,
     /// and the members to the transport.
-    pub(in crate::agent) fn keep_up_peers(&mut self, now: Now, own: MemberCondition) {
+    pub(super) fn keep_up_peers(&mut self, own: MemberCondition) {
         if let Some(list) = &mut self.effects.peers {
             list.at = self.applied;
         }
-        self.keep_alive(now, own);
-        let lease = self.lease(now, own);
+        self.keep_alive(own);
+        let lease = self.lease(own);
         if self.peers.shown_lease != Some(lease) {
             self.peers.shown_lease = Some(lease);
             self.effects.lease = Some(lease);
@@ -542,7 +328,7 @@ impl Agent {
             self.peers.shown_authority = true;
             self.effects.authority = Some(cluster_identity.authority.clone());
         }
-        self.look_after_disks(now);
+        self.look_after_disks();
         if self.peers.alone {
             return;
         }
@@ -559,7 +345,7 @@ impl Agent {
 
     /// Handles a change of the members or of the feature level: finds out whether there are others,
     /// and passes the new list to the transport.
-    pub(in crate::agent) fn members_changed(&mut self) {
+    pub(super) fn members_changed(&mut self) {
         let conf = self.node.conf_state();
         let own = self.parameters.incarnation;
         self.peers.alone = conf.voters == [own] && conf.learners.is_empty() && !conf.is_joint();
@@ -575,13 +361,13 @@ impl Agent {
     }
 
     /// Clears what belongs to the earlier leader, because there is another leader or none.
-    pub(in crate::agent) fn end_contacts(&mut self, now: Now) {
+    pub(super) fn end_contacts(&mut self) {
         self.peers.contacts.clear();
         self.peers.logs.clear();
         self.peers.preferences = preference::Preferences::default();
         self.peers.unlogged.clear();
         self.peers.disks_full.clear();
-        self.peers.keepalive_at = now.monotonic;
+        self.peers.keepalive_at = self.now.monotonic;
         self.peers.said_applied = LogIndex(0);
     }
 }
@@ -597,14 +383,5 @@ impl Peers {
         self.connected.remove(&peer);
         self.removed.retain(|_, at| now.monotonic < lease_is_over_at(*at));
         self.removed.insert(peer, now.monotonic);
-    }
-}
-
-impl Agent {
-    /// Returns the `generation` of the pending confirmed commit, and the milliseconds since this
-    /// node applied the entry with this index.
-    fn confirmed_age(&self, now: Now) -> Option<(LogIndex, u64)> {
-        let (generation, since) = self.confirmed_since?;
-        Some((generation, now.monotonic.ms_since(since)))
     }
 }

@@ -5,7 +5,7 @@
 //! answer to any later question serves them too. This module decides when to ask, and which
 //! requests an answer serves. It knows neither the requests nor the members.
 
-use crate::agent::Agent;
+use crate::agent::surroundings::Surroundings;
 use crate::base::limits::{READ_INDEX_AGAIN_MS, READ_INDEX_QUESTIONS_MAX};
 use crate::base::time::Timestamp;
 use std::collections::VecDeque;
@@ -113,38 +113,30 @@ pub(super) enum QuestionPurpose {
     Conclusions,
 }
 
-impl Agent {
+impl Surroundings {
     /// Asks the leader for a read index. Returns false if there is no leader.
-    pub(in crate::agent) fn ask_read_index(
-        &mut self,
-        purpose: QuestionPurpose,
-        question: u64,
-    ) -> bool {
-        let context = self.context_of(purpose, question);
+    pub(super) fn ask_read_index(&mut self, purpose: QuestionPurpose, question: u64) -> bool {
+        let context = context_of(self, purpose, question);
         self.node.read_index(context).is_ok()
     }
 
     /// Returns the number of the question with this context, if it was asked for this purpose.
-    pub(in crate::agent) fn question_in(
-        &self,
-        purpose: QuestionPurpose,
-        context: &[u8],
-    ) -> Option<u64> {
+    pub(super) fn question_in(&self, purpose: QuestionPurpose, context: &[u8]) -> Option<u64> {
         let (_, question) = context.split_last_chunk()?;
         let question = u64::from_le_bytes(*question);
-        (context == self.context_of(purpose, question)).then_some(question)
+        (context == context_of(self, purpose, question)).then_some(question)
     }
+}
 
-    /// Returns a context for the question that is unique in the cluster.
-    fn context_of(&self, purpose: QuestionPurpose, question: u64) -> Vec<u8> {
-        let (purpose, term) = match purpose {
-            QuestionPurpose::Reads => (0, 0),
-            QuestionPurpose::Conclusions => (1, self.node.term().0),
-        };
-        let (incarnation, boot) = (self.parameters.incarnation, self.parameters.boot);
-        let numbers = [purpose, incarnation.0, boot.counter, term, question];
-        numbers.map(u64::to_le_bytes).concat()
-    }
+/// Returns a context for the question that is unique in the cluster.
+fn context_of(around: &Surroundings, purpose: QuestionPurpose, question: u64) -> Vec<u8> {
+    let (purpose, term) = match purpose {
+        QuestionPurpose::Reads => (0, 0),
+        QuestionPurpose::Conclusions => (1, around.node.term().0),
+    };
+    let (incarnation, boot) = (around.parameters.incarnation, around.parameters.boot);
+    let numbers = [purpose, incarnation.0, boot.counter, term, question];
+    numbers.map(u64::to_le_bytes).concat()
 }
 
 #[cfg(test)]

@@ -1,10 +1,11 @@
 //! Passes the notices of one role to another.
 
 use crate::agent::Agent;
+use crate::agent::evaluation::Outcome;
+use crate::agent::evaluation::purpose::EvaluationPurpose;
 use crate::agent::evaluation::queue::refused_outcome;
-use crate::agent::event::Answer;
+use crate::agent::event::{Answer, Sender};
 use crate::agent::notice::Notice;
-use crate::base::time::Now;
 
 impl Agent {
     /// Handles the notices of the last step of a role, in their order. Everything that follows from
@@ -12,54 +13,81 @@ impl Agent {
     ///
     /// Invariant: no notice of the leader makes the session role send its requests again. The leader
     /// has forgotten a request whose `Concluded` still waits here, and would decide it a second time.
-    pub(super) fn pass_on(&mut self, now: Now) {
-        for notice in std::mem::take(&mut self.notices) {
-            self.route(now, notice);
-            self.pass_on(now);
+    pub(super) fn pass_on(&mut self) {
+        for notice in std::mem::take(&mut self.around.notices) {
+            self.route(notice);
+            self.pass_on();
         }
     }
 
-    fn route(&mut self, now: Now, notice: Notice) {
+    fn route(&mut self, notice: Notice) {
+        let around = &mut self.around;
         match notice {
             Notice::Requested(txid) => {
                 // An earlier notice may have ended the request.
                 if let Some(asked) = self.session.open_request(txid) {
-                    self.lead(now, asked);
+                    self.leader.lead(around, asked);
                 }
             }
-            Notice::AwaitsMembers(ack) => self.wait_for_members(now, ack),
-            Notice::SessionEnds(session, reply) => self.end_session(now, session, reply),
-            Notice::RepairAsked(from, edit) => self.edit_provisionally(now, from, *edit),
+            Notice::AwaitsMembers(ack) => self.leader.wait_for_members(around, ack),
+            Notice::SessionEnds(session, reply) => self.end_session(session, reply),
+            Notice::RepairAsked(from, edit) => self.member.edit_provisionally(around, from, *edit),
             Notice::FallBackAsked(from, revision) => {
-                if let Err(error) = self.fall_back(now, from, revision) {
-                    self.answer(from.reply, Answer::Errors(vec![error]));
+                if let Err(error) = self.member.fall_back(around, from, revision) {
+                    around.answer(from.reply, Answer::Errors(vec![error]));
                 }
             }
             Notice::TakeOverAsked { reply, lost, operator, random } => {
-                let answer = self.take_over(now, &lost, operator, random);
-                self.answer(reply, answer.unwrap_or_else(|error| Answer::Errors(vec![error])));
+                let answer = self.take_over(&lost, operator, random);
+                self.around
+                    .answer(reply, answer.unwrap_or_else(|error| Answer::Errors(vec![error])));
             }
-            Notice::ProvisionalDecided(outcome) => self.provisional_was_decided(outcome),
-            Notice::OwnDataChanged => self.forget_refusal(),
+            Notice::ProvisionalDecided(outcome) => {
+                self.member.provisional_was_decided(around, outcome)
+            }
+            Notice::OwnDataChanged => self.member.forget_refusal(around),
 
-            Notice::Proposed(txid) => self.logged(txid),
+            Notice::Proposed(txid) => self.session.logged(around, txid),
             Notice::Concluded { txid, term, conclusion } => {
-                self.concluded(now, txid, term, conclusion)
+                self.session.concluded(around, txid, term, conclusion)
             }
-            Notice::Acknowledged { txid, missing } => self.acknowledged(now, txid, Some(&missing)),
-            Notice::Asked(question) => self.prepare(now, *question),
-            Notice::SlotAborted { term, slot } => self.slot_aborted(now, term, slot),
-            Notice::JoinRepeated(earlier) => self.order_removal(now, earlier),
+            Notice::Acknowledged { txid, missing } => {
+                self.session.acknowledged(around, txid, Some(&missing))
+            }
+            Notice::Asked(question) => self.member.prepare(around, *question),
+            Notice::SlotAborted { term, slot } => self.member.slot_aborted(around, term, slot),
+            Notice::JoinRepeated(earlier) => self.session.order_removal(around, earlier),
 
-            Notice::ParticipantsChanged => self.register_participants(now),
-            Notice::ProvisionalDue(order) => self.order(now, *order),
+            Notice::ParticipantsChanged => self.register_participants(),
+            Notice::ProvisionalDue(order) => self.session.order(around, *order),
             Notice::Diverged(index) => {
                 self.stop_leading();
-                self.doubt_applied(index);
+                self.session.doubt_applied(&mut self.around, index);
             }
             Notice::DiskIsOlder(why) => self.quarantine(&why),
 
-            Notice::EvaluationRefused(purpose) => self.use_outcome(now, purpose, refused_outcome()),
+            Notice::EvaluationRefused(purpose) => self.use_outcome(purpose, refused_outcome()),
+        }
+    }
+
+    /// Passes the result of an evaluation to the role that waits for it.
+    pub(super) fn use_outcome(&mut self, purpose: EvaluationPurpose, outcome: Outcome) {
+        let around = &mut self.around;
+        match purpose {
+            EvaluationPurpose::Leader(purpose) => self.leader.use_result(around, purpose, outcome),
+            EvaluationPurpose::Candidate { reply, session, is_kept } => {
+                self.session.candidate_edited(around, Sender { reply, session }, outcome, is_kept);
+            }
+            EvaluationPurpose::ToLeader { txid, on_way } => {
+                self.session.prepared(around, txid, on_way, outcome);
+            }
+            EvaluationPurpose::Arrival { from } => {
+                self.member.long_entry_was_read(around, from, outcome)
+            }
+            EvaluationPurpose::Provisional { from, back_to } => {
+                self.member.provisional_was_evaluated(around, from, back_to, outcome);
+            }
+            EvaluationPurpose::OwnView => self.member.own_view_was_checked(around, &outcome),
         }
     }
 }

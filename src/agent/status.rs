@@ -1,10 +1,11 @@
 //! The state of the agent, as readers and operators see it.
 
+use crate::agent::Agent;
 use crate::agent::access::enforcement;
 use crate::agent::member::overload::Slowness;
 use crate::agent::session::candidate::NodeCandidate;
 use crate::agent::sharing::KnownReports;
-use crate::agent::{Agent, Phase};
+use crate::agent::surroundings::{Phase, Surroundings};
 use crate::attend::AttendTrouble;
 use crate::base::ids::{Incarnation, LogIndex, Revision, SessionKey, Term};
 use crate::base::limits::{
@@ -12,16 +13,15 @@ use crate::base::limits::{
     REFUSAL_COUNTS_MS,
 };
 use crate::base::models::{ModelOffer, ServedModels};
-use crate::base::time::{Now, Timestamp, WallTime};
+use crate::base::time::{Timestamp, WallTime};
 use crate::datastore::ages::{Etag, Versions};
 use crate::datastore::partial_locks::LockGrant;
 use crate::datastore::store::Datastore;
 use crate::management::copies::{CopySummary, StateCopies};
 use crate::management::request::family_of;
-use crate::management::view::OwnDataState;
 use crate::management::view::{
     AckDegraded, Blocker, ClusterState, ClusterView, HistoryLine, JoinProgress, LockState,
-    MemberProgress, MemberState, NodePhase, PendingCommit, View,
+    MemberProgress, MemberState, NodePhase, OwnDataState, PendingCommit, View,
 };
 use crate::raft::{PeerState, RaftStatus, Role};
 use crate::replication::state::{Committed, Lock, LockTarget, Member, State};
@@ -62,29 +62,11 @@ impl Facts {
 }
 
 impl Agent {
-    /// Sets the names of the files in the data directory with data that did not fit the YANG
-    /// modules.
-    pub(crate) fn set_aside(&mut self, files: Vec<String>) {
-        self.facts.set_aside = files;
-        self.view_is_stale = true;
-    }
-
-    /// Records a contact with a member of another cluster that has the same secret.
-    pub(super) fn met_foreign_member(&mut self, now: Now, address: String) {
-        let foreign = &mut self.facts.foreign;
-        foreign.retain(|_, met| now.monotonic.ms_since(*met) <= FOREIGN_MEMBER_MS);
-        foreign.insert(address, now.monotonic);
-        if foreign.len() > MEMBERS_MAX {
-            foreign.pop_last();
-        }
-        self.view_is_stale = true;
-    }
-
-    pub(super) fn view(&mut self, now: Now) -> View {
-        let (sessions, running) = (self.session.states(), self.in_force());
-        let shares_candidate = self.parameters.shares_candidate_in(&self.state);
+    pub(super) fn view(&mut self) -> View {
+        let (sessions, running) = (self.session.states(), self.member.in_force(&self.around));
+        let shares_candidate = self.around.parameters.shares_candidate_in(&self.around.state);
         // Data of earlier YANG modules are not shown before they are converted.
-        let shown = |tree: &Tree| match self.state.former {
+        let shown = |tree: &Tree| match self.around.state.former {
             None => tree.clone(),
             Some(_) => Tree::empty(tree.seed),
         };
@@ -93,55 +75,56 @@ impl Agent {
             provisional: self
                 .member
                 .is_provisional()
-                .then(|| shown(&self.with_provisional(running.clone()))),
+                .then(|| shown(&self.member.with_provisional(&self.around, running.clone()))),
             members: self
+                .around
                 .state
                 .running
                 .layout()
-                .filter(|_| self.state.former.is_none())
-                .map(|_| self.state.running.clone()),
-            candidate: match (shares_candidate, &self.state.candidate) {
+                .filter(|_| self.around.state.former.is_none())
+                .map(|_| self.around.state.running.clone()),
+            candidate: match (shares_candidate, &self.around.state.candidate) {
                 (true, Some(shared)) => Some(shown(shared.candidate.tree())),
                 (true, None) => Some(shown(&running)),
                 (false, _) => self.session.candidate().map(|candidate| shown(candidate.tree())),
             },
             shares_candidate,
-            host_keys: self.state.shared_host_keys(),
-            web_logins: self.state.web_logins.clone(),
+            host_keys: self.around.state.shared_host_keys(),
+            web_logins: self.around.state.web_logins.clone(),
             startup: None,
             web_origin: None,
-            is_open: self.is_open,
+            is_open: self.around.is_open,
             // Without a leader, readers may see another revision.
-            versions: self.before_unconfirmed().is_none().then(|| self.versions_of(&self.state)),
-            partial_locks: self.state.partial_locks.clone(),
-            has_access_control: self.state.has_access_control(),
+            versions: self
+                .member
+                .before_unconfirmed(&self.around)
+                .is_none()
+                .then(|| self.around.versions_of(&self.around.state)),
+            partial_locks: self.around.state.partial_locks.clone(),
+            has_access_control: self.around.state.has_access_control(),
             sessions,
             locks: self.lock_states(),
-            cluster: Arc::new(self.cluster_view(now)),
+            cluster: Arc::new(self.cluster_view()),
             copies: self.sharing.copies(),
             leader_term: self
+                .around
                 .node
                 .leader()
-                .filter(|it| self.state.members.len() > 1 && self.state.member(*it).is_some())
-                .map(|_| self.node.term().0),
-        }
-    }
-
-    pub(super) fn versions_of(&self, state: &State) -> Versions {
-        Versions {
-            newest: Etag::new(state.revision, self.parameters.lineage.0),
-            ages: state.ages.clone(),
-            changed_at: state.event_time,
+                .filter(|it| {
+                    self.around.state.members.len() > 1 && self.around.state.member(*it).is_some()
+                })
+                .map(|_| self.around.node.term().0),
         }
     }
 
     fn lock_states(&self) -> Vec<LockState> {
         let logged = |target, datastore| {
-            self.state
+            self.around
+                .state
                 .lock(target)
-                .map(|lock| LockState { datastore, holder: lock_holder(&self.state, lock) })
+                .map(|lock| LockState { datastore, holder: lock_holder(&self.around.state, lock) })
         };
-        let candidate = match self.parameters.shares_candidate_in(&self.state) {
+        let candidate = match self.around.parameters.shares_candidate_in(&self.around.state) {
             true => logged(LockTarget::Candidate, Datastore::Candidate),
             false => self.session.candidate().and_then(NodeCandidate::lock_state),
         };
@@ -153,78 +136,109 @@ impl Agent {
     }
 
     /// Returns the state of the cluster. It is computed only when somebody reads it.
-    fn cluster_view(&self, now: Now) -> ClusterView {
-        let parameters = &self.parameters;
+    fn cluster_view(&self) -> ClusterView {
+        let parameters = &self.around.parameters;
         let reports = self.sharing.reports();
         let snapshot = Snapshot {
             cluster_id: parameters.cluster.0,
             lineage: parameters.lineage.0,
             node_name: parameters.name.clone(),
             boot: parameters.boot.counter,
-            schema: Arc::clone(&self.schema),
-            phase: self.node_phase(),
-            status: self.node.status(),
-            last_term: self.node.last_position().term,
-            applied: self.applied,
-            state: self.state.clone(),
+            schema: Arc::clone(&self.around.schema),
+            phase: node_phase(&self.around),
+            status: self.around.node.status(),
+            last_term: self.around.node.last_position().term,
+            applied: self.around.applied,
+            state: self.around.state.clone(),
             queue: self.leader.queue_length(),
-            facts: self.facts.clone(),
-            now: now.monotonic,
-            wall: now.wall,
-            heard: self.peers.heard_all(now),
-            connected: self.peers.connected().clone(),
-            broken_links: self.peers.links.broken().to_vec(),
-            disks_full: self.disks_full(),
-            differences: self.peers.settings.differences(),
-            served_models: self.switchover.served(&self.state, self.applied),
-            learner_timeout_ms: self.parameters.seeds.learner_timeout_ms,
-            excused_applications: self.excused_applications(&reports),
-            awaited_applications: self.applications_elsewhere(&reports),
-            seed_count: self.parameters.seeds.count,
-            offers: self.switchover.offers(&self.state),
+            facts: self.around.facts.clone(),
+            now: self.around.now.monotonic,
+            wall: self.around.now.wall,
+            heard: self.around.peers.heard_all(self.around.now),
+            connected: self.around.peers.connected().clone(),
+            broken_links: self.around.peers.links.broken().to_vec(),
+            disks_full: self.around.disks_full(),
+            differences: self.around.peers.settings.differences(),
+            served_models: self.around.switchover.served(&self.around.state, self.around.applied),
+            learner_timeout_ms: self.around.parameters.seeds.learner_timeout_ms,
+            excused_applications: self.member.excused_applications(&self.around, &reports),
+            awaited_applications: self.member.applications_elsewhere(&self.around, &reports),
+            seed_count: self.around.parameters.seeds.count,
+            offers: self.around.switchover.offers(&self.around.state),
             reports,
             copies: self.sharing.copies(),
-            own_data: self.own_data_state(),
-            before_unconfirmed: self.before_unconfirmed(),
-            slowness: self.slowness(),
-            attend_trouble: self.attend_trouble(),
-            held_addresses: self.held_addresses(),
+            own_data: self.member.own_data_state(&self.around),
+            before_unconfirmed: self.member.before_unconfirmed(&self.around),
+            slowness: self.member.slowness(),
+            attend_trouble: self.around.attend_trouble(),
+            held_addresses: self.around.held_addresses(),
             locks: self.lock_states(),
         };
         ClusterView::new(move || snapshot.cluster_state())
     }
+}
 
-    fn node_phase(&self) -> NodePhase {
-        let has_others = matches!(self.phase, Phase::Recovering | Phase::Ready);
-        let has_others = has_others && !self.state.members.is_empty();
-        if has_others && self.leaderless_since.is_some() && self.peers.are_all_strangers() {
-            return NodePhase::Outdated;
+impl Surroundings {
+    /// Sets the names of the files in the data directory with data that did not fit the YANG
+    /// modules.
+    pub(super) fn set_aside(&mut self, files: Vec<String>) {
+        self.facts.set_aside = files;
+        self.view_is_stale = true;
+    }
+
+    /// Records a contact with a member of another cluster that has the same secret.
+    pub(super) fn met_foreign_member(&mut self, address: String) {
+        let foreign = &mut self.facts.foreign;
+        foreign.retain(|_, met| self.now.monotonic.ms_since(*met) <= FOREIGN_MEMBER_MS);
+        foreign.insert(address, self.now.monotonic);
+        if foreign.len() > MEMBERS_MAX {
+            foreign.pop_last();
         }
-        match self.phase {
-            Phase::Recovering if self.state.members.is_empty() && !self.peers.alone => {
-                NodePhase::Joining
-            }
-            Phase::Recovering if self.state.former.is_some() => NodePhase::Converting,
-            Phase::Recovering if self.node.leader().is_some() => NodePhase::Syncing,
-            Phase::Recovering | Phase::Starting if self.is_open => NodePhase::Stale,
-            Phase::Recovering => NodePhase::Recovering,
-            Phase::Starting if self.awaits_configuration() => NodePhase::Unconfigured,
-            Phase::Starting => NodePhase::Subscribers,
-            Phase::Unfounded => NodePhase::Unfounded,
-            Phase::Ready if self.is_diverged => NodePhase::Diverged,
-            Phase::Ready if self.node.lacks_room() => NodePhase::Syncing,
-            Phase::Ready
-                if !self.is_open
-                    && self.parameters.seeds.are_awaited(&self.state, &self.node.conf_state()) =>
-            {
-                NodePhase::Recovering
-            }
-            Phase::Ready if !self.is_open => NodePhase::Subscribers,
-            Phase::Ready if self.leaderless_since.is_some() => NodePhase::Stale,
-            Phase::Ready => NodePhase::Ready,
-            Phase::Quarantined => NodePhase::Quarantined,
-            Phase::Stopped => NodePhase::Stopped,
+        self.view_is_stale = true;
+    }
+
+    pub(super) fn versions_of(&self, state: &State) -> Versions {
+        Versions {
+            newest: Etag::new(state.revision, self.parameters.lineage.0),
+            ages: state.ages.clone(),
+            changed_at: state.event_time,
         }
+    }
+}
+
+fn node_phase(around: &Surroundings) -> NodePhase {
+    let has_others = matches!(around.phase, Phase::Recovering | Phase::Ready);
+    let has_others = has_others && !around.state.members.is_empty();
+    if has_others && around.leaderless_since.is_some() && around.peers.are_all_strangers() {
+        return NodePhase::Outdated;
+    }
+    match around.phase {
+        Phase::Recovering if around.state.members.is_empty() && !around.peers.alone => {
+            NodePhase::Joining
+        }
+        Phase::Recovering if around.state.former.is_some() => NodePhase::Converting,
+        Phase::Recovering if around.node.leader().is_some() => NodePhase::Syncing,
+        Phase::Recovering | Phase::Starting if around.is_open => NodePhase::Stale,
+        Phase::Recovering => NodePhase::Recovering,
+        Phase::Starting if around.awaits_configuration() => NodePhase::Unconfigured,
+        Phase::Starting => NodePhase::Subscribers,
+        Phase::Unfounded => NodePhase::Unfounded,
+        Phase::Ready if around.is_diverged => NodePhase::Diverged,
+        Phase::Ready if around.node.lacks_room() => NodePhase::Syncing,
+        Phase::Ready
+            if !around.is_open
+                && around
+                    .parameters
+                    .seeds
+                    .are_awaited(&around.state, &around.node.conf_state()) =>
+        {
+            NodePhase::Recovering
+        }
+        Phase::Ready if !around.is_open => NodePhase::Subscribers,
+        Phase::Ready if around.leaderless_since.is_some() => NodePhase::Stale,
+        Phase::Ready => NodePhase::Ready,
+        Phase::Quarantined => NodePhase::Quarantined,
+        Phase::Stopped => NodePhase::Stopped,
     }
 }
 

@@ -10,20 +10,21 @@ mod lost_edits;
 mod offers;
 mod plan;
 
-use self::dry_runs::{DryRunFacts, DryRunSchedule};
-use self::lost_edits::LostEdits;
-use self::offers::OfferExchange;
-use self::plan::SwitchPlan;
 use crate::agent::asked::LeaderRequest;
 use crate::agent::effects::ModelsNote;
-use crate::agent::{Agent, KeptAcrossSwitch, ModelParameters, Phase, fault};
+use crate::agent::surroundings::{Phase, Surroundings};
+use crate::agent::switchover::dry_runs::{DryRunFacts, DryRunSchedule};
+use crate::agent::switchover::lost_edits::LostEdits;
+use crate::agent::switchover::offers::OfferExchange;
+use crate::agent::switchover::plan::SwitchPlan;
+use crate::agent::{Agent, KeptAcrossSwitch, ModelParameters, fault};
 use crate::base::ids::{Digest, Incarnation, LogIndex, Revision, TxId};
 use crate::base::limits::{
     SWITCH_LIKELY_OPENING_MS, SWITCH_OPENING_MS, SWITCH_STEP_MS, TICK_MS, TX_QUEUE_MAX,
 };
 use crate::base::models::{DryRunOrder, DryRunResult, ModelOffer, ServedModels, SwitchProspect};
 use crate::base::rules::Rule;
-use crate::base::time::{Now, Timestamp};
+use crate::base::time::Timestamp;
 use crate::replication::entry::Body;
 use crate::replication::message::SwitchOrder;
 use crate::replication::state::{LockTarget, Member, State};
@@ -216,58 +217,22 @@ impl Switchover {
 
 impl Agent {
     /// Makes the offer of this member, and takes the next step of a switch.
-    pub(super) fn look_after_models(&mut self, now: Now) {
-        self.switchover.others.keep_of(self.peers.boots());
-        if let Some((order, until)) = self.switchover.ordered {
-            if self.applied >= order.last.index || now.monotonic >= until {
+    pub(super) fn look_after_models(&mut self) {
+        self.around.switchover.others.keep_of(self.around.peers.boots());
+        if let Some((order, until)) = self.around.switchover.ordered {
+            if self.around.applied >= order.last.index || self.around.now.monotonic >= until {
                 self.switch_models(order, false);
             }
             return;
         }
-        let Some(schema_id) = self.switchover.offer.as_ref().map(|offer| offer.schema_id) else {
+        let Some(schema_id) = self.around.switchover.offer.as_ref().map(|offer| offer.schema_id)
+        else {
             return;
         };
 
-        self.make_offer(now);
-        self.lead_switch(now, schema_id);
-        self.begin_dry_run_when_due(now);
-    }
-
-    fn make_offer(&mut self, now: Now) {
-        let Switchover { offer: Some(offer), others, dry_runs, .. } = &mut self.switchover else {
-            return;
-        };
-
-        let is_manual = self.parameters.models.is_manual;
-        let prospect = Some(SwitchProspect { is_manual, ..dry_runs.prospect(self.room) });
-        if offer.prospect != prospect {
-            offer.prospect = prospect;
-            others.tell_again();
-            self.view_is_stale = true;
-        }
-
-        let boot = self.parameters.boot.counter;
-        let receivers = self.peers.with_offers(&self.state);
-        self.effects.sends.extend(others.tell(now.monotonic, (boot, offer), receivers));
-    }
-
-    fn begin_dry_run_when_due(&mut self, now: Now) {
-        let state = &self.state;
-        if !self.takes_part() || state.schema_id != self.schema.schema_id {
-            return;
-        }
-
-        let awaits_data = state.revision == Revision(0) && self.phase != Phase::Recovering;
-        let facts = DryRunFacts {
-            applied: self.applied,
-            revision: state.revision,
-            has_started: self.phase == Phase::Ready || self.is_open || awaits_data,
-            expects_order: !self.parameters.models.is_manual
-                && self.switchover.dissenter(state, |_| true).is_none(),
-        };
-        if self.switchover.dry_runs.begin(now.monotonic, facts) {
-            self.effects.dry_run = Some(Box::new(state.clone()));
-        }
+        make_offer(&mut self.around);
+        self.lead_switch(schema_id);
+        begin_dry_run_when_due(&mut self.around);
     }
 
     /// Returns the data that the next agent of this process needs after a switch.
@@ -275,7 +240,7 @@ impl Agent {
         let is_modified = self.session.candidate().is_some_and(|candidate| candidate.is_modified());
         KeptAcrossSwitch {
             copies: self.sharing.kept_copies(now),
-            had_edits: is_modified || self.switchover.own_edits != LostEdits::None,
+            had_edits: is_modified || self.around.switchover.own_edits != LostEdits::None,
         }
     }
 
@@ -285,25 +250,67 @@ impl Agent {
         SwitchOrder { models, last, vacated }: SwitchOrder,
         was_leader: bool,
     ) {
-        let is_applied = self.applied >= last.index || !self.rules.hold(Rule::SwitchDrains);
-        if is_applied && self.node.term() == last.term {
-            self.settle_pending(&fault::switching());
+        let is_applied =
+            self.around.applied >= last.index || !self.around.rules.hold(Rule::SwitchDrains);
+        if is_applied && self.around.node.term() == last.term {
+            self.session.settle_pending(&mut self.around, &fault::switching());
         }
-        let on_loss = self.switchover.dry_runs.on_loss_at(last.index);
+        let on_loss = self.around.switchover.dry_runs.on_loss_at(last.index);
         self.serve_other_models(ModelsNote { models, vacated, was_leader, on_loss });
     }
 
     /// Ends this agent for a start with the models of the note, if they are later than the served ones (PROTOCOL K4).
-    pub(crate) fn serve_other_models(&mut self, note: ModelsNote) {
-        self.switchover.ordered = None;
-        let is_usable = self.switchover.unusable != Some(note.models.schema_id);
+    pub(super) fn serve_other_models(&mut self, note: ModelsNote) {
+        self.around.switchover.ordered = None;
+        let is_usable = self.around.switchover.unusable != Some(note.models.schema_id);
         if is_usable
-            && self.effects.fatal.is_none()
-            && self.switchover.served(&self.state, self.applied).yield_to(note.models)
+            && self.around.effects.fatal.is_none()
+            && self
+                .around
+                .switchover
+                .served(&self.around.state, self.around.applied)
+                .yield_to(note.models)
         {
-            self.answer_pending();
-            self.effects.models = Some(note);
-            self.give_up("the cluster uses other YANG modules from now on".to_owned());
+            self.session.answer_pending(&mut self.around);
+            self.around.effects.models = Some(note);
+            self.around.give_up("the cluster uses other YANG modules from now on".to_owned());
         }
+    }
+}
+
+fn make_offer(around: &mut Surroundings) {
+    let Switchover { offer: Some(offer), others, dry_runs, .. } = &mut around.switchover else {
+        return;
+    };
+
+    let is_manual = around.parameters.models.is_manual;
+    let prospect = Some(SwitchProspect { is_manual, ..dry_runs.prospect(around.room) });
+    if offer.prospect != prospect {
+        offer.prospect = prospect;
+        others.tell_again();
+        around.view_is_stale = true;
+    }
+
+    let boot = around.parameters.boot.counter;
+    let receivers = around.peers.with_offers(&around.state);
+    around.effects.sends.extend(others.tell(around.now.monotonic, (boot, offer), receivers));
+}
+
+fn begin_dry_run_when_due(around: &mut Surroundings) {
+    let state = &around.state;
+    if !around.takes_part() || state.schema_id != around.schema.schema_id {
+        return;
+    }
+
+    let awaits_data = state.revision == Revision(0) && around.phase != Phase::Recovering;
+    let facts = DryRunFacts {
+        applied: around.applied,
+        revision: state.revision,
+        has_started: around.phase == Phase::Ready || around.is_open || awaits_data,
+        expects_order: !around.parameters.models.is_manual
+            && around.switchover.dissenter(state, |_| true).is_none(),
+    };
+    if around.switchover.dry_runs.begin(around.now.monotonic, facts) {
+        around.effects.dry_run = Some(Box::new(state.clone()));
     }
 }

@@ -2,12 +2,16 @@
 
 use crate::agent::effects::{Effects, StartedEvaluation};
 use crate::agent::evaluation::purpose::EvaluationPurpose;
-use crate::agent::evaluation::{Evaluation, Outcome};
+use crate::agent::evaluation::{Evaluation, Outcome, Subject};
 use crate::agent::fault;
-use crate::base::ids::SessionKey;
+use crate::agent::notice::Notice;
+use crate::agent::surroundings::Surroundings;
+use crate::agent::views::Views;
+use crate::base::ids::{Revision, SessionKey};
 use crate::base::limits::{EVALUATIONS_MAX, TX_QUEUE_MAX};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
 
 /// The evaluations on threads of their own.
 ///
@@ -103,6 +107,7 @@ impl Evaluations {
                 stopped.push(*id);
             }
         }
+
         effects.stopped_evaluations.extend(&stopped);
         stopped
     }
@@ -122,4 +127,52 @@ impl Evaluations {
 /// Returns the outcome of an evaluation that `Evaluations::start` has refused.
 pub(in crate::agent) fn refused_outcome() -> Outcome {
     Outcome::Errors(vec![fault::queue_full()])
+}
+
+impl Surroundings {
+    /// Runs an evaluation on a thread of its own, at once or when a thread is free.
+    pub(in crate::agent) fn evaluate_beside(
+        &mut self,
+        purpose: EvaluationPurpose,
+        evaluation: Evaluation,
+    ) {
+        if let Err(purpose) = self.evaluations.start(&mut self.effects, purpose, evaluation) {
+            self.notices.push(Notice::EvaluationRefused(purpose));
+        }
+    }
+
+    pub(in crate::agent) fn evaluation_on(
+        &self,
+        base: Revision,
+        views: Views,
+        subject: Subject,
+    ) -> Evaluation {
+        let (schema, before, indexes) =
+            (Arc::clone(&self.schema), views.view(), self.indexes.clone());
+        Evaluation {
+            schema,
+            base,
+            views,
+            before,
+            indexes,
+            rules: self.rules,
+            requester: None,
+            is_amendable: false,
+            subject,
+        }
+    }
+
+    /// Returns the input for an evaluation in the view of this member, as far as the log is applied.
+    pub(in crate::agent) fn evaluation_here(&self, subject: Subject) -> Evaluation {
+        self.evaluation_on(self.state.revision, Views::of(&self.state, self.own_name()), subject)
+    }
+
+    /// Updates the validation index to running, or to the head if this node leads.
+    pub(in crate::agent) fn follow_with_index(&mut self) {
+        let state = self.head.state().unwrap_or(&self.state);
+        if state.former.is_none() {
+            let running = state.view(self.parameters.incarnation);
+            self.indexes.own = self.indexes.own.at(&self.schema, &running);
+        }
+    }
 }

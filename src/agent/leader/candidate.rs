@@ -3,14 +3,15 @@
 use crate::agent::asked::{LeaderRequest, RequestContent, RequestedChange, ValidatedContent};
 use crate::agent::evaluation::purpose::LeaderPurpose;
 use crate::agent::evaluation::{CandidateEdit, Outcome, Subject};
-use crate::agent::leader::transactions::holds_its_locks;
+use crate::agent::fault;
+use crate::agent::leader::LeaderRole;
+use crate::agent::leader::conditions::holds_its_locks;
 use crate::agent::status::lock_holder;
+use crate::agent::surroundings::Surroundings;
 use crate::agent::views::Views;
-use crate::agent::{Agent, fault};
 use crate::base::ids::TxId;
 use crate::base::limits::TX_QUEUE_MAX;
 use crate::base::steps::{Steps, Stopped};
-use crate::base::time::Now;
 use crate::datastore::candidate::Candidate;
 use crate::management::error::RequestError;
 use crate::replication::candidate::{CandidateStep, SharedCandidate, SharedRequest};
@@ -83,34 +84,36 @@ fn as_change(
     }
 }
 
-impl Agent {
+impl LeaderRole {
     /// Begins the requests on the candidate of the cluster whose turn it is.
-    pub(in crate::agent) fn go_on_with_shared(&mut self, now: Now) {
-        while let Some(asked) = self.leader.next_on_candidate(&self.head) {
+    pub(in crate::agent) fn go_on_with_shared(&mut self, around: &mut Surroundings) {
+        while let Some(asked) = self.next_on_candidate(&around.head) {
             let (Some(head), RequestContent::Shared(request)) =
-                (self.head.state(), asked.content.clone())
+                (around.head.state(), asked.content.clone())
             else {
                 continue;
             };
             if matches!(
                 request,
                 SharedRequest::Commit { confirms: false, .. } | SharedRequest::CopyToRunning
-            ) && let Err(error) = self.switchover.shared_edits.check_commit()
+            ) && let Err(error) = around.switchover.shared_edits.check_commit()
             {
-                self.abort(now, asked.txid(), vec![error]);
+                self.abort(around, asked.txid(), vec![error]);
                 continue;
             }
             match (request, may_change(head, &asked)) {
-                (SharedRequest::Lock, _) => self.evaluate_lock(now, &asked, LockTarget::Candidate),
+                (SharedRequest::Lock, _) => {
+                    self.evaluate_lock(around, &asked, LockTarget::Candidate)
+                }
                 (SharedRequest::Unlock, _) => {
-                    self.evaluate_unlock(now, &asked, LockTarget::Candidate)
+                    self.evaluate_unlock(around, &asked, LockTarget::Candidate)
                 }
                 (SharedRequest::Validate, _) => {
                     let content = |it: Candidate| {
                         ValidatedContent::Tree(it.tree().clone(), it.stated().clone())
                     };
                     self.submit(
-                        now,
+                        around,
                         as_change(head, asked, |it| RequestedChange::Validate(content(it))),
                     );
                 }
@@ -118,18 +121,18 @@ impl Agent {
                     let change = |it: Candidate| {
                         RequestedChange::Replace(it.tree().clone(), it.stated().clone())
                     };
-                    self.submit(now, as_change(head, asked, change));
+                    self.submit(around, as_change(head, asked, change));
                 }
-                (_, Err(error)) => self.abort(now, asked.txid(), vec![error]),
+                (_, Err(error)) => self.abort(around, asked.txid(), vec![error]),
                 (SharedRequest::Commit { parameters, confirms }, Ok(())) => {
                     let change = |it| RequestedChange::Candidate {
                         candidate: Box::new(it),
                         parameters,
                         confirms,
                     };
-                    self.submit(now, as_change(head, asked, change));
+                    self.submit(around, as_change(head, asked, change));
                 }
-                (SharedRequest::Discard, Ok(())) => self.propose_step(now, &asked, None),
+                (SharedRequest::Discard, Ok(())) => self.propose_step(around, &asked, None),
                 (SharedRequest::Edit { edit, is_tested }, Ok(())) => {
                     let SharedCandidate { member, candidate } = candidate_for(head, &asked);
                     let subject = Subject::Candidate(CandidateEdit {
@@ -138,12 +141,12 @@ impl Agent {
                         is_tested,
                     });
                     let mut evaluation =
-                        self.evaluation_on(head.revision, Views::of(head, &member), subject);
-                    evaluation.requester = self.rights.requester(head, &asked.identity);
-                    match evaluation.run(&Steps::only(self.parameters.steps_at_once)) {
-                        Ok(outcome) => self.shared_was_edited(now, &asked, outcome),
+                        around.evaluation_on(head.revision, Views::of(head, &member), subject);
+                    evaluation.requester = around.rights.requester(head, &asked.identity);
+                    match evaluation.run(&Steps::only(around.parameters.steps_at_once)) {
+                        Ok(outcome) => self.shared_was_edited(around, &asked, outcome),
                         Err(Stopped) => self.evaluate_request_beside(
-                            now,
+                            around,
                             LeaderPurpose::Shared(Box::new(asked)),
                             evaluation,
                         ),
@@ -154,17 +157,22 @@ impl Agent {
     }
 
     /// Proposes the result of an edit.
-    pub(super) fn shared_was_edited(&mut self, now: Now, asked: &LeaderRequest, outcome: Outcome) {
-        let Some(head) = self.head.state() else { return };
+    pub(super) fn shared_was_edited(
+        &mut self,
+        around: &mut Surroundings,
+        asked: &LeaderRequest,
+        outcome: Outcome,
+    ) {
+        let Some(head) = around.head.state() else { return };
         // The session may have lost its lock during a long evaluation, and the earlier edits with it.
         let candidate = match (outcome, may_change(head, asked)) {
-            (_, Err(error)) => return self.abort(now, asked.txid(), vec![error]),
-            (Outcome::Errors(errors), _) => return self.abort(now, asked.txid(), errors),
+            (_, Err(error)) => return self.abort(around, asked.txid(), vec![error]),
+            (Outcome::Errors(errors), _) => return self.abort(around, asked.txid(), errors),
             (Outcome::Candidate(..), _) if asked.test_only => {
-                return self.unchanged(now, asked.txid());
+                return self.unchanged(around, asked.txid());
             }
             (Outcome::Candidate(candidate, rights), _) => {
-                self.rights.keep(&asked.identity, rights.as_ref());
+                around.rights.keep(&asked.identity, rights.as_ref());
                 *candidate
             }
             (
@@ -178,30 +186,36 @@ impl Agent {
         let has_edits = !candidate.footprint().is_empty();
         let edited = SharedCandidate { candidate, ..candidate_for(head, asked) };
         let step = has_edits.then(|| {
-            CandidateStep::between(&self.schema, &head.running, head.candidate.as_deref(), &edited)
+            CandidateStep::between(
+                &around.schema,
+                &head.running,
+                head.candidate.as_deref(),
+                &edited,
+            )
         });
         let bytes = step.as_ref().map(|it| u64::try_from(it.bytes()).unwrap_or(u64::MAX));
-        if bytes.is_some_and(|bytes| !self.disks_have(|room| bytes < room.change.max(room.removal)))
+        if bytes
+            .is_some_and(|bytes| !around.disks_have(|room| bytes < room.change.max(room.removal)))
         {
-            return self.abort(now, asked.txid(), vec![fault::storage_full()]);
+            return self.abort(around, asked.txid(), vec![fault::storage_full()]);
         }
-        self.propose_step(now, asked, step);
+        self.propose_step(around, asked, step);
     }
 
     /// Proposes an edit, or the end of the changes if there are any.
     pub(super) fn propose_step(
         &mut self,
-        now: Now,
+        around: &mut Surroundings,
         asked: &LeaderRequest,
         step: Option<CandidateStep>,
     ) {
-        let is_empty = self.head.state().is_some_and(|head| head.candidate.is_none());
-        if step.is_none() && is_empty && !self.switchover.has_lost_shared_edits() {
-            return self.unchanged(now, asked.txid());
+        let is_empty = around.head.state().is_some_and(|head| head.candidate.is_none());
+        if step.is_none() && is_empty && !around.switchover.has_lost_shared_edits() {
+            return self.unchanged(around, asked.txid());
         }
-        self.room = self.room.without(step.as_ref().map_or(0, CandidateStep::bytes));
+        around.room = around.room.without(step.as_ref().map_or(0, CandidateStep::bytes));
         self.propose_asked(
-            now,
+            around,
             asked,
             Body::Candidate { request: asked.head.clone(), step: step.map(Box::new) },
         );

@@ -8,14 +8,16 @@ use crate::agent::asked::{
 };
 use crate::agent::effects::ToPeer;
 use crate::agent::evaluation::purpose::EvaluationPurpose;
+use crate::agent::fault;
 use crate::agent::head::Head;
 use crate::agent::leader::LeaderRole;
 use crate::agent::leader::candidate::CandidateTurns;
 use crate::agent::leader::queue::WaitingRequest;
+use crate::agent::leader::subjects::view_at;
 use crate::agent::notice::Notice;
 use crate::agent::read_index::{QuestionPurpose, ReadIndex};
-use crate::agent::{Agent, fault};
-use crate::base::ids::{Incarnation, LogIndex, Term, TxId};
+use crate::agent::surroundings::Surroundings;
+use crate::base::ids::{Incarnation, LogIndex, TxId};
 use crate::base::limits::{ACK_TIMEOUT_MS, LEASE_MS, RAFT_LARGE_BYTES, TX_QUEUE_MAX};
 use crate::base::rules::Rule;
 use crate::base::time::{Now, Timestamp};
@@ -86,72 +88,73 @@ impl Decisions {
     }
 }
 
-impl Agent {
+impl LeaderRole {
     /// Handles a request from another member (PROTOCOL L2). It is for the view of its origin, unless it
     /// names another one.
     pub(in crate::agent) fn take_request(
         &mut self,
-        now: Now,
+        around: &mut Surroundings,
         from: Incarnation,
         request: TxRequest,
         view: Option<SmolStr>,
     ) {
         let txid = request.head.txid;
         let is_for_this_term =
-            request.to_term == self.node.term() || !self.rules.hold(Rule::ToOneTerm);
+            request.to_term == around.node.term() || !around.rules.hold(Rule::ToOneTerm);
         if !is_for_this_term || txid.incarnation != from {
             return;
         }
-        if self.head.state().is_none() {
+        if around.head.state().is_none() {
             // Without a head, this node does not lead, or has not applied the first entry of its
             // term yet.
-            if self.node.is_leader() && self.leader.decisions.early.len() < TX_QUEUE_MAX {
-                self.leader.decisions.early.push((from, request, view));
+            if around.node.is_leader() && self.decisions.early.len() < TX_QUEUE_MAX {
+                self.decisions.early.push((from, request, view));
             }
             return;
         }
-        if self.is_working_on(txid) {
+        if self.is_working_on(around, txid) {
             // Do not decode a copy: that takes time if the request is long.
             return;
         }
-        if let Some(Known::Concluded(conclusion)) = self.leader.decisions.known.get(&txid) {
+        if let Some(Known::Concluded(conclusion)) = self.decisions.known.get(&txid) {
             let conclusion = conclusion.clone();
-            return self.deliver(now, txid, conclusion);
+            return self.deliver(around, txid, conclusion);
         }
-        let (asked, body) = LeaderRequest::from_wire(now, &self.head, request, view);
+        let (asked, body) = LeaderRequest::from_wire(around.now, &around.head, request, view);
         let (base, conflicts) = match body.candidate() {
             Some(change) => {
-                (self.view_at(change.base, &asked, Rule::ConflictsInOwnView), change.conflicts)
+                (view_at(around, change.base, &asked, Rule::ConflictsInOwnView), change.conflicts)
             }
             None => (None, false),
         };
         if body.encoded_bytes() >= RAFT_LARGE_BYTES {
-            self.leader.decisions.known.insert(txid, Known::Working);
+            self.decisions.known.insert(txid, Known::Working);
             return self.read_request_beside(
-                now,
+                around,
                 ForwardedRequest { asked, conflicts },
                 body,
                 base,
             );
         }
-        let content = read_body(body, base, &self.schema, self.state.running.shared.seed);
-        self.take_content(now, ForwardedRequest { asked, conflicts }, content);
+        let content = read_body(body, base, &around.schema, around.state.running.shared.seed);
+        self.take_content(around, ForwardedRequest { asked, conflicts }, content);
     }
 
     /// Handles the content of a request from another member.
-    pub(in crate::agent) fn take_content(
+    pub(super) fn take_content(
         &mut self,
-        now: Now,
+        around: &mut Surroundings,
         ForwardedRequest { asked, conflicts }: ForwardedRequest,
         content: Result<Option<RequestContent>, String>,
     ) {
         let txid = asked.txid();
         match content {
-            Ok(Some(content)) => self.lead(now, LeaderRequest { content, ..asked }),
+            Ok(Some(content)) => self.lead(around, LeaderRequest { content, ..asked }),
             Ok(None) | Err(_)
-                if self.leader.decisions.known.contains_key(&txid)
-                    || self.head.has_outcome(txid) => {}
-            Ok(None) if conflicts => self.abort(now, txid, vec![fault::conflict_with_forgotten()]),
+                if self.decisions.known.contains_key(&txid) || around.head.has_outcome(txid) => {}
+            Ok(None) if conflicts => {
+                self.abort(around, txid, vec![fault::conflict_with_forgotten()])
+            }
             // This node does not know the base revision of the candidate yet, or does not keep it
             // any more. The origin sends the candidate again, on a newer revision.
             Ok(None) => {
@@ -164,35 +167,35 @@ impl Agent {
                     "rejected a forwarded change: it was made on other data"
                 );
                 let message = format!("the change does not fit the data of the leader: {reason}");
-                self.abort(now, txid, vec![fault::operation_failed(message)]);
+                self.abort(around, txid, vec![fault::operation_failed(message)]);
             }
         }
     }
 
-    fn is_working_on(&self, txid: TxId) -> bool {
-        matches!(self.leader.decisions.known.get(&txid), Some(Known::Working))
-            && self.rules.hold(Rule::RequestsKnown)
+    fn is_working_on(&self, around: &Surroundings, txid: TxId) -> bool {
+        matches!(self.decisions.known.get(&txid), Some(Known::Working))
+            && around.rules.hold(Rule::RequestsKnown)
     }
 
     /// Handles the requests that arrived before the first entry of this term was applied.
-    pub(in crate::agent) fn take_early_requests(&mut self, now: Now) {
-        for (from, request, view) in std::mem::take(&mut self.leader.decisions.early) {
-            self.take_request(now, from, request, view);
+    pub(in crate::agent) fn take_early_requests(&mut self, around: &mut Surroundings) {
+        for (from, request, view) in std::mem::take(&mut self.decisions.early) {
+            self.take_request(around, from, request, view);
         }
     }
 
     /// Evaluates a request, unless the leader knows it already (PROTOCOL L2).
-    pub(in crate::agent) fn lead(&mut self, now: Now, asked: LeaderRequest) {
-        let Some(head) = self.head.state() else { return };
-        let Some(asked) = self.switchover.let_pass(asked) else { return };
+    pub(in crate::agent) fn lead(&mut self, around: &mut Surroundings, asked: LeaderRequest) {
+        let Some(head) = around.head.state() else { return };
+        let Some(asked) = around.switchover.let_pass(asked) else { return };
         let txid = asked.txid();
-        if self.is_working_on(txid) {
+        if self.is_working_on(around, txid) {
             return;
         }
         if head.outcomes.contains_key(&txid) || head.applied_requests.contains(&txid) {
             return;
         }
-        let floor = self.leader.decisions.floors.get(&(txid.incarnation, txid.boot));
+        let floor = self.decisions.floors.get(&(txid.incarnation, txid.boot));
         if floor.is_some_and(|floor| txid.seq < *floor) {
             // This is a late copy: its origin has already received the answer (PROTOCOL F2).
             return;
@@ -203,23 +206,23 @@ impl Agent {
         let closed =
             member.is_none_or(|member| member.boot.counter != txid.boot || txid.seq < member.floor);
         if closed && !begins {
-            return self.conclude(now, txid, Conclusion::Abort(vec![fault::expired(txid)]));
+            return self.conclude(around, txid, Conclusion::Abort(vec![fault::expired(txid)]));
         }
-        self.leader.forget_below(txid, asked.head.low);
-        self.leader.decisions.known.insert(txid, Known::Working);
+        self.forget_below(txid, asked.head.low);
+        self.decisions.known.insert(txid, Known::Working);
         match &asked.content {
             RequestContent::SessionEnd(session) => {
                 let session = *session;
-                self.drop_undecided(now, session);
-                self.evaluate_session_end(now, asked, session);
+                self.drop_undecided(around, session);
+                self.evaluate_session_end(around, asked, session);
             }
-            RequestContent::Control(_) => self.evaluate_control(now, asked),
+            RequestContent::Control(_) => self.evaluate_control(around, asked),
             RequestContent::Change(_) | RequestContent::Lock(_) | RequestContent::Unlock(_) => {
-                self.submit(now, asked)
+                self.submit(around, asked)
             }
             RequestContent::Shared(_) => {
-                if !self.leader.decisions.shared.add(asked) {
-                    self.abort(now, txid, vec![fault::queue_full()]);
+                if !self.decisions.shared.add(asked) {
+                    self.abort(around, txid, vec![fault::queue_full()]);
                 }
             }
             RequestContent::Logged => {}
@@ -228,34 +231,39 @@ impl Agent {
 
     /// Ends a request without a log entry. The conclusion is sent when nothing that it depends on
     /// can be lost any more.
-    pub(super) fn conclude(&mut self, now: Now, txid: TxId, conclusion: Conclusion) {
-        let seen = self.head.last_index();
-        let proven = self.rules.hold(Rule::ProvenConclusions);
-        if (self.peers.alone || !proven) && seen.is_none() {
-            return self.deliver(now, txid, conclusion);
+    fn conclude(&mut self, around: &mut Surroundings, txid: TxId, conclusion: Conclusion) {
+        let seen = around.head.last_index();
+        let proven = around.rules.hold(Rule::ProvenConclusions);
+        if (around.peers.alone || !proven) && seen.is_none() {
+            return self.deliver(around, txid, conclusion);
         }
-        let after = seen.unwrap_or(self.applied);
-        self.leader.decisions.barriers.add_request(Barrier { txid, conclusion, after });
+        let after = seen.unwrap_or(around.applied);
+        self.decisions.barriers.add_request(Barrier { txid, conclusion, after });
     }
 
     /// Ends a request with errors. This leader does not write it to the log.
-    pub(in crate::agent) fn abort(&mut self, now: Now, txid: TxId, errors: Vec<RequestError>) {
-        self.conclude(now, txid, Conclusion::Abort(errors));
+    pub(in crate::agent) fn abort(
+        &mut self,
+        around: &mut Surroundings,
+        txid: TxId,
+        errors: Vec<RequestError>,
+    ) {
+        self.conclude(around, txid, Conclusion::Abort(errors));
     }
 
     /// Ends a request that changes nothing. The client gets ok when the data that the request was
     /// compared with are durable (PROTOCOL F5).
-    pub(in crate::agent) fn unchanged(&mut self, now: Now, txid: TxId) {
-        let index = self.head.last_index().unwrap_or(self.applied);
-        self.conclude(now, txid, Conclusion::Unchanged(index));
+    pub(in crate::agent) fn unchanged(&mut self, around: &mut Surroundings, txid: TxId) {
+        let index = around.head.last_index().unwrap_or(around.applied);
+        self.conclude(around, txid, Conclusion::Unchanged(index));
     }
 
-    fn deliver(&mut self, now: Now, txid: TxId, conclusion: Conclusion) {
-        let term = self.node.term();
-        let own = txid.incarnation == self.parameters.incarnation;
+    fn deliver(&mut self, around: &mut Surroundings, txid: TxId, conclusion: Conclusion) {
+        let term = around.node.term();
+        let own = txid.incarnation == around.parameters.incarnation;
         if own {
-            self.leader.decisions.known.remove(&txid);
-            return self.notices.push(Notice::Concluded { txid, term, conclusion });
+            self.decisions.known.remove(&txid);
+            return around.notices.push(Notice::Concluded { txid, term, conclusion });
         }
         let message = match &conclusion {
             Conclusion::Abort(errors) => {
@@ -265,108 +273,101 @@ impl Agent {
                 PeerMessage::Unchanged { txid, term, read_index: *index }
             }
         };
-        self.leader.decisions.known.insert(txid, Known::Concluded(conclusion));
-        self.effects.sends.push(ToPeer { to: txid.incarnation, message });
+        self.decisions.known.insert(txid, Known::Concluded(conclusion));
+        around.effects.sends.push(ToPeer { to: txid.incarnation, message });
     }
 
     /// Asks for the read index that waiting conclusions need.
-    pub(in crate::agent) fn ask_for_conclusions(&mut self, now: Now) {
-        if self.head.state().is_none() || self.peers.alone {
+    pub(in crate::agent) fn ask_for_conclusions(&mut self, around: &mut Surroundings) {
+        if around.head.state().is_none() || around.peers.alone {
             return;
         }
 
-        let Some(question) = self.leader.decisions.barriers.question(now.monotonic) else { return };
-        if self.ask_read_index(QuestionPurpose::Conclusions, question) {
-            self.leader.decisions.barriers.asked(now.monotonic, question);
+        let Some(question) = self.decisions.barriers.question(around.now.monotonic) else { return };
+        if around.ask_read_index(QuestionPurpose::Conclusions, question) {
+            self.decisions.barriers.asked(around.now.monotonic, question);
         } else {
-            self.leader.decisions.barriers.leader_changed();
+            self.decisions.barriers.leader_changed();
         }
     }
 
     /// Handles a read index, which proves that this node still led at the time of its question.
-    pub(in crate::agent) fn leadership_proven(&mut self, context: &[u8]) {
-        if self.head.state().is_some()
-            && let Some(question) = self.question_in(QuestionPurpose::Conclusions, context)
+    pub(in crate::agent) fn leadership_proven(&mut self, around: &Surroundings, context: &[u8]) {
+        if around.head.state().is_some()
+            && let Some(question) = around.question_in(QuestionPurpose::Conclusions, context)
         {
-            self.leader.decisions.barriers.received(question);
+            self.decisions.barriers.received(question);
         }
     }
 
     /// Sends the conclusions that depend on nothing that can be lost any more, in their order.
-    pub(in crate::agent) fn release_barriers(&mut self, now: Now) {
-        if self.peers.alone {
-            self.leader.decisions.barriers.received_all();
+    pub(in crate::agent) fn release_barriers(&mut self, around: &mut Surroundings) {
+        if around.peers.alone {
+            self.decisions.barriers.received_all();
         }
-        let applied = self.applied;
-        while let Some(barrier) =
-            self.leader.decisions.barriers.advance(|first| first.after <= applied)
-        {
-            self.deliver(now, barrier.txid, barrier.conclusion);
+        let applied = around.applied;
+        while let Some(barrier) = self.decisions.barriers.advance(|first| first.after <= applied) {
+            self.deliver(around, barrier.txid, barrier.conclusion);
         }
     }
 
     /// Waits until the members have applied a commit, and then reports this to its origin (PROTOCOL
     /// ACK).
-    pub(in crate::agent) fn wait_for_members(&mut self, now: Now, ack: Ack) {
-        self.leader.decisions.acks.insert(ack);
-        self.look_after_acks(now);
+    pub(in crate::agent) fn wait_for_members(&mut self, around: &mut Surroundings, ack: Ack) {
+        self.decisions.acks.insert(ack);
+        self.look_after_acks(around);
     }
 
     /// Reports each commit that all members have applied, as far as the policy waits for them.
-    pub(in crate::agent) fn look_after_acks(&mut self, now: Now) {
+    pub(in crate::agent) fn look_after_acks(&mut self, around: &mut Surroundings) {
         // Before the first entry of the term is applied, this leader does not know which members
         // may answer reads.
-        if self.leader.decisions.acks.is_empty() || self.leading_term().is_none() {
+        if self.decisions.acks.is_empty() || around.leading_term().is_none() {
             return;
         }
-        let through = self.shown_by_all(now);
-        while let Some(ack) = self.leader.decisions.acks.first().copied()
+        let through = around.shown_by_all();
+        while let Some(ack) = self.decisions.acks.first().copied()
             && ack.index <= through
         {
-            self.acknowledge(now, ack);
+            self.acknowledge(around, ack);
         }
     }
 
     /// Reports the commits whose waiting time is over, with the members that have not applied them.
-    pub(in crate::agent) fn look_after_late_acks(&mut self, now: Now) {
-        if self.leading_term().is_none() {
+    pub(in crate::agent) fn look_after_late_acks(&mut self, around: &mut Surroundings) {
+        let now = around.now.monotonic;
+        if around.leading_term().is_none() {
             return;
         }
-        let is_late = |ack: &&Ack| ack.until <= now.monotonic;
-        while let Some(ack) = self.leader.decisions.acks.iter().find(is_late).copied() {
-            self.acknowledge(now, ack);
+        let is_late = |ack: &&Ack| ack.until <= now;
+        while let Some(ack) = self.decisions.acks.iter().find(is_late).copied() {
+            self.acknowledge(around, ack);
         }
     }
 
-    fn acknowledge(&mut self, now: Now, ack: Ack) {
-        self.leader.decisions.acks.remove(&ack);
+    fn acknowledge(&mut self, around: &mut Surroundings, ack: Ack) {
+        self.decisions.acks.remove(&ack);
         let Ack { txid, index, .. } = ack;
-        let missing = self.not_shown_by(now, index);
+        let missing = around.not_shown_by(index);
         let to = txid.incarnation;
-        if to == self.parameters.incarnation {
-            self.notices.push(Notice::Acknowledged { txid, missing });
+        if to == around.parameters.incarnation {
+            around.notices.push(Notice::Acknowledged { txid, missing });
         } else {
             let message = PeerMessage::AckDone { txid, missing };
-            self.effects.sends.push(ToPeer { to, message });
+            around.effects.sends.push(ToPeer { to, message });
         }
-    }
-
-    /// Returns the term in which this node leads, or `None` if it may not decide requests.
-    pub(in crate::agent) fn leading_term(&self) -> Option<Term> {
-        self.head.state().map(|_| self.node.term())
     }
 
     /// Discards the decisions of this term, because this node has lost leadership and the next
     /// leader decides the requests. What this member has prepared is released when the first entry
     /// of that leader is applied.
-    pub(in crate::agent) fn end_decisions(&mut self) {
-        self.stop_evaluations(|purpose| matches!(purpose, EvaluationPurpose::Leader(_)));
-        self.leader.decisions = Decisions::default();
-        self.leader.votes.end_term();
+    pub(in crate::agent) fn end_term(&mut self, around: &mut Surroundings) {
+        self.votes
+            .stop_evaluations(around, |purpose| matches!(purpose, EvaluationPurpose::Leader(_)));
+        self.decisions = Decisions::default();
+        self.votes.end_term();
     }
-}
 
-impl LeaderRole {
     /// Returns whether every other request that this leader has taken has its outcome.
     pub(in crate::agent) fn is_idle_except(&self, open: Option<TxId>) -> bool {
         self.decisions

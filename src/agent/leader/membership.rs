@@ -2,11 +2,16 @@
 //! membership, leadership and policy.
 
 use crate::agent::asked::{LeaderRequest, RequestContent};
+use crate::agent::fault;
 use crate::agent::head::{Head, NotProposed};
+use crate::agent::leader::LeaderRole;
+use crate::agent::leader::layout::layout_change;
+use crate::agent::leader::learners::remove_silent;
+use crate::agent::leader::proposals::{propose, propose_membership};
 use crate::agent::leader::silence::Place;
 use crate::agent::notice::Notice;
 use crate::agent::status::{lock_holder, pending_commit};
-use crate::agent::{Agent, fault};
+use crate::agent::surroundings::Surroundings;
 use crate::base::advice::{LISTEN_LINE, TOKEN_REFUSED};
 use crate::base::ids::{Boot, Digest, Incarnation, TxId};
 use crate::base::level::FeatureLevel;
@@ -32,113 +37,121 @@ struct StartedMember {
     newest_level: FeatureLevel,
 }
 
-impl Agent {
-    pub(super) fn evaluate_control(&mut self, now: Now, asked: LeaderRequest) {
+impl LeaderRole {
+    /// Decides a request that does not depend on the data.
+    #[expect(clippy::too_many_lines, reason = "one short arm for each request")]
+    pub(super) fn evaluate_control(&mut self, around: &mut Surroundings, asked: LeaderRequest) {
         let RequestContent::Control(body) = &asked.content else { return };
         let request = asked.head.clone();
-        let keys = self.head.state().and_then(|it| it.host_keys.as_ref());
+        let keys = around.head.state().and_then(|it| it.host_keys.as_ref());
         let body = match (**body).clone() {
             Control::NodeUp { boot, name, address, participants, schema_id, key, newest_level } => {
                 let arrival =
                     StartedMember { boot, name, address, participants, key, newest_level };
-                return self.evaluate_node_up(now, &asked, schema_id, arrival);
+                return self.evaluate_node_up(around, &asked, schema_id, arrival);
             }
-            Control::Partial(step) => return self.evaluate_partial(now, &asked, step),
+            Control::Partial(step) => return self.evaluate_partial(around, &asked, step),
             Control::SessionIds { lowest } => {
                 let TxId { incarnation, boot, .. } = request.txid;
                 Body::SessionIds { incarnation, boot, lowest }
             }
             Control::Init { cluster_identity, address } => {
-                if let Err(error) = self.may_init(&cluster_identity.name, &address) {
-                    return self.abort(now, request.txid, vec![error]);
+                if let Err(error) = may_init(around, &cluster_identity.name, &address) {
+                    return self.abort(around, request.txid, vec![error]);
                 }
                 Body::Init { request, cluster_identity, address }
             }
             Control::Token(_) | Control::LearnerToken(_)
-                if self.state.cluster_identity.is_none() =>
+                if around.state.cluster_identity.is_none() =>
             {
-                return self.abort(now, request.txid, vec![fault::not_founded()]);
+                return self.abort(around, request.txid, vec![fault::not_founded()]);
             }
-            Control::HostKeys(it) if keys == Some(&it) => return self.unchanged(now, request.txid),
+            Control::HostKeys(it) if keys == Some(&it) => {
+                return self.unchanged(around, request.txid);
+            }
             Control::HostKeys(keys) => Body::HostKeys { request, keys },
-            Control::Logins(change) if !self.head.has_room_for(&change, request.at) => {
-                return self.abort(now, request.txid, vec![fault::too_many_ended_logins()]);
+            Control::Logins(change) if !around.head.has_room_for(&change, request.at) => {
+                return self.abort(around, request.txid, vec![fault::too_many_ended_logins()]);
             }
             Control::Logins(change) => Body::Logins { request, change },
             Control::Token(token) => Body::Token { request, token },
             Control::LearnerToken(token) => Body::LearnerToken { request, token },
-            Control::Invite(_, invitee) if !self.has_place(now, request.txid, &invitee) => return,
+            Control::Invite(_, invitee) if !self.has_place(around, request.txid, &invitee) => {
+                return;
+            }
             Control::Invite(token, it) if it.is_seed => Body::Token { request, token },
             Control::Invite(token, _) => Body::LearnerToken { request, token },
             Control::Policy(policy) => {
-                if self.head.state().is_some_and(|head| head.policy == policy) {
-                    return self.unchanged(now, request.txid);
+                if around.head.state().is_some_and(|head| head.policy == policy) {
+                    return self.unchanged(around, request.txid);
                 }
                 Body::Policy { request, policy }
             }
-            Control::FinishUpgrade => match self.next_level() {
+            Control::FinishUpgrade => match next_level(around) {
                 Ok(Some(level)) => Body::Level { request, level },
-                Ok(None) => return self.force_switch(now, request.txid, OnLoss::Refuse),
-                Err(error) => return self.abort(now, request.txid, vec![error]),
+                Ok(None) => return self.force_switch(around, request.txid, OnLoss::Refuse),
+                Err(error) => return self.abort(around, request.txid, vec![error]),
             },
-            Control::SwitchModels(on_loss) => return self.force_switch(now, request.txid, on_loss),
-            Control::Layout(change) => match self.layout_change(&asked, change) {
+            Control::SwitchModels(on_loss) => {
+                return self.force_switch(around, request.txid, on_loss);
+            }
+            Control::Layout(change) => match layout_change(around, &asked, change) {
                 Ok(Some(change)) => Body::Layout { request, change },
-                Ok(None) => return self.unchanged(now, request.txid),
-                Err(error) => return self.abort(now, request.txid, vec![error]),
+                Ok(None) => return self.unchanged(around, request.txid),
+                Err(error) => return self.abort(around, request.txid, vec![error]),
             },
-            Control::Switch(switch) => match self.head.changes(request.txid, switch) {
+            Control::Switch(switch) => match around.head.changes(request.txid, switch) {
                 Ok(true) => Body::Switch { request, switch },
-                Ok(false) => return self.unchanged(now, request.txid),
-                Err(error) => return self.abort(now, request.txid, vec![error]),
+                Ok(false) => return self.unchanged(around, request.txid),
+                Err(error) => return self.abort(around, request.txid, vec![error]),
             },
             Control::Role { member, stays_learner } => {
-                return self.evaluate_role(now, &asked, member, stays_learner);
+                return self.evaluate_role(around, &asked, member, stays_learner);
             }
-            Control::Join(applicant) => return self.evaluate_join(now, &asked, applicant),
-            Control::Remove(member) => return self.evaluate_remove(now, &asked, member),
-            Control::Transfer(to) => return self.evaluate_transfer(now, &asked, to),
+            Control::Join(applicant) => return self.evaluate_join(around, &asked, applicant),
+            Control::Remove(member) => return self.evaluate_remove(around, &asked, member),
+            Control::Transfer(to) => return self.evaluate_transfer(around, &asked, to),
         };
-        self.propose_control(now, &asked, body);
+        self.propose_control(around, &asked, body);
     }
 
-    fn force_switch(&mut self, now: Now, txid: TxId, on_loss: OnLoss) {
-        match self.command_switch(txid, on_loss) {
-            Some(Ok(())) => self.unchanged(now, txid),
-            Some(Err(error)) => self.abort(now, txid, vec![error]),
+    fn force_switch(&mut self, around: &mut Surroundings, txid: TxId, on_loss: OnLoss) {
+        match around.command_switch(txid, on_loss) {
+            Some(Ok(())) => self.unchanged(around, txid),
+            Some(Err(error)) => self.abort(around, txid, vec![error]),
             None => {}
         }
     }
 
-    fn propose_control(&mut self, now: Now, asked: &LeaderRequest, body: Body) {
+    fn propose_control(&mut self, around: &mut Surroundings, asked: &LeaderRequest, body: Body) {
         let asks_ids = asked.content.asks_session_ids();
-        match self.propose(body) {
+        match propose(around, body) {
             // Forget the request now, because its entry does not contain its id. A repeated request
             // only assigns one more block of session-ids.
-            Ok(_) if asks_ids => self.leader.decisions.forget(asked.txid()),
+            Ok(_) if asks_ids => self.decisions.forget(asked.txid()),
             Ok(_) => {}
-            Err(NotProposed::NoLeader) => self.leader.decisions.forget(asked.txid()),
-            Err(NotProposed::Void) => self.unchanged(now, asked.txid()),
+            Err(NotProposed::NoLeader) => self.decisions.forget(asked.txid()),
+            Err(NotProposed::Void) => self.unchanged(around, asked.txid()),
             // Only the node itself waits for the session-ids, and it asks again.
-            Err(_) if asks_ids => self.leader.decisions.forget(asked.txid()),
-            Err(error) => self.abort(now, asked.txid(), vec![fault::not_proposed(&error)]),
+            Err(_) if asks_ids => self.decisions.forget(asked.txid()),
+            Err(error) => self.abort(around, asked.txid(), vec![fault::not_proposed(&error)]),
         }
     }
 
     fn evaluate_node_up(
         &mut self,
-        now: Now,
+        around: &mut Surroundings,
         asked: &LeaderRequest,
         schema_id: Digest,
         arrival: StartedMember,
     ) {
         let txid = asked.txid();
-        let Some(head) = self.head.state() else { return };
-        let seat = self.node.conf_state().contains(txid.incarnation);
+        let Some(head) = around.head.state() else { return };
+        let seat = around.node.conf_state().contains(txid.incarnation);
         let removed = head.member(txid.incarnation).is_none()
-            && self.state.member(txid.incarnation).is_some();
+            && around.state.member(txid.incarnation).is_some();
         if !seat || removed {
-            return self.leader.decisions.forget(txid);
+            return self.decisions.forget(txid);
         }
         if head.schema_id != schema_id {
             let message = format!(
@@ -146,7 +159,7 @@ impl Agent {
                  {}): start it with the same modules, revisions, features and deviations",
                 head.schema_id
             );
-            return self.abort(now, txid, vec![fault::operation_failed(message)]);
+            return self.abort(around, txid, vec![fault::operation_failed(message)]);
         }
         let StartedMember { boot, name, address, participants, key, newest_level } = arrival;
         let incarnation = txid.incarnation;
@@ -161,129 +174,88 @@ impl Agent {
             key,
             newest_level,
         };
-        match self.propose(body) {
+        match propose(around, body) {
             // A repeated `NodeUp` has no effect.
             Ok(_) | Err(NotProposed::NoLeader | NotProposed::Void | NotProposed::Refused(_)) => {
-                self.leader.decisions.forget(txid);
-                self.adopt_marks(now);
+                self.decisions.forget(txid);
+                self.adopt_marks(around);
             }
-            Err(error) => self.abort(now, txid, vec![fault::not_proposed(&error)]),
+            Err(error) => self.abort(around, txid, vec![fault::not_proposed(&error)]),
         }
     }
 
     /// Returns whether the name and the address of the node are free. If a silent member has them, removes it, and
     /// the origin asks again (PROTOCOL G2).
-    fn has_place(&mut self, now: Now, txid: TxId, invitee: &Invitee) -> bool {
-        let members = self.head.state().map_or(&[][..], |head| &head.members);
-        match self.leader.silence.place_of(now.monotonic, members, invitee) {
+    fn has_place(&mut self, around: &mut Surroundings, txid: TxId, invitee: &Invitee) -> bool {
+        let members = around.head.state().map_or(&[][..], |head| &head.members);
+        match self.silence.place_of(around.now.monotonic, members, invitee) {
             Place::Free => return true,
-            Place::Taken(why) => self.abort(now, txid, vec![fault::operation_failed(why)]),
+            Place::Taken(why) => self.abort(around, txid, vec![fault::operation_failed(why)]),
             Place::Left(member) => {
-                self.remove_silent(now, member);
-                self.leader.decisions.forget(txid);
+                remove_silent(around, member);
+                self.decisions.forget(txid);
             }
         }
         false
     }
 
-    fn may_init(&self, name: &str, address: &str) -> Result<(), RequestError> {
-        let Some(head) = self.head.state() else { return Err(fault::no_leader()) };
-        if let Some(cluster_identity) = &head.cluster_identity {
-            let message =
-                format!("this node is already a member of cluster {}", cluster_identity.name);
-            return Err(fault::operation_failed(message));
-        }
-        if !self.parameters.listens || address.is_empty() {
-            return Err(fault::operation_failed(format!(
-                "this node does not listen for members: {LISTEN_LINE}, start it again, and repeat \
-                 this command"
-            )));
-        }
-        if name.is_empty() || name.len() > NODE_NAME_BYTES_MAX {
-            return Err(fault::invalid_value("the name of a cluster must have 1 to 64 bytes"));
-        }
-        Ok(())
-    }
-
-    fn evaluate_join(&mut self, now: Now, asked: &LeaderRequest, applicant: Applicant) {
-        if let Some(earlier) = self.head.joined_without_start(&applicant) {
+    fn evaluate_join(
+        &mut self,
+        around: &mut Surroundings,
+        asked: &LeaderRequest,
+        applicant: Applicant,
+    ) {
+        if let Some(earlier) = around.head.joined_without_start(&applicant) {
             // The origin sends the request again until the earlier member is removed.
-            self.notices.push(Notice::JoinRepeated(earlier));
-            return self.leader.decisions.forget(asked.txid());
+            around.notices.push(Notice::JoinRepeated(earlier));
+            return self.decisions.forget(asked.txid());
         }
-        if let Err(error) = self.head.may_join(now, &applicant) {
-            return self.abort(now, asked.txid(), vec![error]);
+        if let Err(error) = around.head.may_join(around.now, &applicant) {
+            return self.abort(around, asked.txid(), vec![error]);
         }
         let Applicant { token, name, address, key, .. } = applicant;
-        let Some(head) = self.head.state() else { return };
+        let Some(head) = around.head.state() else { return };
         let incarnation = Incarnation(head.next_incarnation);
         let change = Seat::Joined { incarnation, name, address, token, key };
-        self.propose_seat(now, asked, RoleChange::Learner(incarnation), change);
+        self.propose_seat(around, asked, RoleChange::Learner(incarnation), change);
     }
 
-    /// Returns the newest feature level that all members support, or `None` if no member supports a
-    /// newer one than the cluster uses. A member that is away counts too: it must find formats that
-    /// it can read.
-    fn next_level(&self) -> Result<Option<FeatureLevel>, RequestError> {
-        let Some(head) = self.head.state() else { return Err(fault::no_leader()) };
-        let next = head.level.next();
-        let is_older = |member: &&Member| member.newest_level < next;
-        let older: Vec<&str> =
-            head.members.iter().filter(is_older).map(|member| &*member.name).collect();
-        if older.len() == head.members.len() {
-            return Ok(None);
-        }
-        if !older.is_empty() && self.rules.hold(Rule::LevelOfAll) {
-            let names = older.join(", ");
-            return Err(fault::operation_failed(format!(
-                "the program of {names} does not support feature level {next} yet: install the new \
-                 version there, start it, and repeat this command"
-            )));
-        }
-        let level = head.members.iter().map(|member| member.newest_level.max(next)).min();
-        // The first access rules are a change of running.
-        if level.and_then(|level| first_rules(head, level, &self.schema)).is_some() {
-            if let Some(lock) = head.lock(LockTarget::Running) {
-                return Err(fault::locked_by("running", &lock_holder(head, lock)));
-            }
-            if let Some(pending) = pending_commit(head) {
-                return Err(fault::in_use(fault::pending_commit(&pending, None)));
-            }
-        }
-        Ok(level)
-    }
-
-    fn evaluate_remove(&mut self, now: Now, asked: &LeaderRequest, member: Incarnation) {
+    fn evaluate_remove(
+        &mut self,
+        around: &mut Surroundings,
+        asked: &LeaderRequest,
+        member: Incarnation,
+    ) {
         let txid = asked.txid();
-        if !self.head.has_member(member) {
+        if !around.head.has_member(member) {
             // An origin that is behind may have taken the name of a present member for an earlier
             // one. So ok could be wrong.
             return match asked.session() {
-                Some(_) => self.abort(now, txid, vec![fault::member_gone()]),
-                None => self.unchanged(now, txid),
+                Some(_) => self.abort(around, txid, vec![fault::member_gone()]),
+                None => self.unchanged(around, txid),
             };
         }
         let change = Seat::Removed { incarnation: member };
-        self.propose_without_vote(now, asked, RoleChange::Removed(member), change);
+        self.propose_without_vote(around, asked, RoleChange::Removed(member), change);
     }
 
     /// Sets the role of a member. For Raft, it is a learner in both cases. If it may have a vote
     /// again, `learners.rs` gives it one.
     fn evaluate_role(
         &mut self,
-        now: Now,
+        around: &mut Surroundings,
         asked: &LeaderRequest,
         member: Incarnation,
         stays_learner: bool,
     ) {
-        match self.head.state().and_then(|head| head.member(member)) {
-            None => self.abort(now, asked.txid(), vec![fault::member_gone()]),
+        match around.head.state().and_then(|head| head.member(member)) {
+            None => self.abort(around, asked.txid(), vec![fault::member_gone()]),
             Some(known) if known.role.stays_learner == stays_learner => {
-                self.unchanged(now, asked.txid())
+                self.unchanged(around, asked.txid())
             }
             Some(_) => {
                 let change = Seat::Role { incarnation: member, stays_learner };
-                self.propose_without_vote(now, asked, RoleChange::Learner(member), change);
+                self.propose_without_vote(around, asked, RoleChange::Learner(member), change);
             }
         }
     }
@@ -291,7 +263,7 @@ impl Agent {
     /// Proposes a change after which a member has no vote, if the others can go on without it.
     fn propose_without_vote(
         &mut self,
-        now: Now,
+        around: &mut Surroundings,
         asked: &LeaderRequest,
         role: RoleChange,
         change: Seat,
@@ -300,102 +272,163 @@ impl Agent {
         // Without a session, this is the removal of a quarantined member. That member does not vote
         // any more, so no majority depends on it.
         if asked.session().is_some()
-            && let Some(error) = self.majority_lost_without(member)
+            && let Some(error) = majority_lost_without(around, member)
         {
-            return self.abort(now, txid, vec![error]);
+            return self.abort(around, txid, vec![error]);
         }
-        if member == self.parameters.incarnation {
-            if self.head.leads_lately(now) {
-                return self.leader.decisions.forget(txid);
+        if member == around.parameters.incarnation {
+            if around.head.leads_lately(around.now) {
+                return self.decisions.forget(txid);
             }
             // A leader never proposes its own removal. It transfers leadership, and the next leader
             // proposes the removal (PROTOCOL L9, F37).
-            let Some(best) = self.best_successor() else {
+            let Some(best) = around.best_successor() else {
                 let message =
                     "no other voter can become the leader: add one, or stop the node instead";
-                return self.abort(now, txid, vec![fault::operation_failed(message)]);
+                return self.abort(around, txid, vec![fault::operation_failed(message)]);
             };
-            if let Err(error) = self.node.transfer_leader(best) {
-                return self.abort(now, txid, vec![fault::operation_failed(error.to_string())]);
+            if let Err(error) = around.node.transfer_leader(best) {
+                return self.abort(around, txid, vec![fault::operation_failed(error.to_string())]);
             }
-            return self.leader.decisions.forget(txid);
+            return self.decisions.forget(txid);
         }
-        self.propose_seat(now, asked, role, change);
+        self.propose_seat(around, asked, role, change);
     }
 
-    /// Returns an error if too few connected voters with space on their disks would be left without
-    /// `member`, because then no member could be removed or admitted any more. While another change
-    /// of members is pending, returns no error: the result is not known yet, and nothing is
-    /// proposed.
-    fn majority_lost_without(&self, member: Incarnation) -> Option<RequestError> {
-        let mut voters = self.node.conf_state().voters;
-        if !voters.contains(&member) || self.node.has_pending_membership() {
-            return None;
-        }
-        voters.retain(|voter| *voter != member);
-        let is_missing = |voter: &&Incarnation| !self.can_store(**voter);
-        let missing: Vec<Incarnation> = voters.iter().filter(is_missing).copied().collect();
-        let is_majority = voters.is_empty() || missing.len() < voters.len().div_ceil(2);
-        let name = |member: &Incarnation| {
-            let known = self.state.member(*member);
-            known.map_or_else(|| member.to_string(), |known| known.name.to_string())
-        };
-        let names: Vec<String> = missing.iter().map(name).collect();
-        (!is_majority).then(|| fault::majority_needed(&name(&member), &names.join(" or ")))
-    }
-
-    fn evaluate_transfer(&mut self, now: Now, asked: &LeaderRequest, to: Incarnation) {
+    fn evaluate_transfer(
+        &mut self,
+        around: &mut Surroundings,
+        asked: &LeaderRequest,
+        to: Incarnation,
+    ) {
         let txid = asked.txid();
         // Members of earlier versions ask without a session if they suspect a broken link.
-        if to == self.parameters.incarnation || asked.session().is_none() {
-            return self.unchanged(now, txid);
+        if to == around.parameters.incarnation || asked.session().is_none() {
+            return self.unchanged(around, txid);
         }
-        if !self.head.has_member(to) {
-            return self.abort(now, txid, vec![fault::member_gone()]);
+        if !around.head.has_member(to) {
+            return self.abort(around, txid, vec![fault::member_gone()]);
         }
-        if !self.peers.connected().contains(&to) {
+        if !around.peers.connected().contains(&to) {
             let name =
-                self.state.member(to).map_or_else(String::new, |member| member.name.to_string());
-            return self.abort(now, txid, vec![fault::member_unreachable(&name)]);
+                around.state.member(to).map_or_else(String::new, |member| member.name.to_string());
+            return self.abort(around, txid, vec![fault::member_unreachable(&name)]);
         }
-        if self.is_witness(to) || self.state.role_of(to).stays_learner {
+        if around.is_witness(to) || around.state.role_of(to).stays_learner {
             let message = "this member is a learner or a witness, so it cannot become the leader";
-            return self.abort(now, txid, vec![fault::operation_failed(message)]);
+            return self.abort(around, txid, vec![fault::operation_failed(message)]);
         }
-        if !self.can_store(to) {
+        if !around.can_store(to) {
             let message = "the disk of this member is full, so it cannot become the leader now";
-            return self.abort(now, txid, vec![fault::operation_failed(message)]);
+            return self.abort(around, txid, vec![fault::operation_failed(message)]);
         }
-        if self.peers.has_diverged(to) {
+        if around.peers.has_diverged(to) {
             let message = "this member has diverged, so it cannot become the leader now";
-            return self.abort(now, txid, vec![fault::operation_failed(message)]);
+            return self.abort(around, txid, vec![fault::operation_failed(message)]);
         }
-        if self.head.leads_lately(now) {
-            return self.leader.decisions.forget(txid);
+        if around.head.leads_lately(around.now) {
+            return self.decisions.forget(txid);
         }
-        match self.node.transfer_leader(to) {
+        match around.node.transfer_leader(to) {
             // The request is done when the new leader receives it again.
-            Ok(()) => self.leader.decisions.forget(txid),
+            Ok(()) => self.decisions.forget(txid),
             Err(error) => {
-                self.abort(now, txid, vec![fault::operation_failed(error.to_string())]);
+                self.abort(around, txid, vec![fault::operation_failed(error.to_string())]);
             }
         }
     }
 
     /// Proposes a change of one member, together with its record in the state. While another change
     /// is pending, the origin has to ask again (PROTOCOL L9, F38).
-    fn propose_seat(&mut self, now: Now, asked: &LeaderRequest, seat: RoleChange, change: Seat) {
+    fn propose_seat(
+        &mut self,
+        around: &mut Surroundings,
+        asked: &LeaderRequest,
+        seat: RoleChange,
+        change: Seat,
+    ) {
         let body = Body::Seat { request: asked.head.clone(), change };
         let change = |context| MembershipChange::Simple { role: seat, context };
-        match self.propose_membership(change, body) {
+        match propose_membership(around, change, body) {
             Ok(_) => {}
             Err(error @ (NotProposed::NoLeader | NotProposed::Refused(_))) => {
                 tracing::debug!(%error, "change of members must wait");
-                self.leader.decisions.forget(asked.txid());
+                self.decisions.forget(asked.txid());
             }
-            Err(error) => self.abort(now, asked.txid(), vec![fault::not_proposed(&error)]),
+            Err(error) => self.abort(around, asked.txid(), vec![fault::not_proposed(&error)]),
         }
     }
+}
+
+fn may_init(around: &Surroundings, name: &str, address: &str) -> Result<(), RequestError> {
+    let Some(head) = around.head.state() else { return Err(fault::no_leader()) };
+    if let Some(cluster_identity) = &head.cluster_identity {
+        let message = format!("this node is already a member of cluster {}", cluster_identity.name);
+        return Err(fault::operation_failed(message));
+    }
+    if !around.parameters.listens || address.is_empty() {
+        return Err(fault::operation_failed(format!(
+            "this node does not listen for members: {LISTEN_LINE}, start it again, and repeat \
+             this command"
+        )));
+    }
+    if name.is_empty() || name.len() > NODE_NAME_BYTES_MAX {
+        return Err(fault::invalid_value("the name of a cluster must have 1 to 64 bytes"));
+    }
+    Ok(())
+}
+
+/// Returns the newest feature level that all members support, or `None` if no member supports a
+/// newer one than the cluster uses. A member that is away counts too: it must find formats that
+/// it can read.
+fn next_level(around: &Surroundings) -> Result<Option<FeatureLevel>, RequestError> {
+    let Some(head) = around.head.state() else { return Err(fault::no_leader()) };
+    let next = head.level.next();
+    let is_older = |member: &&Member| member.newest_level < next;
+    let older: Vec<&str> =
+        head.members.iter().filter(is_older).map(|member| &*member.name).collect();
+    if older.len() == head.members.len() {
+        return Ok(None);
+    }
+    if !older.is_empty() && around.rules.hold(Rule::LevelOfAll) {
+        let names = older.join(", ");
+        return Err(fault::operation_failed(format!(
+            "the program of {names} does not support feature level {next} yet: install the new \
+             version there, start it, and repeat this command"
+        )));
+    }
+    let level = head.members.iter().map(|member| member.newest_level.max(next)).min();
+    // The first access rules are a change of running.
+    if level.and_then(|level| first_rules(head, level, &around.schema)).is_some() {
+        if let Some(lock) = head.lock(LockTarget::Running) {
+            return Err(fault::locked_by("running", &lock_holder(head, lock)));
+        }
+        if let Some(pending) = pending_commit(head) {
+            return Err(fault::in_use(fault::pending_commit(&pending, None)));
+        }
+    }
+    Ok(level)
+}
+
+/// Returns an error if too few connected voters with space on their disks would be left without
+/// `member`, because then no member could be removed or admitted any more. While another change
+/// of members is pending, returns no error: the result is not known yet, and nothing is
+/// proposed.
+fn majority_lost_without(around: &Surroundings, member: Incarnation) -> Option<RequestError> {
+    let mut voters = around.node.conf_state().voters;
+    if !voters.contains(&member) || around.node.has_pending_membership() {
+        return None;
+    }
+    voters.retain(|voter| *voter != member);
+    let is_missing = |voter: &&Incarnation| !around.can_store(**voter);
+    let missing: Vec<Incarnation> = voters.iter().filter(is_missing).copied().collect();
+    let is_majority = voters.is_empty() || missing.len() < voters.len().div_ceil(2);
+    let name = |member: &Incarnation| {
+        let known = around.state.member(*member);
+        known.map_or_else(|| member.to_string(), |known| known.name.to_string())
+    };
+    let names: Vec<String> = missing.iter().map(name).collect();
+    (!is_majority).then(|| fault::majority_needed(&name(&member), &names.join(" or ")))
 }
 
 impl Head {

@@ -2,8 +2,9 @@
 
 mod candidate;
 
-pub(in crate::agent) mod decisions;
-mod duties;
+mod conditions;
+mod decisions;
+pub(super) mod duties;
 mod evaluations;
 mod layout;
 mod learners;
@@ -11,8 +12,10 @@ mod locks;
 mod membership;
 mod named;
 mod partial;
+pub(super) mod proposals;
 mod queue;
 mod silence;
+mod subjects;
 mod transactions;
 mod vote_ends;
 mod votes;

@@ -2,11 +2,11 @@
 //! place only once (PROTOCOL F4).
 
 use crate::agent::asked::LeaderRequest;
+use crate::agent::fault;
 use crate::agent::status::pending_commit;
-use crate::agent::{Agent, fault};
+use crate::agent::surroundings::Surroundings;
 use crate::base::ids::{Revision, SessionKey};
 use crate::base::rules::Rule;
-use crate::base::time::Now;
 use crate::management::error::RequestError;
 use crate::replication::confirmed::{ConfirmedCommit, NotYours};
 use crate::replication::message::Age;
@@ -26,50 +26,40 @@ pub(super) enum ByName {
     Late,
 }
 
-impl Agent {
-    /// Looks up a change by its name among all committed and proposed changes.
-    pub(super) fn look_up(&self, now: Now, asked: &LeaderRequest) -> ByName {
-        let (Some(head), Some(named)) = (self.head.state(), &asked.head.transaction) else {
-            return ByName::New;
-        };
-        if asked.test_only {
-            return ByName::New;
-        }
-        if let Some(known) = head.names.find(&asked.head.user, &named.name) {
-            if known.request != named.request {
-                return ByName::Refused(fault::name_used(&named.name));
-            }
-            let Some(revision) = known.revision else {
-                return ByName::Refused(fault::rolled_back(&named.name));
-            };
-            let pending = head.confirmed.as_ref();
-            return match pending.filter(|pending| may_end(pending, revision, asked.session())) {
-                Some(_) => ByName::Refused(fault::not_yours(
-                    &NotYours::Pending,
-                    pending_commit(head).as_ref(),
-                    asked.session(),
-                )),
-                None => ByName::TookPlace,
-            };
-        }
-        let time = self.head.log_time(now);
-        let Age { ms, on_way_ms, .. } = asked.age_at(now.monotonic);
-        let is_new = head.names.knows_since(time, ms.saturating_add(on_way_ms));
-        if is_new || !self.rules.hold(Rule::AgeOfNames) {
-            ByName::New
-        } else if head.names.knows_since(time, ms) {
-            ByName::Late
-        } else {
-            ByName::Refused(fault::outcome_forgotten(head.names.window_s(time)))
-        }
+/// Looks up a change by its name among all committed and proposed changes.
+pub(super) fn look_up(around: &Surroundings, asked: &LeaderRequest) -> ByName {
+    let (Some(head), Some(named)) = (around.head.state(), &asked.head.transaction) else {
+        return ByName::New;
+    };
+    if asked.test_only {
+        return ByName::New;
     }
-
-    /// Returns the age of a request in the form for the leader of this term. `at` is the latest
-    /// time of the leader's clock that this member has received. The leader adds the time since
-    /// then.
-    pub(in crate::agent) fn age_for_leader(&self, now: Now, asked: &LeaderRequest) -> Age {
-        let at = self.peers.heard_in(self.node.term()).unwrap_or_default();
-        Age { at, ..asked.age_at(now.monotonic) }
+    if let Some(known) = head.names.find(&asked.head.user, &named.name) {
+        if known.request != named.request {
+            return ByName::Refused(fault::name_used(&named.name));
+        }
+        let Some(revision) = known.revision else {
+            return ByName::Refused(fault::rolled_back(&named.name));
+        };
+        let pending = head.confirmed.as_ref();
+        return match pending.filter(|pending| may_end(pending, revision, asked.session())) {
+            Some(_) => ByName::Refused(fault::not_yours(
+                &NotYours::Pending,
+                pending_commit(head).as_ref(),
+                asked.session(),
+            )),
+            None => ByName::TookPlace,
+        };
+    }
+    let time = around.head.log_time(around.now);
+    let Age { ms, on_way_ms, .. } = asked.age_at(around.now.monotonic);
+    let is_new = head.names.knows_since(time, ms.saturating_add(on_way_ms));
+    if is_new || !around.rules.hold(Rule::AgeOfNames) {
+        ByName::New
+    } else if head.names.knows_since(time, ms) {
+        ByName::Late
+    } else {
+        ByName::Refused(fault::outcome_forgotten(head.names.window_s(time)))
     }
 }
 

@@ -3,10 +3,11 @@
 //! The log contains their registrations. Only this member knows which of them are present, and it
 //! answers for those that are away. So an application that restarts in a loop writes no log entry.
 
-use crate::agent::Agent;
+use crate::agent::member::MemberRole;
 use crate::agent::notice::Notice;
 use crate::agent::question::RequiredData;
-use crate::api::hook::{Attached, CallId, Hook, HookCall, ParticipantId, VoterEvent};
+use crate::agent::surroundings::Surroundings;
+use crate::api::hook::{Attached, CallId, Hook, HookCall, ParticipantId};
 use crate::base::limits::{PARTICIPANTS_MAX, VOTER_AWAY_MS, VOTER_QUICK_MS};
 use crate::base::rules::Rule;
 use crate::base::time::{Now, Timestamp};
@@ -158,52 +159,49 @@ impl Applications {
     }
 }
 
-impl Agent {
-    /// Handles an event of the connection of an application.
-    pub(crate) fn voter_event(&mut self, now: Now, connection: ParticipantId, event: VoterEvent) {
-        match event {
-            VoterEvent::Present(registration) => {
-                self.application_came(now, connection, registration);
-                self.register_participants(now);
-            }
-            VoterEvent::Gone => self.application_left(now, connection),
-        }
-        self.go_on_asking(now);
-    }
-
+impl MemberRole {
     /// Adds an application, in place of an earlier connection with its name.
-    fn application_came(&mut self, now: Now, connection: ParticipantId, registration: Attached) {
-        self.disconnect(now, |known| known.registration.name == registration.name);
-        self.member.participants.applications.attach(now, connection, registration);
+    pub(in crate::agent) fn application_came(
+        &mut self,
+        around: &mut Surroundings,
+        connection: ParticipantId,
+        registration: Attached,
+    ) {
+        self.disconnect(around, |known| known.registration.name == registration.name);
+        self.participants.applications.attach(around.now, connection, registration);
     }
 
     /// Handles the end of the connection of an application.
-    fn application_left(&mut self, now: Now, connection: ParticipantId) {
-        self.disconnect(now, |known| known.connection == connection);
+    pub(in crate::agent) fn application_left(
+        &mut self,
+        around: &mut Surroundings,
+        connection: ParticipantId,
+    ) {
+        self.disconnect(around, |known| known.connection == connection);
     }
 
-    fn disconnect(&mut self, now: Now, is_it: impl Fn(&Application) -> bool) {
-        let mut all = self.member.participants.applications.attached.iter_mut();
+    fn disconnect(&mut self, around: &mut Surroundings, is_it: impl Fn(&Application) -> bool) {
+        let mut all = self.participants.applications.attached.iter_mut();
         let Some((&number, it)) = all.find(|(_, it)| it.presence != Attendance::Gone && is_it(it))
         else {
             return;
         };
-        (it.presence, it.since) = (Attendance::Gone, now.monotonic);
+        (it.presence, it.since) = (Attendance::Gone, around.now.monotonic);
         it.calls.clear();
-        if self.rules.hold(Rule::DeadIsNo) {
-            self.refuse_for(number, "it disconnected before it answered");
+        if around.rules.hold(Rule::DeadIsNo) {
+            self.refuse_for(around, number, "it disconnected before it answered");
         } else {
-            self.member.participants.forget_calls_to(number);
+            self.participants.forget_calls_to(number);
         }
     }
 
     /// Lets the applications vote whose registration is applied, unless a vote that concerns them
     /// has begun without them (PROTOCOL M7).
-    pub(super) fn admit_newcomers(&mut self) {
-        let participants = &self.member.participants;
+    pub(super) fn admit_newcomers(&mut self, around: &mut Surroundings) {
+        let participants = &self.participants;
         let waits = |number: u32| {
-            !self.is_in_log(number)
-                || participants.has_begun_with(number) && self.rules.hold(Rule::NewcomersWait)
+            !is_in_log(around, number)
+                || participants.has_begun_with(number) && around.rules.hold(Rule::NewcomersWait)
         };
         let all = participants.applications.attached.iter();
         let admitted: Vec<u32> = all
@@ -213,28 +211,21 @@ impl Agent {
             .map(|(number, _)| *number)
             .collect();
         for number in admitted {
-            let Applications { attached, unseen, .. } = &mut self.member.participants.applications;
+            let Applications { attached, unseen, .. } = &mut self.participants.applications;
             let Some(it) = attached.get_mut(&number) else { continue };
             unseen.retain(|name| *name != it.registration.name);
             it.presence = Attendance::Voting;
-            self.view_is_stale = true;
-            self.effects.hooks.push(HookCall { participant: it.connection, call: Hook::Voting });
+            around.view_is_stale = true;
+            around.effects.hooks.push(HookCall { participant: it.connection, call: Hook::Voting });
         }
     }
 
-    /// Returns whether the applied log lists this number for this boot.
-    pub(super) fn is_in_log(&self, number: u32) -> bool {
-        self.state.member(self.parameters.incarnation).is_some_and(|record| {
-            record.boot == self.parameters.boot
-                && record.participants.iter().any(|participant| participant.number == number)
-        })
-    }
-
     /// Handles applications that have missed a deadline, or have been gone for long.
-    pub(super) fn application_deadlines(&mut self, now: Now) {
-        let is_due = |it: &Application| it.deadline().is_some_and(|due| now.monotonic >= due);
+    pub(super) fn application_deadlines(&mut self, around: &mut Surroundings) {
+        let now = around.now.monotonic;
+        let is_due = |it: &Application| it.deadline().is_some_and(|due| now >= due);
         loop {
-            let attached = &mut self.member.participants.applications.attached;
+            let attached = &mut self.participants.applications.attached;
             let Some((&number, it)) = attached.iter_mut().find(|(_, it)| is_due(it)) else {
                 return;
             };
@@ -242,12 +233,20 @@ impl Agent {
                 it.presence = Attendance::Late;
                 let reason = format!("it did not answer within {} ms", it.registration.deadline_ms);
                 let call = HookCall { participant: it.connection, call: Hook::Late { of } };
-                self.effects.hooks.push(call);
-                self.refuse_for(number, &reason);
+                around.effects.hooks.push(call);
+                self.refuse_for(around, number, &reason);
             } else {
                 attached.remove(&number);
-                self.notices.push(Notice::ParticipantsChanged);
+                around.notices.push(Notice::ParticipantsChanged);
             }
         }
     }
+}
+
+/// Returns whether the applied log lists this number for this boot.
+pub(super) fn is_in_log(around: &Surroundings, number: u32) -> bool {
+    around.state.member(around.parameters.incarnation).is_some_and(|record| {
+        record.boot == around.parameters.boot
+            && record.participants.iter().any(|participant| participant.number == number)
+    })
 }

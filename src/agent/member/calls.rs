@@ -4,12 +4,14 @@
 //! A stacked change follows the one below it call by call. It does not wait for the answers to that
 //! one, because an answer takes a round through the agent's thread, which also waits for the disk.
 
-use crate::agent::Agent;
 use crate::agent::fault::AWAY;
-use crate::agent::member::applications::Attendance;
+use crate::agent::member::MemberRole;
+use crate::agent::member::applications::{Attendance, is_in_log};
 use crate::agent::member::participants::{
     Answering, AskingStage, CallKind, OpenCall, Pace, Participants, SlotId,
 };
+use crate::agent::member::questions::send_verdict;
+use crate::agent::surroundings::Surroundings;
 use crate::api::hook::{CallId, Hook, HookAnswer, HookCall, Proposed};
 use crate::base::ids::Revision;
 use crate::base::level::SAFE_UPDATES;
@@ -69,56 +71,57 @@ impl Participants {
     }
 }
 
-impl Agent {
+impl MemberRole {
     /// Makes all calls that are due, and answers the questions for which none is left.
-    pub(super) fn go_on_asking(&mut self, now: Now) {
-        self.admit_newcomers();
-        let all = self.member.participants.answering.iter();
+    pub(in crate::agent) fn go_on_asking(&mut self, around: &mut Surroundings) {
+        self.admit_newcomers(around);
+        let all = self.participants.answering.iter();
         let idle = all.filter(|(_, it)| it.progress != AskingStage::Agreed && it.asked.is_none());
         let idle: Vec<SlotId> = idle.map(|(slot, _)| *slot).collect();
-        let count = self.member.participants.answering.len();
+        let count = self.participants.answering.len();
         for slot in idle {
-            while self.take_step(now, slot) {}
+            while self.take_step(around, slot) {}
         }
-        if self.member.participants.answering.len() < count {
+        if self.participants.answering.len() < count {
             // A voter may have waited for the end of these questions.
-            self.go_on_asking(now);
+            self.go_on_asking(around);
         }
     }
 
     /// Takes the next step for a question. Returns whether another one may follow at once.
-    fn take_step(&mut self, now: Now, slot: SlotId) -> bool {
-        let participants = &self.member.participants;
+    fn take_step(&mut self, around: &mut Surroundings, slot: SlotId) -> bool {
+        let participants = &self.participants;
         let Some(answering) = participants.answering.get(&slot) else { return false };
         if answering.progress == AskingStage::NotBegun {
-            return self.may_begin(answering) && self.begin_asking(slot);
+            return self.may_begin(around, answering) && self.begin_asking(around, slot);
         }
         if participants.waits_for_below(answering) {
             return false;
         }
-        let Some(answering) = self.member.participants.answering.get_mut(&slot) else {
+        let Some(answering) = self.participants.answering.get_mut(&slot) else {
             return false;
         };
         if let Some((kind, voter)) = answering.to_ask.pop_front() {
-            return !self.call_voter(now, slot, kind, voter) && !self.refuse_for_missing(slot);
+            return !self.call_voter(around, slot, kind, voter)
+                && !self.refuse_for_missing(around, slot);
         }
         answering.progress = AskingStage::Agreed;
-        answering.until = now.monotonic.plus_ms(PREPARE_LEASE_MS);
+        answering.until = around.now.monotonic.plus_ms(PREPARE_LEASE_MS);
         let (leader, question) = (answering.leader, answering.question.id());
         let verdict = answering.agreement();
         if question.ask != PrepareAsk::Prepare {
-            self.member.participants.answering.remove(&slot);
+            self.participants.answering.remove(&slot);
         }
-        self.send_verdict(leader, question, verdict);
+        send_verdict(around, leader, question, verdict);
         false
     }
 
     /// Returns false if a voter is about to take part. A linked one starts, or the log says soon
     /// that it is starting. An application waits for the end of earlier votes.
-    fn may_begin(&self, answering: &Answering) -> bool {
-        let participants = &self.member.participants;
+    fn may_begin(&self, around: &Surroundings, answering: &Answering) -> bool {
+        let participants = &self.participants;
         let comes = |voter: &u32| match participants.applications.attached.get(voter) {
-            Some(it) => it.presence == Attendance::Waiting && self.is_in_log(*voter),
+            Some(it) => it.presence == Attendance::Waiting && is_in_log(around, *voter),
             None => participants.linked(*voter).is_some_and(|it| !participants.has_started(it.id)),
         };
         participants.below(answering).is_none_or(|below| below.progress != AskingStage::NotBegun)
@@ -126,61 +129,68 @@ impl Agent {
     }
 
     /// Returns false if the change is refused at once.
-    fn begin_asking(&mut self, slot: SlotId) -> bool {
-        let participants = &mut self.member.participants;
+    fn begin_asking(&mut self, around: &mut Surroundings, slot: SlotId) -> bool {
+        let participants = &mut self.participants;
         let calls = participants.answering.get(&slot).map(|it| participants.calls_for(it));
         if let Some((answering, calls)) = participants.answering.get_mut(&slot).zip(calls) {
             (answering.progress, answering.to_ask) = (AskingStage::Asking, calls);
-            if self.state.level >= SAFE_UPDATES {
+            if around.state.level >= SAFE_UPDATES {
                 answering.turnout.present =
                     participants.applications.present_among(&answering.voters);
             }
         }
-        !self.refuse_for_missing(slot)
+        !self.refuse_for_missing(around, slot)
     }
 
     /// Refuses a change if it needs a required application that is away, and returns true then. The
     /// initial configuration and startup, which have no session, need none.
-    fn refuse_for_missing(&mut self, slot: SlotId) -> bool {
-        let participants = &self.member.participants;
+    fn refuse_for_missing(&mut self, around: &mut Surroundings, slot: SlotId) -> bool {
+        let participants = &self.participants;
         let Some(Answering { question, .. }) = participants.answering.get(&slot) else {
             return false;
         };
-        let is_first = self.state.revision == Revision(0) || self.peers.alone && !self.is_open;
-        if is_first && question.session.is_none() || !self.rules.hold(Rule::RequiredBlocks) {
+        let is_first =
+            around.state.revision == Revision(0) || around.peers.alone && !around.is_open;
+        if is_first && question.session.is_none() || !around.rules.hold(Rule::RequiredBlocks) {
             return false;
         }
 
         let mut starting = Vec::new();
         let missing: Vec<_> = participants.applications.missing().collect();
         for (name, data) in missing {
-            if self.is_new_learner_without(name)
-                || !data.is_altered(&self.schema, [&question.before, &question.after])
+            if self.is_new_learner_without(around, name)
+                || !data.is_altered(&around.schema, [&question.before, &question.after])
             {
                 continue;
             }
-            if !self.may_abstain(name, data, question) {
+            if !self.may_abstain(around, name, data, question) {
                 let verdict = Verdict::No { participant: name.clone(), reason: AWAY.to_owned() };
-                self.end_question(slot, verdict);
+                self.end_question(around, slot, verdict);
                 return true;
             }
             starting.push(name.clone());
         }
 
-        if let Some(answering) = self.member.participants.answering.get_mut(&slot) {
+        if let Some(answering) = self.participants.answering.get_mut(&slot) {
             answering.turnout.starting.extend(starting);
         }
         false
     }
 
     /// Calls a participant. Returns false if it is away.
-    fn call_voter(&mut self, now: Now, slot: SlotId, kind: CallKind, voter: u32) -> bool {
-        let participants = &mut self.member.participants;
+    fn call_voter(
+        &mut self,
+        around: &mut Surroundings,
+        slot: SlotId,
+        kind: CallKind,
+        voter: u32,
+    ) -> bool {
+        let participants = &mut self.participants;
         let id = participants.next_call();
         let linked = participants.linked(voter).map(|it| it.id);
         let participant = match participants.applications.attached.get_mut(&voter) {
             Some(application) if application.presence == Attendance::Voting => {
-                application.called(now, id);
+                application.called(around.now, id);
                 Some(application.connection)
             }
             Some(_) | None => linked,
@@ -188,7 +198,8 @@ impl Agent {
         let Some(participant) = participant else { return false };
         let Some(answering) = participants.answering.get_mut(&slot) else { return false };
         let question = &answering.question;
-        let origin = question.scope.as_ref().and_then(|it| self.state.member(it.txid.incarnation));
+        let origin =
+            question.scope.as_ref().and_then(|it| around.state.member(it.txid.incarnation));
         let change = Proposed {
             before: question.before.clone(),
             after: question.after.clone(),
@@ -205,27 +216,27 @@ impl Agent {
                 Hook::Prepare { id, change }
             }
         };
-        answering.asked = Some(OpenCall { id, voter, made_at: now.monotonic });
-        self.effects.hooks.push(HookCall { participant, call });
+        answering.asked = Some(OpenCall { id, voter, made_at: around.now.monotonic });
+        around.effects.hooks.push(HookCall { participant, call });
         true
     }
 
     /// Handles the answer of a participant.
     pub(in crate::agent) fn participant_answered(
         &mut self,
-        now: Now,
+        around: &mut Surroundings,
         call: CallId,
         answer: HookAnswer,
     ) {
-        let participants = &mut self.member.participants;
+        let participants = &mut self.participants;
         let asked = participants.answering.iter_mut().find_map(|(slot, answering)| {
             let open = answering.asked.take_if(|open| open.id == call)?;
-            answering.until = now.monotonic.plus_ms(PREPARE_LEASE_MS);
+            answering.until = around.now.monotonic.plus_ms(PREPARE_LEASE_MS);
             Some((*slot, open))
         });
-        participants.applications.answered(now, call, asked.map(|_| call));
+        participants.applications.answered(around.now, call, asked.map(|_| call));
         if let Some((slot, open @ OpenCall { voter, .. })) = asked {
-            participants.note_pace(now, open);
+            participants.note_pace(around.now, open);
             let name = || participants.name_of(voter).to_owned();
             let verdict = match answer {
                 HookAnswer::Yes => None,
@@ -243,60 +254,64 @@ impl Agent {
             if let Some(it) =
                 application.filter(|_| !matches!(verdict, None | Some(Verdict::Amend(_))))
             {
-                self.effects
+                around
+                    .effects
                     .hooks
                     .push(HookCall { participant: it.connection, call: Hook::Refused });
             }
-            verdict.into_iter().for_each(|verdict| self.end_question(slot, verdict));
+            verdict.into_iter().for_each(|verdict| self.end_question(around, slot, verdict));
         }
-        self.go_on_asking(now);
+        self.go_on_asking(around);
     }
 
     /// Handles timeouts. A participant that does not answer in time has refused. If calls for other
     /// changes have used up the time of a question, or if no decision arrives, the member withdraws.
-    pub(in crate::agent) fn participant_deadline(&mut self, now: Now) {
-        let is_due = |deadline: Option<_>| deadline.is_some_and(|due| now.monotonic >= due);
-        if !is_due(self.member.participants.deadline()) {
+    pub(in crate::agent) fn participant_deadline(&mut self, around: &mut Surroundings) {
+        let now = around.now.monotonic;
+        let is_due = |deadline: Option<_>| deadline.is_some_and(|due| now >= due);
+        if !is_due(self.participants.deadline()) {
             return;
         }
-        self.application_deadlines(now);
+        self.application_deadlines(around);
         loop {
-            let participants = &self.member.participants;
+            let participants = &self.participants;
             let mut all = participants.answering.iter();
             let Some((&slot, due)) = all.find(|(_, it)| is_due(participants.deadline_of(it)))
             else {
-                return self.go_on_asking(now);
+                return self.go_on_asking(around);
             };
             match due.asked {
                 Some(call @ OpenCall { voter, .. })
                     if is_due(participants.deadline_of_call(call)) =>
                 {
                     let waited = participants.linked(voter).map_or(0, |it| it.deadline_ms);
-                    self.member.participants.paces.remove(&voter);
-                    self.refuse_for(voter, &format!("it did not answer within {waited} ms"));
+                    self.participants.paces.remove(&voter);
+                    self.refuse_for(
+                        around,
+                        voter,
+                        &format!("it did not answer within {waited} ms"),
+                    );
                 }
-                Some(_) | None => self.withdraw(slot),
+                Some(_) | None => self.withdraw(around, slot),
             }
         }
     }
 
     /// Refuses the changes that wait for an answer of this voter, in its name.
-    pub(super) fn refuse_for(&mut self, voter: u32, reason: &str) {
+    pub(super) fn refuse_for(&mut self, around: &mut Surroundings, voter: u32, reason: &str) {
         let waits = |it: &Answering| it.asked.is_some_and(|call| call.voter == voter);
-        while let Some((&slot, _)) =
-            self.member.participants.answering.iter().find(|(_, it)| waits(it))
-        {
-            let participant = self.member.participants.name_of(voter).to_owned();
-            self.end_question(slot, Verdict::No { participant, reason: reason.to_owned() });
+        while let Some((&slot, _)) = self.participants.answering.iter().find(|(_, it)| waits(it)) {
+            let participant = self.participants.name_of(voter).to_owned();
+            self.end_question(around, slot, Verdict::No { participant, reason: reason.to_owned() });
         }
     }
 
     /// Releases a question and answers it. The leader must ask again about the changes on top of it.
-    fn end_question(&mut self, slot: SlotId, verdict: Verdict) {
+    fn end_question(&mut self, around: &mut Surroundings, slot: SlotId, verdict: Verdict) {
         let mut verdict = Some(verdict);
-        for it in self.release_question(slot).iter().rev() {
+        for it in self.release_question(around, slot).iter().rev() {
             let verdict = verdict.take().unwrap_or(Verdict::Stale);
-            self.send_verdict(it.leader, it.question.id(), verdict);
+            send_verdict(around, it.leader, it.question.id(), verdict);
         }
     }
 }

@@ -4,8 +4,8 @@
 //! written, the newest commit index is only in memory. Then a member that starts without the others
 //! would not know that its last entries are committed.
 
-use crate::agent::Agent;
 use crate::agent::member::MemberRole;
+use crate::agent::surroundings::Surroundings;
 use crate::base::limits::COMMIT_INDEX_MS;
 use crate::base::rules::Rule;
 use crate::base::time::{Now, Timestamp};
@@ -20,28 +20,29 @@ pub(in crate::agent) struct CommitIndex {
     is_urgent: bool,
 }
 
-impl Agent {
+impl MemberRole {
     /// Writes the commit index separately if no write to the log has contained it in time.
-    pub(in crate::agent) fn write_commit_index(&mut self, now: Now) {
-        let is_urgent = self.member.commit_index.is_urgent;
+    pub(in crate::agent) fn write_commit_index(&mut self, around: &mut Surroundings) {
+        let is_urgent = self.commit_index.is_urgent;
         let is_due =
-            |since: Timestamp| is_urgent || now.monotonic.ms_since(since) >= COMMIT_INDEX_MS;
-        if self.member.commit_index.in_memory_since.is_some_and(is_due) {
-            self.effects.committed = self.unwritten_commit_index();
+            |since: Timestamp| is_urgent || around.now.monotonic.ms_since(since) >= COMMIT_INDEX_MS;
+        if self.commit_index.in_memory_since.is_some_and(is_due) {
+            around.effects.committed = self.unwritten_commit_index(around);
         }
     }
 
     /// Returns the commit index if it is only in memory. A node that runs alone writes it, too: if the
     /// newest part of its log is missing at the next start, the commit index shows this.
-    pub(crate) fn unwritten_commit_index(&mut self) -> Option<LogPosition> {
-        self.member.commit_index.in_memory_since.take()?;
-        self.member.commit_index.is_urgent = false;
-        let is_needed = self.rules.hold(Rule::CommitIndexWritten);
-        is_needed.then_some(LogPosition { index: self.applied, term: self.applied_term })
+    pub(in crate::agent) fn unwritten_commit_index(
+        &mut self,
+        around: &Surroundings,
+    ) -> Option<LogPosition> {
+        self.commit_index.in_memory_since.take()?;
+        self.commit_index.is_urgent = false;
+        let is_needed = around.rules.hold(Rule::CommitIndexWritten);
+        is_needed.then_some(LogPosition { index: around.applied, term: around.applied_term })
     }
-}
 
-impl MemberRole {
     /// Notes whether the commit index becomes durable with this write to the log.
     pub(in crate::agent) fn note_commit_index(
         &mut self,
@@ -65,7 +66,7 @@ impl MemberRole {
     }
 
     /// Makes the next write of the commit index urgent, because a member was removed.
-    pub(super) fn hurry_commit_index(&mut self) {
+    pub(in crate::agent) fn hurry_commit_index(&mut self) {
         self.commit_index.is_urgent = true;
     }
 }

@@ -1,6 +1,6 @@
 //! The feed of commits (PROTOCOL N4). The agent only copies pointers and short diffs for it.
 
-use crate::agent::Agent;
+use crate::agent::surroundings::Surroundings;
 use crate::base::ids::LogIndex;
 use crate::base::limits::EVENT_QUEUE_MAX;
 use crate::notification::feed::{ConfirmEvent, DataChange, FeedEntry, FeedItem};
@@ -12,57 +12,55 @@ use std::sync::Arc;
 /// The longest encoded diff that an item contains.
 const FED_DIFF_BYTES_MAX: usize = 1 << 10;
 
-impl Agent {
-    /// Adds an item to the feed if the commit history has grown. `cause` is the entry that has led to the
-    /// state, with the state before it and its size. It is `None` after a snapshot.
-    pub(in crate::agent) fn feed(
-        &mut self,
-        index: LogIndex,
-        cause: Option<(&State, &Body, usize)>,
-    ) {
-        let Some(line) = self.state.history.back() else { return };
-        let previous = cause.map_or(0, |(before, ..)| before.last_line());
-        if line.number <= previous.max(self.parameters.fed_line) {
-            return;
-        }
-        let entry = cause.map(|(before, body, bytes)| FeedEntry {
-            previous,
-            bytes,
-            data: self.data_change(before, body),
-            confirmed: confirm_event(before, &self.state, body),
-            changes_cluster: !matches!(
-                body,
-                Body::Decision(_) | Body::SessionEnd { .. } | Body::NodeDown { .. }
-            ),
-        });
-        let item = FeedItem { line: Arc::clone(line), index, time: self.state.event_time, entry };
-        self.effects.feed.truncate(EVENT_QUEUE_MAX - 1);
-        self.effects.feed.push(item);
+/// Adds an item to the feed if the commit history has grown. `cause` is the entry that has led to the
+/// state, with the state before it and its size. It is `None` after a snapshot.
+pub(in crate::agent) fn feed(
+    around: &mut Surroundings,
+    index: LogIndex,
+    cause: Option<(&State, &Body, usize)>,
+) {
+    let Some(line) = around.state.history.back() else { return };
+    let previous = cause.map_or(0, |(before, ..)| before.last_line());
+    if line.number <= previous.max(around.parameters.fed_line) {
+        return;
     }
+    let entry = cause.map(|(before, body, bytes)| FeedEntry {
+        previous,
+        bytes,
+        data: data_change(around, before, body),
+        confirmed: confirm_event(before, &around.state, body),
+        changes_cluster: !matches!(
+            body,
+            Body::Decision(_) | Body::SessionEnd { .. } | Body::NodeDown { .. }
+        ),
+    });
+    let item = FeedItem { line: Arc::clone(line), index, time: around.state.event_time, entry };
+    around.effects.feed.truncate(EVENT_QUEUE_MAX - 1);
+    around.effects.feed.push(item);
+}
 
-    fn data_change(&self, before: &State, body: &Body) -> DataChange {
-        let only_moves_data = matches!(body, Body::Layout { .. } | Body::NodeUp { .. });
-        if before.revision == self.state.revision || only_moves_data {
-            return DataChange::None;
-        }
-        if let Body::Schema { .. } = body {
-            return DataChange::Converted;
-        }
-        // The diff of a cancellation is empty, and that of a view has shared and node-local data.
-        let has_diff = |it: &Decision| {
-            (1..=FED_DIFF_BYTES_MAX).contains(&it.diff.len()) && before.running.layout().is_none()
-        };
-        DataChange::Edited {
-            diff: if let Body::Decision(it) = body {
-                has_diff(it).then(|| it.diff.as_slice().into())
-            } else {
-                None
-            },
-            before: before.running.clone(),
-            after: self.state.running.clone(),
-            member: self.own_name().into(),
-            former: self.state.former.clone(),
-        }
+fn data_change(around: &Surroundings, before: &State, body: &Body) -> DataChange {
+    let only_moves_data = matches!(body, Body::Layout { .. } | Body::NodeUp { .. });
+    if before.revision == around.state.revision || only_moves_data {
+        return DataChange::None;
+    }
+    if let Body::Schema { .. } = body {
+        return DataChange::Converted;
+    }
+    // The diff of a cancellation is empty, and that of a view has shared and node-local data.
+    let has_diff = |it: &Decision| {
+        (1..=FED_DIFF_BYTES_MAX).contains(&it.diff.len()) && before.running.layout().is_none()
+    };
+    DataChange::Edited {
+        diff: if let Body::Decision(it) = body {
+            has_diff(it).then(|| it.diff.as_slice().into())
+        } else {
+            None
+        },
+        before: before.running.clone(),
+        after: around.state.running.clone(),
+        member: around.own_name().into(),
+        former: around.state.former.clone(),
     }
 }
 

@@ -4,14 +4,16 @@
 //!
 //! Raft frames that follow on the same connection wait for it. For Raft, the frames are just late.
 
-use crate::agent::Agent;
 use crate::agent::evaluated::ReadEntry;
-use crate::agent::evaluation::Outcome;
+use crate::agent::evaluation::purpose::EvaluationPurpose;
+use crate::agent::evaluation::{Outcome, Subject};
+use crate::agent::member::MemberRole;
+use crate::agent::surroundings::Surroundings;
 use crate::base::ids::Incarnation;
 use crate::base::limits::{LONG_ENTRIES_READ_MAX, RAFT_WAITING_BYTES_MAX};
-use crate::base::time::Now;
 use crate::raft::EntryPayload;
 use crate::replication::message::Lane;
+use crate::yang::tree::Tree;
 use std::collections::{BTreeMap, VecDeque};
 
 /// The long entries that have arrived and are not applied yet.
@@ -64,69 +66,69 @@ impl LongEntries {
     }
 }
 
-impl Agent {
+impl MemberRole {
     /// Returns whether a long entry of this member is being read.
-    pub(crate) fn is_reading_from(&self, member: Incarnation) -> bool {
-        self.member.long_entries.arriving.contains_key(&member)
+    pub(in crate::agent) fn is_reading_from(&self, member: Incarnation) -> bool {
+        self.long_entries.arriving.contains_key(&member)
     }
 
     /// Handles a Raft frame, now or when the long entries before it were read.
     pub(in crate::agent) fn frame_came(
         &mut self,
-        now: Now,
+        around: &mut Surroundings,
         from: Incarnation,
         lane: Lane,
         frame: RaftFrame,
     ) {
-        let waits = self.member.long_entries.arriving.contains_key(&from);
+        let waits = self.long_entries.arriving.contains_key(&from);
         if frame.large.is_empty() && (!waits || lane == Lane::Prompt) {
-            return self.consensus_came(now, from, &frame.bytes, frame.large);
+            return self.consensus_came(around, from, &frame.bytes, frame.large);
         }
-        let frames = self.member.long_entries.arriving.entry(from).or_default();
+        let frames = self.long_entries.arriving.entry(from).or_default();
         let waiting = frames.iter().map(RaftFrame::len).fold(frame.len(), usize::saturating_add);
         if waits && waiting > RAFT_WAITING_BYTES_MAX {
             return tracing::debug!(%from, "dropped a message that came too fast");
         }
         frames.push_back(frame);
         if !waits {
-            self.go_on_with_frames(now, from);
+            self.go_on_with_frames(around, from);
         }
     }
 
     /// Handles the waiting frames of a member up to the next long entry.
-    fn go_on_with_frames(&mut self, now: Now, from: Incarnation) {
-        while let Some(frames) = self.member.long_entries.arriving.get_mut(&from)
+    fn go_on_with_frames(&mut self, around: &mut Surroundings, from: Incarnation) {
+        while let Some(frames) = self.long_entries.arriving.get_mut(&from)
             && let Some(first) = frames.front()
         {
             // The leader may send an entry again before it knows that it has arrived.
-            if !first.large.is_empty() && !self.node.has_entries_of(&first.bytes) {
+            if !first.large.is_empty() && !around.node.has_entries_of(&first.bytes) {
                 let payloads = first.large.clone();
-                return self.read_beside(now, from, payloads);
+                return read_beside(around, from, payloads);
             }
             if let Some(RaftFrame { bytes, large }) = frames.pop_front() {
-                self.consensus_came(now, from, &bytes, large);
+                self.consensus_came(around, from, &bytes, large);
             }
         }
-        self.member.long_entries.arriving.remove(&from);
+        self.long_entries.arriving.remove(&from);
     }
 
     /// Handles a frame whose long entries were read.
     pub(in crate::agent) fn long_entry_was_read(
         &mut self,
-        now: Now,
+        around: &mut Surroundings,
         from: Incarnation,
         outcome: Outcome,
     ) {
-        let frames = self.member.long_entries.arriving.get_mut(&from);
+        let frames = self.long_entries.arriving.get_mut(&from);
         let Some(RaftFrame { bytes, large }) = frames.and_then(VecDeque::pop_front) else {
             return;
         };
         match outcome {
             Outcome::Arrived(Ok(read)) => {
                 if let Some(last) = large.last() {
-                    self.member.long_entries.keep(last.clone(), *read);
+                    self.long_entries.keep(last.clone(), *read);
                 }
-                self.consensus_came(now, from, &bytes, large);
+                self.consensus_came(around, from, &bytes, large);
             }
             Outcome::Arrived(Err(reason)) => tracing::error!(
                 %from,
@@ -140,6 +142,16 @@ impl Agent {
             | Outcome::Content(_)
             | Outcome::Errors(_) => {}
         }
-        self.go_on_with_frames(now, from);
+        self.go_on_with_frames(around, from);
     }
+}
+
+/// Reads long log entries that have arrived from a member, and applies the last one to running.
+fn read_beside(around: &mut Surroundings, from: Incarnation, payloads: Vec<EntryPayload>) {
+    let mut evaluation = around.evaluation_here(Subject::Arrived(payloads));
+    if around.state.former.is_some() {
+        // Data of earlier YANG modules have other node numbers, so nothing can be applied to them.
+        evaluation.views.running = Tree::empty(evaluation.before.seed).into();
+    }
+    around.evaluate_beside(EvaluationPurpose::Arrival { from }, evaluation);
 }

@@ -2,26 +2,25 @@
 //! others.
 
 mod applications;
-mod applied;
+pub(super) mod applied;
 mod awaited;
 mod calls;
 mod commit_index;
 mod departure;
 pub(in crate::agent) mod divergence;
 mod fallback;
-mod feed;
+pub(super) mod feed;
 pub(in crate::agent) mod long_entries;
-mod long_write;
+pub(super) mod long_write;
 pub(in crate::agent) mod opening;
 pub(crate) mod overload;
 mod own_data;
 pub(crate) mod participants;
-mod quarantine;
+pub(super) mod quarantine;
 mod questions;
 mod refusal;
 mod shortage;
 pub(crate) mod start;
-mod witness;
 
 use crate::agent::evaluated::ReadEntry;
 use crate::agent::event::ReplyTo;

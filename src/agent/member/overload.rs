@@ -9,12 +9,11 @@
 //! A node that is about to end transfers leadership too. So a planned restart does not make writers
 //! wait for an election.
 
-use crate::agent::Agent;
 use crate::agent::member::MemberRole;
 use crate::agent::peers::MemberCondition;
+use crate::agent::surroundings::Surroundings;
 use crate::base::limits::{KEEPALIVE_MS, LEAD_AT_LEAST_MS, SLOW_DISK_MS, SLOW_THREAD_MS};
-use crate::base::time::{Now, Timestamp};
-use crate::replication::message::Room;
+use crate::base::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
 /// A measurement by the daemon.
@@ -93,32 +92,17 @@ impl MemberRole {
     pub(in crate::agent) fn is_about_to_end(&self) -> bool {
         self.overload.ends
     }
-}
-
-impl Agent {
-    /// Sets the free space on the disk. Entries that have not been written need a part of it.
-    pub(crate) fn set_room(&mut self, room: Room) {
-        let room = room.without(self.node.unwritten_bytes());
-        self.view_is_stale |= self.room.is_full() != room.is_full();
-        self.room = room;
-        self.node.set_room(room.entry);
-    }
-
-    /// Returns the free space on the disk, as it was last set.
-    pub(crate) fn room(&self) -> Room {
-        self.room
-    }
 
     /// Adds a measurement by the daemon.
-    pub(crate) fn measured(&mut self, measured: Measured) {
-        let (was, slowness) = (self.is_overloaded(), self.slowness());
+    pub(in crate::agent) fn measured(&mut self, around: &mut Surroundings, measured: Measured) {
+        let (was, slowness) = (self.is_overloaded(around), self.slowness());
         match measured {
-            Measured::Write(ms) => self.member.overload.disk.take(ms),
-            Measured::Lateness(ms) => self.member.overload.thread.take(ms),
+            Measured::Write(ms) => self.overload.disk.take(ms),
+            Measured::Lateness(ms) => self.overload.thread.take(ms),
         }
-        self.view_is_stale |= self.slowness() != slowness;
-        match self.why_strained() {
-            _ if self.peers.alone => {}
+        around.view_is_stale |= self.slowness() != slowness;
+        match self.why_strained(around) {
+            _ if around.peers.alone => {}
             Some(why) if !was => tracing::warn!("this node is {why}, so it should not lead now"),
             None if was => tracing::info!("this node is fast enough to lead again"),
             Some(_) | None => {}
@@ -127,40 +111,40 @@ impl Agent {
 
     /// Returns which parts of this node are too slow.
     pub(in crate::agent) fn slowness(&self) -> Slowness {
-        let Overload { disk, thread, .. } = &self.member.overload;
+        let Overload { disk, thread, .. } = &self.overload;
         Slowness { of_disk: disk.is_over, of_thread: thread.is_over }
     }
 
     /// Records that the process was asked to end. From now on, this node should not lead.
-    pub(crate) fn prepare_to_end(&mut self) {
+    pub(in crate::agent) fn prepare_to_end(&mut self) {
         // A leader that found no successor earlier must search again when it shuts down.
-        self.member.overload.forget_transfers();
-        self.member.overload.ends = true;
+        self.overload.forget_transfers();
+        self.overload.ends = true;
     }
 
     /// Returns whether the process can end without a transfer of leadership: this node does not
     /// lead, or no other voter can take over.
-    pub(crate) fn may_end(&self) -> bool {
-        self.peers.alone || !self.node.is_leader() || self.member.overload.has_no_successor
+    pub(in crate::agent) fn may_end(&self, around: &Surroundings) -> bool {
+        around.peers.alone || !around.node.is_leader() || self.overload.has_no_successor
     }
 
     /// Returns whether this node should not lead.
-    pub(in crate::agent) fn is_overloaded(&self) -> bool {
-        self.why_strained().is_some()
+    fn is_overloaded(&self, around: &Surroundings) -> bool {
+        self.why_strained(around).is_some()
     }
 
-    fn why_strained(&self) -> Option<&'static str> {
-        if self.member.overload.ends {
+    fn why_strained(&self, around: &Surroundings) -> Option<&'static str> {
+        if self.overload.ends {
             Some("about to end")
-        } else if self.is_witness(self.parameters.incarnation) {
+        } else if around.is_witness(around.parameters.incarnation) {
             Some("a witness")
-        } else if self.attend_trouble().is_some() {
+        } else if around.attend_trouble().is_some() {
             Some("not able to serve at the virtual addresses")
-        } else if self.room.is_full() {
+        } else if around.room.is_full() {
             Some("out of disk space")
-        } else if self.member.overload.disk.is_over {
+        } else if self.overload.disk.is_over {
             Some("slow to write to its disk")
-        } else if self.member.overload.thread.is_over {
+        } else if self.overload.thread.is_over {
             Some("slow: its thread gets too little processor time")
         } else {
             None
@@ -170,38 +154,38 @@ impl Agent {
     /// Transfers leadership to the best voter that is fit to lead, if this node should not lead
     /// (PROTOCOL L10). If that voter does not take over, this node steps down, and every voter may
     /// stand for election. Returns whether it has stepped down.
-    pub(in crate::agent) fn hand_over_if_overloaded(&mut self, now: Now) -> bool {
-        let led_ms = now.monotonic.ms_since(self.head.since());
+    pub(in crate::agent) fn hand_over_if_overloaded(&mut self, around: &mut Surroundings) -> bool {
+        let led_ms = around.now.monotonic.ms_since(around.head.since());
         // A new leader takes all members for fit, until their keepalives have come or are overdue.
-        let least_ms = self.attend_trouble().map_or(LEAD_AT_LEAST_MS, |_| 3 * KEEPALIVE_MS);
-        let is_new = led_ms < least_ms && !self.member.overload.ends && self.parameters.leads;
-        let idle = self.peers.alone || !self.is_overloaded() || is_new;
-        if idle || self.node.transferring_to().is_some() {
+        let least_ms = around.attend_trouble().map_or(LEAD_AT_LEAST_MS, |_| 3 * KEEPALIVE_MS);
+        let is_new = led_ms < least_ms && !self.overload.ends && around.parameters.leads;
+        let idle = around.peers.alone || !self.is_overloaded(around) || is_new;
+        if idle || around.node.transferring_to().is_some() {
             return false;
         }
-        if self.member.overload.offered {
+        if self.overload.offered {
             tracing::warn!(
                 "the transfer of leadership failed: this node steps down, and the voters elect a \
                  leader"
             );
-            self.node.step_down();
+            around.node.step_down();
             return true;
         }
-        let since = Timestamp(now.monotonic.0.saturating_sub(2 * KEEPALIVE_MS));
+        let since = Timestamp(around.now.monotonic.0.saturating_sub(2 * KEEPALIVE_MS));
         let is_fit =
-            |voter| self.peers.is_fit_to_lead(voter, since) && !self.peers.has_diverged(voter);
-        let best = self.node.best_voter_of(is_fit).or_else(|| self.take_last_resort(now));
-        let why = self.why_strained().unwrap_or_default();
+            |voter| around.peers.is_fit_to_lead(voter, since) && !around.peers.has_diverged(voter);
+        let best = around.node.best_voter_of(is_fit).or_else(|| around.take_last_resort());
+        let why = self.why_strained(around).unwrap_or_default();
         if let Some(best) = best
-            && self.node.transfer_leader(best).is_ok()
+            && around.node.transfer_leader(best).is_ok()
         {
-            if self.member.overload.ends || !self.parameters.leads {
+            if self.overload.ends || !around.parameters.leads {
                 tracing::info!(to = best.0, "this node is {why}: leadership is handed over");
             } else {
                 tracing::warn!(to = best.0, "this node is {why}: leadership is handed over");
             }
-            self.member.overload.offered = true;
-        } else if !std::mem::replace(&mut self.member.overload.has_no_successor, true) {
+            self.overload.offered = true;
+        } else if !std::mem::replace(&mut self.overload.has_no_successor, true) {
             tracing::warn!(
                 "this node is {why}, but remains the leader, because no other voter is fit to lead"
             );
@@ -210,11 +194,11 @@ impl Agent {
     }
 
     /// Returns what this member can do now, for its contact with the others.
-    pub(in crate::agent) fn condition(&self) -> MemberCondition {
+    pub(in crate::agent) fn condition(&self, around: &Surroundings) -> MemberCondition {
         MemberCondition {
             writes_long: self.writes_long(),
-            is_overloaded: self.is_overloaded(),
-            may_answer_reads: self.member.may_answer_reads(),
+            is_overloaded: self.is_overloaded(around),
+            may_answer_reads: self.may_answer_reads(),
         }
     }
 }

@@ -2,15 +2,17 @@
 //! accepts the questions of the leader, and `calls.rs` puts them to the participants. This file
 //! tells the participants how a vote has ended (PROTOCOL N1).
 
-use crate::agent::Agent;
+use crate::agent::member::MemberRole;
 use crate::agent::member::applications::Applications;
 use crate::agent::member::opening::Delivered;
+use crate::agent::member::questions::send_verdict;
 use crate::agent::question::{ArrivedQuestion, Question, RequiredData, changed_paths, concerns};
+use crate::agent::surroundings::Surroundings;
 use crate::api::hook::{CallId, Hook, HookCall, ParticipantId, Proposed};
 use crate::base::ids::{Incarnation, Revision, Term, TxId};
 use crate::base::limits::{PREPARE_LEASE_MS, PREPARE_TIMEOUT_MS};
 use crate::base::rules::Rule;
-use crate::base::time::{Now, Timestamp};
+use crate::base::time::Timestamp;
 use crate::datastore::running::Running;
 use crate::replication::message::{PrepareAsk, Verdict};
 use crate::replication::state::{FIRST_PIPELINED, RegisteredParticipant};
@@ -288,15 +290,18 @@ impl Participants {
     }
 }
 
-impl Agent {
+impl MemberRole {
     /// Returns the registrations of the participants in the form for the log. The linked ones come
     /// first.
-    pub(in crate::agent) fn registered_participants(&self) -> Vec<RegisteredParticipant> {
-        let participants = &self.member.participants;
+    pub(in crate::agent) fn registered_participants(
+        &self,
+        around: &Surroundings,
+    ) -> Vec<RegisteredParticipant> {
+        let participants = &self.participants;
         let text = |nodes: &Vec<NodeId>| {
             let steps =
                 nodes.iter().map(|node| InstanceStep { node: *node, selector: Selector::None });
-            crate::yang::path_text::print(&self.schema, &InstancePath(steps.collect()))
+            crate::yang::path_text::print(&around.schema, &InstancePath(steps.collect()))
         };
         let record = |number: u32, name: &str, paths: &[Vec<NodeId>]| RegisteredParticipant {
             number,
@@ -331,19 +336,28 @@ impl Agent {
     }
 
     /// Handles the end of a vote without a decision.
-    pub(in crate::agent) fn slot_aborted(&mut self, now: Now, term: Term, slot: u64) {
-        self.member.participants.early.retain(|it| it.slot() != (term, slot));
-        self.release_question((term, slot));
-        self.go_on_asking(now);
+    pub(in crate::agent) fn slot_aborted(
+        &mut self,
+        around: &mut Surroundings,
+        term: Term,
+        slot: u64,
+    ) {
+        self.participants.early.retain(|it| it.slot() != (term, slot));
+        self.release_question(around, (term, slot));
+        self.go_on_asking(around);
     }
 
     /// Releases a question and those that are stacked on it, newest first. Returns them in this
     /// order.
-    pub(super) fn release_question(&mut self, slot: SlotId) -> Vec<Answering> {
-        let participants = &mut self.member.participants;
+    pub(super) fn release_question(
+        &mut self,
+        around: &mut Surroundings,
+        slot: SlotId,
+    ) -> Vec<Answering> {
+        let participants = &mut self.participants;
         let mut stack: Vec<SlotId> =
             std::iter::successors(Some(slot), |slot| participants.above(*slot)).collect();
-        if self.rules.hold(Rule::NewestAbortsFirst) {
+        if around.rules.hold(Rule::NewestAbortsFirst) {
             stack.reverse();
         }
         let released: Vec<Answering> =
@@ -352,53 +366,62 @@ impl Agent {
             let calls =
                 participants.open_validation(it).into_iter().chain(it.prepared.iter().copied());
             let abort = |(participant, of)| HookCall { participant, call: Hook::Abort { of } };
-            self.effects.hooks.extend(calls.map(abort));
+            around.effects.hooks.extend(calls.map(abort));
         }
         released
     }
 
     /// Releases a question although the leader has not ended its vote. Tells the leader to ask
     /// again.
-    pub(super) fn withdraw(&mut self, slot: SlotId) {
-        for it in self.release_question(slot).iter().rev() {
-            self.send_verdict(it.leader, it.question.id(), Verdict::Stale);
+    pub(super) fn withdraw(&mut self, around: &mut Surroundings, slot: SlotId) {
+        for it in self.release_question(around, slot).iter().rev() {
+            send_verdict(around, it.leader, it.question.id(), Verdict::Stale);
         }
     }
 
     /// Withdraws from the votes for which `is_void` returns true.
-    pub(super) fn withdraw_all(&mut self, is_void: impl Fn(&Answering) -> bool) {
-        let all = self.member.participants.answering.iter();
+    pub(super) fn withdraw_all(
+        &mut self,
+        around: &mut Surroundings,
+        is_void: impl Fn(&Answering) -> bool,
+    ) {
+        let all = self.participants.answering.iter();
         let void: Vec<SlotId> = all.filter(|(_, it)| is_void(it)).map(|(slot, _)| *slot).collect();
-        void.into_iter().for_each(|slot| self.withdraw(slot));
+        void.into_iter().for_each(|slot| self.withdraw(around, slot));
     }
 
     /// Releases what was prepared for a leader of an earlier term, because an entry of `term` is
     /// applied. No decision of the earlier leader can follow (PROTOCOL M1, S5).
-    pub(super) fn end_prepared_before(&mut self, now: Now, term: Term) {
-        while let Some(&slot) = self.member.participants.answering.keys().next()
+    pub(in crate::agent) fn end_prepared_before(&mut self, around: &mut Surroundings, term: Term) {
+        while let Some(&slot) = self.participants.answering.keys().next()
             && slot.0 < term
-            && self.rules.hold(Rule::PreparedEnds)
+            && around.rules.hold(Rule::PreparedEnds)
         {
-            self.slot_aborted(now, slot.0, slot.1);
+            self.slot_aborted(around, slot.0, slot.1);
         }
     }
 
     /// Releases everything that the participants have prepared.
-    pub(super) fn abort_prepared(&mut self) {
-        while let Some(&slot) = self.member.participants.answering.keys().next() {
-            self.release_question(slot);
+    pub(in crate::agent) fn abort_prepared(&mut self, around: &mut Surroundings) {
+        while let Some(&slot) = self.participants.answering.keys().next() {
+            self.release_question(around, slot);
         }
     }
 
     /// Tells the participants about a new revision that concerns them, in their order. Before that,
     /// those of them that have prepared another change release it (PROTOCOL N1).
-    pub(super) fn tell_participants(&mut self, now: Now, txid: Option<TxId>, mut change: Proposed) {
-        if let Some(delivered) = &mut self.member.participants.delivered {
+    pub(super) fn tell_participants(
+        &mut self,
+        around: &mut Surroundings,
+        txid: Option<TxId>,
+        mut change: Proposed,
+    ) {
+        if let Some(delivered) = &mut self.participants.delivered {
             change.before = delivered.follow(&change.after);
         }
-        let participants = &self.member.participants;
+        let participants = &self.participants;
         // The participants have voted on running, but they use other data.
-        let is_provisional = self.member.own_data.is_provisional();
+        let is_provisional = self.own_data.is_provisional();
         let vote = participants.vote_for(txid, &change.after).filter(|_| !is_provisional);
         let overtakes = vote.is_none() && !participants.answering.is_empty();
         let mut concerned = Vec::new();
@@ -406,58 +429,63 @@ impl Agent {
             concerned = participants.concerned_by(&change);
         }
         match vote {
-            Some(slot) => self.vote_was_decided(now, slot, &mut concerned),
-            None => self.withdraw_all(|it| {
+            Some(slot) => self.vote_was_decided(around, slot, &mut concerned),
+            None => self.withdraw_all(around, |it| {
                 it.question.scope.as_ref().is_none_or(|scope| Some(scope.txid) == txid)
                     || it.voters.iter().any(|voter| concerned.contains(voter))
             }),
         }
-        self.deliver_commit(concerned, change);
+        self.deliver_commit(around, concerned, change);
     }
 
     /// Gives the participants a change that makes no revision. They release what they have prepared.
-    pub(in crate::agent) fn tell_outside_log(&mut self, mut change: Proposed) {
-        self.withdraw_all(|_| true);
-        let Some(delivered) = &mut self.member.participants.delivered else { return };
+    pub(super) fn tell_outside_log(&mut self, around: &mut Surroundings, mut change: Proposed) {
+        self.withdraw_all(around, |_| true);
+        let Some(delivered) = &mut self.participants.delivered else { return };
         change.before = std::mem::replace(&mut delivered.tree, change.after.clone());
-        let concerned = self.member.participants.concerned_by(&change);
-        self.deliver_commit(concerned, change);
+        let concerned = self.participants.concerned_by(&change);
+        self.deliver_commit(around, concerned, change);
     }
 
-    fn deliver_commit(&mut self, concerned: Vec<u32>, change: Proposed) {
-        let participants = &self.member.participants;
+    fn deliver_commit(&self, around: &mut Surroundings, concerned: Vec<u32>, change: Proposed) {
+        let participants = &self.participants;
         if participants.delivered.is_none() {
             return;
         }
-        let revision: Revision = self.state.revision;
-        let bytes = self.state.kept.back().map_or(0, |kept| kept.cost);
+        let revision: Revision = around.state.revision;
+        let bytes = around.state.kept.back().map_or(0, |kept| kept.cost);
         for linked in concerned.into_iter().filter_map(|number| participants.linked(number)) {
             let call = Hook::Commit { revision, change: change.clone(), bytes };
-            self.effects.hooks.push(HookCall { participant: linked.id, call });
+            around.effects.hooks.push(HookCall { participant: linked.id, call });
         }
         let call = Hook::Commit { revision, change, bytes };
-        self.effects.hooks.push(HookCall { participant: ParticipantId::APPLICATIONS, call });
+        around.effects.hooks.push(HookCall { participant: ParticipantId::APPLICATIONS, call });
     }
 
     /// Ends a vote whose change is committed. The leader may have decided without this member. Adds
     /// those to `concerned` whose pipeline has the change, because only a commit takes it out.
-    fn vote_was_decided(&mut self, now: Now, slot: SlotId, concerned: &mut Vec<u32>) {
-        let participants = &mut self.member.participants;
+    fn vote_was_decided(
+        &mut self,
+        around: &mut Surroundings,
+        slot: SlotId,
+        concerned: &mut Vec<u32>,
+    ) {
+        let participants = &mut self.participants;
         let above = participants.above(slot);
         let Some(decided) = participants.answering.remove(&slot) else { return };
         if let Some(next) = above.and_then(|above| participants.answering.get_mut(&above)) {
-            next.until = now.monotonic.plus_ms(PREPARE_LEASE_MS);
+            next.until = around.now.monotonic.plus_ms(PREPARE_LEASE_MS);
         }
         if let Some(above) = above.filter(|_| decided.progress != AskingStage::Agreed) {
-            self.withdraw(above);
+            self.withdraw(around, above);
         }
         for (participant, of) in decided.prepared {
             let is_open = decided.asked.is_some_and(|call| call.id == of);
             let call = if is_open { Hook::Abort { of } } else { Hook::Decided { of } };
             if participant >= ParticipantId::FIRST_CONNECTION {
-                self.effects.hooks.push(HookCall { participant, call });
-            } else if let Some(linked) = self.member.participants.with_pipeline(participant) {
-                self.effects.hooks.push(HookCall { participant, call: Hook::Decided { of } });
+                around.effects.hooks.push(HookCall { participant, call });
+            } else if let Some(linked) = self.participants.with_pipeline(participant) {
+                around.effects.hooks.push(HookCall { participant, call: Hook::Decided { of } });
                 concerned.extend(Some(linked.number()).filter(|it| !concerned.contains(it)));
             }
         }

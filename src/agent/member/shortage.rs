@@ -4,27 +4,30 @@
 //! The member acknowledges only what it has stored. It gets no read lease, so that changes do not
 //! wait for it. Its clients have to read and write through other members.
 
-use crate::agent::Agent;
+use crate::agent::member::MemberRole;
 use crate::agent::peers::Peers;
+use crate::agent::surroundings::Surroundings;
 use crate::base::ids::Incarnation;
 use crate::base::limits::SHORTAGE_MS;
-use crate::base::time::Now;
 use crate::raft::EntryPayload;
 use crate::replication::state::Member;
 
-impl Agent {
+impl MemberRole {
     /// Logs when this member begins to fall behind for lack of disk space, and when it has had room
     /// again for a while. On a nearly full disk, only the short entries fit, and both would alternate.
-    fn log_shortage(&mut self, now: Now) {
-        let lacked_at = &mut self.member.lacked_room_at;
-        if self.node.lacks_room() {
-            if lacked_at.replace(now.monotonic).is_none() {
+    fn log_shortage(&mut self, around: &Surroundings) {
+        let lacked_at = &mut self.lacked_room_at;
+        if around.node.lacks_room() {
+            if lacked_at.replace(around.now.monotonic).is_none() {
                 tracing::error!(
                     "disk full: this member cannot store new log entries, and falls behind until \
                      there is space"
                 );
             }
-        } else if lacked_at.take_if(|at| now.monotonic.ms_since(*at) >= SHORTAGE_MS).is_some() {
+        } else if lacked_at
+            .take_if(|at| around.now.monotonic.ms_since(*at) >= SHORTAGE_MS)
+            .is_some()
+        {
             tracing::info!("the disk has space again: this member catches up");
         }
     }
@@ -32,39 +35,39 @@ impl Agent {
     /// Helps a member whose disk is not full, but has had no room for the next entry for a while. A
     /// snapshot may be smaller than the missing entries, so the member requests one, and the leader
     /// takes a new one.
-    pub(in crate::agent) fn look_after_shortage(&mut self, now: Now) {
-        self.log_shortage(now);
-        let leads = self.node.is_leader();
+    pub(in crate::agent) fn look_after_shortage(&mut self, around: &mut Surroundings) {
+        self.log_shortage(around);
+        let leads = around.node.is_leader();
         let is_short = match leads {
-            true => self.has_short_member(),
+            true => has_short_member(around),
             // A diverged member requests a snapshot when it may.
-            false => self.node.lacks_room() && !self.room.is_full() && !self.is_diverged,
+            false => around.node.lacks_room() && !around.room.is_full() && !around.is_diverged,
         };
         if !is_short {
-            self.member.short_since = None;
+            self.short_since = None;
             return;
         }
-        let since = *self.member.short_since.get_or_insert(now.monotonic);
-        if now.monotonic.ms_since(since) < SHORTAGE_MS {
+        let since = *self.short_since.get_or_insert(around.now.monotonic);
+        if around.now.monotonic.ms_since(since) < SHORTAGE_MS {
             return;
         }
         if leads {
-            self.effects.snapshot_wanted |= self.facts.snapshot_index < self.applied;
-        } else if self.node.request_snapshot() {
+            around.effects.snapshot_wanted |= around.facts.snapshot_index < around.applied;
+        } else if around.node.request_snapshot() {
             tracing::info!(
                 "the disk has no space for the next log entry: requesting a snapshot instead, \
                  which may be smaller"
             );
         }
-        self.member.short_since = Some(now.monotonic);
+        self.short_since = Some(around.now.monotonic);
     }
+}
 
-    fn has_short_member(&self) -> bool {
-        let is_short = |member: &Member| {
-            self.peers.scarce_room(member.incarnation).is_some_and(|room| !room.is_full())
-        };
-        self.state.members.iter().any(is_short)
-    }
+fn has_short_member(around: &Surroundings) -> bool {
+    let is_short = |member: &Member| {
+        around.peers.scarce_room(member.incarnation).is_some_and(|room| !room.is_full())
+    };
+    around.state.members.iter().any(is_short)
 }
 
 impl Peers {

@@ -2,13 +2,13 @@
 
 use crate::agent::effects::ToPeer;
 use crate::agent::event::{Answer, ReplyTo};
-use crate::agent::{Agent, Phase};
+use crate::agent::surroundings::{Phase, Surroundings};
 use crate::attend::{AttendReport, AttendTrouble};
 use crate::base::ids::{Incarnation, Term};
 use crate::base::level::ADDRESSES;
 use crate::base::limits::{ADDRESS_GONE_MS, ADDRESS_MISSED_MS, ADDRESS_PERMIT_MS};
 use crate::base::rules::Rule;
-use crate::base::time::{Now, Timestamp};
+use crate::base::time::Timestamp;
 use crate::replication::message::PeerMessage;
 
 /// Milliseconds after an election until no earlier leader has an address. The clocks may differ by
@@ -53,47 +53,23 @@ impl AddressState {
     }
 }
 
-impl Agent {
+impl Surroundings {
     /// Answers a report of `quorate attend` with its permit. `None` means that its connection is lost.
-    pub(in crate::agent) fn attend(
-        &mut self,
-        now: Now,
-        reply: ReplyTo,
-        report: Option<AttendReport>,
-    ) {
-        let permit_ms = self.address_permit_ms(now);
+    pub(in crate::agent) fn attend(&mut self, reply: ReplyTo, report: Option<AttendReport>) {
+        let permit_ms = address_permit_ms(self);
         let stays = report.as_ref().is_some_and(|it| it.trouble != Some(AttendTrouble::Absent));
         let permit_ms = if stays { permit_ms } else { 0 };
         let address = &mut self.peers.address;
         if let Some(report) = &report {
             address.may_hold = permit_ms > 0 || report.held.is_some();
             if report.trouble.is_none_or(|it| it == AttendTrouble::CheckFails) {
-                (address.able_at, address.has_passed_on) = (now.monotonic, false);
+                (address.able_at, address.has_passed_on) = (self.now.monotonic, false);
             }
         }
         self.view_is_stale |= address.report != report;
         address.report = report;
         self.vacate_address();
         self.answer(reply, Answer::Permit(permit_ms));
-    }
-
-    /// Returns for how many milliseconds the addresses may be set from now on (VA1, VA2).
-    fn address_permit_ms(&mut self, now: Now) -> u64 {
-        let serves = self.phase == Phase::Ready && !self.switchover.gives_addresses_up();
-        let Some(term) = self.leading_term().filter(|_| serves) else { return 0 };
-        let is_vacated = self.peers.address.vacated.is_some_and(|vacated| {
-            vacated.0.saturating_add(1) >= term.0 || !self.rules.hold(Rule::EachTermVacates)
-        });
-        let is_outlasted = now.monotonic.ms_since(self.head.since()) >= EARLIER_HOLDERS_MS;
-        if !is_vacated && !is_outlasted && self.rules.hold(Rule::AddressOutlasted) {
-            return 0;
-        }
-        self.peers.address.cleared = Some(term);
-        let proven = self.proven().filter(|_| self.rules.hold(Rule::AddressIsProven));
-        let proven = proven.or((!self.rules.hold(Rule::AddressIsProven)).then_some(now.monotonic));
-        proven.map_or(0, |at| {
-            at.min(now.monotonic).plus_ms(ADDRESS_PERMIT_MS).ms_since(now.monotonic)
-        })
     }
 
     /// Tells the others that the next leader need not wait, as soon as that is true (VA3).
@@ -124,9 +100,9 @@ impl Agent {
 
     /// Returns the next voter in a circle, once, if this leader cannot hold the addresses. That voter
     /// is not fit either, but it may be able to hold them (VA5).
-    pub(in crate::agent) fn take_last_resort(&mut self, now: Now) -> Option<Incarnation> {
+    pub(in crate::agent) fn take_last_resort(&mut self) -> Option<Incarnation> {
         let AddressState { able_at, has_passed_on, .. } = self.peers.address;
-        let missed_ms = now.monotonic.ms_since(able_at.max(self.head.since()));
+        let missed_ms = self.now.monotonic.ms_since(able_at.max(self.head.since()));
         if self.attend_trouble().is_none() || has_passed_on || missed_ms < ADDRESS_MISSED_MS {
             return None;
         }
@@ -152,4 +128,24 @@ impl Agent {
     pub(in crate::agent) fn held_addresses(&self) -> Option<String> {
         self.peers.address.report.as_ref()?.held.clone().filter(|held| !held.is_empty())
     }
+}
+
+/// Returns for how many milliseconds the addresses may be set from now on (VA1, VA2).
+fn address_permit_ms(around: &mut Surroundings) -> u64 {
+    let serves = around.phase == Phase::Ready && !around.switchover.gives_addresses_up();
+    let Some(term) = around.leading_term().filter(|_| serves) else { return 0 };
+    let is_vacated = around.peers.address.vacated.is_some_and(|vacated| {
+        vacated.0.saturating_add(1) >= term.0 || !around.rules.hold(Rule::EachTermVacates)
+    });
+    let is_outlasted = around.now.monotonic.ms_since(around.head.since()) >= EARLIER_HOLDERS_MS;
+    if !is_vacated && !is_outlasted && around.rules.hold(Rule::AddressOutlasted) {
+        return 0;
+    }
+    around.peers.address.cleared = Some(term);
+    let proven = around.proven().filter(|_| around.rules.hold(Rule::AddressIsProven));
+    let proven =
+        proven.or((!around.rules.hold(Rule::AddressIsProven)).then_some(around.now.monotonic));
+    proven.map_or(0, |at| {
+        at.min(around.now.monotonic).plus_ms(ADDRESS_PERMIT_MS).ms_since(around.now.monotonic)
+    })
 }

@@ -1,9 +1,9 @@
 //! The contact of a leader with the other members: the entries that they have applied (PROTOCOL
 //! ACK), their read leases, and which of them are lost.
 
-use super::{Contact, lease_is_over_at};
 use crate::agent::Agent;
-use crate::agent::peers::Peers;
+use crate::agent::peers::{Contact, Peers, lease_is_over_at};
+use crate::agent::surroundings::Surroundings;
 use crate::base::ids::{Incarnation, LogIndex};
 use crate::base::level::ONE_DEVICE;
 use crate::base::rules::Rule;
@@ -12,6 +12,18 @@ use crate::replication::state::{Member, State};
 use std::collections::BTreeMap;
 
 impl Agent {
+    /// Returns when the commits that wait for members must be checked again: when the lease of a
+    /// member ends, or when the waiting time of a commit is over.
+    pub(in crate::agent) fn ack_due(&self, now: Now) -> Option<Timestamp> {
+        self.around.leading_term()?;
+        let last = self.leader.last_ack_due()?;
+        let due =
+            self.around.peers.contacts.values().map(|contact| lease_is_over_at(contact.leased));
+        due.filter(|due| *due > now.monotonic).min().map_or(Some(last), |due| Some(due.min(last)))
+    }
+}
+
+impl Surroundings {
     /// Records that the readers on a member see everything up to `index`. Returns false if that
     /// does not concern this node.
     pub(in crate::agent) fn heard_applied(&mut self, from: Incarnation, index: LogIndex) -> bool {
@@ -23,52 +35,31 @@ impl Agent {
         true
     }
 
-    /// Returns the other members for which commits wait under the policy: those that may answer
-    /// reads, or all.
-    fn counted(&self, now: Now) -> impl Iterator<Item = (Incarnation, &Contact)> {
-        let strict = self.state.policy == crate::base::policy::Policy::FullySynchronous;
-        let counts = move |(member, contact): &(&Incarnation, &Contact)| {
-            // A removed member may still hold a lease.
-            strict && self.state.member(**member).is_some()
-                || now.monotonic < lease_is_over_at(contact.leased)
-        };
-        self.peers.contacts.iter().filter(counts).map(|(member, contact)| (*member, contact))
-    }
-
     /// Returns whether no other node can answer reads: there is no other member, and none was
     /// removed a moment ago.
-    pub(in crate::agent) fn reads_alone(&self, now: Now) -> bool {
-        self.peers.alone && self.counted(now).next().is_none()
+    pub(in crate::agent) fn reads_alone(&self) -> bool {
+        self.peers.alone && counted(self).next().is_none()
     }
 
     /// Returns the last entry that is applied on all members for which commits wait.
-    pub(in crate::agent) fn shown_by_all(&self, now: Now) -> LogIndex {
-        let applied = self.counted(now).map(|(_, contact)| contact.applied);
+    pub(in crate::agent) fn shown_by_all(&self) -> LogIndex {
+        let applied = counted(self).map(|(_, contact)| contact.applied);
         applied.min().unwrap_or(LogIndex(u64::MAX))
     }
 
     /// Returns the members that have not applied the entry at `index`, as far as the policy waits
     /// for them.
-    pub(in crate::agent) fn not_shown_by(&self, now: Now, index: LogIndex) -> Vec<Incarnation> {
-        let behind = self.counted(now).filter(|(_, contact)| contact.applied < index);
+    pub(in crate::agent) fn not_shown_by(&self, index: LogIndex) -> Vec<Incarnation> {
+        let behind = counted(self).filter(|(_, contact)| contact.applied < index);
         behind.map(|(member, _)| member).collect()
-    }
-
-    /// Returns when the commits that wait for members must be checked again: when the lease of a
-    /// member ends, or when the waiting time of a commit is over.
-    pub(in crate::agent) fn ack_due(&self, now: Now) -> Option<Timestamp> {
-        self.leading_term()?;
-        let last = self.leader.last_ack_due()?;
-        let due = self.peers.contacts.values().map(|contact| lease_is_over_at(contact.leased));
-        due.filter(|due| *due > now.monotonic).min().map_or(Some(last), |due| Some(due.min(last)))
     }
 
     /// Prepares the contacts when this node begins to lead. Every member may still hold a lease
     /// from the earlier leader.
-    pub(in crate::agent) fn begin_contacts(&mut self, now: Now) {
+    pub(in crate::agent) fn begin_contacts(&mut self) {
         let own = self.parameters.incarnation;
         let leased = if self.rules.hold(Rule::OldLeasesCount) {
-            now.monotonic
+            self.now.monotonic
         } else {
             Timestamp::default()
         };
@@ -80,17 +71,17 @@ impl Agent {
             contact.leased = leased;
         }
         for (member, at) in &self.peers.removed {
-            if now.monotonic < lease_is_over_at(*at) {
+            if self.now.monotonic < lease_is_over_at(*at) {
                 self.peers.contacts.entry(*member).or_default().leased = leased;
             }
         }
-        self.peers.keepalive_at = now.monotonic;
+        self.peers.keepalive_at = self.now.monotonic;
     }
 
     /// Records that a member has started a boot. This counts like a keepalive.
-    pub(in crate::agent) fn begin_contact(&mut self, now: Now, member: Incarnation) {
+    pub(in crate::agent) fn begin_contact(&mut self, member: Incarnation) {
         if self.node.is_leader() && member != self.parameters.incarnation {
-            self.peers.contacts.entry(member).or_default().heard = now.monotonic;
+            self.peers.contacts.entry(member).or_default().heard = self.now.monotonic;
         }
     }
 
@@ -106,9 +97,9 @@ impl Agent {
 
     /// Returns the members whose last keepalive is older than the session lease, with their boots
     /// (PROTOCOL F26).
-    pub(in crate::agent) fn lost_members(&self, now: Now) -> Vec<(Incarnation, u64)> {
+    pub(in crate::agent) fn lost_members(&self) -> Vec<(Incarnation, u64)> {
         let lease_ms = self.parameters.session_lease_ms;
-        let lost = |heard: Timestamp| now.monotonic.ms_since(heard) >= lease_ms;
+        let lost = |heard: Timestamp| self.now.monotonic.ms_since(heard) >= lease_ms;
         let own = self.parameters.incarnation;
         self.state
             .members
@@ -118,6 +109,18 @@ impl Agent {
             .map(|member| (member.incarnation, member.boot.counter))
             .collect()
     }
+}
+
+/// Returns the other members for which commits wait under the policy: those that may answer
+/// reads, or all.
+fn counted(around: &Surroundings) -> impl Iterator<Item = (Incarnation, &Contact)> {
+    let strict = around.state.policy == crate::base::policy::Policy::FullySynchronous;
+    let counts = move |(member, contact): &(&Incarnation, &Contact)| {
+        // A removed member may still hold a lease.
+        strict && around.state.member(**member).is_some()
+            || around.now.monotonic < lease_is_over_at(contact.leased)
+    };
+    around.peers.contacts.iter().filter(counts).map(|(member, contact)| (*member, contact))
 }
 
 impl Peers {

@@ -1,14 +1,13 @@
 //! The disks of the members. A change needs space on the disk of the leader, and on the disks of a
 //! majority of the voters.
 
-use super::Contact;
-use crate::agent::Agent;
+use crate::agent::peers::Contact;
+use crate::agent::surroundings::Surroundings;
 use crate::base::ids::Incarnation;
-use crate::base::time::Now;
 use crate::replication::message::Room;
 use std::collections::BTreeSet;
 
-impl Agent {
+impl Surroundings {
     /// Returns the members whose disks are full, as far as this node knows: itself, and those that
     /// have reported it to the leader.
     pub(in crate::agent) fn disks_full(&self) -> BTreeSet<Incarnation> {
@@ -50,7 +49,7 @@ impl Agent {
     /// Notes whether a majority is connected, but cannot store anything because of full disks. Only
     /// the leader knows this for certain: the others know neither its connections, nor whether a full
     /// disk still takes short entries.
-    pub(super) fn look_after_disks(&mut self, now: Now) {
+    pub(super) fn look_after_disks(&mut self) {
         let conf = self.node.conf_state();
         let full = self.disks_full();
         let stores = |voter| match self.peers.contacts.get(&voter) {
@@ -63,7 +62,8 @@ impl Agent {
             && !full.is_empty()
             && conf.is_majority(|voter| self.reaches(voter))
             && !conf.is_majority(stores);
-        self.peers.stuck_since = is_stuck.then(|| self.peers.stuck_since.unwrap_or(now.monotonic));
+        self.peers.stuck_since =
+            is_stuck.then(|| self.peers.stuck_since.unwrap_or(self.now.monotonic));
     }
 
     pub(in crate::agent) fn reaches(&self, voter: Incarnation) -> bool {

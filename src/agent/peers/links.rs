@@ -2,9 +2,9 @@
 //! refuse all requests for as long as the link is broken, and a new node would never get its data. So
 //! the members tell each other whom they reach, and the best connected voter leads.
 
-use crate::agent::Agent;
 use crate::agent::effects::ToPeer;
 use crate::agent::peers::MemberCondition;
+use crate::agent::surroundings::Surroundings;
 use crate::base::ids::Incarnation;
 use crate::base::level;
 use crate::base::limits::{
@@ -127,18 +127,17 @@ impl KnownLinks {
     }
 }
 
-impl Agent {
+impl Surroundings {
     /// Tells the other members whom this one reaches, and evaluates their reports, if that is due.
     /// Then returns the members that nobody reaches.
     pub(in crate::agent) fn look_after_links(
         &mut self,
-        now: Now,
         condition: MemberCondition,
     ) -> Option<Vec<Incarnation>> {
-        if self.state.level < level::LINKS || now.monotonic < self.peers.links.report_at {
+        if self.state.level < level::LINKS || self.now.monotonic < self.peers.links.report_at {
             return None;
         }
-        self.peers.links.report_at = now.monotonic.plus_ms(LINKS_REPORT_MS);
+        self.peers.links.report_at = self.now.monotonic.plus_ms(LINKS_REPORT_MS);
         let own = self.parameters.incarnation;
         let members: BTreeSet<_> = self.state.members.iter().map(|it| it.incarnation).collect();
         let reached: BTreeSet<_> = members.iter().copied().filter(|it| self.reaches(*it)).collect();
@@ -149,12 +148,12 @@ impl Agent {
                     .push(ToPeer { to, message: PeerMessage::Reaches(reached.clone()) });
             }
             // For a takeover, the members must know who has the longest log.
-            if self.leaderless_ms(now) >= LOG_REPORT_AFTER_MS {
+            if self.leaderless_ms() >= LOG_REPORT_AFTER_MS {
                 self.say_hello(to);
             }
         }
-        self.peers.links.heard(now, own, reached);
-        self.view_is_stale |= self.peers.links.update(now.monotonic, &members);
+        self.peers.links.heard(self.now, own, reached);
+        self.view_is_stale |= self.peers.links.update(self.now.monotonic, &members);
         if let Some(resting) = self.peers.links.rest(own, &self.state) {
             self.effects.resting = Some(resting);
         }
@@ -182,59 +181,59 @@ impl Agent {
             self.effects.sends.push(ToPeer { to, message: PeerMessage::Prefers(preference) });
         }
         if self.rules.hold(Rule::BestConnectedLeads) {
-            self.hand_over_if_outdone(now);
+            hand_over_if_outdone(self);
         }
         Some(silent)
     }
+}
 
-    fn hand_over_if_outdone(&mut self, now: Now) {
-        let since = self.peers.links.outdone_since.take().unwrap_or(now.monotonic);
-        let Some(to) = self.better_connected_voter(now) else { return };
-        if now.monotonic.ms_since(since) < BROKEN_LINK_MS {
-            self.peers.links.outdone_since = Some(since);
-        } else if self.node.transferring_to().is_none() && self.node.transfer_leader(to).is_ok() {
-            if self.peers.preferences.of(now.monotonic, to) > self.parameters.preference {
-                return tracing::info!(
-                    to = to.0,
-                    "another voter is preferred: leadership is handed over"
-                );
-            }
-            tracing::warn!(
+fn hand_over_if_outdone(around: &mut Surroundings) {
+    let since = around.peers.links.outdone_since.take().unwrap_or(around.now.monotonic);
+    let Some(to) = better_connected_voter(around) else { return };
+    if around.now.monotonic.ms_since(since) < BROKEN_LINK_MS {
+        around.peers.links.outdone_since = Some(since);
+    } else if around.node.transferring_to().is_none() && around.node.transfer_leader(to).is_ok() {
+        if around.peers.preferences.of(around.now.monotonic, to) > around.parameters.preference {
+            return tracing::info!(
                 to = to.0,
-                "this node has no connection to a member, and another voter reaches more members: \
-                 leadership is handed over"
+                "another voter is preferred: leadership is handed over"
             );
         }
+        tracing::warn!(
+            to = to.0,
+            "this node has no connection to a member, and another voter reaches more members: \
+             leadership is handed over"
+        );
     }
+}
 
-    /// Returns the best connected voter that is fit to lead, if it is better connected than this
-    /// leader, or equally well and preferred. Each transfer is an improvement, so leadership never moves in a circle.
-    fn better_connected_voter(&self, now: Now) -> Option<Incarnation> {
-        self.leading_term()?;
-        let voters = self.node.conf_state().voters;
-        // Links to voters count first, because the majority depends on them.
-        let links = |member: &Incarnation| {
-            let KnownLinks { reports, broken, .. } = &self.peers.links;
-            let reached = reports.get(member)?.reached.iter();
-            let steady = reached.filter(|other| !broken.contains(&link(*member, **other)));
-            let preference = match *member == self.parameters.incarnation {
-                true => self.parameters.preference,
-                false => self.peers.preferences.of(now.monotonic, *member),
-            };
-            let to_voters = steady.clone().filter(|other| voters.contains(other)).count();
-            Some((
-                to_voters,
-                steady.count(),
-                self.rules.hold(Rule::PreferredLeads).then_some(preference),
-            ))
+/// Returns the best connected voter that is fit to lead, if it is better connected than this
+/// leader, or equally well and preferred. Each transfer is an improvement, so leadership never moves in a circle.
+fn better_connected_voter(around: &Surroundings) -> Option<Incarnation> {
+    around.leading_term()?;
+    let voters = around.node.conf_state().voters;
+    // Links to voters count first, because the majority depends on them.
+    let links = |member: &Incarnation| {
+        let KnownLinks { reports, broken, .. } = &around.peers.links;
+        let reached = reports.get(member)?.reached.iter();
+        let steady = reached.filter(|other| !broken.contains(&link(*member, **other)));
+        let preference = match *member == around.parameters.incarnation {
+            true => around.parameters.preference,
+            false => around.peers.preferences.of(around.now.monotonic, *member),
         };
-        let lately = Timestamp(now.monotonic.0.saturating_sub(LINKS_REPORT_COUNTS_MS));
-        let is_fit = |voter: &Incarnation| {
-            self.peers.is_fit_to_lead(*voter, lately)
-                && self.can_store(*voter)
-                && !self.peers.has_diverged(*voter)
-        };
-        let best = voters.iter().copied().filter(is_fit).max_by_key(links)?;
-        (links(&best) > links(&self.parameters.incarnation)).then_some(best)
-    }
+        let to_voters = steady.clone().filter(|other| voters.contains(other)).count();
+        Some((
+            to_voters,
+            steady.count(),
+            around.rules.hold(Rule::PreferredLeads).then_some(preference),
+        ))
+    };
+    let lately = Timestamp(around.now.monotonic.0.saturating_sub(LINKS_REPORT_COUNTS_MS));
+    let is_fit = |voter: &Incarnation| {
+        around.peers.is_fit_to_lead(*voter, lately)
+            && around.can_store(*voter)
+            && !around.peers.has_diverged(*voter)
+    };
+    let best = voters.iter().copied().filter(is_fit).max_by_key(links)?;
+    (links(&best) > links(&around.parameters.incarnation)).then_some(best)
 }

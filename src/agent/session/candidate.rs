@@ -3,13 +3,14 @@
 
 use crate::agent::evaluation::purpose::EvaluationPurpose;
 use crate::agent::evaluation::{CandidateEdit, Outcome, Subject};
-use crate::agent::event::{Answer, ReplyTo, Sender};
+use crate::agent::event::{Answer, Sender};
+use crate::agent::fault;
 use crate::agent::session::SessionRole;
 use crate::agent::status::blocker;
-use crate::agent::{Agent, fault};
+use crate::agent::surroundings::Surroundings;
 use crate::base::ids::{Revision, SessionKey};
 use crate::base::steps::{Steps, Stopped};
-use crate::base::time::{Now, WallTime};
+use crate::base::time::WallTime;
 use crate::datastore::candidate::Candidate;
 use crate::datastore::edit::Edit;
 use crate::datastore::store::Datastore;
@@ -62,43 +63,43 @@ impl NodeCandidate {
     }
 }
 
-impl Agent {
+impl SessionRole {
     /// Begins the oldest request that waits for the candidate. Returns false if none can begin. Call
     /// it only between two steps, because within a step an entry may be only partly applied.
-    pub(in crate::agent) fn begin_waiting_request(&mut self, now: Now) -> bool {
-        let free = self.session.candidate.as_mut().filter(|own| !own.busy);
+    pub(in crate::agent) fn begin_waiting_request(&mut self, around: &mut Surroundings) -> bool {
+        let free = self.candidate.as_mut().filter(|own| !own.busy);
         let Some((from, request)) = free.and_then(|own| own.waiting.pop_front()) else {
             return false;
         };
-        self.begin_request(now, from, request);
+        self.begin_request(around, from, request);
         true
     }
 
     /// Updates the candidate to the new revision of running, if it is unmodified or if its changes
     /// were just committed.
-    pub(in crate::agent) fn candidate_follows(&mut self, committed: bool) {
-        let Some(own) = &mut self.session.candidate else { return };
+    pub(in crate::agent) fn candidate_follows(&mut self, around: &Surroundings, committed: bool) {
+        let Some(own) = &mut self.candidate else { return };
         if committed {
             own.candidate
-                .discard(self.state.revision, &self.state.view(self.parameters.incarnation));
+                .discard(around.state.revision, &around.state.view(around.parameters.incarnation));
         } else {
             own.candidate
-                .follow(self.state.revision, &self.state.view(self.parameters.incarnation));
+                .follow(around.state.revision, &around.state.view(around.parameters.incarnation));
         }
     }
 
     /// Handles a commit that changed nothing, because the candidate is equal to running on the
     /// head. Discards the changes before the commit is answered. A named commit may have taken
     /// place earlier: then changes that were made since stay in the candidate.
-    pub(super) fn candidate_unchanged(&mut self, is_named: bool) {
-        let revision = self.state.revision;
-        let running = &self.own_view();
-        let has_changes = self.session.candidate.as_ref().is_some_and(|own| {
-            let result = own.candidate.rebase(&self.schema, revision, running);
+    pub(super) fn candidate_unchanged(&mut self, around: &mut Surroundings, is_named: bool) {
+        let revision = around.state.revision;
+        let running = &around.own_view();
+        let has_changes = self.candidate.as_ref().is_some_and(|own| {
+            let result = own.candidate.rebase(&around.schema, revision, running);
             result.as_ref() != Ok(running)
         });
         if !(is_named && has_changes) {
-            self.discard();
+            self.discard(around);
         }
     }
 
@@ -106,27 +107,26 @@ impl Agent {
     /// 7950, 8.3.1 and 8.3.2 apply.
     pub(super) fn edit_candidate(
         &mut self,
-        now: Now,
+        around: &mut Surroundings,
         Sender { reply, session }: Sender,
         test_option: TestOption,
         edit: Edit,
     ) -> Result<(), Vec<RequestError>> {
-        let own = self.session.node_candidate()?;
+        let own = self.node_candidate()?;
         own.free_for(session)?;
         let candidate = Box::new(own.candidate.clone());
         let is_tested = matches!(test_option, TestOption::TestThenSet | TestOption::TestOnly);
         let is_kept = test_option != TestOption::TestOnly;
         let subject =
             Subject::Candidate(CandidateEdit { candidate, edit: Arc::new(edit), is_tested });
-        let mut evaluation = self.evaluation_here(subject);
-        evaluation.requester =
-            self.rights.requester(&self.state, &self.session.identity_of(session));
-        match evaluation.run(&Steps::only(self.parameters.steps_at_once)) {
-            Ok(outcome) => self.take_candidate(Sender { reply, session }, outcome, is_kept),
+        let mut evaluation = around.evaluation_here(subject);
+        evaluation.requester = around.rights.requester(&around.state, &self.identity_of(session));
+        match evaluation.run(&Steps::only(around.parameters.steps_at_once)) {
+            Ok(outcome) => self.take_candidate(around, Sender { reply, session }, outcome, is_kept),
             Err(Stopped) => {
-                self.session.set_candidate_busy();
+                self.set_candidate_busy();
                 let purpose = EvaluationPurpose::Candidate { reply, session, is_kept };
-                self.evaluate_beside(now, purpose, evaluation);
+                around.evaluate_beside(purpose, evaluation);
             }
         }
         Ok(())
@@ -136,18 +136,19 @@ impl Agent {
     /// waited for it can continue.
     pub(in crate::agent) fn candidate_edited(
         &mut self,
-        reply: ReplyTo,
-        session: SessionKey,
+        around: &mut Surroundings,
+        from: Sender,
         outcome: Outcome,
         is_kept: bool,
     ) {
-        let is_open = self.session.open.contains_key(&session.id);
-        self.take_candidate(Sender { reply, session }, outcome, is_kept && is_open);
-        self.session.candidate_resolved();
+        let is_open = self.open.contains_key(&from.session.id);
+        self.take_candidate(around, from, outcome, is_kept && is_open);
+        self.candidate_resolved();
     }
 
     fn take_candidate(
         &mut self,
+        around: &mut Surroundings,
         Sender { reply, session }: Sender,
         outcome: Outcome,
         is_kept: bool,
@@ -155,15 +156,15 @@ impl Agent {
         let answer = match outcome {
             Outcome::Errors(errors) => Answer::Errors(errors),
             Outcome::Candidate(edited, rights) => {
-                if let Some(open) = self.session.open.get(&session.id) {
-                    self.rights.keep(&open.client.identity, rights.as_ref());
+                if let Some(open) = self.open.get(&session.id) {
+                    around.rights.keep(&open.client.identity, rights.as_ref());
                 }
-                if let Some(own) = self.session.candidate.as_mut().filter(|_| is_kept) {
+                if let Some(own) = self.candidate.as_mut().filter(|_| is_kept) {
                     own.candidate = *edited;
-                    self.switchover.own_edits.edited();
+                    around.switchover.own_edits.edited();
                     // Running may have changed during a long evaluation.
-                    self.candidate_follows(false);
-                    self.view_is_stale = true;
+                    self.candidate_follows(around, false);
+                    around.view_is_stale = true;
                 }
                 Answer::Ok
             }
@@ -172,33 +173,39 @@ impl Agent {
             | Outcome::Content(_)
             | Outcome::Arrived(_) => return,
         };
-        self.answer(reply, answer);
+        around.answer(reply, answer);
     }
 
-    pub(super) fn discard_changes(&mut self, from: Sender) -> Result<(), Vec<RequestError>> {
-        self.session.node_candidate()?.free_for(from.session)?;
-        self.discard();
-        self.answer(from.reply, Answer::Ok);
+    pub(super) fn discard_changes(
+        &mut self,
+        around: &mut Surroundings,
+        from: Sender,
+    ) -> Result<(), Vec<RequestError>> {
+        self.node_candidate()?.free_for(from.session)?;
+        self.discard(around);
+        around.answer(from.reply, Answer::Ok);
         Ok(())
     }
 
-    fn discard(&mut self) {
-        self.switchover.own_edits.forget();
-        let Some(own) = &mut self.session.candidate else { return };
-        own.candidate.discard(self.state.revision, &self.state.view(self.parameters.incarnation));
-        self.view_is_stale = true;
+    fn discard(&mut self, around: &mut Surroundings) {
+        around.switchover.own_edits.forget();
+        let Some(own) = &mut self.candidate else { return };
+        own.candidate
+            .discard(around.state.revision, &around.state.view(around.parameters.incarnation));
+        around.view_is_stale = true;
     }
 
     /// Locks the candidate. This fails if it is modified or already locked (RFC 6241, 7.5 and
     /// 8.3.5.2).
     pub(super) fn lock_candidate(
         &mut self,
+        around: &mut Surroundings,
         from: Sender,
         at: WallTime,
     ) -> Result<(), Vec<RequestError>> {
-        let user = self.origin.user(from.session.id);
-        let holder = blocker(&self.state, from.session, &user, Some(at));
-        let own = self.session.node_candidate()?;
+        let user = around.origin.user(from.session.id);
+        let holder = blocker(&around.state, from.session, &user, Some(at));
+        let own = self.node_candidate()?;
         if let Some((held_by, holder)) = &own.lock {
             let message = if *held_by == from.session {
                 "this session already holds the lock".to_owned()
@@ -211,57 +218,60 @@ impl Agent {
             return Err(vec![fault::candidate_has_changes()]);
         }
         own.lock = Some((from.session, holder));
-        self.switchover.own_edits.locked();
-        self.view_is_stale = true;
-        self.answer(from.reply, Answer::Ok);
+        around.switchover.own_edits.locked();
+        around.view_is_stale = true;
+        around.answer(from.reply, Answer::Ok);
         Ok(())
     }
 
     /// Releases the lock and discards changes that were not committed (RFC 6241, 8.3.5.2).
-    pub(super) fn unlock_candidate(&mut self, from: Sender) -> Result<(), Vec<RequestError>> {
-        let own = self.session.node_candidate()?;
+    pub(super) fn unlock_candidate(
+        &mut self,
+        around: &mut Surroundings,
+        from: Sender,
+    ) -> Result<(), Vec<RequestError>> {
+        let own = self.node_candidate()?;
         if own.lock.as_ref().is_none_or(|(session, _)| *session != from.session) {
             return Err(vec![fault::operation_failed("this session does not hold the lock")]);
         }
         own.lock = None;
-        self.discard();
-        self.answer(from.reply, Answer::Ok);
+        self.discard(around);
+        around.answer(from.reply, Answer::Ok);
         Ok(())
     }
 
     /// Handles the end of a session: refuses its waiting requests, and releases its lock as
     /// `unlock_candidate` does.
-    pub(super) fn release_candidate(&mut self, session: SessionKey) {
+    pub(in crate::agent) fn release_candidate(
+        &mut self,
+        around: &mut Surroundings,
+        session: SessionKey,
+    ) {
         let error = fault::operation_failed("the session is over");
-        self.refuse_waiting(&error, |waiting| waiting == session);
-        let Some(own) = &mut self.session.candidate else { return };
+        self.refuse_waiting(around, &error, |waiting| waiting == session);
+        let Some(own) = &mut self.candidate else { return };
         if own.lock.take_if(|(held_by, _)| *held_by == session).is_some() {
-            self.discard();
+            self.discard(around);
         }
     }
 
     /// Refuses the waiting requests of all sessions for which `is_refused` returns true.
-    pub(in crate::agent) fn refuse_waiting(
+    pub(super) fn refuse_waiting(
         &mut self,
+        around: &mut Surroundings,
         error: &RequestError,
         is_refused: impl Fn(SessionKey) -> bool,
     ) {
-        let Some(own) = &mut self.session.candidate else { return };
+        let Some(own) = &mut self.candidate else { return };
         let waiting = std::mem::take(&mut own.waiting);
         let (refused, others): (VecDeque<_>, _) =
             waiting.into_iter().partition(|(from, _)| is_refused(from.session));
         own.waiting = others;
         for (from, _) in refused {
-            self.answer(from.reply, Answer::Errors(vec![error.clone()]));
+            around.answer(from.reply, Answer::Errors(vec![error.clone()]));
         }
     }
-}
 
-fn no_candidate() -> Vec<RequestError> {
-    vec![fault::not_supported("the candidate datastore is disabled")]
-}
-
-impl SessionRole {
     fn node_candidate(&mut self) -> Result<&mut NodeCandidate, Vec<RequestError>> {
         self.candidate.as_mut().ok_or_else(no_candidate)
     }
@@ -300,4 +310,8 @@ impl SessionRole {
     pub(super) fn candidate_now(&self) -> Result<Candidate, Vec<RequestError>> {
         self.candidate.as_ref().map(|own| own.candidate.clone()).ok_or_else(no_candidate)
     }
+}
+
+fn no_candidate() -> Vec<RequestError> {
+    vec![fault::not_supported("the candidate datastore is disabled")]
 }

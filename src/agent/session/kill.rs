@@ -10,12 +10,14 @@
 use crate::agent::asked::RequestContent;
 use crate::agent::effects::ToPeer;
 use crate::agent::event::{Answer, End, EndCause, Sender};
+use crate::agent::fault;
 use crate::agent::notice::Notice;
 use crate::agent::session::SessionRole;
-use crate::agent::{Agent, fault};
+use crate::agent::session::sessions::session_key;
+use crate::agent::surroundings::Surroundings;
 use crate::base::ids::{Incarnation, SessionId, SessionKey};
 use crate::base::limits::SESSION_QUERY_MS;
-use crate::base::time::{Now, Timestamp};
+use crate::base::time::Timestamp;
 use crate::management::error::RequestError;
 use crate::replication::message::PeerMessage;
 use crate::replication::state::FIRST_EARLY_ID;
@@ -30,82 +32,94 @@ pub(super) struct Kill {
     until: Timestamp,
 }
 
-impl Agent {
-    pub(super) fn kill_session(&mut self, now: Now, by: Sender, target: SessionId) {
-        if let Err(error) = self.try_kill_session(now, by, target) {
-            self.answer(by.reply, Answer::Errors(vec![error]));
+impl SessionRole {
+    pub(super) fn kill_session(
+        &mut self,
+        around: &mut Surroundings,
+        by: Sender,
+        target: SessionId,
+    ) {
+        if let Err(error) = self.try_kill_session(around, by, target) {
+            around.answer(by.reply, Answer::Errors(vec![error]));
         }
     }
 
     fn try_kill_session(
         &mut self,
-        now: Now,
+        around: &mut Surroundings,
         by: Sender,
         target: SessionId,
     ) -> Result<(), RequestError> {
         if target == by.session.id {
             return Err(fault::invalid_value("a session cannot kill itself; use close-session"));
         }
-        if self.session.open.contains_key(&target) {
-            self.effects
+        if self.open.contains_key(&target) {
+            around
+                .effects
                 .ends
                 .push(End { session: target, cause: EndCause::Killed(Some(by.session.id)) });
-            let session = self.session_key(target);
-            self.notices.push(Notice::SessionEnds(session, by.reply));
+            let session = session_key(around, target);
+            around.notices.push(Notice::SessionEnds(session, by.reply));
             return Ok(());
         }
-        let known = self.state.session(target).filter(|session| self.state.is_alive(*session));
-        let of_another = |session: &SessionKey| session.incarnation != self.parameters.incarnation;
+        let known = around.state.session(target).filter(|session| around.state.is_alive(*session));
+        let of_another =
+            |session: &SessionKey| session.incarnation != around.parameters.incarnation;
         let session = known.filter(of_another).ok_or_else(|| fault::no_session(target))?;
-        let until = now.monotonic.plus_ms(SESSION_QUERY_MS);
+        let until = around.now.monotonic.plus_ms(SESSION_QUERY_MS);
         let kill = Kill { session, by, until };
         let to = session.incarnation;
-        if self.peers.connected().contains(&to) {
+        if around.peers.connected().contains(&to) {
             let message = PeerMessage::SessionQuery { session };
-            self.effects.sends.push(ToPeer { to, message });
-            self.session.kills.push(kill);
+            around.effects.sends.push(ToPeer { to, message });
+            self.kills.push(kill);
         } else {
-            self.kill_without_answer(now, &kill);
+            self.kill_without_answer(around, &kill);
         }
         Ok(())
     }
 
     /// Continues without an answer from the member of the session: requests the end of the session,
     /// or refuses the request if the session has an early id.
-    fn kill_without_answer(&mut self, now: Now, kill: &Kill) {
+    fn kill_without_answer(&mut self, around: &mut Surroundings, kill: &Kill) {
         let Kill { session, by, .. } = kill;
         if session.id.0 < FIRST_EARLY_ID {
-            return self.request_session_end(now, kill);
+            return self.request_session_end(around, kill);
         }
         let error = fault::operation_failed(format!(
             "the member of session {} does not answer: try again, or kill the session on \
              that member",
             session.id
         ));
-        self.answer(by.reply, Answer::Errors(vec![error]));
+        around.answer(by.reply, Answer::Errors(vec![error]));
     }
 
-    fn request_session_end(&mut self, now: Now, kill: &Kill) {
-        let order = self.order_of(now, kill.by, RequestContent::SessionEnd(kill.session));
-        self.order(now, order);
+    fn request_session_end(&mut self, around: &mut Surroundings, kill: &Kill) {
+        let order = self.order_of(around, kill.by, RequestContent::SessionEnd(kill.session));
+        self.order(around, order);
     }
 
     /// Answers another member that asks whether a session of this member is open.
-    pub(in crate::agent) fn session_queried(&mut self, from: Incarnation, session: SessionKey) {
-        let is_open = self.session.open.contains_key(&session.id);
-        if is_open && self.session_key(session.id) != session {
+    pub(in crate::agent) fn session_queried(
+        &self,
+        around: &mut Surroundings,
+        from: Incarnation,
+        session: SessionKey,
+    ) {
+        let is_open = self.open.contains_key(&session.id);
+        if is_open && session_key(around, session.id) != session {
             // The question is about an earlier boot, because the log does not contain this boot
             // yet. So the other member cannot name the open session.
             return;
         }
         let message = PeerMessage::SessionIs { session, open: is_open };
-        self.effects.sends.push(ToPeer { to: from, message });
+        around.effects.sends.push(ToPeer { to: from, message });
     }
 
     /// Handles the answer of the member `from`, which says whether one of its sessions is open.
     pub(in crate::agent) fn session_is(
         &mut self,
-        now: Now,
+        around: &mut Surroundings,
         from: Incarnation,
         session: SessionKey,
         open: bool,
@@ -114,40 +128,42 @@ impl Agent {
             return;
         }
         let answered: Vec<Kill> =
-            self.session.kills.extract_if(.., |kill| kill.session == session).collect();
+            self.kills.extract_if(.., |kill| kill.session == session).collect();
         for kill in answered {
             if open {
-                self.request_session_end(now, &kill);
+                self.request_session_end(around, &kill);
             } else {
                 let error = fault::no_session(session.id);
-                self.answer(kill.by.reply, Answer::Errors(vec![error]));
+                around.answer(kill.by.reply, Answer::Errors(vec![error]));
             }
         }
     }
 
     /// Continues without an answer from `member`, because the connection to it is lost.
-    pub(in crate::agent) fn kill_without(&mut self, now: Now, member: Incarnation) {
+    pub(in crate::agent) fn kill_without(
+        &mut self,
+        around: &mut Surroundings,
+        member: Incarnation,
+    ) {
         let unanswered: Vec<Kill> =
-            self.session.kills.extract_if(.., |kill| kill.session.incarnation == member).collect();
-        unanswered.iter().for_each(|kill| self.kill_without_answer(now, kill));
+            self.kills.extract_if(.., |kill| kill.session.incarnation == member).collect();
+        unanswered.iter().for_each(|kill| self.kill_without_answer(around, kill));
     }
 
     /// Continues without the answers that have not arrived in time.
-    pub(in crate::agent) fn look_after_kills(&mut self, now: Now) {
+    pub(in crate::agent) fn look_after_kills(&mut self, around: &mut Surroundings) {
         let unanswered: Vec<Kill> =
-            self.session.kills.extract_if(.., |kill| kill.until <= now.monotonic).collect();
-        unanswered.iter().for_each(|kill| self.kill_without_answer(now, kill));
+            self.kills.extract_if(.., |kill| kill.until <= around.now.monotonic).collect();
+        unanswered.iter().for_each(|kill| self.kill_without_answer(around, kill));
     }
 
     /// Refuses all requests that wait for a member's answer.
-    pub(in crate::agent) fn refuse_kills(&mut self, error: &RequestError) {
-        for kill in std::mem::take(&mut self.session.kills) {
-            self.answer(kill.by.reply, Answer::Errors(vec![error.clone()]));
+    pub(super) fn refuse_kills(&mut self, around: &mut Surroundings, error: &RequestError) {
+        for kill in std::mem::take(&mut self.kills) {
+            around.answer(kill.by.reply, Answer::Errors(vec![error.clone()]));
         }
     }
-}
 
-impl SessionRole {
     /// Returns when `look_after_kills` has something to do.
     pub(in crate::agent) fn kill_due(&self) -> Option<Timestamp> {
         self.kills.iter().map(|kill| kill.until).min()

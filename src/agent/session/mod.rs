@@ -1,13 +1,17 @@
 //! The requests of this member's clients, from their arrival to their answer.
 
 mod acknowledgement;
+mod audit;
 pub(in crate::agent) mod candidate;
 mod cluster;
+mod ending;
 pub(in crate::agent) mod kill;
+mod own_requests;
 pub(in crate::agent) mod pending;
 mod private;
 mod reads;
 pub(in crate::agent) mod requests;
+mod sending;
 pub(in crate::agent) mod sessions;
 mod undone;
 

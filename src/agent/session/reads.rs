@@ -1,12 +1,12 @@
 //! Linearizable reads. After a read arrives, the leader proves that it still leads, and names its
 //! commit index. The read is answered when this index is applied here (PROTOCOL M2, F43).
 
-use crate::agent::Agent;
 use crate::agent::event::{Answer, ReplyTo};
 use crate::agent::read_index::{QuestionPurpose, ReadIndex};
 use crate::agent::session::SessionRole;
+use crate::agent::surroundings::Surroundings;
 use crate::base::ids::LogIndex;
-use crate::base::time::{Now, Timestamp};
+use crate::base::time::Timestamp;
 
 /// A read that is not answered yet.
 #[derive(Debug, Clone, Copy)]
@@ -23,82 +23,83 @@ pub(super) struct Reads {
     indexed: Vec<(LogIndex, WaitingRead)>,
 }
 
-impl Agent {
-    /// Handles a linearizable read. It is answered with ok as soon as the published view contains
-    /// everything that was acknowledged before.
-    pub(in crate::agent) fn read(&mut self, now: Now, reply: ReplyTo, wait_ms: u64) {
-        // Such a read only asks for a new view, with the present state of the connections.
-        self.view_is_stale |= wait_ms == 0;
-        if !self.is_open || !self.member.may_answer_reads() {
-            let why = "this node does not answer reads now".to_owned();
-            return self.answer(reply, Answer::Refused(why));
-        }
-        self.await_read_index(now, reply, wait_ms);
-    }
-
+impl SessionRole {
     /// Answers a read when its read index is applied. A single member needs none.
-    pub(in crate::agent) fn await_read_index(&mut self, now: Now, reply: ReplyTo, wait_ms: u64) {
-        if self.peers.alone {
-            return self.answer(reply, Answer::Ok);
+    pub(in crate::agent) fn await_read_index(
+        &mut self,
+        around: &mut Surroundings,
+        reply: ReplyTo,
+        wait_ms: u64,
+    ) {
+        if around.peers.alone {
+            return around.answer(reply, Answer::Ok);
         }
-        self.session
-            .reads
+        self.reads
             .new
-            .add_request(WaitingRead { reply, until: now.monotonic.plus_ms(wait_ms) });
+            .add_request(WaitingRead { reply, until: around.now.monotonic.plus_ms(wait_ms) });
     }
 
     /// Asks for the read index that waiting reads need.
-    pub(in crate::agent) fn ask_for_reads(&mut self, now: Now) {
-        let Some(question) = self.session.reads.new.question(now.monotonic) else { return };
-        if self.ask_read_index(QuestionPurpose::Reads, question) {
-            self.session.reads.new.asked(now.monotonic, question);
+    pub(in crate::agent) fn ask_for_reads(&mut self, around: &mut Surroundings) {
+        let Some(question) = self.reads.new.question(around.now.monotonic) else { return };
+        if around.ask_read_index(QuestionPurpose::Reads, question) {
+            self.reads.new.asked(around.now.monotonic, question);
         } else {
-            self.session.reads.new.leader_changed();
+            self.reads.new.leader_changed();
         }
     }
 
     /// Handles a read index: everything up to `index` was committed at the time of the question,
     /// and the leader was still the leader.
-    pub(in crate::agent) fn read_index_came(&mut self, context: &[u8], index: LogIndex) {
-        let Some(question) = self.question_in(QuestionPurpose::Reads, context) else { return };
-        self.session.reads.new.received(question);
-        while let Some(read) = self.session.reads.new.advance(|_| true) {
-            self.session.reads.indexed.push((index, read));
+    pub(in crate::agent) fn read_index_came(
+        &mut self,
+        around: &mut Surroundings,
+        context: &[u8],
+        index: LogIndex,
+    ) {
+        let Some(question) = around.question_in(QuestionPurpose::Reads, context) else { return };
+        self.reads.new.received(question);
+        while let Some(read) = self.reads.new.advance(|_| true) {
+            self.reads.indexed.push((index, read));
         }
-        self.finish_reads();
+        self.finish_reads(around);
     }
 
     /// Answers the reads whose read index is applied.
-    pub(in crate::agent) fn finish_reads(&mut self) {
-        let applied = self.applied;
+    pub(in crate::agent) fn finish_reads(&mut self, around: &mut Surroundings) {
+        let applied = around.applied;
         let done: Vec<_> =
-            self.session.reads.indexed.extract_if(.., |(index, _)| *index <= applied).collect();
+            self.reads.indexed.extract_if(.., |(index, _)| *index <= applied).collect();
         for (_, read) in done {
-            self.answer(read.reply, Answer::Ok);
+            around.answer(read.reply, Answer::Ok);
         }
     }
 
     /// Refuses the reads whose time is over, because no leader has proven which data are current.
-    pub(in crate::agent) fn look_after_reads(&mut self, now: Now) {
+    pub(in crate::agent) fn look_after_reads(&mut self, around: &mut Surroundings) {
         self.refuse_reads_until(
-            now.monotonic,
+            around,
+            around.now.monotonic,
             "no leader has confirmed in time which changes are committed",
         );
     }
 
     /// Refuses the reads whose waiting time is over at `end`.
-    pub(in crate::agent) fn refuse_reads_until(&mut self, end: Timestamp, why: &str) {
+    pub(super) fn refuse_reads_until(
+        &mut self,
+        around: &mut Surroundings,
+        end: Timestamp,
+        why: &str,
+    ) {
         let is_over = |read: &WaitingRead| read.until <= end;
-        let Reads { new, indexed } = &mut self.session.reads;
+        let Reads { new, indexed } = &mut self.reads;
         let mut over = new.give_up(is_over);
         over.extend(indexed.extract_if(.., |(_, read)| is_over(read)).map(|(_, read)| read));
         for read in over {
-            self.answer(read.reply, Answer::Refused(why.to_owned()));
+            around.answer(read.reply, Answer::Refused(why.to_owned()));
         }
     }
-}
 
-impl SessionRole {
     /// Returns when a read times out, or when a question must be asked again.
     pub(in crate::agent) fn reads_due(&self) -> Option<Timestamp> {
         let Reads { new, indexed } = &self.reads;

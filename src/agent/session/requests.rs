@@ -2,12 +2,13 @@
 
 use crate::agent::asked::{RequestContent, RequestedChange, ValidatedContent};
 use crate::agent::event::{Answer, Sender};
+use crate::agent::fault;
 use crate::agent::notice::Notice;
 use crate::agent::origin::Order;
-use crate::agent::{Agent, Phase, fault};
+use crate::agent::session::SessionRole;
+use crate::agent::surroundings::{Phase, Surroundings};
 use crate::base::ids::SessionKey;
 use crate::base::level::{LOCAL_DATA, PARTIAL_LOCKS};
-use crate::base::time::Now;
 use crate::datastore::candidate::Candidate;
 use crate::datastore::edit::Edit;
 use crate::datastore::partial_locks::PartialStep;
@@ -23,125 +24,130 @@ use crate::replication::state::LockTarget;
 use crate::yang::tree::{KeyPath, Tree};
 use std::sync::Arc;
 
-impl Agent {
-    pub(in crate::agent) fn request(&mut self, now: Now, from: Sender, request: Request) {
-        if !self.session.open.contains_key(&from.session.id) {
+impl SessionRole {
+    pub(in crate::agent) fn request(
+        &mut self,
+        around: &mut Surroundings,
+        from: Sender,
+        request: Request,
+    ) {
+        if !self.open.contains_key(&from.session.id) {
             let error = fault::operation_failed("the session is over");
-            return self.answer(from.reply, Answer::Errors(vec![error]));
+            return around.answer(from.reply, Answer::Errors(vec![error]));
         }
-        if !self.is_open && request != Request::CloseSession {
-            let error = self.not_ready();
-            return self.answer(from.reply, Answer::Errors(vec![error]));
+        if !around.is_open && request != Request::CloseSession {
+            let error = not_ready(around);
+            return around.answer(from.reply, Answer::Errors(vec![error]));
         }
-        if request.touches_candidate() && self.session.candidate_must_wait(from, &request) {
+        if request.touches_candidate() && self.candidate_must_wait(from, &request) {
             return;
         }
-        self.begin_request(now, from, request);
+        self.begin_request(around, from, request);
     }
 
     /// Handles a request that need not wait for the candidate.
-    pub(super) fn begin_request(&mut self, now: Now, from: Sender, request: Request) {
-        if let Err(errors) = self.try_request(now, from, request) {
-            self.answer(from.reply, Answer::Errors(errors));
+    pub(super) fn begin_request(
+        &mut self,
+        around: &mut Surroundings,
+        from: Sender,
+        request: Request,
+    ) {
+        if let Err(errors) = self.try_request(around, from, request) {
+            around.answer(from.reply, Answer::Errors(errors));
         }
-    }
-
-    /// Returns the error for requests that arrive before this node is ready.
-    pub(in crate::agent) fn not_ready(&self) -> RequestError {
-        if self.phase == Phase::Unfounded { fault::unfounded() } else { fault::not_ready() }
     }
 
     fn try_request(
         &mut self,
-        now: Now,
+        around: &mut Surroundings,
         from: Sender,
         mut request: Request,
     ) -> Result<(), Vec<RequestError>> {
         // Members of the earlier version could not read such a request.
-        if !self.state.has_access_control()
-            && request.edit_mut().is_some_and(|edit| names_nacm(&self.schema, edit))
+        if !around.state.has_access_control()
+            && request.edit_mut().is_some_and(|edit| names_nacm(&around.schema, edit))
         {
             return Err(vec![fault::not_upgraded("access control")]);
         }
-        self.check_scope(from.session).map_err(|error| vec![error])?;
+        self.check_scope(around, from.session).map_err(|error| vec![error])?;
         let is_conditional =
-            self.session.open.get(&from.session.id).is_some_and(|it| !it.conditions.is_empty());
-        if self.state.level < PARTIAL_LOCKS && is_conditional {
+            self.open.get(&from.session.id).is_some_and(|it| !it.conditions.is_empty());
+        if around.state.level < PARTIAL_LOCKS && is_conditional {
             return Err(vec![fault::not_upgraded("conditional edit")]);
         }
-        if self.parameters.shares_candidate_in(&self.state) && request.touches_candidate() {
-            let Some(other) = self.order_shared(now, from, request)? else { return Ok(()) };
+        if around.parameters.shares_candidate_in(&around.state) && request.touches_candidate() {
+            let Some(other) = self.order_shared(around, from, request)? else { return Ok(()) };
             request = other;
         }
         match request {
             Request::EditConfig { target: Datastore::Candidate, test_option, edit } => {
-                self.edit_candidate(now, from, test_option, edit)
+                self.edit_candidate(around, from, test_option, edit)
             }
             Request::EditConfig { target: Datastore::Running, test_option, edit } => {
-                self.edit_running(now, from, edit, test_option == TestOption::TestOnly)
+                self.edit_running(around, from, edit, test_option == TestOption::TestOnly)
             }
             Request::EditConfig { target: Datastore::Startup, .. } => Err(no_startup()),
             Request::EditData { target, edit }
             | Request::CopyConfig { source: ConfigSource::Inline(edit), target } => {
                 let test_option = TestOption::Unstated;
-                self.try_request(now, from, Request::EditConfig { target, test_option, edit })
+                self.try_request(around, from, Request::EditConfig { target, test_option, edit })
             }
             Request::CopyConfig { source: ConfigSource::Datastore(source), target } => {
-                self.copy_config(now, from, source, target)
+                self.copy_config(around, from, source, target)
             }
             Request::DeleteConfig { target } => Err(vec![delete_refused(target)]),
-            Request::Lock { target } => self.lock(now, from, target),
-            Request::Unlock { target } => self.unlock(now, from, target),
+            Request::Lock { target } => self.lock(around, from, target),
+            Request::Unlock { target } => self.unlock(around, from, target),
             Request::CloseSession => {
-                self.notices.push(Notice::SessionEnds(from.session, from.reply));
+                around.notices.push(Notice::SessionEnds(from.session, from.reply));
                 Ok(())
             }
             Request::KillSession { session } => {
-                self.kill_session(now, from, session);
+                self.kill_session(around, from, session);
                 Ok(())
             }
-            Request::Commit(commit) => self.commit(now, from, commit),
+            Request::Commit(commit) => self.commit(around, from, commit),
             Request::Transact(transaction) => {
                 let [base, tree] = [transaction.candidate.base(), transaction.candidate.tree()];
-                if !self.state.has_access_control()
-                    && changed_rules(&self.schema, base, tree).is_some()
+                if !around.state.has_access_control()
+                    && changed_rules(&around.schema, base, tree).is_some()
                 {
                     return Err(vec![fault::not_upgraded("access control")]);
                 }
-                self.transact(now, from, *transaction);
+                self.transact(around, from, *transaction);
                 Ok(())
             }
-            Request::Partial(step) => self.order_partial(now, from, step),
+            Request::Partial(step) => self.order_partial(around, from, step),
             Request::Url(_) | Request::CopyConfig { source: ConfigSource::Url(_), .. } => {
                 Err(no_files())
             }
-            Request::DiscardChanges => self.discard_changes(from),
+            Request::DiscardChanges => self.discard_changes(around, from),
             Request::CancelCommit { persist_id } => {
-                self.order_change(now, from, RequestedChange::Cancel { persist_id }, false);
+                self.order_change(around, from, RequestedChange::Cancel { persist_id }, false);
                 Ok(())
             }
-            Request::Validate { source } => self.validate_source(now, from, source),
+            Request::Validate { source } => self.validate_source(around, from, source),
         }
     }
 
     fn order_partial(
         &mut self,
-        now: Now,
+        around: &mut Surroundings,
         from: Sender,
         step: PartialStep<KeyPath>,
     ) -> Result<(), Vec<RequestError>> {
-        if self.state.level < PARTIAL_LOCKS {
+        if around.state.level < PARTIAL_LOCKS {
             return Err(vec![fault::not_upgraded("partial lock")]);
         }
         let content = RequestContent::Control(Box::new(Control::Partial(step)));
-        self.order(now, self.order_of(now, from, content));
+        self.order(around, self.order_of(around, from, content));
         Ok(())
     }
 
     /// Sends a request on the candidate of the cluster to the leader. Returns the request if it takes the usual way.
     fn order_shared(
         &mut self,
-        now: Now,
+        around: &mut Surroundings,
         from: Sender,
         request: Request,
     ) -> Result<Option<Request>, Vec<RequestError>> {
@@ -162,17 +168,17 @@ impl Agent {
                 source: ConfigSource::Datastore(_),
                 target: Datastore::Running,
             } => {
-                self.running_is_writable()?;
+                running_is_writable(around)?;
                 (SharedRequest::CopyToRunning, false)
             }
             Request::Lock { .. } => (SharedRequest::Lock, false),
             Request::Unlock { .. } => (SharedRequest::Unlock, false),
             Request::Validate { .. } => (SharedRequest::Validate, true),
-            Request::Commit(commit) if !self.knows_name(from.session) => {
+            Request::Commit(commit) if !self.knows_name(around, from.session) => {
                 let parameters = parameters_of(commit);
                 (
                     SharedRequest::Commit {
-                        confirms: self.may_confirm(from.session, &parameters),
+                        confirms: may_confirm(around, from.session, &parameters),
                         parameters,
                     },
                     false,
@@ -190,15 +196,19 @@ impl Agent {
             | Request::CancelCommit { .. } => return Ok(Some(request)),
         };
         self.order(
-            now,
-            Order { test_only, ..self.order_of(now, from, RequestContent::Shared(shared)) },
+            around,
+            Order { test_only, ..self.order_of(around, from, RequestContent::Shared(shared)) },
         );
         Ok(None)
     }
 
     /// Checks that the leader can be told which view a request is for.
-    pub(super) fn check_scope(&self, session: SessionKey) -> Result<(), RequestError> {
-        if self.state.level < LOCAL_DATA && self.session.scope_of(session) != ViewScope::default() {
+    pub(super) fn check_scope(
+        &self,
+        around: &Surroundings,
+        session: SessionKey,
+    ) -> Result<(), RequestError> {
+        if around.state.level < LOCAL_DATA && self.scope_of(session) != ViewScope::default() {
             return Err(fault::not_upgraded("node-local data"));
         }
         Ok(())
@@ -206,22 +216,22 @@ impl Agent {
 
     fn edit_running(
         &mut self,
-        now: Now,
+        around: &mut Surroundings,
         from: Sender,
         edit: Edit,
         test_only: bool,
     ) -> Result<(), Vec<RequestError>> {
-        let ViewScope { member, is_local } = self.session.scope_of(from.session);
-        let is_repair = is_local && self.session.identity_of(from.session).recovery;
+        let ViewScope { member, is_local } = self.scope_of(from.session);
+        let is_repair = is_local && self.identity_of(from.session).recovery;
         if !is_repair {
-            self.running_is_writable()?;
+            running_is_writable(around)?;
         }
         if is_local {
-            let shared = self
+            let shared = around
                 .state
                 .running
                 .layout()
-                .map_or(Some("/".to_owned()), |it| it.shared_part_of(&self.schema, &edit));
+                .map_or(Some("/".to_owned()), |it| it.shared_part_of(&around.schema, &edit));
             if let Some(path) = shared {
                 let message = format!(
                     "this edit may change only node-local data, but it touches shared data at {path}"
@@ -229,73 +239,75 @@ impl Agent {
                 return Err(vec![fault::invalid_value(message)]);
             }
         }
-        let is_alone = self.leaderless_since.is_some() && !self.is_diverged;
-        if is_repair && is_alone && !test_only && member.is_none_or(|name| name == self.own_name())
+        let is_alone = around.leaderless_since.is_some() && !around.is_diverged;
+        if is_repair
+            && is_alone
+            && !test_only
+            && member.is_none_or(|name| name == around.own_name())
         {
-            self.notices.push(Notice::RepairAsked(from, Box::new(edit)));
+            around.notices.push(Notice::RepairAsked(from, Box::new(edit)));
             return Ok(());
         }
-        self.order_change(now, from, RequestedChange::Edit(edit), test_only);
+        self.order_change(around, from, RequestedChange::Edit(edit), test_only);
         Ok(())
     }
 
-    fn running_is_writable(&self) -> Result<(), Vec<RequestError>> {
-        if self.parameters.datastores.writable_running() {
-            return Ok(());
-        }
-        Err(vec![fault::not_supported("running can only be changed through the candidate")])
-    }
-
     /// Requests a change of running for a session.
-    fn order_change(&mut self, now: Now, from: Sender, change: RequestedChange, test_only: bool) {
-        let mut order = self.order_of(now, from, RequestContent::of(change));
+    fn order_change(
+        &mut self,
+        around: &mut Surroundings,
+        from: Sender,
+        change: RequestedChange,
+        test_only: bool,
+    ) {
+        let mut order = self.order_of(around, from, RequestContent::of(change));
         order.test_only = test_only;
-        self.order(now, order);
+        self.order(around, order);
     }
 
     /// Requests a change of running that commits the whole candidate. The candidate is busy until
     /// there is an outcome. If the change takes place, the candidate has no changes afterwards.
-    fn order_commit(&mut self, now: Now, from: Sender, change: RequestedChange) {
-        let mut order = self.order_of(now, from, RequestContent::of(change));
+    fn order_commit(&mut self, around: &mut Surroundings, from: Sender, change: RequestedChange) {
+        let mut order = self.order_of(around, from, RequestContent::of(change));
         order.candidate = true;
-        self.session.set_candidate_busy();
-        self.order(now, order);
+        self.set_candidate_busy();
+        self.order(around, order);
     }
 
-    fn commit(&mut self, now: Now, from: Sender, commit: Commit) -> Result<(), Vec<RequestError>> {
+    fn commit(
+        &mut self,
+        around: &mut Surroundings,
+        from: Sender,
+        commit: Commit,
+    ) -> Result<(), Vec<RequestError>> {
         let parameters = parameters_of(commit);
-        if self.knows_name(from.session) {
+        if self.knows_name(around, from.session) {
             // The leader recognizes the commit by its name, so it does not matter what the
             // candidate contains now, or which session uses it. `confirms` is true because the
             // change may have been rolled back since it was committed. In that case, this request
             // must fail and not become an empty commit.
-            let candidate = Box::new(Candidate::new(self.state.revision, &self.own_view()));
+            let candidate = Box::new(Candidate::new(around.state.revision, &around.own_view()));
             let change = RequestedChange::Candidate { candidate, parameters, confirms: true };
-            self.order_change(now, from, change, false);
+            self.order_change(around, from, change, false);
             return Ok(());
         }
-        self.session.candidate_free_for(from.session)?;
-        let candidate = Box::new(self.session.candidate_now()?);
-        let confirms = self.may_confirm(from.session, &parameters);
+        self.candidate_free_for(from.session)?;
+        let candidate = Box::new(self.candidate_now()?);
+        let confirms = may_confirm(around, from.session, &parameters);
         if !confirms {
-            self.switchover.own_edits.check_commit().map_err(|error| vec![error])?;
+            around.switchover.own_edits.check_commit().map_err(|error| vec![error])?;
         }
         self.order_commit(
-            now,
+            around,
             from,
             RequestedChange::Candidate { candidate, parameters, confirms },
         );
         Ok(())
     }
 
-    pub(super) fn may_confirm(&self, session: SessionKey, parameters: &CommitParameters) -> bool {
-        let pending = self.head.state().unwrap_or(&self.state).confirmed.as_ref();
-        pending.is_some() && commit_step(pending, session, parameters).is_ok()
-    }
-
     fn copy_config(
         &mut self,
-        now: Now,
+        around: &mut Surroundings,
         from: Sender,
         source: Datastore,
         target: Datastore,
@@ -304,30 +316,32 @@ impl Agent {
             return Err(vec![fault::invalid_value("source and target are the same datastore")]);
         }
         match target {
-            Datastore::Candidate if source == Datastore::Running => self.discard_changes(from),
+            Datastore::Candidate if source == Datastore::Running => {
+                self.discard_changes(around, from)
+            }
             Datastore::Running => {
-                self.running_is_writable()?;
-                let takes_candidate = source == Datastore::Candidate
-                    && self.session.candidate_free_for(from.session).is_ok();
-                let (tree, stated) = self.source_tree(from, source)?;
+                running_is_writable(around)?;
+                let takes_candidate =
+                    source == Datastore::Candidate && self.candidate_free_for(from.session).is_ok();
+                let (tree, stated) = self.source_tree(around, from, source)?;
                 if takes_candidate {
-                    self.switchover.own_edits.check_commit().map_err(|error| vec![error])?;
+                    around.switchover.own_edits.check_commit().map_err(|error| vec![error])?;
                     // Running then contains what the candidate contains, as after a commit.
-                    self.order_commit(now, from, RequestedChange::Replace(tree, stated));
+                    self.order_commit(around, from, RequestedChange::Replace(tree, stated));
                 } else {
-                    self.order_change(now, from, RequestedChange::Replace(tree, stated), false);
+                    self.order_change(around, from, RequestedChange::Replace(tree, stated), false);
                 }
                 Ok(())
             }
             // Scripts save their work in this way. Running is durable, unless it waits for confirmation.
             Datastore::Startup if source == Datastore::Running => {
-                if self.state.confirmed.is_some() {
+                if around.state.confirmed.is_some() {
                     let message = "running cannot be saved while a confirmed commit is pending: confirm it, and it is durable";
                     return Err(vec![
                         fault::operation_failed(message).tagged("quorate:confirmed-commit-pending"),
                     ]);
                 }
-                self.answer(from.reply, Answer::Ok);
+                around.answer(from.reply, Answer::Ok);
                 Ok(())
             }
             // The source or the target is startup.
@@ -339,19 +353,20 @@ impl Agent {
     /// states.
     fn source_tree(
         &self,
+        around: &Surroundings,
         from: Sender,
         source: Datastore,
     ) -> Result<(Tree, Stated), Vec<RequestError>> {
         match source {
             Datastore::Running => {
-                let member = self.session.scope_of(from.session).member;
+                let member = self.scope_of(from.session).member;
                 Ok((
-                    self.state.running.view(member.as_deref().unwrap_or(self.own_name())),
+                    around.state.running.view(member.as_deref().unwrap_or(around.own_name())),
                     Stated::Everything,
                 ))
             }
             Datastore::Candidate => {
-                let candidate = self.session.candidate_now()?;
+                let candidate = self.candidate_now()?;
                 Ok((candidate.tree().clone(), candidate.stated().clone()))
             }
             Datastore::Startup => Err(no_startup()),
@@ -360,7 +375,7 @@ impl Agent {
 
     fn validate_source(
         &mut self,
-        now: Now,
+        around: &mut Surroundings,
         from: Sender,
         source: ConfigSource,
     ) -> Result<(), Vec<RequestError>> {
@@ -368,30 +383,58 @@ impl Agent {
             ConfigSource::Inline(edit) => ValidatedContent::Inline(edit),
             ConfigSource::Url(_) => return Err(no_files()),
             ConfigSource::Datastore(source) => {
-                let (tree, stated) = self.source_tree(from, source)?;
+                let (tree, stated) = self.source_tree(around, from, source)?;
                 ValidatedContent::Tree(tree, stated)
             }
         };
-        self.order_change(now, from, RequestedChange::Validate(content), true);
+        self.order_change(around, from, RequestedChange::Validate(content), true);
         Ok(())
     }
 
-    fn lock(&mut self, now: Now, from: Sender, target: Datastore) -> Result<(), Vec<RequestError>> {
-        let Some(target) = logged_lock(target) else { return self.lock_candidate(from, now.wall) };
-        self.order(now, self.order_of(now, from, RequestContent::Lock(target)));
+    fn lock(
+        &mut self,
+        around: &mut Surroundings,
+        from: Sender,
+        target: Datastore,
+    ) -> Result<(), Vec<RequestError>> {
+        let Some(target) = logged_lock(target) else {
+            return self.lock_candidate(around, from, around.now.wall);
+        };
+        self.order(around, self.order_of(around, from, RequestContent::Lock(target)));
         Ok(())
     }
 
     fn unlock(
         &mut self,
-        now: Now,
+        around: &mut Surroundings,
         from: Sender,
         target: Datastore,
     ) -> Result<(), Vec<RequestError>> {
-        let Some(target) = logged_lock(target) else { return self.unlock_candidate(from) };
-        self.order(now, self.order_of(now, from, RequestContent::Unlock(target)));
+        let Some(target) = logged_lock(target) else { return self.unlock_candidate(around, from) };
+        self.order(around, self.order_of(around, from, RequestContent::Unlock(target)));
         Ok(())
     }
+}
+
+/// Returns the error for requests that arrive before this node is ready.
+pub(super) fn not_ready(around: &Surroundings) -> RequestError {
+    if around.phase == Phase::Unfounded { fault::unfounded() } else { fault::not_ready() }
+}
+
+fn running_is_writable(around: &Surroundings) -> Result<(), Vec<RequestError>> {
+    if around.parameters.datastores.writable_running() {
+        return Ok(());
+    }
+    Err(vec![fault::not_supported("running can only be changed through the candidate")])
+}
+
+pub(super) fn may_confirm(
+    around: &Surroundings,
+    session: SessionKey,
+    parameters: &CommitParameters,
+) -> bool {
+    let pending = around.head.state().unwrap_or(&around.state).confirmed.as_ref();
+    pending.is_some() && commit_step(pending, session, parameters).is_ok()
 }
 
 /// Returns `None` for the candidate of this node, whose lock is not in the log.

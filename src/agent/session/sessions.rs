@@ -5,11 +5,10 @@ use crate::agent::asked::RequestContent;
 use crate::agent::event::{Answer, Client, End, EndCause, ReplyTo};
 use crate::agent::origin::Order;
 use crate::agent::session::SessionRole;
-use crate::agent::{Agent, Phase};
+use crate::agent::surroundings::{Phase, Surroundings};
 use crate::base::identity::Identity;
 use crate::base::ids::{SessionId, SessionKey};
 use crate::base::limits::EARLY_SESSIONS_MAX;
-use crate::base::time::Now;
 use crate::datastore::conditions::ChangeConditions;
 use crate::management::request::{ClientName, ViewScope};
 use crate::management::view::SessionState;
@@ -72,13 +71,13 @@ fn age_of(named: &ClientName) -> Age {
     Age { ms, on_way_ms: 0, at: named.came }
 }
 
-impl Agent {
+impl SessionRole {
     /// Takes over the newest block of session-ids. If it directly follows the current block, the
     /// rest of the current block is used too. Otherwise, that rest is dropped.
-    pub(in crate::agent) fn take_session_ids(&mut self) {
-        self.session.ids_requested = false;
-        let Some(member) = self.state.member(self.parameters.incarnation) else { return };
-        let (newest, current) = (member.session_ids.clone(), &mut self.session.ids);
+    pub(in crate::agent) fn take_session_ids(&mut self, around: &Surroundings) {
+        self.ids_requested = false;
+        let Some(member) = around.state.member(around.parameters.incarnation) else { return };
+        let (newest, current) = (member.session_ids.clone(), &mut self.ids);
         if newest.end != current.end {
             let follows = current.end == newest.start && current.start != 0;
             *current = if follows { current.start..newest.end } else { newest };
@@ -87,117 +86,120 @@ impl Agent {
 
     /// Requests the end of sessions that are closed on this member, but that the log still contains
     /// (PROTOCOL N2).
-    pub(in crate::agent) fn end_leftovers(&mut self, now: Now) {
-        let own = self.parameters.incarnation;
-        let boot = self.parameters.boot.counter;
+    pub(in crate::agent) fn end_leftovers(&mut self, around: &mut Surroundings) {
+        let own = around.parameters.incarnation;
+        let boot = around.parameters.boot.counter;
         let is_left = |session: &SessionKey| {
             session.is_of(own, boot)
-                && !self.origin.is_open(session.id)
-                && !self.session.is_ending(*session)
+                && !around.origin.is_open(session.id)
+                && !self.is_ending(*session)
         };
         // For sessions that another member has ended, this member must confirm that it sends no
         // more of their requests.
-        let unsaid = self.state.member(own).into_iter().flat_map(|member| {
+        let unsaid = around.state.member(own).into_iter().flat_map(|member| {
             let unsaid = member.ended.iter().filter(|(_, closed_by)| closed_by.is_none());
             unsaid.map(|(id, _)| SessionKey { incarnation: own, boot, id: *id })
         });
         let mut left: Vec<SessionKey> =
-            self.state.holders().chain(unsaid).filter(is_left).collect();
+            around.state.holders().chain(unsaid).filter(is_left).collect();
         left.sort_unstable();
         left.dedup();
         for session in left {
             self.order(
-                now,
-                Order::of_agent(now, Task::SessionEnd, RequestContent::SessionEnd(session)),
+                around,
+                Order::of_agent(around.now, Task::SessionEnd, RequestContent::SessionEnd(session)),
             );
         }
     }
 
     /// Returns whether a change with the name of the session's request has taken place, as far as
     /// this member has applied the log.
-    pub(in crate::agent) fn knows_name(&self, session: SessionKey) -> bool {
-        let open = self.session.open.get(&session.id);
+    pub(super) fn knows_name(&self, around: &Surroundings, session: SessionKey) -> bool {
+        let open = self.open.get(&session.id);
         let known = open.and_then(|open| {
             let named = open.transaction.as_ref()?;
-            self.state.names.find(&open.client.identity.user, &named.name)
+            around.state.names.find(&open.client.identity.user, &named.name)
         });
         known.is_some()
     }
 
-    pub(in crate::agent) fn open_session(&mut self, now: Now, reply: ReplyTo, client: Client) {
-        if !self.is_open || !self.takes_part() {
-            return self.open_before_ready(reply, client);
+    pub(in crate::agent) fn open_session(
+        &mut self,
+        around: &mut Surroundings,
+        reply: ReplyTo,
+        client: Client,
+    ) {
+        if !around.is_open || !around.takes_part() {
+            return self.open_before_ready(around, reply, client);
         }
         if !client.identity.recovery
-            && Nacm::of(self.state.models(&self.schema), &self.state.running.shared)
+            && Nacm::of(around.state.models(&around.schema), &around.state.running.shared)
                 .is_some_and(Nacm::needs_repair)
         {
             let why = "the access rules need repair: see `quorate cluster status`";
-            return self.answer(reply, Answer::Refused(why.to_owned()));
+            return around.answer(reply, Answer::Refused(why.to_owned()));
         }
-        if self.phase == Phase::Recovering {
-            return self.open_without_leader(reply, client);
+        if around.phase == Phase::Recovering {
+            return self.open_without_leader(around, reply, client);
         }
-        self.refill_session_ids(now);
-        match self.next_session_id() {
-            Some(id) => self.enter(reply, id, client),
+        self.refill_session_ids(around);
+        match self.next_session_id(around) {
+            Some(id) => self.enter(around, reply, id, client),
             // New ids come through the log, and there may be no leader for a long time.
-            None => self.open_without_leader(reply, client),
+            None => self.open_without_leader(around, reply, client),
         }
     }
 
     /// Returns the next session-id that the log does not mark as ended. Another member may have
     /// ended an id that no session has used yet, while this member could not be asked.
-    fn next_session_id(&mut self) -> Option<SessionId> {
-        let is_free = |id: &SessionId| self.state.is_alive(self.session_key(*id));
-        let id = self.session.ids.clone().map(SessionId).find(is_free)?;
-        self.session.ids.start = id.0.saturating_add(1);
+    fn next_session_id(&mut self, around: &Surroundings) -> Option<SessionId> {
+        let is_free = |id: &SessionId| around.state.is_alive(session_key(around, *id));
+        let id = self.ids.clone().map(SessionId).find(is_free)?;
+        self.ids.start = id.0.saturating_add(1);
         Some(id)
     }
 
     /// Opens a session before the node is ready. The local socket is open from the beginning, so
     /// that administrators can see the state and use the operations of the cluster (PROTOCOL M3).
-    fn open_before_ready(&mut self, reply: ReplyTo, client: Client) {
+    fn open_before_ready(&mut self, around: &mut Surroundings, reply: ReplyTo, client: Client) {
         let may_enter = client.transport.is_local() && client.admin;
-        if may_enter
-            && self.session.open.range(SessionId(FIRST_EARLY_ID)..).count() < EARLY_SESSIONS_MAX
-        {
-            return self.open_without_leader(reply, client);
+        if may_enter && self.open.range(SessionId(FIRST_EARLY_ID)..).count() < EARLY_SESSIONS_MAX {
+            return self.open_without_leader(around, reply, client);
         }
-        self.answer(reply, Answer::Refused("the node is starting".to_owned()));
+        around.answer(reply, Answer::Refused("the node is starting".to_owned()));
     }
 
     /// Opens a session while this boot has no session-ids from the log. The session gets an id from
     /// the fixed range of this member.
-    fn open_without_leader(&mut self, reply: ReplyTo, client: Client) {
+    fn open_without_leader(&mut self, around: &mut Surroundings, reply: ReplyTo, client: Client) {
         let is_free = |id: &SessionId| {
-            let session = self.session_key(*id);
-            !self.session.open.contains_key(id)
-                && !self.session.early_ids.closing.contains(id)
-                && !self.session.has_open_request(session)
-                && !self.session.is_ending(session)
-                && !self.state.has_ended(session)
+            let session = session_key(around, *id);
+            !self.open.contains_key(id)
+                && !self.early_ids.closing.contains(id)
+                && !self.has_open_request(session)
+                && !self.is_ending(session)
+                && !around.state.has_ended(session)
         };
-        let ids = early_session_ids(self.parameters.incarnation);
+        let ids = early_session_ids(around.parameters.incarnation);
         // Use the ids in turn, so that an id is not reused soon. Another member may still take it
         // for the id of the ended session.
-        let is_next = |id: &u32| *id > self.session.early_ids.last;
+        let is_next = |id: &u32| *id > self.early_ids.last;
         let (next, earlier) = (ids.clone().filter(is_next), ids.filter(|id| !is_next(id)));
         let found = next.chain(earlier).map(SessionId).find(is_free);
         match found {
             Some(id) => {
-                self.session.early_ids.last = id.0;
-                self.enter(reply, id, client);
+                self.early_ids.last = id.0;
+                self.enter(around, reply, id, client);
             }
-            None => self.answer(reply, Answer::Refused("no session-id is free".to_owned())),
+            None => around.answer(reply, Answer::Refused("no session-id is free".to_owned())),
         }
     }
 
-    fn enter(&mut self, reply: ReplyTo, id: SessionId, client: Client) {
+    fn enter(&mut self, around: &mut Surroundings, reply: ReplyTo, id: SessionId, client: Client) {
         let host = client.source_host.as_deref().unwrap_or("local").into();
         let source = RequestSource { host, transport: client.transport.name(), operation: "" };
-        self.origin.users.insert(id, client.identity.user.clone());
-        self.session.open.insert(
+        around.origin.users.insert(id, client.identity.user.clone());
+        self.open.insert(
             id,
             OpenSession {
                 client,
@@ -209,99 +211,77 @@ impl Agent {
                 age: None,
             },
         );
-        self.session.is_changed = true;
-        self.view_is_stale = true;
-        let key = self.session_key(id);
-        self.answer(reply, Answer::Opened(key));
-    }
-
-    pub(in crate::agent) fn session_key(&self, id: SessionId) -> SessionKey {
-        let parameters = &self.parameters;
-        SessionKey { incarnation: parameters.incarnation, boot: parameters.boot.counter, id }
+        self.is_changed = true;
+        around.view_is_stale = true;
+        let key = session_key(around, id);
+        around.answer(reply, Answer::Opened(key));
     }
 
     /// Requests the next block of session-ids when half of the current one is used, unless such a
     /// request is pending.
-    fn refill_session_ids(&mut self, now: Now) {
-        let left = self.session.ids.end.saturating_sub(self.session.ids.start);
-        if self.session.ids_requested || left > SESSION_ID_BLOCK / 2 {
+    fn refill_session_ids(&mut self, around: &mut Surroundings) {
+        let left = self.ids.end.saturating_sub(self.ids.start);
+        if self.ids_requested || left > SESSION_ID_BLOCK / 2 {
             return;
         }
-        self.session.ids_requested = true;
-        let body = Control::SessionIds { lowest: self.session.lowest_session() };
-        self.order(
-            now,
-            Order::of_agent(now, Task::Membership, RequestContent::Control(Box::new(body))),
-        );
-    }
-
-    /// Ends a session: drops its undecided requests, rolls back its unconfirmed commit, discards
-    /// the candidate if the session has locked it, and releases its locks. Answers when this is
-    /// durable, or at once if the session has already ended.
-    pub(in crate::agent) fn end_session(&mut self, now: Now, session: SessionKey, reply: ReplyTo) {
-        let Some(identity) = self.close_session(session.id) else {
-            return self.answer(reply, Answer::Ok);
-        };
-        if self.leading_term().is_some() {
-            self.drop_undecided(now, session);
-            self.pass_on(now);
-        }
-        self.evaluations.stop_candidate_edit(&mut self.effects, session);
-
-        let holds = self.state.holders().any(|holder| holder == session);
-        let needs_entry = holds || self.session.has_open_request(session);
-        if needs_entry {
-            let order = Order::of_agent(now, Task::SessionEnd, RequestContent::SessionEnd(session));
-            self.order(now, Order { identity, reply: Some(reply), ..order });
-            self.pass_on(now);
-        }
-
-        self.release_candidate(session);
-        if !needs_entry {
-            self.answer(reply, Answer::Ok);
-        }
+        self.ids_requested = true;
+        let body = Control::SessionIds { lowest: self.lowest_session() };
+        self.order_control(around, body);
     }
 
     /// Closes a session of this node that the log has ended, for example because another member has
     /// killed it (PROTOCOL N2).
-    pub(in crate::agent) fn ended_by_log(&mut self, session: SessionKey, by: Option<SessionId>) {
-        self.end_pending_of(session);
-        if self.close_session(session.id).is_some() {
-            self.evaluations.stop_candidate_edit(&mut self.effects, session);
-            self.effects.ends.push(End { session: session.id, cause: EndCause::Killed(by) });
-            self.release_candidate(session);
+    pub(in crate::agent) fn ended_by_log(
+        &mut self,
+        around: &mut Surroundings,
+        session: SessionKey,
+        by: Option<SessionId>,
+    ) {
+        self.end_pending_of(around, session);
+        if self.close_session(around, session.id).is_some() {
+            around.evaluations.stop_candidate_edit(&mut around.effects, session);
+            around.effects.ends.push(End { session: session.id, cause: EndCause::Killed(by) });
+            self.release_candidate(around, session);
         }
     }
 
     /// Takes no more requests of a session. Returns the identity of its client, if it was open.
-    pub(in crate::agent) fn close_session(&mut self, id: SessionId) -> Option<Identity> {
-        let ended = self.session.open.remove(&id)?;
-        self.origin.users.remove(&id);
-        self.session.early_ids.closing.insert(id);
-        self.session.is_changed = true;
-        self.view_is_stale = true;
+    pub(in crate::agent) fn close_session(
+        &mut self,
+        around: &mut Surroundings,
+        id: SessionId,
+    ) -> Option<Identity> {
+        let ended = self.open.remove(&id)?;
+        around.origin.users.remove(&id);
+        self.early_ids.closing.insert(id);
+        self.is_changed = true;
+        around.view_is_stale = true;
         Some(ended.client.identity)
     }
 
     /// Forgets a session whose connection has ended, without releasing what it holds.
-    pub(in crate::agent) fn forget_session(&mut self, id: SessionId) {
-        self.close_session(id);
-        self.session.free_early_id(id);
-        self.view_is_stale = true;
+    pub(in crate::agent) fn forget_session(&mut self, around: &mut Surroundings, id: SessionId) {
+        self.close_session(around, id);
+        self.free_early_id(id);
+        around.view_is_stale = true;
     }
 
     /// Closes all sessions of this boot that the applied log has ended.
-    pub(in crate::agent) fn close_ended_sessions(&mut self) {
-        let record = self.state.member(self.parameters.incarnation);
+    pub(in crate::agent) fn close_ended_sessions(&mut self, around: &mut Surroundings) {
+        let record = around.state.member(around.parameters.incarnation);
         let ids = record.into_iter().flat_map(|member| member.ended.keys());
-        let ended: Vec<SessionKey> = ids.map(|id| self.session_key(*id)).collect();
+        let ended: Vec<SessionKey> = ids.map(|id| session_key(around, *id)).collect();
         for session in ended {
-            self.ended_by_log(session, None);
+            self.ended_by_log(around, session, None);
         }
     }
-}
 
-impl SessionRole {
+    /// Handles a new block of session-ids from the log for this boot.
+    pub(in crate::agent) fn has_session_ids(&mut self, around: &mut Surroundings) {
+        self.forget_pending(around, RequestContent::asks_session_ids);
+        self.take_session_ids(around);
+    }
+
     /// Records the operation, the message-id, the name and the age of the session's current request.
     pub(in crate::agent) fn note_request(
         &mut self,
@@ -348,4 +328,9 @@ impl SessionRole {
     pub(in crate::agent) fn free_early_id(&mut self, id: SessionId) {
         self.early_ids.closing.remove(&id);
     }
+}
+
+pub(super) fn session_key(around: &Surroundings, id: SessionId) -> SessionKey {
+    let parameters = &around.parameters;
+    SessionKey { incarnation: parameters.incarnation, boot: parameters.boot.counter, id }
 }

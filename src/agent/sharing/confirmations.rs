@@ -1,6 +1,6 @@
 //! Answers a push of replicated state when a majority of the voters holds it (PROTOCOL E3).
 
-use super::{Surroundings, outcome_unknown};
+use super::{ShareContext, outcome_unknown};
 use crate::agent::event::{Answer, ReplyTo};
 use crate::base::ids::Incarnation;
 use crate::base::limits::COPY_CONFIRMED_MS;
@@ -27,7 +27,7 @@ struct WaitingPush {
 impl Confirmations {
     pub(super) fn wait(
         &mut self,
-        around: &mut Surroundings<'_>,
+        around: &mut ShareContext<'_>,
         reply: ReplyTo,
         name: CopyName,
         serial: Serial,
@@ -44,7 +44,7 @@ impl Confirmations {
     /// Records that a member holds this version of state that this member has pushed or adopted.
     pub(super) fn heard(
         &mut self,
-        around: &mut Surroundings<'_>,
+        around: &mut ShareContext<'_>,
         from: Incarnation,
         name: CopyName,
         serial: Serial,
@@ -60,7 +60,7 @@ impl Confirmations {
     }
 
     /// Answers the pushes that a majority holds, and those whose time is over.
-    pub(super) fn settle(&mut self, around: &mut Surroundings<'_>) {
+    pub(super) fn settle(&mut self, around: &mut ShareContext<'_>) {
         self.held.retain(|(holder, name), _| {
             around.connected.contains(holder) && !around.was_removed(name.0)
         });
@@ -79,7 +79,7 @@ impl Confirmations {
         }
     }
 
-    fn has_majority(&self, around: &Surroundings<'_>, push: &WaitingPush) -> bool {
+    fn has_majority(&self, around: &ShareContext<'_>, push: &WaitingPush) -> bool {
         let holds = |voter: &&Incarnation| {
             **voter == around.own
                 || self.held.get(&(**voter, push.name.clone())) >= Some(&push.serial)

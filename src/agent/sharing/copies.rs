@@ -4,7 +4,7 @@ mod adoption;
 
 use super::audience::Audience;
 use super::confirmations::Confirmations;
-use super::{ShareAnswer, Surroundings};
+use super::{ShareAnswer, ShareContext};
 use crate::agent::event::{Answer, ReplyTo};
 use crate::base::ids::Incarnation;
 use crate::base::limits::{COPIES_BYTES_MAX, COPIES_MAX, COPY_ORPHAN_MS, COPY_WANTED_MS};
@@ -82,7 +82,7 @@ impl CopyStore {
     /// Replaces the state of an application of this member, and tells the others.
     pub(super) fn push(
         &mut self,
-        around: &mut Surroundings<'_>,
+        around: &mut ShareContext<'_>,
         reply: ReplyTo,
         application: SmolStr,
         bytes: Vec<u8>,
@@ -105,7 +105,7 @@ impl CopyStore {
 
     fn check(
         &self,
-        around: &Surroundings<'_>,
+        around: &ShareContext<'_>,
         name: &CopyName,
         bytes: usize,
     ) -> Result<(), RequestError> {
@@ -131,7 +131,7 @@ impl CopyStore {
     /// Answers when a majority holds this version of the state of an application of this member, or a later one.
     pub(super) fn confirm(
         &mut self,
-        around: &mut Surroundings<'_>,
+        around: &mut ShareContext<'_>,
         reply: ReplyTo,
         application: SmolStr,
         serial: Serial,
@@ -141,7 +141,7 @@ impl CopyStore {
 
     fn store(
         &mut self,
-        around: &mut Surroundings<'_>,
+        around: &mut ShareContext<'_>,
         name: CopyName,
         serial: Serial,
         copy: StateCopy,
@@ -154,14 +154,14 @@ impl CopyStore {
         *around.view_is_stale = true;
     }
 
-    fn lacks(&self, around: &Surroundings<'_>, name: &CopyName, serial: Serial) -> bool {
+    fn lacks(&self, around: &ShareContext<'_>, name: &CopyName, serial: Serial) -> bool {
         !around.was_removed(name.0) && self.serials.get(name).is_none_or(|held| *held < serial)
     }
 
     /// Handles the news that a member holds these copies.
     pub(super) fn heard_holds(
         &mut self,
-        around: &mut Surroundings<'_>,
+        around: &mut ShareContext<'_>,
         from: Incarnation,
         all: Vec<(CopyName, Serial)>,
     ) {
@@ -175,7 +175,7 @@ impl CopyStore {
 
     fn want(
         &mut self,
-        around: &mut Surroundings<'_>,
+        around: &mut ShareContext<'_>,
         name: CopyName,
         newest: (Serial, Incarnation),
     ) {
@@ -191,7 +191,7 @@ impl CopyStore {
 
     pub(super) fn heard_wants(
         &self,
-        around: &mut Surroundings<'_>,
+        around: &mut ShareContext<'_>,
         from: Incarnation,
         name: CopyName,
     ) {
@@ -203,7 +203,7 @@ impl CopyStore {
 
     pub(super) fn heard_copy(
         &mut self,
-        around: &mut Surroundings<'_>,
+        around: &mut ShareContext<'_>,
         name: CopyName,
         serial: Serial,
         copy: StateCopy,
@@ -223,7 +223,7 @@ impl CopyStore {
         }
     }
 
-    pub(super) fn link_changed(&mut self, around: &mut Surroundings<'_>, member: Incarnation) {
+    pub(super) fn link_changed(&mut self, around: &mut ShareContext<'_>, member: Incarnation) {
         self.wanted.retain(|_, it| it.asked != member);
         self.confirmations.forget(member);
         self.audience.forget(member);
@@ -232,7 +232,7 @@ impl CopyStore {
 
     /// Ends the waits that have lasted too long, drops the state of removed members, and tells one member what
     /// this one holds.
-    pub(super) fn look(&mut self, around: &mut Surroundings<'_>) {
+    pub(super) fn look(&mut self, around: &mut ShareContext<'_>) {
         self.wanted.retain(|_, it| around.now < it.until);
         self.confirmations.settle(around);
         self.pass_to_successors(around);
@@ -247,7 +247,7 @@ impl CopyStore {
     }
 
     /// Gives the copies of a removed member to the member that has taken its name soon after, as after a lost disk.
-    fn pass_to_successors(&mut self, around: &mut Surroundings<'_>) {
+    fn pass_to_successors(&mut self, around: &mut ShareContext<'_>) {
         let (state, now) = (around.state, around.now);
         let present = self.serials.keys().filter_map(|name| state.member(name.0));
         self.writers.extend(present.map(|it| (it.incarnation, (it.name.clone(), now))));
@@ -271,7 +271,7 @@ impl CopyStore {
         self.writers.retain(|_, it| now.ms_since(it.1) < COPY_ORPHAN_MS);
     }
 
-    fn tell(&mut self, around: &mut Surroundings<'_>) {
+    fn tell(&mut self, around: &mut ShareContext<'_>) {
         if self.serials.is_empty() || !around.may_send() {
             return;
         }
@@ -282,7 +282,7 @@ impl CopyStore {
 }
 
 /// Tells all connected members that this one holds a version.
-fn announce(around: &mut Surroundings<'_>, name: &CopyName, serial: Serial) {
+fn announce(around: &mut ShareContext<'_>, name: &CopyName, serial: Serial) {
     for to in around.connected {
         around.send(*to, SharedMessage::Holds(vec![(name.clone(), serial)]));
     }

@@ -17,19 +17,19 @@ pub(in crate::agent) use self::reports::KnownReports;
 
 pub(crate) use self::copies::KeptCopy;
 
-use self::copies::CopyStore;
-use self::relay::Relay;
-use self::reports::ReportExchange;
-use self::waits::WaitWatch;
 use crate::agent::Agent;
 use crate::agent::effects::{Effects, ToPeer};
 use crate::agent::event::{Answer, ReplyTo};
+use crate::agent::sharing::copies::CopyStore;
+use crate::agent::sharing::relay::Relay;
+use crate::agent::sharing::reports::ReportExchange;
+use crate::agent::sharing::waits::WaitWatch;
 use crate::base::ids::Incarnation;
 use crate::base::level::ONE_DEVICE;
 use crate::base::limits::SHARING_LOOK_MS;
 use crate::base::report::{CommitWait, ReportedAlarm};
 use crate::base::rules::Rules;
-use crate::base::time::{Now, Timestamp};
+use crate::base::time::Timestamp;
 use crate::management::copies::{StateCopies, StateCopy};
 use crate::management::error::{ErrorTag, ErrorType, RequestError};
 use crate::raft::ConfState;
@@ -96,7 +96,7 @@ pub(in crate::agent) enum ShareEvent {
 }
 
 /// The parts of the agent that the mechanisms use during one event.
-struct Surroundings<'a> {
+struct ShareContext<'a> {
     now: Timestamp,
     own: Incarnation,
     boot: u64,
@@ -109,7 +109,7 @@ struct Surroundings<'a> {
     view_is_stale: &'a mut bool,
 }
 
-impl Surroundings<'_> {
+impl ShareContext<'_> {
     /// Returns whether all members understand the messages.
     fn may_send(&self) -> bool {
         self.state.level >= ONE_DEVICE
@@ -180,7 +180,7 @@ impl Sharing {
         self.copies.shown()
     }
 
-    fn request(&mut self, around: &mut Surroundings<'_>, reply: ReplyTo, request: ShareRequest) {
+    fn request(&mut self, around: &mut ShareContext<'_>, reply: ReplyTo, request: ShareRequest) {
         match request {
             ShareRequest::Report(alarms) => {
                 self.reports.set_alarms(around, alarms);
@@ -204,7 +204,7 @@ impl Sharing {
         }
     }
 
-    fn heard(&mut self, around: &mut Surroundings<'_>, from: Incarnation, message: SharedMessage) {
+    fn heard(&mut self, around: &mut ShareContext<'_>, from: Incarnation, message: SharedMessage) {
         match message {
             SharedMessage::Report(serial, it) => self.reports.heard(around, from, serial, it),
             SharedMessage::Request(serial, it) => self.relay.asked(around, Asker(from, serial), it),
@@ -218,14 +218,14 @@ impl Sharing {
         }
     }
 
-    fn link_changed(&mut self, around: &mut Surroundings<'_>, member: Incarnation) {
+    fn link_changed(&mut self, around: &mut ShareContext<'_>, member: Incarnation) {
         self.reports.link_changed(around, member);
         self.relay.link_changed(around, member);
         self.copies.link_changed(around, member);
     }
 
     /// Does the regular work. `waits` are the present waits of commits, each with the number of what it waits for.
-    fn look(&mut self, around: &mut Surroundings<'_>, waits: BTreeSet<(CommitWait, u64)>) {
+    fn look(&mut self, around: &mut ShareContext<'_>, waits: BTreeSet<(CommitWait, u64)>) {
         self.look_at = around.now.plus_ms(SHARING_LOOK_MS);
         self.reports.look(around, self.waits.lasting(waits));
         self.relay.look(around);
@@ -235,23 +235,23 @@ impl Sharing {
 
 impl Agent {
     /// Passes an event to `Sharing`, with the parts of the agent that it needs.
-    pub(in crate::agent) fn share(&mut self, now: Now, event: ShareEvent) {
+    pub(super) fn share(&mut self, event: ShareEvent) {
         let is_tick = matches!(event, ShareEvent::Tick);
-        if is_tick && now.monotonic < self.sharing.look_at {
+        if is_tick && self.around.now.monotonic < self.sharing.look_at {
             return;
         }
-        let waits = if is_tick { waits::present(self, now) } else { BTreeSet::new() };
-        let around = &mut Surroundings {
-            now: now.monotonic,
-            own: self.parameters.incarnation,
-            boot: self.parameters.boot.counter,
-            is_alone: self.peers.alone,
-            conf: &self.node.conf_state(),
-            state: &self.state,
-            connected: self.peers.connected(),
-            rules: self.rules,
-            effects: &mut self.effects,
-            view_is_stale: &mut self.view_is_stale,
+        let waits = if is_tick { waits::present(self) } else { BTreeSet::new() };
+        let around = &mut ShareContext {
+            now: self.around.now.monotonic,
+            own: self.around.parameters.incarnation,
+            boot: self.around.parameters.boot.counter,
+            is_alone: self.around.peers.alone,
+            conf: &self.around.node.conf_state(),
+            state: &self.around.state,
+            connected: self.around.peers.connected(),
+            rules: self.around.rules,
+            effects: &mut self.around.effects,
+            view_is_stale: &mut self.around.view_is_stale,
         };
         match event {
             ShareEvent::Request(reply, request) => self.sharing.request(around, reply, request),

@@ -1,6 +1,6 @@
 //! Passes the request of a client to another member, at most once, and brings the reply back (PROTOCOL E2).
 
-use super::{Asker, ShareAnswer, Surroundings, denied, outcome_unknown};
+use super::{Asker, ShareAnswer, ShareContext, denied, outcome_unknown};
 use crate::agent::event::{Answer, ReplyTo};
 use crate::base::ids::Incarnation;
 use crate::base::limits::{RELAY_MS, RELAYS_MAX};
@@ -39,7 +39,7 @@ impl Relay {
     /// Sends a request to the member with this name.
     pub(super) fn ask(
         &mut self,
-        around: &mut Surroundings<'_>,
+        around: &mut ShareContext<'_>,
         reply: ReplyTo,
         name: &str,
         request: RelayedRequest,
@@ -54,7 +54,7 @@ impl Relay {
         around.send(to, SharedMessage::Request(serial, request));
     }
 
-    fn receiver(&self, around: &Surroundings<'_>, name: &str) -> Result<Incarnation, RequestError> {
+    fn receiver(&self, around: &ShareContext<'_>, name: &str) -> Result<Incarnation, RequestError> {
         around.check_level("the attribute member for state and operations")?;
         let Some(member) = around.state.member_named(name) else {
             let names: Vec<&str> = around.state.members.iter().map(|it| &*it.name).collect();
@@ -73,7 +73,7 @@ impl Relay {
 
     pub(super) fn replied(
         &mut self,
-        around: &mut Surroundings<'_>,
+        around: &mut ShareContext<'_>,
         from: Incarnation,
         serial: Serial,
         message: RelayedReply,
@@ -98,7 +98,7 @@ impl Relay {
     /// Handles a request of another member.
     pub(super) fn asked(
         &mut self,
-        around: &mut Surroundings<'_>,
+        around: &mut ShareContext<'_>,
         asker: Asker,
         it: RelayedRequest,
     ) {
@@ -118,7 +118,7 @@ impl Relay {
     }
 
     /// Answers with the next request of another member, now or when it arrives.
-    pub(super) fn take_next(&mut self, around: &mut Surroundings<'_>, reply: ReplyTo) {
+    pub(super) fn take_next(&mut self, around: &mut ShareContext<'_>, reply: ReplyTo) {
         match self.arrived.pop_front() {
             Some((asker, it)) => {
                 around.answer(reply, Answer::Shared(ShareAnswer::Asked(asker, Box::new(it))));
@@ -128,12 +128,12 @@ impl Relay {
     }
 
     /// Ends the waits for a member, because its request or its reply may have been lost.
-    pub(super) fn link_changed(&mut self, around: &mut Surroundings<'_>, member: Incarnation) {
+    pub(super) fn link_changed(&mut self, around: &mut ShareContext<'_>, member: Incarnation) {
         self.give_up(around, "has lost its connection to this member", |it| it.to == member);
     }
 
     /// Ends the waits that have lasted too long, and forgets the members that were removed.
-    pub(super) fn look(&mut self, around: &mut Surroundings<'_>) {
+    pub(super) fn look(&mut self, around: &mut ShareContext<'_>) {
         let (now, state) = (around.now, around.state);
         self.give_up(around, "has not answered in time", |it| it.until <= now);
         self.give_up(around, "was removed", |it| state.member(it.to).is_none());
@@ -142,7 +142,7 @@ impl Relay {
 
     fn give_up(
         &mut self,
-        around: &mut Surroundings<'_>,
+        around: &mut ShareContext<'_>,
         why: &str,
         is_it: impl Fn(&OpenRelay) -> bool,
     ) {

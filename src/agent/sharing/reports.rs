@@ -1,6 +1,6 @@
 //! Tells the other members the problems of this one, and keeps theirs (PROTOCOL E1).
 
-use super::Surroundings;
+use super::ShareContext;
 use super::audience::Audience;
 use crate::base::ids::Incarnation;
 use crate::base::report::{CommitWait, MemberReport, ReportedAlarm};
@@ -31,7 +31,7 @@ impl ReportExchange {
         self.known.clone()
     }
 
-    pub(super) fn set_alarms(&mut self, around: &mut Surroundings<'_>, alarms: Vec<ReportedAlarm>) {
+    pub(super) fn set_alarms(&mut self, around: &mut ShareContext<'_>, alarms: Vec<ReportedAlarm>) {
         Arc::make_mut(&mut self.known.own).alarms = alarms;
         self.serial.get_or_insert_default().advance(around.boot);
         self.audience.forget_all();
@@ -40,7 +40,7 @@ impl ReportExchange {
 
     pub(super) fn heard(
         &mut self,
-        around: &mut Surroundings<'_>,
+        around: &mut ShareContext<'_>,
         from: Incarnation,
         serial: Serial,
         report: MemberReport,
@@ -52,14 +52,14 @@ impl ReportExchange {
         }
     }
 
-    pub(super) fn link_changed(&mut self, around: &mut Surroundings<'_>, member: Incarnation) {
+    pub(super) fn link_changed(&mut self, around: &mut ShareContext<'_>, member: Incarnation) {
         self.audience.forget(member);
         self.forget_absent(around);
         self.tell(around);
     }
 
     /// Sets the waits that this member knows of, and repeats its report to one member.
-    pub(super) fn look(&mut self, around: &mut Surroundings<'_>, waits: Vec<CommitWait>) {
+    pub(super) fn look(&mut self, around: &mut ShareContext<'_>, waits: Vec<CommitWait>) {
         if self.known.own.waits != waits {
             Arc::make_mut(&mut self.known.own).waits = waits;
             self.serial = self.serial.map(|mut serial| serial.advance(around.boot));
@@ -74,14 +74,14 @@ impl ReportExchange {
     }
 
     /// Drops the reports that nobody keeps current any more.
-    fn forget_absent(&mut self, around: &mut Surroundings<'_>) {
+    fn forget_absent(&mut self, around: &mut ShareContext<'_>) {
         if !self.known.others.keys().all(|it| around.connected.contains(it)) {
             Arc::make_mut(&mut self.known.others).retain(|it, _| around.connected.contains(it));
             *around.view_is_stale = true;
         }
     }
 
-    fn tell(&mut self, around: &mut Surroundings<'_>) {
+    fn tell(&mut self, around: &mut ShareContext<'_>) {
         let Some(serial) = self.serial.filter(|_| around.may_send()) else { return };
         for to in self.audience.take_untold(around.connected) {
             around.send(to, SharedMessage::Report(serial, MemberReport::clone(&self.known.own)));

@@ -1,6 +1,6 @@
 //! The surroundings for tests: the member `n1`, which is connected to `n2` and `n3`.
 
-use super::Surroundings;
+use super::ShareContext;
 use crate::agent::effects::{Effects, ToPeer};
 use crate::agent::event::Answer;
 use crate::base::ids::Incarnation;
@@ -40,8 +40,8 @@ impl Bench {
         }
     }
 
-    pub(super) fn around(&mut self) -> Surroundings<'_> {
-        Surroundings {
+    pub(super) fn around(&mut self) -> ShareContext<'_> {
+        ShareContext {
             now: self.now,
             own: Incarnation(1),
             boot: 1,

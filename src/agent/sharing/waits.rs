@@ -3,7 +3,6 @@
 use crate::agent::Agent;
 use crate::base::ids::Incarnation;
 use crate::base::report::{AwaitedStep, CommitWait};
-use crate::base::time::Now;
 use std::collections::BTreeSet;
 
 /// The waits at the last look, each with the number of its vote or log entry.
@@ -22,30 +21,30 @@ impl WaitWatch {
 }
 
 /// Returns the waits for the applications of this member, and on the leader those for all members.
-pub(super) fn present(agent: &Agent, now: Now) -> BTreeSet<(CommitWait, u64)> {
+pub(super) fn present(agent: &Agent) -> BTreeSet<(CommitWait, u64)> {
     let wait = |member: Incarnation, step| CommitWait {
-        member: agent.state.name_of(member).to_owned(),
+        member: agent.around.state.name_of(member).to_owned(),
         step,
         application: None,
     };
     let mut all = BTreeSet::new();
     for (name, call) in agent.member.awaited_applications() {
-        let own = wait(agent.parameters.incarnation, AwaitedStep::Vote);
+        let own = wait(agent.around.parameters.incarnation, AwaitedStep::Vote);
         all.insert((CommitWait { application: Some(name.to_owned()), ..own }, call.0));
     }
-    if agent.node.is_leader() {
+    if agent.around.node.is_leader() {
         all.extend(
             agent.leader.awaited_votes().map(|(it, slot)| (wait(it, AwaitedStep::Vote), slot)),
         );
-        let committed = agent.node.committed();
-        if agent.node.last_index() > committed {
-            let voters = agent.node.conf_state().voters.into_iter();
-            let behind =
-                voters.filter(|it| agent.node.matched(*it).is_some_and(|it| it <= committed));
+        let committed = agent.around.node.committed();
+        if agent.around.node.last_index() > committed {
+            let voters = agent.around.node.conf_state().voters.into_iter();
+            let behind = voters
+                .filter(|it| agent.around.node.matched(*it).is_some_and(|it| it <= committed));
             all.extend(behind.map(|it| (wait(it, AwaitedStep::Store), committed.0)));
         }
         if let Some(index) = agent.leader.first_unacknowledged() {
-            let behind = agent.not_shown_by(now, index).into_iter();
+            let behind = agent.around.not_shown_by(index).into_iter();
             all.extend(behind.map(|it| (wait(it, AwaitedStep::Apply), index.0)));
         }
     }

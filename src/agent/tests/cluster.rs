@@ -168,7 +168,7 @@ impl Cluster {
         log: RecoveredLog,
     ) {
         let mut agent = agent(&self.schema, (id, boot), voters, participants, log.clone());
-        agent.parameters.newest_level = self.newest_level;
+        agent.around.parameters.newest_level = self.newest_level;
         agent.start(self.now());
         let node = Node {
             agent,
@@ -311,7 +311,7 @@ impl Cluster {
     }
 
     fn leader(&self) -> u64 {
-        let leads = |(_, node): &(&u64, &Node)| node.agent.leading_term().is_some();
+        let leads = |(_, node): &(&u64, &Node)| node.agent.around.leading_term().is_some();
         *self.nodes.iter().find(leads).expect("a leader").0
     }
 

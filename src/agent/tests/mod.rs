@@ -8,6 +8,7 @@ mod participants;
 mod running;
 mod sessions;
 mod start;
+mod steps;
 
 use super::input::AgentStart;
 use super::{Agent, Parameters};
@@ -337,7 +338,7 @@ fn evaluate(agent: &mut Agent, now: Now, started: StartedEvaluation) {
 }
 
 /// Returns an edit of one leaf of `c`. Without a value, the edit removes the leaf.
-fn set(schema: &Schema, target: Datastore, leaf: &str, value: Option<&str>) -> Request {
+pub(super) fn set(schema: &Schema, target: Datastore, leaf: &str, value: Option<&str>) -> Request {
     let child = |parent, name| match schema.child(parent, Some("urn:m"), name) {
         Lookup::Found(node) => node,
         Lookup::UnknownNamespace | Lookup::UnknownElement => {

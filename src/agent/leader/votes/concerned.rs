@@ -1,13 +1,13 @@
 //! Finds the participants that a change concerns, on all members (PROTOCOL L5).
 
-use crate::agent::Agent;
 use crate::agent::evaluated::Evaluated;
+use crate::agent::leader::votes::Votes;
 use crate::agent::question::concerns;
+use crate::agent::surroundings::Surroundings;
 use crate::agent::views::ChangedPaths;
 use crate::base::ids::Incarnation;
 use crate::base::limits::VOTER_RECONNECT_MS;
 use crate::base::rules::Rule;
-use crate::base::time::Now;
 use crate::replication::state::{FIRST_APPLICATION, Member, RegisteredParticipant, State};
 use crate::yang::path_text::parse_schema_path;
 use crate::yang::schema::{NodeId, Schema};
@@ -71,6 +71,7 @@ fn concerned<'a>(
             }
         }
     }
+
     found.sort_by_key(|concern| {
         (concern.participant.priority, concern.member.incarnation, concern.participant.number)
     });
@@ -95,59 +96,69 @@ impl Concern<'_> {
     }
 }
 
-impl Agent {
+impl Votes {
     /// Returns the participants that changes at these paths concern, according to the head. Members
     /// that are not connected or have diverged are left out.
-    pub(in crate::agent) fn concerned(&self, changed: &ChangedPaths) -> Vec<Concern<'_>> {
-        let Some(head) = self.head.state() else { return Vec::new() };
-        let in_reach = |member| self.is_in_reach(member);
-        concerned(&self.schema, head, changed, &in_reach)
+    pub(in crate::agent::leader) fn concerned<'a>(
+        &self,
+        around: &'a Surroundings,
+        changed: &ChangedPaths,
+    ) -> Vec<Concern<'a>> {
+        let Some(head) = around.head.state() else { return Vec::new() };
+        let in_reach = |member| self.is_in_reach(around, member);
+        concerned(&around.schema, head, changed, &in_reach)
     }
 
     /// Returns the concerned participants that have started.
-    pub(in crate::agent::leader) fn voters(&self, changed: &ChangedPaths) -> Voters {
-        self.concerned(changed).iter().filter_map(Concern::voter).collect()
+    pub(super) fn voters(&self, around: &Surroundings, changed: &ChangedPaths) -> Voters {
+        self.concerned(around, changed).iter().filter_map(Concern::voter).collect()
     }
 
     /// Returns whether the participants have changed since the vote began: one has started that was
     /// not asked, or one whose member has not voted yet is not registered any more (PROTOCOL L6,
     /// F13).
-    pub(in crate::agent::leader) fn has_other_voters(
+    pub(super) fn has_other_voters(
         &self,
+        around: &Surroundings,
         changed: &ChangedPaths,
         voters: &Voters,
         missing: &BTreeSet<Incarnation>,
     ) -> bool {
-        let current = self.voters(changed);
+        let current = self.voters(around, changed);
         let is_gone = |voter: &Voter| missing.contains(&voter.member) && !current.contains(voter);
-        self.rules.hold(Rule::RegistrationsCompared)
+        around.rules.hold(Rule::RegistrationsCompared)
             && (current.iter().any(|voter| !voters.contains(voter)) || voters.iter().any(is_gone))
     }
 
-    fn is_in_reach(&self, member: Incarnation) -> bool {
-        member == self.parameters.incarnation
-            || (self.peers.connected().contains(&member)
-                || self.leader.votes.reconnecting.contains_key(&member))
-                && !self.peers.has_diverged(member)
+    fn is_in_reach(&self, around: &Surroundings, member: Incarnation) -> bool {
+        member == around.parameters.incarnation
+            || (around.peers.connected().contains(&member)
+                || self.reconnecting.contains_key(&member))
+                && !around.peers.has_diverged(member)
     }
 
     /// Lets votes wait a moment for a member with applications whose connection was lost. Otherwise
     /// changes would pass them while the member only reconnects (PROTOCOL M7).
-    pub(in crate::agent::leader) fn expect_reconnect(&mut self, now: Now, member: Incarnation) {
+    pub(in crate::agent::leader) fn expect_reconnect(
+        &mut self,
+        around: &Surroundings,
+        member: Incarnation,
+    ) {
         let is_application = |it: &RegisteredParticipant| !it.is_linked();
-        if self.state.member(member).is_some_and(|it| it.participants.iter().any(is_application)) {
-            self.leader
-                .votes
-                .reconnecting
-                .insert(member, now.monotonic.plus_ms(VOTER_RECONNECT_MS));
+        if around.state.member(member).is_some_and(|it| it.participants.iter().any(is_application))
+        {
+            self.reconnecting.insert(member, around.now.monotonic.plus_ms(VOTER_RECONNECT_MS));
         }
     }
 
     /// Ends the wait for a member whose time to reconnect is over, and returns this member.
-    pub(in crate::agent::leader) fn end_reconnect(&mut self, now: Now) -> Option<Incarnation> {
+    pub(in crate::agent::leader) fn end_reconnect(
+        &mut self,
+        around: &Surroundings,
+    ) -> Option<Incarnation> {
         let (&member, _) =
-            self.leader.votes.reconnecting.iter().find(|(_, until)| now.monotonic >= **until)?;
-        self.leader.votes.reconnecting.remove(&member);
+            self.reconnecting.iter().find(|(_, until)| around.now.monotonic >= **until)?;
+        self.reconnecting.remove(&member);
         Some(member)
     }
 }

@@ -4,19 +4,19 @@
 //! validated again. The vote stands only if its voters cannot see a difference, neither before nor
 //! after the change.
 
-use crate::agent::Agent;
 use crate::agent::asked::LeaderRequest;
 use crate::agent::effects::ToPeer;
 use crate::agent::evaluated::Evaluated;
 use crate::agent::evaluation::Outcome;
 use crate::agent::evaluation::purpose::{LeaderPurpose, VotePurpose};
-use crate::agent::leader::votes::{BlockedRequest, Slot, VoteEnd};
+use crate::agent::leader::subjects::evaluation_of;
+use crate::agent::leader::votes::{BlockedRequest, Slot, VoteEnd, Votes};
 use crate::agent::notice::Notice;
+use crate::agent::surroundings::Surroundings;
 use crate::agent::views::ChangedPaths;
 use crate::base::ids::{Incarnation, Revision};
 use crate::base::rules::Rule;
 use crate::base::steps::Steps;
-use crate::base::time::Now;
 use crate::datastore::running::Running;
 use crate::management::error::RequestError;
 use crate::replication::message::PeerMessage;
@@ -39,32 +39,32 @@ pub(in crate::agent::leader) struct ClosedSlot {
     asked: BTreeSet<Incarnation>,
 }
 
-impl Agent {
+impl Votes {
     /// Evaluates the change in a slot again, because the head has moved during its vote.
     pub(in crate::agent::leader) fn merge_slot(
         &mut self,
-        now: Now,
+        around: &mut Surroundings,
         number: u64,
     ) -> Option<VoteEnd> {
-        let slot = self.leader.votes.slot(number);
+        let slot = self.slot(number);
         // A new evaluation would not contain the amendments.
-        let may_merge = slot.amendments.is_empty() && self.leader.votes.exclusive != Some(number);
+        let may_merge = slot.amendments.is_empty() && self.exclusive != Some(number);
         let earlier = Some(Arc::clone(&slot.evaluated));
-        let evaluation = self.evaluation_of(&slot.attempt.asked, earlier);
+        let evaluation = evaluation_of(around, &slot.attempt.asked, earlier);
         let Some(evaluation) = evaluation.filter(|_| may_merge) else {
-            self.was_overtaken(now, number);
+            self.was_overtaken(around, number);
             return None;
         };
 
-        if let Ok(outcome) = evaluation.run(&Steps::only(self.parameters.steps_at_once)) {
-            return self.merged(now, number, outcome);
+        if let Ok(outcome) = evaluation.run(&Steps::only(around.parameters.steps_at_once)) {
+            return self.merged(around, number, outcome);
         }
 
-        let slot = self.leader.votes.slot_mut(number);
+        let slot = self.slot_mut(number);
         slot.is_busy = true;
         let purpose = VotePurpose::Merge { slot: number, is_last: slot.attempt.count_merge() };
-        if self.start_evaluation(LeaderPurpose::Vote(purpose), evaluation).is_err() {
-            self.was_overtaken(now, number);
+        if self.start_evaluation(around, LeaderPurpose::Vote(purpose), evaluation).is_err() {
+            self.was_overtaken(around, number);
         }
         None
     }
@@ -72,47 +72,49 @@ impl Agent {
     /// Handles the result of `merge_slot`.
     pub(in crate::agent::leader) fn merged(
         &mut self,
-        now: Now,
+        around: &mut Surroundings,
         number: u64,
         outcome: Outcome,
     ) -> Option<VoteEnd> {
-        let slot = self.leader.votes.slot(number);
+        let slot = self.slot(number);
         if let Outcome::Change(merged) = outcome
-            && (self.vote_stands(slot, &merged) || !self.rules.hold(Rule::VotedIsCommitted))
+            && (self.vote_stands(around, slot, &merged)
+                || !around.rules.hold(Rule::VotedIsCommitted))
         {
-            let slot = self.leader.votes.slot_mut(number);
+            let slot = self.slot_mut(number);
             slot.evaluated = merged;
             slot.is_busy = false;
-            return self.advance_slot(now, number);
+            return self.advance_slot(around, number);
         }
 
-        self.was_overtaken(now, number);
+        self.was_overtaken(around, number);
         None
     }
 
     /// Returns whether `merged` is the same change to the voters as the one that they have accepted.
-    fn vote_stands(&self, slot: &Slot, merged: &Evaluated) -> bool {
-        let Some(head) = self.head.state() else { return false };
+    fn vote_stands(&self, around: &Surroundings, slot: &Slot, merged: &Evaluated) -> bool {
+        let Some(head) = around.head.state() else { return false };
         let look_alike = |one: &Running, other: &Running| {
-            self.voters(&ChangedPaths::between(head, one, other)).is_disjoint(&slot.voters)
+            self.voters(around, &ChangedPaths::between(head, one, other)).is_disjoint(&slot.voters)
         };
         let voted = &slot.evaluated;
-        self.voters(&merged.difference.paths) == self.voters(&voted.difference.paths)
+        self.voters(around, &merged.difference.paths)
+            == self.voters(around, &voted.difference.paths)
             && look_alike(&voted.views.running, &merged.views.running)
             && look_alike(&voted.result, &merged.result)
     }
 
-    fn was_overtaken(&mut self, now: Now, number: u64) {
-        let attempt = &mut self.leader.votes.slot_mut(number).attempt;
+    fn was_overtaken(&mut self, around: &mut Surroundings, number: u64) {
+        let attempt = &mut self.slot_mut(number).attempt;
         attempt.overtaken = attempt.overtaken.saturating_add(1);
-        self.restart_vote(now, number);
+        self.restart_vote(around, number);
     }
 
     /// Closes a slot after `VoteEnd::Agreed`, and returns its change. Then the leader must call
     /// `was_proposed` or `was_dropped`.
     pub(in crate::agent::leader) fn take_agreed(&mut self, number: u64) -> AgreedChange {
-        let above = self.leader.votes.above(number).next();
-        let slot = self.leader.votes.take(number);
+        let above = self.above(number).next();
+        let slot = self.take(number);
         AgreedChange {
             asked: slot.attempt.asked,
             evaluated: slot.evaluated,
@@ -123,79 +125,90 @@ impl Agent {
     /// Makes the slot on top of a proposed change the first one of its stack.
     pub(in crate::agent::leader) fn was_proposed(&mut self, closed: ClosedSlot) {
         if let Some(above) = closed.above {
-            self.leader.votes.slot_mut(above).below = None;
+            self.slot_mut(above).below = None;
         }
     }
 
     /// Releases an agreed change that was not proposed. The changes on top of it are voted on again.
-    pub(in crate::agent::leader) fn was_dropped(&mut self, now: Now, closed: ClosedSlot) {
+    pub(in crate::agent::leader) fn was_dropped(
+        &mut self,
+        around: &mut Surroundings,
+        closed: ClosedSlot,
+    ) {
         // A new vote on the dropped change may have restarted them already.
-        if let Some(above) = closed.above.filter(|above| self.leader.votes.open.contains_key(above))
-        {
-            self.restart_vote(now, above);
+        if let Some(above) = closed.above.filter(|above| self.open.contains_key(above)) {
+            self.restart_vote(around, above);
         }
-        self.release(now, closed.number, &closed.asked);
+        self.release(around, closed.number, &closed.asked);
     }
 
     /// Tells the members to release a change that they have prepared, because the vote has ended
     /// without a decision.
-    pub(in crate::agent::leader) fn release(
+    pub(super) fn release(
         &mut self,
-        now: Now,
+        around: &mut Surroundings,
         slot: u64,
         asked: &BTreeSet<Incarnation>,
     ) {
-        self.stop_evaluations(|purpose| purpose.slot() == Some(slot));
-        let term = self.node.term();
+        self.stop_evaluations(around, |purpose| purpose.slot() == Some(slot));
+        let term = around.node.term();
         for member in asked {
-            if *member == self.parameters.incarnation {
-                self.notices.push(Notice::SlotAborted { term, slot });
+            if *member == around.parameters.incarnation {
+                around.notices.push(Notice::SlotAborted { term, slot });
             } else {
                 let message = PeerMessage::SlotAbort { term, slot };
-                self.effects.sends.push(ToPeer { to: *member, message });
+                around.effects.sends.push(ToPeer { to: *member, message });
             }
         }
     }
 
     /// Ends a vote, and those on top of it, because its conditions have changed. `next_work`
     /// evaluates the changes again.
-    pub(in crate::agent::leader) fn restart_vote(&mut self, now: Now, number: u64) {
-        self.restart_above(now, number);
-        self.put_back(now, number);
+    pub(in crate::agent::leader) fn restart_vote(
+        &mut self,
+        around: &mut Surroundings,
+        number: u64,
+    ) {
+        self.restart_above(around, number);
+        self.put_back(around, number);
     }
 
     /// Ends the votes on top of a slot, newest first.
-    pub(in crate::agent::leader) fn restart_above(&mut self, now: Now, number: u64) {
-        let above: Vec<u64> = self.leader.votes.above(number).collect();
-        above.into_iter().rev().for_each(|above| self.put_back(now, above));
+    pub(super) fn restart_above(&mut self, around: &mut Surroundings, number: u64) {
+        let above: Vec<u64> = self.above(number).collect();
+        above.into_iter().rev().for_each(|above| self.put_back(around, above));
     }
 
-    fn put_back(&mut self, now: Now, number: u64) {
-        let slot = self.leader.votes.take(number);
-        self.release(now, number, &slot.asked);
+    fn put_back(&mut self, around: &mut Surroundings, number: u64) {
+        let slot = self.take(number);
+        self.release(around, number, &slot.asked);
         let blocked = BlockedRequest { attempt: slot.attempt, voters: Some(slot.voters) };
-        self.leader.votes.blocked.push_front(blocked);
+        self.blocked.push_front(blocked);
     }
 
     /// Ends a vote with an error for the client.
     pub(in crate::agent::leader) fn fail_slot(
         &mut self,
-        now: Now,
+        around: &mut Surroundings,
         number: u64,
         errors: Vec<RequestError>,
     ) -> VoteEnd {
-        self.restart_above(now, number);
-        let slot = self.leader.votes.take(number);
-        self.release(now, number, &slot.asked);
+        self.restart_above(around, number);
+        let slot = self.take(number);
+        self.release(around, number, &slot.asked);
         VoteEnd::Failed { txid: slot.attempt.asked.txid(), errors }
     }
 
     /// Ends the votes that began before `revision`, which undoes a confirmed commit and is applied
     /// now. Participants release what they have prepared before they get the revision (PROTOCOL N1).
-    pub(in crate::agent::leader) fn restart_before(&mut self, now: Now, revision: Revision) {
+    pub(in crate::agent::leader) fn restart_before(
+        &mut self,
+        around: &mut Surroundings,
+        revision: Revision,
+    ) {
         let is_old = |slot: &Slot| slot.below.is_none() && slot.evaluated.base < revision;
-        for number in self.leader.votes.numbers(is_old).into_iter().rev() {
-            self.restart_vote(now, number);
+        for number in self.numbers(is_old).into_iter().rev() {
+            self.restart_vote(around, number);
         }
     }
 }

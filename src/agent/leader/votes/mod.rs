@@ -7,14 +7,16 @@ mod asking;
 pub(super) mod concerned;
 mod ending;
 pub(super) mod placement;
+#[cfg(test)]
+mod tests;
 
-use crate::agent::Agent;
 use crate::agent::asked::LeaderRequest;
 use crate::agent::evaluated::Evaluated;
 use crate::agent::evaluation::Evaluation;
 use crate::agent::evaluation::purpose::{Attempt, EvaluationPurpose, LeaderPurpose};
 use crate::agent::evaluation::queue::EvaluationId;
 use crate::agent::leader::votes::concerned::{Voter, Voters};
+use crate::agent::surroundings::Surroundings;
 use crate::base::ids::{Incarnation, Revision, SessionKey, TxId};
 use crate::base::time::Timestamp;
 use crate::datastore::edit::Edit;
@@ -248,9 +250,7 @@ impl Votes {
     pub(super) fn drop_blocked(&mut self, mut goes: impl FnMut(&LeaderRequest) -> bool) {
         self.blocked.retain(|blocked| !goes(&blocked.attempt.asked));
     }
-}
 
-impl Agent {
     /// Starts an evaluation of the leader. If it is a last attempt, no other change is decided until
     /// it ends.
     ///
@@ -258,22 +258,27 @@ impl Agent {
     /// Returns the purpose if too many evaluations wait.
     pub(super) fn start_evaluation(
         &mut self,
+        around: &mut Surroundings,
         purpose: LeaderPurpose,
         evaluation: Evaluation,
     ) -> Result<(), EvaluationPurpose> {
         let purpose = EvaluationPurpose::Leader(purpose);
         let is_last = purpose.is_awaited();
-        let id = self.evaluations.start(&mut self.effects, purpose, evaluation)?;
+        let id = around.evaluations.start(&mut around.effects, purpose, evaluation)?;
         if is_last {
-            self.leader.votes.alone = Some(id);
+            self.alone = Some(id);
         }
         Ok(())
     }
 
     /// Stops the evaluations for which `is_needless` returns true.
-    pub(super) fn stop_evaluations(&mut self, is_needless: impl Fn(&EvaluationPurpose) -> bool) {
-        for id in self.evaluations.stop(&mut self.effects, is_needless) {
-            self.leader.votes.stop_waiting_for(id);
+    pub(super) fn stop_evaluations(
+        &mut self,
+        around: &mut Surroundings,
+        is_needless: impl Fn(&EvaluationPurpose) -> bool,
+    ) {
+        for id in around.evaluations.stop(&mut around.effects, is_needless) {
+            self.stop_waiting_for(id);
         }
     }
 }

@@ -3,7 +3,7 @@
 use super::{CopyStore, announce};
 use crate::agent::event::ReplyTo;
 use crate::agent::fault;
-use crate::agent::sharing::{ShareAnswer, Surroundings, denied, outcome_unknown};
+use crate::agent::sharing::{ShareAnswer, ShareContext, denied, outcome_unknown};
 use crate::base::level::SAFE_UPDATES;
 use crate::management::copies::StateCopy;
 use crate::management::error::{ErrorTag, ErrorType, RequestError};
@@ -18,7 +18,7 @@ impl CopyStore {
     /// The member runs or has no such state, or the feature level is too low.
     pub(in crate::agent::sharing) fn orphan(
         &self,
-        around: &Surroundings<'_>,
+        around: &ShareContext<'_>,
         member: &str,
         application: SmolStr,
     ) -> Result<ShareAnswer, RequestError> {
@@ -50,7 +50,7 @@ impl CopyStore {
     /// Replaces a version by the mark that it is adopted, and answers when a majority holds the mark.
     pub(in crate::agent::sharing) fn adopted(
         &mut self,
-        around: &mut Surroundings<'_>,
+        around: &mut ShareContext<'_>,
         reply: ReplyTo,
         name: CopyName,
         version: Serial,

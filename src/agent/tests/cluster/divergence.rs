@@ -13,11 +13,14 @@ impl Cluster {
             panic!("an edit")
         };
         let agent = &mut self.nodes.get_mut(&id).unwrap().agent;
-        let edited =
-            crate::datastore::apply::apply_edit(&self.schema, &agent.state.running.shared, &edit);
-        agent.state.running.shared = edited.unwrap().tree;
-        if agent.head.state().is_some() {
-            agent.head.begin(agent.state.clone());
+        let edited = crate::datastore::apply::apply_edit(
+            &self.schema,
+            &agent.around.state.running.shared,
+            &edit,
+        );
+        agent.around.state.running.shared = edited.unwrap().tree;
+        if agent.around.head.state().is_some() {
+            agent.around.head.begin(agent.around.state.clone());
         }
     }
 
@@ -258,7 +261,7 @@ fn reports_of_divergence_form_a_majority_only_if_they_are_recent() {
     for (pause_ms, diverges) in [(DIVERGED_COUNTS_MS - 1, true), (DIVERGED_COUNTS_MS, false)] {
         let mut cluster = Cluster::new(3);
         let follower = cluster.follower();
-        let index = cluster.nodes[&follower].agent.applied;
+        let index = cluster.nodes[&follower].agent.around.applied;
         for other in (1..=3).filter(|id| *id != follower) {
             cluster.clock_ms += pause_ms;
             let now = cluster.now();

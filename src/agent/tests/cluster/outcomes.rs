@@ -27,7 +27,7 @@ fn the_outcome_of_a_commit_is_found_on_every_node() {
             let expected = [("outcome", "committed".to_owned()), ("revision", "1".to_owned())];
             assert_eq!(output, expected);
         }
-        assert_eq!(cluster.nodes[&id].agent.facts.committed, 1);
+        assert_eq!(cluster.nodes[&id].agent.around.facts.committed, 1);
     }
 }
 
@@ -39,6 +39,7 @@ fn a_change_of_the_cluster_is_committed_without_a_revision() {
         .cluster(at, ClusterRequest::SetPolicy { policy: crate::base::policy::Policy::Majority });
     let own = cluster.nodes[&1]
         .agent
+        .around
         .state
         .applied_requests
         .iter()
@@ -56,7 +57,7 @@ fn a_change_of_the_cluster_is_committed_without_a_revision() {
 fn an_unknown_transaction_is_open_or_had_no_effect() {
     let mut cluster = Cluster::new(3);
     let at = cluster.open(1);
-    let boot = cluster.nodes[&1].agent.state.member(Incarnation(1)).unwrap().boot.counter;
+    let boot = cluster.nodes[&1].agent.around.state.member(Incarnation(1)).unwrap().boot.counter;
     for (boot, expected) in [(boot, "open"), (boot - 1, "never-or-forgotten")] {
         let transaction = TransactionName::Id(format!("1.{boot}.999999"));
         let reply = cluster.cluster(at, ClusterRequest::Outcome { transaction });
@@ -306,7 +307,7 @@ fn of_two_requests_with_one_name_at_the_same_time_only_one_takes_effect() {
         let sessions = [cluster.open(leader), cluster.open(follower)];
         cluster.evaluations = Some(Vec::new());
         for node in cluster.nodes.values_mut() {
-            node.agent.parameters.steps_at_once = 0;
+            node.agent.around.parameters.steps_at_once = 0;
         }
         cluster.named = named("change-7", None);
         let one = cluster.begin(sessions[0], cluster.set(Datastore::Running, "a", Some("one")));
@@ -371,7 +372,7 @@ fn a_named_change_that_was_delayed_for_a_long_time_has_no_effect() {
     // Only the rule about the age of names prevents the change. Without this rule, it takes effect.
     let mut cluster = Cluster::new(3);
     for node in cluster.nodes.values_mut() {
-        node.agent.rules = Rules::default().without(Rule::AgeOfNames);
+        node.agent.around.rules = Rules::default().without(Rule::AgeOfNames);
     }
     assert_eq!(late_change(&mut cluster), "a=x b=1");
 }

@@ -82,7 +82,7 @@ fn a_member_repeats_its_vote_only_for_the_same_question() {
         panic!()
     };
     let question = Question {
-        term: cluster.nodes[&follower].agent.node.term(),
+        term: cluster.nodes[&follower].agent.around.node.term(),
         slot: 99,
         scope: None,
         due: None,

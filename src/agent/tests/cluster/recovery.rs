@@ -9,7 +9,7 @@ impl Cluster {
     /// Gives these members the setting `leads = false`.
     fn make_witnesses(&mut self, witnesses: &[u64]) {
         for id in witnesses {
-            self.nodes.get_mut(id).unwrap().agent.parameters.leads = false;
+            self.nodes.get_mut(id).unwrap().agent.around.parameters.leads = false;
         }
         self.wait(2000);
     }
@@ -85,11 +85,11 @@ fn a_witness_is_not_elected_if_another_voter_has_its_entries() {
     for witness in 1..=3 {
         let mut cluster = Cluster::new(3);
         cluster.make_witnesses(&[witness]);
-        let term = cluster.nodes[&witness].agent.node.term();
+        let term = cluster.nodes[&witness].agent.around.node.term();
         cluster.kill(cluster.leader());
         cluster.wait(1000);
         assert_ne!(cluster.leader(), witness);
-        assert_eq!(cluster.nodes[&witness].agent.node.term().0, term.0 + 1);
+        assert_eq!(cluster.nodes[&witness].agent.around.node.term().0, term.0 + 1);
     }
 }
 
@@ -105,7 +105,7 @@ fn a_majority_of_witnesses_has_no_leader_until_one_of_them_may_lead() {
     assert_eq!(errors[0].app_tag.as_deref(), Some("quorate:no-leader"));
     // Each of them takes the other one for a witness, and ignores `IGNORED_PRE_VOTES_MAX` pre-votes.
     for node in cluster.nodes.values_mut() {
-        node.agent.parameters.leads = true;
+        node.agent.around.parameters.leads = true;
     }
     cluster.wait(5000);
     cluster.set_a(1, "y");
@@ -274,7 +274,7 @@ fn a_takeover_warns_of_members_that_are_too_old_to_stop() {
         format!("{:?}", cluster.at_console(1, takeover(&[2]))).contains("earlier version")
     };
     assert!(!warns(&mut cluster));
-    let state = &mut cluster.nodes.get_mut(&1).unwrap().agent.state;
+    let state = &mut cluster.nodes.get_mut(&1).unwrap().agent.around.state;
     let old = |member: &Member| Member { newest_level: level::OLDEST, ..member.clone() };
     state.members = state.members.iter().map(old).collect();
     assert!(warns(&mut cluster));

@@ -7,7 +7,7 @@ use crate::raft::ConfState;
 
 impl Cluster {
     fn conf_state(&self, id: u64) -> ConfState {
-        self.nodes[&id].agent.node.conf_state()
+        self.nodes[&id].agent.around.node.conf_state()
     }
 
     #[track_caller]
@@ -23,7 +23,7 @@ impl Cluster {
 
     /// Returns the lines of the history about votes, the oldest first.
     fn votes_given(&self, id: u64) -> Vec<String> {
-        let lines = self.nodes[&id].agent.state.history.iter();
+        let lines = self.nodes[&id].agent.around.state.history.iter();
         let lines = lines.filter_map(|line| line.comment.clone());
         lines.filter(|line| line.contains("vote")).collect()
     }
@@ -94,8 +94,7 @@ fn two_nodes_that_join_a_cluster_of_one_get_their_votes_together() {
     cluster.connect_all();
     cluster.wait_until_joint();
     let state = |cluster: &mut Cluster| {
-        let now = cluster.now();
-        let view = cluster.nodes.get_mut(&1).unwrap().agent.view(now);
+        let view = cluster.nodes.get_mut(&1).unwrap().agent.view();
         let voting = view.cluster.members.iter().filter(|member| member.voter).count();
         (view.cluster.outgoing_voters.clone(), voting)
     };

@@ -4,20 +4,14 @@
 //! an acknowledged entry. Then it only passes its log on, and transfers leadership. If no other voter
 //! may lead, the setting has no effect, because nobody could decide anything.
 
-use crate::agent::asked::RequestContent;
-use crate::agent::origin::Order;
-use crate::agent::{Agent, Phase};
+use crate::agent::surroundings::Surroundings;
 use crate::base::ids::Incarnation;
-use crate::base::level::ROLES;
 use crate::base::rules::Rule;
-use crate::base::time::Now;
-use crate::replication::entry::{Switch, Task};
-use crate::replication::message::Control;
 
-impl Agent {
+impl Surroundings {
     /// Returns whether a member leaves leadership to others. A restart without the setting has effect
     /// at once, so that an operator can get a leader in this way.
-    pub(in crate::agent) fn is_witness(&self, member: Incarnation) -> bool {
+    pub(super) fn is_witness(&self, member: Incarnation) -> bool {
         let is_witness = |member| {
             self.state.role_of(member).is_witness
                 && (member != self.parameters.incarnation || !self.parameters.leads)
@@ -26,7 +20,7 @@ impl Agent {
     }
 
     /// Lets this member take its part in elections.
-    pub(in crate::agent) fn look_after_witnesses(&mut self) {
+    pub(super) fn look_after_witnesses(&mut self) {
         let members = self.state.members.iter().filter(|member| member.role.is_witness);
         let witnesses: Vec<Incarnation> =
             members.map(|member| member.incarnation).filter(|it| self.is_witness(*it)).collect();
@@ -42,33 +36,20 @@ impl Agent {
         if !only_passes_log || self.node.transferring_to().is_some() {
             return;
         }
+
         match successor {
             None => self.node.step_down(),
-            Some(to) => self.hand_over_when_equal(to),
+            Some(to) => hand_over_when_equal(self, to),
         }
     }
+}
 
-    fn hand_over_when_equal(&mut self, to: Incarnation) {
-        if self.node.matched(to) == Some(self.node.last_index())
-            && self.rules.hold(Rule::WitnessHandsOver)
-            && self.node.transfer_leader(to).is_ok()
-        {
-            let to = self.state.name_of(to);
-            tracing::info!(to, "this witness has passed its log on: leadership is handed over");
-        }
-    }
-
-    /// Brings the setting `leads` of this member into the log.
-    pub(in crate::agent) fn report_setting(&mut self, now: Now) {
-        let leads = self.parameters.leads;
-        let is_report = |content: &RequestContent| matches!(content, RequestContent::Control(body) if matches!(**body, Control::Switch(Switch::Leads(_))));
-        if self.state.role_of(self.parameters.incarnation).is_witness == leads
-            && self.phase == Phase::Ready
-            && self.state.level >= ROLES
-            && !self.session.has_pending(is_report)
-        {
-            let content = RequestContent::Control(Box::new(Control::Switch(Switch::Leads(leads))));
-            self.order(now, Order::of_agent(now, Task::Membership, content));
-        }
+fn hand_over_when_equal(around: &mut Surroundings, to: Incarnation) {
+    if around.node.matched(to) == Some(around.node.last_index())
+        && around.rules.hold(Rule::WitnessHandsOver)
+        && around.node.transfer_leader(to).is_ok()
+    {
+        let to = around.state.name_of(to);
+        tracing::info!(to, "this witness has passed its log on: leadership is handed over");
     }
 }

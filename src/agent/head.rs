@@ -40,6 +40,13 @@ impl Head {
         self.state.as_ref()
     }
 
+    /// Returns the state for a step that only a deciding leader can reach.
+    #[track_caller]
+    pub(super) fn deciding(&self) -> &State {
+        let Some(state) = &self.state else { unreachable!("only a leader decides") };
+        state
+    }
+
     /// Returns the milliseconds that all participants of a member together may take for one vote.
     pub(super) fn voting_ms(&self, member: Incarnation) -> u64 {
         let member = self.state().and_then(|head| head.member(member));

@@ -280,7 +280,7 @@ impl Agent {
 
 fn make_offer(around: &mut Surroundings) {
     let Switchover { offer: Some(offer), others, dry_runs, .. } = &mut around.switchover else {
-        return;
+        unreachable!("this member has an offer")
     };
 
     let is_manual = around.parameters.models.is_manual;

@@ -163,6 +163,7 @@ impl LeaderRole {
         asked: &LeaderRequest,
         outcome: Outcome,
     ) {
+        // A leader that was quarantined during the evaluation has no head.
         let Some(head) = around.head.state() else { return };
         // The session may have lost its lock during a long evaluation, and the earlier edits with it.
         let candidate = match (outcome, may_change(head, asked)) {
@@ -181,7 +182,7 @@ impl LeaderRole {
                 | Outcome::Content(_)
                 | Outcome::Arrived(_),
                 _,
-            ) => return,
+            ) => unreachable!("an edit of a candidate leads to a candidate or to errors"),
         };
         let has_edits = !candidate.footprint().is_empty();
         let edited = SharedCandidate { candidate, ..candidate_for(head, asked) };

@@ -130,7 +130,7 @@ impl LeaderRole {
             Outcome::Candidate(..)
             | Outcome::ForLeader(_)
             | Outcome::Content(_)
-            | Outcome::Arrived(_) => {}
+            | Outcome::Arrived(_) => unreachable!("a change leads to a change or to errors"),
         }
     }
 

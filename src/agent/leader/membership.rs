@@ -41,7 +41,9 @@ impl LeaderRole {
     /// Decides a request that does not depend on the data.
     #[expect(clippy::too_many_lines, reason = "one short arm for each request")]
     pub(super) fn evaluate_control(&mut self, around: &mut Surroundings, asked: LeaderRequest) {
-        let RequestContent::Control(body) = &asked.content else { return };
+        let RequestContent::Control(body) = &asked.content else {
+            unreachable!("the caller has matched the content")
+        };
         let request = asked.head.clone();
         let keys = around.head.state().and_then(|it| it.host_keys.as_ref());
         let body = match (**body).clone() {
@@ -146,7 +148,7 @@ impl LeaderRole {
         arrival: StartedMember,
     ) {
         let txid = asked.txid();
-        let Some(head) = around.head.state() else { return };
+        let head = around.head.deciding();
         let seat = around.node.conf_state().contains(txid.incarnation);
         let removed = head.member(txid.incarnation).is_none()
             && around.state.member(txid.incarnation).is_some();
@@ -214,7 +216,7 @@ impl LeaderRole {
             return self.abort(around, asked.txid(), vec![error]);
         }
         let Applicant { token, name, address, key, .. } = applicant;
-        let Some(head) = around.head.state() else { return };
+        let head = around.head.deciding();
         let incarnation = Incarnation(head.next_incarnation);
         let change = Seat::Joined { incarnation, name, address, token, key };
         self.propose_seat(around, asked, RoleChange::Learner(incarnation), change);

@@ -56,11 +56,10 @@ impl LeaderRole {
             RequestContent::Lock(target) => self.evaluate_lock(around, &asked, *target),
             RequestContent::Unlock(target) => self.evaluate_unlock(around, &asked, *target),
             RequestContent::Change(_) => self.evaluate(around, Attempt::first(asked)),
-            // These requests never wait for a slot.
             RequestContent::SessionEnd(_)
             | RequestContent::Shared(_)
             | RequestContent::Control(_)
-            | RequestContent::Logged => {}
+            | RequestContent::Logged => unreachable!("only changes and locks wait for a slot"),
         }
     }
 
@@ -86,7 +85,7 @@ impl LeaderRole {
             return self.abort(around, asked.txid(), vec![error]);
         }
 
-        let Some(head) = around.head.state() else { return };
+        let head = around.head.deciding();
         let undoes = asked.content.change().is_some_and(RequestedChange::undoes);
         let concerned = if undoes || evaluated.is_unchecked {
             Vec::new()

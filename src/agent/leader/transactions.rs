@@ -47,7 +47,9 @@ impl LeaderRole {
     /// L11).
     pub(super) fn evaluate(&mut self, around: &mut Surroundings, mut attempt: Attempt) {
         let txid = attempt.asked.txid();
-        let RequestContent::Change(change) = &attempt.asked.content else { return };
+        let RequestContent::Change(change) = &attempt.asked.content else {
+            unreachable!("only changes are evaluated")
+        };
         let change = Arc::clone(change);
         if matches!(*change, RequestedChange::Candidate { .. }) && !judge_confirmed(around) {
             return self.decisions.confirmations.push_back(attempt.asked);
@@ -63,7 +65,9 @@ impl LeaderRole {
             Err(errors) => return self.abort(around, txid, errors),
         };
         if change.undoes() {
-            let Some(undone) = undone(around) else { return };
+            let Some(undone) = undone(around) else {
+                unreachable!("a change is allowed only on a head")
+            };
             return self.place_change(around, attempt, undone, step);
         }
         let test_only = attempt.asked.test_only;
@@ -78,7 +82,9 @@ impl LeaderRole {
             Ok(subject) => subject,
             Err(error) => return self.abort(around, txid, vec![error]),
         };
-        let Some(evaluation) = evaluation_on_head(around, &attempt.asked, subject) else { return };
+        let Some(evaluation) = evaluation_on_head(around, &attempt.asked, subject) else {
+            unreachable!("a change is allowed only on a head")
+        };
         match evaluation.run(&Steps::only(around.parameters.steps_at_once)) {
             Ok(Outcome::Change(evaluated)) => {
                 around.rights.keep(&attempt.asked.identity, evaluated.rights.as_ref());
@@ -90,7 +96,7 @@ impl LeaderRole {
                 | Outcome::ForLeader(_)
                 | Outcome::Content(_)
                 | Outcome::Arrived(_),
-            ) => {}
+            ) => unreachable!("a change leads to a change or to errors"),
             Err(Stopped) => self.evaluate_request_beside(
                 around,
                 LeaderPurpose::Change(Box::new(attempt)),

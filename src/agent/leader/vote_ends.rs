@@ -99,6 +99,7 @@ impl LeaderRole {
             return self.votes.restart_vote(around, number);
         }
 
+        // A leader that was quarantined during the vote has no head.
         let Some(head) = to_decide_on(around) else { return };
         let asked = self.votes.request_in(number);
         let admitted =

@@ -212,7 +212,9 @@ impl MemberRole {
             .collect();
         for number in admitted {
             let Applications { attached, unseen, .. } = &mut self.participants.applications;
-            let Some(it) = attached.get_mut(&number) else { continue };
+            let Some(it) = attached.get_mut(&number) else {
+                unreachable!("an admitted application is attached")
+            };
             unseen.retain(|name| *name != it.registration.name);
             it.presence = Attendance::Voting;
             around.view_is_stale = true;

@@ -99,7 +99,7 @@ impl MemberRole {
             return false;
         }
         let Some(answering) = self.participants.answering.get_mut(&slot) else {
-            return false;
+            unreachable!("the question was just read")
         };
         if let Some((kind, voter)) = answering.to_ask.pop_front() {
             return !self.call_voter(around, slot, kind, voter)
@@ -147,7 +147,7 @@ impl MemberRole {
     fn refuse_for_missing(&mut self, around: &mut Surroundings, slot: SlotId) -> bool {
         let participants = &self.participants;
         let Some(Answering { question, .. }) = participants.answering.get(&slot) else {
-            return false;
+            unreachable!("only open questions are refused")
         };
         let is_first =
             around.state.revision == Revision(0) || around.peers.alone && !around.is_open;
@@ -196,7 +196,9 @@ impl MemberRole {
             Some(_) | None => linked,
         };
         let Some(participant) = participant else { return false };
-        let Some(answering) = participants.answering.get_mut(&slot) else { return false };
+        let Some(answering) = participants.answering.get_mut(&slot) else {
+            unreachable!("voters are called only for open questions")
+        };
         let question = &answering.question;
         let origin =
             question.scope.as_ref().and_then(|it| around.state.member(it.txid.incarnation));

@@ -386,7 +386,7 @@ impl MemberRole {
         let view = around.own_view();
         let Some(Provisional { user, change, back_to, proposal }) = &mut self.own_data.provisional
         else {
-            return;
+            unreachable!("there is a provisional change")
         };
         let Some(candidate) = change.candidate(&around.schema, &view) else {
             return self.end_provisional(around, Some(CHANGED_BY_OTHERS.to_owned()));

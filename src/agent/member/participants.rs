@@ -472,7 +472,9 @@ impl MemberRole {
     ) {
         let participants = &mut self.participants;
         let above = participants.above(slot);
-        let Some(decided) = participants.answering.remove(&slot) else { return };
+        let Some(decided) = participants.answering.remove(&slot) else {
+            unreachable!("the decided vote is open")
+        };
         if let Some(next) = above.and_then(|above| participants.answering.get_mut(&above)) {
             next.until = around.now.monotonic.plus_ms(PREPARE_LEASE_MS);
         }

@@ -171,7 +171,9 @@ impl SessionRole {
             Outcome::Change(_)
             | Outcome::ForLeader(_)
             | Outcome::Content(_)
-            | Outcome::Arrived(_) => return,
+            | Outcome::Arrived(_) => {
+                unreachable!("an edit of a candidate leads to a candidate or to errors")
+            }
         };
         around.answer(reply, answer);
     }

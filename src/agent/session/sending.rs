@@ -54,7 +54,7 @@ impl SessionRole {
         }
 
         let asked = pending.asked.clone();
-        let Some(to) = leader else { return };
+        let Some(to) = leader else { unreachable!("another node leads") };
         let on_way = OnWay { to, to_term: term, age: age_for_leader(around, &asked), is_new };
         let tree = &around.state.running.view(asked.member(&around.state));
         let here = LocalRunning { revision: around.state.revision, tree };
@@ -74,6 +74,7 @@ impl SessionRole {
         on_way: OnWay,
         outcome: Outcome,
     ) {
+        // If the evaluation has failed, the request is converted again when it is due.
         let Outcome::ForLeader(message) = outcome else { return };
         if let Some(pending) = self.pending.get_mut(&txid) {
             (pending.given, pending.resend_ms) =
@@ -158,7 +159,9 @@ impl SessionRole {
         let due: Vec<TxId> =
             self.pending.iter().filter(|(_, own)| is_due(own)).map(|(txid, _)| *txid).collect();
         for txid in due {
-            let Some(pending) = self.pending.get_mut(&txid) else { continue };
+            let Some(pending) = self.pending.get_mut(&txid) else {
+                unreachable!("a timeout ends no other request")
+            };
             match pending.stage {
                 PendingStage::Open | PendingStage::Unchanged(_)
                     if waited(pending) && pending.reply.is_some() =>

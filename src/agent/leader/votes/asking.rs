@@ -338,7 +338,7 @@ impl Votes {
             Outcome::Candidate(..)
             | Outcome::ForLeader(_)
             | Outcome::Content(_)
-            | Outcome::Arrived(_) => {}
+            | Outcome::Arrived(_) => unreachable!("a change leads to a change or to errors"),
         }
     }
 

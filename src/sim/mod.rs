@@ -40,6 +40,7 @@ mod participants;
 mod plans;
 mod reads;
 mod roles;
+mod scenarios;
 mod seeds;
 mod separation;
 mod sharing;
@@ -60,6 +61,7 @@ pub use trace::Sink;
 use crate::base::rules::{Rule, Rules};
 use node::Node;
 use oracle::ensure;
+use scenarios::{SCENARIOS, Scenario};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use world::{MS, World, WorldEvent, WorldPhase};
 
@@ -83,28 +85,45 @@ pub struct Options {
     pub nodes: usize,
     /// True if a virtual address moves again and again, instead of clients that work.
     pub is_attended: bool,
+    scenario: Option<Scenario>,
     rules: Rules,
 }
 
 impl Options {
     /// Returns the options for this number of nodes, with all rules enabled.
     pub fn new(nodes: usize) -> Self {
-        Self { nodes, is_attended: false, rules: Rules::default() }
+        Self { nodes, is_attended: false, scenario: None, rules: Rules::default() }
+    }
+
+    /// Returns the options for the scenario that needs the rule with this name, with all rules
+    /// enabled. Returns `None` if there is no such scenario.
+    pub fn scenario(name: &str) -> Option<Self> {
+        let rule = rule_named(name)?;
+        let scenario = *SCENARIOS.iter().find(|scenario| scenario.rule == rule)?;
+        Some(Self { scenario: Some(scenario), ..Self::new(scenario.nodes) })
     }
 
     /// Disables the rule with this name, or several rules as `ONE+OTHER`. Returns `None` if there
     /// is no such rule.
     pub fn planted(self, names: &str) -> Option<Self> {
-        let rule = |name| Rule::ALL.iter().find(|(_, known)| *known == name).map(|(rule, _)| *rule);
-        let mut without = names.split('+').map(rule);
+        let mut without = names.split('+').map(rule_named);
         let rules = without.try_fold(self.rules, |rules, rule| Some(rules.without(rule?)))?;
         Some(Self { rules, ..self })
     }
 }
 
+fn rule_named(name: &str) -> Option<Rule> {
+    Rule::ALL.iter().find(|(_, known)| *known == name).map(|(rule, _)| *rule)
+}
+
 /// Returns the names of the rules that can be disabled.
 pub fn planted_names() -> impl Iterator<Item = &'static str> {
     Rule::ALL.iter().map(|(_, name)| *name)
+}
+
+/// Returns the names of the rules that have a scenario.
+pub fn scenario_names() -> impl Iterator<Item = &'static str> {
+    planted_names().filter(|name| Options::scenario(name).is_some())
 }
 
 /// The result of a run.
@@ -123,14 +142,16 @@ pub struct Report {
 /// Runs the simulation with this seed. A panic of a node is also a violation.
 pub fn simulate(seed: u64, options: Options, model: &Model, sink: Option<Sink>) -> Report {
     // Such seeds begin with the newest feature level. A few runs keep the oldest one.
-    let seed = if options.is_attended && seed % 50 != 49 {
+    let seed = if options.scenario.is_some() || options.is_attended && seed % 50 != 49 {
         seed.wrapping_mul(17).wrapping_add(9)
     } else {
         seed
     };
     let mut world = World::new(seed, options.nodes, model, options.rules, sink);
-    let outcome = catch_unwind(AssertUnwindSafe(|| {
-        if options.is_attended { world.live_attended() } else { world.live() }
+    let outcome = catch_unwind(AssertUnwindSafe(|| match options.scenario {
+        Some(scenario) => world.live_scenario(scenario),
+        None if options.is_attended => world.live_attended(),
+        None => world.live(),
     }));
     let violation = match outcome {
         Ok(Ok(())) => None,

@@ -95,6 +95,17 @@ pub(super) struct Weather {
 }
 
 impl Weather {
+    /// A fast network without faults.
+    pub(super) const CALM: Self = Self {
+        latency_us: (50, MS),
+        bulk_us: 0,
+        lost: 0,
+        twice: 0,
+        late: 0,
+        stray: 0,
+        stray_us: 0,
+    };
+
     /// Draws the quality of the network for a run.
     pub(super) fn draw(chance: &mut SplitMix64, is_hostile: bool) -> Self {
         let wild = if chance.below(4) == 0 { 8 } else { 0 };
@@ -468,6 +479,14 @@ impl World {
                 self.network.pair(node, other).unaware.retain(|end| *end != node);
             }
         }
+    }
+
+    /// Delays further packets in the bulk lane of one direction until the time `until`, as a long
+    /// message would. Heartbeats, elections and leases still pass.
+    pub(super) fn delay_bulk(&mut self, from: usize, to: usize, until: u64) {
+        self.say(format_args!("{from}->{to} bulk is delayed until {} ms", until / MS));
+        let last = self.network.direction(from, to).arrives.entry(Lane::Bulk).or_default();
+        *last = until.max(*last);
     }
 
     /// Blocks one direction between two nodes until `free`.

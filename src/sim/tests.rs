@@ -350,6 +350,30 @@ fn planted_bugs_of_sharing_are_detected() {
     }
 }
 
+#[test]
+fn planted_bugs_that_need_a_scenario_are_detected() {
+    let model = Model::new();
+    for (rule, by) in [
+        ("catch-up-first", "S8"),
+        ("lease-is-proven", "S8"),
+        ("proven-conclusions", "S7"),
+        ("to-one-term", "S12"),
+        ("last-leader-believed", "S12"),
+        ("digest-has-names", "S25"),
+    ] {
+        let options = Options::scenario(rule).expect("the scenario exists");
+        let planted = options.planted(rule).expect("the rule exists");
+
+        let mut violated = Vec::new();
+        for seed in 0..3 {
+            let found = simulate(seed, options, &model, None).violation;
+            assert!(found.is_none(), "{rule}, seed {seed}: {found:?}");
+            violated.extend(simulate(seed, planted, &model, None).violation);
+        }
+        assert!(violated.iter().any(|found| found.property == by), "{rule}: {violated:?}");
+    }
+}
+
 fn attended() -> Options {
     Options { is_attended: true, ..Options::new(3) }
 }

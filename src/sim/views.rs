@@ -10,6 +10,7 @@ use super::world::{MS, World};
 use super::{QUIET_US, applications::Cast};
 use crate::agent::event::{Answer, SessionEvent};
 use crate::base::ids::{LogIndex, Revision, SessionKey};
+use crate::base::rules::Rules;
 use crate::datastore::apply::apply_edit;
 use crate::datastore::edit::Edit;
 use crate::datastore::layout::DataClass;
@@ -82,7 +83,8 @@ pub(super) fn has_views(seed: u64) -> bool {
     seed % 11 == 1 && seed > 100
 }
 
-fn remove(name: &str, value: &str) -> String {
+/// Returns the XML that removes a node of `d`.
+pub(super) fn remove(name: &str, value: &str) -> String {
     format!(
         "<{name} xmlns:n='{}' n:operation='remove'>{value}</{name}>",
         crate::base::BASE_NAMESPACE
@@ -167,6 +169,25 @@ impl History {
             let stays_valid =
                 new.is_valid() || !old.is_valid() || before.member_named(name).is_none();
             ensure("S25", stays_valid, || format!("{index} makes the view of {name} invalid"))?;
+        }
+        Ok(())
+    }
+
+    /// Checks that committed states with equal digests have equal views (S25).
+    pub(super) fn check_digests(&self, rules: Rules) -> Result<(), Violation> {
+        let mut by_digest = BTreeMap::new();
+        for state in self.states() {
+            let digest = state.running.digest_under(&self.model.schema, rules);
+            let later = *by_digest.entry(digest.0).or_insert(state);
+            for member in state.members.iter() {
+                let name = &member.name;
+                ensure("S25", state.running.view(name) == later.running.view(name), || {
+                    format!(
+                        "the revisions {} and {} have the same digest, but differ for {name}",
+                        state.revision, later.revision
+                    )
+                })?;
+            }
         }
         Ok(())
     }

@@ -1,7 +1,7 @@
 //! Simulates clusters from seeds (`src/sim`). `tools/simulate` builds and starts this program.
 #![allow(clippy::print_stdout, clippy::expect_used, reason = "a tool may print and panic")]
 
-use quorate::sim::{Counts, Model, Options, Report, Sink, planted_names, simulate};
+use quorate::sim::{Counts, Model, Options, Report, Sink, planted_names, scenario_names, simulate};
 use std::num::NonZero;
 use std::ops::Range;
 use std::process::ExitCode;
@@ -9,7 +9,7 @@ use std::sync::Mutex;
 
 const USAGE: &str =
     "usage: tools/simulate [--seeds N] [--from S] [--nodes N] [--address] [--trace] [--digests]
-                      [--planted NAME]
+                      [--scenario NAME] [--planted NAME]
 
 Simulates N clusters with the seeds from S on, on all processors, and prints a summary. The first
 cluster that violates a property ends the run. The output then contains the command that repeats it,
@@ -20,6 +20,7 @@ and the exit status is 1.
   --nodes N       the nodes of each cluster (default: 1 for each tenth seed, 5 for another tenth,
                   and 3 for all others)
   --address       instead of clients, simulate a virtual address that changes its holder
+  --scenario NAME instead of random faults, follow the script in which this rule is needed
   --trace         print all events
   --digests       print the digest of the trace of each cluster. Sorted, these lines stay the same
                   if a change of the code changes no behaviour
@@ -27,13 +28,15 @@ and the exit status is 1.
                   `quorate run --record FILE` has recorded. The exit status is 1 if the agent panics
                   or does something else. With --trace after FILE, print all events
   --planted NAME  disable a rule, or several rules as ONE+OTHER, and search for a cluster that
-                  notices it; the exit status is 1 if there is none";
+                  notices it; the exit status is 1 if there is none. A rule that has a scenario
+                  is tried in it, unless --nodes or --address is given";
 
 struct Arguments {
     seeds: u64,
     from: u64,
     nodes: Option<usize>,
     address: bool,
+    scenario: Option<String>,
     trace: bool,
     digests: bool,
     planted: Option<String>,
@@ -44,6 +47,7 @@ fn main() -> ExitCode {
         Ok(Some(arguments)) => run(&arguments),
         Ok(None) => {
             println!("{USAGE}\n\nrules: {}", planted_names().collect::<Vec<_>>().join(", "));
+            println!("\nscenarios: {}", scenario_names().collect::<Vec<_>>().join(", "));
             ExitCode::SUCCESS
         }
         Err(what) => {
@@ -59,6 +63,7 @@ fn arguments() -> Result<Option<Arguments>, String> {
         from: 0,
         nodes: None,
         address: false,
+        scenario: None,
         trace: false,
         digests: false,
         planted: None,
@@ -76,12 +81,25 @@ fn arguments() -> Result<Option<Arguments>, String> {
                 found.nodes = Some(nodes).filter(|nodes| (1..=7).contains(nodes));
             }
             "--address" => found.address = true,
+            "--scenario" => found.scenario = Some(value()?),
             "--trace" => found.trace = true,
             "--digests" => found.digests = true,
             "--planted" => found.planted = Some(value()?),
             "--help" => return Ok(None),
             other => return Err(format!("unknown option {other}")),
         }
+    }
+
+    let is_random = found.nodes.is_some() || found.address;
+    if let Some(name) = &found.scenario {
+        if is_random {
+            return Err("--scenario cannot be combined with --nodes or --address".to_owned());
+        }
+        if Options::scenario(name).is_none() {
+            return Err(format!("unknown scenario {name}; --help lists all scenarios"));
+        }
+    } else if !is_random {
+        found.scenario = found.planted.clone().filter(|name| Options::scenario(name).is_some());
     }
     Ok(Some(found))
 }
@@ -146,8 +164,10 @@ fn simulate_seeds(
             5 => 5,
             _ => 3,
         };
-        let nodes = arguments.nodes.unwrap_or(usual);
-        let mut options = Options::new(nodes);
+        let mut options = match &arguments.scenario {
+            Some(name) => Options::scenario(name).expect("a known scenario"),
+            None => Options::new(arguments.nodes.unwrap_or(usual)),
+        };
         options.is_attended = arguments.address;
         let options = match &arguments.planted {
             Some(rule) => options.planted(rule).expect("a known rule"),
@@ -161,7 +181,7 @@ fn simulate_seeds(
         if report.violation.is_some() {
             let mut left = seeds.lock().expect("no thread panicked");
             left.start = left.end;
-            return Err(Box::new(Found { seed, nodes, report }));
+            return Err(Box::new(Found { seed, nodes: options.nodes, report }));
         }
         sum += report.counts;
     }
@@ -175,7 +195,11 @@ fn report_violation(arguments: &Arguments, Found { seed, nodes, report }: &Found
     }
     let planted = arguments.planted.as_ref();
     let name = planted.map(|name| format!(" --planted {name}")).unwrap_or_default();
-    let address = if arguments.address { " --address" } else { "" };
-    println!("tools/simulate --seeds 1 --from {seed} --nodes {nodes}{address}{name} --trace");
+    let kind = match &arguments.scenario {
+        Some(scenario) => format!("--scenario {scenario}"),
+        None if arguments.address => format!("--nodes {nodes} --address"),
+        None => format!("--nodes {nodes}"),
+    };
+    println!("tools/simulate --seeds 1 --from {seed} {kind}{name} --trace");
     if planted.is_some() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }

@@ -1,6 +1,6 @@
 //! Errors that the agent returns to clients (RFC 6241, 7 and appendix A).
 
-use crate::agent::leader::head::NotProposed;
+use crate::agent::head::NotProposed;
 use crate::base::ids::{SessionId, SessionKey, TxId};
 use crate::management::access::operation_denied;
 use crate::management::error::{ErrorInfo, ErrorTag, ErrorType, RequestError};
@@ -335,3 +335,6 @@ pub(super) fn is_passing(error: &RequestError) -> bool {
         || error.app_tag.as_deref() == Some("quorate:outcome-unknown")
         || error.info.iter().any(nobody_decided)
 }
+
+/// The error text for the readers of a quarantined member.
+pub(super) const QUARANTINED: &str = "this member is quarantined";

@@ -8,12 +8,13 @@ mod participants;
 mod running;
 mod sessions;
 mod start;
+mod steps;
 
 use super::input::AgentStart;
 use super::{Agent, Parameters};
 use crate::agent::effects::{Effects, StartedEvaluation};
+use crate::agent::evaluation::queue::EvaluationId;
 use crate::agent::event::{Answer, Client, ReplyTo, SessionEvent};
-use crate::agent::leader::evaluations::EvaluationId;
 use crate::agent::member::participants::LocalParticipant;
 use crate::api::hook::{CallId, Hook, HookAnswer, HookCall, ParticipantId};
 use crate::base::identity::Identity;
@@ -337,7 +338,7 @@ fn evaluate(agent: &mut Agent, now: Now, started: StartedEvaluation) {
 }
 
 /// Returns an edit of one leaf of `c`. Without a value, the edit removes the leaf.
-fn set(schema: &Schema, target: Datastore, leaf: &str, value: Option<&str>) -> Request {
+pub(super) fn set(schema: &Schema, target: Datastore, leaf: &str, value: Option<&str>) -> Request {
     let child = |parent, name| match schema.child(parent, Some("urn:m"), name) {
         Lookup::Found(node) => node,
         Lookup::UnknownNamespace | Lookup::UnknownElement => {

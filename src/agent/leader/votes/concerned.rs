@@ -1,13 +1,13 @@
 //! Finds the participants that a change concerns, on all members (PROTOCOL L5).
 
-use crate::agent::Agent;
 use crate::agent::evaluated::Evaluated;
+use crate::agent::leader::votes::Votes;
 use crate::agent::question::concerns;
+use crate::agent::surroundings::Surroundings;
 use crate::agent::views::ChangedPaths;
 use crate::base::ids::Incarnation;
 use crate::base::limits::VOTER_RECONNECT_MS;
 use crate::base::rules::Rule;
-use crate::base::time::Now;
 use crate::replication::state::{FIRST_APPLICATION, Member, RegisteredParticipant, State};
 use crate::yang::path_text::parse_schema_path;
 use crate::yang::schema::{NodeId, Schema};
@@ -16,26 +16,26 @@ use std::collections::BTreeSet;
 /// A participant that votes on changes, because it has started according to the log. After a
 /// restart of its member, it counts as another voter.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Voter {
+pub(in crate::agent::leader) struct Voter {
     priority: i32,
-    pub(super) member: Incarnation,
+    pub(in crate::agent::leader) member: Incarnation,
     boot: u64,
-    pub(super) participant: u32,
-    pub(super) rewrites: bool,
-    pub(super) is_requirement: bool,
+    pub(in crate::agent::leader) participant: u32,
+    pub(in crate::agent::leader) rewrites: bool,
+    pub(in crate::agent::leader) is_requirement: bool,
 }
 
 /// The voters on a change, by priority.
-pub(super) type Voters = BTreeSet<Voter>;
+pub(in crate::agent::leader) type Voters = BTreeSet<Voter>;
 
 impl Voter {
     /// Returns whether it may be asked to amend a change. Linked participants rely on valid data.
-    pub(super) fn may_amend(&self, change: &Evaluated) -> bool {
+    pub(in crate::agent::leader) fn may_amend(&self, change: &Evaluated) -> bool {
         self.rewrites && (change.faults.is_empty() || self.is_application())
     }
 
     /// Returns whether it is an application or votes like one: it can have prepared several changes at once.
-    pub(super) fn is_application(&self) -> bool {
+    pub(in crate::agent::leader) fn is_application(&self) -> bool {
         self.participant >= FIRST_APPLICATION
     }
 }
@@ -71,6 +71,7 @@ fn concerned<'a>(
             }
         }
     }
+
     found.sort_by_key(|concern| {
         (concern.participant.priority, concern.member.incarnation, concern.participant.number)
     });
@@ -79,7 +80,7 @@ fn concerned<'a>(
 
 impl Concern<'_> {
     /// Returns the participant as a voter, if it has started.
-    pub(super) fn voter(&self) -> Option<Voter> {
+    pub(in crate::agent::leader) fn voter(&self) -> Option<Voter> {
         let (member, boot) = (self.member.incarnation, self.member.boot.counter);
         let RegisteredParticipant { number, priority, rewrites, has_started, .. } =
             *self.participant;
@@ -95,18 +96,22 @@ impl Concern<'_> {
     }
 }
 
-impl Agent {
+impl Votes {
     /// Returns the participants that changes at these paths concern, according to the head. Members
     /// that are not connected or have diverged are left out.
-    pub(in crate::agent) fn concerned(&self, changed: &ChangedPaths) -> Vec<Concern<'_>> {
-        let Some(head) = self.leader.head.state() else { return Vec::new() };
-        let in_reach = |member| self.is_in_reach(member);
-        concerned(&self.schema, head, changed, &in_reach)
+    pub(in crate::agent::leader) fn concerned<'a>(
+        &self,
+        around: &'a Surroundings,
+        changed: &ChangedPaths,
+    ) -> Vec<Concern<'a>> {
+        let Some(head) = around.head.state() else { return Vec::new() };
+        let in_reach = |member| self.is_in_reach(around, member);
+        concerned(&around.schema, head, changed, &in_reach)
     }
 
     /// Returns the concerned participants that have started.
-    pub(super) fn voters(&self, changed: &ChangedPaths) -> Voters {
-        self.concerned(changed).iter().filter_map(Concern::voter).collect()
+    pub(super) fn voters(&self, around: &Surroundings, changed: &ChangedPaths) -> Voters {
+        self.concerned(around, changed).iter().filter_map(Concern::voter).collect()
     }
 
     /// Returns whether the participants have changed since the vote began: one has started that was
@@ -114,41 +119,46 @@ impl Agent {
     /// F13).
     pub(super) fn has_other_voters(
         &self,
+        around: &Surroundings,
         changed: &ChangedPaths,
         voters: &Voters,
         missing: &BTreeSet<Incarnation>,
     ) -> bool {
-        let current = self.voters(changed);
+        let current = self.voters(around, changed);
         let is_gone = |voter: &Voter| missing.contains(&voter.member) && !current.contains(voter);
-        self.rules.hold(Rule::RegistrationsCompared)
+        around.rules.hold(Rule::RegistrationsCompared)
             && (current.iter().any(|voter| !voters.contains(voter)) || voters.iter().any(is_gone))
     }
 
-    fn is_in_reach(&self, member: Incarnation) -> bool {
-        member == self.parameters.incarnation
-            || (self.peers.connected().contains(&member)
-                || self.leader.reconnecting.contains_key(&member))
-                && !self.member.has_diverged(member)
+    fn is_in_reach(&self, around: &Surroundings, member: Incarnation) -> bool {
+        member == around.parameters.incarnation
+            || (around.peers.connected().contains(&member)
+                || self.reconnecting.contains_key(&member))
+                && !around.peers.has_diverged(member)
     }
 
     /// Lets votes wait a moment for a member with applications whose connection was lost. Otherwise
     /// changes would pass them while the member only reconnects (PROTOCOL M7).
-    pub(in crate::agent) fn await_reconnect(&mut self, now: Now, member: Incarnation) {
+    pub(in crate::agent::leader) fn expect_reconnect(
+        &mut self,
+        around: &Surroundings,
+        member: Incarnation,
+    ) {
         let is_application = |it: &RegisteredParticipant| !it.is_linked();
-        if self.state.member(member).is_some_and(|it| it.participants.iter().any(is_application)) {
-            self.leader.reconnecting.insert(member, now.monotonic.plus_ms(VOTER_RECONNECT_MS));
+        if around.state.member(member).is_some_and(|it| it.participants.iter().any(is_application))
+        {
+            self.reconnecting.insert(member, around.now.monotonic.plus_ms(VOTER_RECONNECT_MS));
         }
     }
 
-    /// Lets the votes go on without the members that have not reconnected in time.
-    pub(super) fn end_reconnects(&mut self, now: Now) {
-        while let Some((&member, _)) =
-            self.leader.reconnecting.iter().find(|(_, until)| now.monotonic >= **until)
-        {
-            self.leader.reconnecting.remove(&member);
-            if !self.peers.connected().contains(&member) {
-                self.ask_again_without(now, member);
-            }
-        }
+    /// Ends the wait for a member whose time to reconnect is over, and returns this member.
+    pub(in crate::agent::leader) fn end_reconnect(
+        &mut self,
+        around: &Surroundings,
+    ) -> Option<Incarnation> {
+        let (&member, _) =
+            self.reconnecting.iter().find(|(_, until)| around.now.monotonic >= **until)?;
+        self.reconnecting.remove(&member);
+        Some(member)
     }
 }

@@ -214,10 +214,8 @@ const ROOMS: &[Room] = &[
     ),
 ];
 
-/// The roles of the agent, each with the other roles that its files may name. The files directly in
-/// `src/agent` may name all of them.
-const ROLES: &[(&str, &[&str])] =
-    &[("leader", &[]), ("session", &["leader"]), ("member", &["session"])];
+/// The roles of the agent. The files of a role name neither another role nor `Agent`.
+const ROLES: &[&str] = &["leader", "member", "session"];
 
 /// The modules in `src/frontend`. A room with the same name belongs to that front end.
 const FRONT_ENDS: &[&str] = &["application", "attend", "http", "monitor", "netconf", "shell"];
@@ -323,18 +321,18 @@ fn rooms_depend_only_on_the_rooms_in_the_table() {
 }
 
 #[test]
-fn roles_of_the_agent_depend_only_on_the_roles_in_the_table() {
+fn a_role_of_the_agent_knows_no_other_role() {
     let mut faults = Vec::new();
-    for source in sources("src/agent") {
-        let Some((role, others)) =
-            ROLES.iter().find(|(role, _)| source.path.starts_with(&format!("src/agent/{role}/")))
-        else {
-            continue;
-        };
-        for (number, line) in source.shipped_lines() {
-            for (named, _) in ROLES.iter().filter(|(named, _)| named != role) {
-                if line.contains(&format!("crate::agent::{named}")) && !others.contains(named) {
-                    faults.push(format!("{}:{number}: {role} must not use {named}", source.path));
+    for role in ROLES {
+        let others = ROLES.iter().filter(|other| *other != role);
+        let names = others.chain(&["Agent"]);
+        let paths = names.flat_map(|name| [format!("agent::{name}"), format!("super::{name}")]);
+        let words: Vec<String> = paths.chain(["impl Agent".to_owned()]).collect();
+
+        for source in sources(&format!("src/agent/{role}")) {
+            for (number, line) in source.shipped_lines() {
+                for word in words.iter().filter(|word| contains_word(line, word)) {
+                    faults.push(format!("{}:{number}: {role} must not use {word}", source.path));
                 }
             }
         }
@@ -461,7 +459,7 @@ fn files_and_lines_are_not_too_long() {
 /// Other code must use the methods of a role.
 #[test]
 fn the_fields_of_a_role_are_private() {
-    for (role, _) in ROLES {
+    for role in ROLES {
         let text = fs::read_to_string(format!("src/agent/{role}/mod.rs")).expect("a role");
         let (_, rest) = text.split_once("Role {\n").expect("the struct of the role");
         let mut fields = rest.lines().take_while(|line| *line != "}");

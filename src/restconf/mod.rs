@@ -28,4 +28,3 @@ pub(crate) const ROOT: &str = "/restconf";
 
 /// The namespace of the module `ietf-restconf`.
 const NAMESPACE: &str = "urn:ietf:params:xml:ns:yang:ietf-restconf";
-

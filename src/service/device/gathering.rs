@@ -150,4 +150,3 @@ pub(super) async fn all_of<F: Future>(futures: Vec<F>) -> Vec<F::Output> {
 
     all.into_iter().filter_map(|(_, output)| output).collect()
 }
-

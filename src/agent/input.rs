@@ -107,7 +107,7 @@ impl Agent {
             Input::SnapshotWritten(meta) => self.snapshot_written(meta),
             Input::Participant(call, answer) => self.hook_answered(now, call, answer),
             Input::Voter(connection, event) => self.voter_event(now, connection, event),
-            Input::Persisted(number) => self.member.persisted(&mut self.around, number),
+            Input::Persisted(number) => self.persisted(number),
             Input::Measured(measured) => self.member.measured(&mut self.around, measured),
             Input::Room(room) => self.set_room(room),
             Input::SetAside(files) => self.around.set_aside(files),

@@ -51,6 +51,18 @@ fn age(cluster: &Cluster, node: usize) -> u64 {
 }
 
 #[test]
+fn a_push_on_a_joining_node_waits_for_the_data_of_the_cluster() {
+    let mut cluster = Cluster::start_like(1, &settings());
+    let new = cluster.spawn_join(0);
+
+    let mut device = attach(&cluster.nodes[new].agent);
+    push(&mut device, sensor(1, 10)).unwrap();
+
+    let expected = "<health><sensor><id>1</id><value>10</value></sensor></health>";
+    await_health(&cluster.nodes[0].agent, expected);
+}
+
+#[test]
 fn replicated_state_outlives_its_member_and_restarts_of_the_others() {
     let mut cluster = three_voters();
     let mut device = attach(&cluster.nodes[2].agent);

@@ -22,6 +22,8 @@ pub(crate) const COPIES_BYTES_MAX: usize = 32 << 20;
 pub(crate) const COPIES_MAX: usize = 256;
 /// Milliseconds in which a majority must hold pushed state.
 pub(crate) const COPY_CONFIRMED_MS: u64 = 5_000;
+/// Milliseconds for which a push on a joining node waits for the data of the cluster.
+pub(crate) const COPY_JOIN_WAIT_MS: u64 = 60_000;
 /// Milliseconds after which a member may ask again for a copy that has not come.
 pub(crate) const COPY_WANTED_MS: u64 = 10_000;
 /// Milliseconds for which the replicated state of a removed member waits for a new member of the same name.

@@ -6,10 +6,12 @@ use super::{GatheredState, StateWorker, lock};
 use crate::agent::event::{Answer, SessionEvent};
 use crate::agent::sharing::{ShareAnswer, ShareRequest};
 use crate::application::copy::{decode_copy, nodes_of_copy};
+use crate::base::limits::COPY_JOIN_WAIT_MS;
 use crate::management::copies::StateCopies;
 use crate::management::error::{ErrorTag, ErrorType, RequestError};
 use crate::management::keyed_path::KeyedPath;
 use crate::management::operational::device::DeviceReport;
+use crate::management::view::View;
 use crate::runtime::clock;
 use crate::runtime::handle::AgentHandle;
 use crate::service::not_ready;
@@ -17,6 +19,7 @@ use crate::yang::path::InstancePath;
 use crate::yang::schema::{NodeId, Schema};
 use crate::yang::tree::{Container, KeyPath, Tree};
 use std::sync::{Arc, Mutex, Weak};
+use std::time::Duration;
 use tokio::sync::OnceCell;
 
 /// The way to the copies. Clones share the decoded ones.
@@ -61,6 +64,12 @@ impl ReplicatedState {
         application: &str,
         bytes: Vec<u8>,
     ) -> Result<UnconfirmedPush, RequestError> {
+        // Applications push as soon as they are connected, and would not do it again. A node
+        // without members has no votes that this wait could delay. After it, the agent refuses.
+        let wait = Duration::from_millis(COPY_JOIN_WAIT_MS);
+        let has_members = |view: &View| view.is_open || !view.cluster.members.is_empty();
+        self.agent.seen(wait, |view| has_members(view).then_some(())).await;
+
         let request = ShareRequest::Push(application.into(), bytes);
         match self.agent.ask(SessionEvent::Share(request)).await {
             Some(Answer::Shared(ShareAnswer::Pushed(serial))) => {

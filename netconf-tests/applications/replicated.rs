@@ -58,8 +58,7 @@ fn a_push_on_a_joining_node_waits_for_the_data_of_the_cluster() {
     let mut device = attach(&cluster.nodes[new].agent);
     push(&mut device, sensor(1, 10)).unwrap();
 
-    let expected = "<health><sensor><id>1</id><value>10</value></sensor></health>";
-    await_health(&cluster.nodes[0].agent, expected);
+    await_health(&cluster.nodes[0].agent, "health{sensor{id=1 value=10}}");
 }
 
 #[test]

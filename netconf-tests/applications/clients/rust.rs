@@ -302,3 +302,34 @@ fn a_connection_keeps_the_messages_that_come_during_a_request() {
     push_until_input(&mut connection);
     assert!(matches!(connection.receive(), Ok(Message::Voting)));
 }
+
+#[test]
+fn a_value_that_does_not_fit_its_type_is_named() {
+    let agent = device::agent();
+    let ports = application(&agent).validate(PORT, |_: Entry<Port>, _| Ok(())).start().unwrap();
+    let user = application(&agent).start().unwrap();
+
+    // Changes pass until the application votes.
+    let leaf = format!("{PORT}[name='c']/speed");
+    let mut speed = 1000;
+    let refusal = crate::support::eventually("a vote", || {
+        speed += 1;
+        user.edit_with(&[Edit::merge(&leaf, speed)], &EditOptions::default()).err()
+    });
+    assert!(refusal.message.contains(&format!("{leaf} does not fit")), "{refusal}");
+
+    ports.stop();
+    user.stop();
+}
+
+mod long {
+    #[test]
+    #[ignore = "waits for a minute"]
+    fn start_gives_up_if_the_agent_hangs() {
+        let agent = super::device::agent();
+        agent.signal(rustix::process::Signal::STOP);
+
+        let failure = super::application(&agent).start().err().unwrap();
+        assert!(failure.message.contains("timed out"), "{failure}");
+    }
+}

@@ -48,6 +48,9 @@ fn state(_request: &Value) -> Result<Value, Failure> {
 }
 
 pub(crate) fn main() -> Result<(), String> {
+    // The library logs why it waits for the agent.
+    tracing_subscriber::fmt().with_writer(std::io::stderr).init();
+
     Application::new("interfaces")
         .prepare(INTERFACE, check)
         .commit(INTERFACE, apply)

@@ -86,7 +86,7 @@ impl Application {
     /// refuses a later connection, the application stops, and all requests fail with the reason.
     ///
     /// # Errors
-    /// The agent does not run, or refuses the application.
+    /// The agent does not run, does not answer within a minute, or refuses the application.
     pub fn start(self) -> Result<Client, Failure> {
         let endpoint = self.endpoint();
         self.start_at(&endpoint)
@@ -313,6 +313,7 @@ impl Application {
     }
 
     /// Does the same with options: an object with `deadline-ms`, `parallel` or `cache-ms`.
+    /// The agent ignores other names.
     #[must_use]
     pub fn provide_with(
         self,

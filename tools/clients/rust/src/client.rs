@@ -92,7 +92,7 @@ struct EditParameters<'a, V> {
 
 impl Client {
     /// Returns the data at `path` of `running`, `candidate` or `operational`, as an object from
-    /// the root.
+    /// the root. It omits the data of providers that have failed: [`Client::get_with`] lists them.
     ///
     /// # Errors
     /// The path is wrong, or the node may be behind its cluster.
@@ -116,6 +116,9 @@ impl Client {
 
     /// Applies edits `{"path": …, "op": …, "value": …}` to running, as one durable transaction.
     /// An [`Edit`] converts to such a value.
+    ///
+    /// To add to a change during its vote, use `amend` instead. An edit in `commit` runs on every
+    /// member. If the application also votes on these data, the edits can refuse each other.
     ///
     /// # Errors
     /// The result is not valid, running is locked, a participant refuses the change, or this
@@ -202,7 +205,8 @@ impl Client {
     }
 
     /// Disconnects the application for good. [`Application::run`](crate::Application::run) handles
-    /// the changes that have arrived, aborts the prepared ones, and returns.
+    /// the changes that have arrived, aborts the prepared ones, and returns. The agent gets no
+    /// more answers, not even that of the function which calls this.
     pub fn stop(&self) {
         self.sessions.stop(Ok(()));
     }

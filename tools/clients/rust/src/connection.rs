@@ -3,7 +3,7 @@
 use crate::attach::Attach;
 use crate::edit::Edit;
 use crate::failure::Failure;
-use crate::limits::KEPT_MESSAGES_MAX;
+use crate::limits::{CONNECT_TIMEOUT, KEPT_MESSAGES_MAX};
 use crate::message::Message;
 use crate::writer::Writer;
 use serde::Serialize;
@@ -66,7 +66,18 @@ impl Connection {
     /// The agent does not run, or refuses the application.
     pub fn attach(socket: &Path, attach: &Attach) -> Result<Self, RequestError> {
         let stream = UnixStream::connect(socket).map_err(RequestError::NotSent)?;
-        Self::attach_stream(stream, attach)
+
+        // The kernel accepts connections for an agent that hangs, too.
+        stream.set_read_timeout(Some(CONNECT_TIMEOUT)).map_err(RequestError::NotSent)?;
+        let connection = match Self::attach_stream(stream, attach) {
+            Err(RequestError::OutcomeUnknown(error)) if error.kind() == ErrorKind::WouldBlock => {
+                return Err(RequestError::NotSent(ErrorKind::TimedOut.into()));
+            }
+            other => other?,
+        };
+
+        connection.reader.get_ref().set_read_timeout(None).map_err(RequestError::NotSent)?;
+        Ok(connection)
     }
 
     pub(crate) fn attach_stream(stream: UnixStream, attach: &Attach) -> Result<Self, RequestError> {

@@ -56,10 +56,14 @@ pub enum ItemOperation {
 /// An entry whose content is still text, which takes far less memory than a `Value`.
 pub(crate) type RawEntry = Entry<Box<RawValue>>;
 
+/// The reason why content does not fit a type, with the place in the content.
+pub(crate) type TypeError = serde_path_to_error::Error<serde_json::Error>;
+
 impl RawEntry {
     /// Converts the content to the type that a function takes.
-    pub(crate) fn parse<T: DeserializeOwned>(&self) -> serde_json::Result<Entry<T>> {
-        let parse = |content: Option<&RawValue>| content.map(T::deserialize).transpose();
+    pub(crate) fn parse<T: DeserializeOwned>(&self) -> Result<Entry<T>, TypeError> {
+        let parse =
+            |content: Option<&RawValue>| content.map(serde_path_to_error::deserialize).transpose();
 
         Ok(Entry {
             path: self.path.clone(),

@@ -45,6 +45,9 @@ impl Failure {
 
     /// Returns whether the request may have been carried out in spite of this failure. For
     /// example, a request whose connection is lost has the app-tag `quorate:outcome-unknown`.
+    ///
+    /// If the function of an operation has failed, this is false, whatever that function has done
+    /// before its failure.
     #[must_use]
     pub fn may_have_taken_effect(&self) -> bool {
         matches!(

@@ -14,6 +14,7 @@ use crate::writer::Answer;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
+use serde_path_to_error::Segment;
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
 
@@ -272,7 +273,15 @@ fn attempt<T>(function: impl FnOnce() -> Result<T, Failure>) -> Result<T, Answer
 
 fn typed<T: DeserializeOwned>(entry: &RawEntry) -> Result<Entry<T>, Failure> {
     // `Deserialize` is code of the application, too.
-    catch_panic(|| entry.parse())?.map_err(|error| unreadable(&entry.path, &error))
+    catch_panic(|| entry.parse())?.map_err(|error| {
+        let mut path = entry.path.clone();
+        for segment in error.path() {
+            if let Segment::Map { key } = segment {
+                path = format!("{path}/{key}");
+            }
+        }
+        unreadable(&path, error.inner())
+    })
 }
 
 fn unreadable(path: &str, error: &serde_json::Error) -> Failure {

@@ -25,5 +25,5 @@ pub const BACKLOG_BYTES_MAX: usize = 1 << 30;
 /// Messages that [`Connection::request`](crate::protocol::Connection::request) keeps for later.
 pub const KEPT_MESSAGES_MAX: usize = 8192;
 
-/// The time for which a request waits for a connection.
+/// The time for which a request waits for a connection, and `attach` for its response.
 pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(60);

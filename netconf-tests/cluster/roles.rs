@@ -81,6 +81,27 @@ fn a_learner_serves_clients_and_does_not_count_for_the_majority() {
 }
 
 #[test]
+fn a_learner_notices_that_its_leader_has_lost_the_majority() {
+    let mut cluster = Cluster::start(3);
+    cluster.await_role(1, "voter");
+    cluster.nodes[0].cluster_command(&["set", "node-2", "--role", "learner"]);
+    let mut session = cluster.session(2);
+    session.edit("running", &routes([1])).ok();
+
+    let follower = 1 - cluster.leader();
+    cluster.nodes[follower].agent.kill();
+    eventually("the learner knows no leader", || {
+        cluster.nodes[2].status()["leader"].is_null().then_some(())
+    });
+    let refusal = session.edit("running", &routes([2])).fails_with("resource-denied");
+    assert_eq!(refusal.app_tag.as_deref(), Some("quorate:no-leader"));
+
+    cluster.nodes[follower].agent.run();
+    eventually("a write", || session.edit("running", &routes([3])).is_ok().then_some(()));
+    assert_eq!(read_ids(&mut session), BTreeSet::from([1, 3]));
+}
+
+#[test]
 fn a_read_only_cluster_refuses_changes_on_all_members() {
     let mut cluster = Cluster::start(2);
     let mut session = cluster.session(1);

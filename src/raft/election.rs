@@ -80,6 +80,11 @@ impl ElectionTimeouts {
         over
     }
 
+    /// Returns whether `elapsed` ticks are twice as many as the longest timeout.
+    pub(super) fn is_long_over(&self, elapsed: usize) -> bool {
+        elapsed >= self.ticks.saturating_mul(4)
+    }
+
     /// Makes the timeout expire within a fifth of the usual time. The exact time is random, so that
     /// not all nodes start an election at once.
     pub(super) fn hurry<T: Storage>(&mut self, raft: &Raft<T>) {

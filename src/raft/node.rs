@@ -154,8 +154,16 @@ impl RaftNode {
         self.raw.tick();
         self.renew_timeout();
         let raft = &self.raw.raft;
-        let may_stand = !self.is_leader() && raft.promotable() && self.log_is_durable();
-        let may_stand = may_stand && !self.witnesses.abstains;
+        if !raft.promotable() || self.witnesses.abstains {
+            // Other members forget a silent leader when they stand for election. A leader that has
+            // lost its majority steps down without a message, and stays connected.
+            if self.timeouts.is_long_over(raft.election_elapsed) {
+                self.forget_leader();
+            }
+            return;
+        }
+
+        let may_stand = !self.is_leader() && self.log_is_durable();
         if may_stand && self.timeouts.is_over(raft.election_elapsed) {
             self.raw.raft.election_elapsed = 0;
             self.campaign();

@@ -317,7 +317,9 @@ impl LeaderRole {
             return self.abort(around, txid, vec![fault::member_unreachable(&name)]);
         }
         if around.is_witness(to) || around.state.role_of(to).stays_learner {
-            let message = "this member is a learner or a witness, so it cannot become the leader";
+            let name = around.state.name_of(to);
+            let message =
+                format!("{name} is a learner or a witness, so it cannot become the leader");
             return self.abort(around, txid, vec![fault::operation_failed(message)]);
         }
         if !around.can_store(to) {

@@ -53,7 +53,8 @@ fn age(cluster: &Cluster, node: usize) -> u64 {
 #[test]
 fn a_push_on_a_joining_node_waits_for_the_data_of_the_cluster() {
     let mut cluster = Cluster::start_like(1, &settings());
-    let new = cluster.spawn_join(0);
+    let new = cluster.add_like(&settings());
+    cluster.start_joining(new, 0);
 
     let mut device = attach(&cluster.nodes[new].agent);
     push(&mut device, sensor(1, 10)).unwrap();

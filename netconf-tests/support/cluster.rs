@@ -103,13 +103,19 @@ impl Cluster {
     pub(crate) fn start_like(members: usize, settings: &Settings) -> Self {
         let mut cluster = Self { nodes: Vec::new(), file: settings.file.clone() };
         for _ in 0..members {
-            let node = cluster.add();
-            let own = cluster.nodes[node].agent.settings();
-            let arguments = [&own.arguments[..], &settings.arguments].concat();
-            *own = Settings { arguments, ..settings.clone() };
+            let node = cluster.add_like(settings);
             cluster.start_node(node);
         }
         cluster
+    }
+
+    /// Adds a node with these settings, without starting it.
+    pub(crate) fn add_like(&mut self, settings: &Settings) -> usize {
+        let node = self.add();
+        let own = self.nodes[node].agent.settings();
+        let arguments = [&own.arguments[..], &settings.arguments].concat();
+        *own = Settings { arguments, ..settings.clone() };
+        node
     }
 
     /// Starts members with these data directories. All members are ready.

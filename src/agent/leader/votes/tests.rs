@@ -2,6 +2,7 @@
 
 use crate::agent::asked::{LeaderRequest, RequestContent, RequestedChange};
 use crate::agent::effects::ToPeer;
+use crate::agent::evaluated::Evaluated;
 use crate::agent::evaluation::Outcome;
 use crate::agent::evaluation::purpose::Attempt;
 use crate::agent::input::AgentStart;
@@ -19,6 +20,7 @@ use crate::datastore::store::Datastore;
 use crate::replication::entry::{Author, Task};
 use crate::replication::message::{PeerMessage, PrepareAsk, Verdict};
 use crate::replication::state::{FIRST_APPLICATION, Member, RegisteredParticipant};
+use std::sync::Arc;
 
 const MODEL: &str = r#"module m { namespace "urn:m"; prefix m;
     container c { leaf both { type string; } leaf second { type string; } leaf third { type string; } } }"#;
@@ -39,6 +41,11 @@ impl Bench {
         around.state.level = NEWEST;
         around.head.begin(around.state.clone());
 
+        // The creation of the container would concern all voters.
+        let (_, first) = evaluate(&mut around, "both");
+        around.state.running = first.result.clone();
+        around.head.begin(around.state.clone());
+
         around.greet(Incarnation(2));
         around.greet(Incarnation(3));
         around.effects.sends.clear();
@@ -48,27 +55,7 @@ impl Bench {
     /// Begins the vote on a new value of a leaf. Returns false if the change must wait.
     fn open(&mut self, leaf: &str) -> bool {
         let around = &mut self.around;
-        let head =
-            around.request_head(Author::Agent(Task::Provisional), "".into(), around.now.wall);
-        let value = head.txid.seq.to_string();
-        let mut request = set(&around.schema, Datastore::Running, leaf, Some(&value));
-        let content =
-            RequestContent::of(RequestedChange::Edit(request.edit_mut().unwrap().clone()));
-        let asked = LeaderRequest {
-            head,
-            content,
-            identity: Default::default(),
-            held: Vec::new(),
-            age: Default::default(),
-            test_only: false,
-            comment: None,
-            view: None,
-            conditions: Default::default(),
-            empties_candidate: false,
-        };
-
-        let outcome = evaluation_of(around, &asked, None).unwrap().run(&Steps::only(u64::MAX));
-        let Ok(Outcome::Change(evaluated)) = outcome else { panic!("the change is not valid") };
+        let (asked, evaluated) = evaluate(around, leaf);
         let voters = self.votes.voters(around, &evaluated.difference.paths);
         match self.votes.place_vote(around, Attempt::first(asked), evaluated, voters.into()) {
             Placement::Opened(end) => {
@@ -111,6 +98,30 @@ impl Bench {
         };
         self.around.effects.sends.drain(..).map(text).collect()
     }
+}
+
+/// Returns a request for a new value of a leaf, with its result on the head.
+fn evaluate(around: &mut Surroundings, leaf: &str) -> (LeaderRequest, Arc<Evaluated>) {
+    let head = around.request_head(Author::Agent(Task::Provisional), "".into(), around.now.wall);
+    let value = head.txid.seq.to_string();
+    let mut request = set(&around.schema, Datastore::Running, leaf, Some(&value));
+    let content = RequestContent::of(RequestedChange::Edit(request.edit_mut().unwrap().clone()));
+    let asked = LeaderRequest {
+        head,
+        content,
+        identity: Default::default(),
+        held: Vec::new(),
+        age: Default::default(),
+        test_only: false,
+        comment: None,
+        view: None,
+        conditions: Default::default(),
+        empties_candidate: false,
+    };
+
+    let outcome = evaluation_of(around, &asked, None).unwrap().run(&Steps::only(u64::MAX));
+    let Ok(Outcome::Change(evaluated)) = outcome else { panic!("the change is not valid") };
+    (asked, evaluated)
 }
 
 fn voter(id: u64, leaf: &str) -> Member {
@@ -205,7 +216,7 @@ fn a_refusal_restarts_the_votes_on_top_of_it_newest_first() {
     assert_eq!(bench.sent(), ["n2 abort 3", "n2 abort 2", "n2 abort 1"]);
     let blocked = bench.votes.take_blocked();
     let order: Vec<u64> = blocked.iter().map(|request| request.attempt.asked.txid().seq).collect();
-    assert_eq!(order, [2, 3]);
+    assert_eq!(order, [3, 4]);
 }
 
 #[test]

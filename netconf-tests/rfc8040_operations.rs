@@ -72,6 +72,19 @@ fn next_event(wire: &mut Wire) -> Option<String> {
 }
 
 #[test]
+fn a_stream_that_ends_with_its_login_gets_an_audit_line() {
+    let shop = Shop::start("");
+    let mut stream = subscribe(&shop, "json");
+
+    shop.agent
+        .session()
+        .ok("<end-logins xmlns='urn:quorate:cluster'><user>boss</user></end-logins>");
+
+    while next_event(&mut stream).is_some() {}
+    shop.agent.await_log("result=\"revoked\"");
+}
+
+#[test]
 fn streams_filter_and_replay_events() {
     let mut shop = Shop::start("");
     let mut door = Socket::attach(&shop.agent, "door", json!({}));

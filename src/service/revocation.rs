@@ -4,6 +4,7 @@
 //! idle ones.
 
 use super::{ClientSession, SessionService};
+use crate::agent::event::EndCause;
 use crate::base::ids::Revision;
 use crate::base::limits::{ACCESS_CHECK_MS, LAST_REPLY_MS};
 use crate::base::time::Timestamp;
@@ -25,6 +26,8 @@ pub(super) struct AccessWatch {
     /// The number of open requests that may take the session's own access away.
     open_changes: usize,
     answered_at: Option<Timestamp>,
+    /// True if a subscription has found that the login has ended.
+    has_lost_login: bool,
     /// By the module and the name of the operation.
     permits: BTreeMap<(&'static str, &'static str), StreamPermit>,
 }
@@ -99,13 +102,23 @@ impl ClientSession {
         let has_right = rights.is_none_or(|rights| {
             check_operation(self.schema(), &rights, module, operation).is_ok()
         });
-        let is_permitted = has_right && self.login_state().await == LoginState::Valid;
+        let has_login = self.login_state().await == LoginState::Valid;
+        if !has_login {
+            lock(&self.access_watch).has_lost_login = true;
+        }
+        let is_permitted = has_right && has_login;
 
         // A withdrawal is final. If the right returns, a new subscription gets a new permit.
         if !is_permitted && withdrawal.set(()).is_ok() {
             lock(&self.access_watch).permits.remove(&(*module, *operation));
         }
         !withdrawal.initialized()
+    }
+
+    /// Returns why a session ends that lasts only as long as its requests. A stream can notice the
+    /// end of its login before the timer does.
+    pub(crate) fn cause_after_last_request(&self) -> EndCause {
+        if lock(&self.access_watch).has_lost_login { EndCause::Revoked } else { EndCause::Closed }
     }
 
     /// Begins a request that may take the access of this session away.

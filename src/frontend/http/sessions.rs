@@ -1,7 +1,6 @@
 //! The sessions of one connection. Each open request has one of its own, so requests count against
 //! the limits on sessions.
 
-use crate::agent::event::EndCause;
 use crate::base::limits::HTTP_STREAMS_MAX;
 use crate::management::error::{ErrorTag, ErrorType, RequestError};
 use crate::restconf::fault::HttpFault;
@@ -88,7 +87,7 @@ impl SessionPool {
         tokio::spawn(boxed(async move {
             let cause = tokio::select! {
                 cause = watched.ended() => cause,
-                _ = dropped.recv() => EndCause::Closed,
+                _ = dropped.recv() => watched.cause_after_last_request(),
             };
 
             // Tell the lease and free the place first, because `end` may have to wait.

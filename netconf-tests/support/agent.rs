@@ -404,6 +404,19 @@ impl Agent {
     pub(crate) fn signal(&self, signal: Signal) {
         let pid = Pid::from_child(self.process.as_ref().expect("a running agent"));
         kill_process(pid, signal).expect("a signal");
+        if signal != Signal::STOP {
+            return;
+        }
+
+        // The threads stop one after the other, some time after the signal.
+        super::eventually("all threads have stopped", || {
+            let mut threads =
+                std::fs::read_dir(format!("/proc/{}/task", self.pid())).ok()?.flatten();
+            let has_stopped = |status: String| status.to_lowercase().contains("\nstate:\tt");
+            threads
+                .all(|it| std::fs::read_to_string(it.path().join("status")).is_ok_and(has_stopped))
+                .then_some(())
+        });
     }
 
     pub(crate) fn is_running(&self) -> bool {

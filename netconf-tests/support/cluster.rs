@@ -375,15 +375,6 @@ impl Node {
     /// Stops the process with SIGSTOP. It keeps its memory and connections.
     pub(crate) fn pause(&self) {
         self.agent.signal(Signal::STOP);
-        // The threads stop one after the other, some time after the signal.
-        super::eventually("all threads have stopped", || {
-            let mut threads =
-                std::fs::read_dir(format!("/proc/{}/task", self.agent.pid())).ok()?.flatten();
-            let has_stopped = |status: String| status.to_lowercase().contains("\nstate:\tt");
-            threads
-                .all(|it| std::fs::read_to_string(it.path().join("status")).is_ok_and(has_stopped))
-                .then_some(())
-        });
     }
 
     /// Continues the process with SIGCONT.

@@ -464,6 +464,8 @@ mod long {
         let others = [(); 2].map(|()| tempfile::tempdir().expect("a directory"));
         let [first, second] = others.each_ref().map(|directory| directory.path().join("data"));
         let cluster = Cluster::start_in(&[first, second, disk.data()]);
+        // A busy machine causes elections. As the leader, this member would refuse the changes.
+        cluster.nodes[0].cluster_command(&["set", "node-2", "--role", "learner"]);
         let mut session = cluster.session(cluster.leader());
         for number in 0..12 {
             session.ok(&blob((3 << 20) + 4 * number));

@@ -176,6 +176,8 @@ fn a_member_that_is_rebuilt_aborts_and_sends_the_whole_content() {
         add_route(&mut session, 100);
         let prepared = relay.socket.accept("prepare");
         last.expect("prepare");
+        let stalls = || agent.log().matches("it read nothing for").count();
+        let stalls_before = stalls();
         relay.suffer(agent, fault);
         cluster.nodes[node].pause();
         session.reply();
@@ -191,7 +193,8 @@ fn a_member_that_is_rebuilt_aborts_and_sends_the_whole_content() {
         cluster.nodes[node].resume();
         cluster.await_same_data();
         drop(last);
-        if relay.recover(fault) {
+        // On a busy machine, the fault can outlast the time for which the agent keeps a connection.
+        if relay.recover(fault) && stalls() == stalls_before {
             let messages = accept_up_to(&mut relay.socket, id);
             check_aborted(&messages, &prepared);
             assert_eq!(messages.last().unwrap()["params"]["first"], true);

@@ -174,7 +174,7 @@ impl Agent {
             held_addresses: self.around.held_addresses(),
             locks: self.lock_states(),
         };
-        ClusterView::new(move || snapshot.cluster_state())
+        ClusterView::new(snapshot.state.revision.0, move || snapshot.cluster_state())
     }
 }
 

@@ -109,18 +109,25 @@ impl View {
 
 /// The state of the cluster. It is computed when it is first read, because the agent creates a view
 /// for each batch of commits.
-pub(crate) struct ClusterView(LazyLock<ClusterState, Box<dyn FnOnce() -> ClusterState + Send>>);
+pub(crate) struct ClusterView {
+    /// The same as in the state. Each commit reads it, and must not compute all the rest.
+    pub(crate) revision: u64,
+    state: LazyLock<ClusterState, Box<dyn FnOnce() -> ClusterState + Send>>,
+}
 
 impl ClusterView {
     /// Returns a view that calls `state` once, when it is first read.
-    pub(crate) fn new(state: impl FnOnce() -> ClusterState + Send + 'static) -> Self {
-        Self(LazyLock::new(Box::new(state)))
+    pub(crate) fn new(
+        revision: u64,
+        state: impl FnOnce() -> ClusterState + Send + 'static,
+    ) -> Self {
+        Self { revision, state: LazyLock::new(Box::new(state)) }
     }
 }
 
 impl Default for ClusterView {
     fn default() -> Self {
-        Self::new(ClusterState::default)
+        Self::new(0, ClusterState::default)
     }
 }
 
@@ -128,7 +135,7 @@ impl std::ops::Deref for ClusterView {
     type Target = ClusterState;
 
     fn deref(&self) -> &ClusterState {
-        &self.0
+        &self.state
     }
 }
 

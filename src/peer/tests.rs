@@ -135,7 +135,7 @@ impl Member {
         let (asking, questions) = mpsc::channel(8);
         // The log of this member contains one join token.
         let tokens = vec![secret_digest(&TOKEN)];
-        let cluster = ClusterView::new(|| ClusterState { tokens, ..ClusterState::default() });
+        let cluster = ClusterView::new(0, || ClusterState { tokens, ..ClusterState::default() });
         let view = View { cluster: Arc::new(cluster), ..view() };
         let (_, views) = watch::channel(Arc::new(view));
         let (ends, _) = broadcast::channel(8);

@@ -67,7 +67,7 @@ fn start_at(admission: &AdmissionControl, limits: SessionLimits) -> World {
 
 fn in_phase(phase: NodePhase, leader: Option<String>) -> View {
     let state = ClusterState { phase, leader, ..ClusterState::default() };
-    View { cluster: Arc::new(ClusterView::new(|| state)), ..view() }
+    View { cluster: Arc::new(ClusterView::new(state.revision, || state)), ..view() }
 }
 
 fn start_with(admission: &AdmissionControl, limits: SessionLimits, view: View) -> World {

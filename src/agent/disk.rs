@@ -1,4 +1,4 @@
-//! What the agent and the storage tell each other: durable writes, free space and snapshots.
+//! The interface between the agent and the storage: durable writes, free space and snapshots.
 
 use crate::agent::Agent;
 use crate::agent::input::SnapshotContent;

@@ -1,4 +1,4 @@
-//! What has happened in one role and concerns another.
+//! Events in one role that concern another.
 //!
 //! A role calls no other role. It leaves a notice and finishes its step. Then the agent passes the
 //! notice on. So no role is entered again while it is in the middle of a change.

@@ -76,7 +76,7 @@ pub(in crate::agent) struct Peers {
     pub(in crate::agent) stuck_since: Option<Timestamp>,
 }
 
-/// What this member can do at the moment.
+/// The present ability of this member to write, to lead and to answer reads.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct MemberCondition {
     /// True while a long write is not durable. Raft rests meanwhile.

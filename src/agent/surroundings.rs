@@ -53,7 +53,7 @@ pub(super) struct Surroundings {
     /// The free space on the disk of this node.
     pub(super) room: Room,
     pub(super) head: Head,
-    /// What has happened in a role and is not passed on yet.
+    /// The events of roles that are not passed on yet.
     ///
     /// Invariant: empty between two inputs of the agent.
     pub(super) notices: Vec<Notice>,

@@ -1,4 +1,4 @@
-//! What the roles do with the result of an evaluation that runs on a thread of its own.
+//! The purposes of evaluations that run on threads of their own.
 
 use crate::agent::asked::{ForwardedRequest, LeaderRequest, OnWay};
 use crate::agent::evaluated::Evaluated;

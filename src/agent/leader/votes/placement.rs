@@ -21,7 +21,7 @@ use crate::base::rules::Rule;
 use crate::base::steps::Steps;
 use std::sync::Arc;
 
-/// What has become of a change with voters.
+/// The result of placing a change that has voters.
 pub(in crate::agent::leader) enum Placement {
     /// Its vote has begun, and may have ended at once.
     Opened(Option<VoteEnd>),

@@ -13,6 +13,7 @@ use quorate_client::{
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::os::unix::net::UnixListener;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::channel;
 use std::sync::{Arc, Barrier};
 use std::thread::{JoinHandle, spawn};
@@ -157,12 +158,17 @@ fn a_function_reads_and_edits_while_a_long_change_arrives() {
 
 #[test]
 fn many_requests_do_not_keep_the_agent_from_reading_answers() {
+    const REQUESTS: usize = 2 * OPEN_REQUESTS_MAX;
+    static BEGUN: AtomicUsize = AtomicUsize::new(0);
+
     let agent = device::agent();
     let client = application(&agent)
         .commit(PORT, |_: Entry, _| Ok(()))
         .provide_with(LOAD, json!({ "deadline-ms": 20_000 }), |_| {
             // All requests should be on their way before the first answer.
-            std::thread::sleep(Duration::from_millis(50));
+            crate::support::eventually("all requests have begun", || {
+                (BEGUN.load(Ordering::SeqCst) == REQUESTS).then_some(())
+            });
             Ok(json!(3))
         })
         .start()
@@ -170,8 +176,11 @@ fn many_requests_do_not_keep_the_agent_from_reading_answers() {
 
     let expected = Ok(json!({ "box:health": { "load": 3 } }));
     std::thread::scope(|threads| {
-        for _ in 0..2 * OPEN_REQUESTS_MAX {
-            threads.spawn(|| assert_eq!(client.get("operational", LOAD), expected));
+        for _ in 0..REQUESTS {
+            threads.spawn(|| {
+                BEGUN.fetch_add(1, Ordering::SeqCst);
+                assert_eq!(client.get("operational", LOAD), expected);
+            });
         }
     });
     client.stop();

@@ -82,6 +82,9 @@ impl Agent {
     /// Replaces the state with a snapshot. If the snapshot shows that requests of this node are
     /// committed, answers them.
     pub(super) fn install(&mut self, meta: &SnapshotMeta) {
+        // The entries that it replaces may have taken the vote of this card for a while.
+        self.around.pair.disarm();
+
         let was_diverged = self.around.is_diverged;
         let Some(previous) = self.member.replace_state(&mut self.around, meta) else {
             return self.around.give_up("installed a snapshot that was not received".to_owned());
@@ -247,6 +250,10 @@ impl Agent {
     }
 
     fn look_after_seats(&mut self, body: &Body) {
+        if let Body::Seat { change, .. } = body {
+            self.around.arm_by(change);
+        }
+
         if let Body::Seat { change: Seat::Joined { .. }, .. } = body
             && self.around.node.is_leader()
         {

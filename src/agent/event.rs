@@ -3,6 +3,7 @@
 use crate::agent::effects::MemberList;
 use crate::agent::sharing::{ShareAnswer, ShareRequest};
 use crate::attend::AttendReport;
+use crate::attend::fence::FenceOrder;
 use crate::base::host_keys::HostKeys;
 use crate::base::identity::Identity;
 use crate::base::ids::{Digest, Incarnation, Revision, SessionId, SessionKey};
@@ -139,8 +140,9 @@ pub(crate) enum Answer {
     Output(Vec<(&'static str, String)>),
     /// The answer to `SessionEvent::Join`: the node is a member now.
     Admitted(Box<Admission>),
-    /// The answer to `SessionEvent::Attend`: the milliseconds in which the addresses may be set.
-    Permit(u64),
+    /// The answer to `SessionEvent::Attend`: the milliseconds in which the addresses may be set,
+    /// and the run of the fence for which the agent waits.
+    Permit(u64, Option<FenceOrder>),
     /// The answer to `SessionEvent::Earlier`: running at this revision.
     Earlier(Revision, Running),
     /// An answer to `SessionEvent::Share`.

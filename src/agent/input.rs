@@ -112,7 +112,10 @@ impl Agent {
             Input::Room(room) => self.set_room(room),
             Input::SetAside(files) => self.around.set_aside(files),
             Input::Tick => self.tick(now),
-            Input::PrepareToEnd => self.member.prepare_to_end(),
+            Input::PrepareToEnd => {
+                self.member.prepare_to_end();
+                self.around.pair.prepare_to_end();
+            }
         }
         self.pass_on();
     }

@@ -2,6 +2,7 @@
 
 use crate::agent::Agent;
 use crate::agent::leader::duties::roll_back_when_due;
+use crate::agent::leader::pair::release_fenced;
 use crate::agent::leader::proposals::propose_own;
 use crate::agent::surroundings::Surroundings;
 use crate::base::ids::Incarnation;
@@ -73,6 +74,7 @@ impl Agent {
         }
 
         self.around.follow_with_index();
+        release_fenced(&mut self.around);
         // A learner without data needs a snapshot. The leader that added the learner may have
         // failed before it could send one.
         if self
@@ -114,15 +116,22 @@ impl Agent {
     /// Returns whether the process can end without a transfer of leadership: this node does not
     /// lead, or no other voter can take over.
     pub(crate) fn may_end(&self) -> bool {
-        self.member.may_end(&self.around)
+        self.member.may_end(&self.around) && !self.around.owes_vote()
+    }
+
+    /// Returns whether this node gives up its vote before it ends (PROTOCOL P1).
+    pub(crate) fn is_card_of_pair(&self) -> bool {
+        self.around.partner_in_pair().is_some()
     }
 }
 
 impl Surroundings {
-    /// Elects this node if it is the only member. An entry that was just applied may have removed
-    /// the others.
+    /// Elects this node if it is the only member, or the only voter of a pair. An entry that was just
+    /// applied may have made it so.
     pub(super) fn lead_alone(&mut self) {
-        if self.peers.alone && self.node.leader().is_none() && self.takes_part() {
+        let is_alone =
+            self.peers.alone || self.partner_in_pair().is_some() && self.node.is_only_voter();
+        if is_alone && self.node.leader().is_none() && self.takes_part() {
             self.node.campaign();
         }
     }

@@ -43,7 +43,12 @@ impl Agent {
             return self.around.say_goodbye(from);
         }
 
+        if !self.around.admits_in_pair(from, &message) {
+            return;
+        }
+
         self.dispatch_peer(from, message);
+        self.around.watch_rival();
         self.pass_on();
         self.look_around();
     }
@@ -134,6 +139,7 @@ impl Agent {
             PeerMessage::Prefers(preference) => {
                 around.peers.preferences.heard(around.now.monotonic, from, preference)
             }
+            PeerMessage::Pair(report) => around.heard_pair_report(from, report),
             PeerMessage::Follow(secret) => self.follow_survivor(from, secret),
             PeerMessage::SwitchModels(order) => around.switchover.obey(around.now.monotonic, order),
             PeerMessage::Reaches(members) => around.peers.links.heard(around.now, from, members),
@@ -169,8 +175,9 @@ impl Agent {
     pub(crate) fn peer_lost(&mut self, now: Now, peer: Incarnation) {
         self.around.now = now;
         // A new leader does not wait for its predecessor, because that would delay every failover.
-        if self.around.peers.connected().contains(&peer) && self.around.node.leader() != Some(peer)
-        {
+        // Nor does it wait for a card that has said that it leaves.
+        let is_expected = self.around.node.leader() != Some(peer) && !self.around.partner_yields();
+        if self.around.peers.connected().contains(&peer) && is_expected {
             self.leader.await_reconnect(&mut self.around, peer);
         }
 
@@ -214,6 +221,10 @@ impl Agent {
         frame: &[u8],
     ) {
         self.around.now = now;
+        if self.around.keeps_silence() || !self.around.accepts_leader() {
+            return;
+        }
+
         self.member.consensus_came(&mut self.around, from, frame, Vec::new());
         self.pass_on();
 

@@ -30,6 +30,7 @@ pub(crate) mod member;
 mod messages;
 mod notice;
 mod origin;
+mod pair;
 mod parameters;
 mod peers;
 mod question;
@@ -181,6 +182,10 @@ impl Agent {
     pub(crate) fn take_effects(&mut self, now: Now) -> Effects {
         self.around.now = now;
         debug_assert!(self.around.notices.is_empty(), "each input passes its notices on");
+        if self.around.parameters.seeds.is_pair() {
+            self.around.look_after_pair(self.member.condition(&self.around));
+            self.look_around();
+        }
         self.go_on_after_events();
         self.ready_after_startup();
         while self.around.takes_part()
@@ -208,6 +213,7 @@ impl Agent {
             self.around.effects.snapshot_wanted = true;
         }
 
+        self.around.update_pair_state();
         if self.around.view_is_stale {
             self.around.effects.view = Some(Arc::new(self.view()));
             self.around.view_is_stale = false;
@@ -215,6 +221,7 @@ impl Agent {
 
         self.around.keep_up_peers(self.member.condition(&self.around));
         self.member.say_quarantined(&mut self.around);
+        self.around.speak_to_partner();
         self.member.take_finished_effects(&mut self.around)
     }
 

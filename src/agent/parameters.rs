@@ -113,13 +113,20 @@ pub(crate) struct SeedParameters {
     pub(crate) learner_timeout_ms: Option<u64>,
     /// The cluster that this node founds, unless its log has one.
     pub(crate) founds: Option<ClusterIdentity>,
+    /// Exists with the setting `pair`: the silence after which the active card runs the fence.
+    pub(crate) fence_after_ms: Option<u64>,
 }
 
 impl SeedParameters {
+    pub(super) fn is_pair(&self) -> bool {
+        self.fence_after_ms.is_some()
+    }
+
     /// Returns whether the founder is still the only voter, so that the loss of its disk would take an ok back (PROTOCOL G1).
     pub(super) fn are_awaited(&self, state: &State, conf: &ConfState) -> bool {
         let is_on_way = conf.learners.iter().any(|it| !state.role_of(*it).stays_learner);
         self.count > 1
+            && !self.is_pair()
             && conf.voters.len() == 1
             && (state.next_incarnation <= self.count || is_on_way)
     }

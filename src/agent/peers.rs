@@ -349,6 +349,7 @@ impl Surroundings {
         let conf = self.node.conf_state();
         let own = self.parameters.incarnation;
         self.peers.alone = conf.voters == [own] && conf.learners.is_empty() && !conf.is_joint();
+        self.follow_partner();
         // `keep_up_peers` sets the index at the end of this step.
         let mut list = MemberList::of(&self.state, LogIndex(0));
         list.learners.extend(conf.learners.iter().filter(|learner| **learner != own));

@@ -27,9 +27,7 @@ impl Agent {
         self.around.members_changed();
         self.around.pass_time(self.member.condition(&self.around));
         self.around.leaderless_since = Some(now.monotonic);
-        if self.around.peers.alone {
-            self.around.node.campaign();
-        }
+        self.around.lead_alone();
         self.announce();
     }
 

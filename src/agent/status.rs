@@ -18,6 +18,7 @@ use crate::datastore::ages::{Etag, Versions};
 use crate::datastore::partial_locks::LockGrant;
 use crate::datastore::store::Datastore;
 use crate::management::copies::{CopySummary, StateCopies};
+use crate::management::pair::PairState;
 use crate::management::request::family_of;
 use crate::management::view::{
     AckDegraded, Blocker, ClusterState, ClusterView, HistoryLine, JoinProgress, LockState,
@@ -172,6 +173,7 @@ impl Agent {
             slowness: self.member.slowness(),
             attend_trouble: self.around.attend_trouble(),
             held_addresses: self.around.held_addresses(),
+            pair: self.around.pair_state(),
             locks: self.lock_states(),
         };
         ClusterView::new(snapshot.state.revision.0, move || snapshot.cluster_state())
@@ -278,6 +280,7 @@ struct Snapshot {
     slowness: Slowness,
     attend_trouble: Option<AttendTrouble>,
     held_addresses: Option<String>,
+    pair: Option<PairState>,
     locks: Vec<LockState>,
 }
 
@@ -365,6 +368,7 @@ impl Snapshot {
                 .filter(|time| time.0.saturating_sub(self.wall.0) > EVENT_SKEW_MS_MAX),
             attend_trouble: self.attend_trouble,
             held_addresses: self.held_addresses.clone(),
+            pair: self.pair.clone(),
             is_disk_slow: self.slowness.of_disk,
             is_thread_slow: self.slowness.of_thread,
             tokens: state.tokens.iter().map(|token| token.digest).collect(),

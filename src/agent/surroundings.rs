@@ -9,6 +9,7 @@ use crate::agent::head::Head;
 use crate::agent::input::AgentStart;
 use crate::agent::notice::Notice;
 use crate::agent::origin::Origin;
+use crate::agent::pair::Pairing;
 use crate::agent::peers::Peers;
 use crate::agent::question::QuestionId;
 use crate::agent::status::Facts;
@@ -69,6 +70,7 @@ pub(super) struct Surroundings {
     /// True while the member role applies no entries, because its data differ from the log.
     pub(super) is_diverged: bool,
     pub(super) switchover: Switchover,
+    pub(super) pair: Pairing,
     pub(super) rights: KnownRights,
     /// True if readers must get a new view with the next effects.
     pub(super) view_is_stale: bool,
@@ -137,6 +139,7 @@ impl Surroundings {
             own_votes: VecDeque::new(),
             confirmed_since: None,
             is_diverged: false,
+            pair: Pairing::default(),
             rights: KnownRights::default(),
             view_is_stale: true,
             facts: Facts { snapshot_index: applied.index, ..Facts::default() },

@@ -167,8 +167,14 @@ impl Switchover {
         None
     }
 
-    pub(super) fn gives_addresses_up(&self) -> bool {
+    /// Returns whether this leader is about to start again with new models.
+    pub(super) fn is_decided(&self) -> bool {
         self.plan.is_decided()
+    }
+
+    /// Returns whether the leader has ordered this member to do so.
+    pub(super) fn is_ordered(&self) -> bool {
+        self.ordered.is_some()
     }
 
     /// Forgets the attempt of a term that is over (PROTOCOL L1).

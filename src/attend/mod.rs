@@ -3,11 +3,13 @@
 //!
 //! This module has the messages and the decisions of that process. `io::attend` carries them out.
 
+pub(crate) mod fence;
 pub(crate) mod holder;
 pub(crate) mod hooks;
 pub(crate) mod packets;
 pub(crate) mod probation;
 
+use crate::attend::fence::{FenceOrder, FenceReport};
 use core::net::IpAddr;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
@@ -21,6 +23,7 @@ pub(crate) struct AttendReport {
     pub(crate) trouble: Option<AttendTrouble>,
     /// All configured addresses, sorted. Earlier versions do not report them.
     pub(crate) configured: Option<String>,
+    pub(crate) fence: Option<FenceReport>,
 }
 
 impl AttendReport {
@@ -52,6 +55,7 @@ pub(crate) struct AttendAnswer {
     pub(crate) leader: Option<String>,
     pub(crate) term: u64,
     pub(crate) revision: u64,
+    pub(crate) fence: Option<FenceOrder>,
 }
 
 /// The time for the last report, when one of the two processes ends.

@@ -47,8 +47,10 @@ pub(crate) const SAFE_UPDATES: FeatureLevel = FeatureLevel(17);
 /// From this level on, the state has the key for cookies, and the logins that have signed out.
 pub(crate) const WEB_LOGINS: FeatureLevel = FeatureLevel(18);
 
+/// From this level on, two members can be a pair, and a leader can say how soon its addresses end.
+pub(crate) const PAIRS: FeatureLevel = FeatureLevel(19);
 /// The newest level that this program supports.
-pub(crate) const NEWEST: FeatureLevel = WEB_LOGINS;
+pub(crate) const NEWEST: FeatureLevel = PAIRS;
 
 impl FeatureLevel {
     pub(crate) const fn next(self) -> Self {

@@ -8,6 +8,7 @@ mod http;
 mod logins;
 mod netconf;
 mod operators;
+mod pair;
 mod recovery;
 mod revoked_keys;
 mod sharing;
@@ -17,7 +18,7 @@ mod upgrades;
 use super::LOW_LIMITS;
 
 pub(crate) use {
-    applications::*, audit::*, events::*, http::*, logins::*, netconf::*, operators::*,
+    applications::*, audit::*, events::*, http::*, logins::*, netconf::*, operators::*, pair::*,
     recovery::*, revoked_keys::*, sharing::*, telemetry::*, upgrades::*,
 };
 

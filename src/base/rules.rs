@@ -223,6 +223,23 @@ pub(crate) enum Rule {
     CookieKeyEnds,
     /// The ok for the end of a login waits for the members, like that for a change (H3).
     SignOutEverywhere,
+    /// `Paired` arms only the boots that it names (P2).
+    ArmedForOneBoot,
+    /// A card exchanges nothing with its partner while its fence runs (P3).
+    FenceInSilence,
+    /// Its vote alone does not arm a card (P2).
+    ArmedByPaired,
+    /// A card is not armed while its log has an entry that takes its vote (P2).
+    NoVoteDisarms,
+    /// A fence reports success only after it has ended the agent of the partner (P3).
+    #[cfg(any(test, feature = "sim"))]
+    FenceResets,
+    /// A card that goes on alone commits its whole log (P4).
+    AloneKeepsLog,
+    /// A switch of models disarms the follower first (P7).
+    SwitchDisarms,
+    /// The only voter of a pair follows no other leader (P8).
+    SplitKeepsLogs,
 }
 
 /// The rules of the protocol that are in force. A released program always obeys all of them.
@@ -363,5 +380,13 @@ impl Rule {
         (Rule::NewestAbortsFirst, "newest-aborts-first"),
         (Rule::CookieKeyEnds, "cookie-key-ends"),
         (Rule::SignOutEverywhere, "sign-out-everywhere"),
+        (Rule::ArmedForOneBoot, "armed-for-one-boot"),
+        (Rule::FenceInSilence, "fence-in-silence"),
+        (Rule::ArmedByPaired, "armed-by-paired"),
+        (Rule::NoVoteDisarms, "no-vote-disarms"),
+        (Rule::FenceResets, "fence-resets"),
+        (Rule::AloneKeepsLog, "alone-keeps-log"),
+        (Rule::SwitchDisarms, "switch-disarms"),
+        (Rule::SplitKeepsLogs, "split-keeps-logs"),
     ];
 }

@@ -6,7 +6,7 @@
 //! because a new leader waits until all leases of its predecessor have ended. If the round trip is
 //! too long for leases, reads use a read index.
 
-use super::limits::TICK_MS;
+use super::limits::{FENCE_ROUND_TRIPS, TICK_MS};
 
 /// The Raft timers of one member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -29,6 +29,11 @@ impl Timing {
     /// trips. A member waits up to twice as long, at random.
     pub(crate) fn election_ticks(self) -> usize {
         self.ticks(10)
+    }
+
+    /// Returns the milliseconds of silence after which the active card of a pair runs the fence.
+    pub(crate) fn fence_after_ms(self) -> u64 {
+        self.round_trip_ms.saturating_mul(FENCE_ROUND_TRIPS)
     }
 
     fn ticks(self, round_trips: u64) -> usize {

@@ -23,6 +23,7 @@ pub(crate) mod member_changes;
 pub(crate) mod metrics;
 pub(crate) mod notification;
 pub(crate) mod operational;
+pub(crate) mod pair;
 pub(crate) mod passwords;
 pub(crate) mod path_edit;
 pub(crate) mod read;

@@ -222,6 +222,8 @@ pub(crate) struct ClusterState {
     pub(crate) attend_trouble: Option<AttendTrouble>,
     /// The virtual addresses that are set on this machine, with their interfaces.
     pub(crate) held_addresses: Option<String>,
+    /// Exists with the setting `pair`.
+    pub(crate) pair: Option<super::pair::PairState>,
     /// The event time of the last change, if it is far ahead of the clock of this node.
     pub(crate) events_ahead: Option<WallTime>,
     /// Digests of the unused join tokens. They are not shown to clients.

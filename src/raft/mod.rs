@@ -4,6 +4,7 @@
 //! I/O: a `Ready` says what must be written, sent and applied, and in which order. The types here
 //! and the tests beside them enforce this order.
 
+mod alone;
 mod batch;
 mod election;
 mod entry;
@@ -33,6 +34,7 @@ mod test_cluster;
 #[cfg(test)]
 mod trap_tests;
 
+pub(crate) use alone::is_frame_of_leader;
 pub(crate) use election::SplitMix64;
 pub(crate) use entry::{
     EntryKind, EntryPayload, HardState, LogEntry, LogPosition, LogWrite, RecoveredLog, SnapshotMeta,

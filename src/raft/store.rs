@@ -94,6 +94,12 @@ impl RaftStorage {
         marked.fold(self.base_mark, |before, entry| mark(entry.term, &entry.data, before))
     }
 
+    /// Returns the data of the membership changes after `index`, newest first.
+    pub(super) fn changes_after(&self, index: LogIndex) -> impl Iterator<Item = &[u8]> {
+        let later = self.entries.iter().rev().take_while(move |entry| entry.index > index);
+        later.filter(|entry| entry.kind == EntryKind::Membership).map(|entry| &*entry.data)
+    }
+
     /// Returns the total size of the large entries after `index`.
     pub(super) fn large_bytes_after(&self, index: LogIndex) -> u64 {
         let behind = self.entries.iter().rev().take_while(|entry| entry.index > index);

@@ -176,7 +176,7 @@ pub(super) fn seat(
             }
         }
         // The history already has a line about the members that became voters.
-        Seat::Settled => {
+        Seat::Settled | Seat::Paired { .. } => {
             state.applied_requests.insert(request.txid);
             return Applied::Done(effect);
         }
@@ -188,6 +188,13 @@ pub(super) fn seat(
             }
             format!("member {} was removed", member.name)
         }
+        Seat::Yielded { incarnation } => {
+            format!("member {} gave up its vote", state.name_of(*incarnation))
+        }
+        Seat::Fenced { incarnation } => match state.member(*incarnation) {
+            Some(member) => format!("member {} was fenced", member.name),
+            None => return Applied::Void,
+        },
         Seat::Role { incarnation, stays_learner } => {
             let Some(member) = member_mut(state, *incarnation) else { return Applied::Void };
             member.role.stays_learner = *stays_learner;

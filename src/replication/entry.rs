@@ -208,6 +208,12 @@ pub(crate) enum Seat {
     Removed { incarnation: Incarnation },
     /// A member became a learner for good, or may get a vote again. From the feature level `ROLES` on.
     Role { incarnation: Incarnation, stays_learner: bool },
+    /// A card of a pair gave up its vote (PROTOCOL P1). From the feature level `PAIRS` on.
+    Yielded { incarnation: Incarnation },
+    /// These boots of both cards are armed (P2). This alone changes nothing in Raft.
+    Paired { boots: [(Incarnation, Boot); 2] },
+    /// The origin has fenced this card, and goes on as the only voter (P4).
+    Fenced { incarnation: Incarnation },
 }
 
 impl Body {

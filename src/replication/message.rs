@@ -20,6 +20,7 @@ use crate::replication::candidate::SharedRequest;
 use crate::replication::confirmed::CommitParameters;
 use crate::replication::entry::Switch;
 use crate::replication::entry::{LayoutChange, RequestHead};
+use crate::replication::pair::PairReport;
 use crate::replication::shared::SharedMessage;
 use crate::replication::state::{ClusterIdentity, LockTarget, RegisteredParticipant, Token};
 use crate::replication::web_logins::WebLoginChange;
@@ -131,6 +132,8 @@ pub(crate) enum PeerMessage {
     TriedOffer { boot: u64, offer: Box<ModelOffer>, prospect: SwitchProspect },
     /// From the leader to the senders of `TriedOffer`.
     DryRun(DryRunOrder),
+    /// To the other card of a pair. From the feature level `PAIRS` on.
+    Pair(PairReport),
 }
 
 /// The last message of a leader before the members start again with other models.
@@ -534,6 +537,7 @@ impl PeerMessage {
             | Self::Offer { .. }
             | Self::TriedOffer { .. }
             | Self::DryRun(_)
+            | Self::Pair(_)
             | Self::Prefers(_)
             | Self::Follow(_)
             | Self::Quarantined { .. } => Lane::Prompt,

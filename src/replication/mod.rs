@@ -12,6 +12,7 @@ pub(crate) mod limits;
 pub(crate) mod message;
 pub(crate) mod models;
 pub(crate) mod names;
+pub(crate) mod pair;
 mod room;
 pub(crate) mod shared;
 pub(crate) mod snapshot;

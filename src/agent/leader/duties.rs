@@ -34,6 +34,7 @@ impl LeaderRole {
                 Err(error) => tracing::debug!(%error, "did not propose the loss of a member"),
             }
         }
+        self.look_after_partner(around);
         self.look_after_votes(around);
     }
 

@@ -41,7 +41,9 @@ impl LeaderRole {
         let may_go = |it: &Incarnation| {
             conf.learners.contains(it) || conf.contains(*it) && !around.rules.hold(Rule::VotersStay)
         };
-        let timeout_ms = around.parameters.seeds.learner_timeout_ms;
+        // The card of a pair may stay away for as long as it takes (P5).
+        let seeds = &around.parameters.seeds;
+        let timeout_ms = seeds.learner_timeout_ms.filter(|_| !seeds.is_pair());
         if let Some(silent) =
             timeout_ms.and_then(|ms| self.silence.lasting(around.now.monotonic, ms).find(may_go))
         {
@@ -90,6 +92,7 @@ fn may_vote(around: &Surroundings, learner: Incarnation) -> bool {
     let matched = around.node.matched(learner).map_or(0, |matched| matched.0);
     member.is_some_and(|member| member.up)
         && around.peers.connected().contains(&learner)
+        && !around.withholds_vote()
         && matched > 0
         && matched.saturating_add(CAUGHT_UP_ENTRIES) > around.node.last_index().0
         && last_keepalive.is_some_and(|at| around.now.monotonic.ms_since(at) < VOTE_SILENCE_MS)
@@ -102,7 +105,7 @@ pub(super) fn remove_silent(around: &mut Surroundings, incarnation: Incarnation)
     propose_votes(around, change, Seat::Removed { incarnation });
 }
 
-fn propose_votes(
+pub(super) fn propose_votes(
     around: &mut Surroundings,
     change: impl FnOnce(Vec<u8>) -> MembershipChange,
     seat: Seat,

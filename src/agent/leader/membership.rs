@@ -7,6 +7,7 @@ use crate::agent::head::{Head, NotProposed};
 use crate::agent::leader::LeaderRole;
 use crate::agent::leader::layout::layout_change;
 use crate::agent::leader::learners::remove_silent;
+use crate::agent::leader::pair::check_free_slot;
 use crate::agent::leader::proposals::{propose, propose_membership};
 use crate::agent::leader::silence::Place;
 use crate::agent::notice::Notice;
@@ -191,7 +192,10 @@ impl LeaderRole {
     fn has_place(&mut self, around: &mut Surroundings, txid: TxId, invitee: &Invitee) -> bool {
         let members = around.head.state().map_or(&[][..], |head| &head.members);
         match self.silence.place_of(around.now.monotonic, members, invitee) {
-            Place::Free => return true,
+            Place::Free => match check_free_slot(around) {
+                Ok(()) => return true,
+                Err(error) => self.abort(around, txid, vec![error]),
+            },
             Place::Taken(why) => self.abort(around, txid, vec![fault::operation_failed(why)]),
             Place::Left(member) => {
                 remove_silent(around, member);
@@ -212,7 +216,8 @@ impl LeaderRole {
             around.notices.push(Notice::JoinRepeated(earlier));
             return self.decisions.forget(asked.txid());
         }
-        if let Err(error) = around.head.may_join(around.now, &applicant) {
+        let may_join = around.head.may_join(around.now, &applicant);
+        if let Err(error) = may_join.and_then(|()| check_free_slot(around)) {
             return self.abort(around, asked.txid(), vec![error]);
         }
         let Applicant { token, name, address, key, .. } = applicant;

@@ -11,6 +11,7 @@ mod learners;
 mod locks;
 mod membership;
 mod named;
+pub(super) mod pair;
 mod partial;
 pub(super) mod proposals;
 mod queue;
@@ -32,12 +33,14 @@ pub(super) struct LeaderRole {
     decisions: Decisions,
     votes: Votes,
     silence: silence::Silence,
+    pairing: Option<pair::ProposedPairing>,
 }
 
 impl LeaderRole {
     /// Records that this node was elected.
     pub(super) fn elected(&mut self) {
         self.silence = silence::Silence::default();
+        self.pairing = None;
     }
 
     /// Records the members that nobody reaches now.

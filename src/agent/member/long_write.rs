@@ -84,6 +84,7 @@ fn is_repeated(message: &PeerMessage) -> bool {
     matches!(
         message,
         PeerMessage::Keepalive(_)
+            | PeerMessage::Pair(_)
             | PeerMessage::Request(_)
             | PeerMessage::RequestFor(..)
             | PeerMessage::RequestIf(..)

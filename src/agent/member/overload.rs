@@ -142,6 +142,8 @@ impl MemberRole {
             Some("not able to serve at the virtual addresses")
         } else if around.room.is_full() {
             Some("out of disk space")
+        } else if around.yield_reason().is_some() {
+            Some("about to give up its vote")
         } else if self.overload.disk.is_over {
             Some("slow to write to its disk")
         } else if self.overload.thread.is_over {
@@ -158,9 +160,11 @@ impl MemberRole {
         let led_ms = around.now.monotonic.ms_since(around.head.since());
         // A new leader takes all members for fit, until their keepalives have come or are overdue.
         let least_ms = around.attend_trouble().map_or(LEAD_AT_LEAST_MS, |_| 3 * KEEPALIVE_MS);
-        let is_new = led_ms < least_ms && !self.overload.ends && around.parameters.leads;
+        let partner = around.successor_in_pair();
+        let is_urgent = self.overload.ends || partner.is_some();
+        let is_new = led_ms < least_ms && !is_urgent && around.parameters.leads;
         let idle = around.peers.alone || !self.is_overloaded(around) || is_new;
-        if idle || around.node.transferring_to().is_some() {
+        if idle || around.node.transferring_to().is_some() || around.awaits_successor() {
             return false;
         }
         if self.overload.offered {
@@ -174,7 +178,8 @@ impl MemberRole {
         let since = Timestamp(around.now.monotonic.0.saturating_sub(2 * KEEPALIVE_MS));
         let is_fit =
             |voter| around.peers.is_fit_to_lead(voter, since) && !around.peers.has_diverged(voter);
-        let best = around.node.best_voter_of(is_fit).or_else(|| around.take_last_resort());
+        let best =
+            around.node.best_voter_of(is_fit).or(partner).or_else(|| around.take_last_resort());
         let why = self.why_strained(around).unwrap_or_default();
         if let Some(best) = best
             && around.node.transfer_leader(best).is_ok()

@@ -30,6 +30,8 @@ pub(in crate::agent) struct AddressState {
     able_at: Timestamp,
     /// True if this member has handed over to an unfit one since then.
     has_passed_on: bool,
+    /// True if this card of a pair has supported no other leader since its last permit as the leader.
+    is_unrivalled: bool,
 }
 
 impl AddressState {
@@ -56,6 +58,7 @@ impl AddressState {
 impl Surroundings {
     /// Answers a report of `quorate attend` with its permit. `None` means that its connection is lost.
     pub(in crate::agent) fn attend(&mut self, reply: ReplyTo, report: Option<AttendReport>) {
+        let fence = self.attend_fence(report.as_ref().and_then(|report| report.fence.as_ref()));
         let permit_ms = address_permit_ms(self);
         let stays = report.as_ref().is_some_and(|it| it.trouble != Some(AttendTrouble::Absent));
         let permit_ms = if stays { permit_ms } else { 0 };
@@ -69,7 +72,7 @@ impl Surroundings {
         self.view_is_stale |= address.report != report;
         address.report = report;
         self.vacate_address();
-        self.answer(reply, Answer::Permit(permit_ms));
+        self.answer(reply, Answer::Permit(permit_ms, fence));
     }
 
     /// Tells the others that the next leader need not wait, as soon as that is true (VA3).
@@ -85,6 +88,15 @@ impl Surroundings {
             let tell = |to: &_| ToPeer { to: *to, message: PeerMessage::Vacated { term } };
             self.effects.sends.extend(self.peers.connected.iter().map(tell));
         }
+    }
+
+    /// Notes whether the partner may have become the leader. Of two members, neither does so without
+    /// the vote of the other, or without resetting it (VA7).
+    pub(in crate::agent) fn watch_rival(&mut self) {
+        let may_have_rival = self.partner_in_pair().is_none()
+            || !self.node.is_voter()
+            || self.node.supports_another();
+        self.peers.address.is_unrivalled &= !may_have_rival;
     }
 
     pub(in crate::agent) fn heard_vacated(&mut self, term: Term) {
@@ -130,10 +142,24 @@ impl Surroundings {
     }
 }
 
-/// Returns for how many milliseconds the addresses may be set from now on (VA1, VA2).
+/// Returns for how many milliseconds the addresses may be set from now on (VA1, VA2, VA7).
 fn address_permit_ms(around: &mut Surroundings) -> u64 {
-    let serves = around.phase == Phase::Ready && !around.switchover.gives_addresses_up();
-    let Some(term) = around.leading_term().filter(|_| serves) else { return 0 };
+    if around.phase != Phase::Ready
+        || around.switchover.is_decided()
+        || leaves_addresses_to_partner(around)
+    {
+        return 0;
+    }
+
+    // The active card keeps the addresses while it fences, so that its sessions stay.
+    around.watch_rival();
+    let address = &around.peers.address;
+    if address.is_unrivalled && address.cleared.is_some() && around.expects_failover() {
+        around.peers.address.cleared = around.leading_term().or(address.cleared);
+        return ADDRESS_PERMIT_MS;
+    }
+
+    let Some(term) = around.leading_term() else { return 0 };
     let is_vacated = around.peers.address.vacated.is_some_and(|vacated| {
         vacated.0.saturating_add(1) >= term.0 || !around.rules.hold(Rule::EachTermVacates)
     });
@@ -142,10 +168,18 @@ fn address_permit_ms(around: &mut Surroundings) -> u64 {
         return 0;
     }
     around.peers.address.cleared = Some(term);
+    around.peers.address.is_unrivalled = true;
     let proven = around.proven().filter(|_| around.rules.hold(Rule::AddressIsProven));
     let proven =
         proven.or((!around.rules.hold(Rule::AddressIsProven)).then_some(around.now.monotonic));
     proven.map_or(0, |at| {
         at.min(around.now.monotonic).plus_ms(ADDRESS_PERMIT_MS).ms_since(around.now.monotonic)
     })
+}
+
+/// Returns whether both cards have gone on alone, and the older member keeps the addresses (P8).
+fn leaves_addresses_to_partner(around: &Surroundings) -> bool {
+    let is_older =
+        |partner: Incarnation| partner < around.parameters.incarnation && around.reaches(partner);
+    around.is_split() && around.partner_in_pair().is_some_and(is_older)
 }

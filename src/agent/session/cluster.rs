@@ -10,7 +10,7 @@ use crate::agent::session::requests::not_ready;
 use crate::agent::session::{Leaving, SessionRole};
 use crate::agent::surroundings::{Phase, Surroundings};
 use crate::base::ids::{Digest, Incarnation, Revision, SessionId, TxId};
-use crate::base::level::{LOCAL_DATA, ONE_DEVICE, ROLES, SAFE_UPDATES, SEEDS, WEB_LOGINS};
+use crate::base::level::{LOCAL_DATA, ONE_DEVICE, PAIRS, ROLES, SAFE_UPDATES, SEEDS, WEB_LOGINS};
 use crate::base::limits::JOIN_TOKEN_DEFAULT_S;
 use crate::base::models::OnLoss;
 use crate::base::time::{Now, WallTime};
@@ -122,6 +122,7 @@ impl SessionRole {
                 let user = self.identity_of(from.session).user;
                 return outcome_of(around, &user, &transaction).map(Some);
             }
+            ClusterRequest::TestFence => return around.test_fence(from.reply).map(|()| None),
             ClusterRequest::TakeSnapshot => return take_snapshot(around).map(Some),
             ClusterRequest::TakeOver { lost, is_test } => {
                 let operator = (!is_test).then(|| around.origin.user(from.session.id));
@@ -203,6 +204,7 @@ impl SessionRole {
             ClusterRequest::SetRole { .. } => (ROLES, "choice of roles"),
             ClusterRequest::SetReadOnly { .. } => (ROLES, "read-only"),
             ClusterRequest::SetHostKeys { .. } => (ONE_DEVICE, "shared host keys"),
+            ClusterRequest::TestFence => (PAIRS, "pair"),
             ClusterRequest::EndLogins { .. } => (WEB_LOGINS, "end-logins"),
             ClusterRequest::ReplaceCookieKey => (WEB_LOGINS, "new key for cookies"),
             ClusterRequest::Token { is_learner: true, .. } => (SEEDS, "token for learners"),

@@ -117,7 +117,9 @@ impl Agent {
             is_quiet: is_idle || !drains,
             is_tried: is_tried || !drains || !self.around.rules.hold(Rule::LastDataAreTried),
             is_clear: !drains
-                || self.around.peers.have_applied(last) && !self.around.peers.address.may_hold(),
+                || self.around.peers.have_applied(last)
+                    && !self.around.peers.address.may_hold()
+                    && !self.around.partner_would_fence(),
         }
     }
 

@@ -48,6 +48,7 @@ pub(crate) trait ClusterInput: OperationInput {
             "set-role" => self.set_role()?,
             "set-read-only" => self.set_read_only()?,
             "set-host-keys" => self.set_host_keys()?,
+            "test-fence" => self.without_parameters(ClusterRequest::TestFence)?,
             "replace-cookie-key" => self.without_parameters(ClusterRequest::ReplaceCookieKey)?,
             "end-logins" => self.end_logins()?,
             "take-over" => self.take_over()?,

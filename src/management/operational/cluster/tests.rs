@@ -132,6 +132,7 @@ fn leader() -> ClusterState {
         is_thread_slow: false,
         attend_trouble: None,
         held_addresses: None,
+        pair: None,
         tokens: Vec::new(),
         outgoing_voters: vec!["n1".to_owned()],
         members: three_members(),

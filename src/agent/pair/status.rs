@@ -1,0 +1,91 @@
+//! The state of the pair for readers.
+
+use crate::agent::pair::other_member;
+use crate::agent::surroundings::Surroundings;
+use crate::base::ids::Incarnation;
+use crate::base::level::PAIRS;
+use crate::management::pair::{CardRole, FailoverObstacle, PairState};
+use crate::replication::pair::{CardState, FenceHealth};
+use smol_str::SmolStr;
+
+impl Surroundings {
+    /// Asks for a new view if the state of the pair has changed.
+    pub(in crate::agent) fn update_pair_state(&mut self) {
+        let state = self.parameters.seeds.is_pair().then(|| self.present_pair_state());
+        self.view_is_stale |= state != self.pair.shown;
+        self.pair.shown = state;
+    }
+
+    /// Returns the state of the last update.
+    pub(in crate::agent) fn pair_state(&self) -> Option<PairState> {
+        self.pair.shown.clone()
+    }
+
+    fn present_pair_state(&self) -> PairState {
+        let own = self.parameters.incarnation;
+        let leader = self.node.leader().filter(|_| self.takes_part());
+        let role = match leader {
+            _ if self.pair.failover.is_under_way() => CardRole::Fencing,
+            Some(leader) if leader == own => CardRole::Active,
+            Some(_) => CardRole::Standby,
+            None => CardRole::Waiting,
+        };
+
+        let reports = &self.pair.reports;
+        let partner_has_survived = reports.last_card().is_some_and(|card| card.has_survived_fence);
+        let survivor = match reports.has_survived_fence {
+            true => Some(own),
+            false => self.pair.partner.filter(|_| partner_has_survived),
+        };
+
+        let name =
+            |member: Incarnation| self.state.member(member).map(|member| member.name.clone());
+        PairState {
+            role,
+            partner: other_member(self).and_then(name),
+            active: leader.and_then(name),
+            obstacle: self.check_failover().err(),
+            fence_failure: self.pair.fence.failure.clone(),
+            fence_survivor: survivor.and_then(name),
+            is_split: reports.is_split,
+            fences_succeeded: self.pair.fence.succeeded,
+            fences_failed: self.pair.fence.failed,
+        }
+    }
+
+    /// Checks that either card would go on after a crash of the other.
+    fn check_failover(&self) -> Result<(), FailoverObstacle> {
+        if self.state.members.len() > 2 {
+            return Err(FailoverObstacle::TooManyMembers);
+        }
+        if self.state.level < PAIRS && !self.state.members.is_empty() {
+            return Err(FailoverObstacle::NotUpgraded);
+        }
+        if self.is_split() {
+            return Err(FailoverObstacle::Split);
+        }
+
+        let is_there =
+            |partner: &Incarnation| self.reaches(*partner) && !self.pair.failover.is_under_way();
+        let partner = self.pair.partner.filter(is_there).ok_or(FailoverObstacle::NoPartner)?;
+        let own = self.parameters.incarnation;
+        if let Some(learner) = self.node.conf_state().learners.first() {
+            return Err(FailoverObstacle::NoVote(self.state.name_of(*learner).into()));
+        }
+
+        let card = self.partner_card().ok_or(FailoverObstacle::PartnerIsNoPair)?;
+        check_card(self.own_card(), self.state.name_of(own))?;
+        check_card(card, self.state.name_of(partner))
+    }
+}
+
+fn check_card(card: CardState, name: &str) -> Result<(), FailoverObstacle> {
+    let obstacle: fn(SmolStr) -> FailoverObstacle = match card.fence {
+        _ if !card.is_sound => FailoverObstacle::NotSound,
+        FenceHealth::Missing => FailoverObstacle::NoFence,
+        FenceHealth::Failed => FailoverObstacle::FenceFailed,
+        FenceHealth::Ready if !card.is_armed => FailoverObstacle::NotArmed,
+        FenceHealth::Ready => return Ok(()),
+    };
+    Err(obstacle(name.into()))
+}

@@ -1,0 +1,36 @@
+//! The messages with which an agent has `quorate attend` run the fence (PROTOCOL P3).
+
+use crate::base::ids::Boot;
+use serde::{Deserialize, Serialize};
+
+/// Identifies one run of the fence, so that a late result never counts for another one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct FenceId {
+    pub(crate) boot: Boot,
+    pub(crate) attempt: u64,
+}
+
+/// The order to run the fence once. Each answer repeats it while the agent waits for the result.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct FenceOrder {
+    pub(crate) id: FenceId,
+    pub(crate) partner: String,
+    /// True if this card was the last leader. A slow fence can use it to let that card win.
+    pub(crate) was_active: bool,
+}
+
+/// The part of a report that says that there is a fence.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct FenceReport {
+    /// The time after which `quorate attend` ends the program, and reports a failure.
+    pub(crate) timeout_ms: u64,
+    pub(crate) last: Option<FenceResult>,
+}
+
+/// The end of one run of the fence.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct FenceResult {
+    pub(crate) id: FenceId,
+    /// The error is one line for people.
+    pub(crate) outcome: Result<(), String>,
+}

@@ -1,0 +1,26 @@
+//! The times of a pair of control cards.
+
+/// Round trips of silence after which the active card fences its partner. The standby card waits
+/// twice as long.
+pub(crate) const FENCE_ROUND_TRIPS: u64 = 20;
+
+/// Milliseconds after the first failure of a fence until the next attempt. The pause doubles.
+pub(crate) const FENCE_PAUSE_MS: u64 = 2_000;
+
+/// The longest such pause. A fence that resets a card, but reports a failure, must let it start.
+pub(crate) const FENCE_PAUSE_MS_MAX: u64 = 600_000;
+
+/// Milliseconds for which the agent waits for a result after the timeout of the fence.
+pub(crate) const FENCE_RESULT_MS: u64 = 1_000;
+
+/// Milliseconds in which the partner must give up its vote for a test of the fence.
+pub(crate) const FENCE_TEST_VOTE_MS: u64 = 5_000;
+
+/// Milliseconds for which a card that stops tries to give up its vote.
+pub(crate) const GIVE_UP_VOTE_MS: u64 = 2_000;
+
+/// Milliseconds between two reports of a card to its partner.
+pub(crate) const PAIR_REPORT_MS: u64 = 100;
+
+/// Milliseconds after which a leader proposes `Paired` again, if a card is still not armed.
+pub(crate) const PAIR_AGAIN_MS: u64 = 1_000;

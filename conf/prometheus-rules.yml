@@ -49,6 +49,20 @@ groups:
         annotations:
           summary: "The cluster of {{ $labels.instance }} stops if one more member fails"
           action: "Start the missing member. If its machine is lost, see: quorate cluster replace --help"
+      - alert: QuorateNoFailover
+        expr: quorate_pair_failover_possible == 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The pair of {{ $labels.instance }} may stop if a card fails"
+          action: "See the obstacle there: quorate cluster status"
+      - alert: QuoratePartnerFenced
+        # A card can be back before any other rule notices its crash.
+        expr: increase(quorate_pair_fences_total{outcome="succeeded"}[10m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has reset its partner"
+          action: "Unless this was a test, look for the reason on the partner: journalctl -u quorate"
       - alert: QuorateDiskFull
         expr: quorate_member_disk_full == 1
         for: 15s

@@ -47,6 +47,22 @@ const scenarios = {
     await operator.checkAccessibility();
   },
 
+  async "a pair shows its active card, and whether a failover is possible"(page) {
+    let pair = { role: "standby", active: "node-1", "failover-possible": true };
+    const name = "quorate-cluster:cluster-state";
+    const state = await operator.restconf("GET", `/data/${name}`);
+    const isState = (url) => url.pathname.endsWith("cluster-state");
+    await page.route(isState, (route) => route.fulfill({ json: { [name]: { ...state, leader: pair.active, pair } } }));
+    try {
+      await page.getByRole("row", { name: "node-1 Active" }).waitFor();
+      await operator.sees("Either card can go on alone");
+      pair = { ...pair, "failover-possible": false, obstacle: "node-0 has no fence" };
+      await operator.sees("Because node-0 has no fence");
+    } finally {
+      await page.unroute(isState);
+    }
+  },
+
   async "a wrong value is explained"() {
     await operator.open(FORM);
     await operator.enter("mtu", "10");

@@ -94,6 +94,11 @@ impl NetconfClient {
         if errors.is_empty() { Ok((reply, text)) } else { bail!(AgentRefusal(errors.join("; "))) }
     }
 
+    /// Waits this much longer for each of the next replies.
+    pub(super) fn extend_timeout(&self, more: Duration) -> anyhow::Result<()> {
+        Ok(self.stream.set_read_timeout(Some(REPLY_TIMEOUT + more))?)
+    }
+
     /// Closes the session with `<close-session>`.
     pub(super) fn close(mut self) -> anyhow::Result<()> {
         self.request(|writer| {

@@ -18,7 +18,10 @@ Examples:
     HEALTHCHECK CMD [\"quorate\", \"health\"]
 
   Wait in a script until the cluster accepts changes:
-    until quorate health --writes; do sleep 1; done";
+    until quorate health --writes; do sleep 1; done
+
+  Wait until this node can be stopped for new firmware:
+    until quorate health --safe-to-stop; do sleep 1; done";
 
 /// Check whether the agent serves clients.
 #[derive(Debug, Args)]
@@ -27,6 +30,9 @@ pub(super) struct HealthArguments {
     /// Also check that clients can change the configuration, and that no missing application blocks changes.
     #[arg(long)]
     writes: bool,
+    /// Check instead that the other members go on accepting changes if this node is stopped now.
+    #[arg(long, conflicts_with = "writes")]
+    safe_to_stop: bool,
     /// The agent's local socket.
     #[arg(long, value_name = "PATH", env = "QUORATE_UNIX", default_value = DEFAULT_SOCKET)]
     socket: PathBuf,
@@ -35,24 +41,34 @@ pub(super) struct HealthArguments {
 impl HealthArguments {
     pub(super) fn run(self) -> anyhow::Result<ExitCode> {
         let mut client = NetconfClient::connect(&self.socket)?;
+        if self.safe_to_stop {
+            cluster::check_planned_stop(&mut client)?;
+        } else {
+            self.check_service(&mut client)?;
+        }
+
+        client.close()?;
+        writeln!(io::stdout(), "ok")?;
+        Ok(ExitCode::SUCCESS)
+    }
+
+    fn check_service(&self, client: &mut NetconfClient) -> anyhow::Result<()> {
         // A read of nothing needs the same contact with the cluster as any other read.
         client.request(|writer| {
             writer.start("get-config").start("source").empty("running").end("source");
             writer.empty("filter").end("get-config");
         })?;
-        if cluster::rules_need_repair(&mut client)? {
+        if cluster::rules_need_repair(client)? {
             bail!("the access rules need repair: see `quorate cluster status`");
         }
-        if let Some(why) = cluster::state::alarm_cause(&mut client, APPLICATION_AWAITED)? {
+        if let Some(why) = cluster::state::alarm_cause(client, APPLICATION_AWAITED)? {
             bail!(why);
         }
         if self.writes
-            && let Some(why) = cluster::why_no_changes(&mut client)?
+            && let Some(why) = cluster::why_no_changes(client)?
         {
             bail!(why);
         }
-        client.close()?;
-        writeln!(io::stdout(), "ok")?;
-        Ok(ExitCode::SUCCESS)
+        Ok(())
     }
 }

@@ -51,7 +51,7 @@ Examples:
 
 `quorate COMMAND --help` shows all details of a command. In case of trouble, see the man pages
 quorate-lost-disk, quorate-lost-member, quorate-lost-majority, quorate-separated, quorate-move,
-quorate-new-key, quorate-upgrade and quorate-migrate.";
+quorate-split, quorate-new-key, quorate-upgrade and quorate-migrate.";
 
 /// A YANG management agent for NETCONF, RESTCONF and gNMI.
 ///

@@ -8,6 +8,7 @@ mod applications;
 mod members;
 mod models;
 mod node;
+mod pair;
 #[cfg(test)]
 pub(crate) mod samples;
 mod seeds;
@@ -46,7 +47,7 @@ pub(crate) enum AlarmSeverity {
     Minor,
     /// Clients are served, but something needs attention.
     Major,
-    /// Clients cannot change the configuration, or cannot even read it.
+    /// Clients cannot change the configuration, or cannot even read it, or may lose their changes.
     Critical,
 }
 
@@ -59,10 +60,14 @@ pub(crate) const APPLICATION_MISSING: &str = "application-missing";
 /// The id of the alarm of a starting member that is not ready without an application.
 pub(crate) const APPLICATION_AWAITED: &str = "application-awaited";
 
+/// The id of the alarm about a card that has survived a fence.
+pub(crate) const FENCE_LIED: &str = "fence-lied";
+
 /// The ids of all alarms, in the order in which operators should read them.
 pub(crate) const ALARM_IDS: &[&str] = &[
     "stopped",
     "second-cluster",
+    "fence-lied",
     "quarantined",
     "diverged",
     "converting",
@@ -80,6 +85,9 @@ pub(crate) const ALARM_IDS: &[&str] = &[
     "access-disabled",
     "no-majority",
     "no-leader",
+    "fence-failed",
+    "no-partner",
+    "no-failover",
     "fallen-back",
     "provisional-change",
     "provisional-taken-back",
@@ -121,6 +129,7 @@ const CLUSTER: &str = "cluster";
 pub(crate) fn alarms(cluster: &ClusterState, applications: &[ApplicationState]) -> Vec<NodeAlarm> {
     let mut all = node::alarms(cluster);
     all.extend(members::alarms(cluster));
+    all.extend(pair::alarms(cluster));
     all.extend(seeds::alarms(cluster));
     all.extend(applications::alarms(cluster, applications));
     all.sort_by(|one, other| (rank(one.id), &one.resource).cmp(&(rank(other.id), &other.resource)));

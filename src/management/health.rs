@@ -45,6 +45,16 @@ pub(crate) fn lacks_storage(cluster: &ClusterState) -> bool {
 
 /// Returns why a node that answers reads refuses changes.
 pub(crate) fn why_no_changes(cluster: &ClusterState) -> Option<String> {
+    if let Some(pair) = cluster.pair_in_force() {
+        if pair.is_failing_over() {
+            return Some("changes wait until this card has fenced its partner".to_owned());
+        }
+        if let Some(command) = pair.takeover_command() {
+            return Some(format!(
+                "this card waits for its partner. If that is switched off for good: {command}"
+            ));
+        }
+    }
     let Some(leader) = &cluster.leader else {
         return Some("there is no leader: start the missing members".to_owned());
     };

@@ -2,6 +2,7 @@
 
 use super::alarms::tracker::DatedAlarm;
 use super::health::why_closed;
+use super::pair::{CardRole, PairState};
 use super::server::Server;
 use super::view::{ClusterState, NodePhase, Transport, View};
 use std::fmt::{self, Display, Write as _};
@@ -162,6 +163,9 @@ pub(crate) fn add_state(
     add_identity(page, cluster);
     add_standing(page, cluster);
     add_members(page, cluster);
+    if let Some(pair) = &cluster.pair {
+        add_pair(page, pair);
+    }
     add_sessions(page, view);
     add_requests(page, server, web);
     add_alarms(page, alarms);
@@ -273,6 +277,30 @@ fn add_members(page: &mut MetricsPage, cluster: &ClusterState) {
         "quorate_member_last_contact_seconds",
         "Seconds since this node last heard from the member.",
         contacts,
+    );
+}
+
+fn add_pair(page: &mut MetricsPage, pair: &PairState) {
+    page.add_family(
+        MetricKind::Gauge,
+        "quorate_pair_role",
+        "1 for the present role of this card.",
+        CardRole::ALL.map(|role| ([("role", role.name())], u8::from(role == pair.role))),
+    );
+    page.add(
+        MetricKind::Gauge,
+        "quorate_pair_failover_possible",
+        "1 if either card would go on after a crash of the other.",
+        u8::from(pair.obstacle.is_none()),
+    );
+    page.add_family(
+        MetricKind::Counter,
+        "quorate_pair_fences_total",
+        "Runs of the fence on this card, by the result that it has reported.",
+        [
+            ([("outcome", "succeeded")], pair.fences_succeeded),
+            ([("outcome", "failed")], pair.fences_failed),
+        ],
     );
 }
 

@@ -1,6 +1,8 @@
 //! The state of a pair of control cards, as operators and applications see it.
 
+use crate::base::advice::shell_flag;
 use smol_str::SmolStr;
+use std::fmt;
 
 /// The state of the pair, as one card knows it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -12,6 +14,8 @@ pub(crate) struct PairState {
     pub(crate) active: Option<SmolStr>,
     /// `None` if either card would go on after a crash of the other.
     pub(crate) obstacle: Option<FailoverObstacle>,
+    /// True if this card would run its fence at the next silence of its partner.
+    pub(crate) expects_failover: bool,
     /// The reason why the last run of the fence on this card has failed. A success clears it, and so
     /// does a new connection of `quorate attend`.
     pub(crate) fence_failure: Option<SmolStr>,
@@ -54,4 +58,93 @@ pub(crate) enum FailoverObstacle {
     NotArmed(SmolStr),
     NoFence(SmolStr),
     FenceFailed(SmolStr),
+}
+
+impl PairState {
+    /// Returns whether the rules of a pair apply. Otherwise, the members are an ordinary cluster.
+    pub(crate) fn is_in_force(&self) -> bool {
+        !matches!(
+            self.obstacle,
+            Some(FailoverObstacle::NotUpgraded | FailoverObstacle::TooManyMembers)
+        )
+    }
+
+    pub(crate) fn lacks_partner(&self) -> bool {
+        self.obstacle == Some(FailoverObstacle::NoPartner)
+    }
+
+    /// Returns whether the fence runs, or is about to run.
+    pub(crate) fn is_failing_over(&self) -> bool {
+        match self.role {
+            CardRole::Fencing => true,
+            CardRole::Waiting => self.lacks_partner() && self.expects_failover,
+            CardRole::Active | CardRole::Standby => false,
+        }
+    }
+
+    /// Returns the command that lets this card write, if it waits alone and will not fence.
+    pub(crate) fn takeover_command(&self) -> Option<String> {
+        if self.role != CardRole::Waiting || !self.lacks_partner() || self.is_failing_over() {
+            return None;
+        }
+
+        let lost = shell_flag("--lost", self.partner.as_ref()?);
+        Some(format!("quorate cluster takeover {lost} --yes"))
+    }
+
+    /// Returns whether both states have the same leafs in the container `pair`.
+    pub(crate) fn is_shown_like(&self, other: &Self) -> bool {
+        self.role == other.role
+            && self.partner == other.partner
+            && self.active == other.active
+            && self.obstacle == other.obstacle
+    }
+}
+
+impl CardRole {
+    pub(crate) const ALL: [Self; 4] = [Self::Active, Self::Standby, Self::Fencing, Self::Waiting];
+
+    /// Returns the value of the leaf `role`.
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Self::Active => "active",
+            Self::Standby => "standby",
+            Self::Fencing => "fencing",
+            Self::Waiting => "waiting",
+        }
+    }
+}
+
+impl fmt::Display for FailoverObstacle {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::NotUpgraded => f.write_str("the upgrade of the cluster is not finished"),
+            Self::TooManyMembers => f.write_str("the cluster has more than two members"),
+            Self::NoPartner => f.write_str("there is no contact with a partner"),
+            Self::PartnerIsNoPair => f.write_str("the partner does not act as a card of a pair"),
+            Self::Split => f.write_str("both cards have gone on alone"),
+            Self::NoVote(card) => write!(f, "{card} has no vote"),
+            Self::NotSound(card) => write!(f, "{card} has diverged, or its disk is full"),
+            Self::NotArmed(card) => write!(f, "{card} is starting, or switches to new models"),
+            Self::NoFence(card) => write!(f, "{card} has no fence"),
+            Self::FenceFailed(card) => write!(f, "the fence on {card} has failed"),
+        }
+    }
+}
+
+/// Returns the line of a status report for the leafs `role` and `partner`.
+pub(crate) fn role_line(role: &str, partner: Option<&str>) -> String {
+    match partner {
+        Some(partner) => format!("Pair       this card is {role}, its partner is {partner}"),
+        None => format!("Pair       this card is {role}"),
+    }
+}
+
+/// Returns the line of a status report for the leafs `failover-possible` and `obstacle`.
+pub(crate) fn failover_line(is_possible: bool, obstacle: Option<&str>) -> String {
+    match obstacle {
+        Some(obstacle) => format!("Failover   not possible: {obstacle}"),
+        None if is_possible => "Failover   possible".to_owned(),
+        None => "Failover   not possible".to_owned(),
+    }
 }

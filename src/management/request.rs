@@ -304,85 +304,50 @@ pub(crate) enum ClusterRequest {
     /// Prepares a cluster of one, so that other nodes can join: gives it a name and creates its
     /// certificate authority. If `address` is empty, the address from the configuration file is
     /// used.
-    Init {
-        name: String,
-        address: String,
-    },
+    Init { name: String, address: String },
     /// Creates a token with which one node can join. The reply contains `token`.
-    Token {
-        valid_for_s: u32,
-        is_learner: bool,
-    },
+    Token { valid_for_s: u32, is_learner: bool },
     /// Removes a member. Without a name, this is the member that receives the request. The reply is
     /// sent after the member has been removed.
-    Remove {
-        member: Option<String>,
-    },
+    Remove { member: Option<String> },
     /// Transfers the leadership to another voter. Without a name, this is the most suitable one.
     /// The reply is sent after the new leader has been elected.
-    TransferLeadership {
-        to: Option<String>,
-    },
+    TransferLeadership { to: Option<String> },
     /// Sets the policy, which says which members must have a change before the client gets ok.
-    SetPolicy {
-        policy: Policy,
-    },
+    SetPolicy { policy: Policy },
     /// Raises the feature level of the cluster, if all members support the next one.
     FinishUpgrade,
     /// Switches to the models that the connected members offer. The reply is sent when that is decided.
-    SwitchModels {
-        on_loss: crate::base::models::OnLoss,
-    },
+    SwitchModels { on_loss: crate::base::models::OnLoss },
     /// Returns the outcome of a transaction. The reply contains `outcome` (`committed`, `open`,
     /// `never-or-forgotten` or `open-or-never`) and, if the transaction is committed, `revision`.
-    Outcome {
-        transaction: TransactionName,
-    },
+    Outcome { transaction: TransactionName },
     /// Restores running to this revision, by a new commit.
-    Rollback {
-        revision: u64,
-    },
+    Rollback { revision: u64 },
     /// Makes these paths node-local or shared.
-    SetLayout {
-        paths: LayoutPaths,
-    },
+    SetLayout { paths: LayoutPaths },
     /// Deletes the node-local data of a former member.
-    Forget {
-        member: String,
-    },
+    Forget { member: String },
     /// Makes a member a learner for good, or lets it have a vote again.
-    SetRole {
-        member: String,
-        stays_learner: bool,
-    },
+    SetRole { member: String, stays_learner: bool },
     /// Switches the refusal of changes on or off.
-    SetReadOnly {
-        is_on: bool,
-    },
+    SetReadOnly { is_on: bool },
     /// Gives all members the host keys in the files of this one, or new ones.
-    SetHostKeys {
-        are_new: bool,
-    },
+    SetHostKeys { are_new: bool },
     /// Lets this member use an earlier revision while it has no leader.
-    FallBack {
-        revision: u64,
-    },
+    FallBack { revision: u64 },
     /// Lets this member go on alone. The reply contains `revision`, `connected` and `warning`.
-    TakeOver {
-        lost: Vec<String>,
-        is_test: bool,
-    },
+    TakeOver { lost: Vec<String>, is_test: bool },
     /// Begins a snapshot for a backup. The reply contains `index`, `revision` and `data-directory`.
     TakeSnapshot,
     /// Removes this member from its cluster, and deletes all its data.
     FactoryReset,
     /// Replaces the key for cookies, which ends all logins of the web page.
     ReplaceCookieKey,
+    /// Resets the partner of this card with the fence. The reply is sent when the result is known.
     TestFence,
     /// Ends the remote sessions and the cookies of a user, on all members.
-    EndLogins {
-        user: String,
-    },
+    EndLogins { user: String },
 }
 
 impl ClusterRequest {

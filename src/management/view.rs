@@ -2,6 +2,7 @@
 
 use super::access::Enforcement;
 use super::copies::{CopySummary, StateCopies};
+use super::pair::PairState;
 use crate::attend::AttendTrouble;
 use crate::base::host_keys::HostKeys;
 use crate::base::ids::{Digest, SessionId};
@@ -112,6 +113,8 @@ impl View {
 pub(crate) struct ClusterView {
     /// The same as in the state. Each commit reads it, and must not compute all the rest.
     pub(crate) revision: u64,
+    /// The same as in the state. Each new view is compared with the last one.
+    pub(crate) pair: Option<PairState>,
     state: LazyLock<ClusterState, Box<dyn FnOnce() -> ClusterState + Send>>,
 }
 
@@ -121,7 +124,12 @@ impl ClusterView {
         revision: u64,
         state: impl FnOnce() -> ClusterState + Send + 'static,
     ) -> Self {
-        Self { revision, state: LazyLock::new(Box::new(state)) }
+        Self { revision, pair: None, state: LazyLock::new(Box::new(state)) }
+    }
+
+    /// Adds the state of the pair.
+    pub(crate) fn with_pair(self, pair: Option<PairState>) -> Self {
+        Self { pair, ..self }
     }
 }
 
@@ -223,12 +231,19 @@ pub(crate) struct ClusterState {
     /// The virtual addresses that are set on this machine, with their interfaces.
     pub(crate) held_addresses: Option<String>,
     /// Exists with the setting `pair`.
-    pub(crate) pair: Option<super::pair::PairState>,
+    pub(crate) pair: Option<PairState>,
     /// The event time of the last change, if it is far ahead of the clock of this node.
     pub(crate) events_ahead: Option<WallTime>,
     /// Digests of the unused join tokens. They are not shown to clients.
     pub(crate) tokens: Vec<Digest>,
     pub(crate) history: Vec<HistoryLine>,
+}
+
+impl ClusterState {
+    /// Returns the state of the pair, if its rules apply.
+    pub(crate) fn pair_in_force(&self) -> Option<&PairState> {
+        self.pair.as_ref().filter(|pair| pair.is_in_force())
+    }
 }
 
 /// The state of the node-local data of this member.

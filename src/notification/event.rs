@@ -2,7 +2,7 @@
 
 use crate::base::ids::SessionId;
 use crate::base::time::EventTime;
-use crate::management::view::ClusterState;
+use crate::management::view::{ClusterState, ClusterView};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
@@ -56,6 +56,23 @@ impl StreamEvent {
             "/quorate-cluster:leader-change",
             json!({ "member": node_name, "leader": leader, "term": term.to_string() }).to_string(),
         )
+    }
+
+    /// Returns the event for a change of the container `pair`, if there is one.
+    pub(crate) fn pair_change(before: &ClusterView, after: &ClusterView) -> Option<Self> {
+        let pair = after.pair.as_ref()?;
+        if before.pair.as_ref().is_some_and(|earlier| earlier.is_shown_like(pair)) {
+            return None;
+        }
+
+        let content = json!({
+            "role": pair.role.name(),
+            "partner": pair.partner,
+            "active": pair.active,
+            "failover-possible": pair.obstacle.is_none(),
+            "obstacle": pair.obstacle.as_ref().map(ToString::to_string),
+        });
+        Some(Self::new("/quorate-cluster:pair-change", content.to_string()))
     }
 
     /// Returns the events for a start with other capabilities than the start before.

@@ -428,6 +428,7 @@ fn cluster_object(request: &ClusterRequest) -> Option<String> {
         | ClusterRequest::Outcome { .. }
         | ClusterRequest::TakeSnapshot
         | ClusterRequest::FactoryReset
+        | ClusterRequest::TestFence
         | ClusterRequest::ReplaceCookieKey => None,
     }
 }

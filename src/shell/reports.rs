@@ -4,6 +4,7 @@ use super::names::name;
 use super::show::Lines;
 use super::words::printable;
 use crate::base::table::Table;
+use crate::management::pair::{failover_line, role_line};
 use crate::yang::schema::{NodeId, NodeKind, Schema};
 use crate::yang::tree::Container;
 use crate::yang::types::words::type_text;
@@ -99,6 +100,9 @@ fn cluster(state: NamedData<'_>) -> Vec<String> {
         let values: Vec<&str> = leafs.iter().filter_map(|leaf| state.leaf(leaf)).collect();
         lines.extend((!values.is_empty()).then(|| format!("{label:11}{}", values.join(", "))));
     }
+    if let Some(cards) = state.container("pair") {
+        lines.extend(pair(cards));
+    }
     if let Some(pending) = state.container("confirmed-commit") {
         let [user, since] =
             ["user", "since"].map(|leaf| printable(pending.leaf(leaf).unwrap_or("?")));
@@ -111,6 +115,17 @@ fn cluster(state: NamedData<'_>) -> Vec<String> {
         lines.extend(
             alarm.leaf("remedy").into_iter().flat_map(str::lines).map(|line| format!("  {line}")),
         );
+    }
+    lines
+}
+
+fn pair(state: NamedData<'_>) -> Vec<String> {
+    let mut lines = Vec::new();
+    if let Some(role) = state.leaf("role") {
+        lines.push(role_line(role, state.leaf("partner")));
+    }
+    if let Some(possible) = state.leaf("failover-possible") {
+        lines.push(failover_line(possible == "true", state.leaf("obstacle")));
     }
     lines
 }

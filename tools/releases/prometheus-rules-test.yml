@@ -88,3 +88,24 @@ tests:
             exp_annotations:
               summary: b does not answer
               action: "Run there: systemctl status quorate"
+  - interval: 15s
+    input_series:
+      - {series: 'quorate_pair_failover_possible{instance="a"}', values: '1x8 0x20'}
+      - {series: 'quorate_pair_fences_total{instance="a",outcome="succeeded"}', values: '0x8 1x20'}
+    alert_rule_test:
+      - {eval_time: 2m, alertname: QuoratePartnerFenced, exp_alerts: []}
+      - {eval_time: 3m, alertname: QuorateNoFailover, exp_alerts: []}
+      - eval_time: 4m
+        alertname: QuorateNoFailover
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a}
+            exp_annotations:
+              summary: The pair of a may stop if a card fails
+              action: "See the obstacle there: quorate cluster status"
+      - eval_time: 3m
+        alertname: QuoratePartnerFenced
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a, outcome: succeeded}
+            exp_annotations:
+              summary: a has reset its partner
+              action: "Unless this was a test, look for the reason on the partner: journalctl -u quorate"

@@ -139,6 +139,10 @@ fn confirmed_commit(state: &ClusterStatus) -> Vec<Line> {
 }
 
 fn learners(state: &ClusterStatus) -> Vec<Line> {
+    // The alarms of a pair say why a card has no vote.
+    if state.is_pair() {
+        return Vec::new();
+    }
     let waits = |member: &&MemberStatus| member.active && !member.voting && !member.stays_learner;
     let line = |member: &MemberStatus| {
         format!("{} has no vote yet. It gets one when it has caught up.", member.name)
@@ -181,7 +185,7 @@ fn first_steps(state: &ClusterStatus) -> Vec<Line> {
 
 fn number_of_voters(state: &ClusterStatus) -> Vec<Line> {
     let text = match voters(state).count() {
-        2 if state.leader.is_some() => {
+        2 if state.leader.is_some() && state.pair.is_none() => {
             "With two voters, the configuration cannot be changed if one of them fails. A witness \
              on any small machine prevents that (leads = false). To add a third one: quorate cluster token"
                 .to_owned()
@@ -219,6 +223,8 @@ fn all_is_well(state: &ClusterStatus) -> Vec<Line> {
         _ if state.policy == "fully-synchronous" => {
             "none may fail, because the policy is fully-synchronous".to_owned()
         }
+        // The heading says whether a failover is possible.
+        0 if state.is_pair() => return Vec::new(),
         0 => "none may fail".to_owned(),
         // The leader learns of a broken link between the others only after a while.
         1 => "one may fail, if the others reach each other".to_owned(),

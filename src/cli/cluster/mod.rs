@@ -7,12 +7,15 @@ pub(super) mod applications;
 mod history;
 mod host_keys;
 mod local;
+mod pair;
+mod planned_stop;
 mod recovery;
 mod rollback;
 pub(super) mod state;
 mod status;
 mod upgrade;
 
+pub(super) use self::planned_stop::check_planned_stop;
 pub(super) use self::recovery::{MAY_BE_STORED, await_restart, wait_for};
 use self::state::ClusterStatus;
 use super::client::{NetconfClient, XmlElement};
@@ -30,9 +33,9 @@ use std::process::ExitCode;
 
 const AFTER_HELP: &str = "\
 All commands use the local socket of an agent, and you can run them on any member. Only a few \
-depend on the member: `leave`, `takeover` and `fall-back` act on it, `status` shows its view, \
-`local` and `rollback` mean its node-local data, and `replace` needs the leader. The leader has \
-the most complete view.
+depend on the member: `leave`, `takeover`, `fall-back` and `test-fence` act on it, `status` \
+shows its view, `local` and `rollback` mean its node-local data, and `replace` needs the \
+leader. The leader has the most complete view.
 Commands that change the cluster require root or the account that runs the agent.
 
 Examples:
@@ -83,7 +86,7 @@ enum ClusterCommand {
     /// Found a cluster on this node, so that other nodes can join.
     ///
     /// Run this once, on the first node. The node keeps its configuration. All other nodes join
-    /// with a token.
+    /// with a token. A pair needs it only in a new chassis whose other slot is empty.
     Init {
         /// The name of the cluster. It consists of letters, digits, `.`, `_` and `-`.
         #[arg(long)]
@@ -110,7 +113,7 @@ enum ClusterCommand {
     ///
     /// The exit status is 0 if all is well. It is 4 if this node serves clients, but something
     /// needs attention. It is 5 if clients of this node cannot change the configuration, or cannot
-    /// even read it.
+    /// even read it, or may lose their changes.
     Status {
         /// Print the complete state as JSON.
         #[arg(long)]
@@ -212,6 +215,7 @@ enum ClusterCommand {
         switch: String,
     },
     Takeover(recovery::TakeoverArguments),
+    TestFence(pair::TestFenceArguments),
     /// Let this node use an earlier revision, because a change has cut it off from the others.
     ///
     /// This works only without a leader. The applications of this node get the revision at once. When
@@ -332,7 +336,10 @@ fn carry_out(
             let mut leafs = vec![("name", name.as_str())];
             leafs.extend(address.as_deref().map(|address| ("address", address)));
             call(client, "cluster-init", leafs)?;
-            format!("Founded the cluster {name}. To let a node join: quorate cluster token")
+            format!(
+                "Founded the cluster {name}. To let a node join: quorate cluster token\n\
+                 A node with seeds joins by itself."
+            )
         }
         ClusterCommand::Remove { member, forget } => remove(client, &member, forget)?,
         ClusterCommand::Layout(arguments) => return Ok(arguments.run(client)?.into()),
@@ -369,6 +376,7 @@ fn carry_out(
         ClusterCommand::Set { members, role } => set_roles(client, &members, &role)?,
         ClusterCommand::ReadOnly { switch } => set_read_only(client, switch == "on")?,
         ClusterCommand::Takeover(arguments) => return arguments.run(client, socket),
+        ClusterCommand::TestFence(arguments) => return arguments.run(client),
         ClusterCommand::FallBack { to } => recovery::fall_back(client, to)?,
         ClusterCommand::Outcome(arguments) => arguments.ask(client)?,
         ClusterCommand::Rollback(arguments) => arguments.run(client)?,

@@ -63,7 +63,11 @@ impl TakeoverArguments {
                 ),
                 false => format!("{name} is now the only member of the cluster, at revision {revision}."),
             });
-            lines.push("To add a member: quorate cluster token".to_owned());
+            let next = match before.pair {
+                Some(_) => "A second card joins by itself.",
+                None => "To add a member: quorate cluster token",
+            };
+            lines.push(next.to_owned());
         } else {
             let revision = reply.value("revision").unwrap_or_default();
             lines.push(format!("{name} will go on alone, with revision {revision} and all later changes in its log."));

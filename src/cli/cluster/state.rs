@@ -3,6 +3,8 @@
 use super::alarms::AlarmStatus;
 use super::applications::ApplicationStatus;
 use super::local::NodeLocalStatus;
+use super::pair::PairStatus;
+use crate::base::level::PAIRS;
 use crate::cli::client::{NetconfClient, XmlElement};
 use crate::management::operational::cluster::NAMESPACE;
 use anyhow::Context;
@@ -15,11 +17,11 @@ use std::fmt;
 pub(in crate::cli) struct ClusterStatus {
     pub(in crate::cli) cluster_name: Option<String>,
     pub(super) cluster_id: Option<String>,
-    pub(super) lineage: Option<String>,
+    pub(in crate::cli) lineage: Option<String>,
     pub(super) policy: String,
     pub(super) read_only: bool,
     pub(in crate::cli) member_name: Option<String>,
-    pub(super) incarnation: Option<u64>,
+    pub(in crate::cli) incarnation: Option<u64>,
     pub(super) boot: Option<u64>,
     pub(super) phase: String,
     pub(in crate::cli) in_sync: bool,
@@ -36,6 +38,7 @@ pub(in crate::cli) struct ClusterStatus {
     pub(super) revision: u64,
     pub(super) fallen_back_to: Option<u64>,
     pub(super) virtual_addresses: Option<String>,
+    pub(in crate::cli) pair: Option<PairStatus>,
     pub(super) digest: Option<String>,
     pub(super) schema_id: Option<String>,
     pub(super) feature_level: Option<u64>,
@@ -195,6 +198,22 @@ pub(in crate::cli) fn status(client: &mut NetconfClient) -> anyhow::Result<Clust
     Ok(ClusterStatus::of(&read(client, "")?.context("the agent has no cluster-state")?))
 }
 
+/// Reads the whole state as another member knows it.
+pub(super) fn status_of_member(
+    client: &mut NetconfClient,
+    name: &str,
+) -> anyhow::Result<ClusterStatus> {
+    let reply = client.request(|writer| {
+        writer.declare("qc", NAMESPACE).attribute("qc:member", name);
+        writer.start("get").start("filter").attribute("type", "subtree");
+        writer.start("cluster-state").default_namespace(NAMESPACE);
+        writer.end("cluster-state").end("filter").end("get");
+    })?;
+
+    let state = reply.child("data").and_then(|data| data.child("cluster-state"));
+    Ok(ClusterStatus::of(state.context("it has no cluster-state")?))
+}
+
 /// Returns the reply to a `<get>` of a container of the module quorate-cluster.
 pub(super) fn get(
     client: &mut NetconfClient,
@@ -212,6 +231,12 @@ pub(super) fn get(
 }
 
 impl ClusterStatus {
+    /// Returns whether the rules of a pair apply.
+    pub(super) fn is_pair(&self) -> bool {
+        let has_level = self.feature_level >= Some(u64::from(PAIRS.0));
+        self.pair.is_some() && has_level && self.members.len() <= 2
+    }
+
     /// Returns the address where the other members reach this node.
     pub(super) fn own_address(&self) -> Option<&str> {
         let own =
@@ -246,6 +271,7 @@ impl ClusterStatus {
             revision: counted("revision"),
             virtual_addresses: state.get("virtual-addresses"),
             fallen_back_to: state.get("fallen-back-to"),
+            pair: state.child("pair").map(PairStatus::of),
             digest: text("digest"),
             schema_id: text("schema-id"),
             feature_level: state.get("feature-level"),

@@ -2,10 +2,11 @@
 
 use super::advice::{Severity, advice};
 use super::alarms::AlarmStatus;
+use super::pair::PairStatus;
 use super::state::{self, ClusterStatus, MemberStatus};
 use crate::base::table::Table;
 use crate::cli::client::NetconfClient;
-use crate::management::alarms::{POLICY_NEEDS_MEMBER, duration};
+use crate::management::alarms::{FENCE_LIED, POLICY_NEEDS_MEMBER, duration};
 
 /// Returns the state as a page of text or as JSON, and the exit status.
 pub(super) fn text(client: &mut NetconfClient, json: bool) -> anyhow::Result<(String, u8)> {
@@ -28,7 +29,11 @@ fn exit_status(state: &ClusterStatus) -> u8 {
 
 /// Returns the first advice that says why clients are not served.
 pub(super) fn why_not_serving(state: &ClusterStatus) -> Option<String> {
-    let certain = advice(state).into_iter().find(|line| line.severity == Severity::NotServing);
+    // This alarm is critical, but stops no change.
+    let mut state = state.clone();
+    state.alarms.retain(|alarm| alarm.id != FENCE_LIED);
+
+    let certain = advice(&state).into_iter().find(|line| line.severity == Severity::NotServing);
     // Only the leader knows that a member is missing, but a health check has to decide.
     let likely = state.alarms.iter().find(|alarm| alarm.id == POLICY_NEEDS_MEMBER);
     let blocking = state.alarms.iter().chain(&state.member_alarms).find(|it| it.blocks_changes);
@@ -37,6 +42,7 @@ pub(super) fn why_not_serving(state: &ClusterStatus) -> Option<String> {
 
 fn page(state: &ClusterStatus) -> String {
     let mut text = heading(state);
+    text.extend(state.pair.iter().map(PairStatus::lines));
     text.extend(state.virtual_addresses.iter().map(|it| format!("Address    {it}\n")));
     if !state.members.is_empty() {
         text.push('\n');

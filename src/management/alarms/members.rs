@@ -13,7 +13,10 @@ pub(super) fn alarms(state: &ClusterState) -> Vec<NodeAlarm> {
     let mut all: Vec<NodeAlarm> = of_cluster.iter().filter_map(|check| check(state)).collect();
     all.extend(super::models::differ(state));
     all.extend(super::models::blocked(state));
-    all.extend(without_contact(state).map(|member| silent(state, member)));
+    // The alarms no-partner and fence-lied have the advice for a pair.
+    if !state.pair_in_force().is_some_and(|pair| pair.lacks_partner() || pair.is_split) {
+        all.extend(without_contact(state).map(|member| silent(state, member)));
+    }
     for member in &state.members {
         all.extend(refused(member).into_iter().chain(broken_links(member)).chain(behind(member)));
         all.extend(other_settings(member));
@@ -85,6 +88,9 @@ fn majority_stores(state: &ClusterState) -> bool {
 fn leader(state: &ClusterState) -> Option<NodeAlarm> {
     let needs_leader =
         matches!(state.phase, NodePhase::Ready | NodePhase::Stale | NodePhase::Converting);
+    if needs_leader && let Some(alarm) = super::pair::no_majority(state) {
+        return Some(alarm);
+    }
     if state.leader.is_some() || !needs_leader {
         return None;
     }
@@ -235,7 +241,8 @@ fn silent(state: &ClusterState, member: &MemberState) -> NodeAlarm {
         Some(ms) => format!("No contact with {name} for {}.", duration(ms)),
         None => format!("This node has no connection to {name}."),
     };
-    if let Some(ms) = state.learner_timeout_ms.filter(|_| member.stays_learner) {
+    let is_removed_later = member.stays_learner && state.pair.is_none();
+    if let Some(ms) = state.learner_timeout_ms.filter(|_| is_removed_later) {
         let remedy = format!(
             "If it was stopped on purpose, do nothing: the leader removes a learner after {} of silence.",
             duration(ms)

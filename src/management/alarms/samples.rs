@@ -5,6 +5,7 @@ use super::tracker::DatedAlarm;
 use crate::management::access::Enforcement;
 use crate::management::operational::SuppliedState;
 use crate::management::operational::cluster::add_current;
+use crate::management::pair::{CardRole, FailoverObstacle, PairState};
 use crate::management::test_server::{NO_FEATURES, server};
 use crate::management::view::{ClusterState, MemberProgress, MemberState, NodePhase};
 use crate::yang::print::print_all;
@@ -57,6 +58,22 @@ pub(crate) fn state(members: Vec<MemberState>) -> ClusterState {
         access_control: Enforcement::Enforced,
         members,
         ..ClusterState::default()
+    }
+}
+
+/// Returns the state of a pair as n1 reports it, which is the active card.
+pub(crate) fn active_card(obstacle: Option<FailoverObstacle>) -> PairState {
+    PairState {
+        role: CardRole::Active,
+        partner: Some("n2".into()),
+        active: Some("n1".into()),
+        obstacle,
+        expects_failover: false,
+        fence_failure: None,
+        fence_survivor: None,
+        is_split: false,
+        fences_succeeded: 0,
+        fences_failed: 0,
     }
 }
 

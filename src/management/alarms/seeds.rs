@@ -25,7 +25,8 @@ fn second_cluster(state: &ClusterState) -> Option<NodeAlarm> {
 fn too_few_voters(state: &ClusterState) -> Option<NodeAlarm> {
     let seeds = state.seed_count;
     let voters: u64 = state.members.iter().map(|member| u64::from(member.voter)).sum();
-    if voters >= seeds || state.phase != NodePhase::Ready {
+    // A pair has the alarm no-partner or no-failover instead.
+    if voters >= seeds || state.phase != NodePhase::Ready || state.pair_in_force().is_some() {
         return None;
     }
 

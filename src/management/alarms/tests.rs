@@ -1,6 +1,6 @@
 //! The whole text of every alarm. `texts.txt` has the name of each situation, followed by its alarms.
 
-use super::samples::{full, member, own, progress, silent, state, three};
+use super::samples::{active_card, full, member, own, progress, silent, state, three};
 use super::transports::{TransportSource, TransportState};
 use super::{ALARM_IDS, NodeAlarm, alarms};
 use crate::attend::AttendTrouble;
@@ -9,6 +9,7 @@ use crate::base::models::{ModelOffer, SwitchProspect};
 use crate::base::policy::Policy;
 use crate::base::time::WallTime;
 use crate::management::access::Enforcement;
+use crate::management::pair::{CardRole, FailoverObstacle, PairState};
 use crate::management::view::{
     ApplicationPresence, ApplicationState, ClusterState, MemberState, NodePhase, OwnDataState,
 };
@@ -121,6 +122,36 @@ fn of_members() -> Vec<Situation> {
     ]
 }
 
+fn of_pairs() -> Vec<Situation> {
+    let with = |partner, pair: PairState| ClusterState {
+        leader: pair.active.as_deref().map(str::to_owned),
+        pair: Some(pair),
+        seed_count: 2,
+        ..state(vec![own("n1"), partner])
+    };
+    let learner = |partner| MemberState { voter: false, ..partner };
+
+    let alone = || active_card(Some(FailoverObstacle::NoPartner));
+    let waiting = || PairState { role: CardRole::Waiting, active: None, ..alone() };
+    let armed = PairState { expects_failover: true, ..waiting() };
+    let failed = PairState { fence_failure: Some("SECRET".into()), ..waiting() };
+    let no_vote = active_card(Some(FailoverObstacle::NoVote("n2".into())));
+    let no_fence = active_card(Some(FailoverObstacle::NoFence("n2".into())));
+    let survived = PairState { fence_survivor: Some("n2".into()), ..active_card(None) };
+    let split = PairState { is_split: true, ..active_card(Some(FailoverObstacle::Split)) };
+
+    vec![
+        ("a healthy pair", with(member("n2"), active_card(None))),
+        ("a card that goes on alone", with(learner(silent("n2")), alone())),
+        ("a card that is about to fence", with(silent("n2"), armed)),
+        ("a fence that has failed", with(silent("n2"), failed)),
+        ("a partner that catches up", with(learner(member("n2")), no_vote)),
+        ("a partner without a fence", with(member("n2"), no_fence)),
+        ("a partner that has survived", with(member("n2"), survived)),
+        ("a split pair", with(learner(silent("n2")), split)),
+    ]
+}
+
 fn offer(loss: Option<&str>) -> Option<ModelOffer> {
     let prospect =
         SwitchProspect { is_known: true, loss: loss.map(str::to_owned), ..Default::default() };
@@ -152,7 +183,7 @@ fn applications() -> Vec<ApplicationState> {
 }
 
 fn all_situations() -> Vec<(&'static str, Vec<NodeAlarm>)> {
-    let states = of_node().into_iter().chain(of_members());
+    let states = of_node().into_iter().chain(of_members()).chain(of_pairs());
     let states = states.map(|(name, state)| (name, alarms(&state, &[])));
     states.chain([("applications", alarms(&state(three()), &applications()))]).collect()
 }

@@ -9,6 +9,7 @@ use super::applications::application;
 use super::grow::Grow;
 use crate::datastore::layout::DataClass;
 use crate::datastore::store::Datastore;
+use crate::management::pair::PairState;
 use crate::management::server::Server;
 use crate::management::view::OwnDataState;
 use crate::management::view::{
@@ -49,6 +50,9 @@ pub(crate) fn add_current(
     };
     if let Some(mut top) = grow(STATE) {
         state(&mut top, cluster);
+        if let Some(cards) = &cluster.pair {
+            top.container("pair", |entry| pair(entry, cards));
+        }
         top.list("application", &supplied.applications, application);
         super::alarms::add(&mut top, &supplied.alarms);
         super::alarms::add_of_members(&mut top, &cluster.member_alarms);
@@ -129,6 +133,14 @@ fn state(top: &mut Grow<'_>, cluster: &ClusterState) {
         entry.leaf("member", &copy.member).leaf("application", &copy.application);
         entry.leaf("age", copy.age_ms.to_string()).leaf("size", copy.bytes.to_string());
     });
+}
+
+fn pair(entry: &mut Grow<'_>, pair: &PairState) {
+    entry.leaf("role", pair.role.name());
+    entry.leaf_if("partner", pair.partner.as_deref());
+    entry.leaf_if("active", pair.active.as_deref());
+    entry.leaf("failover-possible", truth(pair.obstacle.is_none()));
+    entry.leaf_if("obstacle", pair.obstacle.as_ref().map(ToString::to_string));
 }
 
 fn transactions(entry: &mut Grow<'_>, cluster: &ClusterState) {

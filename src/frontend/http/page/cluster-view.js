@@ -1,6 +1,6 @@
 // The members, the leader and the alarms.
 
-/** @import { Alarm, ClusterState, Member } from "./live.js" */
+/** @import { Alarm, ClusterState, Member, Pair } from "./live.js" */
 import { div, fill, html } from "./dom.js";
 import { cluster, failure } from "./live.js";
 import { roleOf, topology } from "./topology.js";
@@ -11,18 +11,35 @@ const SEVERITIES = /** @type {const} */ ({ critical: "bad", major: "bad", minor:
 /** @type {(label: string, value: string, detail: string) => HTMLElement} */
 const figure = (label, value, detail) => div("card figure", div("muted", label), html("strong", {}, value), div("muted small", detail));
 
+/** @param {Pair} pair */
+function pairFigures(pair) {
+  return [
+    figure("Active card", pair.active ?? "None", `This card is ${pair.role}`),
+    pair["failover-possible"]
+      ? figure("Failover", "Possible", "Either card can go on alone")
+      : figure("Failover", "Not possible", pair.obstacle ? `Because ${pair.obstacle}` : ""),
+  ];
+}
+
 /** @param {ClusterState} state */
-function figures(state) {
+function majorityFigures(state) {
   const voters = (state.member ?? []).filter((member) => member.voting);
   const since = localTime(state["last-leadership-change"]);
-  return div(
-    "figures",
+  return [
     figure("Leader", state.leader ?? "None", since ? `Since ${since}` : `Term ${state.term}`),
     figure(
       "Voters reachable",
       `${voters.filter((member) => member.active).length} of ${voters.length}`,
       `A majority is ${Math.floor(voters.length / 2) + 1}`,
     ),
+  ];
+}
+
+/** @param {ClusterState} state */
+function figures(state) {
+  return div(
+    "figures",
+    state.pair ? pairFigures(state.pair) : majorityFigures(state),
     figure("Revision", state.revision, localTime(state.transactions?.["last-commit"])),
     figure("Commit policy", state.policy, state["read-only"] ? "The cluster is read-only" : `This member is ${state.phase}`),
   );

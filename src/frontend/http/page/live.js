@@ -10,10 +10,11 @@ import { Cell } from "./cell.js";
  * @typedef {{
  *   id: string, resource: string, severity: "info" | "minor" | "major" | "critical", cause: string, remedy?: string, since?: string, member?: string
  * }} Alarm
+ * @typedef {{role: string, partner?: string, active?: string, "failover-possible"?: boolean, obstacle?: string}} Pair
  * @typedef {{
  *   "cluster-name"?: string, "member-name": string, leader?: string, term: string, revision: string, policy: string, phase: string,
  *   "read-only"?: boolean, "last-leadership-change"?: string, "confirmed-commit"?: {user?: string}, transactions?: {"last-commit"?: string},
- *   "node-local"?: {local?: string[]},
+ *   "node-local"?: {local?: string[]}, pair?: Pair,
  *   member?: Member[], alarm?: Alarm[], "member-alarm"?: Alarm[], application?: {name: string, presence: string, "revisions-behind"?: string}[]
  * }} ClusterState
  */

@@ -7,7 +7,9 @@ import { icon } from "./icons.js";
 /** @type {(state: ClusterState, member: Member) => {text: string, tone: import("./widgets.js").Tone}} */
 export function roleOf(state, member) {
   if (!member.active) return { text: "Unreachable", tone: "bad" };
-  if (member.name === state.leader) return { text: "Leader", tone: "info" };
+  if (member.name === state.leader) return { text: state.pair ? "Active" : "Leader", tone: "info" };
+  if (state.pair && !state.leader) return { text: "Waiting", tone: "neutral" };
+  if (state.pair) return member.voting ? { text: "Standby", tone: "good" } : { text: "No vote", tone: "neutral" };
   if (!member.voting) return { text: "Learner", tone: "neutral" };
   return { text: member.witness ? "Witness" : "Follower", tone: "good" };
 }

@@ -59,6 +59,9 @@ pub struct GetOutcome<T = Value> {
     /// The paths of the providers that have failed.
     #[serde(default)]
     pub incomplete: Vec<String>,
+    /// True if the data may lack acknowledged changes, as on a card that waits for its partner.
+    #[serde(default)]
+    pub stale: bool,
 }
 
 /// The parameters of [`Client::edit_with`].

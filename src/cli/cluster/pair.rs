@@ -1,0 +1,73 @@
+//! The container `pair`, and `quorate cluster test-fence`.
+
+use super::{CommandOutput, call, state};
+use crate::base::limits::FENCE_TIMEOUT_S_MAX;
+use crate::cli::client::{NetconfClient, XmlElement};
+use crate::management::pair::{failover_line, role_line};
+use anyhow::Context;
+use clap::Args;
+use serde::Serialize;
+use std::time::Duration;
+
+/// The state of the pair, as this card reports it.
+#[derive(Debug, Clone, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub(in crate::cli) struct PairStatus {
+    role: String,
+    partner: Option<String>,
+    active: Option<String>,
+    failover_possible: bool,
+    obstacle: Option<String>,
+}
+
+/// Test the fence of this card. This really resets its partner.
+///
+/// The partner first gives up its vote, so this card becomes active and goes on accepting changes.
+/// The test fails if the fence fails, or if the partner keeps running. Without --yes, the command
+/// only says what would happen.
+#[derive(Debug, Args)]
+pub(super) struct TestFenceArguments {
+    /// Do it. All sessions of the partner end.
+    #[arg(long)]
+    yes: bool,
+}
+
+impl PairStatus {
+    pub(super) fn of(pair: &XmlElement) -> Self {
+        Self {
+            role: pair.get("role").unwrap_or_default(),
+            partner: pair.get("partner"),
+            active: pair.get("active"),
+            failover_possible: pair.get("failover-possible").unwrap_or(false),
+            obstacle: pair.get("obstacle"),
+        }
+    }
+
+    /// Returns the lines for the heading of `status`.
+    pub(super) fn lines(&self) -> String {
+        let role = role_line(&self.role, self.partner.as_deref());
+        let failover = failover_line(self.failover_possible, self.obstacle.as_deref());
+        format!("{role}\n{failover}\n")
+    }
+}
+
+impl TestFenceArguments {
+    pub(super) fn run(&self, client: &mut NetconfClient) -> anyhow::Result<CommandOutput> {
+        let status = state::status(client)?;
+        let pair = status.pair.context("this node does not have the setting `pair`")?;
+        let partner = pair.partner.context("this card has no partner")?;
+
+        if !self.yes {
+            let result = format!(
+                "The fence will really reset {partner}, and this card will go on alone until it is \
+                 back.\n\
+                 Nothing has been changed yet. To test the fence, run the same command with --yes\n"
+            );
+            return Ok(CommandOutput { result, status: 1, ..CommandOutput::default() });
+        }
+
+        client.extend_timeout(Duration::from_secs(FENCE_TIMEOUT_S_MAX))?;
+        call(client, "test-fence", Vec::new())?;
+        Ok(format!("The fence has reset {partner}. It returns by itself when it starts.\n").into())
+    }
+}

@@ -14,7 +14,8 @@ use crate::base::level::{ONE_DEVICE, ROLES};
 use crate::base::limits::TAKEOVER_WAIT_MS;
 use crate::base::rules::{Rule, Rules};
 use crate::base::token::{JoinToken, secret_digest};
-use crate::management::error::RequestError;
+use crate::management::error::{ErrorInfo, RequestError};
+use crate::management::pair::PairState;
 use crate::raft::{ConfState, LogPosition, RecoveredLog, SnapshotMeta};
 use crate::replication::message::PeerMessage;
 use crate::replication::state::{Member, State};
@@ -22,6 +23,9 @@ use crate::replication::takeover::{Follower, Takeover};
 use crate::yang::schema::Schema;
 use sha2::{Digest as _, Sha256};
 use smol_str::SmolStr;
+
+/// The element of `error-info` with the command for a card that waits for its partner.
+const COMMAND_ELEMENT: &str = "takeover-command";
 
 /// Returns the snapshot with which the new lineage begins. `state` is the one before the entries of
 /// `log`. All of them count, because any of them may have been acknowledged (T4).
@@ -45,6 +49,29 @@ pub(crate) fn first_snapshot(
         meta: SnapshotMeta { position: LogPosition { index, term }, conf_state },
         state,
     })
+}
+
+/// Says how a card that waits for its partner can write again (PROTOCOL P6).
+pub(crate) fn takeover_advice(command: &str) -> String {
+    format!(
+        "this card takes no writes without its partner, which may have newer changes. Start the \
+         partner, or make sure that it is switched off, and run `{command}`"
+    )
+}
+
+/// Gives the error about a missing leader this advice, if it fits the state of the pair.
+pub(crate) fn with_takeover_advice(error: RequestError, pair: Option<&PairState>) -> RequestError {
+    let Some(command) = pair.and_then(PairState::takeover_command) else { return error };
+
+    RequestError { message: takeover_advice(&command), ..error }
+        .with(ErrorInfo::Quorate { element: COMMAND_ELEMENT.into(), text: command })
+}
+
+/// Returns whether an error has got this advice.
+pub(crate) fn advises_takeover(error: &RequestError) -> bool {
+    error.info.iter().any(
+        |info| matches!(info, ErrorInfo::Quorate { element, .. } if &**element == COMMAND_ELEMENT),
+    )
 }
 
 impl Agent {

@@ -100,6 +100,9 @@ impl ExportArguments {
         let (mut output, unwritten) = output.into_parts();
         let end = end?;
         ensure!(end.status == 0, end.complaints.trim_start_matches("error: ").to_owned());
+        for warning in end.complaints.lines() {
+            writeln!(io::stderr(), "{warning}")?;
+        }
         output.write_all(&[&unwritten?, tail.as_bytes()].concat())?;
         Ok(output.flush()?)
     }

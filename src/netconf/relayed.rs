@@ -47,6 +47,11 @@ impl RelayedRpc {
         reply::errors(&self.attributes, &[error], &self.schema)
     }
 
+    /// Lets the reply say that its data may lack acknowledged changes.
+    pub(crate) fn mark_stale(&mut self) {
+        self.attributes.add_own("stale", "true");
+    }
+
     /// Returns the reply to a read. The state at the paths in `incomplete` is missing in it.
     ///
     /// # Errors

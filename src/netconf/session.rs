@@ -383,6 +383,13 @@ impl Session {
         }
     }
 
+    /// Lets the reply to the open read say that its data may lack acknowledged changes.
+    pub(crate) fn mark_stale(&mut self) {
+        if let Some(asked) = &mut self.asked {
+            asked.attributes.add_own("stale", "true");
+        }
+    }
+
     /// Passes the result of `SessionStep::Parse` to the session. The next step processes it.
     pub(crate) fn parsed(&mut self, parsed: Parsed) {
         self.parsed = Some(parsed);

@@ -119,7 +119,7 @@ impl ApplicationUser {
     async fn get(&self, id: &str, params: String) -> Result<QueuedMessage, RequestError> {
         let get = self.parse(params, |it, params| Get::parse(&it.schema, params));
         let Get { read, consistency, question } = get.await?;
-        let Answered { output, cluster, incomplete, .. } = match question {
+        let Answered { output, cluster, incomplete, is_stale, .. } = match question {
             None => {
                 self.session
                     .read(read, ReadOptions { consistency, ..ReadOptions::default() })
@@ -135,6 +135,9 @@ impl ApplicationUser {
         let mut missing = String::new();
         if !incomplete.is_empty() {
             missing = format!("\"incomplete\":{},", json!(incomplete));
+        }
+        if is_stale {
+            missing.push_str("\"stale\":true,");
         }
         let head =
             format!("{}{{\"revision\":{revision},{missing}\"data\":", message::before_result(id));

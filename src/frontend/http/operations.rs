@@ -82,7 +82,8 @@ impl Exchange<'_> {
 
         let server = Arc::clone(self.session.service().server());
         let compare = self.parse(move |body| comparison(&server, rpc, body)).await?;
-        let ComparedData { sides, incomplete } = self.session.compared(&compare, None).await?;
+        let ComparedData { sides, incomplete, is_stale } =
+            self.session.compared(&compare, None).await?;
 
         let schema = Arc::clone(self.session.schema());
         let print = move || match encoding {
@@ -90,7 +91,9 @@ impl Exchange<'_> {
             Encoding::Xml => xml_output(&schema, &compare, &sides),
         };
         let body = self.session.work(print).await?;
-        Ok(HttpReply::data(200, encoding, body).with_incomplete(&incomplete))
+        Ok(HttpReply::data(200, encoding, body)
+            .with_incomplete(&incomplete)
+            .with_some("quorate-stale", is_stale.then_some(true)))
     }
 
     /// Carries out an operation of the module `quorate-cluster`, in the view of `member`.

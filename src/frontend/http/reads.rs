@@ -33,6 +33,7 @@ struct FoundData {
     revision: u64,
     /// The parts of the state that are missing.
     incomplete: Vec<String>,
+    is_stale: bool,
     /// The `Link` to the next page, if the target is a page and not the last one.
     next_page: Option<String>,
     /// The number of entries in the whole list, if the target is a page.
@@ -92,6 +93,7 @@ impl Exchange<'_> {
             .with_version(found.version, encoding)
             .with("quorate-revision", found.revision)
             .with_incomplete(&found.incomplete)
+            .with_some("quorate-stale", found.is_stale.then_some(true))
             .with_some("link", found.next_page)
             .with_some("quorate-count", found.entry_count))
     }
@@ -115,7 +117,7 @@ impl Exchange<'_> {
             None => selection.read(schema, None),
         };
 
-        let Answered { output, cluster, incomplete, version, .. } =
+        let Answered { output, cluster, incomplete, is_stale, version, .. } =
             self.session.read(read, options).await?;
         let ReadOutput::Data(tree, late, origins, provenance) = output else {
             unreachable!("this read returns data")
@@ -135,6 +137,7 @@ impl Exchange<'_> {
             version,
             revision: cluster.revision,
             incomplete,
+            is_stale,
             next_page: None,
             entry_count: None,
         })

@@ -148,8 +148,12 @@ impl<'a> Conversation<'a> {
                 compare.sides.contains(&DataSource::Configuration(Datastore::Candidate)),
             )
             .await?;
-        let ComparedData { sides, incomplete } = self.session.compared(&compare, private).await?;
+        let ComparedData { sides, incomplete, is_stale } =
+            self.session.compared(&compare, private).await?;
         self.machine.lacks(&incomplete);
+        if is_stale {
+            self.machine.mark_stale();
+        }
         let schema = Arc::clone(self.session.schema());
         self.session.work(move || differences(&schema, &compare, &sides)).await
     }

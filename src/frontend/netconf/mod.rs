@@ -277,6 +277,9 @@ impl Conversation<'_> {
                 // A slow reader must not keep the earlier revisions of that time in memory.
                 drop(answer.cluster);
                 self.machine.lacks(&answer.incomplete);
+                if answer.is_stale {
+                    self.machine.mark_stale();
+                }
                 self.machine.set_etag(answer.etag);
                 let reply = self.machine.data(Ok(answer.output));
                 self.stream(reply).await

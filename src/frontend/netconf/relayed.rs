@@ -23,13 +23,16 @@ pub(in crate::frontend) async fn reply_to(
 
 async fn carry_out(
     session: &ClientSession,
-    rpc: RelayedRpc,
+    mut rpc: RelayedRpc,
     operation: Operation,
 ) -> Result<Vec<u8>, RequestError> {
     match operation {
         Operation::Read(read) => {
             let options = ReadOptions { consistency: rpc.consistency(), ..ReadOptions::default() };
-            let Answered { output, incomplete, .. } = session.read(read, options).await?;
+            let Answered { output, incomplete, is_stale, .. } = session.read(read, options).await?;
+            if is_stale {
+                rpc.mark_stale();
+            }
             session.work(move || rpc.data(output, &incomplete)).await
         }
         Operation::Call(call) => {

@@ -19,6 +19,17 @@ use crate::yang::path_text;
 use crate::yang::tree::Container;
 use crate::yang::xpath::RetrievalMode;
 
+fn whole_running() -> Read {
+    Read::GetConfig { source: Datastore::Running, filter: None, mode: RetrievalMode::Explicit }
+}
+
+fn content_of(output: ReadOutput) -> Container {
+    match output {
+        ReadOutput::Tree(tree, _) | ReadOutput::Data(tree, ..) => tree.root,
+        ReadOutput::Schema(_) => Container::default(),
+    }
+}
+
 impl ShellSession<'_> {
     pub(super) async fn lines(
         &mut self,
@@ -28,7 +39,7 @@ impl ShellSession<'_> {
         let schema = self.schema;
         Ok(match printed {
             OutputSource::Running(path) => {
-                let running = self.running().await?;
+                let running = self.read(whole_running()).await?;
                 let lines = data_lines(schema, &running, &path, format);
                 let is_export = path.0.is_empty() && !running.is_empty();
                 match self.session.exporting_member().filter(|_| is_export) {
@@ -81,13 +92,13 @@ impl ShellSession<'_> {
 
     async fn read(&mut self, read: Read) -> ShellResult<Container> {
         let answered = self.session.read(read, ReadOptions::default()).await?;
+        if answered.is_stale {
+            self.complain("warning: stale data: this node may lack the newest changes".to_owned());
+        }
         for path in answered.incomplete {
             self.complain(format!("warning: applications have not provided all state at {path}"));
         }
-        Ok(match answered.output {
-            ReadOutput::Tree(tree, _) | ReadOutput::Data(tree, ..) => tree.root,
-            ReadOutput::Schema(_) => Container::default(),
-        })
+        Ok(content_of(answered.output))
     }
 
     /// Returns the configuration and the state at a path. An empty one means everything.
@@ -99,20 +110,15 @@ impl ShellSession<'_> {
         self.read(Read::Get { filter, mode: RetrievalMode::Explicit }).await
     }
 
-    async fn running(&mut self) -> ShellResult<Container> {
-        self.read(Read::GetConfig {
-            source: Datastore::Running,
-            filter: None,
-            mode: RetrievalMode::Explicit,
-        })
-        .await
-    }
-
     /// Returns what the user may read of the candidate, or of running outside the configuration mode.
     pub(super) async fn shown_configuration(&mut self) -> ShellResult<Container> {
         match self.configuring {
             Some(_) => Ok(self.candidate.read().await?.root),
-            None => self.running().await,
+            // A warning would break the line that the user completes.
+            None => {
+                let answered = self.session.read(whole_running(), ReadOptions::default()).await?;
+                Ok(content_of(answered.output))
+            }
         }
     }
 

@@ -23,6 +23,9 @@ use std::time::Duration;
 #[derive(Clone)]
 pub(crate) struct PermittedSelection {
     pub(super) selection: Arc<Selection>,
+    /// True if the data may lack acknowledged changes.
+    #[cfg(feature = "gnmi")]
+    pub(crate) is_stale: bool,
 }
 
 /// The state of providers and of the agent, as it was at the last poll.
@@ -83,10 +86,14 @@ impl ClientSession {
     ) -> Result<PermittedSelection, RequestError> {
         let reads_running = selection.read.reads_running(self.schema());
         let consistency = reads_running.then_some(self.service.limits.reads.consistency);
-        let view = self.service.newest(consistency).await?;
+        let read = self.service.view_to_read(consistency).await?;
 
-        self.authorize(&view, module, operation).await?;
-        Ok(PermittedSelection { selection })
+        self.authorize(&read.view, module, operation).await?;
+        Ok(PermittedSelection {
+            selection,
+            #[cfg(feature = "gnmi")]
+            is_stale: read.is_stale,
+        })
     }
 
     /// Returns the shortest period for a selection. It grows when a provider attaches.

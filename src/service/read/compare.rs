@@ -5,6 +5,7 @@ use crate::management::compare::{self, Compare, ComparedSide};
 use crate::management::error::RequestError;
 use crate::management::read::ReadOutput;
 use crate::service::ClientSession;
+use crate::service::read::consistency::ReadView;
 use crate::yang::tree::Tree;
 use std::sync::Arc;
 
@@ -14,6 +15,8 @@ pub(crate) struct ComparedData {
     pub(crate) sides: [ComparedSide; 2],
     /// The paths of the providers whose state is missing.
     pub(crate) incomplete: Vec<String>,
+    /// True if the data may lack acknowledged changes.
+    pub(crate) is_stale: bool,
 }
 
 impl ClientSession {
@@ -34,7 +37,8 @@ impl ClientSession {
         compare: &Compare,
         private: Option<Tree>,
     ) -> Result<ComparedData, RequestError> {
-        let view = self.service.newest(Some(self.service.limits.reads.consistency)).await?;
+        let ReadView { view, is_stale } =
+            self.service.view_to_read(Some(self.service.limits.reads.consistency)).await?;
         let access = self.authorize(&view, compare::MODULE, "compare").await?;
         // The differences reveal the same data as a read.
         let access = self.also_permits(access, NMDA_MODULE, "get-data")?;
@@ -60,6 +64,6 @@ impl ClientSession {
         }
 
         incomplete.dedup();
-        Ok(ComparedData { sides, incomplete })
+        Ok(ComparedData { sides, incomplete, is_stale })
     }
 }

@@ -1,6 +1,7 @@
 //! Gives a read the newest state, or the error if this node may be behind the cluster (PROTOCOL M2).
 
 use crate::agent::UNFOUNDED;
+use crate::agent::takeover::{advises_takeover, with_takeover_advice};
 use crate::base::limits::READ_WAITS_FOR_LEADER;
 use crate::management::error::{ErrorTag, ErrorType, RequestError};
 use crate::management::health::lacks_storage;
@@ -10,6 +11,13 @@ use crate::runtime::handle::{AgentHandle, MaybeStale};
 use crate::service::{MinorityReads, ReadPolicy, SessionService, not_ready};
 use std::sync::Arc;
 use std::time::Duration;
+
+/// The state from which a read is answered.
+pub(in crate::service) struct ReadView {
+    pub(in crate::service) view: Arc<View>,
+    /// True if it may lack acknowledged changes, which the setting `minority-reads` allows.
+    pub(in crate::service) is_stale: bool,
+}
 
 impl SessionService {
     /// Returns the published state without waiting, unless the node has no data that it may use.
@@ -22,13 +30,25 @@ impl SessionService {
         &self,
         consistency: Option<Consistency>,
     ) -> Result<Arc<View>, RequestError> {
+        Ok(self.view_to_read(consistency).await?.view)
+    }
+
+    /// Does the same, and says whether the answer must be marked as stale.
+    pub(in crate::service) async fn view_to_read(
+        &self,
+        consistency: Option<Consistency>,
+    ) -> Result<ReadView, RequestError> {
         self.newest_or(consistency, self.limits.reads.without_lease).await
     }
 
     /// Returns the newest state, and never an old one, whatever the setting `minority-reads` is.
     pub(in crate::service) async fn leased(&self) -> Result<Arc<View>, RequestError> {
         let view = self.newest_or(Some(Consistency::Leased), MinorityReads::Deny).await;
-        view.map_err(|error| {
+        view.map(|read| read.view).map_err(|error| {
+            if advises_takeover(&error) {
+                return error;
+            }
+
             let message =
                 "this node may not have the newest access rules: try again, or use another member";
             RequestError { message: message.to_owned(), ..error }
@@ -39,7 +59,7 @@ impl SessionService {
         &self,
         consistency: Option<Consistency>,
         without_lease: MinorityReads,
-    ) -> Result<Arc<View>, RequestError> {
+    ) -> Result<ReadView, RequestError> {
         let (agent, ReadPolicy { wait, .. }) = (&self.agent, self.limits.reads);
         let mut view = newest_view(agent, consistency, wait).await;
         for _ in 1..READ_WAITS_FOR_LEADER {
@@ -54,11 +74,15 @@ impl SessionService {
             return Err(not_ready(why.to_owned()));
         }
         match (view, consistency, without_lease) {
-            (Ok(view), _, _) => Ok(view),
-            (Err(MaybeStale), Some(Consistency::Leased), MinorityReads::Allow) => Ok(agent.view()),
+            (Ok(view), _, _) => Ok(ReadView { view, is_stale: false }),
+            (Err(MaybeStale), Some(Consistency::Leased), MinorityReads::Allow) => {
+                Ok(ReadView { view: agent.view(), is_stale: true })
+            }
             (Err(MaybeStale), _, _) => Err(match agent.view().cluster.leader.clone() {
                 Some(_) if is_behind_with_full_disk(&agent.view()) => disk_full(),
-                None => no_quorum(consistency),
+                None => {
+                    with_takeover_advice(no_quorum(consistency), agent.view().cluster.pair.as_ref())
+                }
                 Some(leader) => not_confirmed(&leader),
             }),
         }

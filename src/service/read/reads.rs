@@ -16,6 +16,7 @@ use crate::service::ClientSession;
 use crate::service::access::Authorized;
 use crate::service::applications::link::ApplicationLink;
 use crate::service::computations::filter_failed;
+use crate::service::read::consistency::ReadView;
 use crate::service::write::resources::ResourceVersion;
 use crate::yang::origin::Provenance;
 use crate::yang::print::LateDefaults;
@@ -46,6 +47,8 @@ pub(crate) struct Answered {
     pub(crate) cluster: Arc<ClusterView>,
     /// The paths of the providers whose state is missing.
     pub(crate) incomplete: Vec<String>,
+    /// True if the data may lack acknowledged changes.
+    pub(crate) is_stale: bool,
     /// The etag of the root, if the client has asked for it.
     pub(crate) etag: Option<String>,
     pub(crate) version: Option<ResourceVersion>,
@@ -85,9 +88,9 @@ impl ClientSession {
             scope.is_local && scope.member.is_none() && self.is_recovery() && stated.is_none();
         let repair_view =
             self.service.usable_view().filter(|view| is_repair && view.cluster.leader.is_none());
-        let mut view = match repair_view {
-            Some(view) => view,
-            None => self.service.newest(consistency).await?,
+        let ReadView { mut view, is_stale } = match repair_view {
+            Some(view) => ReadView { view, is_stale: true },
+            None => self.service.view_to_read(consistency).await?,
         };
 
         let (module, operation) = read.name();
@@ -112,14 +115,16 @@ impl ClientSession {
         {
             let version = Box::pin(self.version_of(&access, &view, datastore, path)).await?;
             let answered = self.answer(access, read, view).await?;
-            return Ok(Answered { version: Some(version), ..answered });
+            return Ok(Answered { version: Some(version), is_stale, ..answered });
         }
 
         // Only `<get-config>` and `<get-data>` have etags, and state has none.
-        if etags.is_empty() || read.has_state() || read.datastore().is_none() {
-            return self.answer(access, read, view).await;
-        }
-        Box::pin(self.answer_changed(access, read, view, etags)).await
+        let answered = if etags.is_empty() || read.has_state() || read.datastore().is_none() {
+            self.answer(access, read, view).await?
+        } else {
+            Box::pin(self.answer_changed(access, read, view, etags)).await?
+        };
+        Ok(Answered { is_stale, ..answered })
     }
 
     /// Returns how new the data of a read must be, or `None` if the state of this node is enough.
@@ -191,6 +196,7 @@ impl ClientSession {
                 output,
                 cluster: Arc::clone(&view.cluster),
                 incomplete: Vec::new(),
+                is_stale: false,
                 etag,
                 version: None,
             });
@@ -267,7 +273,7 @@ impl ClientSession {
         let result = self.service.computations.filter(&self.user, is_short, evaluate).await;
 
         let output = result.map_err(filter_failed)??;
-        Ok(Answered { output, cluster, incomplete, etag: None, version: None })
+        Ok(Answered { output, cluster, incomplete, is_stale: false, etag: None, version: None })
     }
 
     /// Adds the state of the device. Also returns the paths of the providers whose state is

@@ -1,6 +1,7 @@
 //! Edits of clients that have no locks. They state conditions on the data instead, which hold until
 //! the commit.
 
+use crate::agent::takeover::advises_takeover;
 use crate::base::compact::Compact;
 use crate::base::ids::Digest;
 use crate::base::limits::{FOOTPRINT_ROOTS_MAX, PRIVATE_CANDIDATE_BYTES_MAX};
@@ -390,7 +391,9 @@ fn is_missing_below(error: &RequestError, resource: &KeyPath) -> bool {
 
 /// Adapts the error of a member without a majority to a change. Its advice is meant for reads.
 pub(crate) fn for_writer(mut error: RequestError) -> RequestError {
-    if matches!(error.app_tag.as_deref(), Some("quorate:no-quorum" | "quorate:no-leader")) {
+    if matches!(error.app_tag.as_deref(), Some("quorate:no-quorum" | "quorate:no-leader"))
+        && !advises_takeover(&error)
+    {
         error.message = "nothing has changed, because this node has no contact to a majority: \
                          try again, or use another member"
             .to_owned();

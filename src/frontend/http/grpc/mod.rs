@@ -23,9 +23,11 @@ use hyper::body::Incoming;
 use hyper::header::{CONTENT_TYPE, HeaderValue};
 use hyper::{Request, Response};
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use tonic::body::Body;
 use tonic::codec::CompressionEncoding;
 use tonic::codegen::Service;
+use tonic::metadata::MetadataValue;
 use tonic::{Code, Status, Streaming};
 
 /// Returns whether a request is one of gRPC.
@@ -111,7 +113,8 @@ async fn begin(
     let compression = requests::compression(&head)?;
     let stall_timeout = session.service().limits().write_stall_timeout;
     let (responses, reply) = ResponseSender::channel(stall_timeout);
-    let mut call = GnmiCall { memory: session.memory(), session, responses };
+    let mut call =
+        GnmiCall { memory: session.memory(), session, responses, is_stale: false.into() };
 
     let input = if method == Method::Subscribe {
         CallInput::Stream(Box::new(requests::stream(body, compression)))
@@ -146,13 +149,15 @@ struct GnmiCall {
     session: SessionLease,
     memory: MemoryAccount,
     responses: ResponseSender,
+    /// True if the call has read data that may lack acknowledged changes.
+    is_stale: AtomicBool,
 }
 
 impl GnmiCall {
     /// Runs the call, records a failure, and sends the status.
     async fn serve(self, method: Method, input: CallInput) {
         let mark = self.session.failure_mark();
-        let status = match self.run(method, input).await {
+        let mut status = match self.run(method, input).await {
             Ok(()) => Status::ok(""),
             Err(status) => {
                 self.session.service().web_requests.gnmi.add_error();
@@ -163,6 +168,10 @@ impl GnmiCall {
                 shortened(&status)
             }
         };
+
+        if method != Method::Set && self.is_stale.into_inner() {
+            status.metadata_mut().insert("quorate-stale", MetadataValue::from_static("true"));
+        }
 
         // In this order, the next call of the client finds the session in the pool.
         self.session.give_back();

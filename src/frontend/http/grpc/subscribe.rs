@@ -15,6 +15,7 @@ use crate::service::publisher::watch::{DataWatch, Pace, SharedUpdate};
 use crate::service::revocation::StreamPermit;
 use bytes::Bytes;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
 use tonic::Status;
@@ -44,6 +45,7 @@ impl GnmiCall {
     /// Reads the current data of a query.
     pub(super) async fn sample(&self, query: &Query) -> Result<DataUpdate, Status> {
         let selection = self.permit(query).await?;
+        self.is_stale.fetch_or(selection.is_stale, Ordering::Relaxed);
         Box::pin(self.session.sample(&selection)).await.map_err(|error| self.status(error))
     }
 

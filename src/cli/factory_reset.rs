@@ -1,8 +1,8 @@
 //! `quorate factory-reset`: gives up the membership of this node, and deletes all its data.
 
 use super::client::{AgentRefusal, NetconfClient};
-use super::cluster::state::status;
-use super::cluster::{MAY_BE_STORED, await_restart, call};
+use super::cluster::state::{ClusterStatus, status};
+use super::cluster::{MAY_BE_STORED, await_restart, call, wait_for};
 use crate::daemon::configuration::value::UnixListen;
 use crate::daemon::configuration::{Overrides, Settings};
 use crate::daemon::recovery::factory_reset::reset;
@@ -86,10 +86,30 @@ fn with_agent(socket: &Path, yes: bool) -> anyhow::Result<String> {
         let is_refused = error.is::<AgentRefusal>();
         error.context(if is_refused { REFUSED } else { MAY_BE_STORED })
     })?;
+    if before.pair.is_some() {
+        return await_card(socket, &before)
+            .map(|fate| format!("Deleted the data of {name}. {fate}"));
+    }
+
     await_restart(socket, &before, |_| true)?;
     let left =
         cluster.map(|cluster| format!("has left the cluster {cluster}, and ")).unwrap_or_default();
     Ok(format!("{name} {left}runs with its factory settings."))
+}
+
+/// Waits until a card of a pair has started again, and says how it goes on.
+fn await_card(socket: &Path, before: &ClusterStatus) -> anyhow::Result<&'static str> {
+    wait_for("the agent has stopped, and completes this when it starts again: see its log", || {
+        let has_started =
+            match NetconfClient::connect(socket).and_then(|mut client| status(&mut client)) {
+                Ok(now) => now.lineage != before.lineage || now.incarnation != before.incarnation,
+                // A card without a cluster has no status.
+                Err(error) => error.is::<AgentRefusal>(),
+            };
+        Ok(has_started.then_some(
+            "It gets those of its partner. Without one: quorate cluster init --name NAME",
+        ))
+    })
 }
 
 fn without_agent(directory: &Path, yes: bool) -> anyhow::Result<String> {

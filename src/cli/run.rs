@@ -196,6 +196,13 @@ pub(super) struct RunArguments {
     #[arg(long, value_name = "FILE", env = "QUORATE_SECRET_FILE", hide_env_values = true)]
     secret_file: Option<PathBuf>,
 
+    /// The two seeds are control cards, either of which goes on without the other.
+    ///
+    /// Both need this setting, and `quorate attend` with a fence.
+    #[arg(long, value_name = "BOOL", env = "QUORATE_PAIR", hide_env_values = true)]
+    #[arg(num_args = 0..=1, default_missing_value = "true")]
+    pair: Option<bool>,
+
     /// Join the cluster of the member that listens at this address. Every member of the cluster is
     /// suitable.
     ///
@@ -328,6 +335,7 @@ impl RunArguments {
             advertise: self.advertise,
             seeds: self.seeds,
             secret_file: self.secret_file,
+            pair: self.pair,
             join: self.join,
             token: self.token,
             discard_local_data: self.discard_local_data,
@@ -362,7 +370,7 @@ mod tests {
             "--config c.toml --data-dir d --yang-dir y --yang-dir z --module a@2020-01-01 --module \
              b --feature a:* --ssh 127.0.0.1:830 --unix off --initial-config i.xml --log debug \
              --log-format json --node-name n2 --peer 192.0.2.2:8830 --advertise n2:8830 --join \
-             n1:8830 --discard-local-data",
+             n1:8830 --pair --discard-local-data",
         )
         .unwrap();
         assert_eq!(flags.file.as_deref(), Some(Path::new("c.toml")));
@@ -383,6 +391,7 @@ mod tests {
         assert_eq!(flags.advertise.map(|it| it.to_string()).as_deref(), Some("n2:8830"));
         assert_eq!(flags.join.map(|it| it.to_string()).as_deref(), Some("n1:8830"));
         assert!(flags.discard_local_data);
+        assert_eq!(flags.pair, Some(true));
     }
 
     #[test]

@@ -73,6 +73,14 @@ pub(crate) struct RunningNode {
 /// The sockets for applications and for `quorate attend`. They stay open until all sessions have ended,
 /// because their last changes need the applications, and their last replies may need a virtual address.
 struct LateSockets {
+    attend: SocketTasks,
+    applications: SocketTasks,
+    /// True for a card of a pair. Without its required applications, it would refuse the changes of
+    /// its partner while it gives up its vote.
+    keeps_applications: bool,
+}
+
+struct SocketTasks {
     shutdown: ShutdownSender,
     serving: Vec<JoinHandle<()>>,
 }
@@ -99,23 +107,38 @@ impl LateSockets {
         let applications = runtime
             .block_on(opened)?
             .map(|server| runtime.spawn(boxed(server.serve(signal.clone()))));
+        let serving = applications.into_iter().chain([runtime.spawn(boxed(linked))]).collect();
+        let applications = SocketTasks { shutdown, serving };
+
+        let (shutdown, signal) = shutdown::channel();
         let opened =
             listeners::open_attend(settings, sessions.clone(), admission.clone(), signal.clone());
         let attend =
             runtime.block_on(opened)?.map(|server| runtime.spawn(boxed(server.serve(signal))));
         Ok(Self {
-            shutdown,
-            serving: applications
-                .into_iter()
-                .chain(attend)
-                .chain([runtime.spawn(boxed(linked))])
-                .collect(),
+            attend: SocketTasks { shutdown, serving: attend.into_iter().collect() },
+            applications,
+            keeps_applications: settings.cluster.is_pair(),
         })
     }
 
-    async fn close(self) -> Result<(), JoinError> {
+    async fn close_before_agent(&mut self) -> Result<(), JoinError> {
+        self.attend.shutdown.request();
+        if !self.keeps_applications {
+            self.applications.close().await?;
+        }
+        self.attend.close().await
+    }
+
+    async fn close_after_agent(&mut self) -> Result<(), JoinError> {
+        self.applications.close().await
+    }
+}
+
+impl SocketTasks {
+    async fn close(&mut self) -> Result<(), JoinError> {
         self.shutdown.request();
-        for task in self.serving {
+        for task in std::mem::take(&mut self.serving) {
             task.await?;
         }
         Ok(())
@@ -517,7 +540,7 @@ impl RunningNode {
             computations,
             shutdown,
             serving,
-            applications,
+            mut applications,
             stop,
             ended,
             close_peers,
@@ -528,7 +551,7 @@ impl RunningNode {
         for task in serving {
             runtime.block_on(task)?;
         }
-        runtime.block_on(applications.close())?;
+        runtime.block_on(applications.close_before_agent())?;
         // If the agent has ended already, sending fails, and `ended` has the reason.
         stop.send(()).ok();
         match runtime.block_on(ended).context("the agent's thread has panicked")? {
@@ -538,6 +561,7 @@ impl RunningNode {
         }
         close_peers.request();
         runtime.block_on(peers)?;
+        runtime.block_on(applications.close_after_agent())?;
         drop(transport);
         // Computations of sessions that were closed may still run. Their results are not needed.
         computations.shutdown_background();

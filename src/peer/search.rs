@@ -30,6 +30,10 @@ const REMINDER_WAIT: Duration = REMINDER_PAUSE.saturating_mul(4);
 const PROOF_WAIT: Duration = Duration::from_secs(10);
 const BACKLOG: u32 = 128;
 
+/// The reason why a node with the setting `pair` neither founds nor joins a cluster.
+pub(crate) const NO_OWN_SEED: &str =
+    "a pair takes no third member, and neither of the seeds leads to this node";
+
 /// A node that belongs to no cluster.
 pub(crate) struct Search<'a> {
     pub(crate) seeds: &'a [String],
@@ -53,18 +57,21 @@ pub(crate) struct Found {
     pub(crate) members: Vec<String>,
 }
 
+/// The result of one question to each seed.
+struct Round {
+    states: Vec<SeedState>,
+    /// The reasons why states are unknown.
+    reasons: Vec<String>,
+    found: Found,
+}
+
 impl Search<'_> {
     /// Searches for as long as it takes, and passes the reason of each delay to `report`.
     ///
     /// # Errors
     /// If the node cannot listen.
     pub(crate) async fn run(&self, mut report: impl FnMut(String)) -> anyhow::Result<Found> {
-        let listener = connection::bind(self.listen).and_then(|it| it.listen(BACKLOG));
-        let listener =
-            listener.with_context(|| format!("cannot listen for members on {}", self.listen))?;
-        let name =
-            MemberName { cluster: ClusterId(0), lineage: Lineage(0), incarnation: Incarnation(0) };
-        let tls = Tls::new(&MemberKey::generate()?.certified_by(&create("none")?, &name)?, &name)?;
+        let (listener, tls) = self.listen()?;
         let number = random::number()?;
         let mut answers = JoinSet::new();
         loop {
@@ -84,6 +91,38 @@ impl Search<'_> {
         }
     }
 
+    /// Asks all seeds once more, and checks that only this node answers (PROTOCOL P6).
+    ///
+    /// # Errors
+    /// If a new cluster on this node might be a second one.
+    pub(crate) async fn confirm_alone(&self) -> anyhow::Result<Found> {
+        let (listener, tls) = self.listen()?;
+        let number = random::number()?;
+        let mut answers = JoinSet::new();
+        let round = tokio::select! {
+            round = self.ask_once(number) => round,
+            never = self.answer_all(&listener, &tls.server, number, &mut answers) => match never {},
+        };
+
+        let is_silent = |state: &SeedState| matches!(state, SeedState::Own | SeedState::Unknown);
+        anyhow::ensure!(
+            round.states.iter().all(is_silent) && !self.knows_cluster(),
+            "the other card runs, so this card joins it by itself"
+        );
+        anyhow::ensure!(round.found.own.is_some(), NO_OWN_SEED);
+        Ok(round.found)
+    }
+
+    fn listen(&self) -> anyhow::Result<(TcpListener, Tls)> {
+        let listener = connection::bind(self.listen).and_then(|it| it.listen(BACKLOG));
+        let listener =
+            listener.with_context(|| format!("cannot listen for members on {}", self.listen))?;
+        let name =
+            MemberName { cluster: ClusterId(0), lineage: Lineage(0), incarnation: Incarnation(0) };
+        let tls = Tls::new(&MemberKey::generate()?.certified_by(&create("none")?, &name)?, &name)?;
+        Ok((listener, tls))
+    }
+
     /// Returns whether this node has a sign of an existing cluster (PROTOCOL G1).
     fn knows_cluster(&self) -> bool {
         self.was_member
@@ -92,35 +131,10 @@ impl Search<'_> {
     }
 
     async fn ask_all(&self, number: u64, mut report: impl FnMut(String)) -> Found {
-        let (mut founding, began, secret) = (Founding::default(), Instant::now(), self.secret);
-        let ask = |seed: String| {
-            tokio::spawn(async move {
-                timeout(STEP_TIMEOUT, secret.ask(&seed, Question::State))
-                    .await
-                    .context("no answer in time")?
-            })
-        };
+        let mut founding = Founding::default();
+        let began = Instant::now();
         loop {
-            let (mut round, mut reasons) = (Vec::new(), Vec::new());
-            let questions: Vec<_> = self.seeds.iter().cloned().map(ask).collect();
-            for (seed, asked) in self.seeds.iter().zip(questions) {
-                let reply = asked.await.unwrap_or_else(|panic| Err(panic.into()));
-                round.push(self.state_of(seed, reply, number).unwrap_or_else(|why| {
-                    reasons.push(format!("{seed}: {why}"));
-                    SeedState::Unknown
-                }));
-            }
-            let with = |state| {
-                self.seeds
-                    .iter()
-                    .zip(&round)
-                    .filter(move |(_, it)| **it == state)
-                    .map(|(seed, _)| seed.clone())
-            };
-            let found = Found {
-                own: with(SeedState::Own).next(),
-                members: with(SeedState::Member).chain(self.learner.borrow().clone()).collect(),
-            };
+            let Round { states: round, mut reasons, found } = self.ask_once(number).await;
             let may_found = !self.knows_cluster() && began.elapsed() >= REMINDER_WAIT;
             if !found.members.is_empty() || founding.is_due(&round, Rules::default()) && may_found {
                 return found;
@@ -139,6 +153,38 @@ impl Search<'_> {
             });
             sleep((began.elapsed() / 8).clamp(PAUSE_MIN, PAUSE_MAX)).await;
         }
+    }
+
+    async fn ask_once(&self, number: u64) -> Round {
+        let secret = self.secret;
+        let ask = |seed: String| {
+            tokio::spawn(async move {
+                timeout(STEP_TIMEOUT, secret.ask(&seed, Question::State))
+                    .await
+                    .context("no answer in time")?
+            })
+        };
+        let questions: Vec<_> = self.seeds.iter().cloned().map(ask).collect();
+
+        let mut states = Vec::new();
+        let mut reasons = Vec::new();
+        for (seed, asked) in self.seeds.iter().zip(questions) {
+            let reply = asked.await.unwrap_or_else(|panic| Err(panic.into()));
+            states.push(self.state_of(seed, reply, number).unwrap_or_else(|why| {
+                reasons.push(format!("{seed}: {why}"));
+                SeedState::Unknown
+            }));
+        }
+
+        let with = |wanted| {
+            let all = self.seeds.iter().zip(&states);
+            all.filter(move |(_, state)| **state == wanted).map(|(seed, _)| seed.clone())
+        };
+        let found = Found {
+            own: with(SeedState::Own).next(),
+            members: with(SeedState::Member).chain(self.learner.borrow().clone()).collect(),
+        };
+        Round { states, reasons, found }
     }
 
     fn state_of(

@@ -188,6 +188,7 @@ pub(super) struct ClusterTable {
     pub(super) contacts: Vec<HostPort>,
     pub(super) seeds: Option<Vec<HostPort>>,
     pub(super) secret_file: Option<PathBuf>,
+    pub(super) pair: Option<bool>,
     pub(super) learner_timeout_s: Option<Bounded<0, DAY_S>>,
     pub(super) leads: Option<bool>,
     pub(super) leader_preference: Option<u8>,

@@ -237,6 +237,7 @@ pub(crate) struct Overrides {
     pub(crate) advertise: Option<HostPort>,
     pub(crate) seeds: Vec<HostPort>,
     pub(crate) secret_file: Option<PathBuf>,
+    pub(crate) pair: Option<bool>,
     pub(crate) key_file: Option<PathBuf>,
     pub(crate) previous_key_file: Option<PathBuf>,
     pub(crate) join: Option<HostPort>,
@@ -299,7 +300,8 @@ impl Settings {
         let paths = std::collections::BTreeSet::from_iter(&self.secret_paths);
         let paths = Some(("secret-paths", format!("{:?}", Vec::from_iter(paths))));
         let datastores = Some(("datastores", self.datastores.to_string()));
-        let all = [datastores, call_home, seeds, secret, paths];
+        let pair = Some(("pair", self.cluster.is_pair().to_string()));
+        let all = [datastores, call_home, seeds, secret, paths, pair];
         all.into_iter().flatten().map(|(name, value)| (name.to_owned(), value)).collect()
     }
 
@@ -313,8 +315,8 @@ impl Settings {
         let storage_keys = file.storage.keys(&overrides, &data_dir);
         let unix = LocalSocketSettings::merge(flags.unix, &file.unix);
         if cluster.is_attended && unix.path == UnixListen::Off {
-            return Err("cluster.attended: `quorate attend` needs the local socket, which is off"
-                .to_owned());
+            let key = if cluster.is_pair() { "cluster.pair" } else { "cluster.attended" };
+            return Err(format!("{key}: `quorate attend` needs the local socket, which is off"));
         }
         let datastores = DatastoreSettings::merge(&file.datastores)?;
         if datastores.startup == StartupChoice::Distinct
@@ -437,6 +439,9 @@ impl ClusterSettings {
             return Err("--token and --discard-local-data need --join".to_owned());
         }
         let seeds = seeds::SeedSettings::merge(flags, &file)?;
+        let is_pair = seeds.as_ref().is_some_and(|seeds| seeds.is_pair);
+        // A card that waits for its partner is the only place where clients can still read.
+        let minority_reads = if is_pair { MinorityReads::Allow } else { MinorityReads::Deny };
         let text = |value: &dyn std::fmt::Display| value.to_string();
         let node_name = flags.node_name.as_ref().or(file.node_name.as_ref());
         let advertise = flags.advertise.as_ref().or(file.advertise.as_ref());
@@ -453,9 +458,9 @@ impl ClusterSettings {
             contacts: file.contacts.iter().map(|address| text(address)).collect(),
             leads: file.leads.unwrap_or(true),
             preference: file.leader_preference.unwrap_or(0),
-            is_attended: file.attended.unwrap_or(false),
+            is_attended: is_pair || file.attended.unwrap_or(false),
             reads: file.reads.unwrap_or(Consistency::Leased),
-            minority_reads: file.minority_reads.unwrap_or(MinorityReads::Deny),
+            minority_reads: file.minority_reads.unwrap_or(minority_reads),
             read_wait_ms: file.read_wait_ms.map_or(READ_WAIT_MS, |ms| ms.get()),
             round_trip_ms: file.round_trip_ms.map_or(ROUND_TRIP_MS, |ms| ms.get()),
             session_lease_s: file.session_lease_s.map_or(SESSION_LEASE_S, |s| s.get()),
@@ -468,6 +473,11 @@ impl ClusterSettings {
     pub(crate) fn listen_or_default(&self) -> SocketAddr {
         let any = SocketAddr::new(IpAddr::V4(Ipv4Addr::UNSPECIFIED), DEFAULT_PEER_PORT);
         self.listen.unwrap_or(any)
+    }
+
+    /// Returns whether this node is a card of a pair.
+    pub(crate) fn is_pair(&self) -> bool {
+        self.seeds.as_ref().is_some_and(|seeds| seeds.is_pair)
     }
 
     /// Returns the name of this node.

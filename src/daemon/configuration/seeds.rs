@@ -18,6 +18,8 @@ pub(crate) struct SeedSettings {
     secret_file: PathBuf,
     /// 0 means never.
     pub(crate) learner_timeout_s: u64,
+    /// True if the two seeds are control cards, either of which goes on without the other.
+    pub(crate) is_pair: bool,
 }
 
 impl SeedSettings {
@@ -29,6 +31,10 @@ impl SeedSettings {
             list(flags.seeds.clone(), file.seeds.clone()).iter().map(ToString::to_string),
         );
         let secret_file = flags.secret_file.as_ref().or(file.secret_file.as_ref()).cloned();
+        let is_pair = flags.pair.or(file.pair).unwrap_or(false);
+        if is_pair {
+            check_pair(flags, file, addresses.len())?;
+        }
         if addresses.is_empty() != secret_file.is_none() {
             return Err("cluster: seeds and secret-file need each other".to_owned());
         }
@@ -39,7 +45,12 @@ impl SeedSettings {
         }
         let learner_timeout_s =
             file.learner_timeout_s.as_ref().map_or(LEARNER_TIMEOUT_S, |s| s.get());
-        Ok(secret_file.map(|secret_file| Self { addresses, secret_file, learner_timeout_s }))
+        Ok(secret_file.map(|secret_file| Self {
+            addresses,
+            secret_file,
+            learner_timeout_s,
+            is_pair,
+        }))
     }
 
     /// Returns the default for `listen`: all addresses, with the port of the first seed.
@@ -70,4 +81,20 @@ impl SeedSettings {
         );
         Ok(ClusterSecret(fingerprint(text.as_bytes())))
     }
+}
+
+/// Refuses the settings with which one card could not go on without the other.
+fn check_pair(flags: &Overrides, file: &file::ClusterTable, seeds: usize) -> Result<(), String> {
+    let name = flags.node_name.as_ref().or(file.node_name.as_ref());
+    let fault = if seeds != 2 {
+        "seeds must list exactly two addresses, one for each card"
+    } else if file.leads == Some(false) {
+        "each card must be able to lead: remove leads = false"
+    } else if name.is_some_and(|name| name.to_string().starts_with('-')) {
+        "node-name must not begin with `-`, because the fence would take it for an option"
+    } else {
+        return Ok(());
+    };
+
+    Err(format!("cluster.pair: {fault}"))
 }

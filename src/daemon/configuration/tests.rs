@@ -164,7 +164,7 @@ fn application_keys(applications: &file::ApplicationsTable) -> [&'static str; 8]
     ]
 }
 
-fn cluster_keys(cluster: &file::ClusterTable) -> [&'static str; 15] {
+fn cluster_keys(cluster: &file::ClusterTable) -> [&'static str; 16] {
     let file::ClusterTable {
         node_name: _,
         listen: _,
@@ -172,6 +172,7 @@ fn cluster_keys(cluster: &file::ClusterTable) -> [&'static str; 15] {
         contacts: _,
         seeds: _,
         secret_file: _,
+        pair: _,
         learner_timeout_s: _,
         leads: _,
         leader_preference: _,
@@ -189,6 +190,7 @@ fn cluster_keys(cluster: &file::ClusterTable) -> [&'static str; 15] {
         "cluster.contacts",
         "cluster.seeds",
         "cluster.secret-file",
+        "cluster.pair",
         "cluster.learner-timeout-s",
         "cluster.leads",
         "cluster.leader-preference",
@@ -456,4 +458,33 @@ fn a_given_file_must_exist() {
     assert!(matches!(error, SettingsError::Unreadable { .. }), "{error}");
     std::fs::write(&path, "data-dir = 'here'").unwrap();
     assert_eq!(Settings::load(flags).unwrap().data_dir, directory.path().join("here"));
+}
+
+const PAIR: &str = "[cluster]\npair = true\nsecret-file = 's'\nseeds = ['a:1', 'b:1']\n";
+
+#[test]
+fn a_pair_is_attended_and_serves_stale_reads_unless_that_is_denied() {
+    for (more, pair, is_attended, reads) in [
+        ("attended = false", None, true, MinorityReads::Allow),
+        ("minority-reads = 'deny'", None, true, MinorityReads::Deny),
+        ("", Some(false), false, MinorityReads::Deny),
+    ] {
+        let flags = Overrides { pair, ..Overrides::default() };
+        let cluster = load(&format!("{PAIR}{more}"), flags).unwrap().cluster;
+        assert_eq!((cluster.is_attended, cluster.minority_reads), (is_attended, reads));
+    }
+}
+
+#[test]
+fn a_pair_that_could_not_fail_over_is_refused() {
+    for (text, expected) in [
+        ("[cluster]\npair = true".to_owned(), "exactly two"),
+        (PAIR.replace("'b:1'", "'b:1', 'c:1'"), "exactly two"),
+        (format!("{PAIR}leads = false"), "able to lead"),
+        (format!("{PAIR}node-name = '-a'"), "must not begin"),
+        (format!("{PAIR}[unix]\npath = 'off'"), "local socket"),
+    ] {
+        let error = load(&text, Overrides::default()).unwrap_err();
+        assert!(error.starts_with("cluster.pair: ") && error.contains(expected), "{error}");
+    }
 }

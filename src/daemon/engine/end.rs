@@ -2,7 +2,7 @@
 
 use super::{Engine, EngineError, Inbox};
 use crate::agent::input::Input;
-use crate::base::limits::HAND_OVER_MS;
+use crate::base::limits::{GIVE_UP_VOTE_MS, HAND_OVER_MS};
 use crate::base::time::Now;
 use crate::daemon::migration::handover::EndedAgent;
 use crate::runtime::clock;
@@ -43,15 +43,24 @@ impl Engine {
 
     /// Prepares the shutdown, and returns whether the engine may stop now. A leader transfers
     /// leadership first, unless that takes too long or no session is left that could notice it.
+    /// A card of a pair also gives up its vote (PROTOCOL P1).
     pub(super) fn has_handed_over(&mut self, now: Now, inbox: &Inbox) -> Result<bool, EngineError> {
         if self.ends_by.is_none() {
             self.agent.take_in(now, Input::PrepareToEnd);
             self.agent.take_in(now, Input::Tick);
             self.carry_out()?;
         }
-        let deadline = *self.ends_by.get_or_insert(now.monotonic.plus_ms(HAND_OVER_MS));
+
+        let is_card = self.agent.is_card_of_pair();
+        let wait_ms = if is_card { GIVE_UP_VOTE_MS } else { HAND_OVER_MS };
+        let is_late = now.monotonic >= *self.ends_by.get_or_insert(now.monotonic.plus_ms(wait_ms));
+        if is_card && is_late && !self.agent.may_end() {
+            tracing::warn!("could not give up the vote in time: the partner may fence this card");
+        }
+
+        // The connections to members can send requests too, so they are gone by then.
         let is_unused = inbox.requests.is_closed() && inbox.requests.is_empty();
         let may_end = self.agent.may_end() && !self.long_writes.is_busy();
-        Ok(may_end || now.monotonic >= deadline || is_unused)
+        Ok(may_end || is_late || is_unused)
     }
 }

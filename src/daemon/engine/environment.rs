@@ -9,6 +9,7 @@ use crate::agent::evaluation::queue::EvaluationId;
 use crate::agent::event::{Answer, End, ReplyTo};
 use crate::agent::input::Input;
 use crate::agent::member::overload::Measured;
+use crate::agent::takeover::takeover_advice;
 use crate::api::hook::HookCall;
 use crate::base::ids::Incarnation;
 use crate::daemon::migration::set_aside::forget_served_again;
@@ -99,6 +100,14 @@ impl Environment for Engine {
         let before = self.views.send_replace(Arc::clone(&view));
         if before.leader_term != view.leader_term {
             self.events.tell(StreamEvent::leader_change(&view.cluster));
+        }
+        if let Some(event) = StreamEvent::pair_change(&before.cluster, &view.cluster) {
+            self.events.tell(event);
+        }
+        if let Some(command) = way_to_writes(&view)
+            && way_to_writes(&before).is_none()
+        {
+            tracing::warn!("{}", takeover_advice(&command));
         }
         if !view.has_data_of(&before) {
             // There is a receiver only while there are subscriptions.
@@ -218,4 +227,9 @@ impl Environment for Engine {
         }
         Ok(())
     }
+}
+
+/// Returns the command that lets a card write, once it serves clients without its partner.
+fn way_to_writes(view: &View) -> Option<String> {
+    view.cluster.pair.as_ref().filter(|_| view.is_open)?.takeover_command()
 }

@@ -1,8 +1,10 @@
 //! Determines at startup which member this node is: the one that its data directory belongs to, the
 //! founder of a new cluster of one, or a new member of a cluster that it joins.
 
+use super::empty_slot::InitCommand;
 use super::introduction;
 use super::replay::last_state;
+use super::seeds::SeedOutcome;
 use super::start::FOUNDER;
 use crate::agent::effects::{MemberList, NextStart, Rejoin};
 use crate::base::advice::LISTEN_LINE;
@@ -55,6 +57,8 @@ pub(in crate::daemon) struct OwnMembership {
     pub(in crate::daemon) rejoin_secret: [u8; 16],
     /// True if the node was quarantined in an earlier boot and has not been admitted again yet.
     pub(in crate::daemon) was_quarantined: bool,
+    /// The command for which this card founds its cluster.
+    pub(in crate::daemon) init: Option<InitCommand>,
 }
 
 /// Everything that is needed to determine the membership of this node.
@@ -104,14 +108,18 @@ impl MembershipSetup<'_> {
         {
             return Ok(member);
         }
-        if let (Some(seeds), None) = (&self.settings.cluster.seeds, &self.settings.cluster.join)
-            && let Some(member) = super::seeds::join(self, seeds, known.as_ref())?
-        {
-            return Ok(member);
+        let mut init = None;
+        if let (Some(seeds), None) = (&self.settings.cluster.seeds, &self.settings.cluster.join) {
+            match super::seeds::join(self, seeds, known.as_ref())? {
+                SeedOutcome::Joined(member) => return Ok(*member),
+                SeedOutcome::Own(command) => init = command,
+            }
         }
         match (known, &self.settings.cluster.join) {
-            (None, None) => found_cluster(&**self.disk),
-            (Some((_, credentials)), None) => start_again(&**self.disk, credentials),
+            (None, None) => Ok(OwnMembership { init, ..found_cluster(&**self.disk)? }),
+            (Some((_, credentials)), None) => {
+                Ok(OwnMembership { init, ..start_again(&**self.disk, credentials)? })
+            }
             (None, Some(join)) => self.join_as_configured(join, None),
             (Some((identity, credentials)), Some(join)) => {
                 if let Some(credentials) = &credentials
@@ -281,7 +289,14 @@ impl MembershipSetup<'_> {
         );
         let credentials = Some(credentials);
         let rejoin_secret = secret()?;
-        Ok(OwnMembership { identity, credentials, members, rejoin_secret, was_quarantined: false })
+        Ok(OwnMembership {
+            identity,
+            credentials,
+            members,
+            rejoin_secret,
+            was_quarantined: false,
+            init: None,
+        })
     }
 
     /// Fails if the directory holds a configuration.
@@ -416,6 +431,7 @@ fn found_cluster(disk: &dyn Disk) -> anyhow::Result<OwnMembership> {
         members,
         rejoin_secret,
         was_quarantined: false,
+        init: None,
     })
 }
 
@@ -436,7 +452,7 @@ fn start_again(disk: &dyn Disk, credentials: Option<Credentials>) -> anyhow::Res
     let was_quarantined = remembered.is_some();
     let rejoin_secret = remembered.map_or_else(secret, Ok)?;
     let members = introduction::read(disk)?;
-    Ok(OwnMembership { identity, credentials, members, rejoin_secret, was_quarantined })
+    Ok(OwnMembership { identity, credentials, members, rejoin_secret, was_quarantined, init: None })
 }
 
 #[cfg(test)]

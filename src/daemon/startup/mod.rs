@@ -1,6 +1,7 @@
 //! The way from the settings to a running node, and the check whether it would succeed.
 
 pub(crate) mod check;
+pub(super) mod empty_slot;
 mod host_name;
 pub(super) mod introduction;
 pub(super) mod listeners;

@@ -1,18 +1,22 @@
 //! The start of a node with the setting `seeds` (PROTOCOL G1, G2, T10).
 
+use super::empty_slot::{InitCommand, InitSocket};
 use super::member::{MembershipSetup, OwnMembership};
 use super::start::FOUNDER;
 use crate::agent::SeedParameters;
 use crate::agent::effects::NextStart;
 use crate::base::ids::Lineage;
 use crate::base::time::Timestamp;
+use crate::base::timing::Timing;
 use crate::base::token::JoinToken;
 use crate::daemon::configuration::Settings;
 use crate::daemon::configuration::seeds::SeedSettings;
+use crate::daemon::engine::RunningEngine;
 use crate::daemon::readiness::Supervisor;
 use crate::daemon::recovery::next_start;
 use crate::peer::authority::{self, Credentials, Proof};
-use crate::peer::search::Search;
+use crate::peer::join::Joined;
+use crate::peer::search::{Found, NO_OWN_SEED, Search};
 use crate::peer::seeds::{ClusterSecret, TokenWish, remind_seeds};
 use crate::replication::message::Invitee;
 use crate::replication::state::ClusterIdentity;
@@ -23,7 +27,8 @@ use crate::storage::{Disk, DiskError, MemberIdentity, replace_file};
 use anyhow::Context;
 use std::time::Duration;
 use tokio::runtime::Runtime;
-use tokio::sync::watch;
+use tokio::sync::{oneshot, watch};
+use tokio::time::timeout;
 
 /// The file in the data directory with the entry of `seeds` that has led to this node.
 const FILE: &str = "seed";
@@ -34,11 +39,23 @@ const CLUSTER_NAME: &str = "quorate";
 const REPORT_AFTER_MS: u64 = 2_000;
 /// The bounds of the pause after a refusal. It grows, because each attempt may write a token to the log.
 const PAUSE_MS: (u64, u64) = (50, 30_000);
+/// The time for which a card that starts waits for the lineage of a seed. An empty slot is silent.
+const LINEAGE_TIMEOUT: Duration = Duration::from_millis(250);
+/// The time in which a partner with another lineage proves its takeover, if there was one.
+const TAKEOVER_NEWS_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The way in which a node with seeds goes on.
+pub(super) enum SeedOutcome {
+    Joined(Box<OwnMembership>),
+    /// The node is a member, or founds the cluster: by itself, or for this command.
+    Own(Option<InitCommand>),
+}
 
 /// Tells the operator why the node waits.
 struct Waiting {
     since: Timestamp,
     reason: String,
+    socket: Option<InitSocket>,
 }
 
 impl Waiting {
@@ -46,7 +63,24 @@ impl Waiting {
         clock::now().ms_since(self.since)
     }
 
+    fn search(
+        &mut self,
+        runtime: &Runtime,
+        search: &Search<'_>,
+    ) -> anyhow::Result<(Found, Option<InitCommand>)> {
+        let Some(mut socket) = self.socket.take() else {
+            return Ok((runtime.block_on(search.run(|reason| self.report(reason)))?, None));
+        };
+
+        let result = runtime.block_on(socket.search(search, |reason| self.report(reason)));
+        self.socket = Some(socket);
+        result
+    }
+
     fn report(&mut self, reason: String) {
+        if let Some(socket) = &self.socket {
+            socket.show(&reason);
+        }
         if self.ms() >= REPORT_AFTER_MS && reason != self.reason {
             tracing::warn!("waiting for the seeds: {reason}");
             // The same supervisor or script may have to start the other nodes first.
@@ -57,12 +91,12 @@ impl Waiting {
     }
 }
 
-/// Joins through the seeds, however long that takes. Returns `None` if the node is a member, or must found the cluster.
+/// Joins through the seeds, however long that takes.
 pub(super) fn join(
     setup: &MembershipSetup<'_>,
     seeds: &SeedSettings,
     known: Option<&(MemberIdentity, Option<Credentials>)>,
-) -> anyhow::Result<Option<OwnMembership>> {
+) -> anyhow::Result<SeedOutcome> {
     let (disk, former) = (&**setup.disk, known.map(|(identity, _)| identity));
     let next = next_start::read(disk)?;
     let (ended, survivor) = takeover_of(former, next.as_ref()).unzip();
@@ -71,7 +105,7 @@ pub(super) fn join(
     if !was_member
         && known.is_some_and(|(it, credentials)| credentials.is_some() || it.incarnation != FOUNDER)
     {
-        return Ok(None);
+        return Ok(SeedOutcome::Own(None));
     }
     let (secret, listen) =
         (seeds.secret()?, setup.listen.context("seeds need the setting listen")?);
@@ -85,18 +119,21 @@ pub(super) fn join(
         learner: watch::Sender::new(survivor.or_else(|| caller.clone())),
         first_call: Default::default(),
     };
-    let (mut waiting, mut pause_ms) =
-        (Waiting { since: clock::now(), reason: String::new() }, PAUSE_MS.0);
-    loop {
-        let found = setup.runtime.block_on(search.run(|reason| waiting.report(reason)))?;
+    let socket = if was_member { None } else { InitSocket::open(setup)? };
+    let mut waiting = Waiting { since: clock::now(), reason: String::new(), socket };
+    let mut pause_ms = PAUSE_MS.0;
+    let outcome = loop {
+        let (found, init) = waiting.search(setup.runtime, &search)?;
         replace_file(disk, FILE, found.own.as_deref().unwrap_or_default().as_bytes())?;
         if *search.learner.borrow() != caller {
             caller.clone_from(&search.learner.borrow());
             replace_file(disk, CALLER_FILE, caller.as_deref().unwrap_or_default().as_bytes())?;
         }
         if found.members.is_empty() {
-            tracing::info!("no other seed has data, founding the cluster");
-            return Ok(None);
+            if init.is_none() {
+                tracing::info!("no other seed has data, founding the cluster");
+            }
+            break SeedOutcome::Own(init);
         }
         if let Some(former) = former.filter(|_| !was_member) {
             setup
@@ -105,29 +142,83 @@ pub(super) fn join(
         }
         let setup =
             MembershipSetup { address: address(setup.settings, setup.address.clone()), ..*setup };
-        let mut reasons = Vec::new();
-        for member in &found.members {
-            let token = setup.runtime.block_on(token_of(
-                member,
-                secret,
-                wish(&setup, found.own.is_some()),
-                ended,
-            ));
-            match token
-                .and_then(|it| Ok((setup.request_membership(member, it, Duration::ZERO)?, it)))
-            {
-                Ok((joined, token)) => {
-                    let membership = setup.become_member(joined, token, former)?;
-                    forget_caller(disk)?;
-                    return Ok(Some(membership));
-                }
-                Err(error) => reasons.push(format!("{member}: {error:#}")),
+        match ask_members(&setup, &found, secret, ended) {
+            Ok((joined, token)) => {
+                let membership = setup.become_member(joined, token, former)?;
+                forget_caller(disk)?;
+                break SeedOutcome::Joined(Box::new(membership));
             }
+            Err(reasons) => waiting.report(reasons),
         }
-        waiting.report(reasons.join("; "));
         setup.runtime.block_on(async { tokio::time::sleep(Duration::from_millis(pause_ms)).await });
         pause_ms = (pause_ms + pause_ms / 4).min(PAUSE_MS.1);
+    };
+
+    if let Some(socket) = waiting.socket {
+        setup.runtime.block_on(socket.close())?;
     }
+    Ok(outcome)
+}
+
+/// Asks one member after the other to admit this node. The error has the reasons of all.
+fn ask_members(
+    setup: &MembershipSetup<'_>,
+    found: &Found,
+    secret: ClusterSecret,
+    ended: Option<Lineage>,
+) -> Result<(Joined, JoinToken), String> {
+    // It would take the free slot as a learner, which never fails over.
+    if setup.settings.cluster.is_pair() && found.own.is_none() {
+        return Err(NO_OWN_SEED.to_owned());
+    }
+
+    let ask = |member: &str| {
+        let wish = wish(setup, found.own.is_some());
+        let token = setup.runtime.block_on(token_of(member, secret, wish, ended))?;
+        anyhow::Ok((setup.request_membership(member, token, Duration::ZERO)?, token))
+    };
+
+    let mut reasons = Vec::new();
+    for member in &found.members {
+        match ask(member) {
+            Ok(admitted) => return Ok(admitted),
+            Err(error) => reasons.push(format!("{member}: {error:#}")),
+        }
+    }
+    Err(reasons.join("; "))
+}
+
+/// Keeps a card from opening NETCONF while its partner tells it of a takeover. The only voter needs
+/// nobody to commit, so it would acknowledge changes that it discards a moment later.
+pub(super) fn delay_opening(
+    setup: &MembershipSetup<'_>,
+    lineage: Lineage,
+    running: &mut RunningEngine,
+) -> anyhow::Result<()> {
+    let seeds = setup.settings.cluster.seeds.as_ref();
+    let Some(seeds) = seeds.filter(|seeds| seeds.is_pair) else { return Ok(()) };
+
+    let secret = seeds.secret()?;
+    let addresses = seeds.addresses.clone();
+    let agent = running.handle.clone();
+    let (sender, receiver) = oneshot::channel();
+    let ready = std::mem::replace(&mut running.ready, receiver);
+
+    drop(setup.runtime.spawn(boxed(async move {
+        for seed in &addresses {
+            let answer = timeout(LINEAGE_TIMEOUT, Box::pin(secret.lineage(seed, None))).await;
+            if matches!(answer, Ok(Some(other)) if other != lineage) {
+                // This returns early when the agent ends.
+                agent.seen(TAKEOVER_NEWS_TIMEOUT, |_| None::<()>).await;
+            }
+        }
+
+        if ready.await.is_ok() && agent.busy_ms().is_some() {
+            // The receiver is gone if the process is stopping.
+            sender.send(()).ok();
+        }
+    })));
+    Ok(())
 }
 
 /// Returns the lineage of this node and the address of the survivor, if a takeover has ended it.
@@ -193,14 +284,19 @@ pub(super) fn address(settings: &Settings, usual: String) -> String {
 }
 
 /// Returns the parameters for the agent. After `join`, only the founder has no certificate.
-pub(super) fn parameters(settings: &Settings, proof: &Proof) -> anyhow::Result<SeedParameters> {
+pub(super) fn parameters(
+    settings: &Settings,
+    proof: &Proof,
+    init: Option<&InitCommand>,
+) -> anyhow::Result<SeedParameters> {
     let Some(seeds) = &settings.cluster.seeds else { return Ok(SeedParameters::default()) };
-    let authority =
-        matches!(proof, Proof::Key(_)).then(|| authority::create(CLUSTER_NAME)).transpose()?;
+    let name = init.map_or(CLUSTER_NAME, |init| init.name.as_str());
+    let timing = Timing::new(settings.cluster.round_trip_ms);
+    let authority = matches!(proof, Proof::Key(_)).then(|| authority::create(name)).transpose()?;
     Ok(SeedParameters {
         count: seeds.addresses.len().try_into()?,
         learner_timeout_ms: Some(seeds.learner_timeout_s.saturating_mul(1000)).filter(|ms| *ms > 0),
-        founds: authority
-            .map(|authority| ClusterIdentity { name: CLUSTER_NAME.to_owned(), authority }),
+        founds: authority.map(|authority| ClusterIdentity { name: name.to_owned(), authority }),
+        fence_after_ms: seeds.is_pair.then(|| timing.fence_after_ms()),
     })
 }

@@ -46,6 +46,7 @@ use crate::replication::message::Room;
 use crate::replication::state::State;
 use crate::runtime::clock;
 use crate::runtime::random;
+use crate::runtime::tasks::boxed;
 use crate::service::applications::registry::Registry;
 use crate::service::auth::password::PasswordHash;
 use crate::service::events::{EventStream, EventWriter};
@@ -128,8 +129,14 @@ pub(crate) fn start(
         address: address.clone(),
         listen,
     };
-    let member::OwnMembership { identity, credentials, members, rejoin_secret, was_quarantined } =
-        setup.determine()?;
+    let member::OwnMembership {
+        identity,
+        credentials,
+        members,
+        rejoin_secret,
+        was_quarantined,
+        init,
+    } = setup.determine()?;
     let address = super::seeds::address(settings, address);
     takeover::ensure_current(&*disk, &identity)?;
     let Recovered { log, raft, .. } = recovered(settings, &disk)?;
@@ -208,7 +215,7 @@ pub(crate) fn start(
         required,
         steps_at_once: EVALUATION_STEPS_AT_ONCE,
         common: settings.common(),
-        seeds: super::seeds::parameters(settings, &proof)?,
+        seeds: super::seeds::parameters(settings, &proof, init.as_ref())?,
         models: ModelParameters {
             is_manual: settings.model_switch == Some(ModelSwitch::Manual),
             cannot_convert,
@@ -256,9 +263,9 @@ pub(crate) fn start(
         Registry::new(answers, settings.applications.required.iter().map(|it| &*it.name));
     let participants = ParticipantThreads::start(participants, schema, &applications)?;
     let events = EventStream::start(writer)?;
-    let running = engine::start(Parts {
+    let mut running = engine::start(Parts {
         agent,
-        disk,
+        disk: Arc::clone(&disk),
         log,
         schema: Arc::clone(schema),
         participants,
@@ -275,6 +282,10 @@ pub(crate) fn start(
         handover: models.handover.clone(),
     })
     .inspect_err(|_| events.stop())?;
+    super::seeds::delay_opening(&setup, identity.lineage, &mut running)?;
+    if let Some(init) = init {
+        drop(runtime.spawn(boxed(init.reply_when_founded(running.handle.clone(), disk))));
+    }
     Ok(Started {
         running,
         peers,

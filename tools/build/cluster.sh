@@ -2,18 +2,29 @@
 # The three members of tools/quickstart --cluster. That script sources this file, and sets these variables.
 declare data binary port https_port root
 
-# Writes the settings of all members. Each has its own directory, also for models, as a device has.
 configure_cluster() {
-    local hash number
+    local hash number seeds='seeds = ["127.0.0.1:8831", "127.0.0.1:8832", "127.0.0.1:8833"]'
+    configure_shared
+    for number in 1 2 3; do
+        configure_member "n$number" $number "$hash" "$seeds"
+    done
+}
+
+# Writes the files that all members share. Sets `password` and its `hash`.
+configure_shared() {
     umask 077
-    mkdir -p "$data"/n{1,2,3}/models
+    mkdir -p "$data"
     password=$(head -c 15 /dev/urandom | base64 | tr '+/' 'xy')
     hash=$("$binary" hash-password <<<"$password")
     head -c 32 /dev/urandom | base64 >"$data/secret"
     initial_interfaces >"$data/initial.xml"
+}
 
-    for number in 1 2 3; do
-        cat >"$data/n$number/quorate.toml" <<TOML
+# Writes the settings of a member. Each has its own directory, also for models, as a device has.
+configure_member() {
+    local name=$1 number=$2 hash=$3 cluster_settings=$4
+    mkdir -p "$data/$name/models"
+    cat >"$data/$name/quorate.toml" <<TOML
 # Created by tools/quickstart. The file conf/quorate.toml explains all settings.
 data-dir = "data"
 yang-dirs = ["models", "$root/yang/standard"]
@@ -36,9 +47,9 @@ mode = "0600"
 startup = "mirror"
 
 [cluster]
-node-name = "n$number"
+node-name = "$name"
 listen = "127.0.0.1:883$number"
-seeds = ["127.0.0.1:8831", "127.0.0.1:8832", "127.0.0.1:8833"]
+$cluster_settings
 secret-file = "../secret"
 
 [[users]]
@@ -46,13 +57,16 @@ name = "admin"
 password-hash = '$hash'
 admin = true
 TOML
-    done
 }
 
-# Returns whether member $1 runs. Another process may have got its id since then.
+# Returns whether the process whose id is in file $1 runs. Another process may have got its id since
+# then, so it must have the argument $2.
+process_runs() {
+    [[ -s $1 ]] && grep --quiet --no-messages --fixed-strings "$2" "/proc/$(<"$1")/cmdline"
+}
+
 member_runs() {
-    [[ -s $data/$1/pid ]] &&
-        grep --quiet --no-messages --fixed-strings "$data/$1/quorate.toml" "/proc/$(<"$data/$1/pid")/cmdline"
+    process_runs "$data/$1/pid" "$data/$1/quorate.toml"
 }
 
 start_member() {
@@ -83,7 +97,7 @@ stop_member() {
 
 # Carries out --stop or --start ($1) for member $2.
 operate_member() {
-    [[ $2 == n[123] ]] || die "$1 needs the name of a member: n1, n2 or n3"
+    [[ $2 == n[123] ]] || die "$1 needs the name of a member: n1, n2, n3, card-a or card-b"
     [[ -e $data/quorate ]] || die 'there is no cluster yet: run tools/quickstart --cluster'
     if [[ $1 == --stop ]]; then
         stop_member "$2"

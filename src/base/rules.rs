@@ -172,6 +172,10 @@ pub(crate) enum Rule {
     EachTermVacates,
     /// A former leader vacates its term only when its addresses are removed (VA3).
     VacatedAfterRelease,
+    /// Only addresses behind a gate count as expired early (VA9).
+    ShortWaitNeedsGate,
+    /// A new leader asks a majority when the earlier addresses expire (VA9).
+    ExpiryOfMajority,
     /// A refusal with its own error-tag counts like any other (M7).
     TaggedIsNo,
     /// A seed founds only if every other seed has no data (G1).
@@ -355,6 +359,8 @@ impl Rule {
         (Rule::AddressOutlasted, "address-outlasted"),
         (Rule::EachTermVacates, "each-term-vacates"),
         (Rule::VacatedAfterRelease, "vacated-after-release"),
+        (Rule::ShortWaitNeedsGate, "short-wait-needs-gate"),
+        (Rule::ExpiryOfMajority, "expiry-of-majority"),
         (Rule::TaggedIsNo, "tagged-is-no"),
         (Rule::AllSeedsEmpty, "all-seeds-empty"),
         (Rule::CallStopsFounding, "call-stops-founding"),

@@ -121,6 +121,10 @@ impl crate::agent::effects::Environment for Host<'_> {
     }
 
     fn feed(&mut self, items: Vec<FeedItem>) -> Result<(), Self::End> {
+        if self.world.is_split_off(self.n) {
+            return Ok(());
+        }
+
         let World { oracle, model, nodes, .. } = &mut *self.world;
         let member = nodes[self.n].incarnation;
         Ok(items.iter().try_for_each(|item| oracle.events.add(&model.schema, member, item))?)

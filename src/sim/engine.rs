@@ -5,10 +5,10 @@
 use super::applications::SimApplications;
 use super::effects::Host;
 use super::node::{Boundary, Death, Life, Node, NodeInput};
-use super::oracle::{Counts, Violation, ensure};
+use super::oracle::{Violation, ensure};
 use super::participants::Scripted;
 use super::world::{MS, World, WorldEvent};
-use crate::agent::effects::{Course, Effects, Lease};
+use crate::agent::effects::{Course, Lease};
 use crate::agent::input::AgentStart;
 use crate::agent::input::SnapshotContent;
 use crate::agent::{Agent, Parameters};
@@ -17,7 +17,7 @@ use crate::base::level;
 use crate::base::rules::Rule;
 use crate::base::time::Timestamp;
 use crate::datastore::store::{Datastores, Presence, RunningAccess};
-use crate::raft::{EntryKind, LogEntry, RaftConfig, RecoveredLog, SnapshotMeta};
+use crate::raft::{RaftConfig, RecoveredLog, SnapshotMeta};
 use crate::replication::message::Room;
 use crate::replication::state::State;
 use crate::storage::simulated_disk::{SimulatedDisk, Unsynced};
@@ -35,9 +35,6 @@ pub(super) const LINEAGE: Lineage = Lineage(1);
 const LOG: LogOptions = LogOptions { segment_bytes: 8 << 10, record_bytes_max: 1 << 20 };
 const SNAPSHOT_LOG_BYTES: u64 = 32 << 10;
 const RESERVE: Reserve = Reserve { bytes: 32 << 10 };
-/// The maximum number of a leader's proposals that the next leader receives, if the rule
-/// `ProposalsStay` is disabled.
-const PROPOSALS_MAX: usize = 4;
 const ELECTION_TICKS: usize = 25;
 const HEARTBEAT_TICKS: usize = 5;
 
@@ -57,7 +54,7 @@ struct DiskContent {
 impl World {
     /// Starts a node from its disk.
     pub(super) fn start(&mut self, n: usize) -> Result<(), Violation> {
-        if self.nodes[n].life.is_some() || self.nodes[n].is_gone {
+        if self.nodes[n].life.is_some() || self.nodes[n].is_gone || self.nodes[n].card.is_pulled {
             return Ok(());
         }
         let disk = Arc::new(self.nodes[n].disk.clone());
@@ -377,50 +374,6 @@ impl World {
         Ok(())
     }
 
-    /// Records and checks the effects of a node before they are carried out.
-    fn look(&mut self, n: usize, effects: &Effects) -> Result<(), Violation> {
-        for persist in &effects.persist {
-            for entry in &persist.write.entries {
-                self.oracle.wrote(n, entry)?;
-            }
-            if !self.rules.hold(Rule::ProposalsStay) {
-                self.keep_proposals(n, &persist.write.entries);
-            }
-            if !persist.is_long {
-                self.nodes[n].journal.append(&persist.write)?;
-            }
-        }
-        self.note_reach(n, effects);
-        self.check_confirmed_in_time(n, effects)?;
-        self.check_witness(n)?;
-        if effects.removed {
-            self.has_left(n)?;
-        }
-        let Counts { leaders, joint, .. } = self.oracle.counts;
-        self.oracle.look(self.time, n, &mut self.nodes)?;
-        if self.oracle.counts.joint > joint {
-            self.crash_while_joint(n);
-        }
-        if self.oracle.counts.leaders > leaders {
-            self.release_stray_messages(n);
-            for proposal in std::mem::take(&mut self.proposals) {
-                self.give(n, NodeInput::Forwarded(proposal.data.to_vec()));
-            }
-        }
-        Ok(())
-    }
-
-    /// Keeps copies of the latest proposals of a leader for the next one.
-    fn keep_proposals(&mut self, n: usize, entries: &[LogEntry]) {
-        let leads = self.nodes[n].life.as_ref().and_then(|life| life.agent.inspect().leads);
-        let is_own = |entry: &&LogEntry| {
-            leads == Some(entry.term) && entry.kind == EntryKind::Normal && !entry.data.is_empty()
-        };
-        self.proposals.extend(entries.iter().filter(is_own).cloned());
-        let full = self.proposals.len().saturating_sub(PROPOSALS_MAX);
-        self.proposals.drain(..full);
-    }
-
     /// Completes a flush. The disk can fail, or the node can crash at this point.
     pub(super) fn flushed(&mut self, n: usize) -> Result<(), Violation> {
         let death = self.death_while_writing(n);
@@ -471,7 +424,9 @@ impl World {
         let node = &mut self.nodes[n];
         let Some(life) = &mut node.life else { return Ok(false) };
         if matches!(outcome, Err(LogError::NoSpace)) && Reserve::release(&node.disk).is_ok() {
-            life.agent.set_room(Room::NONE);
+            // A card needs some of its reserve for the entry that takes its vote.
+            let entry = if self.pair.is_on { RESERVE.bytes / 4 } else { 0 };
+            life.agent.set_room(Room { entry, ..Room::NONE });
             outcome = life.log.flush();
         }
         if let Err(error) = outcome
@@ -550,6 +505,14 @@ impl World {
         }
     }
 
+    /// Ends `quorate attend` on a node, with its address and its fence.
+    pub(super) fn lose_power(&mut self, n: usize) {
+        self.nodes[n].card.fence = Default::default();
+        if let Some(attendant) = self.attendants.get_mut(n) {
+            *attendant = super::address::SimAttendant::default();
+        }
+    }
+
     /// Crashes a node.
     pub(super) fn kill(&mut self, n: usize, death: Death) -> Result<(), Violation> {
         let Some(life) = self.nodes[n].life.take() else { return Ok(()) };
@@ -561,11 +524,9 @@ impl World {
         let node = &mut self.nodes[n];
         node.disk.restart(death.unsynced);
         node.paused_until = 0;
-        if let Some(attendant) = self.attendants.get_mut(n).filter(|_| death.power) {
-            *attendant = super::address::SimAttendant::default();
-        }
         if death.power {
             node.clock.offset_us = self.chance.below(1_000_000_000_000);
+            self.lose_power(n);
         }
         self.disconnect_all(n, death.power);
         self.sessions_lost(n, number)?;

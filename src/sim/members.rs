@@ -126,6 +126,7 @@ impl World {
             self.say(format_args!("{n} is {name}, incarnation {incarnation}"));
             let node = new_node(incarnation, name, &mut self.chance);
             self.nodes.push(node);
+            self.equip_card(n);
             let wait = self.chance.below(300 * MS);
             self.after(wait, WorldEvent::Start(n));
         }

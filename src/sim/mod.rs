@@ -35,6 +35,7 @@ mod one_device;
 mod oracle;
 mod overtaking;
 mod own_edits;
+mod pair;
 mod partial_locks;
 mod participants;
 mod plans;
@@ -48,6 +49,7 @@ mod stand_ins;
 mod trace;
 mod upgrade;
 mod views;
+mod watch;
 mod web_logins;
 mod world;
 
@@ -85,6 +87,7 @@ pub struct Options {
     pub nodes: usize,
     /// True if a virtual address moves again and again, instead of clients that work.
     pub is_attended: bool,
+    is_pair: bool,
     scenario: Option<Scenario>,
     rules: Rules,
 }
@@ -92,7 +95,12 @@ pub struct Options {
 impl Options {
     /// Returns the options for this number of nodes, with all rules enabled.
     pub fn new(nodes: usize) -> Self {
-        Self { nodes, is_attended: false, scenario: None, rules: Rules::default() }
+        Self { nodes, is_attended: false, is_pair: false, scenario: None, rules: Rules::default() }
+    }
+
+    /// Returns the options for a pair of control cards, with all rules enabled.
+    pub fn pair() -> Self {
+        Self { is_pair: true, ..Self::new(2) }
     }
 
     /// Returns the options for the scenario that needs the rule with this name, with all rules
@@ -142,7 +150,8 @@ pub struct Report {
 /// Runs the simulation with this seed. A panic of a node is also a violation.
 pub fn simulate(seed: u64, options: Options, model: &Model, sink: Option<Sink>) -> Report {
     // Such seeds begin with the newest feature level. A few runs keep the oldest one.
-    let seed = if options.scenario.is_some() || options.is_attended && seed % 50 != 49 {
+    let needs_newest = options.scenario.is_some() || options.is_pair;
+    let seed = if needs_newest || options.is_attended && seed % 50 != 49 {
         seed.wrapping_mul(17).wrapping_add(9)
     } else {
         seed
@@ -150,6 +159,7 @@ pub fn simulate(seed: u64, options: Options, model: &Model, sink: Option<Sink>) 
     let mut world = World::new(seed, options.nodes, model, options.rules, sink);
     let outcome = catch_unwind(AssertUnwindSafe(|| match options.scenario {
         Some(scenario) => world.live_scenario(scenario),
+        None if options.is_pair => world.live_pair(),
         None if options.is_attended => world.live_attended(),
         None => world.live(),
     }));

@@ -100,6 +100,7 @@ pub(super) enum NodeInput {
     Forwarded(Vec<u8>),
     OtherModels(ServedModels),
     DryRun(DryRunResult),
+    PrepareToEnd,
 }
 
 /// The view that readers of a node see.
@@ -121,6 +122,7 @@ pub(super) struct Node {
     /// The task that its agent has left for the next start.
     pub(super) next_start: Option<NextStart>,
     pub(super) models: super::upgrade::SimModels,
+    pub(super) card: super::pair::SimCard,
     pub(super) disk: SimulatedDisk,
     pub(super) clock: Clock,
     pub(super) journal: Journal,
@@ -211,6 +213,7 @@ impl Life {
             NodeInput::SnapshotWritten(meta) => agent.snapshot_written(meta),
             NodeInput::Persisted(number) => agent.persisted(number),
             NodeInput::Forwarded(entry) => agent.forwarded(entry),
+            NodeInput::PrepareToEnd => agent.take_in(now, Input::PrepareToEnd),
             NodeInput::DryRun(result) => agent.take_in(now, Input::DryRun(result)),
             NodeInput::OtherModels(models) => agent.take_in(now, Input::OtherModels(models)),
         }

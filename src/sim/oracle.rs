@@ -140,6 +140,12 @@ pub struct Counts {
     pub separations: u64,
     /// Takeovers.
     pub takeovers: u64,
+    /// Planned stops of the cards of a pair.
+    pub stops: u64,
+    /// Fences after which a card went on alone.
+    pub failovers: u64,
+    /// Fences that reported a failure.
+    pub failed_fences: u64,
 }
 
 impl std::ops::AddAssign for Counts {
@@ -171,6 +177,9 @@ impl std::ops::AddAssign for Counts {
         self.witness_terms += other.witness_terms;
         self.separations += other.separations;
         self.takeovers += other.takeovers;
+        self.stops += other.stops;
+        self.failovers += other.failovers;
+        self.failed_fences += other.failed_fences;
     }
 }
 
@@ -184,7 +193,7 @@ impl fmt::Display for Counts {
              {} long writes, \
              {} stacked votes, {} edits of applications, {} changes in views, \
              {} refused for other views, {} provisional, {} terms of witnesses, {} separations, \
-             {} takeovers, {} changes of the address",
+             {} takeovers, {} changes of the address, {} stops, {} failovers, {} failed fences",
             self.acknowledged,
             self.refused,
             self.unknown,
@@ -211,7 +220,10 @@ impl fmt::Display for Counts {
             self.witness_terms,
             self.separations,
             self.takeovers,
-            self.address_changes
+            self.address_changes,
+            self.stops,
+            self.failovers,
+            self.failed_fences
         )
     }
 }
@@ -383,10 +395,16 @@ impl Oracle {
         let holders: BTreeSet<Incarnation> =
             nodes.iter().filter(|node| holds(node)).map(|node| node.incarnation).collect();
         let on_majority = |seats: &Electorate| seats.decides(|member| holders.contains(&member));
+        // After a fence, one card commits its whole log (P4).
+        let has_forced = |node: &Node| {
+            let forced = node.card.forced.filter(|forced| forced.index > position.index);
+            holds(node) && forced.is_some_and(|forced| node.journal.is_durable(forced))
+        };
         // The membership may have changed in the meantime.
         let durable = on_majority(self.history.seats(position.index))
             || on_majority(self.history.seats_before(position.index))
-            || on_majority(self.history.last_seats());
+            || on_majority(self.history.last_seats())
+            || nodes.iter().any(has_forced);
         ensure("S20", durable, || {
             format!(
                 "{value} was acknowledged, but of {} nodes only {holders:?} have {position:?}",

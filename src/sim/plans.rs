@@ -142,6 +142,13 @@ impl World {
         if self.habits.has_roles && self.chance.below(2) == 0 {
             return Action::Operate(self.change_of_roles());
         }
+        if self.pair.is_on {
+            match self.chance.below(16) {
+                0 | 1 => return Action::Operate(ClusterRequest::TestFence),
+                2 => return Action::Operate(self.change_of_roles()),
+                _ => {}
+            }
+        }
         match self.chance.below(9) {
             0..3 => Action::Transfer(None),
             3..6 => Action::Transfer(Some(self.chance.place(self.nodes.len()))),

@@ -34,6 +34,7 @@ const EXCHANGE_US: u64 = 2 * KEEPALIVE_MS * MS;
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Scenario {
     pub(super) rule: Rule,
+    /// Two nodes are the cards of a pair.
     pub(super) nodes: usize,
     /// Runs the script. Its argument is the first leader.
     script: fn(&mut World, usize) -> Result<(), Violation>,
@@ -47,6 +48,8 @@ pub(super) const SCENARIOS: &[Scenario] = &[
     Scenario { rule: Rule::ToOneTerm, nodes: 3, script: World::delay_request },
     Scenario { rule: Rule::LastLeaderBelieved, nodes: 3, script: World::delay_abort },
     Scenario { rule: Rule::DigestHasNames, nodes: 3, script: World::move_local_data },
+    Scenario { rule: Rule::ArmedByPaired, nodes: 2, script: World::vote_ahead_of_log },
+    Scenario { rule: Rule::SplitKeepsLogs, nodes: 2, script: World::split_by_lie },
 ];
 
 impl World {
@@ -63,6 +66,9 @@ impl World {
             has_roles: false,
             ..self.habits
         };
+        if scenario.nodes == 2 {
+            self.make_pair();
+        }
 
         for n in 0..self.nodes.len() {
             self.start(n)?;

@@ -3,6 +3,7 @@
 use super::applications::Cast;
 use super::node::{Death, Node};
 use super::oracle::{Violation, ensure};
+use super::pair::FENCE_AFTER_MS;
 use super::world::{MS, World};
 use crate::agent::SeedParameters;
 use crate::agent::event::SessionEvent;
@@ -34,8 +35,9 @@ impl World {
             count: self.founders.try_into().unwrap(),
             learner_timeout_ms: Some(LEARNER_TIMEOUT_MS),
             founds: None,
+            fence_after_ms: self.pair.has_setting.then_some(FENCE_AFTER_MS),
         };
-        if self.has_seeds() { seeds } else { SeedParameters::default() }
+        if self.has_seeds() || self.pair.has_setting { seeds } else { SeedParameters::default() }
     }
 
     /// Returns settings in which all nodes differ.

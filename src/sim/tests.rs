@@ -115,9 +115,15 @@ fn the_same_seed_gives_the_same_trace() {
 /// in `by`. The same run must pass with all rules enabled. Tries the seed `hint` first, which found
 /// a violation the last time. Returns the seed.
 #[track_caller]
-fn notices(rules: &str, nodes: usize, (hint, within): (u64, u64), by: &[&str]) -> u64 {
+fn notices(rules: &str, nodes: usize, seeds: (u64, u64), by: &[&str]) -> u64 {
+    notices_in(Options::new(nodes), rules, seeds, by)
+}
+
+/// Does the same for runs with these options.
+#[track_caller]
+fn notices_in(sound: Options, rules: &str, (hint, within): (u64, u64), by: &[&str]) -> u64 {
     let model = Model::new();
-    let options = Options::new(nodes).planted(rules).expect("the rules exist");
+    let options = sound.planted(rules).expect("the rules exist");
     let found = |seed, options| simulate(seed, options, &model, None).violation;
     let mut seeds = std::iter::once(hint).chain(0..within);
     let notices =
@@ -127,7 +133,7 @@ fn notices(rules: &str, nodes: usize, (hint, within): (u64, u64), by: &[&str]) -
     if seed != hint {
         eprintln!("{rules}: this test is faster with the hint {seed}");
     }
-    let found = found(seed, Options::new(nodes));
+    let found = found(seed, sound);
     assert!(found.is_none(), "{rules}, seed {seed}: {found:?}");
     seed
 }
@@ -360,6 +366,8 @@ fn planted_bugs_that_need_a_scenario_are_detected() {
         ("to-one-term", "S12"),
         ("last-leader-believed", "S12"),
         ("digest-has-names", "S25"),
+        ("armed-by-paired", "S46"),
+        ("split-keeps-logs", "S48"),
     ] {
         let options = Options::scenario(rule).expect("the scenario exists");
         let planted = options.planted(rule).expect("the rule exists");
@@ -392,11 +400,41 @@ fn planted_bugs_of_virtual_addresses_are_detected() {
         ("address-outlasted", 1),
         ("each-term-vacates", 1),
         ("vacated-after-release", 1),
+        ("short-wait-needs-gate", 0),
+        ("expiry-of-majority", 0),
     ] {
         let options = attended().planted(rule).expect("the rule exists");
         let found = |seed| simulate(seed, options, &model, None).violation;
         let mut violations = std::iter::once(hint).chain(0..100).filter_map(found);
         assert!(violations.any(|found| found.property == "S30"), "{rule}");
+    }
+}
+
+#[test]
+fn a_pair_keeps_its_guarantees() {
+    let model = Model::new();
+    let mut sum = Counts::default();
+    for seed in 0..8 {
+        let report = simulate(seed, Options::pair(), &model, None);
+        assert!(report.violation.is_none(), "seed {seed}: {report:?}");
+        sum += report.counts;
+    }
+
+    let seen = [sum.acknowledged, sum.stops, sum.failovers, sum.failed_fences, sum.joined];
+    assert!(seen.iter().all(|count| *count > 0), "{sum}");
+}
+
+#[test]
+fn planted_bugs_of_pairs_are_detected() {
+    for (rule, hint, by) in [
+        ("armed-for-one-boot", 0, "S45"),
+        ("fence-in-silence", 0, "S45"),
+        ("no-vote-disarms", 0, "S45"),
+        ("fence-resets", 0, "S45"),
+        ("alone-keeps-log", 0, "S46"),
+        ("switch-disarms", 0, "S47"),
+    ] {
+        notices_in(Options::pair(), rule, (hint, 300), &[by]);
     }
 }
 

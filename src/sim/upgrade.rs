@@ -30,7 +30,7 @@ const REBOOT_US: u64 = 1_500 * MS;
 #[derive(Default)]
 pub(super) struct SimModels {
     /// True if its files have the new ones.
-    is_upgraded: bool,
+    pub(super) is_upgraded: bool,
     note: Option<ModelsNote>,
     /// True if the operator has accepted a loss.
     may_lose: bool,
@@ -47,7 +47,7 @@ pub(super) struct SimDryRun {
 
 impl World {
     fn has_strict_models(&self) -> bool {
-        self.seed % 28 > 14
+        self.seed % 28 > 14 && !self.pair.is_on
     }
 
     /// Returns whether the new models would lose some of these data. Each commit can change the answer.
@@ -155,7 +155,9 @@ impl World {
     }
 
     pub(super) fn resume(&mut self, n: usize, life: u64) -> Result<(), Violation> {
-        let death = Death { unsynced: Unsynced::Kept, power: false, down_us: 50 * MS };
+        // The conversion on a card often takes longer than its partner would wait.
+        let down_us = if self.pair.is_on { self.chance.below(2 * REBOOT_US) } else { 50 * MS };
+        let death = Death { unsynced: Unsynced::Kept, power: false, down_us };
         if self.lives(n, life) { self.kill(n, death) } else { Ok(()) }
     }
 

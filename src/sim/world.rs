@@ -9,6 +9,7 @@ use super::model::{Model, SPOTS, Spot};
 use super::network::{Network, Packet, Stray, Weather};
 use super::node::{Clock, Node, NodeInput, Shown};
 use super::oracle::{Oracle, Violation};
+use super::pair::{PairEvent, SimCard, SimPair};
 use super::participants::have_pipelines;
 use super::roles::has_roles;
 use super::separation::LinkValue;
@@ -130,6 +131,7 @@ pub(super) enum WorldEvent {
     Attend(usize),
     /// A new node wants to join.
     Join,
+    Pair(PairEvent),
 }
 
 /// The kind of load and faults in a run, drawn once from the seed.
@@ -227,6 +229,7 @@ pub(super) struct World {
     /// The process `quorate attend` of each node, if the run has a virtual address (see `address.rs`).
     pub(super) attendants: Vec<SimAttendant>,
     pub(super) last_holder: Option<usize>,
+    pub(super) pair: SimPair,
 }
 
 fn weather(seed: u64, chance: &mut SplitMix64, is_hostile: bool) -> Weather {
@@ -323,6 +326,7 @@ impl World {
             link_value: None,
             attendants: Vec::new(),
             last_holder: None,
+            pair: SimPair::default(),
             chance,
         }
     }
@@ -417,7 +421,8 @@ impl World {
             self.time = time;
             self.happen(event)?;
         }
-        self.time = end;
+        // An event may itself have run beyond the end.
+        self.time = self.time.max(end);
         Ok(())
     }
 
@@ -504,6 +509,7 @@ impl World {
             WorldEvent::Show { client, shown, required } => self.show_read(client, shown, required),
             WorldEvent::Fault => self.fault(),
             WorldEvent::Attend(node) => self.attend(node),
+            WorldEvent::Pair(event) => self.pair_event(event),
             WorldEvent::Outage => self.outage(),
             WorldEvent::Join => {
                 self.ask_to_join();
@@ -554,6 +560,7 @@ pub(super) fn new_node(incarnation: Incarnation, name: String, chance: &mut Spli
         provisional: Vec::new(),
         next_start: None,
         models: Default::default(),
+        card: SimCard::default(),
         disk: SimulatedDisk::new(),
         clock,
         journal: super::journal::Journal::default(),

@@ -9,7 +9,7 @@ use std::sync::Mutex;
 
 const USAGE: &str =
     "usage: tools/simulate [--seeds N] [--from S] [--nodes N] [--address] [--trace] [--digests]
-                      [--scenario NAME] [--planted NAME]
+                      [--pair] [--scenario NAME] [--planted NAME]
 
 Simulates N clusters with the seeds from S on, on all processors, and prints a summary. The first
 cluster that violates a property ends the run. The output then contains the command that repeats it,
@@ -20,6 +20,7 @@ and the exit status is 1.
   --nodes N       the nodes of each cluster (default: 1 for each tenth seed, 5 for another tenth,
                   and 3 for all others)
   --address       instead of clients, simulate a virtual address that changes its holder
+  --pair          simulate two control cards with fences, clients and a virtual address
   --scenario NAME instead of random faults, follow the script in which this rule is needed
   --trace         print all events
   --digests       print the digest of the trace of each cluster. Sorted, these lines stay the same
@@ -29,13 +30,14 @@ and the exit status is 1.
                   or does something else. With --trace after FILE, print all events
   --planted NAME  disable a rule, or several rules as ONE+OTHER, and search for a cluster that
                   notices it; the exit status is 1 if there is none. A rule that has a scenario
-                  is tried in it, unless --nodes or --address is given";
+                  is tried in it, unless --nodes, --address or --pair is given";
 
 struct Arguments {
     seeds: u64,
     from: u64,
     nodes: Option<usize>,
     address: bool,
+    pair: bool,
     scenario: Option<String>,
     trace: bool,
     digests: bool,
@@ -70,6 +72,7 @@ fn arguments() -> Result<Option<Arguments>, String> {
         from: 0,
         nodes: None,
         address: false,
+        pair: false,
         scenario: None,
         trace: false,
         digests: false,
@@ -88,6 +91,7 @@ fn arguments() -> Result<Option<Arguments>, String> {
                 found.nodes = Some(nodes).filter(|nodes| (1..=7).contains(nodes));
             }
             "--address" => found.address = true,
+            "--pair" => found.pair = true,
             "--scenario" => found.scenario = Some(value()?),
             "--trace" => found.trace = true,
             "--digests" => found.digests = true,
@@ -97,10 +101,16 @@ fn arguments() -> Result<Option<Arguments>, String> {
         }
     }
 
-    let is_random = found.nodes.is_some() || found.address;
+    if found.pair && (found.nodes.is_some() || found.address) {
+        return Err("--pair cannot be combined with --nodes or --address".to_owned());
+    }
+
+    let is_random = found.nodes.is_some() || found.address || found.pair;
     if let Some(name) = &found.scenario {
         if is_random {
-            return Err("--scenario cannot be combined with --nodes or --address".to_owned());
+            return Err(
+                "--scenario cannot be combined with --nodes, --address or --pair".to_owned()
+            );
         }
         if Options::scenario(name).is_none() {
             return Err(format!("unknown scenario {name}; --help lists all scenarios"));
@@ -173,6 +183,7 @@ fn simulate_seeds(
         };
         let mut options = match &arguments.scenario {
             Some(name) => Options::scenario(name).expect("a known scenario"),
+            None if arguments.pair => Options::pair(),
             None => Options::new(arguments.nodes.unwrap_or(usual)),
         };
         options.is_attended = arguments.address;
@@ -204,6 +215,7 @@ fn report_violation(arguments: &Arguments, Found { seed, nodes, report }: &Found
     let name = planted.map(|name| format!(" --planted {name}")).unwrap_or_default();
     let kind = match &arguments.scenario {
         Some(scenario) => format!("--scenario {scenario}"),
+        None if arguments.pair => "--pair".to_owned(),
         None if arguments.address => format!("--nodes {nodes} --address"),
         None => format!("--nodes {nodes}"),
     };

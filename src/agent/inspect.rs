@@ -20,6 +20,8 @@ pub(crate) struct Inspection<'a> {
     pub(crate) seats: ConfState,
     /// True if this node is the leader and has applied everything before its term.
     pub(crate) decides: bool,
+    /// True if this card of a pair may fence its partner.
+    pub(crate) is_armed: bool,
     /// The term of the question that the participants of this node answer, or for which they have
     /// prepared a change.
     pub(crate) asked_in: Option<Term>,
@@ -77,6 +79,7 @@ impl Agent {
             leads: self.around.node.is_leader().then(|| self.around.node.term()),
             seats: self.around.node.conf_state(),
             decides: self.around.head.state().is_some(),
+            is_armed: self.around.is_armed(),
             asked_in: self.member.asked_in(),
             pending: self.session.pending_ids().len(),
             connected: self.around.peers.connected(),

@@ -2,7 +2,7 @@
 
 use crate::agent::Agent;
 use crate::agent::leader::duties::roll_back_when_due;
-use crate::agent::leader::pair::release_fenced;
+use crate::agent::leader::pair::release_partner;
 use crate::agent::leader::proposals::propose_own;
 use crate::agent::surroundings::Surroundings;
 use crate::base::ids::Incarnation;
@@ -74,7 +74,7 @@ impl Agent {
         }
 
         self.around.follow_with_index();
-        release_fenced(&mut self.around);
+        release_partner(&mut self.around);
         // A learner without data needs a snapshot. The leader that added the learner may have
         // failed before it could send one.
         if self

@@ -273,6 +273,7 @@ impl Surroundings {
 
     /// Handles a lost connection. This is a hint that a leader is gone, but never a proof.
     pub(super) fn lose(&mut self, peer: Incarnation) {
+        self.note_stop_of(peer);
         self.peers.connected.remove(&peer);
         self.view_is_stale = true;
         self.peers.boots.remove(&peer);
@@ -346,6 +347,7 @@ impl Surroundings {
     /// Handles a change of the members or of the feature level: finds out whether there are others,
     /// and passes the new list to the transport.
     pub(super) fn members_changed(&mut self) {
+        self.doubt_address_expiry();
         let conf = self.node.conf_state();
         let own = self.parameters.incarnation;
         self.peers.alone = conf.voters == [own] && conf.learners.is_empty() && !conf.is_joint();

@@ -176,7 +176,9 @@ impl Agent {
             pair: self.around.pair_state(),
             locks: self.lock_states(),
         };
+        let pair = snapshot.pair.clone();
         ClusterView::new(snapshot.state.revision.0, move || snapshot.cluster_state())
+            .with_pair(pair)
     }
 }
 

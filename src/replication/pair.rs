@@ -23,6 +23,8 @@ pub(crate) struct CardState {
     pub(crate) yields: Option<YieldReason>,
     /// True if the card leads as the only voter.
     pub(crate) decides_alone: bool,
+    /// True if the card stays the only voter, because it knows that its partner stops.
+    pub(crate) lets_partner_stop: bool,
     /// True if the card leads, and has decided to switch to new models.
     pub(crate) switches: bool,
     pub(crate) tests_fence: bool,

@@ -24,7 +24,7 @@ pub(super) struct ProposedPairing {
 impl LeaderRole {
     /// Takes the vote of a partner that gives it up, or arms both cards.
     pub(super) fn look_after_partner(&mut self, around: &mut Surroundings) {
-        release_fenced(around);
+        release_partner(around);
         let Some(partner) = around.pair.partner() else { return };
 
         around.arm_if_alone();
@@ -71,10 +71,10 @@ impl LeaderRole {
     }
 }
 
-/// Releases the locks of a fenced partner, and takes its participants out of votes.
-pub(in crate::agent) fn release_fenced(around: &mut Surroundings) {
+/// Releases the locks of a partner that has ended, and takes its participants out of votes.
+pub(in crate::agent) fn release_partner(around: &mut Surroundings) {
     around.finish_failover();
-    let Some((incarnation, boot)) = around.take_fenced_boot() else { return };
+    let Some((incarnation, boot)) = around.take_ended_boot() else { return };
 
     // This has no effect if the session lease has ended before.
     let body = Body::NodeDown { incarnation, boot, at: around.now.wall };

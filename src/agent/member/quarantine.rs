@@ -65,7 +65,12 @@ pub(in crate::agent) fn prepare_rejoin(around: &mut Surroundings, why: &str) -> 
     };
     let name = &around.parameters.name;
     let voters = around.node.conf_state().voters;
-    if voters.len() == 2 && voters.contains(&around.parameters.incarnation) {
+    if around.partner_in_pair().is_some() {
+        tracing::error!(
+            "quarantined: {why}. This card joins again by itself when its partner takes writes: \
+             see `quorate cluster status` there"
+        );
+    } else if voters.len() == 2 && voters.contains(&around.parameters.incarnation) {
         tracing::error!(
             "quarantined: {why}. The other member has no majority alone: see `man quorate-lost-majority`"
         );

@@ -23,7 +23,7 @@ pub(super) struct Failover {
     /// The failures of the fence since the last message of the partner.
     failures: u32,
     retry_at: Timestamp,
-    /// The fenced boot, until the log gets its `NodeDown`.
+    /// The boot of the partner that has ended, until the log gets its `NodeDown`.
     pub(super) lost: Option<(Incarnation, u64)>,
 }
 
@@ -81,8 +81,8 @@ impl Surroundings {
         self.is_armed() && self.is_sound() && has_fence && failover.failures == 0
     }
 
-    /// Returns the boot that this card has fenced, once.
-    pub(in crate::agent) fn take_fenced_boot(&mut self) -> Option<(Incarnation, u64)> {
+    /// Returns the boot of the partner that was fenced or has stopped, once.
+    pub(in crate::agent) fn take_ended_boot(&mut self) -> Option<(Incarnation, u64)> {
         self.pair.failover.lost.take()
     }
 

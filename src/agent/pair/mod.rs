@@ -123,7 +123,9 @@ impl Surroundings {
 
     /// Returns whether this card could apply and store what it needs to go on alone.
     fn is_sound(&self) -> bool {
-        !self.is_diverged && !self.node.lacks_room()
+        // Without a leader, no entry arrives that would show that there is room again.
+        let lacks_room = self.node.lacks_room() && self.room.is_full();
+        !self.is_diverged && !lacks_room
     }
 
     /// Takes the steps that are due. Call it before Raft is asked for its work.

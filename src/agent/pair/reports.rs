@@ -153,6 +153,7 @@ impl Surroundings {
             fence: self.pair.fence.health(),
             yields: self.yield_reason(),
             decides_alone: self.decides_alone(),
+            lets_partner_stop: self.lets_partner_stop(),
             switches: self.switchover.is_decided(),
             tests_fence: self.pair.test.is_some(),
             fenced_boot: self.pair.reports.fenced_boot,

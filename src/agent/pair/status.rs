@@ -48,6 +48,7 @@ impl Surroundings {
             fence_failure: self.pair.fence.failure.clone(),
             fence_survivor: survivor.and_then(name),
             is_split: reports.is_split,
+            expects_failover: self.expects_failover(),
             fences_succeeded: self.pair.fence.succeeded,
             fences_failed: self.pair.fence.failed,
         }

@@ -55,10 +55,29 @@ impl Surroundings {
     /// Returns whether a card that stops should wait, because its partner would be left without a leader.
     pub(in crate::agent) fn owes_vote(&self) -> bool {
         let is_connected = self.partner_in_pair().is_some_and(|partner| self.reaches(partner));
-        if !is_connected || !self.takes_part() || !self.node.is_voter() {
+        if !is_connected || !self.takes_part() {
             return false;
         }
 
+        // The partner may have given a learner its vote a moment ago.
+        if !self.node.is_voter() {
+            return self.partner_card().is_some_and(|card| !card.lets_partner_stop);
+        }
+
         !self.node.is_only_voter() || self.successor_in_pair().is_some()
+    }
+
+    pub(super) fn lets_partner_stop(&self) -> bool {
+        let stops = self.partner_card().is_some_and(|card| card.yields == Some(YieldReason::Stop));
+        stops && self.decides_alone() && !self.node.has_pending_membership()
+    }
+
+    /// Handles the end of a connection. The locks of a card that has stopped need not wait for the
+    /// session lease.
+    pub(in crate::agent) fn note_stop_of(&mut self, peer: Incarnation) {
+        if self.pair.partner == Some(peer) && self.lets_partner_stop() {
+            self.pair.failover.lost =
+                self.pair.reports.heard.map(|report| (peer, report.serial.boot));
+        }
     }
 }

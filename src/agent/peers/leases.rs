@@ -114,7 +114,8 @@ impl Surroundings {
             at: self.now.monotonic,
             disks_full: self.disks_full().into_iter().collect(),
         };
-        self.effects.sends.push(ToPeer { to: from, message: PeerMessage::KeepaliveOk(answer) });
+        let message = self.with_gate_promise(answer);
+        self.effects.sends.push(ToPeer { to: from, message });
     }
 
     /// Handles the answer of the leader to a keepalive.

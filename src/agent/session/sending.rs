@@ -13,6 +13,7 @@ use crate::agent::session::SessionRole;
 use crate::agent::session::acknowledgement::await_ack;
 use crate::agent::session::pending::{Pending, PendingStage};
 use crate::agent::surroundings::{Phase, Surroundings};
+use crate::agent::takeover::with_takeover_advice;
 use crate::agent::views::Views;
 use crate::base::ids::{Term, TxId};
 use crate::base::limits::{ACK_REPORT_MS, NO_LEADER_WAIT_MS, RESEND_LONG_MS, RESEND_MAX_MS};
@@ -172,7 +173,9 @@ impl SessionRole {
                             fault::storage_full()
                         }
                         Term(0) if full_since.is_some() => fault::outcome_unknown(txid),
-                        Term(0) => fault::no_leader(),
+                        Term(0) => {
+                            with_takeover_advice(fault::no_leader(), around.pair_state().as_ref())
+                        }
                         _ => fault::outcome_unknown(txid),
                     };
                     self.fail(around, txid, vec![error]);
